@@ -22,7 +22,7 @@ export class Silence {
   #ms = 0;
   #sentBefore = 0;
 
-  /** Called for each read that brings bytes; so it does not read the clock. */
+  /** Called for each read that brings bytes. */
   end(): void {
     this.#ms = 0;
   }

@@ -70,6 +70,7 @@ export class Link implements StreamLink, KeptLink {
   readonly #goodbye: Goodbye;
   readonly #silence = new Silence();
   readonly #peerName: string;
+  #heardAt: number;
   #isUp = true;
   /** The number of frames taken in this turn of the event loop. */
   #turnFrames = 0;
@@ -91,6 +92,7 @@ export class Link implements StreamLink, KeptLink {
     this.peer = peer;
     this.isDialler = isDialler;
     this.#peerName = peerName;
+    this.#heardAt = clock.now();
     this.load = new InboundLoad(limits.maxHeldBytes);
     const outbox = this.#outbox = new Outbox(connection, () => this.#onRoom());
     const bulk = this.#bulk = new BulkSender({ ...host, outbox });
@@ -143,6 +145,11 @@ export class Link implements StreamLink, KeptLink {
   /** Whether one side has said goodbye, so that the end of the link is not a failure. */
   get isLeaving(): boolean {
     return this.#goodbye.hasBegun;
+  }
+
+  /** For how long nothing has arrived from the peer, in milliseconds. */
+  get silentMs(): number {
+    return this.clock.now() - this.#heardAt;
   }
 
   /** The number of pending calls and open streams, in both directions. */
@@ -211,6 +218,7 @@ export class Link implements StreamLink, KeptLink {
   /** Called when bytes have arrived, even if they are only a part of a frame. */
   heard(): void {
     this.#silence.end();
+    this.#heardAt = this.clock.now();
   }
 
   checkAlive(isProbed: boolean): void {
