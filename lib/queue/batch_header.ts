@@ -7,6 +7,8 @@
  * @module
  */
 
+import { fromHex, toHex } from "../world/hex.ts";
+
 /** The length of a header: the id of the writer, and a number that counts its batches. */
 export const HEADER_BYTES = 24;
 
@@ -20,7 +22,7 @@ const ID_BYTES = 16;
  * @param serial A different number for each batch of this writer.
  */
 export function writeHeader(bytes: Uint8Array, writerId: string, serial: number): void {
-  bytes.set(Uint8Array.fromHex(writerId));
+  bytes.set(fromHex(writerId));
   new DataView(bytes.buffer, bytes.byteOffset + ID_BYTES).setFloat64(0, serial);
 }
 
@@ -34,5 +36,5 @@ export function isSameBatch(one: Uint8Array, other: Uint8Array): boolean {
 
 /** The header as text, for use as a key. */
 export function headerOf(bytes: Uint8Array): string {
-  return bytes.subarray(0, HEADER_BYTES).toHex();
+  return toHex(bytes.subarray(0, HEADER_BYTES));
 }

@@ -7,6 +7,8 @@
  * @module
  */
 
+import { toHex } from "./hex.ts";
+
 /** A source of random 32-bit numbers. */
 export interface Random {
   /** Returns the next number: an integer from 0 to 2³² − 1, uniformly distributed. */
@@ -50,7 +52,7 @@ export function seededRandom(seed: number): Random {
  */
 export function randomId(random: Random): string {
   for (let offset = 0; offset < 16; offset += 4) idWords.setUint32(offset, random.next());
-  return idBytes.toHex();
+  return toHex(idBytes);
 }
 
 /** Returns an integer from 0 up to but excluding `below`. */

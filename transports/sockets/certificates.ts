@@ -15,6 +15,7 @@
  * @module
  */
 
+import { Buffer } from "node:buffer";
 import { BitString, Integer, OctetString, Utf8String } from "asn1js";
 import {
   AlgorithmIdentifier,
@@ -37,6 +38,7 @@ import {
   Time,
 } from "pkijs";
 import type { CertificateRequest, Credentials } from "../../lib/credentials.ts";
+import { fromHex } from "../../lib/world/hex.ts";
 
 const SERVER_NAME = "pulsing.internal";
 const AUTHORITY_NAME = "Pulsing cluster";
@@ -57,7 +59,7 @@ const OID = {
 const DNS_NAME = 2;
 
 /** The beginning of an Ed25519 key in PKCS #8; the seed follows. */
-const PKCS8_HEAD = Uint8Array.fromHex("302e020100300506032b657004220420");
+const PKCS8_HEAD = fromHex("302e020100300506032b657004220420");
 
 /** The bits of `KeyUsage`. */
 const Usage = { digitalSignature: 0, certificateSigning: 5 } as const;
@@ -146,7 +148,7 @@ async function authorityOf(seed: Uint8Array): Promise<Authority> {
 async function publicKeyOf(key: CryptoKey): Promise<Uint8Array<ArrayBuffer>> {
   const { x } = await crypto.subtle.exportKey("jwk", key);
   if (x === undefined) throw new TypeError("Cannot make an authority: its key has no public half");
-  return Uint8Array.fromBase64(x, { alphabet: "base64url" });
+  return new Uint8Array(Buffer.from(x, "base64url"));
 }
 
 async function sign(key: CryptoKey, content: Content): Promise<string> {
@@ -230,6 +232,6 @@ function drawSerial(): Uint8Array<ArrayBuffer> {
 }
 
 function pem(label: string, der: ArrayBuffer): string {
-  const lines = new Uint8Array(der).toBase64().match(/.{1,64}/g) ?? [];
+  const lines = Buffer.from(new Uint8Array(der)).toString("base64").match(/.{1,64}/g) ?? [];
   return `-----BEGIN ${label}-----\n${lines.join("\n")}\n-----END ${label}-----\n`;
 }

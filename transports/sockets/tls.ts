@@ -17,6 +17,7 @@ import { connect, createServer, type SecureContextOptions, type TLSSocket } from
 import { type Credentials, PeerWithoutPassphraseError, type Trust } from "../../lib/credentials.ts";
 import { asError, PulsingRuntimeError } from "../../lib/errors.ts";
 import { unreachable } from "./unreachable.ts";
+import { toHex } from "../../lib/world/hex.ts";
 
 /** The application protocol of nodes. */
 const PULSING_ALPN = "pulsing/1";
@@ -151,7 +152,7 @@ function trustOf(socket: TLSSocket, { formerKeyIds = [] }: Credentials): Trust {
   if (from === undefined || to === undefined) return "no-certificate";
   if (socket.authorized === true) {
     // The certificate names its authority by the key identifier.
-    const isFormer = formerKeyIds.some((id) => new Uint8Array(raw).toHex().includes(id.toHex()));
+    const isFormer = formerKeyIds.some((id) => toHex(new Uint8Array(raw)).includes(toHex(id)));
     return isFormer ? "trusted-former" : "trusted";
   }
   const now = Date.now();
