@@ -3,7 +3,7 @@
  *
  * ```text
  * the node's thread                             a worker
- *   launch(main, settings) ── new thread ─────►  imports main, calls beginWorker(settings, host)
+ *   launch(settings)   ────── new thread ─────►  beginWorker(settings, host)
  *   thread.connection  ◄───────  bytes  ──────►  host.connection
  *   join(one, other)   ────── new channel ────►  host.onLink(workerId, connection, side)
  *   thread.probe()     ─────── question ──────►  answered when the event loop turns
@@ -46,12 +46,6 @@ export interface WorkerHost {
   end(): void;
 }
 
-/** The module that runs in a worker. */
-export interface WorkerMain {
-  /** Called once, when the thread has started. */
-  beginWorker(settings: WorkerSettings, host: WorkerHost): void;
-}
-
 /** One running thread, as the node's thread sees it. */
 export interface WorkerThread {
   readonly connection: Connection;
@@ -77,10 +71,10 @@ export interface WorkerLauncher {
   /**
    * Starts a thread.
    *
-   * @param main The URL of a {@link WorkerMain} in this package.
    * @param onEnd Called once, when the thread has ended.
+   * @throws The runtime cannot start a thread from where this package is.
    */
-  launch(main: string, settings: WorkerSettings, onEnd: (end: ThreadEnd) => void): WorkerThread;
+  launch(settings: WorkerSettings, onEnd: (end: ThreadEnd) => void): WorkerThread;
   /** Opens a channel between two threads; each gets its end and the worker id of the other one. */
   join(one: LaunchedThread, other: LaunchedThread): void;
 }

@@ -37,7 +37,10 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
     ...["lib", "lib/world", "lib/actor", "lib/wire", "lib/link", "lib/cluster", "lib/worker"],
     ...["lib/system", "transports/memory.ts", "transports/tcp.ts", "mod.ts"],
   ],
-  "transports": ["lib", "lib/world", "lib/wire/frame.ts", "lib/wire/integers.ts"],
+  "transports": [
+    ...["lib", "lib/world", "lib/wire/frame.ts", "lib/wire/integers.ts"],
+    "lib/system/workers/worker_system.ts", // the entry of a thread puts it together, as mod.ts does
+  ],
 };
 
 /**
@@ -65,7 +68,8 @@ const INNER_ROOMS: Readonly<Record<string, readonly string[]>> = {
   "lib/system/builders": ["lib/system/options"],
   "lib/system/node": ["lib/system/options"],
   "lib/system/resolving": ["lib/system/builders", "lib/system/node"],
-  "lib/system/workers": ["lib/system/options", "lib/system/node"],
+  "lib/system/network": ["lib/system/options", "lib/system/node"],
+  "lib/system/workers": ["lib/system/options", "lib/system/node", "lib/system/network"],
   "lib/system/services": [],
   "lib/queue/sqlite": [],
   "lib/queue/nats": [],
@@ -141,7 +145,6 @@ const EVALUATION: readonly RegExp[] = [
 /** Where a module is imported whose name is not written there, and who names it. */
 const NAMED_ELSEWHERE: readonly string[] = [
   "lib/system/workers/parent_node.ts", // the code of this process, with `remote(cls, { module })`
-  "transports/threads/worker_entry.ts", // the pool that starts the worker
 ];
 
 const LANGUAGE: Readonly<Record<string, RegExp>> = {
@@ -239,10 +242,7 @@ export const dataOnly: Rule = (file) => {
 export const lateImports: Rule = (file) => {
   const late = LOADED_LATE[roomOf(file.path) ?? file.path];
   if (late === undefined || late.test(file.path)) return [];
-  return [...file.code.matchAll(STATIC_IMPORT)]
-    .map((match) => file.literals.get(match.index + match[0].length)?.value ?? "")
-    .filter((name) => name.startsWith("."))
-    .map((name) => posix.join(posix.dirname(file.path), name))
+  return staticImports(file)
     .filter((target) => late.test(target))
     .map((target) => `${file.path}: may import ${target} only where it is used`);
 };
@@ -252,7 +252,10 @@ export const apart: Rule = (file) => {
   const room = roomOf(file.path);
   if ((room === undefined && file.path !== "mod.ts") || room === "lib/testing") return [];
   if (NAMED_ELSEWHERE.includes(file.path)) return [];
-  return findAll(file, /(?<![.\w$#]|\btypeof |\bloadOutsideCalls\(\(\) => )import\s*\(/g)
+  return findAll(
+    file,
+    /(?<![.\w$#]|\btypeof |\b(?:loadOutsideCalls|LateModule)\(\(\) =>\s+)import\s*\(/g,
+  )
     .map((found) => `${found} is not in loadOutsideCalls`);
 };
 
@@ -285,6 +288,13 @@ function localImports(file: SourceFile): string[] {
   return file.imports
     .filter((name) => name.startsWith("."))
     .map((name) => posix.join(posix.dirname(file.path), name));
+}
+
+/** What is loaded together with a file: paths of files, and names of packages and built-ins. */
+export function staticImports(file: SourceFile): string[] {
+  return [...file.code.matchAll(STATIC_IMPORT)]
+    .map((match) => file.literals.get(match.index + match[0].length)?.value ?? "")
+    .map((name) => name.startsWith(".") ? posix.join(posix.dirname(file.path), name) : name);
 }
 
 /** The package of a path into it. */

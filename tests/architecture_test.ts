@@ -14,6 +14,7 @@ import {
   packages,
   rooms,
   type Rule,
+  staticImports,
   underscores,
   world,
 } from "./architecture_rules.ts";
@@ -271,6 +272,19 @@ test("architecture: nothing that arrives is evaluated or imported", () => {
 
 test("architecture: processes, sockets and cryptography are loaded late", () => {
   holds(lateImports, PUBLISHED);
+});
+
+test("architecture: importing the package loads no links, gossip, pool, sockets or packages", () => {
+  const imports = new Map(
+    sourceFiles(...PUBLISHED).map((file) => [file.path, staticImports(file)]),
+  );
+  const loaded = new Set(["mod.ts"]);
+  for (const path of loaded) for (const next of imports.get(path) ?? []) loaded.add(next);
+  assert.ok(loaded.has("lib/actor/cell/actor_cell.ts"));
+  const heavy = /\/(?:links?|handshake|cluster|view_tables|worker_pool|listener)\.ts$/;
+  assert.deepEqual([...loaded].filter((path) => heavy.test(path)), []);
+  // On Deno, "node:process" alone takes two thirds of the time of an empty script.
+  assert.deepEqual([...loaded].filter((path) => !imports.has(path)), ["node:async_hooks"]);
 });
 
 test("architecture: what is loaded late is loaded outside of all calls", () => {

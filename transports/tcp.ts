@@ -1,18 +1,18 @@
 /**
  * The TCP transport, with TLS when the nodes have a passphrase.
  *
- * It uses `node:net` on both runtimes. This is one code path, and for many small frames it is
+ * It uses `node:net` on all runtimes. This is one code path, and for many small frames it is
  * faster than the APIs of Deno and Bun.
  *
  * @module
  */
 
-import type { Connection, DialOptions, Transport } from "../lib/transport.ts";
+import type { Transport } from "../lib/transport.ts";
+import { LateModule } from "../lib/world/late_module.ts";
 import { loadCertifier } from "./sockets/certifier.ts";
-import { dialSocket } from "./sockets/connect.ts";
-import { listenOnSharedPort } from "./port/listener.ts";
-import { lookupAddresses } from "./sockets/lookup.ts";
-import { SocketConnection } from "./sockets/socket_connection.ts";
+
+/** A system without an address needs no sockets, and `node:net` is slow to load. */
+const sockets = new LateModule(() => import("./tcp_sockets.ts"));
 
 /**
  * Makes the default transport: nodes connect over TCP.
@@ -34,13 +34,8 @@ export function tcp(): Transport {
   return {
     name: "tcp",
     loadCertifier,
-    listen: listenOnSharedPort,
-    dial: dialTcp,
-    lookup: lookupAddresses,
+    listen: async (options) => await (sockets.loaded ?? await sockets.load()).listen(options),
+    dial: async (...dial) => await (sockets.loaded ?? await sockets.load()).dial(...dial),
+    lookup: async (...name) => await (sockets.loaded ?? await sockets.load()).lookup(...name),
   };
-}
-
-async function dialTcp(address: string, options: DialOptions = {}): Promise<Connection> {
-  const { socket, trust } = await dialSocket(address, options);
-  return new SocketConnection(socket, { remoteAddress: address, trust });
 }

@@ -6,9 +6,7 @@
 
 import { loadOutsideCalls } from "../lib/world/async_scope.ts";
 import type { Transport } from "../lib/transport.ts";
-import { loadCertifier } from "./sockets/certifier.ts";
-import { listenOnSharedPort } from "./port/listener.ts";
-import { lookupAddresses } from "./sockets/lookup.ts";
+import { tcp } from "./tcp.ts";
 
 const loadClient = () => loadOutsideCalls(() => import("./websockets/websocket_client.ts"));
 
@@ -30,10 +28,8 @@ const loadClient = () => loadOutsideCalls(() => import("./websockets/websocket_c
  */
 export function websocket(): Transport {
   return {
+    ...tcp(),
     name: "websocket",
-    loadCertifier,
-    listen: listenOnSharedPort,
     dial: async (address, options) => await (await loadClient()).dialWebSocket(address, options),
-    lookup: lookupAddresses,
   };
 }

@@ -13,6 +13,9 @@ import type { RegistryEntry } from "./gossip/owned_names.ts";
 import { Policies } from "./policies/policies.ts";
 import type { ClusterView } from "./views/cluster_view.ts";
 
+/** What is read of a view. */
+type KnownNames = Pick<ClusterView, "revision" | "member" | "instances" | "entries">;
+
 /** Which instance of a name to find, and how long to wait for it. */
 export interface ResolveRequest {
   readonly nodeId?: NodeId;
@@ -45,7 +48,7 @@ export interface NameLookupOptions {
   /** Aborts when the node leaves the cluster. */
   readonly signal: AbortSignal;
   /** The view at this moment. */
-  view(): ClusterView;
+  view(): KnownNames;
 }
 
 /** The names in the cluster, as this node sees them. */
@@ -53,7 +56,7 @@ export class NameLookup {
   readonly #options: NameLookupOptions;
   readonly #policies = new Policies();
   #cached: {
-    readonly view: ClusterView;
+    readonly view: KnownNames;
     readonly revision: number;
     readonly list: readonly NamedActors[];
   } | undefined = undefined;
@@ -124,7 +127,7 @@ export class NameLookup {
 
 const NO_METADATA: Metadata = Object.freeze({});
 
-function namesIn(view: ClusterView): readonly NamedActors[] {
+function namesIn(view: KnownNames): readonly NamedActors[] {
   const byPath = new Map<ActorPath, NamedInstance[]>();
   for (const { path, nodeId, actorId, className, metadata = {} } of view.entries()) {
     const instances = byPath.get(path) ?? [];
@@ -134,7 +137,7 @@ function namesIn(view: ClusterView): readonly NamedActors[] {
   return [...byPath].map(([path, instances]) => ({ path, instances }));
 }
 
-function located(entry: RegistryEntry, view: ClusterView): LocatedActor {
+function located(entry: RegistryEntry, view: KnownNames): LocatedActor {
   const { path, actorId, nodeId, className, metadata = NO_METADATA } = entry;
   const address = view.member(nodeId)?.addr || undefined; // empty if the node does not listen
   return { path, actorId, nodeId, className, metadata, address };

@@ -22,7 +22,7 @@ export type NodeStanding =
 
 /** The parts of a node that its watches need. */
 export interface RemoteWatchesHost {
-  links(): Links;
+  links(): Pick<Links, "limits" | "get" | "open">;
   /** Returns what membership knows of a node. */
   standing(nodeId: NodeId): NodeStanding;
 }

@@ -15,7 +15,6 @@ import { type ActorClass, type ActorProxy, typedProxy } from "../actor/classes/p
 import { definitionOf } from "../actor/classes/remote_class.ts";
 import type { ClassSpawnOptions, SpawnArguments, SpawnOptions } from "../actor/spawn_options.ts";
 import { type ActorId, isId, lookupPath, type NodeId, pathOfName } from "../address.ts";
-import type { Cluster } from "../cluster/cluster.ts";
 import type { Member } from "../cluster/membership/member.ts";
 import { PulsingRuntimeError } from "../errors.ts";
 import type { Queues } from "../queues.ts";
@@ -24,7 +23,6 @@ import type { Transport } from "../transport.ts";
 import { ResolveBuilder } from "./builders/resolve_builder.ts";
 import { SpawnBuilder } from "./builders/spawn_builder.ts";
 import { SystemBuilder } from "./builders/system_builder.ts";
-import { type Authentication, createAuthentication } from "./node/authentication.ts";
 import type { LocalNode } from "./node/local_node.ts";
 import { checkMountOptions, MountedActors, type MountOptions } from "./mounted_actors.ts";
 import { NodeLifecycle } from "./node_lifecycle.ts";
@@ -40,6 +38,8 @@ import { Workers } from "./workers/workers.ts";
 import type { OtherThreads } from "./workers/other_threads.ts";
 import { checkResolveOptions, type ResolveOptions } from "./resolving/resolve_options.ts";
 import { type InstanceEvent, subscribe, type SubscribeOptions } from "./resolving/subscription.ts";
+import type { MakeNetwork, NodeCluster } from "./network.ts";
+import { chooseNetwork } from "./network/network_choice.ts";
 
 /** What an actor's method knows about itself and the call it handles; see {@link context}. */
 export type ActorContext = CellContext<ActorSystem>;
@@ -80,7 +80,7 @@ export class ActorSystem implements AsyncDisposable {
   readonly nodeId: NodeId;
   readonly #parts: NodeParts;
   readonly #node: LocalNode;
-  readonly #cluster: Cluster;
+  readonly #cluster: NodeCluster;
   readonly #lifecycle: NodeLifecycle;
   readonly #resolver: Resolver;
   readonly #placement: Placement;
@@ -92,9 +92,8 @@ export class ActorSystem implements AsyncDisposable {
   /** Does not start the system: use {@link actorSystem}. */
   constructor(
     options: SystemOptions,
-    transport: Transport,
+    network: MakeNetwork,
     onShutdown: () => void,
-    authentication: Authentication | undefined,
     threads: OtherThreads = new Workers(),
   ) {
     this.#onShutdown = onShutdown;
@@ -102,13 +101,7 @@ export class ActorSystem implements AsyncDisposable {
     const { clock, random, logger, limits } = options;
     const nodeEvents = (signal: AbortSignal) => this.#resolver.nodeEvents(signal);
     setResources(this, { clock, random, logger, limits, nodeEvents });
-    const parts = this.#parts = new NodeParts({
-      options,
-      transport,
-      authentication,
-      threads,
-      system: this,
-    });
+    const parts = this.#parts = new NodeParts({ options, network, threads, system: this });
     const { node, refs, cluster } = parts;
     this.nodeId = node.nodeId;
     this.#node = node;
@@ -141,11 +134,7 @@ export class ActorSystem implements AsyncDisposable {
     const resolved = resolveOptions(options);
     const { transport: named = transport() } = resolved;
     const chosen = typeof named === "string" ? namedTransport(named) : named;
-    const { passphrase } = resolved;
-    const authentication = passphrase === undefined
-      ? undefined
-      : await createAuthentication(passphrase, resolved, chosen);
-    const system = new ActorSystem(resolved, chosen, onShutdown, authentication);
+    const system = new ActorSystem(resolved, await chooseNetwork(resolved, chosen), onShutdown);
     try {
       if (resolved.shutdownOnSignal) await system.#lifecycle.endOnSignal(system);
       await system.#lifecycle.open();

@@ -10,15 +10,10 @@ import type { WithTimeout } from "../actor/cell/cell_node.ts";
 import { methodsOf } from "../actor/classes/methods.ts";
 import { currentEnvelope } from "../actor/context.ts";
 import { SYSTEM_ACTOR_PATH } from "../address.ts";
-import { Cluster } from "../cluster/cluster.ts";
 import { randomId } from "../world/random.ts";
-import { Links, type LinksHost } from "../link/links.ts";
-import type { NodeCertificates } from "../link/handshake/node_certificates.ts";
 import { RemoteWatches } from "../link/remote_watches.ts";
-import type { Transport } from "../transport.ts";
-import type { Authentication } from "./node/authentication.ts";
+import type { MakeNetwork, Network } from "./network.ts";
 import { LocalNode } from "./node/local_node.ts";
-import { nodeLinksHost } from "./node/node_links.ts";
 import type { SystemOptions } from "./options/system_options.ts";
 import { RefTable } from "./node/ref_table.ts";
 import { RemoteAccess } from "./node/remote_access.ts";
@@ -28,32 +23,27 @@ import { observe, type ObservedNode, SystemActor } from "./system_actor.ts";
 import type { OtherThreads, ThreadParts } from "./workers/other_threads.ts";
 
 /** What a node is made from. */
-export interface NodePlan {
+export interface NodePlan<N extends Network> {
   readonly options: SystemOptions;
-  readonly transport: Transport;
-  /** `undefined` without a passphrase: every host that reaches the node can call its actors. */
-  readonly authentication: Authentication | undefined;
+  readonly network: MakeNetwork<N>;
   readonly threads: OtherThreads;
   /** The system that actors see in their context. */
   readonly system: ThreadParts["system"];
 }
 
 /** Makes the parts of a node. None of them listens or dials yet. */
-export class NodeParts {
+export class NodeParts<N extends Network = Network> {
   readonly node: LocalNode;
   readonly spawning: Spawning;
   readonly refs: RefTable;
-  /** What the links use of the node. */
-  readonly host: LinksHost;
-  readonly links: Links;
-  readonly cluster: Cluster;
   readonly watches: RemoteWatches;
-  /** `undefined` if links are not encrypted. */
-  readonly certificates: NodeCertificates | undefined;
+  readonly network: N;
+  readonly links: N["links"];
+  readonly cluster: N["cluster"];
   readonly #observed: ObservedNode;
 
-  constructor(plan: NodePlan) {
-    const { options, transport, authentication, threads, system } = plan;
+  constructor(plan: NodePlan<N>) {
+    const { options, network, threads, system } = plan;
     const node = this.node = this.#localNode(plan);
     const spawning = this.spawning = new Spawning(node);
     const members = () => this.cluster.members();
@@ -68,34 +58,13 @@ export class NodeParts {
       () => threads.remoteTargetNode(side),
       (actor) => threads.targetOf(actor),
     );
-    this.certificates = authentication?.certificatesOf(node.nodeId);
-    this.host = nodeLinksHost({
-      node,
-      refs,
-      watches,
-      transport,
-      sendsStacks: options.sendStacks,
-      clusterName: options.cluster,
-      proofs: authentication?.proofs,
-      certificates: this.certificates,
-      addressee: (actorId) => threads.addressee(actorId),
-      cluster: () => this.cluster,
-    });
-    this.links = new Links(this.host);
-    const cluster = this.cluster = new Cluster({
-      node,
-      links: this.links,
-      random: options.random,
-      settings: options.gossip,
-      actors: () => node.size,
-      onGone: (nodeId) => watches.nodeGone(nodeId),
-      ...(options.role !== undefined && { role: options.role }),
-      ...(threads.view !== undefined && { view: threads.view }),
-    });
+    const { links, cluster } = this.network = network({ options, node, refs, watches, threads });
+    this.links = links;
+    this.cluster = cluster;
     threads.open({ node, refs, spawning, cluster, options, system });
   }
 
-  #localNode({ options, threads, system }: NodePlan): LocalNode {
+  #localNode({ options, threads, system }: NodePlan<N>): LocalNode {
     const { clock, logger, limits, random, zeroCopy, isolate, callTimeoutMs } = options;
     return new LocalNode({
       nodeId: threads.nodeId ?? randomId(random),

@@ -18,7 +18,6 @@ import {
 import { currentEnvelope, runAcrossTurns } from "../actor/context.ts";
 import { cellOptionsOf, checkPlacement } from "../actor/spawn_options.ts";
 import type { NodeId } from "../address.ts";
-import type { Cluster } from "../cluster/cluster.ts";
 import { isPulsingError, type PulsingError, PulsingRuntimeError } from "../errors.ts";
 import type { LocalNode } from "./node/local_node.ts";
 import { isActorGone } from "./resolving/named_target.ts";
@@ -33,6 +32,7 @@ import type { Resolver } from "./resolving/resolver.ts";
 import type { AnyClassSpawnOptions } from "./spawning.ts";
 import type { OtherThreads } from "./workers/other_threads.ts";
 import type { SpawnRequest } from "./system_actor.ts";
+import type { NodeCluster } from "./network.ts";
 
 /** How many nodes an error message lists at most. */
 const SHOWN_NODES = 8;
@@ -41,11 +41,11 @@ const SHOWN_NODES = 8;
 export class Placement {
   readonly #node: LocalNode;
   readonly #resolver: Resolver;
-  readonly #cluster: Cluster;
+  readonly #cluster: NodeCluster;
   readonly #threads: OtherThreads;
   readonly #recentSpawns = new Map<NodeId, RecentSpawns>();
 
-  constructor(node: LocalNode, resolver: Resolver, cluster: Cluster, threads: OtherThreads) {
+  constructor(node: LocalNode, resolver: Resolver, cluster: NodeCluster, threads: OtherThreads) {
     this.#node = node;
     this.#resolver = resolver;
     this.#cluster = cluster;

@@ -50,6 +50,11 @@
  */
 
 import "../../mod.ts"; // registers queues, topics and workers, which the nodes would lack otherwise
+import * as network from "../system/network/cluster_network.ts";
+import { networkCode } from "../system/network/network_code.ts";
+
+// A node that starts on a manual clock must not wait for an import, which takes real time.
+networkCode.loaded = network;
 
 export { ManualClock, type ManualClockOptions } from "./time/manual_clock.ts";
 export { TestCluster } from "./test_cluster.ts";

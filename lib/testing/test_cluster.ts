@@ -7,6 +7,7 @@
 import type { Environment } from "../world/environment.ts";
 import { loadCryptography } from "../link/handshake/passphrase_proofs.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
+import { networkCode } from "../system/network/network_code.ts";
 import { loadServices } from "../system/services/lazy_services.ts";
 import { checkCount } from "./arguments.ts";
 import type { ClusterNode } from "./cluster_node.ts";
@@ -121,7 +122,11 @@ export class TestCluster implements AsyncDisposable {
     const cluster = new TestCluster(options);
     if (checkCount("size", size, 0) > 0) checkSeeds(options);
     // Loading code takes real time. During the run that would make equal seeds differ.
-    await Promise.all([loadServices(), options.passphrase && loadCryptography()]);
+    await Promise.all([
+      networkCode.load(),
+      loadServices(),
+      options.passphrase && loadCryptography(),
+    ]);
     try {
       const started = Array.from({ length: size }, () => cluster.#nodes.add().start());
       await cluster.run(Promise.all(started));

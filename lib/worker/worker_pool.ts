@@ -9,25 +9,17 @@
 import { outsideCalls } from "../actor/context.ts";
 import type { ActorId } from "../address.ts";
 import { type Clock, endsWithin } from "../world/clock.ts";
-import { asError, PulsingRuntimeError } from "../errors.ts";
+import { asError } from "../errors.ts";
 import type { Limits } from "../limits.ts";
 import type { Logger } from "../world/logger.ts";
-import type { Random } from "../world/random.ts";
 import type { LinkHost } from "../link/link_host.ts";
 import { CurrentActor } from "./current_actor.ts";
 import { PoolThreads } from "./pool_threads.ts";
 import { PoolWorker, type RelayedActor } from "./pool_worker.ts";
+import { allStuck, cannotStart, shutDown } from "./start_errors.ts";
 import { linkThreads } from "./thread_link.ts";
 import { chooseWorker } from "./worker_choice.ts";
-import {
-  MAX_WORKERS,
-  newActorId,
-  newNodePrefix,
-  placedPrefix,
-  type WorkerId,
-  workerId,
-  workerIdIn,
-} from "./worker_id.ts";
+import { MAX_WORKERS, type WorkerId, workerId, workerIdIn } from "./worker_id.ts";
 import { WorkerMonitor } from "./worker_monitor.ts";
 import type { ThreadEnd, WorkerLauncher, WorkerSettings, WorkerThread } from "../worker_thread.ts";
 
@@ -39,11 +31,10 @@ export interface WorkerPoolHost {
   readonly clock: Clock;
   readonly limits: Limits;
   readonly logger: Logger;
-  readonly random: Random;
+  /** What the ids of all workers of the node begin with. */
+  readonly nodePrefix: string;
   /** The most workers; `undefined`: one less than the machine has cores. */
   readonly max: number | undefined;
-  /** URL of the module that runs in a worker. */
-  readonly main: string;
   /** Loads the code that starts threads. */
   launcher(): Promise<WorkerLauncher>;
   /** The settings of a new worker. */
@@ -72,7 +63,7 @@ export class WorkerPool {
 
   constructor(host: WorkerPoolHost) {
     this.#host = host;
-    this.#nodePrefix = newNodePrefix(host.random);
+    this.#nodePrefix = host.nodePrefix;
     const { clock, limits, logger, labelOf } = host;
     this.#threads = new PoolThreads({ logger, labelOf });
     this.#monitor = new WorkerMonitor({
@@ -93,11 +84,6 @@ export class WorkerPool {
   /** How many workers were given up and still compute; they have no actors. */
   get givenUp(): number {
     return this.#threads.givenUp;
-  }
-
-  /** A new id for an actor that the node places in a worker. */
-  placedId(): ActorId {
-    return newActorId(placedPrefix(this.#nodePrefix), this.#host.random);
   }
 
   /**
@@ -255,35 +241,13 @@ export class WorkerPool {
   }
 
   #launch(launcher: WorkerLauncher, id: WorkerId, current: CurrentActor): WorkerThread {
-    const { main, settings } = this.#host;
+    const { settings } = this.#host;
     try {
       if (this.#started > MAX_WORKERS) throw new RangeError("Cannot number worker: too many were");
       const onEnd = (end: ThreadEnd) => this.#threads.ended(id, end);
-      return launcher.launch(main, settings(id, current.memory), onEnd);
+      return launcher.launch(settings(id, current.memory), onEnd);
     } catch (error) {
       throw cannotStart(asError(error));
     }
   }
-}
-
-/** The error for a worker that could not be started. */
-export function cannotStart(cause: Error): PulsingRuntimeError {
-  return new PulsingRuntimeError(
-    `Cannot start worker: ${cause.message}; on Deno it needs --allow-read for its modules`,
-    { kind: "spawn-failed", cause },
-  );
-}
-
-function allStuck(count: number): PulsingRuntimeError {
-  return new PulsingRuntimeError(
-    `Cannot start worker: all ${count} compute for actors that were killed, end such loops or ` +
-      "restart the process, or raise limits.maxStuckWorkers",
-    { kind: "limit-exceeded", retryable: true },
-  );
-}
-
-function shutDown(): PulsingRuntimeError {
-  return new PulsingRuntimeError("Cannot start worker: the system is shut down", {
-    kind: "shutdown",
-  });
 }

@@ -4,7 +4,6 @@
  * @module
  */
 
-import process from "node:process";
 import type { Readable } from "node:stream";
 
 /** Where the chunks of a stream come from. */
@@ -32,7 +31,7 @@ export function hasNodeReader(stream: Readable): boolean {
  */
 export function makeNodeReadable(source: ChunkSource, objectMode: boolean): Readable {
   // Loaded at the first use, since most programs need no such stream.
-  const { Readable } = process.getBuiltinModule("node:stream");
+  const { Readable } = globalThis.process.getBuiltinModule("node:stream");
   return new Readable({
     objectMode,
     highWaterMark: 1,

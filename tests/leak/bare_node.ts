@@ -21,6 +21,7 @@ import {
 import type { PassphraseProofs } from "../../lib/link/handshake/passphrase_proofs.ts";
 import type { NodeCertificates } from "../../lib/link/handshake/node_certificates.ts";
 import type { ActorSystem } from "../../lib/system/actor_system.ts";
+import { ClusterNetwork } from "../../lib/system/network/cluster_network.ts";
 import { NodeParts } from "../../lib/system/node_parts.ts";
 import { resolveOptions } from "../../lib/system/options/system_options.ts";
 import { Workers } from "../../lib/system/workers/workers.ts";
@@ -41,16 +42,17 @@ export interface BareNodeOptions {
 const NO_SYSTEM = {} as ActorSystem; // only workers use it
 
 /** One node with its parts in reach. */
-export class BareNode extends NodeParts implements AsyncDisposable {
+export class BareNode extends NodeParts<ClusterNetwork> implements AsyncDisposable {
+  readonly host: ClusterNetwork["host"] = this.network.host;
   readonly #transport: Transport;
   #listener: Listener | undefined = undefined;
 
   constructor(options: BareNodeOptions) {
     const { transport, proofs, certificates, logger = silentLogger, ...said } = options;
+    const authentication = proofs && { proofs, certificatesOf: () => certificates };
     super({
       options: resolveOptions({ ...said, logger, cluster: "leak" }),
-      transport,
-      authentication: proofs && { proofs, certificatesOf: () => certificates },
+      network: (parts) => new ClusterNetwork(parts, { transport, authentication }),
       threads: new Workers(),
       system: NO_SYSTEM,
     });

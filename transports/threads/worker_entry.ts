@@ -5,12 +5,15 @@
  * thread that does not listen yet may be lost; on Bun, a thread receives nothing while a top level
  * awaits.
  *
+ * The launcher imports this module too, only for its URL. That makes the code of workers visible to
+ * caches and compilers, and the URL is right whatever they have renamed the file to.
+ *
  * @module
  */
 
-import process from "node:process";
 import { type MessagePort, parentPort, workerData } from "node:worker_threads";
-import type { PeerSide, WorkerHost, WorkerMain } from "../../lib/worker_thread.ts";
+import type { PeerSide, WorkerHost } from "../../lib/worker_thread.ts";
+import { loadOutsideCalls } from "../../lib/world/async_scope.ts";
 import { PortConnection } from "./message_port.ts";
 import type { WorkerStart } from "./worker_launch.ts";
 
@@ -23,20 +26,27 @@ interface Channel {
 
 type TakeChannel = Parameters<WorkerHost["onLink"]>[0];
 
-const { main, settings, port } = workerData as WorkerStart; // set by `worker_launch.ts`
-let takeChannel: TakeChannel | undefined;
+/** Where this module is. */
+export const ENTRY_URL: string = import.meta.url;
 
-parentPort?.on("message", (message: "probe" | Channel) => {
-  if (message === "probe") return parentPort?.postMessage("alive");
-  const { workerId, side } = message;
-  takeChannel?.(workerId, new PortConnection(message.port, `worker ${workerId}`), side);
-});
+if (workerData?.pulsingEntry === ENTRY_URL) runWorker(workerData);
 
-const host: WorkerHost = {
-  connection: new PortConnection(port, "process"),
-  onLink: (take) => takeChannel = take,
-  end: () => process.exit(0),
-};
+function runWorker({ settings, port }: WorkerStart): void {
+  let takeChannel: TakeChannel | undefined;
 
-// If this fails, the unhandled rejection ends the thread, and the process gets the error.
-void import(main).then(({ beginWorker }: WorkerMain) => beginWorker(settings, host));
+  parentPort?.on("message", (message: "probe" | Channel) => {
+    if (message === "probe") return parentPort?.postMessage("alive");
+    const { workerId, side } = message;
+    takeChannel?.(workerId, new PortConnection(message.port, `worker ${workerId}`), side);
+  });
+
+  const host: WorkerHost = {
+    connection: new PortConnection(port, "process"),
+    onLink: (take) => takeChannel = take,
+    end: () => globalThis.process.exit(0),
+  };
+
+  // If this fails, the unhandled rejection ends the thread, and the process gets the error.
+  void loadOutsideCalls(() => import("../../lib/system/workers/worker_system.ts"))
+    .then(({ beginWorker }) => beginWorker(settings, host));
+}

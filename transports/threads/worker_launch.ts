@@ -1,5 +1,5 @@
 /**
- * Starts worker threads with `node:worker_threads`, on both runtimes.
+ * Starts worker threads with `node:worker_threads`, on all runtimes.
  *
  * The threads and their ports do not keep the process alive. While a call to a worker is pending, a
  * timer of the worker pool does.
@@ -17,12 +17,13 @@ import type {
   WorkerThread,
 } from "../../lib/worker_thread.ts";
 import { PortConnection } from "./message_port.ts";
-
-const ENTRY = new URL("./worker_entry.ts", import.meta.url);
+import { startUrl } from "./start_url.ts";
+import { ENTRY_URL } from "./worker_entry.ts";
 
 /** What a thread is started with. */
 export interface WorkerStart {
-  readonly main: string;
+  /** Tells the entry module that it is the one to run, and not imported by another program. */
+  readonly pulsingEntry: string;
   readonly settings: WorkerSettings;
   readonly port: MessagePort;
 }
@@ -32,8 +33,8 @@ export function workerLauncher(): WorkerLauncher {
   return {
     cores: navigator.hardwareConcurrency,
     // On Deno 2.9, terminate() returns, but a thread that computes goes on and takes a core.
-    endsBusyThreads: "Bun" in globalThis,
-    launch: (main, settings, onEnd) => new Thread(main, settings, onEnd),
+    endsBusyThreads: !("Deno" in globalThis),
+    launch: (settings, onEnd) => new Thread(settings, onEnd),
     join,
   };
 }
@@ -43,10 +44,11 @@ class Thread implements WorkerThread {
   readonly #worker: Worker;
   #answers: (() => void)[] = [];
 
-  constructor(main: string, settings: WorkerSettings, onEnd: (end: ThreadEnd) => void) {
+  constructor(settings: WorkerSettings, onEnd: (end: ThreadEnd) => void) {
+    const url = startUrl(ENTRY_URL);
     const { port1, port2 } = new MessageChannel();
-    const workerData = { main, settings, port: port2 };
-    const worker = new Worker(ENTRY, {
+    const workerData: WorkerStart = { pulsingEntry: ENTRY_URL, settings, port: port2 };
+    const worker = new Worker(url, {
       name: `pulsing ${settings.workerId}`,
       workerData,
       transferList: [port2],

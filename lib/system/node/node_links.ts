@@ -5,7 +5,6 @@
  */
 
 import type { ActorId } from "../../address.ts";
-import type { Cluster } from "../../cluster/cluster.ts";
 import { RateLimitedWarnings } from "../../world/rate_limited_warnings.ts";
 import type { PassphraseProofs } from "../../link/handshake/passphrase_proofs.ts";
 import { FEATURES, type Introduction, PROTOCOL } from "../../link/handshake/handshake.ts";
@@ -18,6 +17,7 @@ import { SlabPool } from "../../link/frames/slab_pool.ts";
 import type { Transport } from "../../transport.ts";
 import type { LocalNode } from "./local_node.ts";
 import type { RefTable } from "./ref_table.ts";
+import type { NodeCluster } from "../network.ts";
 
 /** The parts of a node that its links use. */
 export interface LinkedParts {
@@ -35,7 +35,7 @@ export interface LinkedParts {
   /** Finds the receiver of messages for an actor in another thread of the process. */
   readonly addressee?: (actorId: ActorId) => Addressee | undefined;
   /** Returns the cluster. A function, because the cluster is made after the links. */
-  cluster(): Cluster;
+  cluster(): NodeCluster;
 }
 
 /** Implements what links need of their node, with the parts of the node. */
@@ -104,6 +104,6 @@ export function nodeLinksHost(parts: LinkedParts): LinksHost {
   };
 }
 
-function roleOf({ role }: Cluster): Pick<Introduction, "role"> {
+function roleOf({ role }: NodeCluster): Pick<Introduction, "role"> {
   return role === undefined ? {} : { role };
 }

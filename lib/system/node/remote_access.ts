@@ -11,10 +11,10 @@ import type { Watcher } from "../../actor/death_watch.ts";
 import type { Clock } from "../../world/clock.ts";
 import type { Random } from "../../world/random.ts";
 import type { Link } from "../../link/link.ts";
-import type { Links } from "../../link/links.ts";
 import type { RemoteActor, RemoteTargetNode } from "../../link/calls/remote_target.ts";
 import type { RemoteWatches } from "../../link/remote_watches.ts";
 import type { LocalNode } from "./local_node.ts";
+import type { NodeLinks } from "../network.ts";
 
 /** Gives remote references access to the parts of their node. */
 export class RemoteAccess implements RemoteTargetNode {
@@ -22,11 +22,11 @@ export class RemoteAccess implements RemoteTargetNode {
   readonly random: Random;
   readonly #node: LocalNode;
   readonly #watches: RemoteWatches;
-  readonly #getLinks: () => Links;
-  #cachedLinks: Links | undefined = undefined;
+  readonly #getLinks: () => NodeLinks;
+  #cachedLinks: NodeLinks | undefined = undefined;
 
   /** @param links Called at the first use, because the links are made after the references. */
-  constructor(node: LocalNode, watches: RemoteWatches, links: () => Links) {
+  constructor(node: LocalNode, watches: RemoteWatches, links: () => NodeLinks) {
     this.#node = node;
     this.clock = node.clock;
     this.random = node.random;
@@ -66,7 +66,7 @@ export class RemoteAccess implements RemoteTargetNode {
     this.#watches.unwatch(actor, watcher);
   }
 
-  get #links(): Links {
+  get #links(): NodeLinks {
     return this.#cachedLinks ??= this.#getLinks();
   }
 }

@@ -7,7 +7,6 @@
 import { ActorRef, type ActorTarget } from "../../actor/actor_ref.ts";
 import type { CallOptions } from "../../actor/calls/call_options.ts";
 import { type ActorId, type ActorPath, type NodeId, SYSTEM_ACTOR_PATH } from "../../address.ts";
-import type { Cluster } from "../../cluster/cluster.ts";
 import type { LocatedActor, ResolveRequest } from "../../cluster/name_lookup.ts";
 import { type Candidate, RandomPolicy, RoundRobinPolicy } from "../../cluster/policies/policies.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
@@ -20,6 +19,7 @@ import type { RefTable } from "../node/ref_table.ts";
 import { type InstanceEvent, type InstanceSource, subscribe } from "./subscription.ts";
 import { namedPlaceOf, placeOf } from "./place.ts";
 import { WaitingCalls } from "./waiting_calls.ts";
+import type { NodeCluster } from "../network.ts";
 
 /** An actor of a name, with the fields that policies use. */
 export type Choice = RemoteActor & Candidate;
@@ -28,7 +28,7 @@ export type Choice = RemoteActor & Candidate;
 export class Resolver implements Resolving {
   readonly #node: LocalNode;
   readonly #refs: RefTable;
-  readonly #cluster: Cluster;
+  readonly #cluster: NodeCluster;
   readonly #isInOtherThread: (actorId: ActorId) => Promise<boolean>;
   /** The calls that wait until an actor has their name. */
   readonly waitingCalls: WaitingCalls;
@@ -38,7 +38,7 @@ export class Resolver implements Resolving {
   constructor(
     node: LocalNode,
     refs: RefTable,
-    cluster: Cluster,
+    cluster: NodeCluster,
     isInOtherThread: (actorId: ActorId) => Promise<boolean> = () => Promise.resolve(false),
   ) {
     this.#isInOtherThread = isInOtherThread;

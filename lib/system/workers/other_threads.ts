@@ -13,7 +13,6 @@ import type { ActorCell } from "../../actor/cell/actor_cell.ts";
 import type { Metadata } from "../../actor/metadata.ts";
 import type { SpawnCellOptions, SpawnedClass } from "../../actor/spawn_options.ts";
 import type { ActorId, NodeId } from "../../address.ts";
-import type { Cluster } from "../../cluster/cluster.ts";
 import type { ClusterView } from "../../cluster/views/cluster_view.ts";
 import type { Link } from "../../link/link.ts";
 import type { Addressee } from "../../link/link_host.ts";
@@ -24,13 +23,14 @@ import type { RefTable } from "../node/ref_table.ts";
 import type { ActorSystem } from "../actor_system.ts";
 import type { SystemOptions } from "../options/system_options.ts";
 import type { AnyClassSpawnOptions, Spawning } from "../spawning.ts";
+import type { NodeCluster } from "../network.ts";
 
 /** The parts of a system that its other threads use. */
 export interface ThreadParts {
   readonly node: LocalNode;
   readonly refs: RefTable;
   readonly spawning: Spawning;
-  readonly cluster: Cluster;
+  readonly cluster: NodeCluster;
   readonly options: SystemOptions;
   /** Stops and kills actors in any thread of the node. */
   readonly system: ActorSystem;

@@ -12,6 +12,7 @@ import { RelayBody, type StartedInstance } from "../../worker/relay_body.ts";
 import type { ForwardedOrder, NodeRequests, Reservation } from "../../worker/worker_requests.ts";
 import type { ThreadParts } from "./other_threads.ts";
 import type { Workers } from "./workers.ts";
+import type { WorkerPool } from "../../worker/worker_pool.ts";
 
 /** A named actor that starts in the worker, while its cell on the node waits for it. */
 interface StartingActor {
@@ -24,12 +25,14 @@ interface StartingActor {
 export class WorkerRequestHandler {
   readonly methods: NodeRequests & Readonly<Record<string, (...args: never[]) => unknown>>;
   readonly #workers: Workers;
+  readonly #pool: WorkerPool;
   readonly #parts: ThreadParts;
   readonly #worker: PoolWorker;
   readonly #starting = new Map<ActorId, StartingActor>();
 
-  constructor(workers: Workers, parts: ThreadParts, worker: PoolWorker) {
+  constructor(workers: Workers, pool: WorkerPool, parts: ThreadParts, worker: PoolWorker) {
     this.#workers = workers;
+    this.#pool = pool;
     this.#parts = parts;
     this.#worker = worker;
     const { node, system, options: { logger } } = parts;
@@ -39,7 +42,7 @@ export class WorkerRequestHandler {
       release: (actorId) => this.#starting.get(actorId)?.instance.reject(notStarted()),
       spawnInWorker: (order) => this.#spawnInWorker(order),
       locate: (actorId) => this.#locate(actorId),
-      connect: (workerId) => this.#workers.pool.connect(this.#worker, workerId),
+      connect: (workerId) => this.#pool.connect(this.#worker, workerId),
       has: (actorId) =>
         (node.cellWithId(actorId) ?? this.#workers.addressee(actorId)) !== undefined,
       stop: (name) => system.stop(name),

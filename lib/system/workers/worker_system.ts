@@ -12,6 +12,8 @@ import type { Transport } from "../../transport.ts";
 import type { WorkerHost, WorkerSettings } from "../../worker_thread.ts";
 import { ActorSystem } from "../actor_system.ts";
 import { setWorkerSystem } from "../global.ts";
+import type { NetworkParts } from "../network.ts";
+import { ClusterNetwork } from "../network/cluster_network.ts";
 import { resolveOptions } from "../options/system_options.ts";
 import { ParentNode } from "./parent_node.ts";
 
@@ -24,7 +26,9 @@ export function beginWorker(settings: WorkerSettings, host: WorkerHost): void {
     ...{ limits, isolate, zeroCopy, logger },
     ...(callTimeoutMs !== undefined && { callTimeoutMs }),
   });
-  setWorkerSystem(new ActorSystem(options, NO_TRANSPORT, () => {}, undefined, parent));
+  const access = { transport: NO_TRANSPORT, authentication: undefined };
+  const network = (parts: NetworkParts) => new ClusterNetwork(parts, access);
+  setWorkerSystem(new ActorSystem(options, network, () => {}, parent));
   parent.connect();
 }
 

@@ -12,34 +12,33 @@ import { StoppedTarget } from "../../actor/cell/stopped_target.ts";
 import { type ActorId, isId, type NodeId } from "../../address.ts";
 import { endsWithin, systemClock, type Timer } from "../../world/clock.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
-import { readCaller } from "../../link/calls/caller_text.ts";
 import type { Link } from "../../link/link.ts";
-import type { Addressee, LinkHost } from "../../link/link_host.ts";
+import type { Addressee } from "../../link/link_host.ts";
 import {
   type RemoteActor,
   RemoteTarget,
   type RemoteTargetNode,
 } from "../../link/calls/remote_target.ts";
-import { ViewFeed } from "../../worker/view_feed.ts";
 import type { PoolWorker, RelayedActor } from "../../worker/pool_worker.ts";
-import { ThreadService } from "../../worker/thread_service.ts";
-import { RelayBody, type RelayHost, type StartedInstance } from "../../worker/relay_body.ts";
-import { cannotStart, WorkerPool } from "../../worker/worker_pool.ts";
-import { SERVICE, type SpawnOrder } from "../../worker/worker_requests.ts";
-import { workerLauncher } from "./default_launcher.ts";
+import { RelayBody, type RelayHost } from "../../worker/relay_body.ts";
+import { newActorId, newNodePrefix, placedPrefix } from "../../worker/worker_id.ts";
+import type { WorkerPool } from "../../worker/worker_pool.ts";
+import { shutDown } from "../../worker/start_errors.ts";
+import { LateModule } from "../../world/late_module.ts";
+import type { SpawnOrder } from "../../worker/worker_requests.ts";
 import type { ShutdownDeadline } from "../node/shutdown_deadline.ts";
 import type { AnyClassSpawnOptions } from "../spawning.ts";
-import { threadHost } from "./thread_host.ts";
-import { WorkerRequestHandler } from "./worker_request_handler.ts";
 import type { OtherThreads, ThreadParts, WorkerCounts } from "./other_threads.ts";
+import type { NodePool } from "./node_pool.ts";
 
-const MAIN = new URL("./worker_system.ts", import.meta.url).href;
+const poolCode = new LateModule(() => import("./node_pool.ts"));
 
-/** Ties the system of a node to its workers; makes nothing until an actor is placed in one. */
+/** Ties the system of a node to its workers; loads nothing until an actor is placed in one. */
 export class Workers implements OtherThreads {
   #openParts: ThreadParts | undefined = undefined;
-  #openPool: WorkerPool | undefined = undefined;
-  #openFeed: ViewFeed | undefined = undefined;
+  #nodePool: NodePool | undefined = undefined;
+  #drawnPrefix: string | undefined = undefined;
+  #isShuttingDown = false;
   #shutdownTimers: readonly Timer[] = [];
 
   /** The running workers. */
@@ -64,12 +63,12 @@ export class Workers implements OtherThreads {
 
   onNamed(cell: ActorCell, metadata: Metadata): void {
     this.#parts.cluster.register(cell, metadata);
-    this.#openFeed?.changed(cell.path);
+    this.#nodePool?.feed.changed(cell.path);
   }
 
   onReleased(cell: ActorCell): void {
     this.#parts.cluster.unregister(cell);
-    this.#openFeed?.changed(cell.path);
+    this.#nodePool?.feed.changed(cell.path);
   }
 
   remoteTargetNode(own: RemoteTargetNode): RemoteTargetNode {
@@ -99,14 +98,14 @@ export class Workers implements OtherThreads {
     // The cell in the worker decides about restarts after errors, this one after the loss of a
     // worker.
     const onlyLoss = supervision && { ...supervision, restartOn: () => false };
-    const start = (id: ActorId, actor: RelayedActor, signal: AbortSignal) =>
-      this.#start(id, actor, signal, order);
+    const start = async (id: ActorId, actor: RelayedActor, signal: AbortSignal) =>
+      await (this.#nodePool ?? await this.#open()).start(id, actor, signal, order);
     const { node } = this.#parts;
     if (node.clock !== systemClock) throw hasOwnClock(node.nodeId);
     const spawned = node.spawn(
       () => new RelayBody({ ...this.relayHost, start }),
       { ...cellOptions, supervision: onlyLoss },
-      this.pool.placedId(),
+      newActorId(placedPrefix(this.#nodePrefix), node.random),
     );
     return (await spawned).ref;
   }
@@ -142,6 +141,7 @@ export class Workers implements OtherThreads {
   }
 
   beginShutdown({ hookMs, workerMs }: ShutdownDeadline): void {
+    this.#isShuttingDown = true;
     const pool = this.#openPool;
     if (pool === undefined) return;
     const { clock } = this.#parts.node;
@@ -160,11 +160,6 @@ export class Workers implements OtherThreads {
     });
   }
 
-  /** The pool, made on first use. */
-  get pool(): WorkerPool {
-    return this.#openPool ??= this.#makePool();
-  }
-
   /** What each {@link RelayBody} needs from the node. */
   get relayHost(): Omit<RelayHost, "start"> {
     const { node } = this.#parts;
@@ -174,62 +169,23 @@ export class Workers implements OtherThreads {
     };
   }
 
+  get #openPool(): WorkerPool | undefined {
+    return this.#nodePool?.pool;
+  }
+
+  get #nodePrefix(): string {
+    return this.#drawnPrefix ??= newNodePrefix(this.#parts.node.random);
+  }
+
   get #parts(): ThreadParts {
     return this.#openParts as ThreadParts; // `open` is called before anything else
   }
 
-  #makePool(): WorkerPool {
-    const { node, cluster, options } = this.#parts;
-    const feed = this.#openFeed = new ViewFeed(node.clock, cluster);
-    const { nodeId, clock, limits, logger, random } = node;
-    return new WorkerPool({
-      clock,
-      limits,
-      logger,
-      random,
-      max: options.workers,
-      main: MAIN,
-      launcher: workerLauncher,
-      settings: (workerId, currentActor) => {
-        const { isolate, zeroCopy, callTimeoutMs } = options;
-        const { address } = node;
-        const ofNode = { nodeId, address, limits, isolate, zeroCopy, callTimeoutMs };
-        return { workerId, currentActor, ...ofNode };
-      },
-      linkHost: (worker) => this.#linkHost(worker),
-      labelOf: (actorId) => node.cellWithId(actorId)?.label ?? actorId,
-      onUp: (worker) => feed.attach(worker.link),
-      onDown: (worker) => feed.detach(worker.link),
-    });
-  }
-
-  async #start(
-    actorId: ActorId,
-    actor: RelayedActor,
-    signal: AbortSignal,
-    order: SpawnOrder,
-  ): Promise<StartedInstance> {
-    const worker = await this.pool.assign(actorId, actor, signal);
-    // At once, so that the next actor does not get a worker that computes for this one.
-    const kill = () => {
-      worker.relayed.delete(actorId);
-      worker.kill(actorId); // it may have started meanwhile
-    };
-    try {
-      const { node } = this.#parts;
-      if (node.cellWithId(actorId)?.waits !== undefined) { // it shows now whether it is awaited
-        await new Promise<void>((resolve) => node.clock.defer(resolve));
-      }
-      signal.throwIfAborted();
-      signal.addEventListener("abort", kill);
-      const metadata = await worker.ask("spawn", [actorId, order], { signal });
-      return { worker, metadata };
-    } catch (error) {
-      worker.relayed.delete(actorId);
-      throw worker.hasStarted || signal.aborted ? error : cannotStart(causeOf(error));
-    } finally {
-      signal.removeEventListener("abort", kill);
-    }
+  /** Loads the code of the pool and makes it. */
+  async #open(): Promise<NodePool> {
+    const { NodePool } = await poolCode.load();
+    if (this.#isShuttingDown) throw shutDown();
+    return this.#nodePool ??= new NodePool(this, this.#parts, this.#nodePrefix);
   }
 
   /** What references to the actors that were spawned in a worker use. */
@@ -252,31 +208,6 @@ export class Workers implements OtherThreads {
       watch: (actor, watcher) => worker.watches.watch(actor, watcher),
       unwatch: (actor, watcher) => worker.watches.unwatch(actor, watcher),
     };
-  }
-
-  #linkHost(worker: PoolWorker): LinkHost {
-    const { node, refs } = this.#parts;
-    let service: ThreadService | undefined;
-    const handler = () =>
-      service ??= new ThreadService(new WorkerRequestHandler(this, this.#parts, worker).methods);
-    return {
-      ...threadHost(node, refs),
-      cellWithId: (target) => target === SERVICE ? handler() : this.#targetNamed(target),
-      onTerminated: (_link, end) => worker.terminated(end),
-      onControl: () => {}, // a worker sends no cluster messages
-      onDown: (_link, error) => this.#openPool?.linkDown(worker, error),
-    };
-  }
-
-  /** Finds the target of a message from a worker; for other nodes it names the address as well. */
-  #targetNamed(target: string): Addressee | undefined {
-    const known = this.#parts.node.cellWithId(target);
-    if (known !== undefined || isId(target)) return known ?? this.addressee(target);
-    const record = readCaller(target);
-    if (record === undefined) return undefined;
-    const { actorId, nodeId, path, address } = record;
-    const found = this.#parts.refs.refTo({ actorId, nodeId, path, address, className: undefined });
-    return found.target instanceof RemoteTarget ? found.target : undefined;
   }
 }
 
@@ -309,9 +240,4 @@ function hasOwnClock(nodeId: NodeId): PulsingRuntimeError {
     "Cannot spawn actor in a worker: its system has a clock of its own, which a thread cannot share",
     { kind: "unsupported", nodeId },
   );
-}
-
-function causeOf(error: unknown): Error {
-  if (error instanceof PulsingRuntimeError && error.cause instanceof Error) return error.cause;
-  return error instanceof Error ? error : new Error(String(error));
 }

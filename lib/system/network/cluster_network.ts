@@ -1,0 +1,148 @@
+/**
+ * The network of a node with an address: its port, its links and its part in the cluster.
+ *
+ * @module
+ */
+
+import { isLoopbackHost, parseHostPort } from "../../address.ts";
+import { Cluster } from "../../cluster/cluster.ts";
+import { Links, type LinksHost } from "../../link/links.ts";
+import type { Listener } from "../../transport.ts";
+import type { MeetingPoint } from "../meeting_point.ts";
+import { MeetingPointClient, meetNode } from "../meeting_point_client.ts";
+import type { Network, NetworkAccess, NetworkParts, NodeCluster } from "../network.ts";
+import { answerHttp, type NodeState, type Readiness } from "../node/http_endpoints.ts";
+import type { LocalNode } from "../node/local_node.ts";
+import { nodeLinksHost } from "../node/node_links.ts";
+import type { SystemOptions } from "../options/system_options.ts";
+
+export { createAuthentication } from "../node/authentication.ts";
+
+/** Listens, joins, and keeps the node linked to the other members. */
+export class ClusterNetwork implements Network {
+  readonly node: LocalNode;
+  /** What the links use of the node. */
+  readonly host: LinksHost;
+  readonly links: Links;
+  readonly cluster: Cluster;
+  readonly #options: SystemOptions;
+  #listener: Listener | undefined = undefined;
+  #meetingPoint: MeetingPointClient | undefined = undefined;
+
+  constructor(parts: NetworkParts, access: NetworkAccess) {
+    const { options, node, watches, threads } = parts;
+    this.node = node;
+    this.#options = options;
+    this.host = linksHost(parts, access, () => this.cluster);
+    this.links = new Links(this.host);
+    this.cluster = new Cluster({
+      node,
+      links: this.links,
+      random: options.random,
+      settings: options.gossip,
+      actors: () => node.size,
+      onGone: (nodeId) => watches.nodeGone(nodeId),
+      ...(options.role !== undefined && { role: options.role }),
+      ...(threads.view !== undefined && { view: threads.view }),
+    });
+  }
+
+  async listen(readiness: () => Readiness): Promise<void> {
+    const { addr, advertise, limits } = this.#options;
+    if (addr === undefined) return;
+    const { node, links, cluster, host: { transport, certificates } } = this;
+    // Made before it is needed: a failure is to fail the start, not the first link.
+    if (certificates !== undefined) await certificates.current();
+    const listener = this.#listener = await transport.listen({
+      address: addr,
+      accept: (connection) => links.accept(connection),
+      http: (request) => answerHttp(request, { ...this.#state(), readiness: readiness() }),
+      handshakeTimeoutMs: limits.handshakeTimeoutMs,
+      onUntrusted: (remoteAddress, fault) => links.refused(remoteAddress, fault),
+      onUnserved: (error) => links.unserved(error),
+      ...(certificates && { credentials: () => certificates.current() }),
+      maxPending: limits.maxHandshakes,
+    });
+    node.address = advertise ?? listener.address;
+    if (!isLoopbackHost(parseHostPort(listener.address).host)) this.#warnIfOpen(listener.address);
+    cluster.start();
+  }
+
+  async join(): Promise<void> {
+    const { seeds, headAddr, joinTimeoutMs, meetingPoint } = this.#options;
+    const { cluster } = this;
+    if (meetingPoint !== undefined) await this.#meet(meetingPoint);
+    else if (headAddr !== undefined) await cluster.joinHead(headAddr, joinTimeoutMs);
+    else if (seeds.length > 0) await cluster.join(seeds, joinTimeoutMs);
+  }
+
+  leaveMeetingPoint(timeoutMs: number): Promise<void> | undefined {
+    return this.#meetingPoint?.leave(timeoutMs);
+  }
+
+  async close(timeoutMs: number): Promise<void> {
+    const linksClosed = this.links.close(timeoutMs);
+    await this.#listener?.close();
+    await linksClosed;
+  }
+
+  #warnIfOpen(address: string): void {
+    if (this.host.certificates !== undefined) return;
+    const { logger, passphrase } = this.#options;
+    const warning = passphrase === undefined
+      ? "listening without authentication: every host that reaches it can call actors"
+      : "listening authenticated, not encrypted: who is on the way can read and change everything";
+    logger.warn(warning, { address });
+  }
+
+  async #meet(point: MeetingPoint): Promise<void> {
+    const { clock, logger, random, joinTimeoutMs } = this.#options;
+    const { node, links, cluster } = this;
+    const { nodeId, address: addr = "" } = node; // set: a meeting point without "addr" is refused
+    this.#meetingPoint = new MeetingPointClient(point, {
+      nodeId,
+      addr,
+      joinTimeoutMs,
+      clock,
+      logger,
+      random,
+      members: () => cluster.members(),
+      changed: (timeoutMs, signal) => cluster.nextChange(timeoutMs, signal),
+      meet: (nodeId, addr) => meetNode(links, nodeId, addr),
+    });
+    await this.#meetingPoint.join();
+    await cluster.learn(joinTimeoutMs);
+  }
+
+  /** What is told about the node over HTTP. */
+  #state(): Omit<NodeState, "readiness"> {
+    const { node, cluster } = this;
+    const { nodeId, address: addr, size: actors } = node;
+    const members = cluster.members().filter(({ status }) => status === "alive").length;
+    return { nodeId, addr, actors, members };
+  }
+}
+
+/** Makes links for a node that only dials. */
+export function linksOf(parts: NetworkParts, access: NetworkAccess, cluster: NodeCluster): Links {
+  return new Links(linksHost(parts, access, () => cluster));
+}
+
+function linksHost(
+  { options, node, refs, watches, threads }: NetworkParts,
+  { transport, authentication }: NetworkAccess,
+  cluster: () => NodeCluster,
+): LinksHost {
+  return nodeLinksHost({
+    node,
+    refs,
+    watches,
+    transport,
+    sendsStacks: options.sendStacks,
+    clusterName: options.cluster,
+    proofs: authentication?.proofs,
+    certificates: authentication?.certificatesOf(node.nodeId),
+    addressee: (actorId) => threads.addressee(actorId),
+    cluster,
+  });
+}

@@ -1,0 +1,148 @@
+/**
+ * The members and names that a system without an address knows: itself, and its own.
+ *
+ * @module
+ */
+
+import type { ActorCell } from "../../actor/cell/actor_cell.ts";
+import type { CellNode } from "../../actor/cell/cell_node.ts";
+import type { Metadata } from "../../actor/metadata.ts";
+import type { ActorPath, NodeId } from "../../address.ts";
+import { ChangeNotifier } from "../../cluster/change_notifier.ts";
+import type { RegistryEntry } from "../../cluster/gossip/owned_names.ts";
+import { memberOf, type MemberRecord } from "../../cluster/membership/member.ts";
+import { NameLookup } from "../../cluster/name_lookup.ts";
+import { PulsingRuntimeError } from "../../errors.ts";
+import { firstRecord, type NodeRecord } from "../../link/handshake/node_record.ts";
+import type { Link } from "../../link/link.ts";
+import type { NodeStanding } from "../../link/remote_watches.ts";
+import type { NodeCluster } from "../network.ts";
+
+/** A cluster of one node. Its methods mean what those of `Cluster` mean. */
+export class LoneCluster implements NodeCluster {
+  readonly role: undefined = undefined;
+  readonly names: NameLookup;
+  readonly ownRecord: NodeRecord;
+  readonly linkDown: (link: Link) => void;
+  readonly #entries = new Map<ActorPath, RegistryEntry>();
+  readonly #changes: ChangeNotifier;
+  readonly #left = new AbortController();
+  #members: readonly [MemberRecord];
+  #revision = 0;
+
+  /** @param linkDown Called when a link that the node has dialled has ended. */
+  constructor({ nodeId, clock }: CellNode, linkDown: (link: Link) => void) {
+    this.ownRecord = firstRecord(nodeId, undefined);
+    this.linkDown = linkDown;
+    this.#members = [memberOf(this.ownRecord, "alive")];
+    const changes = this.#changes = new ChangeNotifier(clock);
+    this.names = new NameLookup({ changes, signal: this.#left.signal, view: () => this });
+  }
+
+  get revision(): number {
+    return this.#revision;
+  }
+
+  onChange(listener: () => void): () => void {
+    return this.#changes.listen(listener);
+  }
+
+  until(check: () => boolean, timeoutMs: number, signal?: AbortSignal): Promise<boolean> {
+    return this.#changes.until(check, timeoutMs, signal);
+  }
+
+  changedLocally(): void {
+    this.#revision++;
+    this.#changes.notify();
+  }
+
+  members(): readonly MemberRecord[] {
+    return this.#members;
+  }
+
+  member(nodeId: NodeId): MemberRecord | undefined {
+    return nodeId === this.ownRecord.nodeId ? this.#members[0] : undefined;
+  }
+
+  reachable(): readonly MemberRecord[] {
+    return this.#members.filter(({ status }) => status === "alive");
+  }
+
+  isAlive(nodeId: NodeId): boolean {
+    return this.member(nodeId)?.status === "alive";
+  }
+
+  isDraining(nodeId: NodeId): boolean {
+    return this.member(nodeId)?.isDraining === true;
+  }
+
+  standing(nodeId: NodeId): NodeStanding {
+    if (this.member(nodeId) === undefined) return "unknown";
+    return this.isAlive(nodeId) ? "member" : "gone";
+  }
+
+  entries(): readonly RegistryEntry[] {
+    return [...this.#entries.values()];
+  }
+
+  instances(path: ActorPath): readonly RegistryEntry[] {
+    const entry = this.#entries.get(path);
+    return entry === undefined ? [] : [entry];
+  }
+
+  entriesOf(path: ActorPath): readonly RegistryEntry[] {
+    return this.instances(path);
+  }
+
+  register({ path, actorId, nodeId, className }: ActorCell, metadata: Metadata): void {
+    if (path === undefined) return;
+    this.#entries.set(path, {
+      path,
+      actorId,
+      nodeId,
+      version: this.#revision + 1,
+      state: "live",
+      ...(className !== undefined && { className }),
+      ...(Object.keys(metadata).length > 0 && { metadata }),
+    });
+    this.changedLocally();
+  }
+
+  unregister({ path, actorId }: ActorCell): void {
+    if (path === undefined || this.#entries.get(path)?.actorId !== actorId) return;
+    this.#entries.delete(path);
+    this.changedLocally();
+  }
+
+  drain(): void {
+    const [self] = this.#members;
+    this.#members = [{ ...self, isDraining: true, incarnation: self.incarnation + 1 }];
+    this.changedLocally();
+  }
+
+  leave(): void {
+    const text = "Cannot go on: the system is shut down";
+    this.#left.abort(new PulsingRuntimeError(text, { kind: "shutdown" }));
+    this.#members = [{ ...this.#members[0], status: "left" }];
+    this.#entries.clear();
+    this.changedLocally();
+  }
+
+  // The rest is about other members. A node that this one dials does not become one.
+
+  actorsOf(): number {
+    return 0;
+  }
+
+  addressOf(): undefined {}
+
+  judge(): undefined {}
+
+  refute(): void {}
+
+  updateRecord(): void {}
+
+  linkUp(): void {}
+
+  receive(): void {}
+}

@@ -1,0 +1,12 @@
+/**
+ * The code of links and gossip, which is loaded when the first system needs it.
+ *
+ * @module
+ */
+
+import { LateModule } from "../../world/late_module.ts";
+
+/** Shared by all systems of the thread. */
+export const networkCode: LateModule<typeof import("./cluster_network.ts")> = new LateModule(() =>
+  import("./cluster_network.ts")
+);

@@ -1,0 +1,118 @@
+/**
+ * Connects a pool of workers with the actors and names of its node.
+ *
+ * @module
+ */
+
+import { type ActorId, isId } from "../../address.ts";
+import { PulsingRuntimeError } from "../../errors.ts";
+import { readCaller } from "../../link/calls/caller_text.ts";
+import { RemoteTarget } from "../../link/calls/remote_target.ts";
+import type { Addressee, LinkHost } from "../../link/link_host.ts";
+import type { PoolWorker, RelayedActor } from "../../worker/pool_worker.ts";
+import type { StartedInstance } from "../../worker/relay_body.ts";
+import { cannotStart } from "../../worker/start_errors.ts";
+import { ThreadService } from "../../worker/thread_service.ts";
+import { ViewFeed } from "../../worker/view_feed.ts";
+import { WorkerPool } from "../../worker/worker_pool.ts";
+import { SERVICE, type SpawnOrder } from "../../worker/worker_requests.ts";
+import { workerLauncher } from "./default_launcher.ts";
+import type { ThreadParts } from "./other_threads.ts";
+import { threadHost } from "./thread_host.ts";
+import { WorkerRequestHandler } from "./worker_request_handler.ts";
+import type { Workers } from "./workers.ts";
+
+/** The part of {@link Workers} that is loaded when the first actor is placed in a worker. */
+export class NodePool {
+  readonly pool: WorkerPool;
+  readonly feed: ViewFeed;
+  readonly #workers: Workers;
+  readonly #parts: ThreadParts;
+
+  constructor(workers: Workers, parts: ThreadParts, nodePrefix: string) {
+    this.#workers = workers;
+    const { node, cluster, options } = this.#parts = parts;
+    const feed = this.feed = new ViewFeed(node.clock, cluster);
+    const { nodeId, clock, limits, logger } = node;
+    this.pool = new WorkerPool({
+      clock,
+      limits,
+      logger,
+      nodePrefix,
+      max: options.workers,
+      launcher: workerLauncher,
+      settings: (workerId, currentActor) => {
+        const { isolate, zeroCopy, callTimeoutMs } = options;
+        const { address } = node;
+        const ofNode = { nodeId, address, limits, isolate, zeroCopy, callTimeoutMs };
+        return { workerId, currentActor, ...ofNode };
+      },
+      linkHost: (worker) => this.#linkHost(worker),
+      labelOf: (actorId) => node.cellWithId(actorId)?.label ?? actorId,
+      onUp: (worker) => feed.attach(worker.link),
+      onDown: (worker) => feed.detach(worker.link),
+    });
+  }
+
+  /** Chooses a worker, and starts the instance of an actor in it. */
+  async start(
+    actorId: ActorId,
+    actor: RelayedActor,
+    signal: AbortSignal,
+    order: SpawnOrder,
+  ): Promise<StartedInstance> {
+    const worker = await this.pool.assign(actorId, actor, signal);
+    // At once, so that the next actor does not get a worker that computes for this one.
+    const kill = () => {
+      worker.relayed.delete(actorId);
+      worker.kill(actorId); // it may have started meanwhile
+    };
+    try {
+      const { node } = this.#parts;
+      if (node.cellWithId(actorId)?.waits !== undefined) { // it shows now whether it is awaited
+        await new Promise<void>((resolve) => node.clock.defer(resolve));
+      }
+      signal.throwIfAborted();
+      signal.addEventListener("abort", kill);
+      const metadata = await worker.ask("spawn", [actorId, order], { signal });
+      return { worker, metadata };
+    } catch (error) {
+      worker.relayed.delete(actorId);
+      throw worker.hasStarted || signal.aborted ? error : cannotStart(causeOf(error));
+    } finally {
+      signal.removeEventListener("abort", kill);
+    }
+  }
+
+  #linkHost(worker: PoolWorker): LinkHost {
+    const { node, refs } = this.#parts;
+    let service: ThreadService | undefined;
+    const handler = () =>
+      service ??= new ThreadService(
+        new WorkerRequestHandler(this.#workers, this.pool, this.#parts, worker).methods,
+      );
+    return {
+      ...threadHost(node, refs),
+      cellWithId: (target) => target === SERVICE ? handler() : this.#targetNamed(target),
+      onTerminated: (_link, end) => worker.terminated(end),
+      onControl: () => {}, // a worker sends no cluster messages
+      onDown: (_link, error) => this.pool.linkDown(worker, error),
+    };
+  }
+
+  /** Finds the target of a message from a worker; for other nodes it names the address as well. */
+  #targetNamed(target: string): Addressee | undefined {
+    const known = this.#parts.node.cellWithId(target);
+    if (known !== undefined || isId(target)) return known ?? this.#workers.addressee(target);
+    const record = readCaller(target);
+    if (record === undefined) return undefined;
+    const { actorId, nodeId, path, address } = record;
+    const found = this.#parts.refs.refTo({ actorId, nodeId, path, address, className: undefined });
+    return found.target instanceof RemoteTarget ? found.target : undefined;
+  }
+}
+
+function causeOf(error: unknown): Error {
+  if (error instanceof PulsingRuntimeError && error.cause instanceof Error) return error.cause;
+  return error instanceof Error ? error : new Error(String(error));
+}

@@ -1,0 +1,31 @@
+/**
+ * Why an actor gets no worker.
+ *
+ * @module
+ */
+
+import { PulsingRuntimeError } from "../errors.ts";
+
+/** The error for a worker that could not be started. */
+export function cannotStart(cause: Error): PulsingRuntimeError {
+  return new PulsingRuntimeError(
+    `Cannot start worker: ${cause.message}`,
+    { kind: "spawn-failed", cause },
+  );
+}
+
+/** No worker can take an actor, and no other one may be started. */
+export function allStuck(count: number): PulsingRuntimeError {
+  return new PulsingRuntimeError(
+    `Cannot start worker: all ${count} compute for actors that were killed, end such loops or ` +
+      "restart the process, or raise limits.maxStuckWorkers",
+    { kind: "limit-exceeded", retryable: true },
+  );
+}
+
+/** The node has begun to stop its actors. */
+export function shutDown(): PulsingRuntimeError {
+  return new PulsingRuntimeError("Cannot start worker: the system is shut down", {
+    kind: "shutdown",
+  });
+}

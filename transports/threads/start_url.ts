@@ -1,0 +1,24 @@
+/**
+ * What a thread is started from, depending on how this package was installed.
+ *
+ * @module
+ */
+
+const OWN_FILE = /\/threads\/worker_entry\.m?[jt]s$/;
+
+/** A thread that started from a bundle would run the whole program before it has a system. */
+const BUNDLED = 'this package is part of a bundle, mark "@pulsing/core" as external in the bundler';
+
+/**
+ * The URL for `new Worker` that runs the entry module.
+ *
+ * @param entry Its `import.meta.url`, which CommonJS bundles do not have.
+ * @throws The module is no file of its own any more. The message continues "Cannot start worker: ".
+ */
+export function startUrl(entry: string | undefined): URL {
+  const url = entry === undefined ? undefined : new URL(entry);
+  if (url === undefined || !OWN_FILE.test(url.pathname)) throw new Error(BUNDLED);
+  if (url.protocol === "file:") return url;
+  // Deno loads packages of JSR from `https:`, but starts threads only from `file:` and `data:`.
+  return new URL(`data:text/javascript,${encodeURIComponent(`import ${JSON.stringify(entry)};`)}`);
+}
