@@ -31,6 +31,7 @@ export class Goodbye {
   readonly #link: GoodbyeLink;
   /** Limits the wait for the peer's goodbye; set once this side closes the link. */
   #timer: Timer | undefined = undefined;
+  #isEnding = false;
 
   constructor(link: GoodbyeLink) {
     this.#link = link;
@@ -60,6 +61,8 @@ export class Goodbye {
   }
 
   #end(): void {
+    if (this.#isEnding) return;
+    this.#isEnding = true;
     this.#link.whenIdle(() => this.#link.end());
   }
 }

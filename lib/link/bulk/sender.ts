@@ -99,7 +99,7 @@ export class BulkSender {
   #turn = 0;
   #lastId = 0;
   #queuedBytes = 0;
-  #onIdle: (() => void) | undefined = undefined;
+  readonly #onIdle: (() => void)[] = [];
 
   constructor({ outbox, slabs, limits, counters, clock }: BulkSenderParts) {
     this.#outbox = outbox;
@@ -198,11 +198,11 @@ export class BulkSender {
   /**
    * Calls back once, when no large message is left to be sent; at once when there is none.
    *
-   * A later callback replaces an earlier one.
+   * Callbacks run in the order in which they were given.
    */
   whenIdle(callback: () => void): void {
     if (this.#active.length === 0) callback();
-    else this.#onIdle = callback;
+    else this.#onIdle.push(callback);
   }
 
   /** Gives up all messages because the link is gone. */
@@ -292,9 +292,7 @@ export class BulkSender {
     if (next !== undefined) this.#active.push(next);
     settle(sending, isSent);
     if (this.#active.length > 0) return;
-    const onIdle = this.#onIdle;
-    this.#onIdle = undefined;
-    onIdle?.();
+    for (const callback of this.#onIdle.splice(0)) callback();
   }
 
   #drop(sending: Sending): void {

@@ -55,3 +55,15 @@ test("Goodbye: the link ends after GOODBYE_MS if the peer does not answer", asyn
   assert.deepEqual(done, ["goodbye", "end"]);
   assert.equal(clock.pendingTimers, 0);
 });
+
+test("Goodbye: the link ends once, however many goodbyes arrive while it sends", async () => {
+  const clock = new ManualClock();
+  const { goodbye, done, state, idle } = side(clock);
+  state.isIdle = false;
+  goodbye.begin();
+  goodbye.received();
+  goodbye.received();
+  await clock.advance(GOODBYE_MS);
+  idle();
+  assert.deepEqual(done, ["goodbye", "end"]);
+});
