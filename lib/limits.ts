@@ -142,9 +142,9 @@ export interface Limits {
   /**
    * Calls without an answer on one link, for each direction.
    *
-   * The limit also holds for the calls and tells that wait for one dial, since its link will carry
-   * them, and for the calls of one node that wait until an actor has their name. A call above it
-   * fails, retryable.
+   * The limit also holds for the calls and tells that wait for one dial or for room on one link,
+   * and for the calls of one node that wait until an actor has their name. A call above it fails,
+   * retryable.
    *
    * @default 65_536
    */
@@ -154,7 +154,8 @@ export interface Limits {
    *
    * Calls, tells and stream items count until they are handled, answered or read, with 256 bytes
    * more for each object in them. Answers that the other side does not read have a bound of the
-   * same size. One message of any size passes while the sum is below the bound.
+   * same size, and so have the calls and tells that wait for room on the link. One message of any
+   * size passes while the sum is below the bound.
    *
    * Above it a call fails, retryable; a tell becomes a dead letter; a stream fails with its next
    * item; an answer fails, not retryable.
@@ -204,11 +205,11 @@ export interface Limits {
    */
   readonly outboxHighWaterBytes: number;
   /**
-   * Bytes that wait to be sent on one link at most.
+   * Bytes that one link takes for sending, of small messages and of large ones each.
    *
-   * Above it calls and tells fail, retryable, and nothing of them is sent. This node then also
-   * stops reading from the other side, which does not read either; earlier calls are still
-   * answered.
+   * Above it calls and tells wait for room in their order, within `maxPendingCalls` and
+   * `maxHeldBytes`. Unless it has calls of its own on the link, this node also stops reading from
+   * the other side, which does not read either; earlier calls are still answered.
    *
    * @default 67_108_864 (64 MiB)
    */

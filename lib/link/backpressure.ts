@@ -13,13 +13,16 @@ export class Backpressure {
   readonly #connection: Connection;
   readonly #outbox: Outbox;
   readonly #limits: Limits;
+  readonly #isCalling: () => boolean;
   #waiting: (() => void)[] = [];
   #isReadPaused = false;
 
-  constructor(connection: Connection, outbox: Outbox, limits: Limits) {
+  /** @param isCalling Whether calls of this node wait for the peer. */
+  constructor(connection: Connection, outbox: Outbox, limits: Limits, isCalling: () => boolean) {
     this.#connection = connection;
     this.#outbox = outbox;
     this.#limits = limits;
+    this.#isCalling = isCalling;
   }
 
   /** Whether so many bytes wait to be sent that senders should pause. */
@@ -41,10 +44,14 @@ export class Backpressure {
    * Stops reading when `outboxCapacityBytes` or more wait to be sent.
    *
    * Otherwise a peer that asks and does not read the answers would fill the memory of this node.
+   * A node that calls the peer reads on up to `maxHeldBytes`: the peer may have stopped reading
+   * until its own answers are taken, and both would wait for ever.
    */
   pauseReadIfFull(): void {
     if (!this.#outbox.isBlocked) return;
-    if (this.#outbox.frameBytes < this.#limits.outboxCapacityBytes) return;
+    const { frameBytes } = this.#outbox;
+    if (frameBytes < this.#limits.outboxCapacityBytes) return;
+    if (frameBytes < this.#limits.maxHeldBytes && this.#isCalling()) return;
     this.#isReadPaused = true;
     this.#connection.pause();
   }

@@ -8,8 +8,11 @@ import { PulsingRuntimeError } from "../errors.ts";
 import type { Limits } from "../limits.ts";
 import { type CodecHooks, Encoder } from "../wire/codec.ts";
 import { FrameKind, LENGTH_BYTES } from "../wire/frame.ts";
-import type { BulkSender, BulkTransfer } from "./bulk/sender.ts";
+import { copyBytes } from "../world/memory.ts";
+import type { Backlog } from "./backlog.ts";
+import type { BulkMessage, BulkSender, BulkTransfer } from "./bulk/sender.ts";
 import type { ByteCounters } from "./byte_counters.ts";
+import type { CallHead } from "./calls/call_head.ts";
 import type { Outbox } from "./frames/outbox.ts";
 import type { OutboundStream } from "./streams/outbound_stream.ts";
 import type { StreamTable } from "./streams/stream_table.ts";
@@ -18,7 +21,7 @@ import type { StreamTable } from "./streams/stream_table.ts";
 export interface Sent {
   /** Bytes of the body and its buffers. */
   readonly bytes: number;
-  /** The rest of the message, when it is large. */
+  /** The rest of the message, when it is large or waits for room. */
   readonly transfer: BulkTransfer | undefined;
   /** Whether buffers were transferred with the message, so that it cannot be sent again. */
   readonly hasTransferredBuffers?: boolean;
@@ -30,6 +33,7 @@ export interface Sent {
 export interface BodyWriterParts {
   readonly outbox: Outbox;
   readonly bulk: BulkSender;
+  readonly backlog: Backlog;
   readonly streams: StreamTable;
   readonly hooks: CodecHooks;
   readonly limits: Limits;
@@ -45,15 +49,17 @@ export interface BodyWriterParts {
 export class BodyWriter {
   readonly #outbox: Outbox;
   readonly #bulk: BulkSender;
+  readonly #backlog: Backlog;
   readonly #streams: StreamTable;
   readonly #hooks: CodecHooks;
   readonly #encoder: Encoder;
   readonly #limits: Limits;
   readonly #counters: ByteCounters;
 
-  constructor({ outbox, bulk, streams, hooks, limits, counters }: BodyWriterParts) {
+  constructor({ outbox, bulk, backlog, streams, hooks, limits, counters }: BodyWriterParts) {
     this.#outbox = outbox;
     this.#bulk = bulk;
+    this.#backlog = backlog;
     this.#streams = streams;
     this.#hooks = hooks;
     this.#limits = limits;
@@ -76,22 +82,17 @@ export class BodyWriter {
     if (!this.canAnswer) throw noRoomForAnswer();
   }
 
-  /** @throws {PulsingRuntimeError} kind `"limit-exceeded"`, retryable: no room for a call. */
-  checkRoomForCall(): void {
-    if (this.#outbox.frameBytes >= this.#limits.outboxCapacityBytes) throw this.#noRoom();
-  }
-
   /**
    * Writes a value behind the fields of a frame, and ends the frame.
    *
    * @param mark Where the frame began.
-   * @param role Whether the value is the list of a call's arguments.
+   * @param call The call whose payload the value is. Only calls wait for room.
    */
-  write(kind: FrameKind, mark: number, value: unknown, role?: "arguments"): Sent {
+  write(kind: FrameKind, mark: number, value: unknown, call?: CallHead): Sent {
     // This message may be sent by code that runs while another one is encoded.
     const outer = this.#streams.takeOpened();
     try {
-      const sent = this.#encode(kind, mark, value, role);
+      const sent = this.#encode(kind, mark, value, call);
       const streams = this.#streams.startOpened(sent.transfer);
       return streams.length === 0 ? sent : { ...sent, streams };
     } catch (error) {
@@ -102,10 +103,11 @@ export class BodyWriter {
     }
   }
 
-  #encode(kind: FrameKind, mark: number, value: unknown, role?: "arguments"): Sent {
+  #encode(kind: FrameKind, mark: number, value: unknown, call?: CallHead): Sent {
     const { writer } = this.#outbox;
     const bodyMark = writer.mark();
     const encoder = this.#encoder.isBusy ? new Encoder(this.#limits, this.#hooks) : this.#encoder;
+    const role = call?.method === undefined ? undefined : "arguments";
     let buffers: readonly Uint8Array[];
     try {
       buffers = value === undefined ? NO_BUFFERS : encoder.encode(value, writer, "outOfBand", role);
@@ -114,13 +116,35 @@ export class BodyWriter {
       throw error;
     }
     const bytes = writer.mark() - bodyMark;
-    if (buffers.length === 0 && bytes < this.#limits.chunkThresholdBytes) {
-      this.#outbox.end(mark);
-      this.#counters.bytesInline += bytes;
-      this.#bulk.smallSent();
-      return { bytes, transfer: undefined };
+    if (buffers.length > 0 || bytes >= this.#limits.chunkThresholdBytes) {
+      return this.#sendLarge(kind, mark, bodyMark, buffers, call);
     }
-    return this.#sendLarge(kind, mark, bodyMark, buffers);
+    if (call !== undefined && this.#backlog.holdsSmall(call.target)) {
+      return { bytes, transfer: this.#holdSmall(kind, mark, bytes, call) };
+    }
+    this.#endSmall(mark, bytes);
+    return { bytes, transfer: undefined };
+  }
+
+  #endSmall(mark: number, bodyBytes: number): void {
+    this.#outbox.end(mark);
+    this.#counters.bytesInline += bodyBytes;
+    this.#bulk.smallSent();
+  }
+
+  /** Moves the frame of a call from the outbox to the backlog. */
+  #holdSmall(kind: FrameKind, mark: number, bodyBytes: number, { target }: CallHead): BulkTransfer {
+    const outbox = this.#outbox;
+    const frame = copyBytes(this.#written(mark + FIELDS_OFFSET, outbox.writer.mark()));
+    outbox.abandon(mark);
+    const refusal = this.#backlog.refusal();
+    if (refusal !== undefined) throw refusal;
+    const send = (): undefined => {
+      const mark = outbox.begin(kind);
+      outbox.writer.append(frame);
+      this.#endSmall(mark, bodyBytes);
+    };
+    return this.#backlog.add({ target, bytes: frame.length, isLarge: false, send });
   }
 
   /** Removes a frame whose body turned out to be large, and sends it as a large message. */
@@ -129,31 +153,42 @@ export class BodyWriter {
     mark: number,
     bodyMark: number,
     buffers: readonly Uint8Array[],
+    call: CallHead | undefined,
   ): Sent {
     const { writer } = this.#outbox;
-    const begin = writer.indexOf(mark) + LENGTH_BYTES + 1; // behind the length and the kind
-    const bodyBegin = writer.indexOf(bodyMark);
-    const head = writer.bytes.subarray(begin, bodyBegin);
-    const segments = [writer.bytes.subarray(bodyBegin, writer.position), ...buffers];
+    const bulk = this.#bulk;
+    const head = this.#written(mark + FIELDS_OFFSET, bodyMark);
+    const segments = [this.#written(bodyMark, writer.mark()), ...buffers];
     const bytes = segments.reduce((sum, segment) => sum + segment.length, 0);
-    const refusal = this.#refusal(kind, bytes);
-    const message = refusal === undefined ? this.#bulk.take(kind, head, segments) : undefined;
-    this.#outbox.abandon(mark);
-    writer.trim();
-    if (message === undefined) throw refusal;
-    const { hasTransferredBuffers } = message;
-    return { bytes, transfer: this.#bulk.send(message), hasTransferredBuffers };
+    const mustWait = call !== undefined && this.#backlog.holdsLarge();
+    let message: BulkMessage;
+    try {
+      const refusal = this.#refusal(kind, bytes) ?? (mustWait && this.#backlog.refusal());
+      if (refusal) throw refusal;
+      message = mustWait ? bulk.keep(kind, head, segments) : bulk.take(kind, head, segments);
+    } finally {
+      this.#outbox.abandon(mark);
+      writer.trim();
+    }
+    const send = () => bulk.send(message);
+    const transfer = mustWait
+      ? this.#backlog.add({ target: call.target, bytes, isLarge: true, send })
+      : send();
+    return { bytes, transfer, hasTransferredBuffers: message.hasTransferredBuffers };
+  }
+
+  /** The bytes between two marks of the current frame; valid until the next write. */
+  #written(from: number, to: number): Uint8Array {
+    const { writer } = this.#outbox;
+    return writer.bytes.subarray(writer.indexOf(from), writer.indexOf(to));
   }
 
   #refusal(kind: FrameKind, bytes: number): PulsingRuntimeError | undefined {
     if (bytes > this.#limits.maxMessageBytes) return this.#tooLarge(bytes);
-    const { maxHeldBytes, outboxCapacityBytes } = this.#limits;
-    const { queuedBytes } = this.#bulk;
-    if (kind === FrameKind.item) return undefined; // the credit of the stream bounds its items
-    if (kind === FrameKind.reply) {
-      return queuedBytes >= maxHeldBytes ? noRoomForAnswer() : undefined;
-    }
-    return queuedBytes >= outboxCapacityBytes ? this.#noRoom() : undefined;
+    if (this.#bulk.queuedBytes < this.#limits.maxHeldBytes) return undefined;
+    if (kind === FrameKind.reply) return noRoomForAnswer();
+    // The backlog bounds calls, and the credit of a stream bounds its items.
+    return kind === FrameKind.control ? this.#noRoom() : undefined;
   }
 
   #tooLarge(bytes: number): PulsingRuntimeError {
@@ -166,12 +201,14 @@ export class BodyWriter {
 
   #noRoom(): PulsingRuntimeError {
     return new PulsingRuntimeError(
-      `Cannot send message: more than ${this.#limits.outboxCapacityBytes} bytes wait to be sent ` +
-        "to the other node, await earlier messages first",
+      'Cannot send message: what waits to be sent has reached the limit "maxHeldBytes"',
       { kind: "limit-exceeded", retryable: true },
     );
   }
 }
+
+/** Where the fields of a frame begin: behind its length and its kind. */
+const FIELDS_OFFSET = LENGTH_BYTES + 1;
 
 const NO_BUFFERS: readonly Uint8Array[] = Object.freeze([]);
 
@@ -179,7 +216,7 @@ const NO_BUFFERS: readonly Uint8Array[] = Object.freeze([]);
 function noRoomForAnswer(): PulsingRuntimeError {
   return new PulsingRuntimeError(
     "Cannot send answer: too many bytes wait to be sent to the node that called, " +
-      "which should call less at the same time or read faster",
+      'which should call less at the same time or read faster (limit "maxHeldBytes")',
     { kind: "limit-exceeded" },
   );
 }

@@ -23,7 +23,8 @@ export interface FrameWriterParts extends BodyWriterParts {
  * Writes frames into the outbox: one method for each kind of frame.
  *
  * Methods that take a value throw when it cannot be encoded or there is no room for it; nothing of
- * the frame is sent then. Errors always get through, if need be shortened.
+ * the frame is sent then. Calls wait for room until the backlog is full. Errors always get through,
+ * if need be shortened.
  */
 export class FrameWriter {
   readonly #outbox: Outbox;
@@ -156,14 +157,12 @@ export class FrameWriter {
   }
 
   #call(kind: FrameKind, callId: number, call: OutboundCall): Sent {
-    this.#bodies.checkRoomForCall();
     internNames(this.#names, call);
     const mark = this.#outbox.begin(kind);
     const { writer } = this.#outbox;
     if (kind === FrameKind.ask) writer.varint(callId);
     writeCallHead(writer, this.#names, call);
-    const role = call.method === undefined ? undefined : "arguments";
-    return this.#bodies.write(kind, mark, call.payload, role);
+    return this.#bodies.write(kind, mark, call.payload, call);
   }
 
   #numbers(kind: FrameKind, ...values: number[]): void {

@@ -18,7 +18,7 @@ export interface GoodbyeLink {
   readonly clock: Clock;
   /** Sends a `goodbye` frame. */
   sendGoodbye(): void;
-  /** Calls back when no large message is left to be sent; at once when there is none. */
+  /** Calls back when no large message or waiting call is left to be sent, or at once. */
   whenIdle(callback: () => void): void;
   /** Ends the connection. */
   end(): void;

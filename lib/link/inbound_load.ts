@@ -85,7 +85,7 @@ export class StreamLoad {
 export function loadIsFull(what: "call" | "stream item"): PulsingRuntimeError {
   return new PulsingRuntimeError(
     `Cannot take ${what}: what came before over the same link and still waits is too much, ` +
-      "await earlier messages first",
+      'await earlier messages first (limit "maxHeldBytes")',
     { kind: "limit-exceeded", retryable: true },
   );
 }

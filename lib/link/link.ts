@@ -26,6 +26,7 @@ import { asError, type ErrorKind, PulsingRuntimeError } from "../errors.ts";
 import type { Connection } from "../transport.ts";
 import { type CodecHooks, Decoder } from "../wire/codec.ts";
 import { FrameKind } from "../wire/frame.ts";
+import { Backlog } from "./backlog.ts";
 import { Backpressure } from "./backpressure.ts";
 import { BodyReader } from "./body_reader.ts";
 import { BulkSender } from "./bulk/sender.ts";
@@ -49,7 +50,8 @@ import { StreamTable } from "./streams/stream_table.ts";
  * An established link to one incarnation of another node.
  *
  * Everything pending belongs to the link. When it ends, calls fail with `"node-lost"`, streams end
- * with the same error, and the calls of the peer are cancelled.
+ * with the same error, and the calls of the peer are cancelled. Calls that still wait for room in
+ * the {@link Backlog} are refused.
  */
 export class Link implements StreamLink, KeptLink {
   /** What the peer said about itself in the handshake. */
@@ -63,6 +65,7 @@ export class Link implements StreamLink, KeptLink {
   readonly #connection: Connection;
   readonly #outbox: Outbox;
   readonly #bulk: BulkSender;
+  readonly #backlog: Backlog;
   readonly #streams: StreamTable;
   readonly #calls: CallSender;
   readonly #receiver: FrameReceiver;
@@ -96,18 +99,20 @@ export class Link implements StreamLink, KeptLink {
     this.load = new InboundLoad(limits.maxHeldBytes);
     const outbox = this.#outbox = new Outbox(connection, () => this.#onRoom());
     const bulk = this.#bulk = new BulkSender({ ...host, outbox });
-    this.#backpressure = new Backpressure(connection, outbox, limits);
+    const backlog = this.#backlog = new Backlog(outbox, bulk, limits);
+    const isCalling = () => this.#calls.size + backlog.size > 0;
+    this.#backpressure = new Backpressure(connection, outbox, limits, isCalling);
     const ids = new LinkIds(isDialler);
     const streams = this.#streams = new StreamTable(this, peer.window, ids);
     const hooks = codecHooks(host, connection, peer, streams);
     const names = new SentNames(limits, outbox);
-    const writer = new FrameWriter({ outbox, names, bulk, streams, hooks, limits, counters });
-    this.writer = writer;
+    const writerParts = { outbox, names, bulk, backlog, streams, hooks, limits, counters };
+    const writer = this.writer = new FrameWriter(writerParts);
     const bodies = new BodyReader(new Decoder(limits, hooks), streams);
     const goodbye = this.#goodbye = new Goodbye({
       clock,
       sendGoodbye: () => writer.bare(FrameKind.goodbye),
-      whenIdle: (callback) => bulk.whenIdle(callback),
+      whenIdle: (callback) => backlog.whenEmpty(() => bulk.whenIdle(callback)),
       end: () => this.#end(),
     });
     const parts = { host, link: this, writer, bodies, ids };
@@ -328,6 +333,7 @@ export class Link implements StreamLink, KeptLink {
 
   #onRoom(): void {
     this.#bulk.pump();
+    this.#backlog.pump();
     this.#backpressure.onRoom();
   }
 
@@ -344,6 +350,7 @@ export class Link implements StreamLink, KeptLink {
     const error = this.#lost(why, cause === undefined ? {} : { cause });
     this.#outbox.close();
     this.#bulk.close();
+    this.#backlog.close();
     this.#calls.failAll(error);
     this.#streams.failAll(error);
     this.#receiver.close(error);

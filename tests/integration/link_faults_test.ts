@@ -291,18 +291,6 @@ for (const transport of [undefined, pul.tcp(), pul.websocket()]) {
   });
 }
 
-test("tells of large messages wait for each other, and are refused above the capacity", async () => {
-  await using both = await pair({ outboxCapacityBytes: 3_000_000, maxBulkTransfers: 1 });
-  const bytes = new Uint8Array(1_000_000);
-  const message = { __call__: "size", args: [bytes] };
-  const tells = await Promise.allSettled(Array.from({ length: 10 }, () => both.ref.tell(message)));
-  const refused = tells.filter((tell) => tell.status === "rejected");
-  const taken = tells.length - refused.length; // a part of the first one has left already
-  assert.ok(taken === 3 || taken === 4, `${taken} of 3 MB were taken`);
-  assert.ok(refused.every(({ reason }) => reason.kind === "limit-exceeded" && reason.retryable));
-  for (let n = 0; n < 10; n++) await both.ref.tell(message);
-});
-
 test("a reference to an own actor that has stopped says so when it comes back", async () => {
   await using both = await pair();
   const local = await both.client.spawn({ receive: () => 1 }, { name: "short" });

@@ -443,7 +443,8 @@ class Post {
 }
 
 test("many large messages that are given away and not awaited are refused, not piled up", async () => {
-  await using both = await pair(memory(), { limits: { outboxCapacityBytes: 10_000_000 } });
+  const limits = { outboxCapacityBytes: 10_000_000, maxPendingCalls: 30 };
+  await using both = await pair(memory(), { limits });
   const all = Array.from({ length: 50 }, (_, seed) => {
     const bytes = patterned(1_000_000, seed);
     return pul.transfer(bytes, [bytes.buffer]);

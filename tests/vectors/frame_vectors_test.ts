@@ -9,6 +9,7 @@ import {
   PulsingTimeoutError,
 } from "../../lib/errors.ts";
 import { type Limits, resolveLimits } from "../../lib/limits.ts";
+import { Backlog } from "../../lib/link/backlog.ts";
 import { BulkSender } from "../../lib/link/bulk/sender.ts";
 import { type CallHead, readCallHead } from "../../lib/link/calls/call_head.ts";
 import { FrameWriter } from "../../lib/link/frame_writer.ts";
@@ -91,6 +92,7 @@ function side(overrides: Partial<Limits> = {}, connection = new RecordingConnect
     outbox,
     names,
     bulk,
+    backlog: new Backlog(outbox, bulk, limits),
     streams,
     hooks,
     limits,

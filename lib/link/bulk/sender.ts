@@ -42,11 +42,13 @@ export interface BulkMessage {
   /** Whether buffers were transferred with the message, so that it cannot be sent again. */
   readonly hasTransferredBuffers: boolean;
   /** Whether its first bytes are sent as soon as it is passed to {@link BulkSender.send}. */
-  readonly isImmediate: boolean;
+  isImmediate: boolean;
 }
 
-/** A large message that is being sent. */
+/** A message that is not sent at once: it is large, or it waits for room. */
 export interface BulkTransfer {
+  /** Whether it has only waited so far, so that the peer knows nothing of it. */
+  readonly isWithheld?: boolean;
   /** Calls back once: `true` when the last byte was sent, `false` when it never will be. */
   whenSettled(callback: (isSent: boolean) => void): void;
   /** Gives up the rest of the message, if any is left to be sent. */
@@ -118,7 +120,6 @@ export class BulkSender {
    * @param segments The body, then its out-of-band buffers.
    */
   take(kind: FrameKind, head: Uint8Array, segments: readonly Uint8Array[]): BulkMessage {
-    const lengths = segments.map(({ length }) => length);
     const isImmediate = this.#isImmediate;
     // What is handed over at once need not be moved out of its owner's reach before: each move
     // makes a new buffer, and some of 64 MiB in a turn make V8 collect garbage for tens of
@@ -126,9 +127,16 @@ export class BulkSender {
     const parts = isImmediate && this.#outbox.canHand
       ? claimTransferred(segments)
       : detachTransferred(segments);
-    const hasTransferredBuffers = parts.some(({ isOwn }) => isOwn);
-    const content = this.#contentOf(parts);
-    return { kind, head: copyBytes(head), lengths, content, hasTransferredBuffers, isImmediate };
+    const message = this.#messageOf(kind, head, parts);
+    message.isImmediate = isImmediate;
+    return message;
+  }
+
+  /** Like {@link BulkSender.take}, for a message that is sent later: copies its buffers too. */
+  keep(kind: FrameKind, head: Uint8Array, segments: readonly Uint8Array[]): BulkMessage {
+    const message = this.#messageOf(kind, head, detachTransferred(segments));
+    if (message.content.kind === "pieces") this.#slabs.copyBorrowed(message.content.pieces, 0);
+    return message;
   }
 
   /**
@@ -221,9 +229,17 @@ export class BulkSender {
     return this.#window.isOpen && this.#outbox.bufferedBytes < this.#limits.chunkBytes;
   }
 
-  #contentOf(parts: readonly OutgoingBytes[]): BulkContent {
-    if (this.#outbox.canHand) return contentInBuffers(parts, this.#counters);
-    return contentInPieces(parts, this.#slabs, this.#counters);
+  #messageOf(kind: FrameKind, head: Uint8Array, parts: readonly OutgoingBytes[]): BulkMessage {
+    return {
+      kind,
+      head: copyBytes(head),
+      lengths: parts.map(({ bytes }) => bytes.length),
+      content: this.#outbox.canHand
+        ? contentInBuffers(parts, this.#counters)
+        : contentInPieces(parts, this.#slabs, this.#counters),
+      hasTransferredBuffers: parts.some(({ isOwn }) => isOwn),
+      isImmediate: false,
+    };
   }
 
   #announce(id: number, message: BulkMessage): void {

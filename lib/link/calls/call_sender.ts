@@ -103,7 +103,7 @@ export class CallSender {
     );
   }
 
-  /** Sends a tell; resolves when the link has room for more, a large one when it is sent. */
+  /** Sends a tell; resolves when the link has room for more, a large or waiting one when sent. */
   tell(message: RemoteMessage, options: CallOptions | undefined): Promise<void> {
     const { host, link, writer } = this.#parts;
     if (!link.isOpen) return failedTell(this.#parts.closedError());
@@ -177,7 +177,7 @@ export class CallSender {
 
   /** Rejects all pending asks because the link is gone. */
   failAll(error: Error): void {
-    this.#pending.failAll(error);
+    this.#pending.failAll(error, this.#parts.closedError);
   }
 
   #ask(

@@ -48,19 +48,27 @@ export class PendingCalls {
   /**
    * Removes a call whose caller gives up, and stops what is still being sent of it.
    *
-   * @returns Whether the call was pending.
+   * @returns Whether the peer has to be told: the call was pending, and has left.
    */
   giveUp(callId: number, reason: unknown): boolean {
     const call = this.take(callId);
     if (call === undefined) return false;
     call.sent.transfer?.drop();
     for (const stream of call.sent.streams ?? []) stream.fail(reason);
-    return true;
+    return call.sent.transfer?.isWithheld !== true;
   }
 
-  /** Rejects all calls because the link is gone. */
-  failAll(error: Error): void {
-    for (const call of this.#calls.values()) call.reject(error);
+  /**
+   * Rejects all calls because the link is gone.
+   *
+   * @param refusal Makes the error for calls that never left, which may go elsewhere.
+   */
+  failAll(error: Error, refusal: () => Error): void {
+    for (const call of this.#calls.values()) {
+      // Later, so that the node knows of the loss when it looks for another actor.
+      if (call.sent.transfer?.isWithheld) queueMicrotask(() => refuse(call, refusal()));
+      else call.reject(error);
+    }
     this.#calls.clear();
   }
 }
@@ -88,7 +96,8 @@ function withPath(path: ActorPath, error: Error): Error {
 /** The error for a call above `limits.maxPendingCalls`, on either side. */
 export function tooManyCalls(): PulsingRuntimeError {
   return new PulsingRuntimeError(
-    "Cannot send call: too many on this link wait for their answer, await earlier ones first",
+    "Cannot send call: too many on this link wait for their answer, await earlier ones first " +
+      '(limit "maxPendingCalls")',
     { kind: "limit-exceeded", retryable: true },
   );
 }
