@@ -56,11 +56,12 @@ export function readTests(): TestsOfPromises {
   return JSON.parse(readFileSync(DATA, "utf8"));
 }
 
-/** Finds all tests. */
+/** Finds all tests, and the cases of the distances. */
 export function findTests(): TestFiles {
   const files = new Map<string, readonly string[]>();
   for (const { path, code, literals } of sourceFiles("tests")) {
-    for (const call of code.matchAll(/(?<![.\w$])test\(\s*/g)) {
+    const beforeName = path.endsWith("_cases.ts") ? /^ {4}name:\s*/gm : /(?<![.\w$])test\(\s*/g;
+    for (const call of code.matchAll(beforeName)) {
       const name = literals.get(call.index + call[0].length)?.value;
       const known = name === undefined ? undefined : files.get(name) ?? [];
       if (name !== undefined && !known?.includes(path)) files.set(name, [...known ?? [], path]);

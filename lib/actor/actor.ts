@@ -33,7 +33,11 @@ export interface ActorHooks {
    * @param notice Which actor ended, and why.
    */
   onTerminated?(notice: Terminated): void | Promise<void>;
-  /** Returns facts about the actor, which the registry shows next to its name. */
+  /**
+   * Returns facts about the actor, which the registry shows next to its name.
+   *
+   * A `metadata` that declares parameters is an ordinary method, not this hook.
+   */
   metadata?(): Record<string, string> | Promise<Record<string, string>>;
 }
 
@@ -83,7 +87,7 @@ export interface CallMessage {
   readonly __async__: boolean;
   /** Positional arguments. */
   readonly args: readonly unknown[];
-  /** Named arguments; empty when the caller is JavaScript. */
+  /** Named arguments; empty in calls of a proxy. An actor of a class refuses a call with any. */
   readonly kwargs: Readonly<Record<string, unknown>>;
 }
 

@@ -6,6 +6,7 @@
 
 import { asActorError } from "../errors.ts";
 import type { ActorHooks } from "./actor.ts";
+import { hasHook } from "./hooks.ts";
 
 /** Strings by name. */
 export type Metadata = Record<string, string>;
@@ -21,6 +22,7 @@ export function metadataOf(
   actor: string,
 ): Metadata | Promise<Metadata> {
   try {
+    if (!hasHook(hooks, "metadata")) return {};
     const metadata: unknown = hooks?.metadata?.() ?? {};
     if (!(metadata instanceof Promise)) return checked(metadata, actor);
     return metadata.then((value) => checked(value, actor), (error) => {
@@ -33,7 +35,11 @@ export function metadataOf(
 
 function checked(metadata: unknown, actor: string): Metadata {
   if (isStringRecord(metadata)) return { ...metadata };
-  throw asActorError(new TypeError("Cannot read metadata: expected texts by name"), actor);
+  const error = new TypeError(
+    "Cannot read metadata: expected texts by name; metadata() without parameters is a hook, " +
+      "so give an ordinary method another name",
+  );
+  throw asActorError(error, actor);
 }
 
 function isStringRecord(value: unknown): value is Metadata {

@@ -8,6 +8,7 @@ import type { ActorHooks } from "../actor/actor.ts";
 import type { ActorBody } from "../actor/cell/actor_body.ts";
 import type { Envelope } from "../actor/calls/envelope.ts";
 import type { Method } from "../actor/classes/methods.ts";
+import { hasHook } from "../actor/hooks.ts";
 
 /** Delays the hooks of an object until the constructor that mounted it has returned. */
 export class MountedBody implements ActorBody {
@@ -38,14 +39,15 @@ export class MountedBody implements ActorBody {
 
 /** Only objects with start hooks are delayed; others are available at once. */
 function hooksLater(hooks: ActorHooks): ActorHooks {
-  if (hooks.onStart === undefined && hooks.metadata === undefined) return hooks;
+  const has = (name: keyof ActorHooks) => hasHook(hooks, name);
+  if (!has("onStart") && !has("metadata")) return hooks;
   return {
     async onStart(id, context) {
       await undefined; // lets the constructor return first
-      await hooks.onStart?.(id, context);
+      if (has("onStart")) await hooks.onStart?.(id, context);
     },
-    onStop: (reason) => hooks.onStop?.(reason),
-    onTerminated: (notice) => hooks.onTerminated?.(notice),
-    metadata: () => hooks.metadata?.() ?? {},
+    onStop: (reason) => has("onStop") ? hooks.onStop?.(reason) : undefined,
+    onTerminated: (notice) => has("onTerminated") ? hooks.onTerminated?.(notice) : undefined,
+    metadata: () => has("metadata") ? hooks.metadata?.() ?? {} : {},
   };
 }

@@ -62,9 +62,14 @@ export type RemoteClass<C extends ActorClass> = C & RemoteStatics<C>;
  * It also registers the class under its name. Another node can run actors of the class if it has
  * loaded the module that declares it.
  *
- * `remote` is also a decorator, `@pul.remote` or `@pul.remote({ … })`. TypeScript does not let a
- * decorator change the type of its class. So spawn a decorated class with
- * `system.spawnClass(Counter)`, or use the result: `const Remote = pul.remote(Counter)`.
+ * `remote` is also a decorator, `@pul.remote` or `@pul.remote({ … })`, with or without
+ * `experimentalDecorators`. TypeScript does not let a decorator change the type of its class. So
+ * spawn a decorated class with `system.spawnClass(Counter)`, or use the result:
+ * `const Remote = pul.remote(Counter)`.
+ *
+ * Inside its own body, too, the name of a class has the type without `spawn` and `resolve`. Write
+ * `pul.resolve(name, { cls: Counter })` there, or declare the method in the class:
+ * `declare static resolve: pul.RemoteStatics<typeof Counter>["resolve"]`.
  *
  * @param cls The class. It is returned, not copied.
  * @param options Options for all actors of the class.
@@ -104,7 +109,7 @@ export function remote<C extends ActorClass>(
  */
 export function remote(
   options: ClassOptions,
-): <C extends ActorClass>(cls: C, context: ClassDecoratorContext) => RemoteClass<C>;
+): <C extends ActorClass>(cls: C, context?: ClassDecoratorContext) => RemoteClass<C>;
 export function remote<C extends ActorClass>(
   target: C | ClassOptions,
   options: ClassOptions | ClassDecoratorContext = {},

@@ -9,6 +9,7 @@ import { endsWithin } from "../../lib/world/clock.ts";
 import * as pul from "../../mod.ts";
 import { CALL_CASES } from "./call_cases.ts";
 import { CANCEL_CASES } from "./cancel_cases.ts";
+import { CLASS_CASES } from "./class_cases.ts";
 import { differenceOf } from "./differences.ts";
 import { ERROR_CASES } from "./error_cases.ts";
 import { FORM_CASES } from "./form_cases.ts";
@@ -28,6 +29,7 @@ export const CASES: readonly Case[] = [
   ...VALUE_CASES,
   ...FORM_CASES,
   ...CALL_CASES,
+  ...CLASS_CASES,
   ...ERROR_CASES,
   ...STREAM_CASES,
   ...UPLOAD_CASES,

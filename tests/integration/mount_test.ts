@@ -138,3 +138,11 @@ test("without a global system mount throws and unmount does nothing", async () =
     await pul.shutdown();
   }
 });
+
+test("a mounted object may have fields and methods with the names of hooks", async () => {
+  await using _system = await pul.init();
+  const fields = { onStart() {}, onStop: "later", metadata: (id: string) => id.length };
+  pul.mount(fields, { name: "fields" });
+  const proxy = await pul.resolve("fields", { timeoutMs: 5_000 });
+  assert.deepEqual([await proxy.onStop, await proxy.metadata("abc")], ["later", 3]);
+});

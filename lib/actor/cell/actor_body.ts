@@ -16,11 +16,13 @@ import { type CellContext, contextOf } from "../context.ts";
 import type { Envelope } from "../calls/envelope.ts";
 import {
   formOf,
-  isMethodName,
+  isPublicName,
   type Method,
   type MethodTable,
   READ_ATTRIBUTE,
+  replacementOf,
 } from "../classes/methods.ts";
+import { hasHook } from "../hooks.ts";
 
 /** The user's object in the form in which {@link ActorRunner} calls it. */
 export interface ActorBody {
@@ -58,7 +60,7 @@ export class ClassBody implements ActorBody {
 
   lookup(envelope: Envelope): Method {
     const known = envelope.method === undefined ? undefined : this.#methods.get(envelope.method);
-    return known ?? this.#lookupRare(envelope);
+    return known === undefined ? this.#lookupRare(envelope) : this.#current(known);
   }
 
   run(method: Method, envelope: Envelope): unknown {
@@ -70,20 +72,24 @@ export class ClassBody implements ActorBody {
     return result;
   }
 
+  /** Callers reach the same function as `this.method()` does. */
+  #current(declared: Method): Method {
+    const current = this.#instance[declared.name];
+    return current === declared.body ? declared : replacementOf(declared, current);
+  }
+
   #lookupRare(envelope: Envelope): Method {
     if (envelope.method === undefined) unfoldCall(envelope);
     const name = envelope.method ?? "";
     const known = this.#methods.get(name);
-    if (known !== undefined) return known;
+    if (known !== undefined) return this.#current(known);
     if (name === READ_ATTRIBUTE) {
       const body = (attribute: unknown) => this.#attribute(`${attribute}`);
       return { name, body, form: "unknown" };
     }
-    if (!isMethodName(name)) {
-      throw new PulsingRuntimeError(`Cannot call method "${name}": Invalid method: ${name}`, {
-        kind: "method-not-found",
-        method: name,
-      });
+    if (!isPublicName(name)) throw invalidMethod(name, "");
+    if (hasHook(this.#instance, name)) {
+      throw invalidMethod(name, " is a hook, which only the runtime calls");
     }
     if (!Object.hasOwn(this.#instance, name)) throw notFound(name);
     return { name, body: this.#ownProperty(name), form: "unknown" };
@@ -91,7 +97,8 @@ export class ClassBody implements ActorBody {
 
   #attribute(name: string): unknown {
     const isOfObject = name in Object.prototype && !Object.hasOwn(this.#instance, name);
-    if (!isMethodName(name) || isOfObject || !(name in this.#instance)) throw notFound(name);
+    const isHidden = !isPublicName(name) || isOfObject || hasHook(this.#instance, name);
+    if (isHidden || !(name in this.#instance)) throw notFound(name);
     const value = this.#instance[name];
     if (typeof value !== "function") return value;
     throw new PulsingRuntimeError(`Cannot read attribute "${name}": it is a method, call it`, {
@@ -178,9 +185,35 @@ function unfoldCall(envelope: Envelope): void {
       { kind: "invalid-message" },
     );
   }
-  const { __call__: method, args } = message;
-  envelope.method = typeof method === "string" ? method : "";
-  envelope.payload = Array.isArray(args) ? args : [];
+  const method = typeof message.__call__ === "string" ? message.__call__ : "";
+  const args: unknown = message.args ?? [];
+  if (!Array.isArray(args)) throw invalidArguments(method, '"args" is not a list');
+  // Parameter names do not survive minifiers, wrappers and decorators, so they are not guessed.
+  if (!isEmpty(message.kwargs ?? {})) {
+    const why = 'JavaScript has no named arguments, pass those of "kwargs" by position in "args"';
+    throw invalidArguments(method, why);
+  }
+  envelope.method = method;
+  envelope.payload = args;
+}
+
+function isEmpty(kwargs: object): boolean {
+  if (typeof kwargs !== "object") return false; // a message can hold anything
+  return (kwargs instanceof Map ? kwargs.size : Object.keys(kwargs).length) === 0;
+}
+
+function invalidArguments(method: string, why: string): PulsingRuntimeError {
+  return new PulsingRuntimeError(`Cannot call method "${method}": ${why}`, {
+    kind: "invalid-message",
+    method,
+  });
+}
+
+function invalidMethod(name: string, why: string): PulsingRuntimeError {
+  return new PulsingRuntimeError(`Cannot call method "${name}": Invalid method: ${name}${why}`, {
+    kind: "method-not-found",
+    method: name,
+  });
 }
 
 function notFound(name: string): PulsingRuntimeError {

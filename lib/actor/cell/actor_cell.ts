@@ -296,7 +296,7 @@ export class ActorCell implements ActorTarget, Inbox, Runnable, Watcher {
       this.#runner.end();
       return SETTLED;
     }
-    if (this.hooks?.onStart !== undefined) return this.lifecycle.start();
+    if (typeof this.hooks?.onStart === "function") return this.lifecycle.start();
     this.run();
     return SETTLED;
   }
@@ -327,7 +327,9 @@ export class ActorCell implements ActorTarget, Inbox, Runnable, Watcher {
     if (this.#state === "stopped") return SETTLED;
     const isInTurn = this.node.dispatcher.current === this;
     const isQuiet = this.#lifecycle === undefined && !isInTurn && this.#runner.runningCalls === 0;
-    if (!isQuiet || this.hooks?.onStop !== undefined) return this.lifecycle.stop(reason, waiter);
+    if (!isQuiet || typeof this.hooks?.onStop === "function") {
+      return this.lifecycle.stop(reason, waiter);
+    }
     this.end();
     return SETTLED;
   }

@@ -247,7 +247,7 @@ export class ActorLifecycle {
   async #runStart(): Promise<void> {
     const cell = this.#cell;
     if (cell.hooks === undefined) cell.instantiate();
-    if (cell.hooks?.onStart !== undefined) {
+    if (typeof cell.hooks?.onStart === "function") {
       const waiter = cell.state === "starting" ? currentEnvelope() : undefined;
       const wait = waiter && beginWait(waiter);
       if (wait !== undefined) this.#waits = [wait];
@@ -337,7 +337,7 @@ export class ActorLifecycle {
       });
     }
     const mustWait = failure === undefined || this.children.size > 0 ||
-      this.#hasStarted && cell.hooks?.onStop !== undefined;
+      this.#hasStarted && typeof cell.hooks?.onStop === "function";
     if (mustWait) return cell.enter("stopping"); // `#beginRestart` then stops the actor
     cell.runner.interruptCalls("failed in another call", failure);
     this.#stopped ??= Promise.resolve();
@@ -368,7 +368,7 @@ export class ActorLifecycle {
 
   async #runOnStop(reason: TerminationReason): Promise<void> {
     const cell = this.#cell;
-    if (cell.hooks?.onStop === undefined) return;
+    if (typeof cell.hooks?.onStop !== "function") return;
     const { runner, node: { clock, stopTime, logger } } = cell;
     const timeoutMs = runner.isInWorker ? stopTime.workerMs : stopTime.hookMs;
     const hook = runner.runHook((hooks) => hooks.onStop?.(reason)).catch((error) =>

@@ -163,7 +163,9 @@ export class ActorRunner {
     const notice = signal.payload as Terminated; // set by `addSignal`
     const running = this.#running ??= new RunningCalls();
     running.add(signal);
-    const hook = runAcrossTurns(signal, async () => await body.hooks.onTerminated?.(notice));
+    const hook = runAcrossTurns(signal, async () => {
+      if (typeof body.hooks.onTerminated === "function") await body.hooks.onTerminated(notice);
+    });
     void hook.then(() => this.endCall(signal), (error) => {
       this.endCall(signal);
       const { node, label } = this.cell;

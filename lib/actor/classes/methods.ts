@@ -4,6 +4,8 @@
  * @module
  */
 
+import { hasHook } from "../hooks.ts";
+
 /** How a method returns its result. */
 export type MethodForm =
   /** A generator function, whose result is a stream. */
@@ -34,8 +36,6 @@ export const READ_ATTRIBUTE = "$get";
 /** Names that methods must not have: a proxy with a method `then` would look like a promise. */
 const FORBIDDEN_NAMES: ReadonlySet<string> = new Set(["then"]);
 
-const HOOK_NAMES: ReadonlySet<string> = new Set(["onStart", "onStop", "onTerminated", "metadata"]);
-
 const GENERATOR_PROTOTYPES: ReadonlySet<unknown> = new Set([
   Object.getPrototypeOf(function* () {}),
   Object.getPrototypeOf(async function* () {}),
@@ -44,11 +44,11 @@ const GENERATOR_PROTOTYPES: ReadonlySet<unknown> = new Set([
 const ASYNC_PROTOTYPE: unknown = Object.getPrototypeOf(async function () {});
 
 const tables = new WeakMap<object, MethodTable>();
+const replacements = new WeakMap<object, Method>();
 
-/** Whether a name can be a public method: not private, not reserved and not a hook. */
-export function isMethodName(name: string): boolean {
-  return name !== "" && name[0] !== "_" && name[0] !== "$" && name !== "constructor" &&
-    !HOOK_NAMES.has(name);
+/** Whether a name is neither private nor reserved. */
+export function isPublicName(name: string): boolean {
+  return name !== "" && name[0] !== "_" && name[0] !== "$" && name !== "constructor";
 }
 
 /**
@@ -65,7 +65,8 @@ export function methodsOf(cls: abstract new (...args: never[]) => object): Metho
   const prototype: unknown = cls.prototype;
   for (let level = prototype; isClassLevel(level); level = Object.getPrototypeOf(level)) {
     for (const [name, { value }] of Object.entries(Object.getOwnPropertyDescriptors(level))) {
-      if (table.has(name) || typeof value !== "function" || !isMethodName(name)) continue;
+      if (table.has(name) || typeof value !== "function" || !isPublicName(name)) continue;
+      if (hasHook(level, name)) continue;
       if (FORBIDDEN_NAMES.has(name)) {
         throw new TypeError(
           `Cannot make an actor of class "${cls.name}": a method named "${name}" makes its proxy ` +
@@ -77,6 +78,21 @@ export function methodsOf(cls: abstract new (...args: never[]) => object): Metho
   }
   tables.set(cls, table);
   return table;
+}
+
+/**
+ * The method for a function that has taken the place of a declared one, such as a wrapper or a mock.
+ *
+ * It has a form of its own: the wrapper of a synchronous method may be async.
+ */
+export function replacementOf(declared: Method, replacement: unknown): Method {
+  if (typeof replacement !== "function") return declared;
+  let method = replacements.get(replacement);
+  if (method?.name !== declared.name) {
+    const body = replacement as Method["body"]; // checked to be a function
+    replacements.set(body, method = { name: declared.name, body, form: formOf(body) });
+  }
+  return method;
 }
 
 /** How a function returns its result, as far as its declaration shows. */

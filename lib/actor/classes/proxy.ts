@@ -23,7 +23,9 @@ export type ActorClass = abstract new (...args: any[]) => object;
 
 /** The names of the methods that a proxy of `T` has: the public ones without hooks. */
 export type MethodName<T> = {
-  [K in keyof T & string]: K extends `_${string}` | `$${string}` | keyof ActorHooks ? never
+  [K in keyof T & string]: K extends
+    `_${string}` | `$${string}` | Exclude<keyof ActorHooks, "metadata"> ? never
+    : [K, T[K]] extends ["metadata", () => unknown] ? never
     : T[K] extends (...args: never[]) => unknown ? K
     : never;
 }[keyof T & string];
