@@ -209,6 +209,11 @@ export function isWildcardHost(host: string): boolean {
   return host === "0.0.0.0" || host === "::";
 }
 
+/** Whether the host of a `host:port` means all network interfaces. */
+export function isWildcardAddress(address: string): boolean {
+  return address.startsWith("0.0.0.0:") || address.startsWith("[::]:");
+}
+
 function trimSlashes(text: string): string {
   let start = 0;
   let end = text.length;

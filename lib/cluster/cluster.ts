@@ -47,6 +47,7 @@ import type { ClusterView } from "./views/cluster_view.ts";
 import { FollowerView } from "./views/follower_view.ts";
 import { GossipView } from "./views/gossip_view.ts";
 import { HeadView } from "./views/head_view.ts";
+import { ReachWarnings } from "./views/reach_warnings.ts";
 import { ViewDriver } from "./views/view_driver.ts";
 
 /** What the cluster part of a node is made of. */
@@ -83,6 +84,7 @@ export class Cluster {
   readonly #left = new AbortController();
   readonly #driver: ViewDriver<ClusterView>;
   readonly #warnings: RateLimitedWarnings;
+  readonly #reach: ReachWarnings;
   #localChanges = 0;
 
   constructor(
@@ -115,9 +117,11 @@ export class Cluster {
       probeIntervalMs: settings.seedProbeIntervalMs,
       isKnown: (address) => this.#isKnown(address),
     });
+    const reach = this.#reach = new ReachWarnings(node.clock, node.logger, settings);
     this.#driver = new ViewDriver(this.#newView(), {
       node,
       links,
+      reach,
       actors,
       onGone,
       onChange: () => changes.notify(),
@@ -301,8 +305,14 @@ export class Cluster {
     this.#driver.handle((view, now) => view.refute(incarnation, now));
   }
 
+  /** Handles that a node could not be dialled. */
+  dialFailed(nodeId: NodeId, error: Error): void {
+    if (!this.#left.signal.aborted) this.#reach.dialFailed(this.#view, nodeId, error);
+  }
+
   /** Handles that a link is up. */
   linkUp(link: Link): void {
+    this.#reach.linked(link.nodeId);
     const peer = peerOf(link);
     if (peer !== undefined) {
       this.#driver.handle((view, now) => view.linkUp(peer, link.isDialler, now));
@@ -353,7 +363,8 @@ export class Cluster {
     const { nodeId, limits, clock, address } = this.#node;
     const self = memberOf(firstRecord(nodeId, address), "alive");
     const [settings, random, now] = [this.#settings, this.#random, clock.now()];
-    const options = { self, limits, settings, random, now };
+    const silenceOf = (nodeId: NodeId) => this.#links.get(nodeId)?.silentMs;
+    const options = { self, limits, settings, random, now, silenceOf };
     switch (this.role) {
       case "head":
         return new HeadView(options);

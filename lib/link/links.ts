@@ -45,6 +45,10 @@ export interface LinksHost extends LinkHost {
   onSeenAs(host: string): void;
   /** Returns what membership knows of a node. */
   standing(nodeId: NodeId): NodeStanding;
+  /** Returns the address of a member. */
+  addressOf(nodeId: NodeId): string | undefined;
+  /** Called when a node could not be dialled. */
+  onDialFailed(nodeId: NodeId, error: Error): void;
   /** Copies a message that cannot be encoded yet; streams and references stay as they are. */
   copy(message: unknown): unknown;
   /** Called when a new link is up. */
@@ -288,6 +292,7 @@ export class Links {
     this.#up.set(link.nodeId, link);
     this.#keepAlive.start();
     this.#nodeDialler.linkUp(link.nodeId);
+    this.#dialler.linkUp(link);
     older?.abort(replaced(link.nodeId));
     const { seenAs } = link.peer;
     if (link.isDialler && seenAs !== undefined) this.#host.onSeenAs(seenAs);

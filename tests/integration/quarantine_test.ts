@@ -33,6 +33,7 @@ async function met() {
     assert.ok(link);
     hellos = 0;
     const member = { nodeId, addr: dialler.node.address, status, incarnation };
+    Object.defineProperty(link, "silentMs", { value: Infinity }); // who is heard is not dead
     listener.cluster.receive(link, { kind: "gossip", members: [member], entries: [] });
     listener.links.cut(nodeId, new Error("declared dead"));
     await nodes.clock.advance(pul.DEFAULT_LIMITS.reconnectMinMs);

@@ -9,6 +9,7 @@
 
 import type { NodeId } from "../../address.ts";
 import type { Limits } from "../../limits.ts";
+import type { Contacts } from "../membership/contacts.ts";
 import { supersedes } from "../membership/member.ts";
 import type { Membership } from "../membership/membership.ts";
 import type { ClusterMessage, OutgoingMessage, Updates } from "../messages.ts";
@@ -25,6 +26,7 @@ const BACKLOG_SPEEDUP = 8;
 /** What the dissemination of updates depends on. */
 export interface DisseminationOptions {
   readonly membership: Membership;
+  readonly contacts: Contacts;
   readonly limits: Limits;
   readonly settings: ClusterSettings;
   /** Sends a message. */
@@ -61,7 +63,7 @@ export class Dissemination {
     const { membership: { ring }, settings: { gossipIntervalMs, gossipFanout } } = this.#options;
     if (ring.size === 0) this.clear();
     if (this.nextRoundAt > now) return;
-    for (const nodeId of ring.sample(gossipFanout)) {
+    for (const nodeId of this.#options.contacts.sample(gossipFanout, 1)) {
       if (!this.#queue.isEmpty) this.send(nodeId, { kind: "gossip" });
     }
     const speedup = this.#queue.hasUnsent ? BACKLOG_SPEEDUP : 1;

@@ -5,7 +5,7 @@
  */
 
 import type { CellNode } from "../../actor/cell/cell_node.ts";
-import type { NodeId } from "../../address.ts";
+import { isWildcardAddress, type NodeId } from "../../address.ts";
 import { sleep } from "../../world/clock.ts";
 import { asError, PulsingRuntimeError } from "../../errors.ts";
 import { type Random, randomFraction } from "../../world/random.ts";
@@ -125,7 +125,10 @@ export class HeadLink {
   /** Dials the addresses of the head, one after the other. */
   async #dial({ deadline, signal }: Attempt): Promise<Link | Error> {
     const { links, headAddr, onHead, knowledge } = this.#options;
-    const lookup = { ...this.#options, seeds: [headAddr], own: undefined, signal };
+    // Only for its family: a head address that leads back to this node has to be found out.
+    const { address = "" } = this.#options.node;
+    const own = isWildcardAddress(address) ? address : undefined;
+    const lookup = { ...this.#options, seeds: [headAddr], own, signal };
     const { candidates, failures } = await lookUpSeeds(lookup);
     let failure = failures.get(headAddr) ?? notFound(headAddr);
     for (const { target } of candidates) {

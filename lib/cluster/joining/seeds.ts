@@ -6,6 +6,7 @@
 
 import { asError } from "../../errors.ts";
 import { type Random, shuffled } from "../../world/random.ts";
+import { hostOf, isOtherFamily } from "../../link/handshake/peer_address.ts";
 import type { Links } from "../../link/links.ts";
 
 /** Maximum number of addresses from one look-up, drawn at random; a name may have very many. */
@@ -38,7 +39,7 @@ export interface SeedLookup {
 
 /** The result of a look-up. */
 export interface Found {
-  /** Each address once, in random order. */
+  /** Each address once, in random order; those of a family that the node listens on first. */
   readonly candidates: readonly Candidate[];
   /** The errors of seeds that could not be looked up. */
   readonly failures: ReadonlyMap<string, Error>;
@@ -65,5 +66,7 @@ export async function lookUpSeeds({ seeds, own, links, random, signal }: SeedLoo
     }
   }
   const candidates = shuffled(random, byAddress.values()).slice(0, MAX_CANDIDATES);
-  return { candidates, failures };
+  // A node learns its own host from the first seed that it meets.
+  const rank = ({ address }: Candidate) => Number(isOtherFamily(own, hostOf(address)));
+  return { candidates: candidates.sort((one, other) => rank(one) - rank(other)), failures };
 }

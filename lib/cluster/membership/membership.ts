@@ -172,6 +172,11 @@ export class Membership {
     this.#suspicions.get(nodeId)?.restart(now);
   }
 
+  /** Lets the time of a suspect end one probe interval from now, because its data still arrives. */
+  postponeDeath(nodeId: NodeId, now: number): void {
+    this.#suspicions.get(nodeId)?.postpone(now + this.#settings.probeIntervalMs);
+  }
+
   /** Declares a suspect dead if its time to refute has ended. */
   declareDead(nodeId: NodeId, now: number): MemberRecord | undefined {
     const known = this.#members.get(nodeId);
@@ -179,23 +184,10 @@ export class Membership {
     return this.#setStatus(known, "dead", now);
   }
 
-  /**
-   * Declares those members dead whose address belongs to a new node.
-   *
-   * Only for a node that this one is linked to: if two members are said to have one address,
-   * nothing shows which of them is newer.
-   *
-   * @returns The members that are dead; one that still runs can refute.
-   */
-  declareReplacedDead(newcomer: MemberRecord, now: number): readonly MemberRecord[] {
-    const isAlive = this.#members.get(newcomer.nodeId)?.status === "alive";
-    if (newcomer.addr === "" || !isAlive) return [];
-    const replaced: MemberRecord[] = [];
-    for (const old of this.#members.values()) {
-      const isOther = old.nodeId !== newcomer.nodeId && old.nodeId !== this.#self.nodeId;
-      if (old.addr === newcomer.addr && isOther && isReachable(old)) replaced.push(old);
-    }
-    return replaced.map((old) => this.#setStatus(old, "dead", now));
+  /** Declares a member dead without a suspicion, because a new node has taken its place. */
+  declareReplaced(nodeId: NodeId, now: number): MemberRecord | undefined {
+    const known = this.#members.get(nodeId);
+    return known && isReachable(known) ? this.#setStatus(known, "dead", now) : undefined;
   }
 
   /** Marks this node as one that has left. */

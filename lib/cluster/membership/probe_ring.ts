@@ -78,4 +78,9 @@ export class ProbeRing {
     }
     return [...chosen];
   }
+
+  /** Draws up to `count` different members among those that pass a test. */
+  sampleWhere(count: number, isWanted: (nodeId: NodeId) => boolean): readonly NodeId[] {
+    return shuffled(this.#random, this.#order.filter(isWanted)).slice(0, count);
+  }
 }

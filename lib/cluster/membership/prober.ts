@@ -21,6 +21,9 @@ import type { ClusterMessage } from "../messages.ts";
 import { LocalHealth } from "./local_health.ts";
 import type { ClusterSettings } from "../settings.ts";
 
+/** Why a member could not be linked: another node has answered at its address, or anything else. */
+export type DialFailure = "other-node" | "unreachable";
+
 /** What a {@link Prober} needs from its node, and what it reports. */
 export interface ProberHost {
   /** The next member to probe; `undefined` if there are no others. */
@@ -29,8 +32,14 @@ export interface ProberHost {
   helpers(count: number, target: NodeId): readonly NodeId[];
   /** Sends a message. If the receiver cannot be linked, {@link Prober.unreachable} is called. */
   send(to: NodeId, message: ClusterMessage): void;
-  /** Neither this node nor its helpers could reach a member. */
-  onFailed(nodeId: NodeId): void;
+  /** Whether a member that does not answer is known to be alive, which a helper may report. */
+  isHeard(nodeId: NodeId): boolean;
+  /**
+   * Neither this node nor its helpers could reach a member.
+   *
+   * @param failure Why it could not be linked, if that was tried.
+   */
+  onFailed(nodeId: NodeId, failure: DialFailure | undefined): void;
   /** A suspect has not answered its final probe. */
   onFinalFailed(nodeId: NodeId): void;
   /** A suspect has answered its final probe. */
@@ -53,8 +62,8 @@ interface Probe {
   askAt: number;
   /** When the probe has failed. */
   readonly endsAt: number;
-  /** Whether the member could not be linked, so that no ack can arrive from it. */
-  isUnlinkable: boolean;
+  /** Set if the member could not be linked, so that no ack can arrive from it. */
+  failure: DialFailure | undefined;
   /** Number of helpers that were asked. */
   asked: number;
   /** The helpers that have not reported a failure. */
@@ -190,13 +199,13 @@ export class Prober {
   }
 
   /** Handles that a node could not be linked, so that a message to it was not sent. */
-  unreachable(nodeId: NodeId, now: number): void {
+  unreachable(nodeId: NodeId, now: number, failure: DialFailure = "unreachable"): void {
     for (const [seq, probe] of this.#helperProbes) {
       if (probe.target === nodeId) this.#reportFailure(seq, probe);
     }
     for (const [seq, probe] of this.#probes) {
       if (probe.target !== nodeId) continue;
-      probe.isUnlinkable = true;
+      probe.failure = failure;
       if (probe.askAt !== Infinity) this.#askHelpers(seq, probe);
     }
     this.#probeDoubts(now);
@@ -232,7 +241,7 @@ export class Prober {
     const askAt = now + this.#scaled(probeTimeoutMs);
     const seq = ++this.#seq;
     const helpers = new Set<NodeId>();
-    const probe = { target, reason, askAt, endsAt, isUnlinkable: false, asked: 0, helpers };
+    const probe = { target, reason, askAt, endsAt, failure: undefined, asked: 0, helpers };
     this.#probes.set(seq, probe);
     this.#host.send(target, { kind: "probe", seq });
     if (isFinal) this.#askHelpers(seq, probe);
@@ -246,27 +255,27 @@ export class Prober {
       probe.helpers.add(helper);
     }
     probe.asked = probe.helpers.size;
-    const isHopeless = probe.isUnlinkable && probe.asked === 0 && probe.reason !== "final";
+    const isHopeless = probe.failure !== undefined && probe.asked === 0 && probe.reason !== "final";
     if (isHopeless) return this.#fail(seq, probe);
     for (const helper of probe.helpers) {
       this.#host.send(helper, { kind: "probe-for", seq, target });
     }
   }
 
-  #fail(seq: number, { target, reason, asked, helpers, isUnlinkable }: Probe): void {
+  #fail(seq: number, { target, reason, asked, helpers, failure }: Probe): void {
     this.#probes.delete(seq);
     // If helpers did not report anything, or none could be asked, this node itself may be the
     // cause.
     if (asked > 0) this.health.adjust(helpers.size);
-    else if (!isUnlinkable) this.health.adjust(1);
+    else if (failure === undefined) this.health.adjust(1);
     if (reason === "final") this.#host.onFinalFailed(target);
-    else this.#host.onFailed(target);
+    else this.#host.onFailed(target, failure);
   }
 
-  /** Tells the asking node that its target has not answered. */
-  #reportFailure(seq: number, { from, seq: theirs }: HelperProbe): void {
+  /** Tells the asking node that its target has not answered, unless its data arrives. */
+  #reportFailure(seq: number, { from, seq: theirs, target }: HelperProbe): void {
     this.#helperProbes.delete(seq);
-    this.#host.send(from, { kind: "nack", seq: theirs });
+    this.#host.send(from, { kind: this.#host.isHeard(target) ? "ack" : "nack", seq: theirs });
   }
 
   #scaled(ms: number): number {

@@ -58,6 +58,7 @@ export class Suspicion {
   readonly #bounds: SuspicionBounds;
   readonly #accusers: Set<NodeId>;
   #startedAt: number;
+  #postponedTo: number | undefined = undefined;
 
   constructor(bounds: SuspicionBounds, accuser: NodeId, now: number) {
     this.#bounds = bounds;
@@ -67,12 +68,20 @@ export class Suspicion {
 
   /** When the suspect is declared dead unless it refutes. */
   get endsAt(): number {
-    return this.#startedAt + suspicionTimeoutMs(this.#bounds, this.#accusers.size - 1);
+    return this.#postponedTo ??
+      this.#startedAt + suspicionTimeoutMs(this.#bounds, this.#accusers.size - 1);
   }
 
   /** Starts the time again, because the suspect has answered and can refute. */
   restart(now: number): void {
     this.#startedAt = now;
+    this.#postponedTo = undefined;
+    this.isExpired = false;
+  }
+
+  /** Sets the end, because the suspect would be dead by now if its data did not arrive. */
+  postpone(until: number): void {
+    this.#postponedTo = this.isExpired ? until : this.#postponedTo ?? until;
     this.isExpired = false;
   }
 

@@ -15,6 +15,7 @@ import type { ActorId, ActorPath, NodeId } from "../../address.ts";
 import type { NodeRecordChanges } from "../../link/handshake/node_record.ts";
 import type { ClusterMessage, OutgoingMessage } from "../messages.ts";
 import type { MemberRecord } from "../membership/member.ts";
+import type { DialFailure } from "../membership/prober.ts";
 import type { RegistryEntry } from "../gossip/owned_names.ts";
 import type { Registration } from "../gossip/registry.ts";
 
@@ -57,7 +58,7 @@ export interface ClusterView {
   /** A link has ended, and no other one to this node is open. */
   linkLost(nodeId: NodeId, now: number): void;
   /** A node could not be linked. */
-  unreachable(nodeId: NodeId, now: number): void;
+  unreachable(nodeId: NodeId, now: number, failure?: DialFailure): void;
   /** Another node has declared an incarnation of this one dead, which this one refutes. */
   refute(incarnation: number, now: number): void;
   /** Asks a linked member for everything that it knows, unless that was asked a moment ago. */
@@ -82,6 +83,8 @@ export interface ClusterView {
   takeOutgoing(): readonly OutgoingMessage[];
   /** The members that have died or left since the last call. */
   takeGone(): readonly MemberRecord[];
+  /** The addresses at which several living members were found since the last call. */
+  takeSharedAddresses?(): readonly string[];
   /** What was ignored since the last call; reported at most once per comparison. */
   takeIgnored(): Ignored | undefined;
 }

@@ -66,7 +66,10 @@ export class FollowerView extends ViewTables implements ClusterView {
     if (before?.nodeId === head.nodeId) return; // linkUp() has handled it
     if (before !== undefined) this.#declareDead(before.nodeId, now);
     this.#headLinked(head, now, before === undefined);
-    for (const old of this.membership.declareReplacedDead(head, now)) this.#forget(old);
+    if (before?.addr === head.addr) return; // members at this address have shared it with a head
+    for (const { nodeId } of this.addresses.linked(head.nodeId, now)) {
+      if (!this.contacts.isHeard(nodeId)) this.#declareDead(nodeId, now);
+    }
   }
 
   linkUp(peer: MemberRecord, _isDialler: boolean, at: number): void {
@@ -156,7 +159,8 @@ export class FollowerView extends ViewTables implements ClusterView {
     this.#nextProbeAt = now + probeIntervalMs;
     const head = this.#head;
     if (head === undefined) return;
-    if (now - this.#heardAt > missedProbes * probeIntervalMs) {
+    const maxMs = missedProbes * probeIntervalMs;
+    if (now - this.#heardAt > maxMs && !this.contacts.isHeard(head.nodeId, maxMs)) {
       this.membership.suspect(head.nodeId, now);
     }
     const known = this.member(head.nodeId);

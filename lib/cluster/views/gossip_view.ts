@@ -20,7 +20,7 @@ import {
   type MemberUpdate,
   supersedes,
 } from "../membership/member.ts";
-import { Prober, type ProberHost } from "../membership/prober.ts";
+import { type DialFailure, Prober, type ProberHost } from "../membership/prober.ts";
 import type { ClusterSettings } from "../settings.ts";
 import type { ClusterView } from "./cluster_view.ts";
 import { RunningTime } from "./running_time.ts";
@@ -57,12 +57,12 @@ export class GossipView extends ViewTables implements ClusterView {
   constructor(options: ViewOptions) {
     super(options);
     const { limits, settings, random, now } = options;
-    const { membership } = this;
+    const { membership, contacts } = this;
     this.#settings = settings;
     this.#random = random;
     this.#time = new RunningTime(settings.stallThresholdMs);
     const send = this.send.bind(this);
-    this.#dissemination = new Dissemination({ membership, limits, settings, send });
+    this.#dissemination = new Dissemination({ membership, contacts, limits, settings, send });
     const within = (intervalMs: number) => now + randomInteger(random, intervalMs);
     this.#prober = new Prober(settings, this.#proberHost(), within(settings.probeIntervalMs));
     this.#nextSyncAt = within(settings.pushPullIntervalMs);
@@ -81,7 +81,7 @@ export class GossipView extends ViewTables implements ClusterView {
   linkUp(peer: MemberRecord, isDialler: boolean, at: number): void {
     const now = this.#advance(at);
     this.#passOn(this.membership.merge(peer, now), now);
-    for (const old of this.membership.declareReplacedDead(peer, now)) this.#passOn(old, now);
+    this.#checkPredecessors(peer.nodeId, isDialler, now);
     const isFirst = this.#newUntil === Infinity;
     if (isFirst) this.#newUntil = now + this.#settings.probeIntervalMs;
     const isAsked = this.fullComparisons.isOpen(peer.nodeId);
@@ -98,9 +98,9 @@ export class GossipView extends ViewTables implements ClusterView {
     if (this.membership.get(nodeId)?.status === "alive") this.#prober.doubt(nodeId, now);
   }
 
-  unreachable(nodeId: NodeId, at: number): void {
+  unreachable(nodeId: NodeId, at: number, failure?: DialFailure): void {
     const now = this.#advance(at);
-    this.#prober.unreachable(nodeId, now);
+    this.#prober.unreachable(nodeId, now, failure);
     this.linkLost(nodeId, at);
   }
 
@@ -118,7 +118,8 @@ export class GossipView extends ViewTables implements ClusterView {
     const message = readMessage(value);
     if (message === undefined) return;
     const now = this.#advance(at);
-    this.#mergeUpdates(message, now);
+    this.#mergeUpdates(from, message, now);
+    this.addresses.heard(from, now);
     this.#answer(from, message, now);
     if (this.#early.size > 0 && !this.fullComparisons.isAnyOpen) this.#tellEarly();
   }
@@ -156,11 +157,21 @@ export class GossipView extends ViewTables implements ClusterView {
     return now;
   }
 
-  #mergeUpdates(message: ClusterMessage, now: number): void {
+  /** Finds out whether the other members at the address of a linked one have ended. */
+  #checkPredecessors(peer: NodeId, isDialler: boolean, now: number): void {
+    for (const { nodeId, status } of this.addresses.linked(peer, now)) {
+      const isKnown = isDialler && status === "suspect"; // all that a probe would show
+      const dead = isKnown ? this.declareDeadIfReplaced(nodeId, now) : undefined;
+      if (dead === undefined) this.#prober.doubt(nodeId, now);
+      else this.#passOn(dead, now);
+    }
+  }
+
+  #mergeUpdates(from: NodeId, message: ClusterMessage, now: number): void {
     const { members = [], entries = [], loads = [] } = message;
     const isCompared = message.kind === "names";
     const merge = (member: MemberUpdate) => {
-      const changed = this.membership.merge(member, now);
+      const changed = this.#mergeMember(from, member, now);
       if (isCompared) this.#passOnCompared(changed, now);
       else this.#passOn(changed, now);
     };
@@ -173,6 +184,18 @@ export class GossipView extends ViewTables implements ClusterView {
       if (this.registry.merge(entry) && !isKnownToOthers) this.broadcast({ kind: "entry", entry });
     }
     for (const load of loads) this.#mergeLoad(load);
+  }
+
+  /** A member that others call dead is only suspect here as long as its data arrives. */
+  #mergeMember(from: NodeId, update: MemberUpdate, now: number): MemberUpdate | undefined {
+    const { nodeId, status, incarnation } = update;
+    const isDoubtful = status === "dead" && this.contacts.isHeard(nodeId);
+    if (!isDoubtful) return this.membership.merge(update, now);
+    const change = this.membership.mergeCompared(update, from, now);
+    if (this.member(nodeId)?.incarnation === incarnation) {
+      this.membership.postponeDeath(nodeId, now);
+    }
+    return change;
   }
 
   #answer(from: NodeId, message: ClusterMessage, now: number): void {
@@ -228,11 +251,16 @@ export class GossipView extends ViewTables implements ClusterView {
     const { ring } = this.membership;
     return {
       nextTarget: () => ring.next(),
-      helpers: (count, target) => ring.sample(count, target),
+      helpers: (count, target) => this.contacts.sample(count, count, target),
       send: (to, message) => this.#dissemination.send(to, message, this.#suspicionIn(message)),
-      onFailed: (nodeId) => {
+      // Only of suspects: a member that can send but not receive has to become one.
+      isHeard: (nodeId) =>
+        this.member(nodeId)?.status === "suspect" &&
+        this.contacts.isHeard(nodeId, this.#settings.probeTimeoutMs),
+      onFailed: (nodeId, failure) => {
         const { now } = this.#time;
-        this.#passOn(this.membership.suspect(nodeId, now), now);
+        const dead = failure === "other-node" ? this.declareDeadIfReplaced(nodeId, now) : undefined;
+        this.#passOn(dead ?? this.membership.suspect(nodeId, now), now);
       },
       onFinalFailed: (nodeId) => this.#declareDead(nodeId, this.#time.now),
       onFinalAnswered: (nodeId) => this.membership.restartSuspicion(nodeId, this.#time.now),
@@ -246,7 +274,7 @@ export class GossipView extends ViewTables implements ClusterView {
   }
 
   #declareDead(nodeId: NodeId, now: number): void {
-    this.#passOn(this.membership.declareDead(nodeId, now), now);
+    this.#passOn(this.declareDeadIfSilent(nodeId, now), now);
   }
 
   /** Dials a random dead member: it may be back, for example after a network partition. */
@@ -264,7 +292,7 @@ export class GossipView extends ViewTables implements ClusterView {
     const isHealing = now < this.#healingUntil;
     this.#nextSyncAt = now + (isHealing ? HEALING_INTERVAL_MS : this.#settings.pushPullIntervalMs);
     this.cleanUp(now, this.#settings.deadMemberRetentionMs);
-    const [nodeId] = this.membership.ring.sample(1);
+    const [nodeId] = this.contacts.sample(1, 1);
     if (nodeId !== undefined) this.#compareWith(nodeId);
   }
 

@@ -21,6 +21,7 @@ import type { NodeId } from "../../address.ts";
 import { type ClusterMessage, type OutgoingMessage, readMessage } from "../messages.ts";
 import { listsOf, type Update } from "../gossip/updates.ts";
 import { isGone, isReachable, type MemberRecord, type MemberUpdate } from "../membership/member.ts";
+import type { DialFailure } from "../membership/prober.ts";
 import type { ClusterView } from "./cluster_view.ts";
 import { RunningTime } from "./running_time.ts";
 import type { ClusterSettings } from "../settings.ts";
@@ -57,7 +58,9 @@ export class HeadView extends ViewTables implements ClusterView {
   linkUp(peer: MemberRecord, _isDialler: boolean, at: number): void {
     const now = this.#advance(at);
     this.#passOn(this.membership.merge(peer, now));
-    for (const old of this.membership.declareReplacedDead(peer, now)) this.#passOn(old);
+    for (const { nodeId, addr } of this.addresses.linked(peer.nodeId, now)) {
+      this.send({ to: nodeId, addr, message: { kind: "gossip" } }); // shows who answers there
+    }
     this.#noteHeard(peer.nodeId, now);
   }
 
@@ -72,7 +75,9 @@ export class HeadView extends ViewTables implements ClusterView {
     this.send({ to: nodeId, addr: suspect.addr, message });
   }
 
-  unreachable(nodeId: NodeId, at: number): void {
+  unreachable(nodeId: NodeId, at: number, failure?: DialFailure): void {
+    const now = this.#advance(at);
+    if (failure === "other-node") this.#passOn(this.declareDeadIfReplaced(nodeId, now));
     this.linkLost(nodeId, at);
   }
 
@@ -91,6 +96,7 @@ export class HeadView extends ViewTables implements ClusterView {
     this.#sender = from;
     this.#mergeUpdates(from, message, now);
     this.#noteHeard(from, now);
+    this.addresses.heard(from, now);
     this.#answer(from, message);
     const known = this.member(from);
     if (known === undefined || known.status === "alive") return;
@@ -100,7 +106,7 @@ export class HeadView extends ViewTables implements ClusterView {
   tick(at: number): void {
     const now = this.#advance(at);
     for (const nodeId of this.membership.takeExpired(now)) {
-      this.#passOn(this.membership.declareDead(nodeId, now));
+      this.#passOn(this.declareDeadIfSilent(nodeId, now));
     }
     if (this.#nextCheckAt <= now) this.#suspectSilent(now);
     if (this.#nextCleanupAt > now) return;
@@ -174,8 +180,9 @@ export class HeadView extends ViewTables implements ClusterView {
   #suspectSilent(now: number): void {
     const { probeIntervalMs, missedProbes } = this.#settings;
     this.#nextCheckAt = now + probeIntervalMs;
+    const maxMs = missedProbes * probeIntervalMs;
     for (const [nodeId, heardAt] of this.#heardAt) {
-      const isSilent = now - heardAt > missedProbes * probeIntervalMs;
+      const isSilent = now - heardAt > maxMs && !this.contacts.isHeard(nodeId, maxMs);
       if (!isSilent || this.member(nodeId)?.status !== "alive") continue;
       this.#passOn(this.membership.suspect(nodeId, now));
     }

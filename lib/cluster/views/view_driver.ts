@@ -12,11 +12,13 @@ import type { NodeId } from "../../address.ts";
 import type { Timer } from "../../world/clock.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import { RateLimitedWarnings } from "../../world/rate_limited_warnings.ts";
+import { isRejected } from "../../link/handshake/handshake.ts";
 import type { Link } from "../../link/link.ts";
 import type { Links } from "../../link/links.ts";
 import type { ClusterMessage, OutgoingMessage } from "../messages.ts";
 import { splitMessage } from "../gossip/updates.ts";
 import { MemberLog } from "./member_log.ts";
+import type { ReachWarnings } from "./reach_warnings.ts";
 import type { ClusterView } from "./cluster_view.ts";
 
 /** A timer that is later than this is logged as a warning, in milliseconds. */
@@ -26,6 +28,7 @@ const LONG_PAUSE_MS = 2_000;
 export interface ViewDriverOptions {
   readonly node: CellNode;
   readonly links: Links;
+  readonly reach: ReachWarnings;
   /** The number of actors on this node. */
   actors(): number;
   /** A member has died or left. */
@@ -95,6 +98,7 @@ export class ViewDriver<V extends ClusterView> {
     if (this.#view.revision !== this.#revision) {
       this.#revision = this.#view.revision;
       this.#log.changed(this.#view);
+      this.#options.reach.changed(this.#view);
       onChange();
     }
     this.#setTimer();
@@ -128,6 +132,7 @@ export class ViewDriver<V extends ClusterView> {
     view.updateLoad(this.#options.actors());
     view.tick(now);
     this.#options.onTick();
+    for (const addr of view.takeSharedAddresses?.() ?? []) this.#options.reach.shared(view, addr);
     const ignored = view.takeIgnored();
     if (ignored === undefined) return;
     const text = "news ignored for want of room: raise maxMembers or maxRegistryEntries";
@@ -148,7 +153,8 @@ export class ViewDriver<V extends ClusterView> {
   #unreachable(nodeId: NodeId, error: unknown): void {
     if (this.#isStopped) return;
     this.#log.unlinked(nodeId, error);
-    this.handle((view, now) => view.unreachable(nodeId, now));
+    const failure = isRejected(error, "other-node") ? "other-node" : "unreachable";
+    this.handle((view, now) => view.unreachable(nodeId, now, failure));
   }
 
   /** Sends a message in parts of limited size. A part that cannot be sent is only logged. */

@@ -15,6 +15,8 @@ import { NO_UPDATES, type Update } from "../gossip/updates.ts";
 import { Loads } from "../gossip/loads.ts";
 import { isGone, isReachable, type MemberRecord } from "../membership/member.ts";
 import { Membership } from "../membership/membership.ts";
+import { Contacts, type SilenceOf } from "../membership/contacts.ts";
+import { SharedAddresses } from "../membership/shared_addresses.ts";
 import type { Ignored } from "./cluster_view.ts";
 import type { RegistryEntry } from "../gossip/owned_names.ts";
 import { type Registration, Registry } from "../gossip/registry.ts";
@@ -30,11 +32,15 @@ export interface ViewOptions {
   readonly random: Random;
   /** The current time. */
   readonly now: number;
+  /** Reads the links of the node; absent if the view is only told its messages. */
+  readonly silenceOf?: SilenceOf;
 }
 
 /** The part of a `ClusterView` that does not depend on how updates reach other nodes. */
 export abstract class ViewTables {
   readonly membership: Membership;
+  readonly contacts: Contacts;
+  readonly addresses: SharedAddresses;
   readonly registry: Registry;
   readonly loads: Loads;
   readonly antiEntropy: AntiEntropy;
@@ -47,9 +53,11 @@ export abstract class ViewTables {
   /** The names that only this node knows; `undefined` until its names are withdrawn. */
   #withdrawn: WithdrawnNames | undefined = undefined;
 
-  constructor({ self, limits, settings, random }: ViewOptions) {
+  constructor({ self, limits, settings, random, silenceOf = () => undefined }: ViewOptions) {
     const { maxMembers, maxRegistryEntries } = limits;
     this.membership = new Membership({ self, maxMembers, settings, random });
+    this.contacts = new Contacts(this.membership.ring, settings, silenceOf);
+    this.addresses = new SharedAddresses(this.membership, settings.probeIntervalMs);
     const isOwnerGone = (owner: NodeId) => isGone(this.member(owner));
     this.registry = new Registry(self.nodeId, maxRegistryEntries, isOwnerGone);
     this.loads = new Loads(self.nodeId);
@@ -148,6 +156,10 @@ export abstract class ViewTables {
     return this.#gone.length === 0 ? NONE : this.#gone.splice(0);
   }
 
+  takeSharedAddresses(): readonly string[] {
+    return this.addresses.takeFound();
+  }
+
   takeIgnored(): Ignored | undefined {
     const ignored = this.#ignored;
     this.#ignored = undefined;
@@ -174,6 +186,18 @@ export abstract class ViewTables {
     return load === undefined ? NO_UPDATES : { loads: [load] };
   }
 
+  /** Declares a suspect dead whose time has ended; later, if its data still arrives. */
+  declareDeadIfSilent(nodeId: NodeId, now: number): MemberRecord | undefined {
+    if (!this.contacts.isHeard(nodeId)) return this.membership.declareDead(nodeId, now);
+    return void this.membership.postponeDeath(nodeId, now);
+  }
+
+  /** Declares a member dead at whose address another node answers, unless both may be alive. */
+  declareDeadIfReplaced(nodeId: NodeId, now: number): MemberRecord | undefined {
+    const isReplaced = !this.contacts.isLinked(nodeId) && this.addresses.isReplaced(nodeId);
+    return isReplaced ? this.membership.declareReplaced(nodeId, now) : undefined;
+  }
+
   /** Notes that a member has died or left. */
   memberGone(member: MemberRecord): void {
     this.loads.forget(member.nodeId);
@@ -184,6 +208,7 @@ export abstract class ViewTables {
   /** Forgets members that are gone for long, and names of nodes that are no members. */
   cleanUp(now: number, retentionMs: number): void {
     this.membership.forget(now, retentionMs);
+    this.addresses.cleanUp();
     const unknownOwners = new Set<NodeId>();
     for (const owner of this.registry.owners()) {
       if (this.member(owner) !== undefined) continue;

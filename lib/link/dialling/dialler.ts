@@ -4,6 +4,9 @@
  * - `duplicate`: both nodes dialled at once, and the other dial has precedence. Waits for its link.
  * - `dead`: the other node believes that this one is dead. Raises the incarnation and dials again.
  *
+ * A dial ends as soon as any link to its node is up. The node may be one that can dial out but cannot
+ * be dialled, and a connection that comes late must not replace a link that is in use.
+ *
  * @module
  */
 
@@ -18,6 +21,9 @@ import type { Link } from "../link.ts";
 
 /** Milliseconds to wait for the link of the other dial, when both nodes dialled at once. */
 const CROSSING_MS = 250;
+
+/** Why a dial ends whose caller has another link already. */
+const LINKED = new Error("Cannot go on dialling: the nodes are linked");
 
 /** What to dial. */
 export interface Dial {
@@ -58,11 +64,25 @@ export interface DiallerOptions {
 /** The fields of an introduction that are set for one dial. */
 type DialFields = Partial<Pick<Introduction, "isOnlyLink" | "expects">>;
 
+/** A dial in progress. */
+interface Attempt {
+  readonly dial: Dial;
+  /** The node that is expected, or that has answered. */
+  node: NodeId | undefined;
+  readonly signal: AbortSignal;
+  /**
+   * Aborted when a link to the node is up.
+   *
+   * A handshake that has begun goes on: the other node may have accepted it already.
+   */
+  readonly linked: AbortController;
+  resolve(link: Link): void;
+}
+
 /** Dials addresses; does not limit how often, nor how many dials there are to one node. */
 export class Dialler {
   readonly #options: DiallerOptions;
-  /** The dials in progress that expect no particular node. */
-  readonly #toAnyNode = new Set<Dial>();
+  readonly #attempts = new Set<Attempt>();
 
   constructor(options: DiallerOptions) {
     this.#options = options;
@@ -70,21 +90,35 @@ export class Dialler {
 
   /** Whether a dial to any node at an address is in progress. */
   isDialling(address: string | undefined): boolean {
-    return [...this.#toAnyNode].some((dial) => dial.address === address);
+    return [...this.#attempts].some(({ dial }) =>
+      dial.expects === undefined && dial.address === address
+    );
   }
 
   /**
    * Dials an address.
    *
-   * @returns The new link, or the one of the other node's dial when that has precedence.
+   * @returns The first link to the node that is up, whichever side has dialled it.
    */
-  async dial(dial: Dial): Promise<Link> {
-    if (dial.expects !== undefined) return await this.#dialOrAwait(dial);
-    this.#toAnyNode.add(dial);
-    try {
-      return await this.#dialOrAwait(dial);
-    } finally {
-      this.#toAnyNode.delete(dial);
+  dial(dial: Dial): Promise<Link> {
+    const signals = dial.signal === undefined ? [] : [dial.signal];
+    const signal = AbortSignal.any([this.#options.signal, ...signals]);
+    return new Promise((resolve, reject) => {
+      const attempt = { dial, node: dial.expects, signal, linked: new AbortController(), resolve };
+      this.#attempts.add(attempt);
+      this.#dialOrAwait(attempt).finally(() => this.#attempts.delete(attempt)).then(
+        resolve,
+        reject,
+      );
+    });
+  }
+
+  /** Answers the dials to the node of a new link with that link. */
+  linkUp(link: Link): void {
+    for (const { node, linked, resolve } of this.#attempts) {
+      if (node !== link.nodeId) continue;
+      resolve(link);
+      linked.abort(LINKED);
     }
   }
 
@@ -105,32 +139,27 @@ export class Dialler {
   }
 
   /** Dials; after a rejection as duplicate, waits for the link of the other node's dial. */
-  async #dialOrAwait(dial: Dial): Promise<Link> {
-    const { address, expects } = dial;
-    const signals = dial.signal === undefined ? [] : [dial.signal];
-    const signal = AbortSignal.any([this.#options.signal, ...signals]);
-    let node = expects;
+  async #dialOrAwait(attempt: Attempt): Promise<Link> {
     try {
-      return await this.#dialAndRefute(address, expecting(node), signal);
+      return await this.#dialAndRefute(attempt, expecting(attempt.node));
     } catch (error) {
       if (!isRejected(error, "duplicate")) throw error;
-      node ??= error.nodeId;
+      attempt.node ??= error.nodeId;
     }
-    for (let waited = 0; waited < CROSSING_MS; waited += CROSSING_MS / 10) {
-      const link = this.#options.existingLink({ address, ...expecting(node) });
-      if (link !== undefined) return link;
-      await sleep(this.#options.host.clock, CROSSING_MS / 10, signal);
-    }
+    const { dial: { address }, node } = attempt;
+    const link = this.#options.existingLink({ address, ...expecting(node) });
+    if (link !== undefined) return link;
+    await sleep(this.#options.host.clock, CROSSING_MS, untilLinked(attempt));
     // This dial replaces an older link of the node that refused. Another node may run at the
     // address by now, and must not take this as a reason to replace its own link.
-    return await this.#dialAndRefute(address, { ...expecting(node), isOnlyLink: true }, signal);
+    return await this.#dialAndRefute(attempt, { ...expecting(node), isOnlyLink: true });
   }
 
   /** Dials, and once more when the other node believes this one dead and this one can refute it. */
-  async #dialAndRefute(address: string, fields: DialFields, signal: AbortSignal): Promise<Link> {
+  async #dialAndRefute(attempt: Attempt, fields: DialFields): Promise<Link> {
     const { host } = this.#options;
     try {
-      return await this.#dialOnce(address, fields, signal);
+      return await this.#dialOnce(attempt, fields);
     } catch (error) {
       if (!isRejected(error, "dead")) throw error;
       const { incarnation = 0 } = error; // it is set with this reason
@@ -138,19 +167,22 @@ export class Dialler {
       // The incarnation of a node that has left does not rise.
       if (host.introduce().incarnation <= incarnation) throw error;
     }
-    return await this.#dialOnce(address, fields, signal);
+    return await this.#dialOnce(attempt, fields);
   }
 
-  async #dialOnce(address: string, fields: DialFields, signal: AbortSignal): Promise<Link> {
+  async #dialOnce(attempt: Attempt, fields: DialFields): Promise<Link> {
     const { host, open } = this.#options;
-    const limit = this.#limit(address, signal);
+    const { dial: { address }, signal, linked } = attempt;
+    const limit = this.#limit(address, untilLinked(attempt));
     try {
       const { certificates } = host;
       const encryption = certificates && { credentials: await certificates.current() };
       const options = { signal: limit.signal, ...encryption };
       const connection = await host.transport.dial(address, options);
       limit.timer.cancel();
-      return await open(connection, { ...host.introduce(), ...fields }, signal);
+      // With an aborted signal, the connection is closed before anything is sent.
+      const ended = linked.signal.aborted ? linked.signal : signal;
+      return await open(connection, { ...host.introduce(), ...fields }, ended);
     } finally {
       limit.timer.cancel();
     }
@@ -167,6 +199,10 @@ export class Dialler {
     );
     return { signal: AbortSignal.any([timeout.signal, signal]), timer };
   }
+}
+
+function untilLinked({ signal, linked }: Attempt): AbortSignal {
+  return AbortSignal.any([signal, linked.signal]);
 }
 
 function expecting(nodeId: NodeId | undefined): Pick<Dial, "expects"> {

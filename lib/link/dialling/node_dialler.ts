@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { NodeId } from "../../address.ts";
+import { isWildcardAddress, type NodeId } from "../../address.ts";
 import { asError } from "../../errors.ts";
 import type { Limits } from "../../limits.ts";
 import type { Clock } from "../../world/clock.ts";
@@ -23,6 +23,8 @@ export interface NodeDiallerParts {
     readonly limits: Limits;
     readonly logger: Logger;
     standing(nodeId: NodeId): NodeStanding;
+    addressOf(nodeId: NodeId): string | undefined;
+    onDialFailed(nodeId: NodeId, error: Error): void;
   };
   readonly dialler: Dialler;
   /** Aborted when the node shuts down. */
@@ -93,7 +95,9 @@ export class NodeDialler {
     if (address === undefined) return rejected(unreachable(nodeId, "it does not listen"));
     const refused = refusal();
     if (refused !== undefined) return rejected(refused);
-    return this.#dials.begin(nodeId, () => this.#dial(nodeId, address));
+    // A reference may have been made before its node knew its own host.
+    const located = isWildcardAddress(address) ? this.#parts.host.addressOf(nodeId) : undefined;
+    return this.#dials.begin(nodeId, () => this.#dial(nodeId, located ?? address));
   }
 
   async #dial(nodeId: NodeId, address: string): Promise<Link> {
@@ -105,6 +109,7 @@ export class NodeDialler {
       if (link !== undefined) return link; // the other node has dialled meanwhile
       const error = asError(thrown);
       this.failed(nodeId, error);
+      host.onDialFailed(nodeId, error);
       // A node that starts on the port of a member belongs to the cluster, which learns by the new
       // link that the member is dead. Elsewhere a node of an unrelated job may have the port by
       // now.

@@ -52,9 +52,9 @@ export interface Introduction extends NodeRecord {
   /** Name of the cluster; nodes of different clusters refuse each other. */
   readonly cluster: string;
   /**
-   * Set by the reader if the host in `addr` is that of this connection.
+   * Set by the reader if the node did not know its own host.
    *
-   * The node did not know its own host. Other nodes may reach it at another one.
+   * `addr` then has the host of this connection, if it is usable. Other nodes may know another one.
    */
   readonly isLocated?: boolean;
   /** Optional parts of the protocol; a part is used if both sides name it. */

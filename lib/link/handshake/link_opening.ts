@@ -4,6 +4,7 @@
  * @module
  */
 
+import { isWildcardAddress } from "../../address.ts";
 import type { Timer } from "../../world/clock.ts";
 import { asError, isPulsingError, PulsingRuntimeError } from "../../errors.ts";
 import type { Connection, ConnectionHandler } from "../../transport.ts";
@@ -23,7 +24,7 @@ import {
 } from "./handshake.ts";
 import type { LinkHost } from "../link_host.ts";
 import type { Side } from "./passphrase_proofs.ts";
-import { dialableAddress, hostOf } from "./peer_address.ts";
+import { dialableAddress, hostOf, isOtherFamily } from "./peer_address.ts";
 import { ReadTurns } from "../read_turns.ts";
 import { judgeTrust } from "./trust.ts";
 
@@ -258,8 +259,11 @@ class LinkOpening implements ConnectionHandler, FrameSink {
 
   /** Completes the address of a peer that listens on all interfaces and does not know its host. */
   #withHost(peer: Introduction): Introduction {
-    const addr = dialableAddress(peer.addr, this.#address);
-    return addr === peer.addr ? peer : { ...peer, addr, isLocated: true };
+    if (!isWildcardAddress(peer.addr)) return peer;
+    // A host that was dialled works, whatever its family. One that a peer comes from may not.
+    const isUseless = this.#side === "listener" && isOtherFamily(peer.addr, hostOf(this.#address));
+    const addr = isUseless ? peer.addr : dialableAddress(peer.addr, this.#address);
+    return { ...peer, addr, isLocated: true };
   }
 
   /** Continues at once without a passphrase, otherwise when the other side has proven it. */

@@ -52,6 +52,11 @@ export function dialableAddress(addr: string, remoteAddress: string): string {
   return host === undefined ? addr : formatHostPort({ host, port: own.port });
 }
 
+/** Whether a node that listens on all IPv4 interfaces is seen at an IPv6 host, where it does not. */
+export function isOtherFamily(bound: string | undefined, host: string | undefined): boolean {
+  return hostPortOf(bound)?.host === "0.0.0.0" && host !== undefined && IPV6.test(host);
+}
+
 /**
  * Chooses between the known address of a member and the one in news about it.
  *
@@ -84,7 +89,8 @@ export function betterAddress(
   }
   const isBetter = isWildcardHost(tells.host) ||
     (isLoopbackHost(tells.host) && !isLoopbackHost(host));
-  return isBetter && isDialable(host) ? formatHostPort({ host, port: tells.port }) : undefined;
+  const isUsable = isDialable(host) && !isOtherFamily(bound, host);
+  return isBetter && isUsable ? formatHostPort({ host, port: tells.port }) : undefined;
 }
 
 function hostPortOf(address: string | undefined): HostPort | undefined {

@@ -1,9 +1,10 @@
 /**
  * Decides which link stays when two nodes would have two.
  *
- * If both nodes dial each other at the same time, the dial of the node with the smaller id wins. A
- * dialler that accepts any node at an address, which may be an alias or a load balancer, can reach
- * a node that it is linked to already. The existing link stays then.
+ * If both nodes dial each other at the same time, the dial of the node with the smaller id wins.
+ *
+ * A link that is up stays: the `hello` may have been delayed in the network, or may have come through
+ * an alias or a load balancer. A dialler that has really lost the link says so with its next dial.
  *
  * The functions are named after the message of the handshake that they refuse. Each returns the
  * rejection, or `undefined` to accept.
@@ -16,7 +17,7 @@ import type { Link } from "../link.ts";
 import type { Introduction, Rejection } from "./handshake.ts";
 
 type OpenLink = Pick<Link, "isDialler"> | undefined;
-type Hello = Pick<Introduction, "nodeId" | "isOnlyLink" | "expects" | "nonce">;
+type Hello = Pick<Introduction, "nodeId" | "isOnlyLink" | "nonce">;
 
 /**
  * Decides for the listener when it has read the dialler's `hello`.
@@ -32,9 +33,7 @@ export function refuseHello(
   isDialling: () => boolean,
 ): Rejection | undefined {
   if (theirs.isOnlyLink) return undefined;
-  if (link !== undefined && theirs.expects === undefined) return duplicate(ours);
-  if (theirs.nodeId < ours) return undefined;
-  return link?.isDialler ?? isDialling() ? duplicate(ours) : undefined;
+  return link !== undefined || ours < theirs.nodeId && isDialling() ? duplicate(ours) : undefined;
 }
 
 /**
@@ -53,7 +52,7 @@ export function refuseHello(
 export function refuseWelcome(ours: Hello, theirs: NodeId, link: OpenLink): Rejection | undefined {
   if (ours.isOnlyLink || link === undefined) return undefined;
   if (ours.nonce !== undefined) return duplicate(theirs);
-  if (ours.expects !== undefined || ours.nodeId < theirs) return undefined;
+  if (ours.nodeId < theirs) return undefined;
   return link.isDialler ? undefined : duplicate(theirs);
 }
 

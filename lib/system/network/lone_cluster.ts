@@ -142,6 +142,8 @@ export class LoneCluster implements NodeCluster {
 
   updateRecord(): void {}
 
+  dialFailed(): void {}
+
   linkUp(): void {}
 
   receive(): void {}

@@ -5,13 +5,14 @@
  */
 
 import type { ActorId } from "../../address.ts";
+import { ipv4Beside } from "../../world/interfaces.ts";
 import { RateLimitedWarnings } from "../../world/rate_limited_warnings.ts";
 import type { PassphraseProofs } from "../../link/handshake/passphrase_proofs.ts";
 import { FEATURES, type Introduction, PROTOCOL } from "../../link/handshake/handshake.ts";
 import type { Addressee } from "../../link/link_host.ts";
 import type { LinksHost } from "../../link/links.ts";
 import type { NodeCertificates } from "../../link/handshake/node_certificates.ts";
-import { betterAddress } from "../../link/handshake/peer_address.ts";
+import { OwnAddress } from "../../link/handshake/own_address.ts";
 import type { RemoteWatches } from "../../link/remote_watches.ts";
 import { SlabPool } from "../../link/frames/slab_pool.ts";
 import type { Transport } from "../../transport.ts";
@@ -44,7 +45,7 @@ export function nodeLinksHost(parts: LinkedParts): LinksHost {
   const { proofs, certificates, addressee, cluster } = parts;
   const { streamWindowItems: items, streamWindowBytes: bytes } = node.limits;
   const warnings = new RateLimitedWarnings(node.clock, node.logger);
-  let bound: string | undefined;
+  const ownAddress = new OwnAddress(node.logger, ipv4Beside);
   return {
     nodeId: node.nodeId,
     clock: node.clock,
@@ -79,13 +80,14 @@ export function nodeLinksHost(parts: LinkedParts): LinksHost {
     judge: (theirs) => cluster().judge(theirs),
     onDeclaredDead: (incarnation) => cluster().refute(incarnation),
     onSeenAs: (host) => {
-      bound ??= node.address;
-      const address = betterAddress(bound, node.address, host);
+      const address = ownAddress.seenAs(host, node.address);
       if (address === undefined) return;
       node.address = address;
       cluster().updateRecord({ addr: address });
     },
     standing: (nodeId) => cluster().standing(nodeId),
+    addressOf: (nodeId) => cluster().addressOf(nodeId),
+    onDialFailed: (nodeId, error) => cluster().dialFailed(nodeId, error),
     onUp: (link) => {
       cluster().linkUp(link);
       watches.linkUp(link);

@@ -169,31 +169,10 @@ test("a member that another node calls dead in a comparison is only suspect", ()
 
 test("a new node at the address of a member: the old one is dead until it refutes", () => {
   const table = tableOf(3);
-  const newcomer = { ...member(4), addr: member(2).addr };
-  assert.deepEqual(table.declareReplacedDead(newcomer, 0), [], "only if the new node is alive");
-  table.merge(newcomer, 0);
-  assert.deepEqual(table.declareReplacedDead(newcomer, 0), [member(2, "dead")]);
+  assert.deepEqual(table.declareReplaced(id(2), 0), member(2, "dead"));
+  assert.equal(table.declareReplaced(id(2), 0), undefined);
   assert.equal(table.get(id(3))?.status, "alive");
   assert.equal(table.merge(member(2, "alive", 1), 1)?.status, "alive");
-});
-
-test("a dead node does not replace the new one at its address", () => {
-  const table = tableOf();
-  const newcomer = { ...member(4), addr: member(2).addr };
-  table.merge(newcomer, 0);
-  table.declareReplacedDead(newcomer, 0);
-  assert.deepEqual(table.declareReplacedDead(member(2), 1), []);
-  assert.equal(table.get(id(4))?.status, "alive");
-});
-
-test("nodes without an address do not replace each other, and no node replaces this one", () => {
-  const table = tableOf(1);
-  for (const n of [2, 3]) {
-    table.merge({ ...member(n), addr: "" }, 0);
-    assert.deepEqual(table.declareReplacedDead({ ...member(n), addr: "" }, 0), []);
-  }
-  table.merge({ ...member(4), addr: member(1).addr }, 0);
-  assert.deepEqual(table.declareReplacedDead({ ...member(4), addr: member(1).addr }, 0), []);
 });
 
 test("members above the limit are ignored and counted, and unknown members that are gone are not added", () => {

@@ -31,6 +31,7 @@ class RecordedProber {
       helpers: (count, target) =>
         this.helpers.map(id).filter((one) => one !== target).slice(0, count),
       send: (to, message) => void this.sent.push([numberOf(to), message]),
+      isHeard: () => false,
       onFailed: record("failed"),
       onFinalFailed: record("failed finally"),
       onFinalAnswered: record("answered finally"),

@@ -185,7 +185,11 @@ test("an entry of a dead member is served again when the member is back", () => 
 test("a new node at the address of a member: the old one is dead", () => {
   const view = viewAmong(2);
   const newcomer: Member = { ...member(3), addr: member(2).addr };
+  view.linkUp(member(2), false, 0);
   view.linkUp(newcomer, false, 1);
+  assert.equal(view.member(id(2))?.status, "alive", "the two may be behind one NAT");
+  view.unreachable(id(2), 2, "other-node");
+  view.receive(id(3), { kind: "nack", seq: sent(view, "probe-for")[0]?.seq }, 3);
   assert.equal(view.member(id(2))?.status, "dead");
   assert.equal(view.member(id(3))?.status, "alive");
   assert.deepEqual(view.takeGone(), [member(2, "dead")]);

@@ -183,6 +183,8 @@ test("head: a follower that leaves is gone at once", () => {
 test("head: a new follower at the address of another one replaces it", () => {
   const head = headWith(ONE);
   head.linkUp({ ...memberOf(TWO), addr: memberOf(ONE).addr }, false, 1);
+  assert.equal(head.member(ONE)?.status, "alive", "the two may be behind one NAT");
+  head.unreachable(ONE, 2, "other-node");
   assert.deepEqual(statusesOf(head), { 0: "alive", 1: "dead", 2: "alive" });
 });
 

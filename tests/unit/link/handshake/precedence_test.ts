@@ -16,19 +16,17 @@ function hello(nodeId: string, expects?: string, isOnlyLink = false) {
   return { nodeId, isOnlyLink, ...(expects !== undefined && { expects }) };
 }
 
-test("of two dials that cross, the one of the smaller id stays, linked already or not", () => {
-  for (const link of [OURS, undefined]) {
-    assert.equal(refuseHello(SMALL, hello(LARGE, SMALL), link, () => true)?.nodeId, SMALL);
-    assert.equal(refuseHello(LARGE, hello(SMALL, LARGE), link, () => true), undefined);
-  }
+test("of two dials that cross, the one of the smaller id stays", () => {
+  assert.equal(refuseHello(SMALL, hello(LARGE, SMALL), undefined, () => true)?.nodeId, SMALL);
+  assert.equal(refuseHello(LARGE, hello(SMALL, LARGE), undefined, () => true), undefined);
   assert.equal(refuseHello(SMALL, hello(LARGE, SMALL), undefined, () => false), undefined);
-  assert.equal(refuseHello(SMALL, hello(LARGE, SMALL), THEIRS, () => true), undefined);
 });
 
-test("a dialler that accepts any node is refused by one that it is linked to, whoever dialled", () => {
+test("a dialler is refused by a node that it is linked to, whoever dialled", () => {
   for (const [ours, theirs] of [[SMALL, LARGE], [LARGE, SMALL]] as const) {
     for (const link of [OURS, THEIRS]) {
       assert.equal(refuseHello(ours, hello(theirs), link, () => false)?.nodeId, ours);
+      assert.equal(refuseHello(ours, hello(theirs, ours), link, () => false)?.nodeId, ours);
     }
   }
 });
@@ -40,12 +38,12 @@ test("the only link of its dialler is never refused", () => {
   }
 });
 
-test("a dialler that accepts any node refuses a welcome if the dial of a smaller id has succeeded", () => {
+test("a dialler refuses a welcome if the dial of a smaller id has succeeded", () => {
   assert.equal(refuseWelcome(hello(LARGE), SMALL, THEIRS)?.nodeId, SMALL);
   assert.equal(refuseWelcome(hello(SMALL), LARGE, THEIRS), undefined);
   assert.equal(refuseWelcome(hello(LARGE), SMALL, OURS), undefined);
   assert.equal(refuseWelcome(hello(LARGE), SMALL, undefined), undefined);
-  assert.equal(refuseWelcome(hello(LARGE, SMALL), SMALL, THEIRS), undefined);
+  assert.equal(refuseWelcome(hello(LARGE, SMALL), SMALL, THEIRS)?.nodeId, SMALL);
 });
 
 test("with a passphrase, a dialler refuses a welcome if any other link has come up", () => {

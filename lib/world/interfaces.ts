@@ -1,0 +1,31 @@
+/**
+ * The network interfaces of this machine.
+ *
+ * @module
+ */
+
+import process from "node:process";
+
+/** The permissions API of Deno. */
+interface Permissions {
+  querySync(wanted: { name: "sys"; kind: "networkInterfaces" }): { readonly state: string };
+}
+
+/**
+ * Finds the IPv4 address of the interface that has an IPv6 address.
+ *
+ * @returns `undefined` if there is none, or if the interfaces may not be read. Deno does not prompt.
+ */
+export function ipv4Beside(ipv6: string): string | undefined {
+  const [host] = ipv6.split("%"); // without the zone, which is a name on the other machine
+  const { Deno: deno } = globalThis as { readonly Deno?: { readonly permissions: Permissions } };
+  const permission = deno?.permissions.querySync({ name: "sys", kind: "networkInterfaces" });
+  if (permission !== undefined && permission.state !== "granted") return undefined;
+  try {
+    return Object.values(process.getBuiltinModule("node:os").networkInterfaces())
+      .find((addresses) => addresses?.some(({ address }) => address === host))
+      ?.find(({ family }) => family === "IPv4")?.address;
+  } catch {
+    return undefined; // some sandboxes forbid the system call
+  }
+}
