@@ -25,8 +25,8 @@ export interface GcsState {
   readonly keys: Readonly<Record<string, string>>;
   /** The keys that were written for the first time, in their order. */
   readonly added: readonly string[];
-  /** Requests that came, by method. */
-  readonly requests: readonly string[];
+  /** How many requests have arrived. */
+  readonly requests: number;
   readonly clusterId: string;
   readonly fault: GcsFault;
   /** What every request must show; empty when it wants none. */

@@ -28,7 +28,7 @@ const NOT_FOUND: Uint8Array = new Uint8Array([0x0a, 2, 0x08, 17]);
 const state: { -readonly [Name in keyof GcsState]: GcsState[Name] } = {
   keys: {},
   added: [],
-  requests: [],
+  requests: 0,
   clusterId: "c1".repeat(28),
   fault: "none",
   token: "",
@@ -41,7 +41,7 @@ function serve(stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void {
   stream.on("data", (part: Uint8Array) => parts.push(part));
   stream.on("end", () => {
     const method = String(headers[":path"]).split("/").at(-1) ?? "";
-    state.requests = [...state.requests, method];
+    state.requests++;
     const frame = Uint8Array.from(parts.flatMap((part) => [...part]));
     const isHeard = state.fault !== "silent" && !stream.destroyed; // the client may have given up
     if (isHeard) answer(stream, headers, method, frame.subarray(5));

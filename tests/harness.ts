@@ -5,6 +5,8 @@
  * @module
  */
 
+import { isLong } from "./test_length.ts";
+
 /** The runtime that executes this file. */
 export const runtime: "deno" | "bun" = "Bun" in globalThis ? "bun" : "deno";
 
@@ -60,6 +62,13 @@ const runner: Runner = runtime === "bun" ? await bunRunner() : denoRunner();
 export function test(name: string, fn: TestBody, options: TestOptions = {}): void {
   runner.test(name, fn, options.timeoutMs ?? DEFAULT_TIMEOUT_MS);
 }
+
+/**
+ * Registers a test that starts a cluster of both Deno and Bun processes.
+ *
+ * Such a test covers both runtimes whichever one starts it, so the short form runs it only on Deno.
+ */
+export const mixedTest: typeof test = isLong || runtime === "deno" ? test : () => {};
 
 /**
  * Registers a test that is not run, with a reason that shows in the output.

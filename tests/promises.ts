@@ -60,7 +60,9 @@ export function readTests(): TestsOfPromises {
 export function findTests(): TestFiles {
   const files = new Map<string, readonly string[]>();
   for (const { path, code, literals } of sourceFiles("tests")) {
-    const beforeName = path.endsWith("_cases.ts") ? /^ {4}name:\s*/gm : /(?<![.\w$])test\(\s*/g;
+    const beforeName = path.endsWith("_cases.ts")
+      ? /^ {4}name:\s*/gm
+      : /(?<![.\w$])(?:test|mixedTest)\(\s*/g;
     for (const call of code.matchAll(beforeName)) {
       const name = literals.get(call.index + call[0].length)?.value;
       const known = name === undefined ? undefined : files.get(name) ?? [];

@@ -21,6 +21,12 @@ export const PYTHON_VERSIONS: Readonly<Record<PythonPackage, string>> = {
   torch: "2.13.0",
 };
 
+/** The modules that the processes of tests start from. */
+const USED_MODULES: Readonly<Record<PythonPackage, string>> = {
+  ray: "ray, ray._private.log_monitor, ray.autoscaler._private.monitor",
+  torch: "torch.distributed.run",
+};
+
 /** Where the packages are installed, once for all checkouts. */
 export const PYTHON_FOLDER: string = join(
   process.env.XDG_CACHE_HOME ?? join(homedir(), ".cache"),
@@ -31,9 +37,16 @@ export const PYTHON_FOLDER: string = join(
 export const PYTHON: string = process.env.PULSING_TEST_PYTHON ??
   join(PYTHON_FOLDER, "bin", "python");
 
-/** Whether the interpreter can really import a package; asking takes up to some seconds. */
+/**
+ * Whether the interpreter can really import a package. Takes up to some seconds.
+ *
+ * It also stores the bytecode of the modules, even where the environment turns that off. Without
+ * it, every Python process of a test compiles them again and needs twice as long to start.
+ */
 export function canImport(name: PythonPackage): boolean {
-  return spawnSync(PYTHON, ["-c", `import ${name}`], { stdio: "ignore" }).status === 0;
+  const env = { ...process.env, PYTHONDONTWRITEBYTECODE: "" };
+  const code = `import ${USED_MODULES[name]}`;
+  return spawnSync(PYTHON, ["-c", code], { stdio: "ignore", env }).status === 0;
 }
 
 const known = new Map<PythonPackage, boolean>();

@@ -4,6 +4,7 @@
  * ```sh
  * deno task test        # both
  * deno task test:bun    # one of them
+ * deno task test:long   # both, with the long form of the stress tests
  * ```
  *
  * Needs no more than npm: a Bun of another version than the pinned one is left alone and the
@@ -20,12 +21,12 @@
 
 // deno-lint-ignore-file no-console -- a command-line tool
 
-import { bunCommand } from "./bun_command.ts";
 import { type Part, partsOf, testFiles, TIMED } from "./parts.ts";
 import { type Counts, readReport, readStrayErrors } from "./report.ts";
+import { putRuntimesOnPath } from "./runtime_path.ts";
 
 /** Processes that run tests at the same time: more than two, as most of their time they wait. */
-const PROCESSES = 4;
+const PROCESSES = 5;
 
 /** A part on a runtime. */
 interface Job extends Part {
@@ -33,19 +34,17 @@ interface Job extends Part {
 }
 
 /** The command that runs test files. */
-type Command = (report: string, files: readonly string[]) => Promise<readonly string[]>;
+type Command = (report: string, files: readonly string[]) => readonly string[];
 
 const commands: Readonly<Record<string, Command>> = {
-  deno: (report, files) =>
-    Promise.resolve([
-      // Types are checked by `deno task check:types`.
-      ...[Deno.execPath(), "test", "-A", "--no-check", `--junit-path=${report}`],
-      // For each file that it is given, `deno test` starts an isolate, which loads all modules.
-      ...["tests/several_files.ts", "--", ...files],
-    ]),
-  bun: async (report, files) => [
-    ...await bunCommand(),
-    ...["test", "--reporter=junit", `--reporter-outfile=${report}`],
+  deno: (report, files) => [
+    // Types are checked by `deno task check:types`.
+    ...[Deno.execPath(), "test", "-A", "--no-check", `--junit-path=${report}`],
+    // For each file that it is given, `deno test` starts an isolate, which loads all modules.
+    ...["tests/several_files.ts", "--", ...files],
+  ],
+  bun: (report, files) => [
+    ...["bun", "test", "--reporter=junit", `--reporter-outfile=${report}`],
     ...files.map((file) => `./${file}`), // without "./" it is a part of a name
   ],
 };
@@ -61,6 +60,7 @@ const skipped: string[] = [];
 const failed: string[] = [];
 let passed = 0;
 try {
+  await putRuntimesOnPath(folder);
   const files = testFiles("tests/");
   const jobs = partsOf(files).flatMap((part) => names.map((runtime) => ({ ...part, runtime })));
   const waiting = jobs.values();
@@ -112,7 +112,7 @@ interface Outcome {
 
 async function runFiles({ runtime, files }: Job): Promise<Outcome> {
   const report = await Deno.makeTempFile({ dir: folder, prefix: runtime, suffix: ".xml" });
-  const { code, output } = await execute(await commands[runtime]?.(report, files) ?? []);
+  const { code, output } = await execute(commands[runtime]?.(report, files) ?? []);
   const counts = readReport(await Deno.readTextFile(report).catch(() => ""));
   const strayErrors = readStrayErrors(output).map((error) => `an error outside of tests${error}`);
   const hasReport = counts.passed + counts.failed.length + counts.skipped.length > 0;

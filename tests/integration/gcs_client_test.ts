@@ -110,7 +110,7 @@ test("a head that does not answer is given up after its time, and the connection
   const manual = new ManualClock();
   using gcs = new GcsClient({ address: head.address, clock: manual });
   const outcome = gcs.get("key", signal).catch((error: unknown) => error);
-  await eventually(async () => (await head.state()).requests.length === 1);
+  await eventually(async () => (await head.state()).requests === 1);
   await manual.advance(3_000);
   assertFailure(await outcome, "node-unreachable", /no answer within 3000 ms/);
   assert.equal(manual.pendingTimers, 0);
@@ -123,7 +123,7 @@ test("an abort ends a question at once, with its reason", async () => {
   const abort = new AbortController();
   using gcs = new GcsClient({ address: head.address, clock });
   const outcome = gcs.get("key", abort.signal).catch((error: unknown) => error);
-  await eventually(async () => (await head.state()).requests.length === 1);
+  await eventually(async () => (await head.state()).requests === 1);
   const reason = new Error("enough");
   abort.abort(reason);
   assert.equal(await outcome, reason);

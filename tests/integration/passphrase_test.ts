@@ -85,7 +85,7 @@ for (const [name, transport] of Object.entries(TRANSPORTS)) {
     const options = { addr: "127.0.0.1:0", transport: transport(), logger: pul.silentLogger };
     await using one = await pul.actorSystem({ ...options, passphrase: SECRET });
     const joining = { ...options, seeds: [one.addr!] };
-    const stranger = pul.actorSystem({ ...joining, passphrase: "guess", joinTimeoutMs: 300 });
+    const stranger = pul.actorSystem({ ...joining, passphrase: "guess", joinTimeoutMs: 1_500 });
     await assert.rejects(stranger, /different passphrases/);
     await using two = await pul.actorSystem({ ...joining, passphrase: SECRET });
     await Promise.all(

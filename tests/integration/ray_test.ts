@@ -10,6 +10,7 @@ import { RaySeedLog } from "../../lib/bootstrap/ray/seed_log.ts";
 import { decodeRecord, encodeRecord } from "../../lib/bootstrap/election/seed_log.ts";
 import { FakeGcs, type GcsState } from "../fake_gcs.ts";
 import { eventually, test } from "../harness.ts";
+import { repetitions } from "../test_length.ts";
 
 const ADDRESS = "127.0.0.1:0";
 const FIRST = "seed/pulsing/0000000000000001";
@@ -125,9 +126,9 @@ test("a first node that listened on every interface was found by its own machine
   await pul.shutdown();
 });
 
-test("20 nodes that race have exactly one seed, 50 times in a row", async () => {
+test("20 nodes that race have exactly one seed, round after round", async () => {
   await using head = await FakeGcs.start();
-  for (let round = 1; round <= 50; round++) {
+  for (let round = 1; round <= repetitions({ short: 8, long: 50 }); round++) {
     await head.change({ keys: {}, added: [] });
     const systems = await Promise.all(Array.from({ length: 20 }, () => nodeAt(head)));
     const seed = await seedIn(head, FIRST);
@@ -208,7 +209,7 @@ test("an abort ends the start with its reason, before and while it joins", async
   const abort = new AbortController();
   const starting = pul.initInsideRay({ environment, signal: abort.signal });
   const outcome = assert.rejects(starting, reason);
-  await eventually(async () => (await head.state()).requests.length > 0);
+  await eventually(async () => (await head.state()).requests > 0);
   abort.abort(reason);
   await outcome;
   assert.equal(pul.isInitialized(), false);
@@ -223,7 +224,7 @@ test("who gave up a start ended it for others as well, who had said nothing of i
     pul.initInsideRay({ environment }),
   ];
   const outcome = assert.rejects(one, /enough/);
-  await eventually(async () => (await head.state()).requests.length > 0);
+  await eventually(async () => (await head.state()).requests > 0);
   giveUp.abort(new Error("enough"));
   await outcome;
   await head.change({ fault: "none" });

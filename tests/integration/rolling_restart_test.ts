@@ -1,10 +1,10 @@
 /** Real processes that are restarted one after the other while others use them. */
 
 import assert from "node:assert/strict";
-import { test } from "../harness.ts";
+import { mixedTest } from "../harness.ts";
 import { rollingRestart } from "../soak/rolling_restart.ts";
 
-test("a rolling restart of three workers breaks no call, no stream and no job", async () => {
+mixedTest("a rolling restart of three workers breaks no call, no stream and no job", async () => {
   const streamMs = 3_000;
   const { failures, slowestEndMs, ...counts } = await rollingRestart(streamMs);
   // deno-lint-ignore no-console -- the figures are what the test is for

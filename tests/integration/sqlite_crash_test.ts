@@ -14,12 +14,13 @@ import {
   runtimeCommand,
 } from "../../lib/testing/processes/child_process.ts";
 import { eventually, test } from "../harness.ts";
+import { repetitions } from "../test_length.ts";
 import { otherRuntime } from "../other_runtime.ts";
 import { temporaryFolder } from "../temporary_folder.ts";
 import { expectWhole } from "./storage_batches.ts";
 
-/** Of each durability on each runtime: a hundred in all. */
-const KILLS = 25;
+/** For each durability on each runtime. */
+const KILLS = repetitions({ short: 6, long: 25 });
 const WRITER = new URL("storage_writer_script.ts", import.meta.url);
 const NODE = "a".repeat(32);
 const SUCCESSOR = "b".repeat(32);

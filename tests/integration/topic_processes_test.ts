@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { ownerOf } from "../../lib/system/services/key_owners.ts";
 import { ProcessCluster, type Runtime } from "../../lib/testing/mod.ts";
 import * as pul from "../../mod.ts";
-import { eventually, test } from "../harness.ts";
+import { eventually, mixedTest } from "../harness.ts";
 import { Ear } from "./topic_script.ts";
 
 const WAIT = { timeoutMs: 20_000 };
@@ -35,7 +35,7 @@ async function start(...runtimes: readonly Runtime[]) {
 
 const upTo = (count: number) => Array.from({ length: count }, (_, index) => index);
 
-test("readers in processes of both runtimes hear every message, in order", async () => {
+mixedTest("readers in processes of both runtimes hear every message, in order", async () => {
   await using all = await start("deno", "bun");
   for (const count of upTo(500)) void all.writer.publish(count);
   const last = await all.writer.publish(500, { mode: "wait-all", ...WAIT });
@@ -43,21 +43,24 @@ test("readers in processes of both runtimes hear every message, in order", async
   for (const index of [0, 1]) await all.hears(index, 501);
 });
 
-test("a reader whose process is killed has failed for publishers that wait, then it is gone", async () => {
-  await using all = await start("deno", "bun");
-  const readerId = `reader of ${all.cluster.nodes[1]!.nodeId}`;
-  const isHeard = async () => (await all.writer.publish(0, { mode: "wait-all" })).delivered === 2;
-  await eventually(isHeard, WAIT); // a machine that stands still may take a node for dead at first
-  all.cluster.freeze(1); // so that it cannot be quicker than the signal
-  const published = all.writer.publish(1, { mode: "wait-all", ...WAIT });
-  await all.cluster.kill(1);
-  const first = await published;
-  assert.deepEqual([first.delivered, first.failedSubscribers], [1, [readerId]]);
-  const second = await all.writer.publish(2, { mode: "wait-all", ...WAIT });
-  assert.deepEqual([second.delivered, second.subscriberCount], [1, 1]);
-});
+mixedTest(
+  "a reader whose process is killed has failed for publishers that wait, then it is gone",
+  async () => {
+    await using all = await start("deno", "bun");
+    const readerId = `reader of ${all.cluster.nodes[1]!.nodeId}`;
+    const isHeard = async () => (await all.writer.publish(0, { mode: "wait-all" })).delivered === 2;
+    await eventually(isHeard, WAIT); // a machine that stands still may take a node for dead at first
+    all.cluster.freeze(1); // so that it cannot be quicker than the signal
+    const published = all.writer.publish(1, { mode: "wait-all", ...WAIT });
+    await all.cluster.kill(1);
+    const first = await published;
+    assert.deepEqual([first.delivered, first.failedSubscribers], [1, [readerId]]);
+    const second = await all.writer.publish(2, { mode: "wait-all", ...WAIT });
+    assert.deepEqual([second.delivered, second.subscriberCount], [1, 1]);
+  },
+);
 
-test("a stopped process delays nobody, and hears everything when it goes on", async () => {
+mixedTest("a stopped process delays nobody, and hears everything when it goes on", async () => {
   await using all = await start("bun", "deno", "bun");
   all.cluster.freeze(1);
   for (const count of upTo(100)) assert.equal((await all.writer.publish(count)).failed, 0);
@@ -66,11 +69,14 @@ test("a stopped process delays nobody, and hears everything when it goes on", as
   await all.hears(1, 100);
 });
 
-test("the process of the broker is killed: what was published arrives, once and in order", async () => {
-  await using all = await start("deno", "bun", "deno", "bun");
-  for (const count of upTo(200)) {
-    if (count === 100) await all.cluster.kill(0);
-    await all.writer.publish(count, WAIT);
-  }
-  for (const index of [1, 2, 3]) await all.hears(index, 200);
-});
+mixedTest(
+  "the process of the broker is killed: what was published arrives, once and in order",
+  async () => {
+    await using all = await start("deno", "bun", "deno", "bun");
+    for (const count of upTo(200)) {
+      if (count === 100) await all.cluster.kill(0);
+      await all.writer.publish(count, WAIT);
+    }
+    for (const index of [1, 2, 3]) await all.hears(index, 200);
+  },
+);

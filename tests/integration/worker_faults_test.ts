@@ -8,6 +8,7 @@ import { join } from "node:path";
 import { currentEnvelope } from "../../lib/actor/context.ts";
 import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
+import { repetitions } from "../test_length.ts";
 import { Counter, Fragile, Herald, Relay } from "./worker_actors.ts";
 
 const placement = "worker";
@@ -407,7 +408,7 @@ test("worker faults: one that died while it waited for a name took the name", as
   await eventually(() => Counter.spawn({ system, name: "x" }));
 });
 
-test("worker faults: two hundred actors come and go, twenty workers die: nothing is left", async () => {
+test("worker faults: two hundred actors come and go, workers die: nothing is left", async () => {
   const { system } = await logged({ workers: 2 });
   await using _ = system;
   const core = (await system.resolve("system/core")).asType(pul.SystemActor);
@@ -416,7 +417,7 @@ test("worker faults: two hundred actors come and go, twenty workers die: nothing
     assert.equal(await actor.incr(), 1);
     await system.stop(`actor-${round % 7}`);
   }
-  for (let round = 0; round < 20; round++) {
+  for (let round = 0; round < repetitions({ short: 3, long: 20 }); round++) {
     const actor = await Counter.spawn({ system, placement });
     const told = await watched(system, actor);
     await (await Fragile.spawn({ system, placement, restartPolicy: "never" })).crash("exit");

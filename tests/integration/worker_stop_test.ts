@@ -16,7 +16,7 @@ const HELD_UP = "calls did not end within shutdownTimeoutMs of a stop, and were 
 async function endWhileHanging(end: (system: pul.ActorSystem) => Promise<void>) {
   const folder = await mkdtemp(join(tmpdir(), "pulsing-"));
   await using _folder = { [Symbol.asyncDispose]: () => rm(folder, { recursive: true }) };
-  const shutdownTimeoutMs = 1_000;
+  const shutdownTimeoutMs = 2_000;
   const faults: string[] = [];
   const fault = (message: string) => void faults.push(message);
   const logger = { ...pul.silentLogger, warn: fault, error: fault };

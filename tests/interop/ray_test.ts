@@ -17,6 +17,7 @@ import {
 } from "../../lib/testing/processes/child_process.ts";
 import { FakeGcs } from "../fake_gcs.ts";
 import { runtime, test } from "../harness.ts";
+import { repetitions } from "../test_length.ts";
 import { pythonTest } from "../python.ts";
 
 interface Ready {
@@ -123,8 +124,8 @@ onceWithRay("ray", "the example prints what it says", async (python) => {
   }
 }, { timeoutMs: TIMEOUT_MS });
 
-once("20 processes that race agree on exactly one seed, 50 times in a row", async () => {
-  const [size, rounds] = [20, 50];
+once("20 processes that race agree on exactly one seed, round after round", async () => {
+  const [size, rounds] = [20, repetitions({ short: 2, long: 50 })];
   await using head = await FakeGcs.start();
   await using processes = new AsyncDisposableStack();
   const lines: string[] = [];

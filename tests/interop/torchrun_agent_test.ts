@@ -5,11 +5,15 @@ import { spawn } from "node:child_process";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
 import { runtimeCommand } from "../../lib/testing/processes/child_process.ts";
+import { runtime } from "../harness.ts";
 import { FakeTcpStore } from "../integration/fake_tcp_store.ts";
 import { pythonTest } from "../python.ts";
 
 const SCRIPT = fileURLToPath(new URL("../integration/torchrun_script.ts", import.meta.url));
 const ANSWERS = "called 0:deno 1:bun 2:deno";
+
+/** The ranks run on both runtimes, whichever one the test runs on. */
+const onceWithTorch = runtime === "deno" ? pythonTest : () => {};
 
 interface Agent {
   /** Options of torchrun itself. */
@@ -46,18 +50,22 @@ function assertAllCalled(runs: readonly { code: number; output: string }[]): voi
   assert.equal(output.split("\n").filter((line) => line === ANSWERS).length, 3, output);
 }
 
-pythonTest("torch", "three ranks of torchrun on Deno and Bun call each other", async (python) => {
-  assertAllCalled([await torchrun(python, { options: ["--nproc-per-node=3"] })]);
-});
+onceWithTorch(
+  "torch",
+  "three ranks of torchrun on Deno and Bun call each other",
+  async (python) => {
+    assertAllCalled([await torchrun(python, { options: ["--nproc-per-node=3"] })]);
+  },
+);
 
-pythonTest("torch", "a group that torchrun starts again finds itself", async (python) => {
+onceWithTorch("torch", "a group that torchrun starts again finds itself", async (python) => {
   const options = ["--nproc-per-node=3", "--max-restarts=1"];
   const run = await torchrun(python, { options, args: ["--fail-first"] });
   assert.match(run.output, /exitcode: 7/);
   assertAllCalled([run]);
 });
 
-pythonTest("torch", "ranks of two agents of torchrun call each other", async (python) => {
+onceWithTorch("torch", "ranks of two agents of torchrun call each other", async (python) => {
   const port = await freePort();
   const options = ["--nnodes=2", "--master-addr=127.0.0.1", `--master-port=${port}`];
   assertAllCalled(
@@ -68,13 +76,17 @@ pythonTest("torch", "ranks of two agents of torchrun call each other", async (py
   );
 });
 
-pythonTest("torch", "ranks of a torchrun that keeps no store call each other", async (python) => {
-  const options = ["--rdzv-backend=c10d", `--rdzv-endpoint=127.0.0.1:${await freePort()}`];
-  const variables = { TORCH_DISABLE_SHARE_RDZV_TCP_STORE: "1" };
-  assertAllCalled([
-    await torchrun(python, { options: [...options, "--nproc-per-node=3"], variables }),
-  ]);
-});
+onceWithTorch(
+  "torch",
+  "ranks of a torchrun that keeps no store call each other",
+  async (python) => {
+    const options = ["--rdzv-backend=c10d", `--rdzv-endpoint=127.0.0.1:${await freePort()}`];
+    const variables = { TORCH_DISABLE_SHARE_RDZV_TCP_STORE: "1" };
+    assertAllCalled([
+      await torchrun(python, { options: [...options, "--nproc-per-node=3"], variables }),
+    ]);
+  },
+);
 
 async function freePort(): Promise<number> {
   await using store = await FakeTcpStore.start();

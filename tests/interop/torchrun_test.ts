@@ -1,7 +1,7 @@
 /** Processes of a run on Deno and Bun that find each other through a store, or through its port. */
 
 import assert from "node:assert/strict";
-import { eventually, test } from "../harness.ts";
+import { eventually, mixedTest } from "../harness.ts";
 import { FakeTcpStore } from "../integration/fake_tcp_store.ts";
 import { startGroup, startRank } from "./rank_process.ts";
 
@@ -10,12 +10,15 @@ const PASSPHRASE = { PULSING_PASSPHRASE: "one that all ranks were started with" 
 
 for (const variables of [{}, PASSPHRASE]) {
   const how = "PULSING_PASSPHRASE" in variables ? "with a passphrase " : "";
-  test(`three processes of torchrun ${how}find and call each other without a word`, async () => {
-    await using store = await FakeTcpStore.start();
-    await using group = await startGroup({ worldSize: 3, port: store.port, variables });
-    assert.deepEqual(await group.say("called"), EVERYBODY);
-    assert.deepEqual(await group.ended, Array(3).fill("with code 0"));
-  });
+  mixedTest(
+    `three processes of torchrun ${how}find and call each other without a word`,
+    async () => {
+      await using store = await FakeTcpStore.start();
+      await using group = await startGroup({ worldSize: 3, port: store.port, variables });
+      assert.deepEqual(await group.say("called"), EVERYBODY);
+      assert.deepEqual(await group.ended, Array(3).fill("with code 0"));
+    },
+  );
 }
 
 /** A run whose ranks are told a host, and no store. */
@@ -28,15 +31,21 @@ async function assertMeetWithoutStore(host: string): Promise<void> {
   assert.deepEqual(await group.say("called"), EVERYBODY);
 }
 
-test("a run without a store meets at rank 0, on the port that torchrun has left free", async () => {
-  await assertMeetWithoutStore("localhost");
-});
+mixedTest(
+  "a run without a store meets at rank 0, on the port that torchrun has left free",
+  async () => {
+    await assertMeetWithoutStore("localhost");
+  },
+);
 
-test("without a store rank 0 was not found where the machine's name is not 127.0.0.1", async () => {
-  await assertMeetWithoutStore("127.0.0.2");
-});
+mixedTest(
+  "without a store rank 0 was not found where the machine's name is not 127.0.0.1",
+  async () => {
+    await assertMeetWithoutStore("127.0.0.2");
+  },
+);
 
-test("a group that is killed and started again finds itself behind the old seed", async () => {
+mixedTest("a group that is killed and started again finds itself behind the old seed", async () => {
   await using store = await FakeTcpStore.start();
   const options = { worldSize: 3, port: store.port, args: ["--stay"] };
   {
@@ -50,7 +59,7 @@ test("a group that is killed and started again finds itself behind the old seed"
   assert.deepEqual(await after.say("called"), EVERYBODY);
 });
 
-test("a rank that torchrun ends leaves the others first", async () => {
+mixedTest("a rank that torchrun ends leaves the others first", async () => {
   await using store = await FakeTcpStore.start();
   await using group = await startGroup({ worldSize: 3, port: store.port, args: ["--stay"] });
   await group.say("called");
@@ -64,22 +73,25 @@ test("a rank that torchrun ends leaves the others first", async () => {
 });
 
 for (const runtime of ["deno", "bun"] as const) {
-  test(`on ${runtime} a rank is ready within 1.5 s of its process, rank 0 and others`, async () => {
-    await using store = await FakeTcpStore.start();
-    for (const rank of [0, 1]) {
-      const times: number[] = [];
-      // The machine may be busy with other things for one of them, and not for all.
-      while (times.length < 5 && !times.some((ms) => ms <= 1_500)) {
-        await using first = await startRank(0, runtime, { worldSize: 2, port: store.port });
-        const started = rank === 0
-          ? first
-          : (await first.says("ready"),
-            await startRank(1, runtime, { worldSize: 2, port: store.port }));
-        await using measured = started;
-        await measured.says("ready");
-        times.push(measured.readyMs ?? Infinity);
+  mixedTest(
+    `on ${runtime} a rank is ready within 1.5 s of its process, rank 0 and others`,
+    async () => {
+      await using store = await FakeTcpStore.start();
+      for (const rank of [0, 1]) {
+        const times: number[] = [];
+        // The machine may be busy with other things for one of them, and not for all.
+        while (times.length < 5 && !times.some((ms) => ms <= 1_500)) {
+          await using first = await startRank(0, runtime, { worldSize: 2, port: store.port });
+          const started = rank === 0
+            ? first
+            : (await first.says("ready"),
+              await startRank(1, runtime, { worldSize: 2, port: store.port }));
+          await using measured = started;
+          await measured.says("ready");
+          times.push(measured.readyMs ?? Infinity);
+        }
+        assert.ok(times.some((ms) => ms <= 1_500), `rank ${rank}: ${times.join(" ms, ")} ms`);
       }
-      assert.ok(times.some((ms) => ms <= 1_500), `rank ${rank}: ${times.join(" ms, ")} ms`);
-    }
-  });
+    },
+  );
 }

@@ -6,6 +6,7 @@ import { GossipView } from "../../lib/cluster/views/gossip_view.ts";
 import { resolveClusterSettings } from "../../lib/cluster/settings.ts";
 import { ManualClock } from "../../lib/testing/mod.ts";
 import { eventually, test } from "../harness.ts";
+import { repetitions } from "../test_length.ts";
 import { BareNode } from "./bare_node.ts";
 import { CountedSignal } from "./counted_signal.ts";
 
@@ -45,8 +46,10 @@ class Watcher {
   }
 }
 
-/** Batches of calls with one signal: it looks through all listeners for each one it gets. */
-const BATCHES = 250;
+const CALLS = repetitions({ short: 10_000, long: 100_000 });
+/** Calls that share one signal. Adding a listener to it gets slower the more it has. */
+const BATCH_SIZE = 400;
+const BATCHES = CALLS / BATCH_SIZE;
 
 const open = new Set<object>();
 
@@ -110,7 +113,7 @@ test("10 000 names that were given up leave no entry and no rumour, others or no
   assert.equal(told(), 0);
 });
 
-test("100 000 local calls cancelled, failed and timed out leave no timer and no listener", async () => {
+test("many local calls cancelled, failed and timed out leave no timer and no listener", async () => {
   const { clock, node } = bareNode();
   const cell = await node.spawn(Worker);
   const proxy = cell.ref.asType(Worker);
@@ -118,7 +121,7 @@ test("100 000 local calls cancelled, failed and timed out leave no timer and no 
   let ended = 0;
   const count = () => void ended++;
   for (let batch = 0; batch < BATCHES; batch++) {
-    for (let n = 0; n < 100_000 / BATCHES; n += 4) {
+    for (let n = 0; n < BATCH_SIZE; n += 4) {
       proxy.$with({ signal: signal.signal, timeoutMs: 60_000 }).wait().then(undefined, count);
       proxy.$with({ signal: signal.signal, timeoutMs: 60_000 }).fail().then(undefined, count);
       proxy.$with({ signal: signal.signal, timeoutMs: 10 }).wait().then(undefined, count);
@@ -128,12 +131,12 @@ test("100 000 local calls cancelled, failed and timed out leave no timer and no 
     signal.renew(new Error("enough"));
     await clock.settle();
   }
-  assert.equal(ended, 100_000);
+  assert.equal(ended, CALLS);
   assert.deepEqual([clock.pendingTimers, signal.listeners, cell.mailboxLength], [0, 0, 0]);
   await stopsAtOnce(node, clock);
 });
 
-test("100 000 calls that are cancelled over a hop leave nothing at the actor between", async () => {
+test("many calls that are cancelled over a hop leave nothing at the actor between", async () => {
   const { clock, node } = bareNode();
   const far = (await node.spawn(Worker)).ref.asType(Worker);
   const cell = await node.spawn(Between);
@@ -142,7 +145,7 @@ test("100 000 calls that are cancelled over a hop leave nothing at the actor bet
   let ended = 0;
   const count = () => void ended++;
   for (let batch = 0; batch < BATCHES; batch++) {
-    for (let n = 0; n < 100_000 / BATCHES; n += 2) {
+    for (let n = 0; n < BATCH_SIZE; n += 2) {
       between.$with({ signal: signal.signal }).pass(far).then(undefined, count);
       between.$with({ timeoutMs: 10 }).pass(far).then(undefined, count);
     }
@@ -150,7 +153,7 @@ test("100 000 calls that are cancelled over a hop leave nothing at the actor bet
     signal.renew(new Error("enough"));
     await clock.settle();
   }
-  assert.equal(ended, 100_000);
+  assert.equal(ended, CALLS);
   assert.deepEqual([clock.pendingTimers, signal.listeners, cell.mailboxLength], [0, 0, 0]);
   await stopsAtOnce(node, clock);
 });

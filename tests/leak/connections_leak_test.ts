@@ -7,6 +7,7 @@ import * as pul from "../../mod.ts";
 import { parseHostPort } from "../../lib/address.ts";
 import { MAGIC } from "../../lib/wire/frame.ts";
 import { eventually, test } from "../harness.ts";
+import { repetitions } from "../test_length.ts";
 import { Arena, askOf, helloOf } from "../hostile/arena.ts";
 import { BareNode } from "./bare_node.ts";
 import { CountedClock } from "./counted_clock.ts";
@@ -35,7 +36,7 @@ async function visit(address: string, said: readonly Uint8Array[], isRude: boole
   await closed;
 }
 
-test("10 000 connects and disconnects leave no socket, no timer and no guest", async () => {
+test("thousands of connects and disconnects leave no socket, no timer and no guest", async () => {
   const clock = new CountedClock();
   const node = new BareNode({ clock, transport: pul.tcp(), limits: { maxHandshakes: 300 } });
   const address = await node.listen();
@@ -60,7 +61,7 @@ test("10 000 connects and disconnects leave no socket, no timer and no guest", a
   await visit(address, [hello], false); // from its first link on a node looks at its members
   await eventually(() => node.links.all.length === 0);
   const [files, timers] = [openFiles(), clock.pendingTimers];
-  for (let batch = 0; batch < 100; batch++) {
+  for (let batch = 0; batch < repetitions({ short: 20, long: 100 }); batch++) {
     await Promise.all(
       Array.from({ length: 100 }, (_, n) => visit(address, WAYS[n % WAYS.length]!, n % 3 === 0)),
     );

@@ -1,5 +1,5 @@
 /**
- * Makes a million calls of each kind and prints by how many bytes the heap grows with each call,
+ * Makes many calls of each kind and prints by how many bytes the heap grows with each call,
  * as one line of JSON. Needs a garbage collector that can be called: see `heap_test.ts`.
  */
 
@@ -8,8 +8,9 @@
 import process from "node:process";
 import * as pul from "../../mod.ts";
 import { collect } from "../collector.ts";
+import { repetitions } from "../test_length.ts";
 
-const CALLS = 1_000_000;
+const CALLS = repetitions({ short: 200_000, long: 1_000_000 });
 const ROUNDS = 10;
 const IN_FLIGHT = 1_000;
 

@@ -1,4 +1,4 @@
-/** A million calls do not make the heap grow. */
+/** Calls do not make the heap grow. */
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
@@ -9,7 +9,7 @@ import { test } from "../harness.ts";
 /** Bytes a call may leave behind; one forgotten object would be at least sixteen. */
 const MAX_SLOPE = 2;
 
-test("a million calls of each kind leave the heap as it was", async () => {
+test("many calls of each kind leave the heap as it was", async () => {
   const { command, args } = await runtimeCommand(ownRuntime);
   const script = new URL("./heap_script.ts", import.meta.url).pathname;
   const { stdout } = await promisify(execFile)(command, [...args, script]);

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
+import { repetitions } from "../test_length.ts";
 import { BareNode } from "./bare_node.ts";
 import { CountedClock } from "./counted_clock.ts";
 import { CountedSignal } from "./counted_signal.ts";
@@ -37,8 +38,10 @@ class Worker {
 
 const open = new Set<object>();
 
-/** Batches of calls with one signal: it looks through all listeners for each one it gets. */
-const BATCHES = 250;
+const CALLS = repetitions({ short: 10_000, long: 100_000 });
+/** Calls that share one signal. Adding a listener to it gets slower the more it has. */
+const BATCH_SIZE = 400;
+const BATCHES = CALLS / BATCH_SIZE;
 
 /** Items that a stream is ahead of its reader: most of them would only take time. */
 const WINDOW = 16;
@@ -72,14 +75,14 @@ async function isQuiet({ clock, server, client }: Awaited<ReturnType<typeof link
   });
 }
 
-test("100 000 calls over TCP cancelled, failed and timed out leave nothing pending", async () => {
+test("many calls over TCP cancelled, failed and timed out leave nothing pending", async () => {
   await using both = await linked();
   const { worker } = both;
   const signal = new CountedSignal();
   let ended = 0;
   const count = () => void ended++;
   for (let batch = 0; batch < BATCHES; batch++) {
-    for (let n = 0; n < 100_000 / BATCHES; n += 4) {
+    for (let n = 0; n < BATCH_SIZE; n += 4) {
       worker.$with({ signal: signal.signal, timeoutMs: 60_000 }).wait().then(undefined, count);
       worker.$with({ signal: signal.signal, timeoutMs: 60_000 }).fail().then(undefined, count);
       worker.$with({ signal: signal.signal, timeoutMs: 1 }).wait().then(undefined, count);
@@ -87,7 +90,7 @@ test("100 000 calls over TCP cancelled, failed and timed out leave nothing pendi
     }
     await worker.ready();
     signal.renew(new Error("enough"));
-    await eventually(() => ended === (batch + 1) * 100_000 / BATCHES, {
+    await eventually(() => ended === (batch + 1) * BATCH_SIZE, {
       what: "the end of all calls",
     });
   }

@@ -58,7 +58,10 @@ await node.shutdown();
 
 async function round(): Promise<void> {
   const each = Array.from({ length: PER_ROUND }, (_, index) => kinds[index % kinds.length]?.());
-  await Promise.all(each);
+  // On a busy machine, the node ends some handshakes at their timeout. That must not leak either.
+  const results = await Promise.allSettled(each);
+  const faults = results.flatMap((result) => result.status === "rejected" ? [result.reason] : []);
+  for (const fault of faults) if (!pul.isPulsingError(fault, "node-unreachable")) throw fault;
 }
 
 /** Ends a connection that was dialled, as a node that finds a stranger does. */

@@ -4,6 +4,7 @@ import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import { fileURLToPath } from "node:url";
 import { test } from "../harness.ts";
+import { repetitions } from "../test_length.ts";
 import { otherRuntime, startScript } from "../other_runtime.ts";
 import { Belongings } from "./belongings.ts";
 import { ManualClock } from "../../lib/testing/mod.ts";
@@ -11,7 +12,8 @@ import { historyOf } from "./repeated.ts";
 import { replayCommand, runScenario, type Scenario } from "./scenario.ts";
 import { SCENARIOS } from "./scenarios.ts";
 
-const SEEDS = 4;
+/** `deno task sim` runs these scenarios with many more seeds. */
+const SEEDS = repetitions({ short: 1, long: 4 });
 
 /** Of what takes a second or more for each seed; `.ci/run` has seeds of these too. */
 const LONG_SHARE = 0.02;

@@ -1,13 +1,13 @@
 /** A short soak: a mixed cluster of processes under load and faults loses and doubles nothing. */
 
 import assert from "node:assert/strict";
-import { test } from "../harness.ts";
+import { mixedTest } from "../harness.ts";
 import { soak } from "./soak.ts";
 import { faultsOf, summary } from "./summary.ts";
 
 const DURATION_MS = 20_000;
 
-test("a soak of 20 s: nothing is lost, handled twice or mixed up", async () => {
+mixedTest("a soak of 20 s: nothing is lost, handled twice or mixed up", async () => {
   const result = await soak({ durationMs: DURATION_MS, seed: 11, nodes: 4 });
   // deno-lint-ignore no-console -- the figures are what the test is for
   console.log(summary(result));

@@ -5,7 +5,7 @@ import { sleep } from "../../lib/world/clock.ts";
 import { ChildProcess, runtimeCommand } from "../../lib/testing/processes/child_process.ts";
 import { ProcessCluster, type Runtime } from "../../lib/testing/mod.ts";
 import * as pul from "../../mod.ts";
-import { test } from "../harness.ts";
+import { mixedTest } from "../harness.ts";
 import { GOSSIP, Service } from "./twelve_script.ts";
 
 const SIZE = 12;
@@ -101,7 +101,7 @@ async function statusesOf(cluster: ProcessCluster, nodeId: string): Promise<Set<
 const serviceOf = async ({ system }: ProcessCluster, nodeId: string) =>
   (await system.resolve(`service-of-${nodeId}`, { timeoutMs: 5_000 })).asType(Service);
 
-test("twelve processes form in time and survive kill -9 of a third of them", async () => {
+mixedTest("twelve processes form in time and survive kill -9 of a third of them", async () => {
   await using cluster = await formTwelve();
   assert.ok(await allAgree(cluster));
 
@@ -124,7 +124,7 @@ test("twelve processes form in time and survive kill -9 of a third of them", asy
   }
 });
 
-test("one of twelve processes that stands still shortly is never declared dead", async () => {
+mixedTest("one of twelve processes that stands still shortly is never declared dead", async () => {
   const { cluster } = await startTwelve();
   await using _cluster = cluster;
   for (const index of [2, 7]) {
@@ -139,7 +139,7 @@ test("one of twelve processes that stands still shortly is never declared dead",
   }
 });
 
-test(
+mixedTest(
   "one of twelve processes that stands still is suspected, and alive after the thaw",
   async () => {
     const { cluster } = await startTwelve();
@@ -194,7 +194,7 @@ class Load implements AsyncDisposable {
   }
 }
 
-test("a rolling restart of twelve processes fails no call", async () => {
+mixedTest("a rolling restart of twelve processes fails no call", async () => {
   const { cluster } = await startTwelve();
   await using _cluster = cluster;
   const load = new Load(cluster.system);
