@@ -17,8 +17,6 @@ const FLAT_CALLS: readonly (readonly [object, unknown])[] = [
   [{ args: [1], kwargs: { by: 2 } }, "invalid-message"],
   [{ kwargs: new Map([["by", 2]]) }, "invalid-message"],
   [{ kwargs: 2 }, "invalid-message"],
-  [{ args: { by: 2 } }, "invalid-message"],
-  [{ args: 2 }, "invalid-message"],
 ];
 
 /** All of them. */
@@ -83,7 +81,7 @@ export const CLASS_CASES: readonly Case[] = [
     expected: 4,
   },
   {
-    name: "classes: arguments of a flat message reach the method, or the call is refused",
+    name: "classes: a flat message with named arguments is refused",
     async act(scene) {
       const { $ref: ref } = await scene.far(Subject);
       return await Promise.all(

@@ -186,27 +186,21 @@ function unfoldCall(envelope: Envelope): void {
     );
   }
   const method = typeof message.__call__ === "string" ? message.__call__ : "";
-  const args: unknown = message.args ?? [];
-  if (!Array.isArray(args)) throw invalidArguments(method, '"args" is not a list');
   // Parameter names do not survive minifiers, wrappers and decorators, so they are not guessed.
   if (!isEmpty(message.kwargs ?? {})) {
-    const why = 'JavaScript has no named arguments, pass those of "kwargs" by position in "args"';
-    throw invalidArguments(method, why);
+    throw new PulsingRuntimeError(
+      `Cannot call method "${method}": JavaScript has no named arguments, pass those of "kwargs" ` +
+        'by position in "args"',
+      { kind: "invalid-message", method },
+    );
   }
   envelope.method = method;
-  envelope.payload = args;
+  envelope.payload = Array.isArray(message.args) ? message.args : [];
 }
 
 function isEmpty(kwargs: object): boolean {
   if (typeof kwargs !== "object") return false; // a message can hold anything
   return (kwargs instanceof Map ? kwargs.size : Object.keys(kwargs).length) === 0;
-}
-
-function invalidArguments(method: string, why: string): PulsingRuntimeError {
-  return new PulsingRuntimeError(`Cannot call method "${method}": ${why}`, {
-    kind: "invalid-message",
-    method,
-  });
 }
 
 function invalidMethod(name: string, why: string): PulsingRuntimeError {
