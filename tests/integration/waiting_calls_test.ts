@@ -2,7 +2,8 @@
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
-import { test } from "../harness.ts";
+import { eventually, test } from "../harness.ts";
+import { SoakTransport } from "../soak/soak_transport.ts";
 import { NamedNodes } from "./named_nodes.ts";
 
 class Service {
@@ -152,4 +153,19 @@ test("options that are wrong fail a call at once, also if it had to wait", async
   const { $ref } = lazyOf(all.at(0));
   await assert.rejects($ref.ask(1, { timeoutMs: -1 }), RangeError);
   await assert.rejects($ref.ask(1, { timeoutMs: 5, retry: 1 } as pul.CallOptions), TypeError);
+});
+
+test("a call does not wait out its deadline for an actor whose link was down for a moment", async () => {
+  const options = { addr: "127.0.0.1:0", logger: pul.silentLogger };
+  const transport = new SoakTransport();
+  await using one = await pul.actorSystem(options);
+  await one.spawnClass(Service, { name: "service" });
+  await using two = await pul.actorSystem({ ...options, transport, seeds: [one.addr!] });
+  const references = [lazyOf(two), (await two.resolve("service")).asType(Service)];
+  transport.isolate(200);
+  await assert.rejects(lazyOf(two).where());
+  const began = performance.now();
+  await Promise.allSettled(references.map((ref) => ref.$with({ timeoutMs: 20_000 }).where()));
+  assert.ok(performance.now() - began < 10_000);
+  for (const ref of references) assert.equal(await eventually(() => ref.where()), one.nodeId);
 });

@@ -46,6 +46,8 @@ interface Attempt {
   readonly tried: ReadonlySet<ActorId>;
   /** The error of the last of them. */
   readonly refusal: Error | undefined;
+  /** Those of them whose node could not be reached. Unlike stopped actors, they may come back. */
+  readonly unreached: ReadonlySet<ActorId>;
   /** Whether this is the first attempt, at the time of the call. */
   readonly isFirst: boolean;
 }
@@ -58,7 +60,8 @@ interface Attempt {
  * another node is lost if the actor is gone by the time it arrives; later messages go to the new
  * actor as soon as this node knows of it.
  *
- * If there is no actor to send it to, a call with a deadline waits for one.
+ * If no actor has the name, a call with a deadline waits for one. It does not wait for an actor that
+ * has the name but cannot be reached: later calls would overtake it once the link is back.
  */
 export class NamedTarget implements ActorTarget {
   /** The first actor, or the name if a policy chooses one for each call. */
@@ -150,11 +153,15 @@ export class NamedTarget implements ActorTarget {
       return Promise.reject(error); // thrown by the policy
     }
     if (target !== undefined) return this.#send(attempt, target);
+    if (!this.#mayWait(attempt)) return refused(this.#noInstance(attempt), attempt.onRefused);
+    const tried = new Set([...attempt.tried].filter((actorId) => !attempt.unreached.has(actorId)));
+    return this.#askLater({ ...attempt, tried });
+  }
+
+  #mayWait({ deadline, unreached }: Attempt): boolean {
     const { path, steps } = this.#query;
-    const mayWait = attempt.deadline !== 0 && this.#resolver.canGetActor(path, steps);
-    return mayWait
-      ? this.#askLater(attempt)
-      : refused(this.#noInstance(attempt), attempt.onRefused);
+    return deadline !== 0 && this.#resolver.canGetActor(path, steps) &&
+      !this.#resolver.candidates(path, steps).some(({ actorId }) => unreached.has(actorId));
   }
 
   /** Waits until an actor has the name, and sends the call to it. */
@@ -224,7 +231,11 @@ export class NamedTarget implements ActorTarget {
   ): Promise<R> {
     if (this.#current?.actorId === refusedBy) this.#current = undefined;
     const tried = new Set([...attempt.tried, refusedBy]);
-    return forSender(attempt, () => send({ ...attempt, tried, refusal, isFirst: false }));
+    const unreached = isPulsingError(refusal) && UNREACHED_KINDS.has(refusal.kind)
+      ? new Set([...attempt.unreached, refusedBy])
+      : attempt.unreached;
+    const next = { ...attempt, tried, unreached, refusal, isFirst: false };
+    return forSender(attempt, () => send(next));
   }
 
   /** The actor for the next attempt; `undefined` if all were tried. */
@@ -300,6 +311,7 @@ function firstAttempt(
     onRefused,
     tried: NOBODY,
     refusal: undefined,
+    unreached: NOBODY,
     isFirst: true,
   };
 }
@@ -346,11 +358,15 @@ export function noInstance(
 
 const NOBODY: ReadonlySet<ActorId> = new Set();
 
+const UNREACHED_KINDS: ReadonlySet<ErrorKind> = new Set<ErrorKind>([
+  "node-unreachable",
+  "handshake-failed",
+]);
+
 const GONE_KINDS: ReadonlySet<ErrorKind> = new Set<ErrorKind>([
   "actor-stopped",
   "actor-not-found",
-  "node-unreachable",
-  "handshake-failed",
+  ...UNREACHED_KINDS,
 ]);
 
 /** Whether a message was refused because its actor or its node is gone. */
