@@ -5,7 +5,7 @@
  */
 
 import { isCollectionIterator } from "../collection_iterator.ts";
-import { refuseClones, showAs } from "./appearance.ts";
+import { refuseClones, showAs } from "./inspection.ts";
 
 const UNCLONEABLE = Symbol("a stream of an actor, which only messages to actors can carry");
 

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { observeWait } from "../actor/calls/wait.ts";
+import { observeWait } from "../actor/calls/lifecycle_wait.ts";
 import { type CellContext, currentEnvelope } from "../actor/context.ts";
 import type { Receiver } from "../actor/actor.ts";
 import type { ActorCell } from "../actor/cell/actor_cell.ts";

@@ -9,7 +9,7 @@ import { loadOutsideCalls } from "../world/async_scope.ts";
 import type { ActorSystem } from "./actor_system.ts";
 import type { Readiness } from "./node/http_endpoints.ts";
 import type { NodeParts } from "./node_parts.ts";
-import { NodeShutdown } from "./node_shutdown.ts";
+import { NodeDrain } from "./node_drain.ts";
 import type { SystemOptions } from "./options/system_options.ts";
 import type { OtherThreads } from "./workers/other_threads.ts";
 
@@ -76,7 +76,7 @@ export class NodeLifecycle {
   async close(system: ActorSystem): Promise<void> {
     const { cluster, watches, network } = this.#parts;
     this.#readiness = "shutting down";
-    const shutdown = new NodeShutdown(system, this.#parts, this.#threads);
+    const shutdown = new NodeDrain(system, this.#parts, this.#threads);
     const { deadline } = shutdown;
     const finished = shutdown.finishWork();
     if (finished !== undefined) await finished;

@@ -13,7 +13,7 @@ import {
   type UntilOptions,
   type WithinOptions,
 } from "./time/until.ts";
-import type { TimeControl } from "./time_control.ts";
+import type { TimeControl } from "./clock_registry.ts";
 
 /** The default time limit of waits, in milliseconds of simulated time. */
 export const WITHIN_MS = 60_000;

@@ -6,7 +6,7 @@
 
 import { type History, type HistoryEntry, lineOf } from "./history/history.ts";
 import { checkNames } from "../option_names.ts";
-import { checkCount } from "./arguments.ts";
+import { checkCount } from "./argument_checks.ts";
 import { DISPOSED, TestCluster } from "./test_cluster.ts";
 import type { TestClusterOptions } from "./test_cluster_options.ts";
 

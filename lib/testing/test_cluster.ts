@@ -9,7 +9,7 @@ import { loadCryptography } from "../link/handshake/passphrase_proofs.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
 import { networkCode } from "../system/network/network_code.ts";
 import { loadServices } from "../system/services/lazy_services.ts";
-import { checkCount } from "./arguments.ts";
+import { checkCount } from "./argument_checks.ts";
 import type { ClusterNode } from "./cluster_node.ts";
 import { ClusterTime, WITHIN_MS } from "./cluster_time.ts";
 import { derivedRandom } from "./derived_random.ts";

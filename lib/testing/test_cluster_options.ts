@@ -6,7 +6,7 @@
 
 import { parseHostPort } from "../address.ts";
 import type { InitOptions } from "../system/options/init_options.ts";
-import { checkCount, checkMs } from "./arguments.ts";
+import { checkCount, checkMs } from "./argument_checks.ts";
 import type { Delay } from "./network/route.ts";
 
 /** Options of {@link TestCluster.start}: those of the cluster, and those of all its systems. */

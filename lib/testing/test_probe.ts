@@ -11,11 +11,11 @@ import type { Terminated } from "../actor/death_watch.ts";
 import { systemClock } from "../world/clock.ts";
 import { PulsingRuntimeError } from "../errors.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
-import { checkMs } from "./arguments.ts";
+import { checkMs } from "./argument_checks.ts";
 import type { ManualClock } from "./time/manual_clock.ts";
 import { isSameValue } from "./same_value.ts";
 import { checkWithin } from "./time/until.ts";
-import { type TimeControl, timeControlOf } from "./time_control.ts";
+import { type TimeControl, timeControlOf } from "./clock_registry.ts";
 
 /** A message that a {@link TestProbe} has received. */
 export interface ProbeMessage {

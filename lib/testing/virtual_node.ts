@@ -7,7 +7,7 @@
 import type { Clock, Timer } from "../world/clock.ts";
 import { PulsingRuntimeError } from "../errors.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
-import { checkMs } from "./arguments.ts";
+import { checkMs } from "./argument_checks.ts";
 import type { ClusterNode } from "./cluster_node.ts";
 import type { History, NodeState } from "./history/history.ts";
 import { NodeClock } from "./time/node_clock.ts";

@@ -12,7 +12,7 @@ import { type ClusterTime, WITHIN_MS } from "./cluster_time.ts";
 import { derivedRandom } from "./derived_random.ts";
 import type { History } from "./history/history.ts";
 import type { VirtualNetwork } from "./network/virtual_network.ts";
-import { setTimeControl } from "./time_control.ts";
+import { setTimeControl } from "./clock_registry.ts";
 import type { ManualClock } from "./time/manual_clock.ts";
 import { VirtualNode } from "./virtual_node.ts";
 

@@ -18,7 +18,7 @@ import {
 } from "./codec_hooks.ts";
 import { malformed } from "./malformed.ts";
 import { Message, type MessageStream } from "./message.ts";
-import { toMatch } from "./named_list.ts";
+import { toMatch } from "./array_properties.ts";
 import { fromErrorValue } from "./wire_error.ts";
 import { fromFields, type ZeroCopyDescriptor } from "./zero_copy.ts";
 

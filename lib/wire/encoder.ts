@@ -21,7 +21,7 @@ import {
 } from "./codec_hooks.ts";
 import { itemsOf } from "./iterator_items.ts";
 import { Message } from "./message.ts";
-import { CHECKED_LISTS, isMatch, matchNames, namesOf } from "./named_list.ts";
+import { CHECKED_LISTS, isMatch, matchNames, namesOf } from "./array_properties.ts";
 import {
   writeBigint,
   writeBuffer,

@@ -22,7 +22,7 @@ import type { Limits } from "../limits.ts";
 import type { Random } from "../world/random.ts";
 import type { Link } from "../link/link.ts";
 import { Dials } from "../link/dialling/dials.ts";
-import { callerText } from "../link/calls/caller_text.ts";
+import { callerText } from "../link/calls/caller_address.ts";
 import type { RemoteActor, RemoteTargetNode } from "../link/calls/remote_target.ts";
 import { ThreadWatches } from "./thread_watches.ts";
 import { placedPrefix, type WorkerId, workerIdIn } from "./worker_id.ts";

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import { readMember } from "../../lib/cluster/membership/member.ts";
-import { readCaller } from "../../lib/link/calls/caller_text.ts";
+import { readCaller } from "../../lib/link/calls/caller_address.ts";
 import { ByteWriter } from "../../lib/wire/byte_writer.ts";
 import { type CodecHooks, Encoder, encodeValue, type RefRecord } from "../../lib/wire/codec.ts";
 import { FrameKind } from "../../lib/wire/frame.ts";

@@ -6,7 +6,7 @@
 
 import { Envelope } from "./envelope.ts";
 import type { OnRefused } from "./refusal.ts";
-import { ObservedPromise } from "./wait.ts";
+import { ObservedPromise } from "./lifecycle_wait.ts";
 
 /** A message whose answer settles a promise in this thread. */
 export class LocalAsk extends Envelope {

@@ -20,7 +20,7 @@ import { breakCycle } from "../calls/ask_cycle.ts";
 import type { CallOptions } from "../calls/call_options.ts";
 import type { Envelope } from "../calls/envelope.ts";
 import type { OnRefused } from "../calls/refusal.ts";
-import type { Wait } from "../calls/wait.ts";
+import type { Wait } from "../calls/lifecycle_wait.ts";
 import { askThrough, type InterceptedTarget, tellThrough } from "../calls/intercepted_send.ts";
 import type { Interceptors } from "../calls/interceptors.ts";
 import { deadLetterOf } from "../dead_letters.ts";

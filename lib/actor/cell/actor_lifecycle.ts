@@ -17,7 +17,7 @@ import { endsWithin } from "../../world/clock.ts";
 import { asActorError } from "../../errors.ts";
 import { unlessInCycle } from "../calls/ask_cycle.ts";
 import type { Envelope } from "../calls/envelope.ts";
-import { beginWait, type Wait } from "../calls/wait.ts";
+import { beginWait, type Wait } from "../calls/lifecycle_wait.ts";
 import { discardPromise } from "../classes/discarded_promise.ts";
 import { currentEnvelope } from "../context.ts";
 import type { Terminated, TerminationReason } from "../death_watch.ts";

@@ -10,12 +10,12 @@
 
 import type { ActorRef, ActorTarget } from "../actor_ref.ts";
 import type { ActorHooks } from "../actor.ts";
-import { inspectAsString, showAs } from "../appearance.ts";
+import { inspectAsString, showAs } from "../inspection.ts";
 import { type CallOptions, checkCallOptions } from "../calls/call_options.ts";
 import { type MethodForm, methodsOf, type MethodTable, READ_ATTRIBUTE } from "./methods.ts";
 import type { ReplyStream } from "../reply_stream.ts";
 import { type AnyCall, makeIterable, StreamCall } from "./stream_call.ts";
-import { TEXT_METHODS, TextCall } from "./text_call.ts";
+import { TEXT_METHODS, TextCall } from "./to_string_call.ts";
 
 /** A class whose instances can be actors. */
 // deno-lint-ignore no-explicit-any -- only `any` lets constructors of all parameter lists in

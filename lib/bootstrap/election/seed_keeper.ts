@@ -8,7 +8,7 @@ import { endsWithin, sleep } from "../../world/clock.ts";
 import { asError, PulsingTimeoutError } from "../../errors.ts";
 import type { Newcomer } from "../../system/meeting_point.ts";
 import { checkIntervalMs, handover, isCheckDue, memberStep, nextRecord } from "./election.ts";
-import { linkToAny } from "./linking.ts";
+import { linkToAny } from "./link_to_any.ts";
 import type { NodeAddress } from "./node_address.ts";
 import type { SeedLog, SeedRecord } from "./seed_log.ts";
 

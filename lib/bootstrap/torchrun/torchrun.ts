@@ -11,7 +11,7 @@ import { defaultTransport } from "../../system/options/default_transport.ts";
 import { init, shutdown, shutdownSignal } from "../../system/global.ts";
 import type { InitOptions } from "../../system/options/init_options.ts";
 import { variableOptions } from "../../system/options/variable_options.ts";
-import { shutDownOnSigterm } from "../termination.ts";
+import { shutDownOnSigterm } from "../shutdown_on_signal.ts";
 import { SharedStart } from "../shared_start.ts";
 import { TorchrunMeetingPoint } from "./meeting_point.ts";
 import { readTorchrunSettings, type TorchrunSettings } from "./settings.ts";

@@ -35,7 +35,7 @@ export interface CallHead {
   readonly method: string | undefined;
   /** Milliseconds for which the answer is wanted; 0 for no limit. */
   readonly remainingMs: number;
-  /** The calling actor, when an actor calls, as text; see `caller_text.ts`. */
+  /** The calling actor, when an actor calls, as text; see `caller_address.ts`. */
   readonly caller: string | undefined;
   /** The trace and span of the message during whose handling the call was made. */
   readonly trace: TracePoint | undefined;

@@ -19,7 +19,7 @@ import { costOf, type InboundLoad, loadIsFull } from "../inbound_load.ts";
 import type { LinkHost } from "../link_host.ts";
 import type { LinkIds } from "../link_ids.ts";
 import { readCallHead } from "./call_head.ts";
-import { readCaller } from "./caller_text.ts";
+import { readCaller } from "./caller_address.ts";
 import { InboundCall, type ReplyLink } from "./inbound_call.ts";
 import { tooManyCalls } from "./pending_calls.ts";
 

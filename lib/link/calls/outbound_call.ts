@@ -8,13 +8,13 @@ import { type WaitingActor, waitingActors } from "../../actor/calls/ask_cycle.ts
 import { CallChain, parseTraceparent } from "../../actor/calls/call_chain.ts";
 import { type CallOptions, NO_CALL_OPTIONS } from "../../actor/calls/call_options.ts";
 import type { Envelope } from "../../actor/calls/envelope.ts";
-import { isAwaited } from "../../actor/calls/wait.ts";
+import { isAwaited } from "../../actor/calls/lifecycle_wait.ts";
 import type { ActorId, ActorPath } from "../../address.ts";
 import { MAX_WAITING_ACTORS } from "../../fixed_limits.ts";
 import type { Clock } from "../../world/clock.ts";
 import type { Random } from "../../world/random.ts";
 import type { CallHead } from "./call_head.ts";
-import { writeCaller } from "./caller_text.ts";
+import { writeCaller } from "./caller_address.ts";
 
 /** A message to an actor of the peer. */
 export interface RemoteMessage {

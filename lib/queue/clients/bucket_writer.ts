@@ -8,7 +8,7 @@ import type { Clock } from "../../world/clock.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import { MAX_WAITING_PUT_BYTES } from "../../fixed_limits.ts";
 import { runInBackground } from "../../system/services/background_work.ts";
-import { RecordWriter } from "../../system/services/records.ts";
+import { RecordWriter } from "../../system/services/encoded_records.ts";
 import { HEADER_BYTES, writeHeader } from "../batch_header.ts";
 import type { BucketClient, FoundBucket } from "./bucket_client.ts";
 

@@ -7,7 +7,7 @@
 import type { QueueReadOptions } from "../../queues.ts";
 import { BucketCursor } from "./bucket_cursor.ts";
 import type { QueueHandle } from "./queue_handle.ts";
-import { selectedBuckets } from "../bucket_selection.ts";
+import { selectedBuckets } from "../reader_selection.ts";
 import type { ReaderBuckets } from "./reader_buckets.ts";
 
 /** The buckets that the user selected. */

@@ -16,7 +16,7 @@ import type { QueueHandle } from "./queue_handle.ts";
 import type { ReaderBuckets } from "./reader_buckets.ts";
 import { ReaderEnd } from "./reader_end.ts";
 import { RecordLoops } from "./record_loops.ts";
-import { shares } from "./shares.ts";
+import { shares } from "./limit_shares.ts";
 
 /** What a reader needs. */
 export interface ShardedReaderOptions {

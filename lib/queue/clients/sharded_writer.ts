@@ -5,7 +5,7 @@
  */
 
 import { PulsingRuntimeError } from "../../errors.ts";
-import { md5, remainderOf } from "../../system/services/md5.ts";
+import { bucketOf } from "../record_bucket.ts";
 import type {
   QueueRecord,
   QueueStats,
@@ -24,13 +24,6 @@ export interface ShardedWriterOptions extends BucketWriterOptions {
   readonly bucketColumn: string;
   readonly numBuckets: number;
   readonly waiting: Waiting;
-}
-
-/**
- * The bucket of a record, from the value in its bucket column. `null` and `undefined` count as "".
- */
-export function bucketOf(value: unknown, numBuckets: number): number {
-  return remainderOf(md5(String(value ?? "")), numBuckets);
 }
 
 /** Writes to any number of buckets. */

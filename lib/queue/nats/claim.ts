@@ -25,7 +25,7 @@ import { safeName } from "../bucket_path.ts";
 import type { BucketOpening } from "../storage.ts";
 import { storageError } from "../storage_error.ts";
 import { decodeCommits } from "./commits.ts";
-import { endOf, type Entry, nodeOf } from "./entry.ts";
+import { endOf, type Entry, nodeOf } from "./message_header.ts";
 import type { NatsOptions } from "./options.ts";
 import type { Message, NatsServer } from "./server.ts";
 import { NatsSubject } from "./subject.ts";

@@ -23,7 +23,7 @@ import {
 } from "@nats-io/transport-node";
 import { type Clock, endsWithin } from "../../world/clock.ts";
 import { asError } from "../../errors.ts";
-import { type Entry, ENTRY_HEADER, formatEntry, parseEntry } from "./entry.ts";
+import { type Entry, ENTRY_HEADER, formatEntry, parseEntry } from "./message_header.ts";
 
 /** How long to wait for one answer, in milliseconds. */
 const ANSWER_MS = 2_000;

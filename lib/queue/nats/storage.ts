@@ -17,7 +17,7 @@
  */
 
 import { isPulsingError } from "../../errors.ts";
-import { endOf, type Entry, sequenceOf } from "./entry.ts";
+import { endOf, type Entry, sequenceOf } from "./message_header.ts";
 import { type ClaimedSubjects, claimSubjects } from "./claim.ts";
 import { encodeCommits } from "./commits.ts";
 import { natsOptions } from "./options.ts";

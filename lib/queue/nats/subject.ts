@@ -5,7 +5,7 @@
  */
 
 import { type Clock, sleep } from "../../world/clock.ts";
-import { type Entry, NO_ENTRY } from "./entry.ts";
+import { type Entry, NO_ENTRY } from "./message_header.ts";
 import type { Message, NatsServer } from "./server.ts";
 import { isOvertaken, isUnreachable } from "./errors.ts";
 

@@ -16,7 +16,7 @@ import type { NodeRole } from "../../link/handshake/handshake.ts";
 import type { Transport } from "../../transport.ts";
 import type { ZeroCopyMode } from "../../wire/zero_copy.ts";
 import { checkAddresses, checkHead, checkMeetingPoint } from "./address_options.ts";
-import { checkCluster, checkPassphrases, checkTransport } from "./cluster_options.ts";
+import { checkCluster, checkPassphrases, checkTransport } from "./connection_options.ts";
 import type { TransportName } from "./default_transport.ts";
 import { INIT_OPTION_NAMES, type InitOptions } from "./init_options.ts";
 import type { MeetingPoint } from "../meeting_point.ts";

@@ -6,7 +6,7 @@
 
 import { type ActorId, isId } from "../../address.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
-import { readCaller } from "../../link/calls/caller_text.ts";
+import { readCaller } from "../../link/calls/caller_address.ts";
 import { RemoteTarget } from "../../link/calls/remote_target.ts";
 import type { Addressee, LinkHost } from "../../link/link_host.ts";
 import type { PoolWorker, RelayedActor } from "../../worker/pool_worker.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { checkRate } from "../arguments.ts";
+import { checkRate } from "../argument_checks.ts";
 import { checkDelay } from "../test_cluster_options.ts";
 import type { Delay, Route, RouteConditions } from "./route.ts";
 import type { VirtualHost, VirtualNetwork } from "./virtual_network.ts";

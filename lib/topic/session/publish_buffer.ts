@@ -9,7 +9,7 @@
 import type { Clock } from "../../world/clock.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import { MAX_WAITING_PUBLICATION_BYTES, MAX_WAITING_PUBLICATIONS } from "../../fixed_limits.ts";
-import { RecordWriter } from "../../system/services/records.ts";
+import { RecordWriter } from "../../system/services/encoded_records.ts";
 import type { PublishOptions, PublishResult } from "../../topics.ts";
 import type { Outcome, PublishReply } from "../broker_protocol.ts";
 import { OutgoingBatch } from "./outgoing_batch.ts";

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { linkToAny } from "../../../../lib/bootstrap/election/linking.ts";
+import { linkToAny } from "../../../../lib/bootstrap/election/link_to_any.ts";
 import type { NodeAddress } from "../../../../lib/bootstrap/election/node_address.ts";
 import { PulsingRuntimeError } from "../../../../lib/errors.ts";
 import { ManualClock } from "../../../../lib/testing/mod.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { shares } from "../../../../lib/queue/clients/shares.ts";
+import { shares } from "../../../../lib/queue/clients/limit_shares.ts";
 import { test } from "../../../harness.ts";
 
 test("shares: a full bucket does not keep the others from being read", () => {

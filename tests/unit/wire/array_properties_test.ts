@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { encodeValue } from "../../../lib/wire/codec.ts";
-import { isMatch, matchNames, namesOf, toMatch } from "../../../lib/wire/named_list.ts";
+import { isMatch, matchNames, namesOf, toMatch } from "../../../lib/wire/array_properties.ts";
 import { test } from "../../harness.ts";
 
 class Page extends Array<number> {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { bucketsOfRank } from "../../../lib/queue/bucket_selection.ts";
+import { bucketsOfRank } from "../../../lib/queue/reader_selection.ts";
 import { test } from "../../harness.ts";
 
 test("ranks: every bucket has one reader", () => {

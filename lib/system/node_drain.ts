@@ -20,7 +20,7 @@ import type { OtherThreads } from "./workers/other_threads.ts";
 const HAND_OVER = { share: 0.5, mostMs: 5_000 };
 
 /** Ends the work of a node, then its actors. */
-export class NodeShutdown {
+export class NodeDrain {
   /** All steps share it. */
   readonly deadline: ShutdownDeadline;
   readonly #system: ActorSystem;
