@@ -36,11 +36,13 @@ export const systemEnvironment: Environment = { get: readVariable };
 
 function readVariable(name: string): string | undefined {
   // Deno and Bun have these globals; a browser has neither.
-  const { Deno: deno, process } = globalThis as {
+  const globals = globalThis as {
     readonly Deno?: DenoEnvironment;
     readonly process?: ProcessEnvironment;
   };
-  if (deno === undefined) return process?.env[name];
+  // On Deno, just reading `process` loads its code, which takes many milliseconds.
+  const deno = globals.Deno;
+  if (deno === undefined) return globals.process?.env[name];
   const { state } = deno.permissions.querySync({ name: "env", variable: name });
   return state === "granted" ? deno.env.get(name) : undefined;
 }
