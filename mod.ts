@@ -1,5 +1,5 @@
 /**
- * Distributed actors for TypeScript on Deno and Bun.
+ * Distributed actors for TypeScript on Deno, Bun and Node.
  *
  * An actor is an object that other code calls through a typed proxy. The calls look the same
  * whether it runs in this process, in a worker thread or on another machine.

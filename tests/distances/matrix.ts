@@ -1,5 +1,5 @@
 /**
- * Runs the suite over every distance, on both runtimes and between them, and prints the matrix.
+ * Runs the suite over every distance, on Deno, Bun and Node and between them, and prints the matrix.
  *
  * ```sh
  * deno task matrix
@@ -17,7 +17,6 @@ import {
   type Runtime,
   runtimeCommand,
 } from "../../lib/testing/processes/child_process.ts";
-import { otherRuntime } from "../other_runtime.ts";
 import { behave, mistakesIn } from "./behaviour.ts";
 import { distancesTo, SAME_RUNTIME } from "./distances.ts";
 import { type Cell, isComplete, matrixTable } from "./matrix_table.ts";
@@ -29,6 +28,8 @@ Prints how many cases of the suite ended as they must, for each distance and pai
 Markdown: the table of MEASUREMENTS.md when all is well. What is wrong goes to the standard error, and
 the exit code is 1 then.`;
 
+const RUNTIMES: readonly Runtime[] = ["deno", "bun", "node"];
+
 const CELL = "cell ";
 
 if (process.argv.includes("--help")) console.log(HELP);
@@ -37,7 +38,7 @@ else process.exitCode = await main();
 
 async function main(): Promise<number> {
   const cells: Cell[] = [];
-  for (const runtime of ["deno", "bun"] as const) cells.push(...await cellsOf(runtime));
+  for (const runtime of RUNTIMES) cells.push(...await cellsOf(runtime));
   console.log(matrixTable(cells));
   return isComplete(cells) ? 0 : 1;
 }
@@ -60,7 +61,9 @@ async function cellsOf(runtime: Runtime): Promise<readonly Cell[]> {
 
 async function printCells(): Promise<void> {
   for (const distance of SAME_RUNTIME) await printCell(distance, ownRuntime);
-  for (const distance of distancesTo(otherRuntime)) await printCell(distance, otherRuntime);
+  for (const callee of RUNTIMES.filter((runtime) => runtime !== ownRuntime)) {
+    for (const distance of distancesTo(callee)) await printCell(distance, callee);
+  }
 }
 
 async function printCell(distance: Distance, callee: Runtime): Promise<void> {

@@ -21,8 +21,13 @@ export interface Cell {
 const PAIRS: Readonly<Record<string, readonly [Runtime, Runtime]>> = {
   "Deno": ["deno", "deno"],
   "Bun": ["bun", "bun"],
+  "Node": ["node", "node"],
   "Deno to Bun": ["deno", "bun"],
   "Bun to Deno": ["bun", "deno"],
+  "Deno to Node": ["deno", "node"],
+  "Node to Deno": ["node", "deno"],
+  "Bun to Node": ["bun", "node"],
+  "Node to Bun": ["node", "bun"],
 };
 
 /** The cells that a run counts when every case ends as it must. */

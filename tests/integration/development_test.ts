@@ -4,13 +4,9 @@ import assert from "node:assert/strict";
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
-import {
-  ChildProcess,
-  ownRuntime,
-  runtimeCommand,
-} from "../../lib/testing/processes/child_process.ts";
+import { ChildProcess, runtimeCommand } from "../../lib/testing/processes/child_process.ts";
 import * as pul from "../../mod.ts";
-import { eventually, test } from "../harness.ts";
+import { eventually, runtime, test } from "../harness.ts";
 import { temporaryFolder } from "../temporary_folder.ts";
 
 const WATCHING = { deno: ["run", "--watch", "-A"], bun: ["--watch", "run"] };
@@ -32,10 +28,10 @@ test("a server under --watch listens again on its port after each change", async
        console.log("${version} on", addr);`,
     );
   await write("one");
-  const { command } = await runtimeCommand(ownRuntime);
+  const { command } = await runtimeCommand(runtime);
   const lines: string[] = [];
   await using _server = new ChildProcess({
-    command: { command, args: WATCHING[ownRuntime] },
+    command: { command, args: WATCHING[runtime] },
     script: pathToFileURL(file),
     onLine: (line) => void lines.push(line),
   });

@@ -168,7 +168,7 @@ test("ProcessCluster: an aborted start ends what it has begun", async () => {
 });
 
 test("ProcessCluster: misuse is refused", async () => {
-  await assert.rejects(start({ runtimes: ["node" as "bun"] }), TypeError);
+  await assert.rejects(start({ runtimes: ["python" as "bun"] }), TypeError);
   await assert.rejects(start({ runtime: ["bun"] } as object), /Cannot set option "runtime"/);
   await using all = await start({ runtimes: [] });
   assert.deepEqual([all.cluster.nodes.length, all.cluster.system.members().length], [0, 1]);
@@ -180,7 +180,7 @@ test("ProcessCluster: misuse is refused", async () => {
 
 test("ProcessCluster.add of an unknown runtime leaves no node behind", async () => {
   await using all = await start({ runtimes: [] });
-  await assert.rejects(all.cluster.add("node" as "bun"), TypeError);
+  await assert.rejects(all.cluster.add("python" as "bun"), TypeError);
   assert.deepEqual(all.cluster.nodes, []);
 });
 

@@ -1,5 +1,5 @@
 /**
- * `ChildProcess`: runs a script in a new process, on Deno or Bun.
+ * `ChildProcess`: runs a script in a new process, on Deno, Bun or Node.
  *
  * This file starts processes, sends them signals and reads their output. It is imported only when a
  * `ProcessCluster` starts, so the rest of `lib/testing` does not depend on that.
@@ -14,10 +14,15 @@ import { fileURLToPath } from "node:url";
 import { PulsingRuntimeError } from "../../errors.ts";
 
 /** The runtime of a process. */
-export type Runtime = "deno" | "bun";
+export type Runtime = "deno" | "bun" | "node";
 
-/** The versions of Deno and Bun that `npx` downloads if they are not on the `PATH`. */
-export type RuntimeVersions = Readonly<Record<Runtime, string>>;
+/** The versions of the runtimes that `npx` downloads if they are not on the `PATH`. */
+export type RuntimeVersions = {
+  readonly deno: string;
+  readonly bun: string;
+  /** Also downloaded if the Node on the `PATH` is older than 24. */
+  readonly node?: string;
+};
 
 /** An executable, and the arguments in front of the script. */
 export interface RuntimeCommand {
@@ -40,21 +45,34 @@ export interface ChildOptions {
 export type Signal = "SIGTERM" | "SIGKILL" | "SIGSTOP" | "SIGCONT";
 
 /** The versions with which this package is tested. */
-export const TESTED_VERSIONS: RuntimeVersions = { deno: "2.9.6", bun: "1.4.5" };
+export const TESTED_VERSIONS: Required<RuntimeVersions> = {
+  deno: "2.9.6",
+  bun: "1.4.5",
+  node: "24.21.0",
+};
 
-const RUN: Readonly<Record<Runtime, readonly string[]>> = { deno: ["run", "-A"], bun: ["run"] };
+const RUN: Readonly<Record<Runtime, readonly string[]>> = {
+  deno: ["run", "-A"],
+  bun: ["run"],
+  node: [],
+};
 
-/** Arguments with which a runtime prints the path of its executable. */
+/** Arguments with which a runtime prints the path of its executable, or fails if it is too old. */
 const PRINT_PATH: Readonly<Record<Runtime, readonly string[]>> = {
   deno: ["eval", "console.log(Deno.execPath())"],
   bun: ["-e", "console.log(process.execPath)"],
+  node: ["-p", "parseInt(process.versions.node) < 24 ? process.exit(1) : process.execPath"],
 };
 
 /** Output without a line break is passed on when it has more characters than this. */
 const MAX_LINE_LENGTH = 65_536;
 
 /** The runtime that executes this file. */
-export const ownRuntime: Runtime = "Bun" in globalThis ? "bun" : "deno";
+export const ownRuntime: Runtime = "Bun" in globalThis
+  ? "bun"
+  : "Deno" in globalThis
+  ? "deno"
+  : "node";
 
 const commands = new Map<string, Promise<RuntimeCommand>>();
 

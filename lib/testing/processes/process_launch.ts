@@ -106,6 +106,6 @@ export function checkOptions(options: ProcessClusterOptions): void {
 
 /** @throws {TypeError} There is no such runtime. */
 export function checkRuntime(runtime: Runtime): void {
-  if (runtime === "deno" || runtime === "bun") return;
-  throw new TypeError(`Cannot start a process on "${runtime}": expected "deno" or "bun"`);
+  if (runtime === "deno" || runtime === "bun" || runtime === "node") return;
+  throw new TypeError(`Cannot start a process on "${runtime}": expected "deno", "bun" or "node"`);
 }
