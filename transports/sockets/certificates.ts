@@ -61,6 +61,10 @@ const DNS_NAME = 2;
 /** The beginning of an Ed25519 key in PKCS #8; the seed follows. */
 const PKCS8_HEAD = fromHex("302e020100300506032b657004220420");
 
+/** `CryptoKey` and `CryptoKeyPair`, which are not global types in `@types/node`. */
+type Key = Awaited<ReturnType<typeof crypto.subtle.importKey>>;
+type KeyPair = Readonly<Record<"publicKey" | "privateKey", Key>>;
+
 /** The bits of `KeyUsage`. */
 const Usage = { digitalSignature: 0, certificateSigning: 5 } as const;
 
@@ -68,7 +72,7 @@ const Usage = { digitalSignature: 0, certificateSigning: 5 } as const;
  * An authority: its key, its certificate, and the identifier by which other certificates name it.
  */
 interface Authority {
-  readonly key: CryptoKey;
+  readonly key: Key;
   readonly keyId: Uint8Array<ArrayBuffer>;
   readonly publicKey: PublicKeyInfo;
   readonly certificate: string;
@@ -92,7 +96,7 @@ export async function certify(request: CertificateRequest): Promise<Credentials>
   const accepted = await Promise.all(others.map(authorityOf));
   const former = await Promise.all(formerSeeds.map(authorityOf));
   const usages: ("sign" | "verify")[] = ["sign", "verify"];
-  const pair = await crypto.subtle.generateKey("Ed25519", true, usages) as CryptoKeyPair;
+  const pair = await crypto.subtle.generateKey("Ed25519", true, usages) as KeyPair;
   const certificate = await sign(authority.key, {
     subject: nodeId,
     serial: drawSerial(),
@@ -145,13 +149,13 @@ async function authorityOf(seed: Uint8Array): Promise<Authority> {
 /**
  * Exports the public key as JWK: in other formats WebCrypto does not export it from a private key.
  */
-async function publicKeyOf(key: CryptoKey): Promise<Uint8Array<ArrayBuffer>> {
+async function publicKeyOf(key: Key): Promise<Uint8Array<ArrayBuffer>> {
   const { x } = await crypto.subtle.exportKey("jwk", key);
   if (x === undefined) throw new TypeError("Cannot make an authority: its key has no public half");
   return new Uint8Array(Buffer.from(x, "base64url"));
 }
 
-async function sign(key: CryptoKey, content: Content): Promise<string> {
+async function sign(key: Key, content: Content): Promise<string> {
   const algorithm = new AlgorithmIdentifier({ algorithmId: OID.ed25519 });
   const certificate = new Certificate({
     version: 2, // counted from 0: X.509 v3

@@ -28,7 +28,7 @@ export interface Http2Credentials {
 /** The answer to a request. */
 export interface Http2Answer {
   /** The headers, and the trailers that follow the body. */
-  readonly headers: IncomingHttpHeaders;
+  readonly headers: Readonly<Record<string, string | string[] | undefined>>;
   readonly body: Uint8Array;
 }
 
