@@ -14,6 +14,7 @@ import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { posix } from "node:path";
 import process from "node:process";
+import { TESTED_VERSIONS } from "../lib/testing/processes/child_process.ts";
 import { test } from "./harness.ts";
 import { ROOT, type SourceFile, sourceFile, sourceFiles } from "./source_file.ts";
 
@@ -37,8 +38,33 @@ if (process.env.UPDATE_API === "1") {
   writeFileSync(ROOT + FROZEN, JSON.stringify(Object.fromEntries(frozen), null, 2) + "\n");
 }
 
+test("package.json and deno.json have the same name, version and license", () => {
+  const [npm, jsr] = ["package.json", "deno.json"].map(readJson<Record<string, unknown>>);
+  for (const field of ["name", "version", "license"]) assert.equal(npm?.[field], jsr?.[field]);
+});
+
 test("package.json and deno.json name the same entry points", () => {
-  assert.deepEqual(readJson<{ exports: Exports }>("package.json").exports, entryPoints);
+  const expected = Object.entries(entryPoints).map(([name, source]) => {
+    const compiled = source.replace(/^\.(.*)\.ts$/, "./dist$1");
+    return [name, { types: [`${compiled}.d.ts`, source], bun: source, default: `${compiled}.js` }];
+  });
+  assert.deepEqual(Object.entries(readJson<{ exports: object }>("package.json").exports), expected);
+});
+
+test("package.json packs the code that is published, with the compiler of deno.json", () => {
+  const { publish, imports } = readJson<{ publish: { include: string[] }; imports: Exports }>(
+    "deno.json",
+  );
+  const { files, scripts } = readJson<{ files: string[]; scripts: Exports }>("package.json");
+  assert.deepEqual(files, [...publish.include.filter((path) => /(\/|\.ts)$/.test(path)), "dist/"]);
+  assert.ok(scripts.prepare?.includes(` ${imports.typescript?.slice("npm:".length)} `));
+});
+
+test("the workflow installs the tested version of each runtime", () => {
+  const workflow = readFileSync(`${ROOT}.github/workflows/ci.yml`, "utf8");
+  for (const [runtime, version] of Object.entries(TESTED_VERSIONS)) {
+    assert.ok(workflow.includes(`${runtime.toUpperCase()}_VERSION: ${version}\n`), runtime);
+  }
 });
 
 test("package.json names the packages of the published code, so that Bun installs them with it", () => {

@@ -85,7 +85,8 @@ test("PROTOCOL.md has every kind of frame and every extension, with their number
 });
 
 test("all pages name files and folders that are there", () => {
-  const pages = readdirSync(`${ROOT}.github`).map((name) => `.github/${name}`);
+  const pages = readdirSync(`${ROOT}.github`).filter((name) => name.endsWith(".md"))
+    .map((name) => `.github/${name}`);
   const missing = ["README.md", ...pages].flatMap((path) => {
     const text = readFileSync(ROOT + path, "utf8");
     const quoted = text.matchAll(/`((?:lib|tests|transports|examples|bench)\/[\w./-]*)`/g);

@@ -99,7 +99,7 @@ async function exampleNames(path: string): Promise<string[]> {
 
 /** The files by the names under which programs import them. */
 export async function entryPoints(path: string): Promise<Readonly<Record<string, string>>> {
-  return JSON.parse(await readFile(join(path, "package.json"), "utf8")).exports;
+  return JSON.parse(await readFile(join(path, "deno.json"), "utf8")).exports;
 }
 
 async function write(path: string, text: string): Promise<void> {

@@ -1,0 +1,60 @@
+/**
+ * The checks of an installed package, each printed as one line.
+ *
+ * @module
+ */
+
+// deno-lint-ignore-file no-console -- for a command-line tool
+
+import { whyNoNats } from "../nats_server.ts";
+import type { Command, Project } from "./project.ts";
+
+/** How a check has ended. */
+type Verdict = "OK" | "FAIL" | "SKIP";
+
+/** Runs, prints and counts checks. */
+export class Checks {
+  readonly counts: Record<Verdict, number> = { OK: 0, FAIL: 0, SKIP: 0 };
+  /** The failed checks, each with its way. */
+  readonly failures: string[] = [];
+  #way = "";
+  #parts: readonly string[] = [];
+
+  /** Begins a way of installing, in which these parts of the probe are to work. */
+  begin(way: string, parts: readonly string[]): void {
+    console.log(`== ${way}`);
+    this.#way = way;
+    this.#parts = parts;
+  }
+
+  note(verdict: Verdict, text: string): void {
+    this.counts[verdict]++;
+    if (verdict === "FAIL") this.failures.push(`${this.#way}: ${text}`);
+    console.log(`${verdict.padEnd(6)}${text}`);
+  }
+
+  /** Runs the probe. A part that it does not report as working has failed. */
+  async probe(project: Project, command: Command, except: readonly string[] = []): Promise<void> {
+    const wanted = this.#parts.filter((part) => !except.includes(part));
+    const parts = wanted.filter((part) => part !== "queue nats" || whyNoNats === undefined);
+    if (parts.length < wanted.length) this.note("SKIP", `queue nats: ${whyNoNats}`);
+    const { isOk, stdout, stderr } = await project.attempt(...command, ...parts);
+    const lines = stdout.split("\n");
+    for (const part of parts) this.note(lines.includes(`OK    ${part}`) ? "OK" : "FAIL", part);
+    const others = lines.filter((line) => !line.startsWith("OK ")).join("\n");
+    if (!isOk) this.note("FAIL", `the probe ends with an error\n${others}${stderr}`);
+  }
+
+  /** Checks that a command ends with 0. */
+  async succeeds(what: string, project: Project, command: Command): Promise<void> {
+    const { isOk, stdout, stderr } = await project.attempt(...command);
+    this.note(isOk ? "OK" : "FAIL", isOk ? what : `${what}\n${stdout}${stderr}`);
+  }
+
+  /** Checks that a command fails, and tells the user what to do. */
+  async advises(advice: string, project: Project, command: Command): Promise<void> {
+    const { isOk, stdout, stderr } = await project.attempt(...command);
+    if (!isOk && (stdout + stderr).includes(advice)) this.note("OK", `the error says: ${advice}`);
+    else this.note("FAIL", `no error says: ${advice}\n${stdout}${stderr}`);
+  }
+}
