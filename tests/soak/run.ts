@@ -17,16 +17,20 @@ import { LONGEST_MS } from "./rolling_service.ts";
 import { soak, type SoakOptions } from "./soak.ts";
 import { faultsOf, MAX_GROWTH_MIB, progressLine, summary } from "./summary.ts";
 
+const LONGEST_S = LONGEST_MS / 1_000;
+
 const HELP = `Soaks a cluster of real processes: load and faults for a chosen time.
 
   --minutes N   how long, 0.5 for example; 2 when absent
   --seed S      decides the faults and the load; 1 when absent
   --nodes N     processes, Deno and Bun in turn, ${SPARED_NODES + 1} at least; 4 when absent
+  --streams N   seconds that a stream of the rolling restart lasts; ${LONGEST_S} at most and when absent
   -h, --help    this text
 
 All nodes speak TLS, over TCP and WebSocket in turn, and serve in workers too. Nodes are killed,
 asked to end, started again, stand still, and lose all connections. At the end, three further nodes
-are restarted one after the other, under calls, a queue, and streams of up to 30 s.
+are restarted one after the other, under calls, a queue, and long streams. That takes about five
+times as long as one stream.
 
 Ends with code 1 when a call was neither answered nor failed in time, when a message was handled
 twice, when something arrived otherwise than it was sent, when the restart of the three nodes made
@@ -52,10 +56,12 @@ function readOptions(args: readonly string[]): SoakOptions | string {
     minutes: { type: "string", default: "2" },
     seed: { type: "string", default: "1" },
     nodes: { type: "string", default: "4" },
+    streams: { type: "string", default: `${LONGEST_S}` },
     help: { type: "boolean", short: "h" },
   } as const;
   try {
-    const { minutes, seed, nodes, help } = parseArgs({ args: [...args], options: known }).values;
+    const { minutes, seed, nodes, streams, help } =
+      parseArgs({ args: [...args], options: known }).values;
     if (help) return HELP;
     const durationMs = 60_000 * Number(minutes);
     if (!(durationMs > 0 && durationMs < Infinity)) return wrong("minutes", minutes);
@@ -63,7 +69,8 @@ function readOptions(args: readonly string[]): SoakOptions | string {
     if (!(Number.isSafeInteger(Number(nodes)) && Number(nodes) > SPARED_NODES)) {
       return wrong("nodes", nodes);
     }
-    const rollingStreamMs = Math.min(LONGEST_MS, durationMs / 10);
+    const rollingStreamMs = 1_000 * Number(streams);
+    if (!(rollingStreamMs > 0 && rollingStreamMs <= LONGEST_MS)) return wrong("streams", streams);
     return { durationMs, seed: Number(seed), nodes: Number(nodes), rollingStreamMs };
   } catch (error) {
     return `${error instanceof Error ? error.message.split(". ")[0] : error}\nSee --help`;
