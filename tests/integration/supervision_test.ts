@@ -508,6 +508,18 @@ test("the window lets an actor that fails now and then live on", async () => {
   await assert.rejects(subject.incr(), { kind: "actor-stopped" });
 });
 
+test("an actor that fails every fifth of 40 calls waits only the shortest backoff each time", async () => {
+  await using node = await oneNode();
+  const subject = await node.system.spawnClass(Subject, ON_FAILURE);
+  let answered = 0;
+  for (let n = 0; n < 40; n++) {
+    if (n % 5 === 0) void outcomeOf(subject.fail());
+    else void subject.incr().then(() => answered++);
+  }
+  await node.clock.advance(8 * BACKOFF_MS);
+  assert.equal(answered, 32);
+});
+
 test("failures with an answer in between are no row", async () => {
   await using node = await oneNode();
   const subject = await node.system.spawnClass(Subject, { ...ON_FAILURE, maxRestarts: 1 });
