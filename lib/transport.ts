@@ -193,7 +193,7 @@ export interface Transport {
   /**
    * Connects to a node. If its host name has several addresses, all of them are tried.
    *
-   * @param address `host:port`.
+   * @param address `host:port`, or a `ws://` or `wss://` URL if the options of a node have one.
    * @throws {PulsingRuntimeError} Kind `"node-unreachable"`, retryable, with the cause. Kind
    * `"handshake-failed"`: the credentials require TLS, and the other side does not speak it or is
    * no Pulsing node.

@@ -4,6 +4,8 @@
  * @module
  */
 
+import { isNodeUrl } from "../lib/node_url.ts";
+import { loadOutsideCalls } from "../lib/world/async_scope.ts";
 import type { Connection, DialOptions } from "../lib/transport.ts";
 import { dialSocket } from "./sockets/connect.ts";
 import { SocketConnection } from "./sockets/socket_connection.ts";
@@ -11,8 +13,11 @@ import { SocketConnection } from "./sockets/socket_connection.ts";
 export { listenOnSharedPort as listen } from "./port/listener.ts";
 export { lookupAddresses as lookup } from "./sockets/lookup.ts";
 
-/** Connects to another node. */
+const loadClient = () => loadOutsideCalls(() => import("./websockets/websocket_client.ts"));
+
+/** Connects to another node; over WebSocket if it is behind an HTTP proxy. */
 export async function dial(address: string, options: DialOptions = {}): Promise<Connection> {
+  if (isNodeUrl(address)) return await (await loadClient()).dialWebSocket(address, options);
   const { socket, trust } = await dialSocket(address, options);
   return new SocketConnection(socket, { remoteAddress: address, trust });
 }

@@ -5,6 +5,7 @@
  */
 
 import { isId, type NodeId } from "../address.ts";
+import { isNodeUrl, toWireAddress } from "../node_url.ts";
 import { type Load, readLoad } from "./gossip/loads.ts";
 import type { NameList, RegistryEntry } from "./gossip/owned_names.ts";
 import { readEntry } from "./gossip/registry.ts";
@@ -60,6 +61,18 @@ export interface OutgoingMessage {
    */
   readonly addr: string | undefined;
   readonly message: ClusterMessage;
+}
+
+/** A message as it is sent: with the addresses of its members in their wire form. */
+export function wireMessageOf(message: ClusterMessage): ClusterMessage {
+  const { members } = message;
+  const sent = members === undefined ? message : { ...message, members: members.map(wireMemberOf) };
+  if (sent.kind !== "summary") return sent;
+  return { ...sent, rows: sent.rows.map((row) => ({ ...row, member: wireMemberOf(row.member) })) };
+}
+
+function wireMemberOf(member: MemberUpdate): MemberUpdate {
+  return isNodeUrl(member.addr) ? { ...member, addr: toWireAddress(member.addr) } : member;
 }
 
 /**

@@ -69,7 +69,7 @@ test("one port ignores offers of other protocols, as curl --http2 and Java make 
     assert.equal(status, "HTTP/1.1 200 OK");
     assert.equal(JSON.parse(body).nodeId, server.nodeId);
     assert.deepEqual(await offer(addr, "HEAD /ready", protocol), ["HTTP/1.1 200 OK", ""]);
-    assert.equal((await offer(addr, "GET /pulsing", protocol))[0], "HTTP/1.1 404 Not Found");
+    assert.equal((await offer(addr, "GET /pulsing", protocol))[0], "HTTP/1.1 426 Upgrade Required");
     const refused = await offer(addr, "POST /health", protocol);
     assert.equal(refused[0], "HTTP/1.1 405 Method Not Allowed");
   }

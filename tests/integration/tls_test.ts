@@ -98,7 +98,7 @@ test("GET /health is answered over HTTP and HTTPS, whoever asks, and calls are n
     assert.match(answer, /^HTTP\/1.1 200 OK/);
     assert.match(answer, /"status":"ok"/);
   }
-  assert.match(await getOverTls(one.addr, "/pulsing"), /^HTTP\/1.1 404/);
+  assert.match(await getOverTls(one.addr, "/pulsing"), /^HTTP\/1.1 426/);
 });
 
 test("with TLS an open address is no reason for a warning", async () => {

@@ -12,7 +12,8 @@ const MAX_BODY_BYTES = 1_048_576;
 
 type Handler = (request: Request) => Response | Promise<Response>;
 
-const notFound: Handler = () => new Response("not found", { status: 404 });
+/** The handler of a port that has none. */
+export const notFound: Handler = () => new Response("not found", { status: 404 });
 
 /**
  * Makes a `node:http` request listener that calls a handler, for one request per connection.

@@ -5,7 +5,7 @@
  * @module
  */
 
-import type { Socket } from "node:net";
+import type { Duplex } from "node:stream";
 import { loadOutsideCalls } from "../../lib/world/async_scope.ts";
 import type { Trust } from "../../lib/credentials.ts";
 import type { ListenOptions } from "../../lib/transport.ts";
@@ -20,6 +20,8 @@ export interface HttpSocket {
   onIdentified(): void;
   /** Called when the socket is accepted as a node's: it is not pending any more. */
   onAccepted(): void;
+  /** Takes the content of a WebSocket that begins with TLS. */
+  onTunnel(tunnel: Duplex): void;
 }
 
 /**
@@ -40,7 +42,7 @@ export class HttpSockets {
    *
    * @param head The bytes that were read from it before.
    */
-  take(socket: Socket, head: Uint8Array, known: HttpSocket): void {
+  take(socket: Duplex, head: Uint8Array, known: HttpSocket): void {
     this.#known.set(socket, known);
     socket.pause();
     if (this.#server !== undefined) return serve(this.#server, socket, head);
@@ -60,7 +62,7 @@ export class HttpSockets {
   }
 }
 
-function serve(server: WebServer, socket: Socket, head: Uint8Array): void {
+function serve(server: WebServer, socket: Duplex, head: Uint8Array): void {
   server.take(socket);
   socket.unshift(head);
   socket.resume();

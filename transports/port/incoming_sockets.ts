@@ -5,6 +5,7 @@
  */
 
 import type { Socket } from "node:net";
+import type { Duplex } from "node:stream";
 import { loadOutsideCalls } from "../../lib/world/async_scope.ts";
 import { isTrusted, type Trust, type TrustFault } from "../../lib/credentials.ts";
 import { asError } from "../../lib/errors.ts";
@@ -19,7 +20,9 @@ const ACCESS_DENIED = Uint8Array.of(0x15, 3, 3, 0, 2, 2, 49);
 
 /** A new connection. */
 interface IncomingSocket {
-  readonly socket: Socket;
+  readonly socket: Duplex;
+  /** Whether it is the content of a WebSocket, where only nodes are served. */
+  readonly isTunnel: boolean;
   readonly remoteAddress: string;
   /** To be called when it is known what the connection is. */
   onIdentified(): void;
@@ -38,7 +41,7 @@ interface Beginning {
 export class IncomingSockets {
   readonly #options: ListenOptions;
   readonly #httpSockets: HttpSockets;
-  readonly #unidentified = new Set<Socket>();
+  readonly #unidentified = new Set<Duplex>();
 
   constructor(options: ListenOptions, httpSockets: HttpSockets) {
     this.#options = options;
@@ -51,6 +54,17 @@ export class IncomingSockets {
    * @param onAccepted Called when it is accepted as a node's.
    */
   take(socket: Socket, remoteAddress: string, onAccepted: () => void): void {
+    socket.setNoDelay(true);
+    this.#identify({ socket, isTunnel: false, remoteAddress, onAccepted });
+  }
+
+  /** Closes all connections that are not identified. */
+  close(): void {
+    for (const socket of this.#unidentified) socket.destroy();
+  }
+
+  #identify(unknown: Omit<IncomingSocket, "onIdentified">): void {
+    const { socket } = unknown;
     this.#unidentified.add(socket);
     const timer = setTimeout(() => socket.destroy(), this.#options.handshakeTimeoutMs);
     const onIdentified = () => {
@@ -58,17 +72,11 @@ export class IncomingSockets {
       this.#unidentified.delete(socket);
     };
     socket.once("close", onIdentified);
-    socket.setNoDelay(true);
-    const incoming = { socket, remoteAddress, onIdentified, onAccepted };
+    const incoming = { ...unknown, onIdentified };
     readHead(socket, (head, protocol) => {
       if (protocol === "tls") this.#secure(incoming, head);
       else this.#serve(incoming, socket, { head, protocol, trust: undefined });
     });
-  }
-
-  /** Closes all connections that are not identified. */
-  close(): void {
-    for (const socket of this.#unidentified) socket.destroy();
   }
 
   #secure(incoming: IncomingSocket, head: Uint8Array): void {
@@ -111,7 +119,7 @@ export class IncomingSockets {
     this.#options.onUntrusted?.(remoteAddress, fault);
   }
 
-  #serve(incoming: IncomingSocket, socket: Socket, { head, protocol, trust }: Beginning): void {
+  #serve(incoming: IncomingSocket, socket: Duplex, { head, protocol, trust }: Beginning): void {
     const { remoteAddress, onIdentified, onAccepted } = incoming;
     if (protocol === "pulsing") {
       onIdentified();
@@ -119,13 +127,16 @@ export class IncomingSockets {
       const connection = new SocketConnection(socket, { remoteAddress, trust, early: head });
       return this.#options.accept(connection);
     }
-    this.#httpSockets.take(socket, head, { trust, onIdentified, onAccepted });
+    if (incoming.isTunnel) return void incoming.socket.destroy();
+    const onTunnel = (tunnel: Duplex) =>
+      this.#identify({ socket: tunnel, isTunnel: true, remoteAddress, onAccepted });
+    this.#httpSockets.take(socket, head, { trust, onIdentified, onAccepted, onTunnel });
   }
 }
 
 /** Reads until the protocol is known; the bytes after that stay in the socket. */
 function readHead(
-  socket: Socket,
+  socket: Duplex,
   onKnown: (head: Uint8Array, protocol: Protocol) => void,
 ): void {
   let head: Uint8Array | undefined;

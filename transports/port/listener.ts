@@ -7,7 +7,8 @@
  * 0xf0 "PUL" …  ──► a node: frames on the socket
  * 0x16 …        ──► node:tls ──► the same choice again, for the decrypted bytes
  * anything else ──► node:http ──► ListenOptions.http
- *                        └─ upgrade on /pulsing ──► a node: frames in WebSocket messages
+ *                        └─ upgrade on /pulsing ──► a node: frames in WebSocket messages, or TLS in
+ *                                                   them if it comes through a proxy
  * ```
  *
  * @module

@@ -5,16 +5,17 @@
  */
 
 import { createServer } from "node:http";
-import type { Socket } from "node:net";
+import type { Duplex } from "node:stream";
+import { WEBSOCKET_PATH } from "../../lib/node_url.ts";
 import type { ListenOptions } from "../../lib/transport.ts";
 import type { HttpSocket } from "./http_sockets.ts";
-import { answerWith } from "./http.ts";
+import { answerWith, notFound } from "./http.ts";
 import { acceptUpgrades } from "./websocket_server.ts";
 
 /** An HTTP server without a port of its own. */
 export interface WebServer {
   /** Serves a socket. */
-  take(socket: Socket): void;
+  take(socket: Duplex): void;
   /** Closes its connections. */
   close(): void;
 }
@@ -25,9 +26,10 @@ export interface WebServer {
  * @param known Returns what the listener knows about the socket of a request.
  */
 export function serveWeb(
-  options: ListenOptions,
+  given: ListenOptions,
   known: (socket: object) => HttpSocket | undefined,
 ): WebServer {
+  const options = { ...given, http: (request: Request) => answer(request, given) };
   const http = createServer(answerWith(options.handshakeTimeoutMs, options.http));
   http.on("request", ({ socket }) => known(socket)?.onIdentified());
   http.on("upgrade", (_, socket) => known(socket)?.onIdentified());
@@ -39,4 +41,14 @@ export function serveWeb(
       http.closeAllConnections();
     },
   };
+}
+
+/** A plain request for the path of nodes has lost its headers in a proxy; the status says so. */
+function answer(
+  request: Request,
+  { http = notFound }: ListenOptions,
+): Response | Promise<Response> {
+  if (new URL(request.url).pathname !== WEBSOCKET_PATH) return http(request);
+  const error = 'expected a WebSocket: a proxy has to pass on "Upgrade" and "Connection"';
+  return Response.json({ error }, { status: 426, headers: { upgrade: "websocket" } });
 }

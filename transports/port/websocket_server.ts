@@ -6,6 +6,7 @@
 
 import type { IncomingMessage, Server } from "node:http";
 import type { Duplex } from "node:stream";
+import { WEBSOCKET_PATH } from "../../lib/node_url.ts";
 import type { Connection, ListenOptions } from "../../lib/transport.ts";
 import type { HttpSocket } from "./http_sockets.ts";
 import { answerWithoutUpgrade } from "./http.ts";
@@ -13,11 +14,11 @@ import { joinBytes, protocolOf } from "./protocol.ts";
 import { fail, refuse } from "./refusal.ts";
 import type { SocketEnd } from "../sockets/socket_connection.ts";
 import { WebSocketConnection } from "../websockets/websocket_connection.ts";
+import { tunnelOf } from "../websockets/websocket_tunnel.ts";
 import {
   loadWs,
   MAX_PAYLOAD_BYTES,
   type UpgradeServer,
-  WEBSOCKET_PATH,
   type WebSocketLike,
 } from "../websockets/ws.ts";
 
@@ -52,7 +53,10 @@ export function acceptUpgrades(
     const remoteAddress = `${request.socket.remoteAddress}:${request.socket.remotePort}`;
     const incoming = known(request.socket);
     const end = { remoteAddress, trust: incoming?.trust };
-    const accept = (connection: Connection) => {
+    const accept: Acceptor["accept"] = (connection, protocol) => {
+      if (protocol === "tls") {
+        return incoming ? incoming.onTunnel(tunnelOf(connection)) : connection.abort();
+      }
       incoming?.onAccepted();
       options.accept(connection);
     };
@@ -80,11 +84,16 @@ async function makeServer(): Promise<UpgradeServer> {
   });
 }
 
-/** Accepts a WebSocket whose first bytes are the magic, and closes any other one. */
+/** Takes the WebSockets of nodes. */
+interface Acceptor extends Pick<ListenOptions, "handshakeTimeoutMs"> {
+  accept(connection: Connection, protocol: "pulsing" | "tls"): void;
+}
+
+/** Accepts a WebSocket that begins with the magic or with TLS, and closes any other one. */
 function identify(
   socket: WebSocketLike,
   end: Omit<SocketEnd, "early">,
-  options: ListenOptions,
+  options: Acceptor,
   onIdentified: () => void,
 ): void {
   const connection = new WebSocketConnection(socket, end); // from here on it keeps what arrives
@@ -103,7 +112,7 @@ function identify(
     // One read can bring several messages, also after the listener was removed.
     if (protocol === undefined || isIdentified) return;
     settle();
-    if (protocol === "pulsing") options.accept(connection);
+    if (protocol !== "http") options.accept(connection, protocol);
     else socket.terminate();
   };
   socket.on("message", onMessage);

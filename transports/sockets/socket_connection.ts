@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { Socket } from "node:net";
+import type { Duplex } from "node:stream";
 import type { Trust } from "../../lib/credentials.ts";
 import { freeBytes } from "../../lib/world/memory.ts";
 import type { Connection, ConnectionHandler } from "../../lib/transport.ts";
@@ -29,7 +29,7 @@ export interface SocketEnd {
 export class SocketConnection implements Connection {
   readonly remoteAddress: string;
   readonly trust: Trust | undefined;
-  readonly #socket: Socket;
+  readonly #socket: Duplex;
   #handler: ConnectionHandler | undefined = undefined;
   #early: Uint8Array[] = [];
   #isPaused = false;
@@ -40,7 +40,7 @@ export class SocketConnection implements Connection {
   #error: Error | undefined = undefined;
 
   /** @param socket A connected socket, with or without TLS, that has no listener for data. */
-  constructor(socket: Socket, { remoteAddress, trust, early }: SocketEnd) {
+  constructor(socket: Duplex, { remoteAddress, trust, early }: SocketEnd) {
     this.#socket = socket;
     this.remoteAddress = remoteAddress;
     this.trust = trust;

@@ -11,7 +11,6 @@
  * @module
  */
 
-import type { Socket } from "node:net";
 import { Duplex } from "node:stream";
 import { connect, createServer, type SecureContextOptions, type TLSSocket } from "node:tls";
 import { type Credentials, PeerWithoutPassphraseError, type Trust } from "../../lib/credentials.ts";
@@ -55,7 +54,7 @@ export interface AcceptTlsOptions {
  * handshake is complete.
  */
 export function acceptTls(
-  socket: Socket,
+  socket: Duplex,
   { credentials, head, handshakeTimeoutMs, onSecured }: AcceptTlsOptions,
 ): void {
   const server = createServer({
@@ -79,7 +78,7 @@ export function acceptTls(
  * @throws The reason of the signal, if it aborts.
  */
 export function dialTls(
-  socket: Socket,
+  socket: Duplex,
   address: string,
   credentials: Credentials,
   signal: AbortSignal | undefined,
@@ -170,7 +169,8 @@ function failure(address: string, cause: Error): PulsingRuntimeError {
 
 function notPulsing(address: string, cause?: Error): PulsingRuntimeError {
   return new PulsingRuntimeError(
-    `Cannot link to ${address}: it is not a Pulsing node that speaks TLS`,
+    `Cannot link to ${address}: it is not a Pulsing node that speaks TLS; if it is a proxy that ` +
+      'ends TLS or speaks HTTP, give the address as "wss://host/path" or "ws://host/path"',
     { kind: "handshake-failed", address, ...(cause && { cause }) },
   );
 }

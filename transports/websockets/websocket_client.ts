@@ -5,19 +5,16 @@
  */
 
 import { parseHostPort } from "../../lib/address.ts";
-import { isTrusted } from "../../lib/credentials.ts";
+import { type Credentials, isTrusted } from "../../lib/credentials.ts";
+import { isNodeUrl, upgradeUrlOf } from "../../lib/node_url.ts";
+import { loadOutsideCalls } from "../../lib/world/async_scope.ts";
 import type { Connection, DialOptions } from "../../lib/transport.ts";
 import { type Dialled, dialSocket } from "../sockets/connect.ts";
 import { SocketConnection } from "../sockets/socket_connection.ts";
-import { unreachable } from "../sockets/unreachable.ts";
+import { upgradeFailure } from "./upgrade_failure.ts";
+import { tunnelOf } from "./websocket_tunnel.ts";
 import { WebSocketConnection } from "./websocket_connection.ts";
-import {
-  loadWs,
-  MAX_PAYLOAD_BYTES,
-  WEBSOCKET_PATH,
-  type WebSocketLike,
-  type WsLibrary,
-} from "./ws.ts";
+import { loadWs, MAX_PAYLOAD_BYTES, type WebSocketLike, type WsLibrary } from "./ws.ts";
 
 /** Implements {@link Transport.dial}. */
 export async function dialWebSocket(
@@ -27,11 +24,25 @@ export async function dialWebSocket(
   const { signal, credentials } = options;
   const ws = await loadWs();
   if (credentials === undefined) return await upgrade(ws, address, signal);
+  if (isNodeUrl(address)) return await dialTunnel(ws, address, credentials, signal);
   const dialled = await dialSocket(address, options);
   if (isTrusted(dialled.trust)) return await upgrade(ws, address, signal, dialled);
   // A side that is not trusted gets no request. The node closes the connection because of its
   // `trust`.
   return new SocketConnection(dialled.socket, { remoteAddress: address, trust: dialled.trust });
+}
+
+/** Speaks TLS inside the WebSocket, because a proxy ends the TLS around it. */
+async function dialTunnel(
+  ws: WsLibrary,
+  address: string,
+  credentials: Credentials,
+  signal: AbortSignal | undefined,
+): Promise<Connection> {
+  const { dialTls } = await loadOutsideCalls(() => import("../sockets/tls.ts"));
+  const tunnel = tunnelOf(await upgrade(ws, address, signal));
+  const { socket, trust } = await dialTls(tunnel, address, credentials, signal);
+  return new SocketConnection(socket, { remoteAddress: address, trust });
 }
 
 /** Sends the upgrade request, on the given socket or on a new one. */
@@ -47,8 +58,8 @@ function upgrade(
       reject(error);
     };
     if (signal?.aborted) return fail(signal.reason);
-    parseHostPort(address);
-    const socket: WebSocketLike = new ws.WebSocket(`ws://${address}${WEBSOCKET_PATH}`, {
+    if (!isNodeUrl(address)) parseHostPort(address);
+    const socket: WebSocketLike = new ws.WebSocket(upgradeUrlOf(address), {
       perMessageDeflate: false,
       maxPayload: MAX_PAYLOAD_BYTES,
       ...(dialled && { createConnection: () => dialled.socket }),
@@ -60,7 +71,7 @@ function upgrade(
     signal?.addEventListener("abort", onAbort, { once: true });
     socket.on("error", (cause) => {
       signal?.removeEventListener("abort", onAbort);
-      fail(unreachable(address, cause));
+      fail(upgradeFailure(address, cause));
     });
     const end = { remoteAddress: address, trust: dialled?.trust };
     const connection = new WebSocketConnection(socket, end);

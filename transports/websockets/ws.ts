@@ -8,9 +8,6 @@ import type { IncomingMessage } from "node:http";
 import type { Duplex } from "node:stream";
 import { loadOutsideCalls } from "../../lib/world/async_scope.ts";
 
-/** The path of upgrade requests from nodes. */
-export const WEBSOCKET_PATH = "/pulsing";
-
 /**
  * The longest WebSocket message in bytes; longer writes are sent as several messages.
  *
@@ -41,7 +38,7 @@ interface SocketOptions {
 
 /** Options of clients. */
 interface ClientOptions extends SocketOptions {
-  /** Returns the socket for the upgrade request; absent: `ws` connects one without TLS. */
+  /** Returns the socket for the upgrade request; absent: `ws` connects one as the URL says. */
   readonly createConnection?: () => Duplex;
 }
 

@@ -23,7 +23,7 @@ export type MemberStatus =
 export interface Member {
   /** Identity of the node. */
   readonly nodeId: NodeId;
-  /** `host:port` at which to dial the node; empty if it does not listen. */
+  /** `host:port` or URL at which to dial the node; empty if it does not listen. */
   readonly addr: string;
   /** Whether the node is believed to be reachable. */
   readonly status: MemberStatus;

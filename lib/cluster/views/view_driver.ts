@@ -15,7 +15,7 @@ import { RateLimitedWarnings } from "../../world/rate_limited_warnings.ts";
 import { isRejected } from "../../link/handshake/handshake.ts";
 import type { Link } from "../../link/link.ts";
 import type { Links } from "../../link/links.ts";
-import type { ClusterMessage, OutgoingMessage } from "../messages.ts";
+import { type ClusterMessage, type OutgoingMessage, wireMessageOf } from "../messages.ts";
 import { splitMessage } from "../gossip/updates.ts";
 import { MemberLog } from "./member_log.ts";
 import type { ReachWarnings } from "./reach_warnings.ts";
@@ -165,7 +165,7 @@ export class ViewDriver<V extends ClusterView> {
     // Half of the limit, because sizes are estimated and a message above the limit is not sent at
     // all.
     const maxBytes = Math.min(maxGossipBytes, maxMessageBytes / 2);
-    for (const part of splitMessage(message, maxBytes)) {
+    for (const part of splitMessage(wireMessageOf(message), maxBytes)) {
       try {
         link.control(part);
       } catch (error) {

@@ -5,6 +5,7 @@
  */
 
 import { isId, parseHostPort, parsePath } from "../../address.ts";
+import { faultOfNodeUrl, isNodeUrl } from "../../node_url.ts";
 import type { RefRecord } from "../../wire/codec.ts";
 
 /** Longest `host:port` that is accepted, in UTF-16 units; a host name has at most 253. */
@@ -19,9 +20,11 @@ export function faultOf({ actorId, nodeId, address, path }: RefRecord): string |
   return undefined;
 }
 
-/** Whether a text is a `host:port` of bounded length. */
+/** Whether a text is a `host:port` or the URL of a node, of bounded length. */
 export function isAddress(text: string): boolean {
-  return text.length <= MAX_ADDRESS_LENGTH && doesNotThrow(() => parseHostPort(text));
+  if (text.length > MAX_ADDRESS_LENGTH) return false;
+  if (isNodeUrl(text)) return faultOfNodeUrl(text) === undefined;
+  return doesNotThrow(() => parseHostPort(text));
 }
 
 /** Whether a text is an actor path in its normal form. */

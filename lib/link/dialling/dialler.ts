@@ -13,6 +13,7 @@
 import type { NodeId } from "../../address.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import type { Limits } from "../../limits.ts";
+import { isNodeUrl } from "../../node_url.ts";
 import type { Connection, Transport } from "../../transport.ts";
 import { type Clock, sleep, type Timer } from "../../world/clock.ts";
 import { type Introduction, isRejected } from "../handshake/handshake.ts";
@@ -129,7 +130,8 @@ export class Dialler {
    */
   async lookup(address: string, signal: AbortSignal): Promise<readonly string[]> {
     const { transport } = this.#options.host;
-    if (transport.lookup === undefined) return [address];
+    // A proxy needs the name in a URL, for its certificate and to choose the site.
+    if (transport.lookup === undefined || isNodeUrl(address)) return [address];
     const limit = this.#limit(address, signal);
     try {
       return await transport.lookup(address, { signal: limit.signal });

@@ -22,6 +22,7 @@
 
 import { isId, type NodeId } from "../../address.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
+import { toWireAddress } from "../../node_url.ts";
 import { decodeValue, encodeValue } from "../../wire/codec.ts";
 import type { Credit } from "../streams/credit.ts";
 import { NONCE_BYTES } from "./passphrase_proofs.ts";
@@ -111,7 +112,7 @@ export function encodeIntroduction(introduction: Introduction): Uint8Array {
   return encodeValue({
     ...rest,
     ...(rest.role !== undefined && { role: WIRE_ROLES[rest.role] }),
-    ...(addr !== "" && { address: addr }),
+    ...(addr !== "" && { address: toWireAddress(addr) }),
   });
 }
 

@@ -24,12 +24,13 @@
  */
 
 import { isId, type NodeId } from "../../address.ts";
+import { fromWireAddress } from "../../node_url.ts";
 
 /** What a node tells the others about itself. */
 export interface NodeRecord {
   /** Identity of the node. */
   readonly nodeId: NodeId;
-  /** `host:port` to dial it; empty when it does not listen. */
+  /** `host:port` or URL to dial it; empty when it does not listen. */
   readonly addr: string;
   /** Version of the record: the node raises it with every change, and to refute a suspicion. */
   readonly incarnation: number;
@@ -71,7 +72,7 @@ export function readNodeRecord(fields: Readonly<Record<string, unknown>>): NodeR
   if (typeof addr !== "string" || addr.length > MAX_ADDRESS) return undefined;
   if (typeof incarnation !== "number" || !Number.isSafeInteger(incarnation)) return undefined;
   if (incarnation < 0) return undefined;
-  return { nodeId, addr, incarnation, ...optionalFieldsIn(fields) };
+  return { nodeId, addr: fromWireAddress(addr), incarnation, ...optionalFieldsIn(fields) };
 }
 
 /** The record alone, without the other fields of its carrier. */

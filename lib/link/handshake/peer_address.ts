@@ -14,6 +14,7 @@ import {
   isWildcardHost,
   parseHostPort,
 } from "../../address.ts";
+import { isNodeUrl } from "../../node_url.ts";
 
 const HOST_AND_PORT = /^(?:\[([^[\]\s]+)\]|([^[\]\s]+)):\d{1,5}$/;
 const IPV6 = /^(?:[\da-f]{0,4}:){2,7}(?:[\da-f]{0,4}|\d{1,3}(?:\.\d{1,3}){3})(?:%\w+)?$/i;
@@ -48,6 +49,7 @@ export function isDialable(host: string): boolean {
 export function dialableAddress(addr: string, remoteAddress: string): string {
   const own = hostPortOf(addr);
   if (own === undefined || !isWildcardHost(own.host)) return addr;
+  if (isNodeUrl(remoteAddress)) return remoteAddress; // the proxy has another port than the peer
   const host = hostOf(remoteAddress);
   return host === undefined ? addr : formatHostPort({ host, port: own.port });
 }

@@ -9,6 +9,7 @@ import { refOfProxy } from "../../actor/classes/proxy.ts";
 import { definitionNamed } from "../../actor/classes/remote_class.ts";
 import { StoppedTarget } from "../../actor/cell/stopped_target.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
+import { fromWireAddress, toWireAddress } from "../../node_url.ts";
 import { faultOf } from "../../link/calls/ref_record.ts";
 import {
   type RemoteActor,
@@ -67,7 +68,8 @@ export class RefTable {
   attach(record: RefRecord): unknown {
     const fault = faultOf(record);
     if (fault !== undefined) throw malformed(fault);
-    const { form, path, actorId, nodeId, address, className } = record;
+    const { form, path, actorId, nodeId, className } = record;
+    const address = record.address && fromWireAddress(record.address);
     const ref = this.refTo({ path, actorId, nodeId, address, className });
     if (form === "ref") return ref;
     const definition = className === undefined ? undefined : definitionNamed(className);
@@ -107,7 +109,7 @@ function recordOf(target: ActorTarget, form: RefRecord["form"]): RefRecord {
     actorId,
     nodeId,
     ...(path !== undefined && { path }),
-    ...(address !== undefined && { address }),
+    ...(address !== undefined && { address: toWireAddress(address) }),
     ...(className !== undefined && { className }),
   };
 }

@@ -6,6 +6,7 @@
 
 import { type HostPort, parseHostPort, withListenHost } from "../../address.ts";
 import type { NodeRole } from "../../link/handshake/handshake.ts";
+import { faultOfNodeUrl, isNodeUrl } from "../../node_url.ts";
 import type { InitOptions } from "./init_options.ts";
 
 /**
@@ -41,6 +42,11 @@ function endpointOf(name: string, address: unknown): HostPort {
 }
 
 function checkDialable(name: string, address: unknown): void {
+  if (typeof address === "string" && isNodeUrl(address)) {
+    const fault = faultOfNodeUrl(address);
+    if (fault === undefined) return;
+    throw new TypeError(`Cannot set option "${name}": ${fault}`); // the URL may contain a secret
+  }
   if (endpointOf(name, address).port > 0) return;
   throw new TypeError(`Cannot set option "${name}" to "${address}": nobody listens on port 0`);
 }

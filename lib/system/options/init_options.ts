@@ -30,6 +30,8 @@ export interface InitOptions {
   /**
    * Addresses of nodes through which this one joins the cluster, `host:port` each. One is enough.
    *
+   * A node behind an HTTP proxy is given as `wss://host/path` or `ws://host/path`.
+   *
    * `init` waits until one of them has told the members and names that it knows, for
    * `joinTimeoutMs` at most. A host name may stand for
    * several nodes or for a load balancer: it is looked up at each attempt, and all its addresses
@@ -60,7 +62,7 @@ export interface InitOptions {
    */
   readonly isHeadNode?: boolean;
   /**
-   * Address of the head, `host:port`. It makes this node a follower.
+   * Address of the head, `host:port` or a URL as in `seeds`. It makes this node a follower.
    *
    * `init` waits until the head has told the members and names that it knows, for `joinTimeoutMs`
    * at most. While the head is away, a
@@ -75,6 +77,9 @@ export interface InitOptions {
    *
    * Set it behind NAT and in containers with mapped ports. A node on `0.0.0.0` can do without:
    * other nodes then use the host under which they see it.
+   *
+   * Behind an HTTP proxy it is the URL that the proxy passes to `/pulsing` on this node, such as
+   * `wss://example.com/cluster/a`. Each node needs an address of its own.
    *
    * @default `addr` with the port that was bound
    */

@@ -5,6 +5,7 @@
  */
 
 import { parseHostPort, withListenHost } from "../../address.ts";
+import { faultOfNodeUrl, isNodeUrl } from "../../node_url.ts";
 import { type Environment, systemEnvironment } from "../../world/environment.ts";
 import type { InitOptions } from "./init_options.ts";
 
@@ -27,8 +28,8 @@ export function variableOptions(environment: Environment): VariableOptions {
   const seeds = seedsIn(text("PULSING_SEEDS"));
   const passphrase = environment.get("PULSING_PASSPHRASE") ?? "";
   if (addr !== "") checkAddress("PULSING_ADDR", addr, 0, withListenHost(addr));
-  if (advertise !== "") checkAddress("PULSING_ADVERTISE", advertise, 1);
-  for (const seed of seeds) checkAddress("PULSING_SEEDS", seed, 1);
+  if (advertise !== "") checkDialable("PULSING_ADVERTISE", advertise);
+  for (const seed of seeds) checkDialable("PULSING_SEEDS", seed);
   return {
     ...(addr !== "" && { addr }),
     ...(advertise !== "" && { advertise }),
@@ -84,6 +85,12 @@ function jsonListIn(text: string): readonly string[] | undefined {
   } catch {
     return undefined;
   }
+}
+
+function checkDialable(name: string, address: string): void {
+  if (!isNodeUrl(address)) return checkAddress(name, address, 1);
+  const fault = faultOfNodeUrl(address);
+  if (fault !== undefined) throw new TypeError(`Cannot use ${name}: ${fault}`);
 }
 
 function checkAddress(

@@ -1,0 +1,54 @@
+/**
+ * The address of a node behind an HTTP proxy: `ws://host/path` or `wss://host/path`.
+ *
+ * @module
+ */
+
+/** The path at which a node accepts WebSockets of other nodes. */
+export const WEBSOCKET_PATH = "/pulsing";
+
+/** The longest address that nodes accept from each other. */
+const MAX_WIRE_LENGTH = 256;
+
+/** Whether an address is a URL and not `host:port`; it may still be malformed. */
+export function isNodeUrl(address: string): boolean {
+  return address.startsWith("ws://") || address.startsWith("wss://");
+}
+
+/** Says what is wrong with the URL of a node; `undefined` if nothing is. */
+export function faultOfNodeUrl(address: string): string | undefined {
+  const url = /^wss?:\/\/(?!\/)[!-~]+$/.test(address) ? URL.parse(address) : null;
+  if (url === null || url.port === "0") return 'expected a URL like "wss://example.com/pulsing"';
+  if (url.username + url.password !== "" || /[?#]/.test(address)) {
+    return "the URL of a node has no user, password, query or fragment";
+  }
+  return toWireAddress(address).length > MAX_WIRE_LENGTH ? "the URL is too long" : undefined;
+}
+
+/** The URL to request for a `host:port` or a URL; without a path it is {@link WEBSOCKET_PATH}. */
+export function upgradeUrlOf(address: string): string {
+  if (!isNodeUrl(address)) return `ws://${address}${WEBSOCKET_PATH}`;
+  const { origin, pathname } = new URL(address);
+  return origin + (pathname === "/" ? WEBSOCKET_PATH : pathname);
+}
+
+/**
+ * The form in which an address is sent to other nodes, which is always `host:port`.
+ *
+ * Older nodes drop members and references with any other address. They cannot dial this form, but
+ * they pass it on, and use the links that its node has dialled.
+ */
+export function toWireAddress(address: string): string {
+  return isNodeUrl(address) ? `${encodeURIComponent(address.toWellFormed())}:0` : address;
+}
+
+/** Undoes {@link toWireAddress}; any other text is returned as it is. */
+export function fromWireAddress(text: string): string {
+  if (!text.startsWith("ws") || !text.endsWith(":0")) return text;
+  try {
+    const address = decodeURIComponent(text.slice(0, -2));
+    return faultOfNodeUrl(address) === undefined ? address : text;
+  } catch {
+    return text; // a malformed escape
+  }
+}

@@ -1,0 +1,50 @@
+/** The URLs of nodes behind proxies. */
+
+import assert from "node:assert/strict";
+import { parseHostPort } from "../../lib/address.ts";
+import { fromWireAddress, toWireAddress, upgradeUrlOf } from "../../lib/node_url.ts";
+import { resolveOptions } from "../../lib/system/options/system_options.ts";
+import { variableOptions } from "../../lib/system/options/variable_options.ts";
+import { test } from "../harness.ts";
+
+test("the URL of a node is requested as it is, and /pulsing if it has no path", () => {
+  assert.equal(upgradeUrlOf("wss://example.com/a/b"), "wss://example.com/a/b");
+  assert.equal(upgradeUrlOf("wss://example.com"), "wss://example.com/pulsing");
+  assert.equal(upgradeUrlOf("ws://[::1]:8080/"), "ws://[::1]:8080/pulsing");
+  assert.equal(upgradeUrlOf("example.com:7000"), "ws://example.com:7000/pulsing");
+});
+
+test("the URL of a node travels as a host:port, which older nodes accept", () => {
+  assert.equal(toWireAddress("wss://example.com/a"), "wss%3A%2F%2Fexample.com%2Fa:0");
+  for (const url of ["wss://example.com", "ws://[::1]:8080/a%20b"]) {
+    assert.equal(parseHostPort(toWireAddress(url)).port, 0);
+    assert.equal(fromWireAddress(toWireAddress(url)), url);
+  }
+  for (const other of ["", "ws:7000", "ws:0", "ws%:0", "ws%3A%2F%2F:0"]) {
+    assert.equal(fromWireAddress(toWireAddress(other)), other);
+  }
+});
+
+test("a malformed URL is refused with the name of its option, and without its secrets", () => {
+  const paths = [
+    "",
+    "/a",
+    "a b",
+    "a:0",
+    "a:99999",
+    "me:secret@a",
+    "a?secret",
+    "a#b",
+    "a".repeat(250),
+  ];
+  for (const url of paths.map((rest) => `wss://${rest}`)) {
+    const names = (name: string) => (error: unknown) =>
+      error instanceof TypeError && error.message.includes(name) && !/secret/.test(error.message);
+    for (const [name, value] of Object.entries({ seeds: [url], advertise: url, headAddr: url })) {
+      assert.throws(() => resolveOptions({ addr: ":0", [name]: value }), names(name), url);
+    }
+    const name = "PULSING_ADVERTISE";
+    assert.throws(() => variableOptions(new Map([[name, url]])), names(name), url);
+  }
+  assert.throws(() => resolveOptions({ addr: "wss://example.com" }), /host:port/);
+});

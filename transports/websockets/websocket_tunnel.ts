@@ -1,0 +1,53 @@
+/**
+ * A WebSocket as a stream, on which two nodes speak TLS with each other.
+ *
+ * ```text
+ * node ══ TLS of the proxy ══► proxy ─── HTTP ───► node
+ *   └─ TLS of the passphrase, inside the WebSocket ─┘
+ * ```
+ *
+ * @module
+ */
+
+import { Buffer } from "node:buffer";
+import { Duplex } from "node:stream";
+import type { Connection } from "../../lib/transport.ts";
+
+/** Starts a connection and makes a stream of it, which owns it. Both directions have backpressure. */
+export function tunnelOf(connection: Connection): Duplex {
+  let onRoom: (() => void) | undefined;
+  const tunnel = new Duplex({
+    allowHalfOpen: false,
+    read: () => connection.resume(),
+    write: (bytes: Uint8Array, _encoding, done) => {
+      if (connection.write(bytes)) done();
+      else onRoom = done;
+    },
+    final: (done) => {
+      connection.close();
+      done();
+    },
+    destroy: (error, done) => {
+      connection.abort();
+      done(error);
+    },
+  });
+  const onDrain = () => {
+    const done = onRoom;
+    onRoom = undefined;
+    done?.();
+  };
+  tunnel.on("error", () => {}); // without a listener it would end the process; "close" follows
+  connection.start({
+    onBytes: ({ buffer, byteOffset, length }) => {
+      if (!tunnel.push(Buffer.from(buffer, byteOffset, length))) connection.pause();
+    },
+    onDrain,
+    onClose: (error) => {
+      if (error !== undefined) return void tunnel.destroy(error);
+      tunnel.push(null);
+      onDrain();
+    },
+  });
+  return tunnel;
+}
