@@ -125,10 +125,9 @@ for (const late of ["connectMs", "helloMs"] as const) {
 
 test("a member whose data arrives is not declared dead, whatever others say", async () => {
   for (const seed of [1, 2, 3, 4]) {
-    // Node 1 hears nobody, so it must not give up first.
-    const patient = { options: { gossip: { suspicionMultiplier: 10 } } };
-    const hasty = { options: { gossip: { lastProbeMs: 1 } } }; // does not wait for helpers
-    await using net = await Topology.start([{}, patient, seed % 2 ? hasty : {}], seed);
+    // With these settings, node 2 declares node 1 dead just after the cut and tells node 0.
+    const hasty = { options: { gossip: { lastProbeMs: 1, suspicionMultiplier: 2 } } };
+    await using net = await Topology.start([{}, {}, seed % 2 ? hasty : {}], seed);
     const { cluster } = net;
     const state = await stream(net, 0, 1);
     await cluster.advance(3_000);

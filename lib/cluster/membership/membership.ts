@@ -177,6 +177,11 @@ export class Membership {
     this.#suspicions.get(nodeId)?.postpone(now + this.#settings.probeIntervalMs);
   }
 
+  /** Gives a suspect more time, once; returns whether it did. */
+  extendSuspicion(nodeId: NodeId, now: number): boolean {
+    return this.#suspicions.get(nodeId)?.extend(now) ?? false;
+  }
+
   /** Declares a suspect dead if its time to refute has ended. */
   declareDead(nodeId: NodeId, now: number): MemberRecord | undefined {
     const known = this.#members.get(nodeId);

@@ -40,8 +40,12 @@ export interface ProberHost {
    * @param failure Why it could not be linked, if that was tried.
    */
   onFailed(nodeId: NodeId, failure: DialFailure | undefined): void;
-  /** A suspect has not answered its final probe. */
-  onFinalFailed(nodeId: NodeId): void;
+  /**
+   * A suspect has not answered its final probe.
+   *
+   * @param silent Who has not answered: `"everybody"` if helpers were asked and none has reported.
+   */
+  onFinalFailed(nodeId: NodeId, silent: "suspect" | "everybody"): void;
   /** A suspect has answered its final probe. */
   onFinalAnswered(nodeId: NodeId): void;
 }
@@ -268,7 +272,8 @@ export class Prober {
     // cause.
     if (asked > 0) this.health.adjust(helpers.size);
     else if (failure === undefined) this.health.adjust(1);
-    if (reason === "final") this.#host.onFinalFailed(target);
+    const silent = asked > 0 && helpers.size === asked ? "everybody" : "suspect";
+    if (reason === "final") this.#host.onFinalFailed(target, silent);
     else this.#host.onFailed(target, failure);
   }
 

@@ -55,9 +55,9 @@ export class SharedAddresses {
   heard(nodeId: NodeId, now: number): void {
     const newcomer = this.#newcomers.get(nodeId);
     if (newcomer === undefined || now - newcomer.since < this.#overlapMs) return;
-    this.#newcomers.delete(nodeId);
     const [member, other] = [this.#membership.get(nodeId), this.#membership.get(newcomer.nodeId)];
     if (member?.status !== "alive" || other?.status !== "alive") return;
+    this.#newcomers.delete(nodeId);
     if (member.addr !== other.addr || this.#shared.has(member.addr)) return;
     this.#shared.add(member.addr);
     this.#found.push(member.addr);

@@ -58,6 +58,7 @@ export class Suspicion {
   readonly #bounds: SuspicionBounds;
   readonly #accusers: Set<NodeId>;
   #startedAt: number;
+  #isExtended = false;
   #postponedTo: number | undefined = undefined;
 
   constructor(bounds: SuspicionBounds, accuser: NodeId, now: number) {
@@ -79,7 +80,14 @@ export class Suspicion {
     this.isExpired = false;
   }
 
-  /** Sets the end, because the suspect would be dead by now if its data did not arrive. */
+  /** Adds the shortest duration to an expired suspicion, once; returns whether it did. */
+  extend(now: number): boolean {
+    if (this.#isExtended || !this.isExpired) return false;
+    this.postpone(now + this.#bounds.minMs);
+    return this.#isExtended = true;
+  }
+
+  /** Sets the end of a suspect that would otherwise be dead; a pending postponement is kept. */
   postpone(until: number): void {
     this.#postponedTo = this.isExpired ? until : this.#postponedTo ?? until;
     this.isExpired = false;

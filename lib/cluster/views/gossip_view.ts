@@ -262,7 +262,14 @@ export class GossipView extends ViewTables implements ClusterView {
         const dead = failure === "other-node" ? this.declareDeadIfReplaced(nodeId, now) : undefined;
         this.#passOn(dead ?? this.membership.suspect(nodeId, now), now);
       },
-      onFinalFailed: (nodeId) => this.#declareDead(nodeId, this.#time.now),
+      onFinalFailed: (nodeId, silent) => {
+        const { now } = this.#time;
+        // This node may be the one that was cut off, and the others may be hearing it again.
+        const isCutOff = silent === "everybody" && this.contacts.isLinked(nodeId);
+        if (!isCutOff || !this.membership.extendSuspicion(nodeId, now)) {
+          this.#declareDead(nodeId, now);
+        }
+      },
       onFinalAnswered: (nodeId) => this.membership.restartSuspicion(nodeId, this.#time.now),
     };
   }
