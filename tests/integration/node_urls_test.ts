@@ -58,3 +58,10 @@ test("a node that is dialled by its URL says what is wrong with a passphrase or 
   }
   assert.deepEqual([secured.members().length, open.members().length], [1, 1]);
 });
+
+test("a node on loopback that advertises a URL warns if it has no passphrase", async () => {
+  const warnings: string[] = [];
+  const logger = { ...pul.silentLogger, warn: (text: string) => void warnings.push(text) };
+  await using _ = await pul.actorSystem({ ...COMMON, logger, advertise: "wss://127.0.0.1:1/a" });
+  assert.match(warnings.join(), /^listening without authentication/);
+});

@@ -5,6 +5,7 @@
  */
 
 import { isLoopbackHost, parseHostPort } from "../../address.ts";
+import { isNodeUrl } from "../../node_url.ts";
 import { Cluster } from "../../cluster/cluster.ts";
 import { Links, type LinksHost } from "../../link/links.ts";
 import type { Listener } from "../../transport.ts";
@@ -65,6 +66,7 @@ export class ClusterNetwork implements Network {
     });
     node.address = advertise ?? listener.address;
     if (!isLoopbackHost(parseHostPort(listener.address).host)) this.#warnIfOpen(listener.address);
+    else if (isNodeUrl(node.address)) this.#warnIfOpen(node.address); // the proxy lets others in
     cluster.start();
   }
 
