@@ -83,7 +83,13 @@ export {
 // Systems and their options.
 export { actorSystem, getSystem, isInitialized } from "./lib/system/global.ts";
 export { type ActorContext, ActorSystem, type NamedActor } from "./lib/system/actor_system.ts";
-export type { InitOptions } from "./lib/system/options/init_options.ts";
+export type {
+  AcceptedSocket,
+  HttpApplication,
+  HttpConnection,
+  SocketEvents,
+} from "./lib/http_handler.ts";
+export type { HttpHandler, InitOptions } from "./lib/system/options/init_options.ts";
 export type { TransportName } from "./lib/system/options/default_transport.ts";
 export { DEFAULT_LIMITS, type Limits } from "./lib/limits.ts";
 export type { ClusterPreset, ClusterSettings, GossipOptions } from "./lib/cluster/settings.ts";

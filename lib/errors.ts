@@ -52,6 +52,9 @@
  * | `"storage-in-use"`       | another program has the storage of the queue open            |
  * | `"storage-failed"`       | the storage of a queue cannot be opened or written           |
  * | `"storage-corrupt"`      | durable records are damaged or missing                       |
+ * | `"unauthenticated"`      | a gateway does not know the user of a client                 |
+ * | `"forbidden"`            | a gateway does not allow the user this call                  |
+ * | `"stream-expired"`       | a gateway no longer has the items to resume a stream         |
  * | `"shutdown"`             | the system is shut down                                      |
  * | `"actor-error"`          | the actor's code threw an error outside of this family       |
  * | `"business"`             | the actor refused the request                                |
@@ -89,6 +92,9 @@ export type ErrorKind =
   | "storage-in-use"
   | "storage-failed"
   | "storage-corrupt"
+  | "unauthenticated"
+  | "forbidden"
+  | "stream-expired"
   | "shutdown"
   | "actor-error"
   | "business"

@@ -237,6 +237,22 @@ export interface Limits {
    */
   readonly maxHandshakes: number;
   /**
+   * Open connections to the `http` handler of the node, WebSockets included.
+   *
+   * One more closes the oldest connection of the address that has the most.
+   *
+   * @default 16_384
+   */
+  readonly maxHttpConnections: number;
+  /**
+   * Milliseconds that such a connection may be silent between requests or within a request body.
+   *
+   * Then it is closed. The default is above the 60 s after which most load balancers close theirs.
+   *
+   * @default 65_000
+   */
+  readonly httpIdleTimeoutMs: number;
+  /**
    * Time for one attempt to connect, in milliseconds.
    *
    * @default 5_000
@@ -381,6 +397,8 @@ export const DEFAULT_LIMITS: Limits = Object.freeze({
   maxHandshakeBytes: 4_096,
   handshakeTimeoutMs: 5_000,
   maxHandshakes: 1_024,
+  maxHttpConnections: 16_384,
+  httpIdleTimeoutMs: 65_000,
   dialTimeoutMs: 5_000,
   breakerFailures: 1,
   reconnectMinMs: 100,

@@ -19,6 +19,7 @@
  */
 
 import type { Certifier, Credentials, Trust, TrustFault } from "./credentials.ts";
+import type { HttpApplication } from "./http_handler.ts";
 
 /** The callbacks of a connection's owner. They must not throw. */
 export interface ConnectionHandler {
@@ -130,6 +131,8 @@ export interface ListenOptions {
   accept(connection: Connection): void;
   /** Answers plain HTTP requests on the same port. Absent: each request gets 404. */
   readonly http?: (request: Request) => Response | Promise<Response>;
+  /** Answers the requests for its paths instead of `http`. A transport without HTTP ignores it. */
+  readonly application?: HttpApplication;
   /** How long a new connection may take until its magic number, TLS included, in milliseconds. */
   readonly handshakeTimeoutMs: number;
   /**

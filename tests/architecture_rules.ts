@@ -33,6 +33,7 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
   "lib/queue": ["lib", "lib/world", "lib/system"],
   "lib/topic": ["lib", "lib/world", "lib/system"],
   "lib/bootstrap": ["lib", "lib/world", "lib/system"],
+  "lib/http": ["lib", "lib/world", "lib/actor", "lib/system"],
   "lib/testing": [
     ...["lib", "lib/world", "lib/actor", "lib/wire", "lib/link", "lib/cluster", "lib/worker"],
     ...["lib/system", "transports/memory.ts", "transports/tcp.ts", "mod.ts"],
@@ -96,6 +97,7 @@ const PACKAGES: Readonly<Record<string, string>> = {
   "@nats-io/jetstream": "lib/queue/nats",
   "@nats-io/transport-node": "lib/queue/nats",
   "asn1js": "transports/sockets",
+  "hono": "lib/http",
   "pkijs": "transports/sockets",
   "ws": "transports/websockets",
 };

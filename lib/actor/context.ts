@@ -59,6 +59,12 @@ export interface CellContext<System = unknown> {
   /** The headers that the caller sent. */
   readonly headers: CallHeaders;
   /**
+   * A JSON copy of the user that a gateway has identified; `undefined` if no client began the call.
+   *
+   * It is passed on to all calls that this call leads to, on any node. No call option can set it.
+   */
+  readonly user: unknown;
+  /**
    * Starts a child actor with a `receive` method.
    *
    * A child stops when its parent stops or restarts. When a child has failed and has no restart
@@ -254,6 +260,11 @@ class MessageContext implements CellContext {
 
   get headers(): CallHeaders {
     return this.#envelope.headers ?? {};
+  }
+
+  get user(): unknown {
+    const { userJson } = this.#envelope;
+    return userJson === undefined ? undefined : JSON.parse(userJson);
   }
 
   // The overloads of the interface give the result type for each kind of actor.

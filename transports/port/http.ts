@@ -38,20 +38,8 @@ export function answerWith(
   };
 }
 
-/**
- * Answers a request that offers to change the protocol, as if it did not: a server may ignore that.
- *
- * A body is not read.
- */
-export async function answerWithoutUpgrade(
-  incoming: IncomingMessage,
-  socket: Duplex,
-  handler: Handler = notFound,
-): Promise<void> {
-  const request = toRequest(incoming, new Uint8Array());
-  const response = request === undefined
-    ? new Response(null, { status: 400 })
-    : await handler(request);
+/** Answers a request for a WebSocket with an ordinary response, and closes its socket. */
+export async function answerOnSocket(socket: Duplex, response: Response): Promise<void> {
   const body = new Uint8Array(await response.arrayBuffer());
   const headers = new Headers(response.headers);
   headers.set("content-length", `${body.length}`);
@@ -59,7 +47,7 @@ export async function answerWithoutUpgrade(
   const lines = [`HTTP/1.1 ${response.status} ${STATUS_CODES[response.status] ?? ""}`];
   headers.forEach((value, name) => lines.push(`${name}: ${value}`));
   socket.write(`${lines.join("\r\n")}\r\n\r\n`);
-  socket.end(incoming.method === "HEAD" ? undefined : body, () => socket.destroy());
+  socket.end(body, () => socket.destroy());
 }
 
 async function answer(
@@ -72,20 +60,20 @@ async function answer(
     outgoing.writeHead(413);
     return void outgoing.end();
   }
-  const request = toRequest(incoming, body);
+  const request = toRequest(incoming, body.length > 0 ? body : null);
   if (request === undefined) {
     outgoing.writeHead(400);
     return void outgoing.end();
   }
   const response = await handler(request);
   response.headers.forEach((value, name) => outgoing.appendHeader(name, value));
-  outgoing.writeHead(response.status);
+  outgoing.statusCode = response.status;
   outgoing.end(
     incoming.method === "HEAD" ? undefined : new Uint8Array(await response.arrayBuffer()),
   );
 }
 
-async function readBody(incoming: IncomingMessage): Promise<Uint8Array | undefined> {
+async function readBody(incoming: IncomingMessage): Promise<Uint8Array<ArrayBuffer> | undefined> {
   const chunks: Uint8Array[] = [];
   let length = 0;
   for await (const chunk of incoming as AsyncIterable<Uint8Array>) {
@@ -102,14 +90,24 @@ async function readBody(incoming: IncomingMessage): Promise<Uint8Array | undefin
   return body;
 }
 
-function toRequest(incoming: IncomingMessage, body: Uint8Array): Request | undefined {
-  const headers = new Headers();
-  for (const [name, value] of Object.entries(incoming.headers)) {
-    if (value !== undefined) headers.set(name, Array.isArray(value) ? value.join(", ") : value);
+/** Makes the web object of a request; `undefined` if its URL, method or headers are not valid. */
+export function toRequest(
+  incoming: IncomingMessage,
+  content: Uint8Array<ArrayBuffer> | ReadableStream<Uint8Array> | null,
+  signal: AbortSignal | null = null,
+): Request | undefined {
+  const { method = "GET", url = "/", socket } = incoming;
+  const origin = `${"encrypted" in socket && socket.encrypted ? "https" : "http"}://${
+    incoming.headers.host ?? "localhost"
+  }`;
+  const body = method === "GET" || method === "HEAD" ? null : content;
+  const headers = Object.entries(incoming.headers).map((
+    [name, value],
+  ): [string, string] => [name, `${value}`]);
+  const init = { method, headers, body, signal, duplex: "half" };
+  try {
+    return new Request(new URL(url, origin).href, init);
+  } catch {
+    return undefined;
   }
-  const method = incoming.method ?? "GET";
-  const url = URL.parse(incoming.url ?? "/", `http://${incoming.headers.host ?? "localhost"}`);
-  if (url === null) return undefined;
-  const hasBody = method !== "GET" && method !== "HEAD" && body.length > 0;
-  return new Request(url.href, { method, headers, ...(hasBody && { body: body.slice() }) });
 }

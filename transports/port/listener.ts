@@ -6,7 +6,7 @@
  * ```text
  * 0xf0 "PUL" …  ──► a node: frames on the socket
  * 0x16 …        ──► node:tls ──► the same choice again, for the decrypted bytes
- * anything else ──► node:http ──► ListenOptions.http
+ * anything else ──► node:http ──► ListenOptions.http or ListenOptions.application
  *                        └─ upgrade on /pulsing ──► a node: frames in WebSocket messages, or TLS in
  *                                                   them if it comes through a proxy
  * ```
@@ -40,13 +40,9 @@ export async function listenOnSharedPort(options: ListenOptions): Promise<Listen
   const port = typeof bound === "object" && bound !== null ? bound.port : 0;
   const close = () => {
     incomingSockets.close();
-    httpSockets.close();
-    return new Promise<void>((resolve) => {
-      // The port is free at once. The callback of `close` may come only after the last socket has
-      // closed.
-      if (server.listening) server.close();
-      resolve();
-    });
+    // The port is free at once. The callback of `close` may come only after the last socket has closed.
+    if (server.listening) server.close();
+    return httpSockets.close();
   };
   let closed: Promise<void> | undefined;
   const closeOnce = () => closed ??= close();

@@ -4,12 +4,13 @@
  * @module
  */
 
-import { createServer } from "node:http";
+import { createServer, type IncomingMessage } from "node:http";
 import type { Duplex } from "node:stream";
 import { WEBSOCKET_PATH } from "../../lib/node_url.ts";
 import type { ListenOptions } from "../../lib/transport.ts";
 import type { HttpSocket } from "./http_sockets.ts";
 import { answerWith, notFound } from "./http.ts";
+import { WebApplication } from "./web_application.ts";
 import { acceptUpgrades } from "./websocket_server.ts";
 
 /** An HTTP server without a port of its own. */
@@ -17,7 +18,7 @@ export interface WebServer {
   /** Serves a socket. */
   take(socket: Duplex): void;
   /** Closes its connections. */
-  close(): void;
+  close(): Promise<void>;
 }
 
 /**
@@ -30,17 +31,42 @@ export function serveWeb(
   known: (socket: object) => HttpSocket | undefined,
 ): WebServer {
   const options = { ...given, http: (request: Request) => answer(request, given) };
-  const http = createServer(answerWith(options.handshakeTimeoutMs, options.http));
-  http.on("request", ({ socket }) => known(socket)?.onIdentified());
-  http.on("upgrade", (_, socket) => known(socket)?.onIdentified());
-  const closeUpgraded = acceptUpgrades(http, options, known);
+  const answerForNode = answerWith(options.handshakeTimeoutMs, options.http);
+  const nodes = acceptUpgrades(options, known);
+  const application = given.application && new WebApplication(given.application);
+  const applicationFor = (request: IncomingMessage) => {
+    const socket = known(request.socket);
+    socket?.onIdentified();
+    if (!application?.serves(request)) return undefined;
+    socket?.onAccepted();
+    return application;
+  };
+  // `WebApplication` closes idle connections, alike on all runtimes.
+  const settings = { keepAliveTimeout: 0, shouldUpgradeCallback: wantsWebSocket };
+  const http = createServer(settings, (request, response) => {
+    const chosen = applicationFor(request);
+    if (chosen === undefined) answerForNode(request, response);
+    else chosen.answer(request, response);
+  });
+  // Deno 2.9 keeps no connection alive for a server that has no port of its own.
+  Object.defineProperty(http, "listening", { value: true });
+  http.on("upgrade", (request, socket, head) => {
+    socket.on("error", () => {}); // an error without a listener would end the process
+    void (applicationFor(request) ?? nodes).upgrade(request, socket, head);
+  });
   return {
     take: (socket) => void http.emit("connection", socket),
-    close: () => {
-      closeUpgraded();
+    close: async () => {
+      nodes.close();
+      if (application !== undefined) await application.close();
       http.closeAllConnections();
     },
   };
+}
+
+/** Other offers are ignored: `curl --http2` and Java offer HTTP/2 with each request. */
+function wantsWebSocket(request: IncomingMessage): boolean {
+  return /\bwebsocket\b/i.test(request.headers.upgrade ?? "");
 }
 
 /** A plain request for the path of nodes has lost its headers in a proxy; the status says so. */

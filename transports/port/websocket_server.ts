@@ -4,48 +4,41 @@
  * @module
  */
 
-import type { IncomingMessage, Server } from "node:http";
+import type { IncomingMessage } from "node:http";
 import type { Duplex } from "node:stream";
 import { WEBSOCKET_PATH } from "../../lib/node_url.ts";
 import type { Connection, ListenOptions } from "../../lib/transport.ts";
 import type { HttpSocket } from "./http_sockets.ts";
-import { answerWithoutUpgrade } from "./http.ts";
 import { joinBytes, protocolOf } from "./protocol.ts";
 import { fail, refuse } from "./refusal.ts";
 import type { SocketEnd } from "../sockets/socket_connection.ts";
 import { WebSocketConnection } from "../websockets/websocket_connection.ts";
 import { tunnelOf } from "../websockets/websocket_tunnel.ts";
-import {
-  loadWs,
-  MAX_PAYLOAD_BYTES,
-  type UpgradeServer,
-  type WebSocketLike,
-} from "../websockets/ws.ts";
+import { makeUpgradeServer, type UpgradeServer, type WebSocketLike } from "../websockets/ws.ts";
+
+/** The WebSockets of nodes. */
+export interface NodeUpgrades {
+  /** Answers a request for a WebSocket. */
+  upgrade(request: IncomingMessage, socket: Duplex, head: Uint8Array): void;
+  /** Closes the WebSockets that have not sent the magic yet, and accepts no more. */
+  close(): void;
+}
 
 /**
  * Accepts upgrades to WebSocket for {@link WEBSOCKET_PATH}, and refuses those for other paths.
  *
- * Offers of other protocols are ignored: `curl --http2` and Java offer HTTP/2 with each request.
- *
  * The WebSocket library is loaded for the first one, since most nodes never get any.
  *
  * @param known Returns what the listener knows about the socket of a request.
- * @returns Closes the WebSockets that have not sent the magic yet, and accepts no more.
  */
 export function acceptUpgrades(
-  http: Server,
   options: ListenOptions,
   known: (socket: object) => HttpSocket | undefined,
-): () => void {
+): NodeUpgrades {
   const unidentified = new Set<WebSocketLike>();
   let isClosed = false;
   let server: Promise<UpgradeServer> | undefined;
-  http.on("upgrade", (request: IncomingMessage, socket: Duplex, head: Uint8Array) => {
-    socket.on("error", () => {}); // an error without a listener would end the process
-    if (!/\bwebsocket\b/i.test(request.headers.upgrade ?? "")) {
-      const answered = answerWithoutUpgrade(request, socket, options.http);
-      return void answered.catch((thrown) => fail(socket, thrown, options));
-    }
+  const upgrade: NodeUpgrades["upgrade"] = (request, socket, head) => {
     const path = URL.parse(request.url ?? "/", "http://localhost")?.pathname;
     if (path !== WEBSOCKET_PATH) {
       return refuse(socket, path === undefined ? "400 Bad Request" : "404 Not Found");
@@ -60,7 +53,7 @@ export function acceptUpgrades(
       incoming?.onAccepted();
       options.accept(connection);
     };
-    server ??= makeServer();
+    server ??= makeUpgradeServer();
     server.then((server) => {
       if (isClosed) return void socket.destroy();
       server.handleUpgrade(request, socket, head, (upgraded) => {
@@ -68,20 +61,12 @@ export function acceptUpgrades(
         identify(upgraded, end, { ...options, accept }, () => unidentified.delete(upgraded));
       });
     }, (thrown) => fail(socket, thrown, options));
-  });
-  return () => {
+  };
+  const close = () => {
     isClosed = true;
     for (const socket of unidentified) socket.terminate();
   };
-}
-
-async function makeServer(): Promise<UpgradeServer> {
-  const { WebSocketServer } = await loadWs();
-  return new WebSocketServer({
-    noServer: true,
-    perMessageDeflate: false,
-    maxPayload: MAX_PAYLOAD_BYTES,
-  });
+  return { upgrade, close };
 }
 
 /** Takes the WebSockets of nodes. */

@@ -68,3 +68,13 @@ export async function loadWs(): Promise<WsLibrary> {
   const library: unknown = await loadOutsideCalls(() => import("ws"));
   return library as WsLibrary;
 }
+
+/** Makes a server for upgrade requests. */
+export async function makeUpgradeServer(): Promise<UpgradeServer> {
+  const { WebSocketServer } = await loadWs();
+  return new WebSocketServer({
+    noServer: true,
+    perMessageDeflate: false,
+    maxPayload: MAX_PAYLOAD_BYTES,
+  });
+}

@@ -24,11 +24,14 @@ const FORM = /^[0-9a-f]{2}-([0-9a-f]{32})-([0-9a-f]{16})-([0-9a-f]{2})(-|$)/;
 
 /** The chain that a message belongs to. */
 export class CallChain {
+  /** The user for whom the chain runs, as JSON. Only a chain that a client began has one. */
+  readonly userJson: string | undefined;
   #trace: TracePoint["trace"] | undefined;
   readonly #flags: number;
 
   /** @param origin The chain on the node where it began; absent when it begins here. */
-  constructor(origin?: Pick<TracePoint, "trace" | "flags">) {
+  constructor(origin?: Pick<TracePoint, "trace" | "flags">, userJson?: string) {
+    this.userJson = userJson;
     this.#trace = origin?.trace;
     this.#flags = origin?.flags ?? SAMPLED;
   }

@@ -94,6 +94,11 @@ export class Envelope {
     this.#chain = chain;
   }
 
+  /** The user of the call chain, as JSON. */
+  get userJson(): string | undefined {
+    return this.#chain?.userJson;
+  }
+
   /** The position of the message in its call chain. */
   tracePoint(random: Random): TracePoint {
     return this.#state.point ??= this.chain.point(random);

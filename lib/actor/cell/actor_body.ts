@@ -13,6 +13,7 @@ import {
   type Receiver,
 } from "../actor.ts";
 import { type CellContext, contextOf } from "../context.ts";
+import { GATEWAY_HEADER } from "../calls/call_user.ts";
 import type { Envelope } from "../calls/envelope.ts";
 import {
   formOf,
@@ -92,6 +93,8 @@ export class ClassBody implements ActorBody {
       throw invalidMethod(name, " is a hook, which only the runtime calls");
     }
     if (!Object.hasOwn(this.#instance, name)) throw notFound(name);
+    const isOfClient = envelope.headers?.[GATEWAY_HEADER] !== undefined;
+    if (isOfClient && typeof this.#instance[name] !== "function") throw notFound(name);
     return { name, body: this.#ownProperty(name), form: "unknown" };
   }
 

@@ -128,5 +128,5 @@ const SETTLED: Promise<void> = Promise.resolve();
 function setOptions(envelope: Envelope, { headers, traceparent }: CallOptions): void {
   envelope.headers = headers;
   const origin = traceparent === undefined ? undefined : parseTraceparent(traceparent);
-  if (origin !== undefined) envelope.chain = new CallChain(origin);
+  if (origin !== undefined) envelope.chain = new CallChain(origin, envelope.userJson);
 }

@@ -7,6 +7,7 @@
 import type { ActorRef } from "../../actor/actor_ref.ts";
 import type { WaitingActor } from "../../actor/calls/ask_cycle.ts";
 import { CallChain } from "../../actor/calls/call_chain.ts";
+import { USER_HEADER, withoutUser } from "../../actor/calls/call_user.ts";
 import { Envelope } from "../../actor/calls/envelope.ts";
 import { PulsingTimeoutError } from "../../errors.ts";
 import type { Clock, Timer } from "../../world/clock.ts";
@@ -56,8 +57,10 @@ export class InboundCall extends Envelope {
     this.#callId = callId;
     this.#head = head;
     this.#streams = streams;
-    if (head.trace !== undefined) this.chain = new CallChain(head.trace);
-    this.headers = head.headers;
+    if (head.trace !== undefined) {
+      this.chain = new CallChain(head.trace, head.headers?.[USER_HEADER]);
+    }
+    this.headers = withoutUser(head.headers);
   }
 
   override get callerRef(): ActorRef | undefined {

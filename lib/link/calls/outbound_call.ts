@@ -7,6 +7,7 @@
 import { type WaitingActor, waitingActors } from "../../actor/calls/ask_cycle.ts";
 import { CallChain, parseTraceparent } from "../../actor/calls/call_chain.ts";
 import { type CallOptions, NO_CALL_OPTIONS } from "../../actor/calls/call_options.ts";
+import { withUser } from "../../actor/calls/call_user.ts";
 import type { Envelope } from "../../actor/calls/envelope.ts";
 import { isAwaited } from "../../actor/calls/lifecycle_wait.ts";
 import type { ActorId, ActorPath } from "../../address.ts";
@@ -85,7 +86,7 @@ export function relayedCall(
     caller: callerRef && writeCaller(callerRef),
     trace: call.tracePoint(random),
     waiting: call.wantsReply ? waiting.slice(0, MAX_WAITING_ACTORS) : NOBODY,
-    headers,
+    headers: withUser(headers, call.userJson),
   };
 }
 
@@ -108,7 +109,7 @@ function outbound(
     caller: from?.cell === undefined ? undefined : writeCaller(from.cell.ref),
     trace: given ?? from?.tracePoint(random) ?? new CallChain().point(random),
     waiting,
-    headers,
+    headers: withUser(headers, from?.userJson),
   };
 }
 

@@ -9,10 +9,16 @@ import { isNodeUrl } from "../../node_url.ts";
 import { Cluster } from "../../cluster/cluster.ts";
 import { Links, type LinksHost } from "../../link/links.ts";
 import type { Listener } from "../../transport.ts";
+import type { ActorSystem } from "../actor_system.ts";
 import type { MeetingPoint } from "../meeting_point.ts";
 import { MeetingPointClient, meetNode } from "../meeting_point_client.ts";
 import type { Network, NetworkAccess, NetworkParts, NodeCluster } from "../network.ts";
-import { answerHttp, type NodeState, type Readiness } from "../node/http_endpoints.ts";
+import {
+  answerHttp,
+  applicationOf,
+  type NodeState,
+  type Readiness,
+} from "../node/http_endpoints.ts";
 import type { LocalNode } from "../node/local_node.ts";
 import { nodeLinksHost } from "../node/node_links.ts";
 import type { SystemOptions } from "../options/system_options.ts";
@@ -49,15 +55,17 @@ export class ClusterNetwork implements Network {
   }
 
   async listen(readiness: () => Readiness): Promise<void> {
-    const { addr, advertise, limits } = this.#options;
+    const { addr, advertise, limits, http } = this.#options;
     if (addr === undefined) return;
     const { node, links, cluster, host: { transport, certificates } } = this;
     // Made before it is needed: a failure is to fail the start, not the first link.
     if (certificates !== undefined) await certificates.current();
+    const system = node.system as ActorSystem; // the node is a part of it
     const listener = this.#listener = await transport.listen({
       address: addr,
       accept: (connection) => links.accept(connection),
       http: (request) => answerHttp(request, { ...this.#state(), readiness: readiness() }),
+      ...(http && { application: applicationOf(http, system, this.#options) }),
       handshakeTimeoutMs: limits.handshakeTimeoutMs,
       onUntrusted: (remoteAddress, fault) => links.refused(remoteAddress, fault),
       onUnserved: (error) => links.unserved(error),

@@ -5,6 +5,12 @@
  */
 
 import type { NodeId } from "../../address.ts";
+import type { HttpApplication } from "../../http_handler.ts";
+import type { ActorSystem } from "../actor_system.ts";
+import type { HttpHandler } from "../options/init_options.ts";
+import type { SystemOptions } from "../options/system_options.ts";
+
+const NODE_PATHS: ReadonlySet<string> = new Set(["/health", "/ready", "/metrics", "/pulsing"]);
 
 /** Whether a node wants new work. */
 export type Readiness =
@@ -24,6 +30,21 @@ export interface NodeState {
   /** How many members it sees as alive, itself included. */
   readonly members: number;
   readonly readiness: Readiness;
+}
+
+/** Serves the option `http` on all paths that the node does not keep for itself. */
+export function applicationOf(
+  http: HttpHandler,
+  system: ActorSystem,
+  { limits, logger }: SystemOptions,
+): HttpApplication {
+  return {
+    serves: (path) => !NODE_PATHS.has(path),
+    fetch: (request, connection) => http(request, { system, ...connection }),
+    onError: (error) => logger.error("the HTTP handler failed", { error }),
+    maxConnections: limits.maxHttpConnections,
+    idleTimeoutMs: limits.httpIdleTimeoutMs,
+  };
 }
 
 /**

@@ -5,6 +5,7 @@
  */
 
 import type { GossipOptions } from "../../cluster/settings.ts";
+import type { HttpConnection } from "../../http_handler.ts";
 import type { Limits } from "../../limits.ts";
 import type { Transport } from "../../transport.ts";
 import type { ZeroCopyMode } from "../../wire/zero_copy.ts";
@@ -12,6 +13,7 @@ import type { Clock } from "../../world/clock.ts";
 import type { Environment } from "../../world/environment.ts";
 import type { Logger } from "../../world/logger.ts";
 import type { Random } from "../../world/random.ts";
+import type { ActorSystem } from "../actor_system.ts";
 import type { MeetingPoint } from "../meeting_point.ts";
 import type { TransportName } from "./default_transport.ts";
 
@@ -249,7 +251,27 @@ export interface InitOptions {
    * @default "lan"
    */
   readonly gossip?: GossipOptions;
+  /**
+   * Answers HTTP requests on the port of the node: a gateway, or any other fetch handler.
+   *
+   * `/health`, `/ready`, `/metrics` and `/pulsing` stay the node's. The handler is open to everybody
+   * who reaches the port, also with a `passphrase`. It needs `addr`.
+   *
+   * @default other paths are answered with 404
+   */
+  readonly http?: HttpHandler;
 }
+
+/**
+ * A fetch handler on the port of a node. An error that it throws is logged and answered with 500.
+ *
+ * Bodies are streamed in both directions, so the handler has to limit their size. The signal of the
+ * request aborts if the client leaves.
+ */
+export type HttpHandler = (
+  request: Request,
+  env: HttpConnection & { readonly system: ActorSystem },
+) => Response | Promise<Response>;
 
 /** The names of all options. */
 export const INIT_OPTION_NAMES: ReadonlySet<keyof InitOptions> = new Set<keyof InitOptions>([
@@ -277,6 +299,7 @@ export const INIT_OPTION_NAMES: ReadonlySet<keyof InitOptions> = new Set<keyof I
   "zeroCopy",
   "environment",
   "gossip",
+  "http",
 ]);
 
 /** Whether two sets of options ask for the same system. */

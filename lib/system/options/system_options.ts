@@ -18,7 +18,7 @@ import type { ZeroCopyMode } from "../../wire/zero_copy.ts";
 import { checkAddresses, checkHead, checkMeetingPoint } from "./address_options.ts";
 import { checkCluster, checkPassphrases, checkTransport } from "./connection_options.ts";
 import type { TransportName } from "./default_transport.ts";
-import { INIT_OPTION_NAMES, type InitOptions } from "./init_options.ts";
+import { type HttpHandler, INIT_OPTION_NAMES, type InitOptions } from "./init_options.ts";
 import type { MeetingPoint } from "../meeting_point.ts";
 import { isZeroCopyMode, zeroCopyVariables } from "./zero_copy_options.ts";
 
@@ -47,6 +47,7 @@ export interface SystemOptions {
   readonly limits: Limits;
   readonly zeroCopy: ZeroCopyMode;
   readonly gossip: ClusterSettings;
+  readonly http: HttpHandler | undefined;
 }
 
 /**
@@ -100,7 +101,17 @@ export function resolveOptions(options: InitOptions): SystemOptions {
     limits: resolveLimits({ ...variables.limits, ...overridesOf(options.limits), ...short }),
     zeroCopy: checkMode(options.zeroCopy ?? variables.mode),
     gossip: resolveClusterSettings(options.gossip),
+    http: checkHttp(options),
   };
+}
+
+function checkHttp({ http, addr }: InitOptions): HttpHandler | undefined {
+  if (http === undefined) return undefined;
+  if (typeof http !== "function") {
+    throw new TypeError('Cannot set option "http": expected a function, such as app.fetch');
+  }
+  if (addr !== undefined) return http;
+  throw new TypeError('Cannot set option "http" without "addr": the node would have no port');
 }
 
 function checkBoolean(name: string, value: unknown): boolean {

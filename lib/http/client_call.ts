@@ -1,0 +1,49 @@
+/**
+ * Calls actors on behalf of a client.
+ *
+ * @module
+ */
+
+import type { ActorRef } from "../actor/actor_ref.ts";
+import { CallChain, parseTraceparent } from "../actor/calls/call_chain.ts";
+import type { CallOptions } from "../actor/calls/call_options.ts";
+import { GATEWAY_HEADER } from "../actor/calls/call_user.ts";
+import { Envelope } from "../actor/calls/envelope.ts";
+import { runAcrossTurns } from "../actor/context.ts";
+import { notHandled } from "./http_error.ts";
+
+const HEADERS = Object.freeze({ [GATEWAY_HEADER]: "1" });
+
+/**
+ * The request of a client, as the first message of a call chain.
+ *
+ * Calls inherit its user, trace and `deadline`. `cancel` aborts them and their streams on all nodes.
+ */
+export class ClientCall extends Envelope {
+  /** @param userJson The user that `identify` returned. */
+  constructor(userJson: string | undefined, traceparent?: string | null) {
+    super(undefined, undefined);
+    this.chain = new CallChain(traceparent ? parseTraceparent(traceparent) : undefined, userJson);
+    this.allowCancel();
+  }
+
+  /**
+   * Calls a method. A stream is answered as a `ReplyStream`.
+   *
+   * @throws {HttpError} 429 or 503: no actor has handled the call. Other errors are not wrapped.
+   */
+  ask(
+    actor: ActorRef,
+    method: string,
+    args: readonly unknown[],
+    options?: Pick<CallOptions, "timeoutMs" | "signal">,
+  ): Promise<unknown> {
+    if (this.isCancelled) return Promise.reject(this.reason);
+    const all = { ...options, headers: HEADERS };
+    return runAcrossTurns(this, () => actor.target.ask(method, args, all, onRefused));
+  }
+}
+
+function onRefused(error: Error): Promise<never> {
+  return Promise.reject(notHandled(error));
+}

@@ -1,0 +1,184 @@
+/**
+ * What all HTTP apps of this package share: routes, the system, the user, CORS and error answers.
+ *
+ * @module
+ */
+
+import { type Context, Hono } from "hono";
+import { cors } from "hono/cors";
+import { ActorSystem } from "../system/actor_system.ts";
+import { getSystem } from "../system/global.ts";
+import { resourcesOf } from "../system/services/system_resources.ts";
+import { HttpError, notFound, notHandled, toHttpError, withCauseShown } from "./http_error.ts";
+import { type CorsOptions, foreignOrigin, originTest } from "./origins.ts";
+
+export type { Context, Hono };
+
+/** Characters of a user as JSON. The user travels with every call of its chain. */
+const MAX_USER_LENGTH = 8_192;
+
+const EXPOSED_HEADERS = ["retry-after", "x-should-retry", "pulsing-stream", "pulsing-connection"];
+
+/**
+ * The options that all apps have.
+ *
+ * @typeParam User What `identify` returns.
+ */
+export interface AppOptions<User = unknown> {
+  /**
+   * The system whose actors are called. On the port of a node, that node is used instead.
+   *
+   * @default the global system
+   */
+  readonly system?: ActorSystem;
+  /**
+   * Returns the user who made a request. `undefined`, `null`, `false` and `""` are answered with 401.
+   *
+   * Actors get a JSON copy of the user, of at most 8 192 characters, as `context().user`. The
+   * function must not read the body. Without it, everybody is let in and there is no user.
+   */
+  readonly identify?: (
+    request: Request,
+  ) => User | undefined | null | false | Promise<User | undefined | null | false>;
+  /** The pages of other origins that may use the app. All others get 403. */
+  readonly cors?: CorsOptions;
+  /**
+   * Whether clients see the message and the stack of every error. Use it only for development.
+   *
+   * @default false
+   */
+  readonly exposeErrors?: boolean;
+}
+
+/** The names of {@link AppOptions}. */
+export const APP_OPTION_NAMES: readonly string[] = ["system", "identify", "cors", "exposeErrors"];
+
+/** The user of a request. Both fields are `undefined` in an app without `identify`. */
+export interface Identity {
+  readonly user: unknown;
+  readonly userJson: string | undefined;
+}
+
+/** Answers the requests of a route. What it throws becomes an error answer. */
+export type RouteHandler = (context: Context, system: ActorSystem) => Response | Promise<Response>;
+
+/** A Hono app in front of an actor system. */
+export class HttpApp {
+  readonly hono: Hono = new Hono();
+  readonly #options: AppOptions;
+  readonly #formatError: (error: HttpError) => string;
+  readonly #allowsOrigin: (origin: string) => boolean;
+  readonly #paths = new Set<string>();
+
+  /**
+   * @param formatError Makes the JSON body of an error answer.
+   * @throws {TypeError} An option is malformed.
+   */
+  constructor(options: AppOptions, formatError: (error: HttpError) => string) {
+    checkOptions(options);
+    this.#options = options;
+    this.#formatError = formatError;
+    this.#allowsOrigin = originTest(options.cors);
+    this.hono.notFound(() => this.#errorResponse(notFound()));
+  }
+
+  /** Adds a route. Its handler has to call {@link HttpApp.identify}. */
+  route(method: "GET" | "POST" | "DELETE", path: string, handler: RouteHandler): void {
+    this.#addCors(path);
+    this.hono.on(method, path, async (context) => {
+      let system: ActorSystem | undefined;
+      try {
+        system = this.#systemOf(context.env);
+        this.#checkOrigin(context.req.raw);
+        return await handler(context, system);
+      } catch (error) {
+        return this.#errorResponse(this.report(error, system));
+      }
+    });
+  }
+
+  /** @throws {HttpError} 401: the option `identify` knows no user. */
+  async identify(request: Request): Promise<Identity> {
+    const { identify, cors } = this.#options;
+    if (identify === undefined) return { user: undefined, userJson: undefined };
+    const hidesCookies = cors && !cors.credentials && foreignOrigin(request) !== undefined;
+    const user = await identify(hidesCookies ? withoutCookies(request) : request);
+    if (!user && user !== 0) {
+      const message = "Cannot identify the user: the credentials are missing or not valid";
+      throw new HttpError(401, "unauthenticated", message);
+    }
+    const userJson = JSON.stringify(user);
+    if (userJson.length <= MAX_USER_LENGTH) return { user, userJson };
+    throw new RangeError(`Cannot use the user: its JSON exceeds ${MAX_USER_LENGTH} characters`);
+  }
+
+  /** Returns what the client is told about an error, and logs a failure that it is not told. */
+  report(thrown: unknown, system: ActorSystem | undefined): HttpError {
+    const error = toHttpError(thrown);
+    const hasClientLeft = thrown instanceof DOMException && thrown.name === "AbortError";
+    if (error.status === 500 && error.cause !== undefined && !hasClientLeft && system) {
+      resourcesOf(system).logger.warn("the request of a client failed", { error: error.cause });
+    }
+    return this.#options.exposeErrors ? withCauseShown(error) : error;
+  }
+
+  #systemOf(env: unknown): ActorSystem {
+    const { system } = Object(env);
+    if (system instanceof ActorSystem) return system;
+    try {
+      return this.#options.system ?? getSystem();
+    } catch (error) {
+      throw notHandled(error);
+    }
+  }
+
+  #checkOrigin(request: Request): void {
+    const origin = foreignOrigin(request);
+    if (origin === undefined || this.#allowsOrigin(origin)) return;
+    const message = `Cannot serve a page of "${origin}": the option "cors" does not allow it`;
+    throw new HttpError(403, "forbidden", message);
+  }
+
+  /** Per path, so that it does not apply to the routes of an app that this one is added to. */
+  #addCors(path: string): void {
+    if (this.#options.cors === undefined || this.#paths.has(path)) return;
+    this.#paths.add(path);
+    const middleware = cors({
+      origin: (origin) => origin !== "" && this.#allowsOrigin(origin) ? origin : null,
+      credentials: this.#options.cors.credentials ?? false,
+      allowMethods: ["GET", "POST", "DELETE"],
+      exposeHeaders: EXPOSED_HEADERS,
+      maxAge: 600,
+    });
+    // The response that accepts a WebSocket must not be changed.
+    this.hono.use(path, (c, next) => wantsWebSocket(c.req.raw) ? next() : middleware(c, next));
+  }
+
+  #errorResponse(error: HttpError): Response {
+    const headers = { "content-type": "application/json", ...error.headers };
+    return new Response(this.#formatError(error), { status: error.status, headers });
+  }
+}
+
+/** Whether a request asks for a WebSocket. */
+export function wantsWebSocket(request: Request): boolean {
+  return request.headers.get("upgrade")?.toLowerCase() === "websocket";
+}
+
+function withoutCookies(request: Request): Request {
+  const headers = new Headers(request.headers);
+  headers.delete("cookie");
+  return new Request(request.url, { method: request.method, headers });
+}
+
+function checkOptions({ system, identify, exposeErrors = false }: AppOptions): void {
+  if (system !== undefined && !(system instanceof ActorSystem)) {
+    throw new TypeError('Cannot set option "system": expected an ActorSystem');
+  }
+  if (identify !== undefined && typeof identify !== "function") {
+    throw new TypeError('Cannot set option "identify": expected a function');
+  }
+  if (typeof exposeErrors !== "boolean") {
+    throw new TypeError('Cannot set option "exposeErrors": expected a boolean');
+  }
+}

@@ -1,0 +1,114 @@
+/**
+ * What a client is told about a failure.
+ *
+ * Many clients repeat 408, 429 and 5xx on their own. So 408, 429 and 503 are only used when no actor
+ * has handled the call, and 500 and 504 carry `x-should-retry: false`. The kind of an error cannot
+ * tell these cases apart: an actor may do half of its work and then fail to reach another actor.
+ *
+ * @module
+ */
+
+import {
+  asError,
+  type ErrorKind,
+  isPulsingError,
+  PulsingBusinessError,
+  PulsingUnsupportedError,
+} from "../errors.ts";
+
+/** Kinds that say that nothing has run. If an actor throws one, it is about another call. */
+const REFUSAL_KINDS: ReadonlySet<ErrorKind> = new Set<ErrorKind>([
+  "actor-not-found",
+  "method-not-found",
+  "no-instance",
+  "node-not-found",
+  "node-unreachable",
+  "mailbox-full",
+  "unauthenticated",
+  "forbidden",
+]);
+
+/** The JSON form of an error. */
+export interface ErrorBody {
+  readonly kind: ErrorKind;
+  readonly message: string;
+  readonly code?: number | string;
+  readonly details?: unknown;
+  readonly stack?: string;
+}
+
+/** A failure with its status. Everything in it but the cause may be shown to the client. */
+export class HttpError extends Error {
+  readonly status: number;
+  readonly body: ErrorBody;
+
+  constructor(
+    status: number,
+    kind: ErrorKind,
+    message: string,
+    { cause, ...fields }: Omit<ErrorBody, "kind" | "message"> & ErrorOptions = {},
+  ) {
+    super(message, { cause });
+    this.status = status;
+    this.body = { kind, message, ...fields };
+  }
+
+  /** The headers that tell a client what to do next. */
+  get headers(): Record<string, string> {
+    const { status } = this;
+    if (status === 429 || status === 503) return { "retry-after": "1" };
+    if (status === 401) return { "www-authenticate": "Bearer" };
+    if (status === 408) return { connection: "close" };
+    return status >= 500 ? { "x-should-retry": "false" } : {};
+  }
+}
+
+/** 400: the request is malformed. */
+export function badRequest(why: string, details?: unknown): HttpError {
+  return new HttpError(400, "invalid-message", `Cannot accept the request: ${why}`, { details });
+}
+
+/** 404: the same answer for what does not exist and for what is not exposed. */
+export function notFound(): HttpError {
+  return new HttpError(404, "actor-not-found", "Cannot serve the request: not found");
+}
+
+/** 413 or 429: a limit is reached. */
+export function overLimit(status: 413 | 429, name: string, value: number): HttpError {
+  const message = `Cannot accept the request: it exceeds the limit "${name}" of ${value}`;
+  return new HttpError(status, "limit-exceeded", message);
+}
+
+/** 429 or 503, for the error of a call that certainly no actor has handled. */
+export function notHandled(cause: unknown): HttpError {
+  const kind = isPulsingError(cause) ? cause.kind : "system";
+  return kind === "mailbox-full" || kind === "limit-exceeded"
+    ? new HttpError(429, kind, "Cannot take the call: the service is full", { cause })
+    : new HttpError(503, kind, "Cannot take the call: the service is unavailable", { cause });
+}
+
+/** The answer for anything that was thrown. It hides the messages that were not meant for clients. */
+export function toHttpError(cause: unknown): HttpError {
+  if (cause instanceof HttpError) return cause;
+  if (cause instanceof PulsingBusinessError) {
+    const { message, code, details } = cause;
+    return new HttpError(422, "business", message, { code, details });
+  }
+  if (cause instanceof PulsingUnsupportedError) {
+    const details = { operation: cause.operation };
+    return new HttpError(500, "unsupported", cause.message, { details });
+  }
+  const original = isPulsingError(cause) ? cause.kind : "system";
+  const kind = REFUSAL_KINDS.has(original) ? "actor-error" : original;
+  return kind === "timeout"
+    ? new HttpError(504, kind, "Cannot finish the call: its deadline has passed", { cause })
+    : new HttpError(500, kind, "Cannot finish the call: it failed on the server", { cause });
+}
+
+/** The same answer, with the message and the stack of its cause. */
+export function withCauseShown(error: HttpError): HttpError {
+  if (error.cause === undefined) return error;
+  const cause = asError(error.cause);
+  const { stack = "" } = cause.cause instanceof Error ? cause.cause : cause;
+  return new HttpError(error.status, error.body.kind, cause.message, { stack });
+}

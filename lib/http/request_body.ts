@@ -1,0 +1,106 @@
+/**
+ * Reads the body of a request within limits for its size and its time.
+ *
+ * @module
+ */
+
+import type { Clock } from "../world/clock.ts";
+import { badRequest, HttpError, overLimit } from "./http_error.ts";
+
+/** The bounds of a request body. */
+export interface BodyLimits {
+  /**
+   * Bytes of a request body. A larger one gets 413.
+   *
+   * @default 1_048_576 (1 MiB)
+   */
+  readonly maxBodyBytes: number;
+  /**
+   * Milliseconds in which a body must arrive. A slower one gets 408.
+   *
+   * @default 10_000
+   */
+  readonly bodyTimeoutMs: number;
+}
+
+/** The defaults of {@link BodyLimits}. */
+export const BODY_LIMITS: BodyLimits = { maxBodyBytes: 1_048_576, bodyTimeoutMs: 10_000 };
+
+const decoder = new TextDecoder("utf-8", { fatal: true });
+
+/**
+ * Reads a JSON body; an empty body is `undefined`.
+ *
+ * @throws {HttpError} 400, 408 or 413.
+ */
+export async function readJson(
+  request: Request,
+  limits: BodyLimits,
+  clock: Clock,
+): Promise<unknown> {
+  const bytes = await readBytes(request, limits, clock);
+  return bytes.length === 0 ? undefined : parseJson(bytes);
+}
+
+/** @throws {HttpError} 400: it is not JSON in UTF-8. */
+export function parseJson(json: Uint8Array | string): unknown {
+  try {
+    return JSON.parse(typeof json === "string" ? json : decoder.decode(json));
+  } catch {
+    throw badRequest("it is not valid JSON");
+  }
+}
+
+/**
+ * Reads a whole body.
+ *
+ * @throws {HttpError} 400, 408 or 413.
+ */
+export function readBytes(request: Request, limits: BodyLimits, clock: Clock): Promise<Uint8Array> {
+  return inTime(readAll(request, limits.maxBodyBytes), limits.bodyTimeoutMs, clock);
+}
+
+/**
+ * Waits for a part of a body.
+ *
+ * @throws {HttpError} 408: it is late. 400: the body broke off.
+ */
+export function inTime<T>(reading: Promise<T>, timeoutMs: number, clock: Clock): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const timer = clock.setTimer(() => reject(tooSlow(timeoutMs)), timeoutMs);
+    reading.then((value) => {
+      timer.cancel();
+      resolve(value);
+    }, (error) => {
+      timer.cancel();
+      reject(error instanceof HttpError ? error : badRequest("its body broke off"));
+    });
+  });
+}
+
+/** 408: the client has not sent its request in time. */
+export function tooSlow(timeoutMs: number): HttpError {
+  const message = `Cannot read the request: it did not arrive within ${timeoutMs} ms`;
+  return new HttpError(408, "timeout", message);
+}
+
+async function readAll(request: Request, maxBytes: number): Promise<Uint8Array> {
+  const check = (length: number) => {
+    if (length > maxBytes) throw overLimit(413, "maxBodyBytes", maxBytes);
+  };
+  const declared = Number(request.headers.get("content-length"));
+  check(declared);
+  // The server enforces a declared length, and reads such a body much faster than a stream does.
+  if (declared > 0 && !request.headers.has("transfer-encoding")) {
+    const bytes = new Uint8Array(await request.arrayBuffer());
+    check(bytes.length);
+    return bytes;
+  }
+  const chunks: Uint8Array<ArrayBuffer>[] = [];
+  let length = 0;
+  for await (const chunk of request.body ?? []) {
+    check(length += chunk.length);
+    chunks.push(chunk);
+  }
+  return new Uint8Array(await new Blob(chunks).arrayBuffer());
+}

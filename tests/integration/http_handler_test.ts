@@ -1,0 +1,87 @@
+import assert from "node:assert/strict";
+import * as pul from "../../mod.ts";
+import { silentLogger } from "../../lib/world/logger.ts";
+import { eventually, test } from "../harness.ts";
+import { head, RawHttp, settled } from "../raw_http.ts";
+
+const echo: pul.HttpHandler = async (request) => new Response(`<${await request.text()}>`);
+
+function serve(http: pul.HttpHandler, options: pul.InitOptions = {}): Promise<pul.ActorSystem> {
+  return pul.actorSystem({ addr: "127.0.0.1:0", http, ...options });
+}
+
+test("http: the handler gets the system and all paths but the node's, also with a passphrase", async () => {
+  await using node = await serve(
+    (_, { system, remoteAddress }) =>
+      new Response(`${system.nodeId} ${remoteAddress}`, { status: 201 }),
+    { passphrase: "q3Vt9sXw-7Lr2-mBd8Kp5z" },
+  );
+  const statuses = { "/": 201, "/health?x": 200, "/ready": 200, "/metrics": 404, "/pulsing": 426 };
+  for (const [path, status] of Object.entries(statuses)) {
+    const response = await fetch(`http://${node.addr}${path}`);
+    assert.equal((await response.text()).startsWith(`${node.nodeId} 127.0.0.1:`), status === 201);
+    assert.equal(response.status, status, path);
+  }
+});
+
+test("http: the option needs a function and an address", async () => {
+  await assert.rejects(pul.actorSystem({ http: echo }), /"http" without "addr"/);
+  await assert.rejects(serve({} as never), /"http": expected a function/);
+});
+
+test("http: a connection is kept alive, and closed when it is idle or its body stalls", async () => {
+  await using node = await serve(echo, { limits: { httpIdleTimeoutMs: 500 } });
+  await using stalled = new RawHttp(node.addr, head("POST /", "content-length: 9") + "a");
+  await using client = new RawHttp(node.addr, head("POST /", "content-length: 1") + "a");
+  await client.sees(/<a>/);
+  client.socket.write(head("POST /", "transfer-encoding: chunked") + "1\r\nb\r\n0\r\n\r\n");
+  await client.sees(/<b>/);
+  await Promise.all([client.closed, stalled.closed]);
+});
+
+test("http: a request that offers HTTP/2 keeps its body", async () => {
+  await using node = await serve(echo);
+  const offer = head("POST /", "connection: Upgrade", "upgrade: h2c", "content-length: 2");
+  await using client = new RawHttp(node.addr, `${offer}ab`);
+  await client.sees(/<ab>/);
+});
+
+test("http: a slow client pauses the response, and one that leaves cancels it", async () => {
+  let chunks = 0;
+  const ends = new Set<string>();
+  await using node = await serve((request) => {
+    request.signal.onabort = () => ends.add("signal");
+    return new Response(
+      new ReadableStream({
+        pull: (controller) =>
+          ++chunks > 2_000 ? controller.close() : controller.enqueue(new Uint8Array(65_536)),
+        cancel: () => void ends.add("body"),
+      }),
+    );
+  });
+  await using client = new RawHttp(node.addr, head("GET /"));
+  client.socket.pause();
+  assert.ok(await settled(() => chunks) < 1_000, `${chunks} chunks`);
+  client.socket.destroy();
+  await eventually(() => ends.size === 2);
+});
+
+test("http: an error of the handler is logged, and the client only gets 500", async () => {
+  const logged: unknown[] = [];
+  const logger = { ...silentLogger, error: (message: string) => void logged.push(message) };
+  await using node = await serve(() => Promise.reject(new Error("secret")), { logger });
+  const response = await fetch(`http://${node.addr}/`);
+  assert.deepEqual([response.status, await response.text()], [500, ""]);
+  assert.deepEqual(logged, ["the HTTP handler failed"]);
+});
+
+test("http: its connections have their own limit, apart from that of handshakes", async () => {
+  await using node = await serve(echo, { limits: { maxHandshakes: 1, maxHttpConnections: 2 } });
+  await using first = new RawHttp(node.addr, head("GET /"));
+  await first.sees(/<>/);
+  await using second = new RawHttp(node.addr, head("GET /"));
+  await second.sees(/<>/);
+  assert.ok(!first.socket.destroyed);
+  await using third = new RawHttp(node.addr, head("GET /"));
+  await Promise.all([third.sees(/<>/), first.closed]);
+});

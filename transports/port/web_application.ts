@@ -1,0 +1,132 @@
+/**
+ * The connections of the HTTP application on the port of a node.
+ *
+ * @module
+ */
+
+import type { IncomingMessage, ServerResponse } from "node:http";
+import type { Duplex } from "node:stream";
+import type { AcceptedSocket, HttpApplication, SocketEvents } from "../../lib/http_handler.ts";
+import { PendingConnections } from "../../lib/pending_connections.ts";
+import { endsWithin, systemClock } from "../../lib/world/clock.ts";
+import { makeUpgradeServer, type UpgradeServer, type WebSocketLike } from "../websockets/ws.ts";
+import { answerOnSocket, toRequest } from "./http.ts";
+import { refuse } from "./refusal.ts";
+import { exchange } from "./web_exchange.ts";
+
+/** Milliseconds for the last bytes of a response or a WebSocket that is being closed. */
+const CLOSE_TIMEOUT_MS = 500;
+
+type OnOpen = (socket: AcceptedSocket) => SocketEvents;
+
+interface OpenConnection {
+  readonly remoteAddress: string;
+  /** Requests that are being answered. A WebSocket is one that never ends. */
+  requests: number;
+  idleTimer: ReturnType<typeof setTimeout> | undefined;
+}
+
+/** Serves an application. Its connections have their own bound, so they cannot crowd out nodes. */
+export class WebApplication {
+  readonly #application: HttpApplication;
+  readonly #bound: PendingConnections;
+  readonly #connections = new Map<Duplex, OpenConnection>();
+  #upgrades: Promise<UpgradeServer> | undefined = undefined;
+  #isClosed = false;
+
+  constructor(application: HttpApplication) {
+    this.#application = application;
+    this.#bound = new PendingConnections(application.maxConnections);
+  }
+
+  /** Whether a request is for the application. */
+  serves({ url = "/" }: IncomingMessage): boolean {
+    return this.#application.serves(url.split("?", 1)[0] ?? url);
+  }
+
+  /** Answers a request, and then waits for the next one. */
+  answer(incoming: IncomingMessage, outgoing: ServerResponse): void {
+    const { socket } = incoming;
+    const connection = this.#begin(incoming);
+    outgoing.once("finish", () => {
+      if (--connection.requests > 0 || socket.destroyed) return;
+      if (this.#isClosed) return void socket.end();
+      connection.idleTimer = setTimeout(() => socket.destroy(), this.#application.idleTimeoutMs);
+    });
+    void exchange(this.#application, incoming, outgoing, connection.remoteAddress);
+  }
+
+  /** Answers a request for a WebSocket. Never rejects. */
+  async upgrade(incoming: IncomingMessage, socket: Duplex, head: Uint8Array): Promise<void> {
+    const { remoteAddress } = this.#begin(incoming);
+    const request = toRequest(incoming, null);
+    if (request === undefined) return refuse(socket, "400 Bad Request");
+    const accepted: OnOpen[] = [];
+    const acceptWebSocket = (onOpen: OnOpen) => (accepted.push(onOpen), new Response());
+    try {
+      const response = await this.#application.fetch(request, { remoteAddress, acceptWebSocket });
+      const [onOpen] = accepted;
+      if (onOpen === undefined) return await answerOnSocket(socket, response);
+      const server = await (this.#upgrades ??= makeUpgradeServer());
+      server.handleUpgrade(incoming, socket, head, (upgraded) => open(upgraded, onOpen));
+    } catch (error) {
+      this.#application.onError(error);
+      refuse(socket, "500 Internal Server Error");
+    }
+  }
+
+  /** Closes all connections. Responses that are being written get a moment to end. */
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    const closed = [...this.#connections].map(([socket, { requests }]) => {
+      if (requests === 0) socket.destroy();
+      return new Promise((resolve) => socket.once("close", resolve));
+    });
+    if (await endsWithin(systemClock, Promise.all(closed), CLOSE_TIMEOUT_MS)) return;
+    for (const socket of this.#connections.keys()) socket.destroy();
+  }
+
+  #begin({ socket }: IncomingMessage): OpenConnection {
+    const connection = this.#connections.get(socket) ??
+      this.#add(socket, `${socket.remoteAddress}:${socket.remotePort}`);
+    clearTimeout(connection.idleTimer);
+    connection.requests++;
+    return connection;
+  }
+
+  #add(socket: Duplex, remoteAddress: string): OpenConnection {
+    const connection: OpenConnection = { remoteAddress, requests: 0, idleTimer: undefined };
+    const remove = this.#bound.add(remoteAddress, () => socket.destroy());
+    this.#connections.set(socket, connection);
+    socket.setMaxListeners(0); // each pipelined request listens
+    socket.once("close", () => {
+      remove();
+      clearTimeout(connection.idleTimer);
+      this.#connections.delete(socket);
+    });
+    return connection;
+  }
+}
+
+function open(socket: WebSocketLike, onOpen: OnOpen): void {
+  let timer: ReturnType<typeof setTimeout> | undefined;
+  let isOpen = true;
+  const events = onOpen({
+    get bufferedBytes() {
+      return socket.bufferedAmount;
+    },
+    send: (bytes) => socket.send(bytes, () => {}), // "close" reports a failure
+    close() {
+      if (!isOpen) return;
+      timer ??= setTimeout(() => socket.terminate(), CLOSE_TIMEOUT_MS);
+      socket.close(1000);
+    },
+  });
+  socket.on("message", (bytes) => events.onBytes(bytes));
+  socket.on("error", () => socket.terminate());
+  socket.on("close", () => {
+    isOpen = false;
+    clearTimeout(timer);
+    events.onClose();
+  });
+}

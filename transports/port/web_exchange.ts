@@ -1,0 +1,125 @@
+/**
+ * One request to the application of a node and its response, both streamed with backpressure.
+ *
+ * @module
+ */
+
+import type { IncomingMessage, ServerResponse } from "node:http";
+import type { HttpApplication } from "../../lib/http_handler.ts";
+import { toRequest } from "./http.ts";
+
+/** A response yields to the event loop this often, even if its client takes all bytes at once. */
+const CHUNKS_PER_TURN = 64;
+
+/** Answers a request with the application. Never rejects. */
+export async function exchange(
+  application: HttpApplication,
+  incoming: IncomingMessage,
+  outgoing: ServerResponse,
+  remoteAddress: string,
+): Promise<void> {
+  const left = new AbortController();
+  const { socket } = incoming;
+  const onClose = () => left.abort();
+  socket.once("close", onClose);
+  try {
+    const body = hasBody(incoming) ? bodyOf(incoming, application.idleTimeoutMs) : null;
+    const request = toRequest(incoming, body, left.signal);
+    if (request === undefined) return void outgoing.writeHead(400).end();
+    const response = await application.fetch(request, { remoteAddress });
+    // The request is passed on to keep it alive: on Node, the signal of a collected one never aborts.
+    await respond(response, outgoing, request);
+  } catch (error) {
+    if (!left.signal.aborted) application.onError(error);
+    if (outgoing.headersSent) socket.destroy();
+    else outgoing.writeHead(500).end();
+  } finally {
+    socket.off("close", onClose);
+    // Discards an unread body. Closing instead could reset the connection before the answer is read.
+    incoming.removeAllListeners("data").resume();
+  }
+}
+
+function hasBody({ headers }: IncomingMessage): boolean {
+  return headers["transfer-encoding"] !== undefined || Number(headers["content-length"]) > 0;
+}
+
+function bodyOf(incoming: IncomingMessage, idleTimeoutMs: number): ReadableStream<Uint8Array> {
+  const { socket } = incoming;
+  let timer: ReturnType<typeof setTimeout> | undefined;
+  let stop: () => void;
+  return new ReadableStream<Uint8Array>({
+    start(controller) {
+      const onData = (bytes: Uint8Array) => {
+        clearTimeout(timer);
+        incoming.pause();
+        controller.enqueue(new Uint8Array(bytes));
+      };
+      const onEnd = () => (stop(), controller.close());
+      const onClose = () => {
+        stop();
+        controller.error(new DOMException("The client has left", "AbortError"));
+      };
+      stop = () => {
+        clearTimeout(timer);
+        incoming.off("data", onData).off("end", onEnd);
+        socket.off("close", onClose);
+      };
+      incoming.pause().on("data", onData).on("end", onEnd).on("error", () => {}); // "close" follows
+      socket.on("close", onClose);
+    },
+    pull() {
+      clearTimeout(timer);
+      timer = setTimeout(() => socket.destroy(), idleTimeoutMs);
+      incoming.resume();
+    },
+    cancel: () => stop(),
+  }, { highWaterMark: 0 });
+}
+
+async function respond(
+  response: Response,
+  outgoing: ServerResponse,
+  request: Request,
+): Promise<void> {
+  outgoing.statusCode = response.status;
+  response.headers.forEach((value, name) => outgoing.appendHeader(name, value));
+  const reader = response.body?.getReader();
+  const cancel = () => void reader?.cancel().catch(() => {}); // nobody is left to tell
+  // The head leaves with the first chunk, unless that takes a while.
+  const head = setImmediate(() => outgoing.headersSent || outgoing.flushHeaders());
+  request.signal.addEventListener("abort", cancel);
+  try {
+    if (request.method === "HEAD" || request.signal.aborted) cancel();
+    else if (reader !== undefined) await copy(reader, outgoing, request.signal);
+    outgoing.end();
+  } finally {
+    clearImmediate(head);
+    request.signal.removeEventListener("abort", cancel);
+  }
+}
+
+async function copy(
+  reader: ReadableStreamDefaultReader<Uint8Array>,
+  outgoing: ServerResponse,
+  signal: AbortSignal,
+): Promise<void> {
+  for (let count = 1;; count++) {
+    const { done, value } = await reader.read();
+    if (done || signal.aborted) return;
+    if (!outgoing.write(value)) await drained(outgoing, signal);
+    if (count % CHUNKS_PER_TURN === 0) await new Promise((resolve) => setImmediate(resolve));
+  }
+}
+
+function drained(outgoing: ServerResponse, signal: AbortSignal): Promise<void> {
+  return new Promise((resolve) => {
+    const end = () => {
+      outgoing.off("drain", end);
+      signal.removeEventListener("abort", end);
+      resolve();
+    };
+    outgoing.on("drain", end);
+    signal.addEventListener("abort", end);
+  });
+}
