@@ -84,6 +84,8 @@ export class GossipView extends ViewTables implements ClusterView {
     this.#checkPredecessors(peer.nodeId, isDialler, now);
     const isFirst = this.#newUntil === Infinity;
     if (isFirst) this.#newUntil = now + this.#settings.probeIntervalMs;
+    // The handshake may have changed the address of this node, when there was nobody to tell.
+    if (isFirst && this.self.incarnation > 0) this.broadcast({ kind: "member", member: this.self });
     const isAsked = this.fullComparisons.isOpen(peer.nodeId);
     if (isAsked) this.fullComparisons.giveUp(peer.nodeId); // the rest went to an older link
     if (isAsked || isFirst && isDialler) this.#askAll(peer.nodeId, now);

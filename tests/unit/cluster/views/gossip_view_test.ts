@@ -195,6 +195,13 @@ test("a new node at the address of a member: the old one is dead", () => {
   assert.deepEqual(view.takeGone(), [member(2, "dead")]);
 });
 
+test("an address that a node learns in its first handshake is sent with its first message", () => {
+  const view = viewOf(1);
+  view.updateSelf({ addr: "10.0.0.1:7000" });
+  view.linkUp(member(2), true, 0);
+  assert.ok(sent(view, "sync")[0]?.members?.some(({ addr }) => addr === "10.0.0.1:7000"));
+});
+
 test("each update is sent a limited number of times, then gossip ends", () => {
   const view = viewAmong(5);
   view.takeOutgoing();
