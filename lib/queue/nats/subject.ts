@@ -80,6 +80,7 @@ export class NatsSubject {
         return (isAgain ? await this.#outcomeOf(entry) : undefined) ??
           await this.#send(entry, bytes);
       } catch (error) {
+        if (!isAgain && isOvertaken(error)) continue; // the server answers, so ask it why, even late
         const isUnsure = isOvertaken(error) || isUnreachable(error);
         if (!isUnsure || clock.now() >= deadline) throw error;
         if (isUnreachable(error)) await sleep(clock, RETRY_MS);
