@@ -60,7 +60,9 @@ class Opener implements AsyncDisposable {
 
 /** Makes bytes that are different for each seed. */
 export function bytesOf(seed: number, length = 20): Uint8Array {
-  return Uint8Array.from({ length }, (_, index) => (index * 31 + seed) & 0xff);
+  const bytes = new Uint8Array(length);
+  for (let index = 0; index < length; index++) bytes[index] = index * 31 + seed;
+  return bytes;
 }
 
 /**

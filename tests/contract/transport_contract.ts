@@ -99,7 +99,9 @@ class Network implements AsyncDisposable {
 }
 
 function pattern(length: number, seed: number): Uint8Array {
-  return Uint8Array.from({ length }, (_, index) => (index * 31 + seed) & 0xff);
+  const bytes = new Uint8Array(length);
+  for (let index = 0; index < length; index++) bytes[index] = index * 31 + seed;
+  return bytes;
 }
 
 /**

@@ -1,11 +1,13 @@
 /** One proxy, one suite: what is done with actors ends the same over every distance. */
 
 import assert from "node:assert/strict";
-import { test } from "../harness.ts";
+import { runtime, test } from "../harness.ts";
+import { isLong } from "../test_length.ts";
 import { otherRuntime } from "../other_runtime.ts";
 import { behave, CASES, mistakesIn } from "./behaviour.ts";
 import { DIFFERENCES } from "./differences.ts";
-import { distancesTo, IN_ISOLATE, SAME_RUNTIME } from "./distances.ts";
+import { distancesTo, IN_ISOLATE, NEAR, SAME_RUNTIME } from "./distances.ts";
+import { LINKS } from "./node_options.ts";
 import { shown } from "./outcome.ts";
 import type { Case, Distance } from "./scene.ts";
 
@@ -19,7 +21,7 @@ async function check(distance: Distance, cases: readonly Case[] = CASES): Promis
 
 for (const one of CASES) test(one.name, () => check(IN_ISOLATE, [one]));
 
-for (const distance of SAME_RUNTIME.filter((one) => one !== IN_ISOLATE)) {
+for (const distance of NEAR.filter((one) => one !== IN_ISOLATE)) {
   test(`${distance.name}: every case ends as in one isolate`, () => check(distance), {
     timeoutMs: TIMEOUT_MS,
   });
@@ -31,6 +33,15 @@ for (const distance of distancesTo(otherRuntime)) {
     () => check(distance),
     { timeoutMs: TIMEOUT_MS },
   );
+}
+
+// Above, each runtime is both ends of every link with all cases. So between two processes of one
+// runtime, the short form divides the cases among the links.
+for (const [share, distance] of distancesTo(runtime).entries()) {
+  const cases = CASES.filter((_, index) => isLong || index % LINKS.length === share);
+  test(`${distance.name}: cases end as in one isolate`, () => check(distance, cases), {
+    timeoutMs: TIMEOUT_MS,
+  });
 }
 
 test("the names of cases are all different", () => {

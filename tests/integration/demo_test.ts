@@ -6,7 +6,7 @@ import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { runtimeCommand } from "../../lib/testing/processes/child_process.ts";
-import { test } from "../harness.ts";
+import { mixedTest } from "../harness.ts";
 import { temporaryFolder } from "../temporary_folder.ts";
 
 const DEMO = fileURLToPath(new URL("../../examples/demo/main.ts", import.meta.url));
@@ -25,18 +25,21 @@ async function demo(...args: string[]): Promise<{ code: number | null; output: s
   });
 }
 
-test("demo: a process is killed half way, and the picture is that of one process", async () => {
-  await using folder = await temporaryFolder();
-  const out = join(folder.path, "picture.png");
-  const { code, output } = await demo("--out", out, "--width", "800");
-  assert.equal(code, 0, output);
-  assert.match(output, /kill -9 node 2 \(bun\)/);
-  assert.match(output, /cluster: [\d.]+ s, one process: [\d.]+ s, same picture/);
-  const png = await readFile(out);
-  assert.deepEqual([png.toString("latin1", 1, 4), png.readUInt32BE(16)], ["PNG", 800]);
-});
+mixedTest(
+  "demo: a process is killed half way, and the picture is that of one process",
+  async () => {
+    await using folder = await temporaryFolder();
+    const out = join(folder.path, "picture.png");
+    const { code, output } = await demo("--out", out, "--width", "800");
+    assert.equal(code, 0, output);
+    assert.match(output, /kill -9 node 2 \(bun\)/);
+    assert.match(output, /cluster: [\d.]+ s, one process: [\d.]+ s, same picture/);
+    const png = await readFile(out);
+    assert.deepEqual([png.toString("latin1", 1, 4), png.readUInt32BE(16)], ["PNG", 800]);
+  },
+);
 
-test("demo: --no-kill lets all processes live", async () => {
+mixedTest("demo: --no-kill lets all processes live", async () => {
   await using folder = await temporaryFolder();
   const out = join(folder.path, "picture.png");
   const { code, output } = await demo("--out", out, "--width", "100", "--no-kill");
@@ -44,7 +47,7 @@ test("demo: --no-kill lets all processes live", async () => {
   assert.doesNotMatch(output, /kill -9|is lost/);
 });
 
-test("demo: an unknown flag and an impossible width are told", async () => {
+mixedTest("demo: an unknown flag and an impossible width are told", async () => {
   for (const args of [["--no-such-flag"], ["--width", "wide"]]) {
     const { code, output } = await demo(...args);
     assert.equal(code, 2, output);

@@ -1,6 +1,7 @@
 /** The link of two nodes: order, large messages, credit, limits, crossing dials. */
 
 import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
 import * as pul from "../../mod.ts";
 import { bytesOnly, reusing } from "../byte_transport.ts";
 import { eventually, test } from "../harness.ts";
@@ -93,7 +94,7 @@ for (const transport of [undefined, pul.tcp(), pul.websocket()]) {
       const answers = await Promise.all(calls) as Uint8Array[];
       answers.forEach((answer, seed) => {
         assert.equal(answer.length, bytes.length);
-        assert.ok(answer.every((byte) => byte === seed), `buffer ${seed} was mixed up`);
+        assert.ok(Buffer.alloc(bytes.length, seed).equals(answer), `buffer ${seed} was mixed up`);
       });
     }
   });

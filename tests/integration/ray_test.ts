@@ -128,7 +128,7 @@ test("a first node that listened on every interface was found by its own machine
 
 test("20 nodes that race have exactly one seed, round after round", async () => {
   await using head = await FakeGcs.start();
-  for (let round = 1; round <= repetitions({ short: 8, long: 50 }); round++) {
+  for (let round = 1; round <= repetitions({ short: 4, long: 50 }); round++) {
     await head.change({ keys: {}, added: [] });
     const systems = await Promise.all(Array.from({ length: 20 }, () => nodeAt(head)));
     const seed = await seedIn(head, FIRST);

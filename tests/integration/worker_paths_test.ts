@@ -10,8 +10,7 @@ const BLOCKED_MS = 1_500;
 
 /** Keeps this thread from doing anything at all. */
 function block(forMs: number): void {
-  const end = performance.now() + forMs;
-  while (performance.now() < end);
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, forMs);
 }
 
 test("worker paths: calls between workers do not pass the main thread", async () => {
@@ -27,7 +26,7 @@ test("worker paths: calls between workers do not pass the main thread", async ()
       (await actor.where!() as { thread: string }).thread;
     const ends = [await thread(to.$any()), await from.callOther(to.$any(), "where")];
     assert.equal((ends[1] as { thread: string }).thread, ends[0]);
-    const timing = from.timed(to.$any(), 200); // the channel is there by now
+    const timing = from.timed(to.$any(), 20); // the channel is there by now
     await new Promise((resolve) => setTimeout(resolve, 1)); // the call leaves
     block(BLOCKED_MS);
     assert.ok(await timing < BLOCKED_MS * 0.8, "the calls waited for the main thread");

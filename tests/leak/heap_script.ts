@@ -10,7 +10,9 @@ import * as pul from "../../mod.ts";
 import { collect } from "../collector.ts";
 import { repetitions } from "../test_length.ts";
 
-const CALLS = repetitions({ short: 200_000, long: 1_000_000 });
+const CALLS = 1_000_000;
+/** For the kinds that make errors, which cost much more time. */
+const SLOW_CALLS = repetitions({ short: 200_000, long: 1_000_000 });
 const ROUNDS = 10;
 const IN_FLIGHT = 1_000;
 
@@ -49,17 +51,20 @@ const kinds: Readonly<Record<string, (n: number) => Promise<unknown>>> = {
 
 const slopes: Record<string, number> = {};
 for (const [kind, call] of Object.entries(kinds)) {
-  await round(call); // what is compiled and kept for good does not count
+  const calls = kind === "local ask" || kind === "local tell" ? CALLS : SLOW_CALLS;
+  await round(call, calls / ROUNDS); // what is compiled and kept for good does not count
   const before = heapBytes();
-  for (let index = 0; index < ROUNDS; index++) await round(call);
-  slopes[kind] = (heapBytes() - before) / CALLS;
+  for (let index = 0; index < ROUNDS; index++) await round(call, calls / ROUNDS);
+  slopes[kind] = (heapBytes() - before) / calls;
 }
 console.log(JSON.stringify(slopes));
 await two.shutdown();
 await one.shutdown();
+// On a busy machine, Deno 2.9.6 can crash in a background thread of V8 if this script ends by itself.
+process.exit(0);
 
-async function round(call: (n: number) => Promise<unknown>): Promise<void> {
-  for (let sent = 0; sent < CALLS / ROUNDS; sent += IN_FLIGHT) {
+async function round(call: (n: number) => Promise<unknown>, calls: number): Promise<void> {
+  for (let sent = 0; sent < calls; sent += IN_FLIGHT) {
     await Promise.all(Array.from({ length: IN_FLIGHT }, (_, n) => call(n)));
   }
 }

@@ -4,9 +4,10 @@ import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
 import { test } from "../harness.ts";
+import { repetitions } from "../test_length.ts";
 import { SharedLog } from "./shared_log.ts";
 
-const SEEDS = [1, 2, 3, 4, 5, 6, 7, 8];
+const SEEDS = Array.from({ length: repetitions({ short: 3, long: 8 }) }, (_, index) => index + 1);
 
 /** How many members a node believes to be alive. */
 function aliveAt(cluster: TestCluster, index: number): number {

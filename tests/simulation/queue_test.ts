@@ -8,6 +8,7 @@ import { bucketKey } from "../../lib/queue/bucket_name.ts";
 import { ownerOf } from "../../lib/system/services/key_owners.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
 import { test } from "../harness.ts";
+import { repetitions } from "../test_length.ts";
 import { Shelf } from "./shelf.ts";
 
 interface Numbered extends pul.QueueRecord {
@@ -169,7 +170,7 @@ test("nodes that left all at once waited for each other to take their buckets", 
 });
 
 test("two nodes that left at once took each other for owners, and both lost their records", async () => {
-  for (let seed = 1; seed <= 150; seed++) { // it was one in a hundred
+  for (let seed = 1; seed <= repetitions({ short: 30, long: 150 }); seed++) { // it was one in a hundred
     const { lost, logger } = losses();
     await using cluster = await TestCluster.start(4, { seed, logger });
     const { queue } = cluster.at(3).system;

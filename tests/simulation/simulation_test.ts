@@ -3,7 +3,7 @@ import process from "node:process";
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import { fileURLToPath } from "node:url";
-import { test } from "../harness.ts";
+import { mixedTest, test } from "../harness.ts";
 import { repetitions } from "../test_length.ts";
 import { otherRuntime, startScript } from "../other_runtime.ts";
 import { Belongings } from "./belongings.ts";
@@ -37,7 +37,7 @@ test("the scenarios have names of their own, and promise something", () => {
 
 const REPEATED = ["black hole", "kills and retries", "join during a partition", "rolling upgrade"];
 
-test(`two runs of one seed are the same, on ${otherRuntime} too, byte for byte`, async () => {
+mixedTest(`two runs of one seed are the same, on ${otherRuntime} too, byte for byte`, async () => {
   for (const seed of [3, 8]) {
     for (const name of REPEATED) {
       await using child = await startScript(otherRuntime, script, [String(seed), name]);

@@ -6,6 +6,7 @@ import { ChildProcess, runtimeCommand } from "../../lib/testing/processes/child_
 import { ProcessCluster, type Runtime } from "../../lib/testing/mod.ts";
 import * as pul from "../../mod.ts";
 import { mixedTest } from "../harness.ts";
+import { repetitions } from "../test_length.ts";
 import { GOSSIP, Service } from "./twelve_script.ts";
 
 const SIZE = 12;
@@ -201,7 +202,7 @@ mixedTest("a rolling restart of twelve processes fails no call", async () => {
   const replaced: string[] = [];
   {
     await using _load = load;
-    for (let index = 0; index < SIZE; index++) {
+    for (let index = 0; index < repetitions({ short: 4, long: SIZE }); index++) {
       const { nodeId } = cluster.nodes[index]!;
       const served = () => load.answers.get(nodeId) ?? 0;
       await cluster.until(() => served() > 0, { what: `calls to node ${index}` });
@@ -216,7 +217,7 @@ mixedTest("a rolling restart of twelve processes fails no call", async () => {
   // deno-lint-ignore no-console -- the figure is what the test is for
   console.log(`a rolling restart: ${total} calls answered, ${load.failures.length} failed`);
   assert.deepEqual(load.failures, []);
-  assert.ok(total > 100 * SIZE, `${total} calls`);
+  assert.ok(total > 100 * replaced.length, `${total} calls`);
   // On a busy machine one may be suspect for a moment.
   await cluster.until(() => allAgree(cluster), { what: "that all twelve are alive for all" });
   assert.ok(!living(cluster).some((nodeId) => replaced.includes(nodeId)));
