@@ -76,7 +76,8 @@ export async function outputOf([program = "", ...args]: readonly string[]): Prom
 
 /** The arguments of the runtime in front of the file to run. */
 function runArgs(): readonly string[] {
-  return "bun" in process.versions ? ["run"] : ["run", "-A"];
+  if ("deno" in process.versions) return ["run", "-A"];
+  return "bun" in process.versions ? ["run"] : [];
 }
 
 async function end(child: ChildProcess): Promise<void> {

@@ -78,7 +78,7 @@ export class PendingConnections {
 }
 
 /** The part of an address that all connections of one origin share. */
-function originOf(remoteAddress: string): string {
+export function originOf(remoteAddress: string): string {
   const colon = remoteAddress.lastIndexOf(":");
   const host = (colon < 0 ? remoteAddress : remoteAddress.slice(0, colon)).replace(/^\[|\]$/g, "");
   if (!host.includes(":") || host.includes(".")) return host; // IPv4, also when mapped into IPv6

@@ -33,6 +33,14 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
   "lib/queue": ["lib", "lib/world", "lib/system"],
   "lib/topic": ["lib", "lib/world", "lib/system"],
   "lib/bootstrap": ["lib", "lib/world", "lib/system"],
+  "lib/client": [
+    "lib",
+    "lib/world",
+    "lib/wire",
+    "lib/actor/reply_stream.ts",
+    "lib/actor/classes/proxy.ts",
+  ],
+  "lib/gateway": ["lib", "lib/world", "lib/actor", "lib/system", "lib/http", "lib/client"],
   "lib/http": ["lib", "lib/world", "lib/actor", "lib/system"],
   "lib/testing": [
     ...["lib", "lib/world", "lib/actor", "lib/wire", "lib/link", "lib/cluster", "lib/worker"],
@@ -82,6 +90,10 @@ const INNER_ROOMS: Readonly<Record<string, readonly string[]>> = {
   "lib/bootstrap/election": [],
   "lib/bootstrap/ray": ["lib/bootstrap/election"],
   "lib/bootstrap/torchrun": ["lib/bootstrap/election"],
+  "lib/client/protocol": [],
+  "lib/gateway/calls": [],
+  "lib/gateway/plain": ["lib/gateway/calls"],
+  "lib/gateway/connections": ["lib/gateway/calls"],
   "lib/testing/history": [],
   "lib/testing/time": [],
   "lib/testing/network": ["lib/testing/time"],
@@ -163,7 +175,7 @@ const FILE_NAME = /^_?[a-z0-9]+(?:_[a-z0-9]+)*\.ts$/;
 const FOLDER_NAME = /^[a-z0-9]+(?:_[a-z0-9]+)*$/;
 const VAGUE_NAMES = ["src", "util", "utils", "helper", "helpers", "common", "core", "shared"];
 const BANNED_FILES = ["types.ts", "constants.ts", "index.ts"];
-const BARRELS = ["mod.ts", "lib/testing/mod.ts"];
+const BARRELS = ["mod.ts", "lib/client/mod.ts", "lib/gateway/mod.ts", "lib/testing/mod.ts"];
 
 /** Imports go down only, as in the tables of rooms. */
 export const rooms: Rule = (file) => {

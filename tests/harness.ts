@@ -48,7 +48,11 @@ interface BunTest {
 const DEFAULT_TIMEOUT_MS = 180_000;
 const POLL_MS = 5;
 
-const runner: Runner = runtime === "bun" ? await bunRunner() : denoRunner();
+const runner: Runner = runtime === "bun"
+  ? await bunRunner()
+  : "Deno" in globalThis
+  ? denoRunner()
+  : await nodeRunner();
 
 /**
  * Registers a test.
@@ -128,6 +132,15 @@ function denoRunner(): Runner {
   return {
     test: (name, fn, timeout) => Deno.test({ name, fn, timeout, ...sanitizers }),
     skip: (name) => Deno.test({ name, fn() {}, ignore: true }),
+  };
+}
+
+/** Only for the files of `deno task test:node`, which do not read {@link runtime}. */
+async function nodeRunner(): Promise<Runner> {
+  const { test } = await import("node:test");
+  return {
+    test: (name, fn, timeout) => void test(name, { timeout }, fn),
+    skip: (name) => void test.skip(name),
   };
 }
 

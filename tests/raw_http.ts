@@ -41,8 +41,10 @@ export function head(methodAndPath: string, ...headers: string[]): string {
 }
 
 /** Waits until a count is above 0 and has stopped growing, and returns it. */
-export async function settled(count: () => number): Promise<number> {
+export async function settled(count: () => number | Promise<number>): Promise<number> {
   const seen: number[] = [];
-  await eventually(() => seen.push(count()) && count() > 0 && seen.at(-12) === count());
-  return count();
+  await eventually(async () =>
+    seen.unshift(await count()) && seen[0] !== 0 && seen[0] === seen[11]
+  );
+  return await count();
 }

@@ -68,6 +68,7 @@ export class HttpApp {
   readonly #options: AppOptions;
   readonly #formatError: (error: HttpError) => string;
   readonly #allowsOrigin: (origin: string) => boolean;
+  readonly #reported = new WeakSet<HttpError>();
   readonly #paths = new Set<string>();
 
   /**
@@ -114,7 +115,9 @@ export class HttpApp {
 
   /** Returns what the client is told about an error, and logs a failure that it is not told. */
   report(thrown: unknown, system: ActorSystem | undefined): HttpError {
+    if (thrown instanceof HttpError && this.#reported.has(thrown)) return thrown;
     const error = toHttpError(thrown);
+    this.#reported.add(error);
     const hasClientLeft = thrown instanceof DOMException && thrown.name === "AbortError";
     if (error.status === 500 && error.cause !== undefined && !hasClientLeft && system) {
       resourcesOf(system).logger.warn("the request of a client failed", { error: error.cause });

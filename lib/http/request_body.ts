@@ -56,8 +56,23 @@ export function parseJson(json: Uint8Array | string): unknown {
  *
  * @throws {HttpError} 400, 408 or 413.
  */
-export function readBytes(request: Request, limits: BodyLimits, clock: Clock): Promise<Uint8Array> {
-  return inTime(readAll(request, limits.maxBodyBytes), limits.bodyTimeoutMs, clock);
+export async function readBytes(
+  request: Request,
+  limits: BodyLimits,
+  clock: Clock,
+): Promise<Uint8Array> {
+  const { maxBodyBytes, bodyTimeoutMs } = limits;
+  if (Number(request.headers.get("content-length")) > maxBodyBytes) {
+    throw overLimit(413, "maxBodyBytes", maxBodyBytes);
+  }
+  const reader = request.body?.getReader();
+  if (reader === undefined) return new Uint8Array();
+  try {
+    return await inTime(readAll(reader, maxBodyBytes), bodyTimeoutMs, clock);
+  } catch (error) {
+    reader.cancel().catch(() => {}); // the body may have failed by itself
+    throw error;
+  }
 }
 
 /**
@@ -84,23 +99,21 @@ export function tooSlow(timeoutMs: number): HttpError {
   return new HttpError(408, "timeout", message);
 }
 
-async function readAll(request: Request, maxBytes: number): Promise<Uint8Array> {
-  const check = (length: number) => {
-    if (length > maxBytes) throw overLimit(413, "maxBodyBytes", maxBytes);
-  };
-  const declared = Number(request.headers.get("content-length"));
-  check(declared);
-  // The server enforces a declared length, and reads such a body much faster than a stream does.
-  if (declared > 0 && !request.headers.has("transfer-encoding")) {
-    const bytes = new Uint8Array(await request.arrayBuffer());
-    check(bytes.length);
-    return bytes;
-  }
-  const chunks: Uint8Array<ArrayBuffer>[] = [];
+async function readAll(
+  reader: ReadableStreamDefaultReader<Uint8Array>,
+  maxBytes: number,
+): Promise<Uint8Array> {
+  let bytes: Uint8Array = new Uint8Array();
   let length = 0;
-  for await (const chunk of request.body ?? []) {
-    check(length += chunk.length);
-    chunks.push(chunk);
+  for (let next; !(next = await reader.read()).done; length += next.value.length) {
+    const end = length + next.value.length;
+    if (end > maxBytes) throw overLimit(413, "maxBodyBytes", maxBytes);
+    if (end > bytes.length) {
+      const larger = new Uint8Array(Math.max(end, 2 * length));
+      larger.set(bytes);
+      bytes = larger;
+    }
+    bytes.set(next.value, length);
   }
-  return new Uint8Array(await new Blob(chunks).arrayBuffer());
+  return bytes.subarray(0, length);
 }

@@ -1,0 +1,191 @@
+/**
+ * One call of a client, from the wait for a connection to the end of its stream.
+ *
+ * @module
+ */
+
+import { AbortableSource, ReplyStream } from "../actor/reply_stream.ts";
+import { PulsingTimeoutError } from "../errors.ts";
+import type { Clock, Timer } from "../world/clock.ts";
+import { errorOf, tooLarge } from "./client_error.ts";
+import type { ClientCallOptions } from "./client_options.ts";
+import type { Connection, Exchange } from "./connection.ts";
+import { type CallBody, type CallKind, type Failure, Frame } from "./protocol/frames.ts";
+import { ItemReceiver, WINDOW_BYTES } from "./protocol/item_flow.ts";
+import { decode, encode } from "./protocol/values.ts";
+import { Upload } from "./upload.ts";
+
+/** What is called. */
+export type CallTarget = readonly [kind: CallKind, name: string, method: string];
+
+/** What a call needs of its client. */
+export interface CallHost {
+  readonly clock: Clock;
+  nextId(): number;
+  /** Has {@link Call.send} called when there is a connection with room. */
+  enqueue(call: Call): void;
+  /** A call has left the connection room for another one. */
+  dispatch(): void;
+  onEnd(call: Call): void;
+}
+
+const NO_BYTES = new Uint8Array();
+
+/** A call. It is sent a second time only to resume its stream, or if a gateway did not begin it. */
+export class Call implements Exchange {
+  /** Settles with the result, or with the open stream. */
+  readonly reply: Promise<unknown>;
+  readonly #host: CallHost;
+  readonly #id: number;
+  readonly #target: CallTarget;
+  readonly #options: ClientCallOptions;
+  readonly #start: number;
+  readonly #answer = Promise.withResolvers<unknown>();
+  readonly #uploads: Upload[] = [];
+  readonly #onAbort = () => this.abort(this.#options.signal?.reason);
+  #args: Uint8Array = NO_BYTES;
+  #timer: Timer | undefined = undefined;
+  #connection: Connection | undefined = undefined;
+  #items: ItemReceiver | undefined = undefined;
+  #streamId: unknown = undefined;
+
+  constructor(host: CallHost, target: CallTarget, args: unknown[], options: ClientCallOptions) {
+    this.reply = this.#answer.promise;
+    this.#host = host;
+    this.#id = host.nextId();
+    this.#target = target;
+    this.#options = options;
+    this.#start = host.clock.now();
+    try {
+      this.#args = encode(args, (stream) => this.#addUpload(stream));
+      this.#watchOptions();
+      host.enqueue(this);
+    } catch (error) {
+      this.#fail(error);
+    }
+  }
+
+  /** Sends the call, or asks for the rest of its stream. */
+  send(connection: Connection): void {
+    const { timeoutMs, traceparent } = this.#options;
+    const lastItemId = this.#items && `${this.#streamId}:${this.#items.count}`;
+    const leftMs = timeoutMs === undefined || lastItemId
+      ? undefined
+      : Math.max(0, timeoutMs - this.#elapsedMs);
+    const body = encode(
+      [...this.#target, this.#args, leftMs, traceparent, lastItemId] satisfies CallBody,
+    );
+    const { maxBodyBytes } = connection.limits;
+    if (body.length > maxBodyBytes) return this.#fail(tooLarge(body.length, maxBodyBytes));
+    this.#connection = connection;
+    connection.add(this.#id, this);
+    connection.unanswered.add(this.#id);
+    connection.send(Frame.call, this.#id, body);
+    this.#items?.resume();
+    for (const upload of this.#uploads) upload.attach(connection, (error) => this.abort(error));
+  }
+
+  /** Ends the call on both sides. Its promise or its stream fails with the reason. */
+  abort(reason: unknown): void {
+    this.#sendCancel();
+    this.#fail(reason);
+  }
+
+  onFrame(kind: number, body: Uint8Array): void {
+    if (kind === Frame.item) this.#items?.push(body);
+    else if (kind === Frame.open) this.#onOpen(decode(body));
+    else if (kind === Frame.failure) this.#onFailure(decode(body) as Failure); // by the protocol
+    else if (kind === Frame.reply) this.#onReply(body);
+    else if (kind === Frame.end) {
+      if (this.#streamId) this.#sendCancel(); // the gateway need not keep its items any more
+      this.#items?.end();
+      this.#end();
+    }
+  }
+
+  onLost(error: unknown): void {
+    if (this.#streamId) this.#sendAgain();
+    else this.#fail(error);
+  }
+
+  get #elapsedMs(): number {
+    return this.#host.clock.now() - this.#start;
+  }
+
+  #addUpload(stream: object): number {
+    const id = this.#host.nextId();
+    this.#uploads.push(new Upload(id, stream));
+    return id;
+  }
+
+  #watchOptions(): void {
+    const { signal, timeoutMs } = this.#options;
+    signal?.throwIfAborted();
+    signal?.addEventListener("abort", this.#onAbort);
+    if (timeoutMs === undefined) return;
+    const [, actor, method] = this.#target;
+    const onTimeout = () => this.abort(new PulsingTimeoutError(method, timeoutMs, { actor }));
+    this.#timer = this.#host.clock.setTimer(onTimeout, timeoutMs);
+  }
+
+  #onReply(body: Uint8Array): void {
+    try {
+      this.#answer.resolve(decode(body));
+      this.#end();
+    } catch (error) {
+      this.#fail(error);
+    }
+  }
+
+  #onOpen(streamId: unknown): void {
+    this.#connection?.unanswered.delete(this.#id);
+    this.#host.dispatch();
+    if (this.#items) return; // it has resumed
+    this.#timer?.cancel();
+    this.#streamId = streamId;
+    this.#args = NO_BYTES;
+    this.#items = new ItemReceiver({
+      decode,
+      grant: (bytes) => this.#connection?.send(Frame.credit, this.#id, encode(bytes)),
+      cancel: () => this.abort(undefined),
+    }, WINDOW_BYTES);
+    const stream = new ReplyStream(this.#items);
+    const { signal } = this.#options;
+    this.#answer.resolve(signal ? new ReplyStream(new AbortableSource(stream, signal)) : stream);
+  }
+
+  #onFailure(failure: Failure): void {
+    const isNotBegun = failure.status === 503 && failure.kind === "shutdown" && !this.#items;
+    if (isNotBegun && this.#connection?.state === "leaving") this.#sendAgain();
+    else this.#fail(errorOf(failure, this.#target[2], this.#elapsedMs));
+  }
+
+  #sendAgain(): void {
+    for (const upload of this.#uploads) upload.detach();
+    this.#detach();
+    this.#host.enqueue(this);
+  }
+
+  #sendCancel(): void {
+    this.#connection?.send(Frame.cancel, this.#id, encode(this.#streamId));
+  }
+
+  #fail(error: unknown): void {
+    if (this.#items) this.#items.end({ error });
+    else this.#answer.reject(error);
+    this.#end();
+  }
+
+  #end(): void {
+    this.#timer?.cancel();
+    this.#options.signal?.removeEventListener("abort", this.#onAbort);
+    for (const upload of this.#uploads.splice(0)) upload.cancel();
+    this.#detach();
+    this.#host.onEnd(this);
+  }
+
+  #detach(): void {
+    this.#connection?.remove(this.#id);
+    this.#connection = undefined;
+  }
+}

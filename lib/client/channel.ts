@@ -1,0 +1,102 @@
+/**
+ * The two ways to carry bytes to a gateway and back.
+ *
+ * @module
+ */
+
+import { CONNECTION_HEADER, type FrameBatch, MAX_MESSAGE_BYTES } from "./protocol/frames.ts";
+
+/** Ordered bytes in both directions. */
+export interface Channel {
+  /** Whether the gateway has accepted the channel. */
+  readonly hasOpened: boolean;
+  /** Sends the frames of the outbox as soon as it can. */
+  flush(): void;
+  /** Resolves when flushed frames have left. Absent if `close` does not drop them. */
+  sent?(): Promise<void> | undefined;
+  /** Resolves when its resources are released. */
+  close(): Promise<void>;
+}
+
+/** The owner of a channel. */
+export interface ChannelHost {
+  readonly outbox: FrameBatch;
+  onBytes(bytes: Uint8Array): void;
+  /** The channel has ended, or could not be opened. May be called more than once. */
+  onClose(cause?: unknown): void;
+}
+
+/** Opens a channel. */
+export type OpenChannel = (url: string, host: ChannelHost, init: RequestInit) => Channel;
+
+/** One WebSocket. */
+export const webSocketChannel: OpenChannel = (url, host) => {
+  const socket = new WebSocket(url.replace(/^http/, "ws"));
+  const closed = new Promise<void>((resolve) => {
+    socket.onclose = socket.onerror = () => resolve(host.onClose());
+  });
+  const channel = {
+    hasOpened: false,
+    flush() {
+      if (socket.readyState !== WebSocket.OPEN) return;
+      for (const message of messagesOf(host.outbox)) socket.send(message);
+    },
+    close: () => (socket.close(), closed),
+  };
+  socket.binaryType = "arraybuffer";
+  socket.onmessage = ({ data }) => {
+    channel.hasOpened = true; // not before: some servers answer an upgrade and then drop it
+    host.onBytes(new Uint8Array(data));
+  };
+  socket.onopen = channel.flush;
+  return channel;
+};
+
+/** One long response for all that the gateway sends, and one `POST` at a time for the way there. */
+export const fetchChannel: OpenChannel = (url, host, init) => {
+  const closing = new AbortController();
+  const headers: Record<string, string> = {};
+  let sending: Promise<void> | undefined;
+  const post = async (body: Uint8Array<ArrayBuffer> | null) => {
+    const { signal } = closing;
+    const response = await fetch(url, { ...init, method: "POST", headers, body, signal });
+    if (response.ok) return response;
+    throw new Error(
+      `Cannot post to ${url}: ${response.status} ${(await response.text()).slice(0, 200)}`,
+    );
+  };
+  const receive = async () => {
+    const response = await post(null);
+    const reader = response.body?.getReader();
+    const id = response.headers.get(CONNECTION_HEADER);
+    if (!id || !reader) throw new Error(`Cannot use ${url}: it is not a gateway`);
+    headers[CONNECTION_HEADER] = id;
+    channel.hasOpened = true;
+    channel.flush();
+    for (let next; !(next = await reader.read()).done;) host.onBytes(next.value);
+  };
+  const send = async () => {
+    while (host.outbox.bytes > 0) for (const body of messagesOf(host.outbox)) await post(body);
+    sending = undefined;
+  };
+  const receiving = receive().then(host.onClose, host.onClose);
+  const channel = {
+    hasOpened: false,
+    flush() {
+      if (channel.hasOpened && host.outbox.bytes > 0) sending ??= send().catch(host.onClose);
+    },
+    sent: () => sending,
+    async close() {
+      closing.abort();
+      await Promise.all([receiving, sending]);
+    },
+  };
+  return channel;
+};
+
+function* messagesOf(outbox: FrameBatch): Generator<Uint8Array<ArrayBuffer>> {
+  const bytes = outbox.take();
+  for (let at = 0; at < bytes.length; at += MAX_MESSAGE_BYTES) {
+    yield bytes.subarray(at, at + MAX_MESSAGE_BYTES);
+  }
+}

@@ -1,0 +1,135 @@
+/**
+ * A client of a cluster, for programs that are not nodes.
+ *
+ * @module
+ */
+
+import type { ReplyStream } from "../actor/reply_stream.ts";
+import { PulsingRuntimeError } from "../errors.ts";
+import type { RecordPlace } from "../queues.ts";
+import { systemClock } from "../world/clock.ts";
+import { systemRandom } from "../world/random.ts";
+import { Call, type CallTarget } from "./call.ts";
+import {
+  checkCallOptions,
+  checkConnectOptions,
+  type ClientCallOptions,
+  type ConnectOptions,
+  urlsOf,
+} from "./client_options.ts";
+import { type AnyClientProxy, type ClientProxy, clientProxy } from "./client_proxy.ts";
+import { Dialler } from "./dialler.ts";
+import { Dispatcher } from "./dispatcher.ts";
+
+/** The actors, topics and queues that a gateway exposes. All calls share one connection. */
+export interface Client extends AsyncDisposable {
+  /** Returns an untyped proxy of a name. */
+  resolve(name: string, options?: ClientCallOptions): Promise<AnyClientProxy>;
+  /**
+   * Returns a proxy of a name. It stays valid when the actor or the connection is replaced.
+   *
+   * @typeParam T The class of the actor, as in `typeof Chat`, or an interface with its methods.
+   * @param options For this request only; `$with` sets options for the calls of the proxy.
+   * @throws {PulsingRuntimeError} Kind `"actor-not-found"`: the gateway does not expose the name.
+   * Whether an actor has the name is only told to a call that the user is allowed to make.
+   */
+  resolve<T>(
+    name: string,
+    options?: ClientCallOptions,
+  ): Promise<ClientProxy<T extends abstract new (...args: never) => infer I ? I : T>>;
+  /**
+   * Reads a topic. The stream has all messages from the time at which the promise resolves.
+   *
+   * It fails rather than skips: with `"node-lost"`, or `"reader-evicted"` if it is read too slowly.
+   */
+  read<T = unknown>(topic: string, options?: ClientCallOptions): Promise<ReplyStream<T>>;
+  /** Publishes a message. Resolves when the broker of the topic has it. */
+  publish(topic: string, message: unknown, options?: ClientCallOptions): Promise<void>;
+  /** Puts records into a queue. Resolves when they are stored. */
+  put(
+    queue: string,
+    records: readonly object[],
+    options?: ClientCallOptions,
+  ): Promise<RecordPlace[]>;
+  /** Puts one record into a queue. Resolves when it is stored. */
+  put(queue: string, record: object, options?: ClientCallOptions): Promise<RecordPlace>;
+  /** Cancels all calls and streams, which fail with `"shutdown"`, and disconnects. Idempotent. */
+  close(): Promise<void>;
+}
+
+/**
+ * Connects to a gateway.
+ *
+ * When the connection is lost, calls that were sent fail with `"node-lost"`, since they may have run.
+ * Other calls wait for a new connection, and resumable streams continue on it.
+ *
+ * @param addresses The URL at which the gateway is mounted, or several to try in order.
+ * @param options The token, the transport and timeouts.
+ * @throws {PulsingRuntimeError} Kind `"node-unreachable"`: no address has answered. Kind
+ * `"unauthenticated"`: the gateway has refused the token.
+ *
+ * @example Call an actor through the port of its node
+ * ```ts
+ * import * as pul from "@pulsing/core";
+ * import { connect } from "@pulsing/core/client";
+ * import { gateway } from "@pulsing/core/gateway";
+ * import assert from "node:assert/strict";
+ *
+ * const Calendar = pul.remote(class Calendar {
+ *   yearOf(date: Date) {
+ *     return date.getUTCFullYear();
+ *   }
+ * });
+ * const app = gateway({ actors: { calendar: ["yearOf"] } });
+ * await using system = await pul.actorSystem({ addr: "127.0.0.1:0", http: app.fetch });
+ * await Calendar.spawn({ name: "calendar", system });
+ *
+ * await using cluster = await connect(`http://${system.addr}`);
+ * const calendar = await cluster.resolve<typeof Calendar>("calendar");
+ * assert.equal(await calendar.yearOf(new Date(0)), 1970);
+ * ```
+ */
+export async function connect(
+  addresses: string | URL | readonly (string | URL)[],
+  options: ConnectOptions = {},
+): Promise<Client> {
+  checkConnectOptions(options);
+  const { signal, reconnectMs } = options;
+  signal?.throwIfAborted();
+  const dialler = new Dialler(urlsOf(addresses), options, systemClock, systemRandom);
+  const onAbort = () => void dialler.close(signal?.reason);
+  signal?.addEventListener("abort", onAbort);
+  try {
+    return clientOf(new Dispatcher(dialler, await dialler.dial(), systemClock, reconnectMs));
+  } catch (error) {
+    await dialler.close(error);
+    throw signal?.aborted ? signal.reason : error;
+  } finally {
+    signal?.removeEventListener("abort", onAbort);
+  }
+}
+
+function clientOf(dispatcher: Dispatcher): Client {
+  const call = (target: CallTarget, args: unknown[], options?: ClientCallOptions) => {
+    if (typeof target[1] !== "string") {
+      throw new TypeError("Cannot use the name: expected a string");
+    }
+    // The protocol gives each kind of call the result that `Client` declares.
+    return new Call(dispatcher, target, args, checkCallOptions(options)).reply as Promise<never>;
+  };
+  const close = () =>
+    dispatcher.close(
+      new PulsingRuntimeError("Cannot use the client: it is closed", { kind: "shutdown" }),
+    );
+  return {
+    async resolve(name: string, options?: ClientCallOptions) {
+      await call(["resolve", name, "resolve"], [], options);
+      return clientProxy(dispatcher, name, {});
+    },
+    read: (topic, options) => call(["topic", topic, "read"], [], options),
+    publish: (topic, message, options) => call(["topic", topic, "write"], [message], options),
+    put: (queue, records, options) => call(["queue", queue, "write"], [records], options),
+    close,
+    [Symbol.asyncDispose]: close,
+  };
+}

@@ -1,0 +1,51 @@
+/**
+ * The errors of a client. They have the classes and kinds that a node would throw.
+ *
+ * @module
+ */
+
+import {
+  type ErrorKind,
+  PulsingActorError,
+  PulsingBusinessError,
+  type PulsingError,
+  PulsingRuntimeError,
+  PulsingSystemError,
+  PulsingTimeoutError,
+  PulsingUnsupportedError,
+} from "../errors.ts";
+import type { Failure } from "./protocol/frames.ts";
+
+/** Makes the error for what a gateway has reported about an operation that took `elapsedMs`. */
+export function errorOf(failure: Failure, operation: string, elapsedMs = 0): PulsingError {
+  const error = classify(failure, operation, elapsedMs);
+  if (failure.stack) error.stack = failure.stack;
+  return error;
+}
+
+/** An error that the client has found itself, and that may be gone at the next attempt. */
+export function retryableError(kind: ErrorKind, message: string, cause?: unknown): PulsingError {
+  return new PulsingRuntimeError(message, { kind, retryable: true, cause });
+}
+
+/** The error for arguments, or an item of an upload, that the gateway would not accept. */
+export function tooLarge(bytes: number, limit: number): PulsingError {
+  return new PulsingRuntimeError(
+    `Cannot send ${bytes} bytes at once: the gateway's "maxBodyBytes" is ${limit}, send a stream of smaller parts`,
+    { kind: "limit-exceeded" },
+  );
+}
+
+function classify(failure: Failure, operation: string, elapsedMs: number): PulsingError {
+  const { status, kind, message, code = "", details } = failure;
+  const retryable = status === 429 || status === 503 || kind === "node-lost" ||
+    kind === "call-interrupted";
+  if (kind === "business") return new PulsingBusinessError(code, message, details);
+  if (kind === "timeout") return new PulsingTimeoutError(operation, elapsedMs);
+  if (kind === "actor-error") return new PulsingActorError(message);
+  if (kind === "system") return new PulsingSystemError(message, retryable);
+  if (kind === "unsupported") {
+    return new PulsingUnsupportedError(Object(details).operation ?? operation);
+  }
+  return new PulsingRuntimeError(message, { kind, retryable, cause: details });
+}

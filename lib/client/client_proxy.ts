@@ -1,0 +1,109 @@
+/**
+ * The proxy through which a client calls an actor.
+ *
+ * @module
+ */
+
+import type { MethodName, ProxyMethod } from "../actor/classes/proxy.ts";
+import { ReplyStream } from "../actor/reply_stream.ts";
+import { PulsingRuntimeError } from "../errors.ts";
+import { Call, type CallHost } from "./call.ts";
+import { checkCallOptions, type ClientCallOptions } from "./client_options.ts";
+
+/**
+ * A proxy with the public methods of `T`, with the same types as on a node.
+ *
+ * Each call is sent at once. A method that the gateway does not expose fails with `"actor-not-found"`.
+ */
+export type ClientProxy<T> =
+  & { readonly [K in keyof T as K extends MethodName<T> ? K : never]: ProxyMethod<T[K]> }
+  & {
+    /** Returns the same proxy with options for its calls, such as a deadline or a signal. */
+    $with(options: ClientCallOptions): ClientProxy<T>;
+  };
+
+/** A proxy that accepts any method name. The result of a call can be awaited or iterated. */
+export interface AnyClientProxy {
+  /** Calls the method of this name. */
+  // deno-lint-ignore no-explicit-any -- nothing is known of the methods of an untyped proxy
+  readonly [method: string]: any;
+  /** Returns the same proxy with options for its calls, such as a deadline or a signal. */
+  $with(options: ClientCallOptions): AnyClientProxy;
+}
+
+/** Names that JavaScript, UI frameworks and test tools look up on any object. */
+const NOT_A_METHOD = /^(?:[_$@\d]|(?:then|toJSON|prototype|asymmetricMatch)$)/;
+
+const CALL = Symbol("call");
+const STREAM = Symbol("stream");
+
+type Reply = Promise<unknown> & { [CALL]: Call; [STREAM]?: ReplyStream<unknown> };
+
+/** The client does not know which methods return streams, so each promise also acts as a stream. */
+const STREAM_METHODS = Object.fromEntries(
+  ([
+    "next",
+    "return",
+    "throw",
+    "cancel",
+    "toReadableStream",
+    Symbol.asyncIterator,
+    Symbol.asyncDispose,
+  ] as const).map((name) => [
+    name,
+    function (this: Reply, argument: unknown) {
+      const stream = this[STREAM] ??= streamOf(this[CALL]);
+      return Reflect.apply(Reflect.get(stream, name), stream, [argument]);
+    },
+  ]),
+);
+
+/** Makes the proxy of a name. */
+export function clientProxy(
+  host: CallHost,
+  name: string,
+  options: ClientCallOptions,
+): AnyClientProxy {
+  const base = {
+    $with: (more: ClientCallOptions) =>
+      clientProxy(host, name, { ...options, ...checkCallOptions(more) }),
+    toString: () => `ClientProxy(${name})`,
+  };
+  return new Proxy(base, {
+    get(target, method) {
+      if (typeof method === "symbol" || method in target || NOT_A_METHOD.test(method)) {
+        return Reflect.get(target, method);
+      }
+      return (...args: unknown[]) => {
+        const call = new Call(host, ["actor", name, method], args, options);
+        return Object.assign(call.reply, STREAM_METHODS, { [CALL]: call });
+      };
+    },
+  });
+}
+
+/** The stream of a call that may not have been answered yet. */
+function streamOf(call: Call): ReplyStream<unknown> {
+  let open: ReplyStream<unknown> | undefined;
+  let isCancelled = false;
+  const opening = call.reply.then((answer) => {
+    if (answer instanceof ReplyStream) return open = answer;
+    throw new PulsingRuntimeError(
+      "Cannot iterate the answer: it is not a stream, await it instead",
+      { kind: "unsupported" },
+    );
+  });
+  const settled = opening.catch(() => {}); // `pull` reports the error
+  const first = async (): Promise<IteratorResult<unknown, undefined>> => {
+    await settled;
+    return isCancelled ? { done: true, value: undefined } : (open ?? await opening).next();
+  };
+  return new ReplyStream({
+    pull: () => open?.next() ?? first(),
+    async cancel(reason) {
+      isCancelled = true;
+      if (!open) call.abort(reason ?? new DOMException("The stream was cancelled", "AbortError"));
+      await (await settled)?.cancel();
+    },
+  });
+}

@@ -1,0 +1,169 @@
+/**
+ * One connection of a client to one gateway: its handshake, its heartbeat and its frames.
+ *
+ * @module
+ */
+
+import { type Clock, endsWithin, type Timer } from "../world/clock.ts";
+import type { Channel, OpenChannel } from "./channel.ts";
+import { errorOf, retryableError } from "./client_error.ts";
+import {
+  type Failure,
+  Frame,
+  FrameBatch,
+  FrameReader,
+  VERSION,
+  type Welcome,
+} from "./protocol/frames.ts";
+import { decode, encode } from "./protocol/values.ts";
+
+/** Milliseconds to wait for the gateway at each step of closing. */
+const CLOSE_TIMEOUT_MS = 500;
+
+/** A call or an upload that uses a connection. */
+export interface Exchange {
+  onFrame(kind: number, body: Uint8Array): void;
+  onLost(error: unknown): void;
+}
+
+/** What a connection needs of its client. */
+export interface ConnectionHost {
+  readonly clock: Clock;
+  readonly init: RequestInit;
+  readonly connectTimeoutMs: number;
+  token(): string | undefined | Promise<string | undefined>;
+}
+
+/** A connection. Once it is lost, it stays closed. */
+export class Connection {
+  /** Resolves when calls can be sent. */
+  readonly ready: Promise<void>;
+  /** Resolves when the connection has ended and its resources are released. */
+  readonly closed: Promise<unknown>;
+  readonly channel: Channel;
+  state: "opening" | "open" | "leaving" | "closed" = "opening";
+  limits: Welcome = { maxBodyBytes: 0, maxCalls: 0, heartbeatMs: 0 };
+  /** The ids of the calls that have neither a result nor an open stream. */
+  readonly unanswered: Set<number> = new Set();
+  readonly #host: ConnectionHost;
+  readonly #exchanges = new Map<number, Exchange>();
+  readonly #outbox = new FrameBatch();
+  readonly #reader = new FrameReader((kind, id, body) => this.#onFrame(kind, id, body));
+  readonly #opening = Promise.withResolvers<void>();
+  readonly #closing = Promise.withResolvers<unknown>();
+  #timer: Timer;
+  #silentBeats = 0;
+
+  constructor(url: string, open: OpenChannel, host: ConnectionHost, token: string | undefined) {
+    this.#host = host;
+    this.ready = this.#opening.promise;
+    this.closed = this.#closing.promise;
+    this.channel = open(url, {
+      outbox: this.#outbox,
+      onBytes: (bytes) => this.#onBytes(bytes),
+      onClose: (cause) => this.#lose("was closed", cause),
+    }, host.init);
+    this.#timer = host.clock.setTimer(() => this.#lose("timed out"), host.connectTimeoutMs);
+    this.#hello(token);
+  }
+
+  /** Sends a frame, together with the others of this turn. */
+  send(kind: number, id: number, body?: Uint8Array): void {
+    if (this.state === "closed") return;
+    if (this.#outbox.bytes === 0) queueMicrotask(() => this.channel.flush());
+    this.#outbox.add(kind, id, body);
+  }
+
+  /** Passes the frames of an id to an exchange. */
+  add(id: number, exchange: Exchange): void {
+    this.#exchanges.set(id, exchange);
+  }
+
+  remove(id: number): void {
+    this.#exchanges.delete(id);
+    this.unanswered.delete(id);
+    if (this.state === "leaving" && this.#exchanges.size === 0) this.#lose("was closed");
+  }
+
+  /** Ends the connection, and all exchanges with an error. */
+  close(error: unknown): void {
+    if (this.state === "closed") return;
+    this.state = "closed";
+    this.#timer.cancel();
+    this.#opening.reject(error);
+    this.#closing.resolve(this.#release());
+    for (const exchange of [...this.#exchanges.values()]) exchange.onLost(error);
+  }
+
+  async #release(): Promise<void> {
+    const { clock } = this.#host;
+    this.channel.flush();
+    const sent = this.channel.sent?.();
+    if (sent) await endsWithin(clock, sent, CLOSE_TIMEOUT_MS);
+    await endsWithin(clock, this.channel.close(), CLOSE_TIMEOUT_MS);
+  }
+
+  #lose(why: string, cause?: unknown): void {
+    this.close(
+      retryableError(
+        "node-lost",
+        `Cannot get an answer: the connection to the gateway ${why}`,
+        cause,
+      ),
+    );
+  }
+
+  #hello(token: string | undefined): void {
+    this.send(Frame.hello, 0, encode({ version: VERSION, token }));
+  }
+
+  #onBytes(bytes: Uint8Array): void {
+    this.#silentBeats = 0;
+    try {
+      this.#reader.read(bytes);
+    } catch (error) {
+      this.#lose("broke the protocol", error);
+    }
+  }
+
+  #onFrame(kind: number, id: number, body: Uint8Array): void {
+    if (this.state === "closed") return;
+    if (id !== 0) this.#exchanges.get(id)?.onFrame(kind, body);
+    else if (kind === Frame.ping) this.send(Frame.ping, 0);
+    else if (kind === Frame.renew) void this.#renew();
+    else if (kind === Frame.welcome) this.#onWelcome(decode(body) as Welcome); // by the protocol
+    else if (kind === Frame.failure) this.#onFailure(decode(body) as Failure); // by the protocol
+    else if (kind === Frame.leave) {
+      this.state = "leaving";
+      if (this.#exchanges.size === 0) this.#lose("was closed");
+    }
+  }
+
+  #onWelcome(limits: Welcome): void {
+    this.limits = limits;
+    this.state = "open";
+    this.#timer.cancel();
+    this.#beat();
+    this.#opening.resolve();
+  }
+
+  #onFailure(failure: Failure): void {
+    const error = errorOf(failure, "connect");
+    if (this.state === "opening") this.close(error);
+    else this.#lose("was ended", error); // whatever the reason is, running calls may have had effects
+  }
+
+  async #renew(): Promise<void> {
+    try {
+      this.#hello(await this.#host.token());
+    } catch (error) {
+      this.#lose("got no fresh token", error);
+    }
+  }
+
+  /** Counts beats instead of time, so that a tab that was asleep reads what has arrived first. */
+  #beat(): void {
+    if (this.#silentBeats++ > 2) return this.#lose("is silent");
+    this.#timer = this.#host.clock.setTimer(() => this.#beat(), this.limits.heartbeatMs);
+  }
+}

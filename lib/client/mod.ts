@@ -1,0 +1,25 @@
+/**
+ * Calls actors from browser tabs, service workers and other programs that are not nodes.
+ *
+ * {@link connect} reaches a gateway of `@pulsing/core/gateway`. Its proxies have the types, streams,
+ * signals, deadlines and errors of those on a node. The module has no dependencies and uses only web
+ * APIs.
+ *
+ * @module
+ */
+
+export { type Client, connect } from "./client.ts";
+export type { ClientCallOptions, ConnectOptions } from "./client_options.ts";
+export type { AnyClientProxy, ClientProxy } from "./client_proxy.ts";
+export type { ReplyStream } from "../actor/reply_stream.ts";
+export {
+  type ErrorKind,
+  isPulsingError,
+  PulsingActorError,
+  PulsingBusinessError,
+  PulsingError,
+  PulsingRuntimeError,
+  PulsingSystemError,
+  PulsingTimeoutError,
+  PulsingUnsupportedError,
+} from "../errors.ts";

@@ -1,0 +1,163 @@
+/**
+ * The frames between a client and a gateway. They form one byte stream in each direction.
+ *
+ * ```text
+ * frame = body length (4 bytes)  kind (1 byte)  id (4 bytes)  body
+ * ```
+ *
+ * Numbers are big-endian, and a body is one value of the codec that nodes use. The client chooses the
+ * ids of calls and uploads; 0 means the connection. Frames of unknown kinds or ids are ignored.
+ *
+ * @module
+ */
+
+import { type ErrorKind, PulsingRuntimeError } from "../../errors.ts";
+
+/** The version of this protocol. A gateway refuses all others. */
+export const VERSION = 1;
+
+/** The kinds of frames. */
+export const Frame = {
+  /** From the client, first and after each `renew`: `{ version, token }`. */
+  hello: 1,
+  /** The answer to the first `hello`: a {@link Welcome}. */
+  welcome: 2,
+  /** From the client: a {@link CallBody}. */
+  call: 3,
+  /** The result of a call. */
+  reply: 4,
+  /** A call, a stream or the connection has failed: a {@link Failure}. */
+  failure: 5,
+  /** The result of a call is a stream. The body is its stream id, if it can be resumed. */
+  open: 6,
+  /** One item of a stream or an upload. */
+  item: 7,
+  /** A stream or an upload is complete. */
+  end: 8,
+  /** The receiver of a stream or an upload has room for this many more bytes. */
+  credit: 9,
+  /** The call or upload is no longer wanted. The body is a stream id to forget, if there is one. */
+  cancel: 10,
+  /** From the gateway at each heartbeat. The client sends it back. */
+  ping: 11,
+  /** The gateway asks for a fresh token. */
+  renew: 12,
+  /** The gateway shuts down. It finishes the calls that it has begun, and refuses all others. */
+  leave: 13,
+} as const;
+
+/** The limits that a client has to know. */
+export interface Welcome {
+  readonly maxBodyBytes: number;
+  readonly maxCalls: number;
+  readonly heartbeatMs: number;
+}
+
+/** What a call is for. `"resolve"` only asks whether the name of an actor is exposed. */
+export type CallKind = "actor" | "topic" | "queue" | "resolve";
+
+/** The body of a `call`. The arguments are encoded apart, so that bad ones fail only their call. */
+export type CallBody = readonly [
+  kind: CallKind,
+  name: string,
+  method: string,
+  args: Uint8Array,
+  timeoutMs: number | undefined,
+  traceparent: string | undefined,
+  lastItemId: string | undefined,
+];
+
+/** The error that a plain HTTP request would get, with its status. */
+export interface Failure {
+  readonly status: number;
+  readonly kind: ErrorKind;
+  readonly message: string;
+  readonly code?: number | string;
+  readonly details?: unknown;
+  readonly stack?: string;
+}
+
+/** The header that names a connection that consists of HTTP requests. */
+export const CONNECTION_HEADER = "pulsing-connection";
+
+/** The longest WebSocket message or request body that a client sends. A frame may span several. */
+export const MAX_MESSAGE_BYTES = 262_144;
+
+const HEAD_BYTES = 9;
+const NO_BYTES = new Uint8Array();
+
+/** Collects frames, so that they leave in one message. */
+export class FrameBatch {
+  #frames: [kind: number, id: number, body: Uint8Array][] = [];
+  /** The length of all frames. */
+  bytes = 0;
+
+  add(kind: number, id: number, body: Uint8Array = NO_BYTES): void {
+    this.#frames.push([kind, id, body]);
+    this.bytes += HEAD_BYTES + body.length;
+  }
+
+  /** Returns the frames and empties the batch. */
+  take(): Uint8Array<ArrayBuffer> {
+    const bytes = new Uint8Array(this.bytes);
+    let at = 0;
+    for (const [kind, id, body] of this.#frames) {
+      writeUint32(bytes, at, body.length);
+      bytes[at + 4] = kind;
+      writeUint32(bytes, at + 5, id);
+      bytes.set(body, at + HEAD_BYTES);
+      at += HEAD_BYTES + body.length;
+    }
+    this.#frames = [];
+    this.bytes = 0;
+    return bytes;
+  }
+}
+
+/** Finds the frames in bytes that arrive in pieces of any length. */
+export class FrameReader {
+  /** The longest body that is accepted. */
+  maxBodyBytes: number = Infinity;
+  readonly #onFrame: (kind: number, id: number, body: Uint8Array) => void;
+  readonly #head = new Uint8Array(HEAD_BYTES);
+  readonly #view = new DataView(this.#head.buffer);
+  /** The head or the body that is being filled. */
+  #part = this.#head;
+  #filled = 0;
+
+  /** @param onFrame May keep the body: it is a copy. */
+  constructor(onFrame: (kind: number, id: number, body: Uint8Array) => void) {
+    this.#onFrame = onFrame;
+  }
+
+  /** @throws {PulsingRuntimeError} Kind `"protocol-violation"`: a body is too long. */
+  read(bytes: Uint8Array): void {
+    for (let at = 0;;) {
+      const part = this.#part;
+      const piece = bytes.subarray(at, at + part.length - this.#filled);
+      part.set(piece, this.#filled);
+      at += piece.length;
+      if ((this.#filled += piece.length) < part.length) return;
+      this.#filled = 0;
+      if (part === this.#head) {
+        const length = this.#view.getUint32(0);
+        if (length > this.maxBodyBytes) throw violation("a frame is too long");
+        this.#part = new Uint8Array(length);
+      } else {
+        this.#part = this.#head;
+        this.#onFrame(this.#view.getUint8(4), this.#view.getUint32(5), part);
+      }
+    }
+  }
+}
+
+/** The error for frames that break the protocol. */
+export function violation(why: string): PulsingRuntimeError {
+  return new PulsingRuntimeError(`Cannot read the connection: ${why}`, {
+    kind: "protocol-violation",
+  });
+}
+
+function writeUint32(bytes: Uint8Array, at: number, value: number): void {
+  for (let index = 0; index < 4; index++) bytes[at + index] = value >>> (24 - 8 * index);
+}

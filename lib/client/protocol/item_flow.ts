@@ -1,0 +1,145 @@
+/**
+ * The two ends of a stream with flow control, for results and for uploads.
+ *
+ * A browser buffers all that arrives on a WebSocket, so the socket cannot slow a producer down.
+ * Instead, the sender takes an item from its source only while it has credit from the receiver.
+ *
+ * @module
+ */
+
+import type { StreamSource } from "../../actor/reply_stream.ts";
+import { violation } from "./frames.ts";
+
+/** How far a sender may be ahead of the consumer, plus one item. A result begins with this credit. */
+export const WINDOW_BYTES = 262_144;
+
+/** What an item costs on top of its bytes, so that a window holds at most 1 024 items. */
+const ITEM_BYTES = 256;
+
+/** Sends the encoded items of a source for as long as it has credit. */
+export class ItemSender {
+  #credit: number;
+  #wake: (() => void) | undefined = undefined;
+  #isStopped = false;
+
+  constructor(credit: number) {
+    this.#credit = credit;
+  }
+
+  /** Resolves when the source has ended or the sender is stopped; rejects if the source fails. */
+  async run(
+    pull: () => Promise<IteratorResult<Uint8Array, unknown>>,
+    send: (item: Uint8Array) => void,
+  ): Promise<void> {
+    while (!this.#isStopped) {
+      if (this.#credit <= 0) {
+        await new Promise<void>((wake) => this.#wake = wake);
+        continue;
+      }
+      const { done, value } = await pull();
+      if (done || this.#isStopped) return;
+      this.#credit -= value.length + ITEM_BYTES;
+      send(value);
+    }
+  }
+
+  /** Adds credit, up to one window. */
+  grant(bytes: unknown): void {
+    if (typeof bytes !== "number" || !(bytes > 0)) throw violation("a credit is not positive");
+    this.#credit = Math.min(this.#credit + bytes, WINDOW_BYTES);
+    this.#wake?.();
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#wake?.();
+  }
+}
+
+/** What an {@link ItemReceiver} needs of its connection. */
+export interface ReceiverHost {
+  decode(item: Uint8Array): unknown;
+  grant(bytes: number): void;
+  /** The consumer has left before the end. */
+  cancel(): void;
+}
+
+/** Keeps items until they are consumed, and returns credit for them. */
+export class ItemReceiver implements StreamSource<unknown> {
+  /** How many items have arrived. */
+  count = 0;
+  readonly #host: ReceiverHost;
+  readonly #waiting: (() => void)[] = [];
+  #items: Uint8Array[] = [];
+  #keptBytes = 0;
+  #credit: number;
+  #end: { readonly error?: unknown } | undefined = undefined;
+
+  /** @param credit What the sender begins with. It gets more when items are pulled. */
+  constructor(host: ReceiverHost, credit: number) {
+    this.#host = host;
+    this.#credit = credit;
+  }
+
+  /** @throws {PulsingRuntimeError} Kind `"protocol-violation"`: the sender had no credit. */
+  push(item: Uint8Array): void {
+    if (this.#end) return;
+    if (this.#credit <= 0) throw violation("an item came without credit");
+    this.#credit -= item.length + ITEM_BYTES;
+    this.#keptBytes += item.length + ITEM_BYTES;
+    this.#items.push(item);
+    this.count++;
+    this.#waiting.shift()?.();
+  }
+
+  /** Ends the stream after the items that have arrived. */
+  end(how: { readonly error?: unknown } = {}): void {
+    this.#end ??= how;
+    for (const wake of this.#waiting.splice(0)) wake();
+  }
+
+  /** Goes on with a new sender, which has no credit yet. */
+  resume(): void {
+    this.#credit = 0;
+    this.#topUp();
+  }
+
+  async pull(): Promise<IteratorResult<unknown, undefined>> {
+    while (this.#items.length === 0 && !this.#end) {
+      this.#topUp();
+      await new Promise<void>((wake) => this.#waiting.push(wake));
+    }
+    const item = this.#items.shift();
+    if (item !== undefined) return { done: false, value: this.#consume(item) };
+    const end = this.#end;
+    this.#end = {};
+    if (end && "error" in end) throw end.error;
+    return { done: true, value: undefined };
+  }
+
+  cancel(): Promise<void> {
+    const isOpen = !this.#end;
+    this.#items = [];
+    this.end(this.#end = {});
+    if (isOpen) this.#host.cancel();
+    return Promise.resolve();
+  }
+
+  #consume(item: Uint8Array): unknown {
+    this.#keptBytes -= item.length + ITEM_BYTES;
+    this.#topUp();
+    try {
+      return this.#host.decode(item);
+    } catch (error) {
+      void this.cancel();
+      throw error;
+    }
+  }
+
+  #topUp(): void {
+    const room = WINDOW_BYTES - this.#keptBytes - this.#credit;
+    if (room < WINDOW_BYTES / 2 || this.#end) return;
+    this.#credit += room;
+    this.#host.grant(room);
+  }
+}

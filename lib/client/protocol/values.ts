@@ -1,0 +1,94 @@
+/**
+ * Encodes the values between a client and a gateway.
+ *
+ * They are the values of messages between nodes, with two exceptions. References to actors never
+ * cross, and a stream can be inside of a value only in the arguments of a call.
+ *
+ * @module
+ */
+
+import { isStream } from "../../actor/reply_stream.ts";
+import { PulsingRuntimeError } from "../../errors.ts";
+import { DEFAULT_LIMITS } from "../../limits.ts";
+import { ByteWriter } from "../../wire/byte_writer.ts";
+import type { CodecHooks } from "../../wire/codec_hooks.ts";
+import { Decoder } from "../../wire/decoder.ts";
+import { Encoder } from "../../wire/encoder.ts";
+import { malformed } from "../../wire/malformed.ts";
+
+/** Gives a stream in the arguments its id. */
+export type DetachUpload = (stream: object) => number;
+
+/** Makes the stream for an id in the arguments; `form` is `"web"` for a `ReadableStream`. */
+export type AttachUpload = (id: number, form?: string) => unknown;
+
+const sharedWriter = new ByteWriter();
+const sharedEncoder = new Encoder(DEFAULT_LIMITS, hooksOf());
+const sharedDecoder = new Decoder(
+  DEFAULT_LIMITS,
+  hooksOf(undefined, (id, form) => attach(id, form)),
+);
+let attach: AttachUpload = refuseAttachment;
+let depth = 0;
+
+/**
+ * Encodes a value. The result shares its memory with others: copy it to keep it for long.
+ *
+ * @throws {PulsingRuntimeError} Kind `"not-encodable"`.
+ */
+export function encode(value: unknown, detach?: DetachUpload): Uint8Array {
+  const isNested = depth++ > 0; // a getter of the value makes a call
+  const writer = isNested ? new ByteWriter() : sharedWriter;
+  try {
+    const encoder = detach || isNested
+      ? new Encoder(DEFAULT_LIMITS, hooksOf(detach))
+      : sharedEncoder;
+    encoder.encode(value, writer);
+    return writer.take();
+  } finally {
+    depth--;
+    writer.trim();
+  }
+}
+
+/**
+ * Decodes a value; no bytes are `undefined`.
+ *
+ * @throws {PulsingRuntimeError} Kind `"not-decodable"`.
+ */
+export function decode(bytes: Uint8Array, attachUpload: AttachUpload = refuseAttachment): unknown {
+  attach = attachUpload;
+  try {
+    return bytes.length === 0 ? undefined : sharedDecoder.decode(bytes, 0, bytes.length);
+  } finally {
+    attach = refuseAttachment;
+  }
+}
+
+/** @throws {PulsingRuntimeError} Kind `"not-encodable"`: it is a stream, a reference or a proxy. */
+export function checkPlain(value: object): void {
+  const isActor = "$actor" in value || Symbol.for("@pulsing/core/proxied") in value;
+  if (!isActor && !isStream(value)) return;
+  const what = isActor ? "a reference to an actor" : "a stream inside of a value";
+  throw new PulsingRuntimeError(`Cannot send ${what}: it cannot pass a gateway`, {
+    kind: "not-encodable",
+  });
+}
+
+function hooksOf(detach?: DetachUpload, attachStream: AttachUpload = refuseAttachment): CodecHooks {
+  return {
+    hasValueForms: true,
+    detach(value) {
+      const form = value instanceof ReadableStream ? "web" : undefined;
+      if (detach && (form || isStream(value))) return { kind: "stream", id: detach(value), form };
+      checkPlain(value);
+      return undefined;
+    },
+    attachRef: refuseAttachment,
+    attachStream,
+  };
+}
+
+function refuseAttachment(): never {
+  throw malformed("it has a reference or a stream");
+}

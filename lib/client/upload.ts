@@ -1,0 +1,81 @@
+/**
+ * A stream in the arguments of a call. Nothing is read from it until the actor asks for items.
+ *
+ * @module
+ */
+
+import { iteratorOf, IteratorSource, type StreamSource } from "../actor/reply_stream.ts";
+import { tooLarge } from "./client_error.ts";
+import type { Connection } from "./connection.ts";
+import { Frame } from "./protocol/frames.ts";
+import { ItemSender } from "./protocol/item_flow.ts";
+import { decode, encode } from "./protocol/values.ts";
+
+/** The sending side of an upload. */
+export class Upload {
+  readonly #id: number;
+  readonly #source: StreamSource<unknown>;
+  readonly #isWebStream: boolean;
+  #detach: (() => void) | undefined = undefined;
+
+  constructor(id: number, stream: object) {
+    this.#id = id;
+    this.#source = sourceOf(stream);
+    this.#isWebStream = stream instanceof ReadableStream;
+  }
+
+  /** @param onError The source has failed, or an item cannot be sent. */
+  attach(connection: Connection, onError: (error: unknown) => void): void {
+    const id = this.#id;
+    const sender = new ItemSender(0);
+    const items = this.#encoded(connection.limits.maxBodyBytes);
+    this.#detach = () => {
+      sender.stop();
+      connection.remove(id);
+    };
+    connection.add(id, {
+      onFrame: (kind, body) => kind === Frame.credit ? sender.grant(decode(body)) : this.cancel(),
+      onLost: () => this.cancel(),
+    });
+    sender.run(() => items.next(), (item) => connection.send(Frame.item, id, item))
+      .then(() => this.#detach && connection.send(Frame.end, id), onError);
+  }
+
+  /** Leaves the connection, and keeps the source open. */
+  detach(): void {
+    this.#detach?.();
+    this.#detach = undefined;
+  }
+
+  cancel(): void {
+    this.detach();
+    this.#source.cancel().catch(() => {}); // the call has its own outcome
+  }
+
+  async *#encoded(maxBytes: number): AsyncGenerator<Uint8Array> {
+    for (let next; !(next = await this.#source.pull()).done;) {
+      let { value } = next;
+      // The browser chooses the size of the chunks of a file.
+      const step = Math.ceil(maxBytes / 2);
+      while (this.#isWebStream && value instanceof Uint8Array && value.length > step) {
+        yield encode(value.subarray(0, step));
+        value = value.subarray(step);
+      }
+      const item = encode(value);
+      if (item.length > maxBytes) throw tooLarge(item.length, maxBytes);
+      yield item;
+    }
+  }
+}
+
+/** A web stream is read with a reader: not all browsers can iterate it. */
+function sourceOf(stream: object): StreamSource<unknown> {
+  if (!(stream instanceof ReadableStream)) {
+    return new IteratorSource(iteratorOf(stream) ?? [].values());
+  }
+  const reader = stream.getReader();
+  return {
+    pull: () => reader.read().then((next) => next.done ? { done: true, value: undefined } : next),
+    cancel: () => reader.cancel(),
+  };
+}

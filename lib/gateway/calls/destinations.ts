@@ -1,0 +1,131 @@
+/**
+ * Passes a call that is allowed to its actor, topic or queue.
+ *
+ * @module
+ */
+
+import type { ActorRef } from "../../actor/actor_ref.ts";
+import { ReplyStream } from "../../actor/reply_stream.ts";
+import { isPulsingError } from "../../errors.ts";
+import type { ClientCall } from "../../http/client_call.ts";
+import { badRequest, HttpError, notFound, notHandled } from "../../http/http_error.ts";
+import type { QueueWriter } from "../../queues.ts";
+import type { ActorSystem } from "../../system/actor_system.ts";
+import { resourcesOf } from "../../system/services/system_resources.ts";
+import type { TopicWriter } from "../../topics.ts";
+import type { Target } from "../exposure.ts";
+import type { GatewaySettings } from "../gateway_options.ts";
+
+/** References and writers of each kind that are kept. Clients choose the names that match a `*`. */
+const MAX_KEPT = 1_024;
+
+/** The actors, topics and queues of one system. */
+export class Destinations {
+  readonly #system: ActorSystem;
+  readonly #settings: GatewaySettings;
+  readonly #actors = new Map<string, ActorRef>();
+  readonly #topics = new Map<string, Promise<TopicWriter>>();
+  readonly #queues = new Map<string, Promise<QueueWriter<object>>>();
+
+  constructor(system: ActorSystem, settings: GatewaySettings) {
+    this.#system = system;
+    this.#settings = settings;
+  }
+
+  /**
+   * Resolves with the result; a stream is a `ReplyStream`.
+   *
+   * @param timeoutMs The client's own. Only a call that has one waits for an actor to get the name.
+   */
+  send(target: Target, args: unknown[], call: ClientCall, timeoutMs?: number): Promise<unknown> {
+    const { kind, name, method } = target;
+    if (kind === "queue") return this.#put(name, args, call);
+    if (kind === "topic") {
+      return method === "read" ? this.#read(name, call) : this.#publish(name, args[0], call);
+    }
+    return call.ask(this.#actor(name), method, args, { timeoutMs }).catch((error) => {
+      throw isPulsingError(error, "method-not-found") && error.method === method
+        ? notFound()
+        : error;
+    });
+  }
+
+  #actor(name: string): ActorRef {
+    const known = this.#actors.get(name);
+    if (known !== undefined) return known;
+    try {
+      const actor = this.#system.resolving().lazy(name);
+      keep(this.#actors, name, actor);
+      return actor;
+    } catch (error) {
+      throw error instanceof TypeError ? notFound() : notHandled(error); // too long for a name
+    }
+  }
+
+  async #publish(name: string, message: unknown, { signal }: ClientCall): Promise<void> {
+    const writer = await writerOf(this.#topics, name, () => this.#system.topic.write(name));
+    await writer.publish(message, { signal });
+  }
+
+  async #put(name: string, records: unknown[], { signal }: ClientCall): Promise<unknown> {
+    const open = () => this.#system.queue.write<object>(name, this.#settings.queueOptions?.(name));
+    const writer = await writerOf(this.#queues, name, open);
+    try {
+      return await writer.put(records as object[], { signal }); // `put` checks each record
+    } catch (error) {
+      if (error instanceof TypeError) {
+        throw badRequest("each record must be an object with the bucket column");
+      }
+      throw error;
+    }
+  }
+
+  async #read(name: string, { signal }: ClientCall): Promise<ReplyStream<unknown>> {
+    const reader = await this.#system.topic.read(name);
+    const messages = reader[Symbol.asyncIterator]();
+    signal.throwIfAborted();
+    // An iterator subscribes at its first `next`, and the client is answered only after that.
+    let first: Promise<IteratorResult<unknown, undefined>> | undefined = messages.next();
+    first.catch(() => {}); // `start` or `pull` reports it
+    reader.onMessage(() => {}); // `start` asks for a callback
+    const stop = () => reader.stop().catch(() => {}); // nobody is left to tell
+    signal.addEventListener("abort", () => queueMicrotask(stop)); // after the iterator has begun
+    reader.onEvicted(() => {}); // the client is told, so there is nothing to log
+    await reader.start({ signal });
+    const { draining } = resourcesOf(this.#system);
+    return new ReplyStream({
+      async pull() {
+        const next = await (first ?? messages.next());
+        first = undefined;
+        if (next.done) throw notHandled(draining.reason);
+        if (reader.missed === 0) return next;
+        throw new HttpError(500, "reader-evicted", "Cannot read the topic: messages were missed");
+      },
+      cancel: stop,
+    });
+  }
+}
+
+function writerOf<W extends { close(): Promise<void> }>(
+  writers: Map<string, Promise<W>>,
+  name: string,
+  open: () => Promise<W>,
+): Promise<W> {
+  const known = writers.get(name);
+  if (known !== undefined) return known;
+  const opening = open().catch((error) => {
+    writers.delete(name);
+    throw isPulsingError(error) ? notHandled(error) : error;
+  });
+  // Closing waits for what was written, and each write reports its own failure.
+  keep(writers, name, opening)?.then((writer) => writer.close()).catch(() => {});
+  return opening;
+}
+
+/** Adds a value, and returns the oldest one if that had to make room. */
+function keep<V>(values: Map<string, V>, name: string, value: V): V | undefined {
+  const [oldest] = values.set(name, value);
+  if (oldest === undefined || values.size <= MAX_KEPT) return undefined;
+  values.delete(oldest[0]);
+  return oldest[1];
+}

@@ -1,0 +1,245 @@
+/**
+ * One call through a gateway, the same for a plain request and for a frame of a connection.
+ *
+ * The steps are: quotas, arguments, schema, `allow`, the actor, and then the result or its stream.
+ *
+ * @module
+ */
+
+import { ReplyStream } from "../../actor/reply_stream.ts";
+import { PulsingTimeoutError } from "../../errors.ts";
+import { ClientCall } from "../../http/client_call.ts";
+import { badRequest, HttpError } from "../../http/http_error.ts";
+import type { Timer } from "../../world/clock.ts";
+import type { Target } from "../exposure.ts";
+import { validate } from "../schema.ts";
+import { type Encoded, expired, type Items } from "./resumable_stream.ts";
+import type { Caller, Service, Work } from "./service.ts";
+
+/** Far more would overflow the stack, which would count as a failure of the actor. */
+const MAX_ARGUMENTS = 256;
+
+/** Milliseconds after a deadline in which the system may still tell that nothing was handled. */
+const GRACE_MS = 5;
+
+/** What a client asks for. */
+export interface OperationRequest<T extends Encoded> {
+  readonly caller: Caller;
+  readonly target: Target;
+  readonly timeoutMs: number | undefined;
+  readonly traceparent: string | undefined;
+  /** `<stream id>:<items seen>`, to resume a stream instead of calling. */
+  readonly lastItemId: string | undefined;
+  /** Encodes the result or an item. */
+  readonly encode: (value: unknown) => T;
+  /** Reads the arguments. Not called for a call that is refused before. */
+  readArgs(): unknown;
+  /** The call is not sent before this resolves. */
+  readonly turn?: Promise<unknown>;
+  /** The call was sent, or never will be. May be called more than once. */
+  onSent?(): void;
+}
+
+/** A stream that is open. */
+export interface OpenStream<T extends Encoded> {
+  readonly items: Items<T>;
+  /** Set if the stream can be resumed. */
+  readonly streamId: string | undefined;
+  /** How many items the client has seen before. */
+  readonly position: number;
+}
+
+/** The result of a call. */
+export type Outcome<T extends Encoded> = { readonly value: T } | OpenStream<T>;
+
+/** A call. It holds its places in the quotas until its result or its stream has ended. */
+export class Operation<T extends Encoded> implements Work {
+  readonly #service: Service;
+  readonly #request: OperationRequest<T>;
+  readonly #call: ClientCall;
+  readonly #outcome = Promise.withResolvers<Outcome<T>>();
+  readonly #streamPlaces: (() => void)[] = [];
+  #callPlace: (() => void) | undefined = undefined;
+  #timer: Timer | undefined = undefined;
+  #items: Items<T> | undefined = undefined;
+  #failure: HttpError | undefined = undefined;
+  #isOver = false;
+
+  constructor(service: Service, request: OperationRequest<T>) {
+    this.#service = service;
+    this.#request = request;
+    this.#call = new ClientCall(request.caller.userJson, request.traceparent);
+  }
+
+  /** Makes the call. Rejects with an `HttpError`. */
+  run(): Promise<Outcome<T>> {
+    this.#run().then(this.#outcome.resolve, (error) => this.abort(error));
+    return this.#outcome.promise;
+  }
+
+  /** The client does not want the result. */
+  cancel(): void {
+    if (this.#items) this.#items.cancel();
+    else this.#giveUp();
+  }
+
+  /** The connection of the client is lost. Only a resumable stream goes on. */
+  detach(): void {
+    if (this.#items && !this.#service.resources.draining.aborted) this.#items.detach();
+    else this.cancel();
+  }
+
+  /**
+   * Fails the call or its stream, and aborts the actor's work on all nodes.
+   *
+   * @returns The first reason. An actor that throws it does not count as failed.
+   */
+  abort(reason: unknown): unknown {
+    if (this.#isOver) return this.#call.reason ?? reason;
+    this.#end();
+    this.#outcome.reject(this.#failure = this.#service.report(reason));
+    this.#call.cancel(reason);
+    return reason;
+  }
+
+  async #run(): Promise<Outcome<T>> {
+    const request = this.#request;
+    const { target, lastItemId } = request;
+    this.#admit();
+    if (lastItemId !== undefined) return await this.#resume(lastItemId);
+    const given = await request.readArgs();
+    if (!Array.isArray(given) || given.length > MAX_ARGUMENTS) {
+      throw badRequest(`expected a list of at most ${MAX_ARGUMENTS} arguments`);
+    }
+    const args = await argumentsFor(target, given);
+    await this.#authorize(args);
+    await request.turn;
+    const result = await this.#send(args);
+    this.#checkWanted();
+    if (result instanceof ReplyStream) return this.#open(result, args);
+    const isOneRecord = target.kind === "queue" && !Array.isArray(given[0]);
+    const value = request.encode(isOneRecord && Array.isArray(result) ? result[0] : result);
+    this.#end();
+    return { value };
+  }
+
+  /** All places are taken before the actor is called, so that a 429 is safe to repeat. */
+  #admit(): void {
+    const { quotas, streaming, settings: { limits }, resources: { clock } } = this.#service;
+    const { caller: { clientKey }, target: { kind, rule, method }, lastItemId } = this.#request;
+    this.#service.begin(this);
+    this.#callPlace = quotas.calls.take(clientKey);
+    const willStream = rule.isResumable || streaming.has(rule) ||
+      (kind === "topic" && method === "read");
+    if (willStream && lastItemId === undefined) {
+      this.#streamPlaces.push(quotas.streams.take(clientKey));
+      if (rule.isResumable) this.#streamPlaces.push(quotas.resumable.take("all clients"));
+    }
+    const timeoutMs = Math.min(this.#request.timeoutMs ?? Infinity, limits.callTimeoutMs);
+    if (timeoutMs === Infinity) return;
+    this.#call.deadline = clock.now() + timeoutMs;
+    const onTimeout = () => this.abort(new PulsingTimeoutError(method, timeoutMs));
+    this.#timer = clock.setTimer(onTimeout, timeoutMs + GRACE_MS);
+  }
+
+  async #authorize(args: unknown[]): Promise<void> {
+    const { allow } = this.#service.settings;
+    const { caller: { request, user }, target: { kind, name: actor, method } } = this.#request;
+    if (allow === undefined || await allow({ request, user, kind, actor, method, args }) === true) {
+      return;
+    }
+    throw new HttpError(
+      403,
+      "forbidden",
+      `Cannot call "${method}" of "${actor}": it is not allowed`,
+    );
+  }
+
+  #send(args: unknown[]): Promise<unknown> {
+    this.#checkWanted();
+    const { destinations, resources: { clock } } = this.#service;
+    const { deadline } = this.#call;
+    const hasOwnDeadline = this.#request.timeoutMs !== undefined && deadline !== 0;
+    const leftMs = hasOwnDeadline ? Math.max(0, deadline - clock.now()) : undefined;
+    this.#request.onSent?.();
+    return destinations.send(this.#request.target, args, this.#call, leftMs);
+  }
+
+  #open(stream: ReplyStream<unknown>, args: unknown[]): OpenStream<T> {
+    const { quotas, streaming, store } = this.#service;
+    const { caller: { clientKey, userKey }, target, encode } = this.#request;
+    this.#answered();
+    streaming.add(target.rule);
+    if (this.#streamPlaces.length === 0) this.#streamPlaces.push(quotas.streams.force(clientKey));
+    const cancel = () => this.#giveUp();
+    const source = { pull: () => this.#pull(stream), cancel, detach: cancel };
+    const stored = target.rule.isResumable
+      ? store.add(source, { userKey, target, encode }, args)
+      : undefined;
+    this.#items = stored?.stream.attach(0) ?? source;
+    return { items: this.#items, streamId: stored?.id, position: 0 };
+  }
+
+  async #resume(lastItemId: string): Promise<OpenStream<T>> {
+    const { caller: { userKey }, target, encode } = this.#request;
+    const [, streamId, seen] = /^(\w+):(\d+)$/.exec(lastItemId) ?? [];
+    if (streamId === undefined) throw expired();
+    const find = () => this.#service.store.find(streamId, { userKey, target, encode });
+    await this.#authorize(find().args);
+    this.#checkWanted();
+    this.#items = find().stream.attach(Number(seen)); // it may have expired meanwhile
+    this.#end();
+    return { items: this.#items, streamId, position: Number(seen) };
+  }
+
+  async #pull(stream: ReplyStream<unknown>): Promise<IteratorResult<T, undefined>> {
+    try {
+      const next = await stream.next();
+      this.#checkWanted();
+      if (!next.done) return { done: false, value: this.#request.encode(next.value) };
+      this.#end();
+      return next;
+    } catch (error) {
+      this.abort(error);
+      throw this.#failure;
+    }
+  }
+
+  #giveUp(): void {
+    if (!this.#isOver) this.abort(new DOMException("The client has left", "AbortError"));
+  }
+
+  #checkWanted(): void {
+    if (this.#failure !== undefined) throw this.#failure;
+  }
+
+  #answered(): void {
+    this.#timer?.cancel();
+    this.#callPlace?.();
+    this.#callPlace = undefined;
+  }
+
+  #end(): void {
+    this.#isOver = true;
+    this.#answered();
+    for (const release of this.#streamPlaces.splice(0)) release();
+    this.#request.onSent?.();
+    this.#service.end(this);
+  }
+}
+
+/** The arguments of a method, the one message of a topic, or the records of a queue. */
+async function argumentsFor(
+  { kind, method, rule: { schema } }: Target,
+  given: unknown[],
+): Promise<unknown[]> {
+  if (kind !== "actor") {
+    const values = method === "read" ? [] : kind === "queue" ? [given[0]].flat() : [given[0]];
+    if (schema === undefined) return values;
+    for (const [index, value] of values.entries()) values[index] = await validate(schema, value);
+    return values;
+  }
+  const args = schema === undefined ? given : await validate(schema, given);
+  if (Array.isArray(args)) return args;
+  throw new TypeError(`Cannot call "${method}": its schema must return the list of arguments`);
+}

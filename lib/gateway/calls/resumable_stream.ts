@@ -1,0 +1,167 @@
+/**
+ * A stream that outlives the connection of its client.
+ *
+ * ```text
+ *  dropped │ sent, at most resumeBytes │ produced ahead, at most resumeBytes │ not produced yet
+ *        first                      position                               count
+ * ```
+ *
+ * @module
+ */
+
+import { HttpError } from "../../http/http_error.ts";
+import type { Clock, Timer } from "../../world/clock.ts";
+
+/** What keeping an item costs on top of its length. */
+const ITEM_BYTES = 64;
+
+/** An item as JSON, or in the encoding of the client library. */
+export type Encoded = string | Uint8Array;
+
+/** The encoded items of a stream, for one client. */
+export interface Items<T extends Encoded> {
+  /** Takes the next item; one call at a time. Rejects with an `HttpError`. */
+  pull(): Promise<IteratorResult<T, undefined>>;
+  /** The client does not want the rest. */
+  cancel(): void;
+  /** The connection of the client is lost. */
+  detach(): void;
+}
+
+/** What a resumable stream needs of its store. */
+export interface ResumeSettings {
+  readonly clock: Clock;
+  readonly resumeMs: number;
+  readonly resumeBytes: number;
+  onGone(): void;
+}
+
+/** Keeps the recent items of a stream. It has at most one reader: a new one replaces the old one. */
+export class ResumableStream<T extends Encoded> {
+  readonly #source: Items<T>;
+  readonly #settings: ResumeSettings;
+  /** Each item by its index, with the bytes of all items before it. */
+  readonly #log = new Map<number, { readonly item: T; readonly offset: number }>();
+  #first = 0;
+  #position = 0;
+  #count = 0;
+  #bytes = 0;
+  #end: { readonly error?: unknown } | undefined = undefined;
+  #isProducing = false;
+  #reader: Items<T> | undefined = undefined;
+  #wake: (() => void) | undefined = undefined;
+  #timer: Timer | undefined = undefined;
+
+  constructor(source: Items<T>, settings: ResumeSettings) {
+    this.#source = source;
+    this.#settings = settings;
+  }
+
+  /** Whether the producer has ended. */
+  get isComplete(): boolean {
+    return this.#end !== undefined;
+  }
+
+  /** Whether it waits for its client to come back. */
+  get isDetached(): boolean {
+    return this.#reader === undefined;
+  }
+
+  /**
+   * Reads on after `position` items.
+   *
+   * @throws {HttpError} 410: the next item is no longer kept.
+   */
+  attach(position: number): Items<T> {
+    if (!(position >= this.#first && position <= this.#count)) throw expired();
+    this.#position = position;
+    const reader: Items<T> = {
+      pull: () => this.#pull(reader),
+      cancel: () => this.cancel(),
+      detach: () => this.#detach(reader),
+    };
+    this.#setReader(reader);
+    return reader;
+  }
+
+  /** Stops the producer and forgets the stream. */
+  cancel(): void {
+    this.#setReader(undefined);
+    this.#end ??= {};
+    this.#source.cancel();
+    this.#settings.onGone();
+  }
+
+  #setReader(reader: Items<T> | undefined): void {
+    this.#timer?.cancel();
+    this.#reader = reader;
+    this.#wake?.();
+  }
+
+  async #pull(reader: Items<T>): Promise<IteratorResult<T, undefined>> {
+    while (this.#reader === reader && this.#position === this.#count && !this.#end) {
+      await new Promise<void>((wake) => {
+        this.#wake = wake;
+        void this.#produce();
+      });
+    }
+    if (this.#reader !== reader) throw expired();
+    const next = this.#log.get(this.#position);
+    if (next === undefined) {
+      this.#detach(reader); // the last items may still be lost on their way
+      if (this.#end && "error" in this.#end) throw this.#end.error;
+      return { done: true, value: undefined };
+    }
+    const oldest = next.offset - this.#settings.resumeBytes;
+    while (this.#offsetOf(this.#first) < oldest) this.#log.delete(this.#first++);
+    this.#position++;
+    return { done: false, value: next.item };
+  }
+
+  #detach(reader: Items<T>): void {
+    if (this.#reader !== reader) return;
+    const { clock, resumeMs } = this.#settings;
+    this.#setReader(undefined);
+    this.#timer = clock.setTimer(() => this.cancel(), resumeMs);
+    void this.#produce();
+  }
+
+  /** Takes one item for a reader, or as many as there is room for while there is no reader. */
+  async #produce(): Promise<void> {
+    if (this.#isProducing) return;
+    this.#isProducing = true;
+    while (!this.#end && this.#wantsItem()) {
+      try {
+        const next = await this.#source.pull();
+        if (next.done) this.#end = {};
+        else this.#append(next.value);
+      } catch (error) {
+        this.#end = { error };
+      }
+    }
+    this.#isProducing = false;
+    this.#wake?.();
+  }
+
+  #wantsItem(): boolean {
+    const aheadBytes = this.#bytes - this.#offsetOf(this.#position);
+    return this.isDetached ? aheadBytes < this.#settings.resumeBytes : aheadBytes === 0;
+  }
+
+  #append(value: T): void {
+    const item = value.slice() as T; // a copy of the same type: bytes share a larger buffer
+    this.#log.set(this.#count++, { item, offset: this.#bytes });
+    this.#bytes += item.length + ITEM_BYTES;
+  }
+
+  #offsetOf(index: number): number {
+    return this.#log.get(index)?.offset ?? this.#bytes;
+  }
+}
+
+/** 410: the same answer for a stream that is too old, unknown, or of another user. */
+export function expired(): HttpError {
+  const message =
+    "Cannot resume the stream: this gateway no longer has its items, call the method again";
+  return new HttpError(410, "stream-expired", message);
+}

@@ -1,0 +1,86 @@
+/**
+ * The resumable streams of a gateway, by their random ids.
+ *
+ * @module
+ */
+
+import type { SystemResources } from "../../system/services/system_resources.ts";
+import { randomId } from "../../world/random.ts";
+import type { Target } from "../exposure.ts";
+import type { GatewaySettings } from "../gateway_options.ts";
+import { type Encoded, expired, type Items, ResumableStream } from "./resumable_stream.ts";
+
+/** The call that opened a stream. Only the same user can resume it, with the same call. */
+export interface StreamOrigin<T extends Encoded> {
+  readonly userKey: string | undefined;
+  readonly target: Target;
+  readonly encode: (value: unknown) => T;
+}
+
+/** A stream in the store. */
+export interface StoredStream<T extends Encoded> extends StreamOrigin<T> {
+  readonly id: string;
+  readonly args: unknown[];
+  readonly stream: ResumableStream<T>;
+}
+
+/** Keeps streams until they are cancelled or have waited for `resumeMs`. */
+export class StreamStore {
+  readonly #settings: GatewaySettings;
+  readonly #resources: SystemResources;
+  readonly #streams = new Map<string, StoredStream<Encoded>>();
+
+  constructor(settings: GatewaySettings, resources: SystemResources) {
+    this.#settings = settings;
+    this.#resources = resources;
+  }
+
+  /** Adds a stream. A full store drops a complete one; a quota bounds those that are running. */
+  add<T extends Encoded>(
+    source: Items<T>,
+    origin: StreamOrigin<T>,
+    args: unknown[],
+  ): StoredStream<T> {
+    const { resumeMs, limits: { resumeBytes, maxResumableStreams } } = this.#settings;
+    const { clock, random } = this.#resources;
+    if (this.#streams.size >= maxResumableStreams) {
+      this.#streams.values().find(({ stream }) => stream.isComplete)?.stream.cancel();
+    }
+    const id = randomId(random);
+    const onGone = () => void this.#streams.delete(id);
+    const stream = new ResumableStream(source, { clock, resumeMs, resumeBytes, onGone });
+    const stored = { ...origin, id, args, stream };
+    this.#streams.set(id, stored);
+    return stored;
+  }
+
+  /** @throws {HttpError} 410: there is no such stream for this user and call. */
+  find<T extends Encoded>(
+    id: string,
+    { userKey, target, encode }: StreamOrigin<T>,
+  ): StoredStream<T> {
+    const stored = this.#streams.get(id);
+    if (stored === undefined || stored.userKey !== userKey || stored.encode !== encode) {
+      throw expired();
+    }
+    if (stored.target.name !== target.name || stored.target.rule !== target.rule) throw expired();
+    return stored as StoredStream<T>; // the same function has encoded its items
+  }
+
+  /** Cancels a stream of a user, and returns whether there was one. */
+  cancel(id: string, userKey: string | undefined): boolean {
+    const stored = this.#streams.get(id);
+    if (stored === undefined || stored.userKey !== userKey) return false;
+    stored.stream.cancel();
+    return true;
+  }
+
+  /** Cancels the streams that no client is reading. */
+  cancelDetached(): void {
+    for (const { stream } of this.#streams.values()) if (stream.isDetached) stream.cancel();
+  }
+
+  cancelAll(): void {
+    for (const { stream } of this.#streams.values()) stream.cancel();
+  }
+}

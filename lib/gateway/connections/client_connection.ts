@@ -1,0 +1,208 @@
+/**
+ * The gateway's side of one connection: who its user is, whether it is alive, and how it ends.
+ *
+ * @module
+ */
+
+import {
+  Frame,
+  FrameBatch,
+  FrameReader,
+  VERSION,
+  violation,
+  type Welcome,
+} from "../../client/protocol/frames.ts";
+import { decode, encode } from "../../client/protocol/values.ts";
+import { asError } from "../../errors.ts";
+import { HttpError } from "../../http/http_error.ts";
+import { tooSlow } from "../../http/request_body.ts";
+import type { AcceptedSocket, SocketEvents } from "../../http_handler.ts";
+import type { Timer } from "../../world/clock.ts";
+import type { Caller, Service, Work } from "../calls/service.ts";
+import { ConnectionCalls, encodeFailure } from "./connection_calls.ts";
+
+/** The longest frame before the user is known. */
+const MAX_HELLO_BYTES = 16_384;
+
+/** Items leave together at the end of a turn of the event loop, or after this many bytes or ms. */
+const BATCH_BYTES = 32_768;
+const BATCH_MS = 4;
+
+/** Milliseconds for the client to close an idle connection during a shutdown. */
+const LEAVE_MS = 1_000;
+
+/** The request that opened a connection. It is copied, since a server may free it after an upgrade. */
+export interface Opening {
+  readonly url: string;
+  readonly headers: Headers;
+  readonly remoteAddress: string;
+  /** The user is known, or the connection has ended. */
+  onSettled(): void;
+}
+
+/** One connection of the client library. */
+export class ClientConnection implements SocketEvents, Work {
+  readonly #service: Service;
+  readonly #socket: AcceptedSocket;
+  readonly #opening: Opening;
+  readonly #calls: ConnectionCalls;
+  readonly #outbox = new FrameBatch();
+  readonly #reader = new FrameReader((kind, id, body) => this.#onFrame(kind, id, body));
+  readonly #timers = new Map<"hello" | "beat" | "leave", Timer>();
+  #caller: Caller | undefined = undefined;
+  #release: (() => void) | undefined = undefined;
+  #wantsHello = false;
+  #silentBeats = 0;
+  #flushAt = 0;
+  #isClosed = false;
+
+  constructor(service: Service, socket: AcceptedSocket, opening: Opening) {
+    this.#service = service;
+    this.#socket = socket;
+    this.#opening = opening;
+    this.#reader.maxBodyBytes = MAX_HELLO_BYTES;
+    this.#calls = new ConnectionCalls(service, {
+      send: (kind, id, body) => this.#send(kind, id, body),
+      onIdle: () => this.#closeIfDrained(),
+    });
+  }
+
+  start(): void {
+    try {
+      this.#service.begin(this);
+      this.#expectHello();
+      this.#beat();
+    } catch (error) {
+      this.abort(error);
+    }
+  }
+
+  onBytes(bytes: Uint8Array): void {
+    this.#silentBeats = 0;
+    try {
+      if (!this.#isClosed) this.#reader.read(bytes);
+    } catch (error) {
+      this.abort(new HttpError(400, "protocol-violation", asError(error).message));
+    }
+  }
+
+  onClose(): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    for (const timer of this.#timers.values()) timer.cancel();
+    this.#calls.detach();
+    this.#release?.();
+    this.#opening.onSettled();
+    this.#service.end(this);
+    this.#socket.close();
+  }
+
+  /** The client closes the connection, since only it knows that no call is on its way. */
+  drain(): void {
+    this.#send(Frame.leave, 0);
+    this.#closeIfDrained();
+  }
+
+  /** Tells the client why, and closes the connection. */
+  abort(reason: unknown): void {
+    if (this.#isClosed) return;
+    this.#outbox.add(Frame.failure, 0, encodeFailure(this.#service.report(reason)));
+    this.#flush();
+    this.onClose();
+  }
+
+  #onFrame(kind: number, id: number, body: Uint8Array): void {
+    if (this.#isClosed || kind === Frame.ping) return;
+    if (kind === Frame.hello && this.#wantsHello) {
+      this.#wantsHello = false;
+      this.#identify(decode(body)).catch((error) => this.abort(error));
+    } else if (this.#caller === undefined) throw violation("the user is not identified yet");
+    else this.#calls.onFrame(this.#caller, kind, id, body);
+  }
+
+  async #identify(hello: unknown): Promise<void> {
+    const request = requestOf(this.#opening, hello);
+    const caller = await this.#service.identify(request, this.#opening.remoteAddress);
+    if (this.#isClosed) return;
+    if (this.#caller === undefined) this.#welcome(caller);
+    else if (this.#caller.userKey !== caller.userKey) {
+      throw new HttpError(
+        401,
+        "unauthenticated",
+        "Cannot keep the connection: its user has changed",
+      );
+    }
+    this.#caller = caller;
+    if (caller.userJson === undefined) return this.#timers.get("hello")?.cancel();
+    this.#setTimer("hello", this.#service.settings.limits.reidentifyMs, () => {
+      this.#expectHello();
+      this.#send(Frame.renew, 0);
+    });
+  }
+
+  #welcome({ clientKey }: Caller): void {
+    const { maxBodyBytes, maxCalls, heartbeatMs } = this.#service.settings.limits;
+    this.#service.checkOpen();
+    this.#release = this.#service.quotas.connections.take(clientKey);
+    this.#opening.onSettled();
+    this.#reader.maxBodyBytes = Math.max(maxBodyBytes, MAX_HELLO_BYTES);
+    this.#send(Frame.welcome, 0, encode({ maxBodyBytes, maxCalls, heartbeatMs } satisfies Welcome));
+  }
+
+  #expectHello(): void {
+    const { bodyTimeoutMs } = this.#service.settings.limits;
+    this.#wantsHello = true;
+    this.#setTimer("hello", bodyTimeoutMs, () => this.abort(tooSlow(bodyTimeoutMs)));
+  }
+
+  #beat(): void {
+    if (this.#silentBeats++ > 2) return this.onClose();
+    this.#setTimer("beat", this.#service.settings.limits.heartbeatMs, () => this.#beat());
+    this.#send(Frame.ping, 0);
+  }
+
+  #closeIfDrained(): void {
+    if (this.#calls.size > 0 || !this.#service.resources.draining.aborted) return;
+    this.#setTimer("leave", LEAVE_MS, () => this.onClose());
+  }
+
+  #setTimer(name: "hello" | "beat" | "leave", delayMs: number, callback: () => void): void {
+    this.#timers.get(name)?.cancel();
+    if (!this.#isClosed) {
+      this.#timers.set(name, this.#service.resources.clock.setTimer(callback, delayMs));
+    }
+  }
+
+  #send(kind: number, id: number, body?: Uint8Array): void {
+    if (this.#isClosed) return;
+    const { clock } = this.#service.resources;
+    if (this.#outbox.bytes === 0) {
+      this.#flushAt = clock.now() + BATCH_MS;
+      if (kind === Frame.item || this.#calls.size > 1) clock.defer(() => this.#flush());
+      else queueMicrotask(() => this.#flush());
+    }
+    this.#outbox.add(kind, id, body);
+    if (this.#outbox.bytes >= BATCH_BYTES || clock.now() > this.#flushAt) this.#flush();
+  }
+
+  #flush(): void {
+    if (this.#isClosed || this.#outbox.bytes === 0) return;
+    if (this.#socket.bufferedBytes > this.#service.settings.limits.maxUnsentBytes) this.onClose();
+    else this.#socket.send(this.#outbox.take());
+  }
+}
+
+/** The request for `identify`. A browser cannot set headers on a WebSocket, so the token is added. */
+function requestOf({ url, headers }: Opening, hello: unknown): Request {
+  const { version, token = "" } = Object(hello);
+  if (version !== VERSION) {
+    const message = `Cannot connect: the gateway speaks version ${VERSION} of the protocol`;
+    throw new HttpError(400, "handshake-failed", message);
+  }
+  if (typeof token !== "string" || /[^ -~]/.test(token)) {
+    throw new HttpError(401, "unauthenticated", "Cannot use the token: expected printable ASCII");
+  }
+  const request = new Request(url, { headers });
+  if (token !== "") request.headers.set("authorization", `Bearer ${token}`);
+  return request;
+}

@@ -1,0 +1,197 @@
+/**
+ * The calls, streams and uploads on one connection of a client.
+ *
+ * @module
+ */
+
+import { ReplyStream, toWebStream } from "../../actor/reply_stream.ts";
+import { type CallBody, Frame, violation } from "../../client/protocol/frames.ts";
+import { ItemReceiver, ItemSender, WINDOW_BYTES } from "../../client/protocol/item_flow.ts";
+import { type AttachUpload, decode, encode } from "../../client/protocol/values.ts";
+import { badRequest, HttpError, notFound, overLimit, toHttpError } from "../../http/http_error.ts";
+import { Operation } from "../calls/operation.ts";
+import type { Caller, Service } from "../calls/service.ts";
+import { checkShape } from "../calls/value_shape.ts";
+
+/** Streams in the arguments of one call. Each can hold a window of items. */
+const MAX_UPLOADS = 16;
+
+/** The connection of the calls. */
+export interface CallsHost {
+  send(kind: number, id: number, body?: Uint8Array): void;
+  /** The last call has ended. */
+  onIdle(): void;
+}
+
+interface RunningCall {
+  readonly operation: Operation<Uint8Array>;
+  readonly sender: ItemSender;
+  readonly uploadIds: number[];
+  uploadedBytes: number;
+}
+
+/** Runs the calls of a connection. They are checked concurrently, and reach their actors in order. */
+export class ConnectionCalls {
+  readonly #service: Service;
+  readonly #host: CallsHost;
+  readonly #calls = new Map<number, RunningCall>();
+  readonly #uploads = new Map<
+    number,
+    { readonly call: RunningCall; readonly items: ItemReceiver }
+  >();
+  #lastSent: Promise<unknown> = Promise.resolve();
+
+  constructor(service: Service, host: CallsHost) {
+    this.#service = service;
+    this.#host = host;
+  }
+
+  get size(): number {
+    return this.#calls.size;
+  }
+
+  /** @throws {PulsingRuntimeError} The frame breaks the protocol. */
+  onFrame(caller: Caller, kind: number, id: number, body: Uint8Array): void {
+    if (kind === Frame.call) this.#begin(caller, id, decode(body));
+    else if (kind === Frame.credit) this.#calls.get(id)?.sender.grant(decode(body));
+    else if (kind === Frame.item) this.#onItem(id, body);
+    else if (kind === Frame.end) this.#uploads.get(id)?.items.end();
+    else if (kind === Frame.cancel) {
+      const streamId = decode(body);
+      const call = this.#calls.get(id);
+      call?.operation.cancel();
+      if (call !== undefined) this.#end(id, call);
+      if (typeof streamId === "string") this.#service.store.cancel(streamId, caller.userKey);
+    }
+  }
+
+  /** The connection is lost. An upload cannot be resumed, so its call ends. */
+  detach(): void {
+    for (const [id, call] of this.#calls) {
+      if (call.uploadIds.length > 0) call.operation.cancel();
+      else call.operation.detach();
+      this.#end(id, call);
+    }
+  }
+
+  #begin(caller: Caller, id: number, body: unknown): void {
+    if (id === 0 || this.#calls.has(id) || !isCallBody(body)) {
+      throw violation("a call is malformed");
+    }
+    const [kind, name, method, args, timeoutMs, traceparent, lastItemId] = body;
+    const { exposure } = this.#service.settings;
+    if (kind === "resolve" && exposure.hasActor(name)) return this.#host.send(Frame.reply, id);
+    const target = kind === "resolve" ? undefined : exposure.find(kind, name, method);
+    if (target === undefined) return this.#host.send(Frame.failure, id, encodeFailure(notFound()));
+    const turn = this.#lastSent;
+    const { promise: sent, resolve: onSent } = Promise.withResolvers<void>();
+    this.#lastSent = turn.then(() => sent);
+    const attach: AttachUpload = (uploadId, form) => this.#attach(call, uploadId, form);
+    const readArgs = () => readValue(args, kind === "actor" ? attach : undefined);
+    const request = {
+      caller,
+      target,
+      timeoutMs,
+      traceparent,
+      lastItemId,
+      encode,
+      readArgs,
+      turn,
+      onSent,
+    };
+    const call: RunningCall = {
+      operation: new Operation(this.#service, request),
+      sender: new ItemSender(lastItemId === undefined ? WINDOW_BYTES : 0),
+      uploadIds: [],
+      uploadedBytes: 0,
+    };
+    this.#calls.set(id, call);
+    void this.#answer(id, call);
+  }
+
+  async #answer(id: number, call: RunningCall): Promise<void> {
+    const send = (kind: number, body?: Uint8Array) => {
+      if (this.#calls.get(id) === call) this.#host.send(kind, id, body);
+    };
+    try {
+      const outcome = await call.operation.run();
+      if ("value" in outcome) return send(Frame.reply, outcome.value);
+      send(Frame.open, encode(outcome.streamId));
+      await call.sender.run(() => outcome.items.pull(), (item) => send(Frame.item, item));
+      send(Frame.end);
+    } catch (error) {
+      send(Frame.failure, encodeFailure(toHttpError(error)));
+    } finally {
+      this.#end(id, call);
+    }
+  }
+
+  #attach(call: RunningCall, id: number, form: string | undefined): unknown {
+    if (this.#uploads.has(id) || call.uploadIds.length >= MAX_UPLOADS) {
+      throw badRequest(`expected at most ${MAX_UPLOADS} distinct streams`);
+    }
+    const items = new ItemReceiver({
+      decode(item) {
+        try {
+          return readValue(item);
+        } catch (error) {
+          throw call.operation.abort(error);
+        }
+      },
+      grant: (bytes) => this.#host.send(Frame.credit, id, encode(bytes)),
+      cancel: () => this.#host.send(Frame.cancel, id),
+    }, 0);
+    call.uploadIds.push(id);
+    this.#uploads.set(id, { call, items });
+    return form === "web" ? toWebStream(items) : new ReplyStream(items);
+  }
+
+  #onItem(id: number, item: Uint8Array): void {
+    const upload = this.#uploads.get(id);
+    if (upload === undefined) return;
+    const { maxUploadBytes } = this.#service.settings.limits;
+    if ((upload.call.uploadedBytes += item.length) <= maxUploadBytes) {
+      return upload.items.push(item);
+    }
+    upload.items.end({
+      error: upload.call.operation.abort(overLimit(413, "maxUploadBytes", maxUploadBytes)),
+    });
+  }
+
+  #end(id: number, call: RunningCall): void {
+    if (this.#calls.get(id) !== call) return;
+    this.#calls.delete(id);
+    call.sender.stop();
+    for (const uploadId of call.uploadIds) {
+      const error = new DOMException("The call of the upload has ended", "AbortError");
+      this.#uploads.get(uploadId)?.items.end({ error });
+      this.#uploads.delete(uploadId);
+    }
+    if (this.#calls.size === 0) this.#host.onIdle();
+  }
+}
+
+/** Encodes the body of a `failure`. Details that cannot be encoded are left out. */
+export function encodeFailure({ status, body }: HttpError): Uint8Array {
+  try {
+    return encode({ status, ...body });
+  } catch {
+    return encode({ status, ...body, details: undefined });
+  }
+}
+
+function readValue(bytes: Uint8Array, attach?: AttachUpload): unknown {
+  try {
+    return checkShape(decode(bytes, attach), bytes.length);
+  } catch (error) {
+    throw error instanceof HttpError ? error : badRequest("a value cannot be decoded");
+  }
+}
+
+function isCallBody(body: unknown): body is CallBody {
+  if (!Array.isArray(body)) return false;
+  const [kind, name, method, args, timeoutMs = 0, traceparent = "", lastItemId = ""] = body;
+  return ["actor", "topic", "queue", "resolve"].includes(kind) && args instanceof Uint8Array &&
+    [name, method, traceparent, lastItemId].every((text) => typeof text === "string") &&
+    typeof timeoutMs === "number" && timeoutMs >= 0;
+}

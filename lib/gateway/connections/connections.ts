@@ -1,0 +1,100 @@
+/**
+ * Accepts the connections of the client library, as WebSockets or as HTTP requests.
+ *
+ * @module
+ */
+
+import { CONNECTION_HEADER, MAX_MESSAGE_BYTES } from "../../client/protocol/frames.ts";
+import { wantsWebSocket } from "../../http/http_app.ts";
+import { badRequest, notFound } from "../../http/http_error.ts";
+import { keepOpen, STREAM_HEADERS } from "../../http/long_response.ts";
+import { readBytes } from "../../http/request_body.ts";
+import type { AcceptedSocket } from "../../http_handler.ts";
+import { PendingConnections } from "../../pending_connections.ts";
+import { randomId } from "../../world/random.ts";
+import type { Service } from "../calls/service.ts";
+import { acceptWebSocket, remoteAddressOf } from "../server.ts";
+import { ClientConnection } from "./client_connection.ts";
+
+/** Connections whose user is not known yet. One more closes the oldest of the busiest address. */
+const MAX_UNIDENTIFIED = 1_024;
+
+/** The endpoint `/connect` for one system. */
+export class Connections {
+  readonly #service: Service;
+  readonly #unidentified = new PendingConnections(MAX_UNIDENTIFIED);
+  /** The connections without a WebSocket. The random id is the proof of having opened one. */
+  readonly #byId = new Map<string, ClientConnection>();
+
+  constructor(service: Service) {
+    this.#service = service;
+  }
+
+  /** Opens a WebSocket. */
+  get(request: Request, env: unknown): Response {
+    const response = wantsWebSocket(request) &&
+      acceptWebSocket(request, env, this.#opener(request, env));
+    if (response) return response;
+    throw badRequest("it cannot be upgraded to a WebSocket");
+  }
+
+  /** Opens a connection whose frames are the response, or takes frames for such a connection. */
+  async post(request: Request, env: unknown): Promise<Response> {
+    const id = request.headers.get(CONNECTION_HEADER);
+    if (id === null) return this.#openResponse(request, env);
+    const connection = this.#byId.get(id);
+    if (connection === undefined) throw notFound();
+    const { settings: { limits: { bodyTimeoutMs } }, resources: { clock } } = this.#service;
+    connection.onBytes(
+      await readBytes(request, { maxBodyBytes: MAX_MESSAGE_BYTES, bodyTimeoutMs }, clock),
+    );
+    return new Response(null, { status: 204 });
+  }
+
+  #opener(request: Request, env: unknown): (socket: AcceptedSocket) => ClientConnection {
+    this.#service.checkOpen();
+    const { url } = request;
+    const headers = new Headers([...request.headers]);
+    const remoteAddress = remoteAddressOf(request, env);
+    return (socket) => {
+      const onSettled = this.#unidentified.add(remoteAddress, () => connection.onClose());
+      const connection = new ClientConnection(this.#service, socket, {
+        url,
+        headers,
+        remoteAddress,
+        onSettled,
+      });
+      connection.start();
+      return connection;
+    };
+  }
+
+  #openResponse(request: Request, env: unknown): Response {
+    const open = this.#opener(request, env);
+    const id = randomId(this.#service.resources.random);
+    const body = new ReadableStream<Uint8Array>({
+      start: (controller) => {
+        const socket: AcceptedSocket = {
+          get bufferedBytes() {
+            return -(controller.desiredSize ?? 0);
+          },
+          send: (bytes) => controller.enqueue(bytes),
+          close: () => this.#byId.delete(id) && controller.close(),
+        };
+        this.#byId.set(id, open(socket));
+      },
+      cancel: () => {
+        const connection = this.#byId.get(id);
+        this.#byId.delete(id);
+        connection?.onClose();
+      },
+    }, { highWaterMark: 0, size: (bytes) => bytes?.length ?? 0 });
+    keepOpen(request, env);
+    const headers = {
+      ...STREAM_HEADERS,
+      "content-type": "application/octet-stream",
+      [CONNECTION_HEADER]: id,
+    };
+    return new Response(body, { headers });
+  }
+}

@@ -1,0 +1,162 @@
+/**
+ * Decides what exists for clients.
+ *
+ * A name is accepted in one spelling only. Otherwise a client could get past `allow` with
+ * `"rooms/secret "`, which a node takes for `"rooms/secret"`.
+ *
+ * @module
+ */
+
+import { isPublicName } from "../actor/classes/methods.ts";
+import { DEFAULT_NAMESPACE, lookupPath } from "../address.ts";
+import { isSchema, type Schema } from "./schema.ts";
+
+/**
+ * What clients may do, by name: a list, or an object that has a schema or `true` for each entry.
+ *
+ * A `*` stands for one segment of a name. The most specific key that lists a method applies.
+ */
+export type Exposed<Method extends string = string> = Readonly<
+  Record<string, readonly Method[] | { readonly [M in Method]?: Schema | true }>
+>;
+
+/** What a name belongs to. */
+export type TargetKind = "actor" | "topic" | "queue";
+
+/** How one method is exposed. */
+export interface Rule {
+  readonly schema: Schema | undefined;
+  readonly isResumable: boolean;
+}
+
+/** Something that a client may call. */
+export interface Target {
+  readonly kind: TargetKind;
+  readonly name: string;
+  readonly method: string;
+  readonly rule: Rule;
+}
+
+type Resumable = Readonly<Record<string, readonly string[]>>;
+
+interface Entry {
+  readonly key: string;
+  readonly pattern: RegExp;
+  readonly stars: number;
+  readonly rules: ReadonlyMap<string, Rule>;
+}
+
+const ANY_SEGMENT = "[\\p{L}\\p{N}_-]{1,64}";
+const RUNTIME_NAMESPACE = /^(?:system|queue|topics|\*)\//;
+const DEFAULT_PREFIX = new RegExp(`^${DEFAULT_NAMESPACE}/(?=[^/]*$)`);
+const HOOKS = ["onStart", "onStop", "onTerminated"];
+const OPERATIONS = { topic: ["read", "write"], queue: ["write"] };
+
+/** The names and methods that a gateway exposes. */
+export class Exposure {
+  readonly #entries: Readonly<Record<TargetKind, readonly Entry[]>>;
+
+  /** @throws {TypeError} Something is named that cannot be exposed. */
+  constructor(
+    options: { actors?: Exposed; topics?: Exposed; queues?: Exposed; resumable?: Resumable },
+  ) {
+    const { actors = {}, topics = {}, queues = {}, resumable = {} } = options;
+    this.#entries = {
+      actor: entriesOf("actor", actors, resumable),
+      topic: entriesOf("topic", topics, {}),
+      queue: entriesOf("queue", queues, {}),
+    };
+    for (const [name, methods] of Object.entries(resumable)) {
+      const entry = this.#entries.actor.find(({ key }) => key === name);
+      if (Array.isArray(methods) && methods.every((method) => entry?.rules.has(method))) continue;
+      throw new TypeError(
+        `Cannot make "${name}" resumable: expected a list of its methods in "actors"`,
+      );
+    }
+  }
+
+  /** Returns `undefined` for what is not exposed. */
+  find(kind: TargetKind, given: string, method: string): Target | undefined {
+    const name = kind === "actor" ? shortName(given) : given;
+    for (const { pattern, rules } of this.#entries[kind]) {
+      const rule = rules.get(method);
+      if (rule !== undefined && pattern.test(name)) return { kind, name, method, rule };
+    }
+    return undefined;
+  }
+
+  /** Whether any method of an actor is exposed. */
+  hasActor(name: string): boolean {
+    return this.#entries.actor.some(({ pattern, rules }) =>
+      rules.size > 0 && pattern.test(shortName(name))
+    );
+  }
+}
+
+function shortName(name: string): string {
+  return name.replace(DEFAULT_PREFIX, "");
+}
+
+function entriesOf(kind: TargetKind, exposed: Exposed, resumable: Resumable): Entry[] {
+  return Object.entries(exposed).map(([key, methods]): Entry => {
+    if (kind === "actor") checkActorName(key);
+    const segments = (kind === "actor" ? shortName(key) : key).split("/");
+    const source = segments.map((segment) => sourceOf(segment, key)).join("/");
+    const rules = rulesOf(kind, key, methods, Object.hasOwn(resumable, key) ? resumable[key] : []);
+    return {
+      key,
+      pattern: new RegExp(`^${source}$`, "u"),
+      stars: key.split("*").length - 1,
+      rules,
+    };
+  }).sort((one, other) => one.stars - other.stars);
+}
+
+function sourceOf(segment: string, key: string): string {
+  if (segment === "*") return ANY_SEGMENT;
+  if (!segment.includes("*")) return segment.replace(/[\\^$.+?()[\]{}|]/g, "\\$&");
+  throw new TypeError(`Cannot expose "${key}": a "*" must be a whole segment, as in "rooms/*"`);
+}
+
+function checkActorName(key: string): void {
+  if (RUNTIME_NAMESPACE.test(key)) {
+    throw new TypeError(`Cannot expose "${key}": it would include actors of the runtime`);
+  }
+  const sample = shortName(key.replaceAll("*", "x"));
+  if (shortName(lookupPath(sample)) === sample) return;
+  throw new TypeError(`Cannot expose "${key}": remove its spaces and outer slashes`);
+}
+
+function rulesOf(
+  kind: TargetKind,
+  key: string,
+  methods: Exposed[string],
+  resumable: readonly string[] = [],
+): Map<string, Rule> {
+  if (typeof methods !== "object" || methods === null) {
+    throw new TypeError(`Cannot expose "${key}": expected a list or an object of methods`);
+  }
+  const pairs = Array.isArray(methods)
+    ? methods.map((method) => [method, true])
+    : Object.entries(methods);
+  return new Map(pairs.map(([method, schema]) => {
+    checkMethod(kind, key, method);
+    if (schema !== true && !isSchema(schema)) {
+      throw new TypeError(
+        `Cannot expose "${method}" of "${key}": expected true or a Standard Schema`,
+      );
+    }
+    const isResumable = Array.isArray(resumable) && resumable.includes(method);
+    return [method, { schema: schema === true ? undefined : schema, isResumable }];
+  }));
+}
+
+function checkMethod(kind: TargetKind, key: string, method: unknown): void {
+  const isValid = typeof method === "string" &&
+    (kind === "actor"
+      ? isPublicName(method) && !HOOKS.includes(method) && !/[*/]/.test(method)
+      : OPERATIONS[kind].includes(method));
+  if (isValid) return;
+  const expected = kind === "actor" ? "the name of a public method" : OPERATIONS[kind].join(" or ");
+  throw new TypeError(`Cannot expose "${String(method)}" of "${key}": expected ${expected}`);
+}

@@ -1,0 +1,123 @@
+/**
+ * The routes of a gateway.
+ *
+ * @module
+ */
+
+import { type Context, type Hono, HttpApp } from "../http/http_app.ts";
+import { notFound } from "../http/http_error.ts";
+import { keepOpen } from "../http/long_response.ts";
+import type { ActorSystem } from "../system/actor_system.ts";
+import { type Caller, Service } from "./calls/service.ts";
+import { Connections } from "./connections/connections.ts";
+import type { Exposure, Target } from "./exposure.ts";
+import { type GatewayOptions, resolveGatewayOptions } from "./gateway_options.ts";
+import { errorJson } from "./plain/json.ts";
+import { answerCall } from "./plain/plain_call.ts";
+import { type BunWebSocketHandler, bunWebSocketHandler, remoteAddressOf } from "./server.ts";
+
+/** @internal `deno doc` would otherwise ask for the class of Hono to be exported. */
+type HonoApp = Hono;
+
+/** A Hono app. Pass its `fetch` to any server, and its `websocket` to `Bun.serve` as well. */
+export type Gateway = HonoApp & { readonly websocket: BunWebSocketHandler };
+
+/** What a gateway has for each system that it serves. */
+interface Served {
+  readonly service: Service;
+  readonly connections: Connections;
+}
+
+type FindTarget = (exposure: Exposure, path: string) => Target | undefined;
+
+const CALL_ROUTES: readonly (readonly ["GET" | "POST", string, FindTarget])[] = [
+  ["POST", "/actors", (exposure, path) => {
+    const slash = path.lastIndexOf("/");
+    return slash < 0
+      ? undefined
+      : exposure.find("actor", path.slice(0, slash), path.slice(slash + 1));
+  }],
+  ["GET", "/topics", (exposure, name) => exposure.find("topic", name, "read")],
+  ["POST", "/topics", (exposure, name) => exposure.find("topic", name, "write")],
+  ["POST", "/queues", (exposure, name) => exposure.find("queue", name, "write")],
+];
+
+/**
+ * Makes an HTTP app through which clients reach the actors, topics and queues that it names.
+ *
+ * It needs no closing: its calls and connections finish when the system shuts down.
+ *
+ * @typeParam User What `identify` returns.
+ * @param options What is exposed, to whom, and within which limits.
+ * @throws {TypeError} An option is unknown, or names something that cannot be exposed.
+ * @throws {RangeError} A limit is not a positive number.
+ *
+ * @example Expose one method
+ * ```ts
+ * import * as pul from "@pulsing/core";
+ * import { gateway } from "@pulsing/core/gateway";
+ * import assert from "node:assert/strict";
+ *
+ * const Adder = pul.remote(class Adder {
+ *   add(a: number, b: number) {
+ *     return a + b;
+ *   }
+ * });
+ * await using system = await pul.actorSystem();
+ * await Adder.spawn({ name: "adder", system });
+ *
+ * const app = gateway({ actors: { adder: ["add"] }, system });
+ * const response = await app.request("/actors/adder/add", { method: "POST", body: "[1, 2]" });
+ * assert.equal(await response.json(), 3);
+ * ```
+ */
+export function gateway<User = undefined>(options: GatewayOptions<User>): Gateway {
+  // The callbacks only ever get users that `identify` has returned.
+  const settings = resolveGatewayOptions(options as GatewayOptions);
+  const app = new HttpApp(options, errorJson);
+  const systems = new WeakMap<ActorSystem, Served>();
+  addRoutes(app, (system) => {
+    let served = systems.get(system);
+    if (served === undefined) {
+      const service = new Service(app, system, settings);
+      systems.set(system, served = { service, connections: new Connections(service) });
+    }
+    return served;
+  });
+  return Object.assign(app.hono, { websocket: bunWebSocketHandler });
+}
+
+function addRoutes(app: HttpApp, servedOf: (system: ActorSystem) => Served): void {
+  for (const [method, prefix, find] of CALL_ROUTES) {
+    app.route(method, `${prefix}/:path{.+}`, async (context, system) => {
+      const { service } = servedOf(system);
+      const caller = await identify(service, context);
+      keepOpen(caller.request, context.env);
+      return await answerCall(
+        service,
+        caller,
+        find(service.settings.exposure, context.req.param("path") ?? ""),
+      );
+    });
+  }
+  app.route("DELETE", "/streams/:id", async (context, system) => {
+    const { service } = servedOf(system);
+    const { userKey } = await identify(service, context);
+    if (!service.store.cancel(context.req.param("id") ?? "", userKey)) throw notFound();
+    return new Response(null, { status: 204 });
+  });
+  app.route(
+    "GET",
+    "/connect",
+    ({ req, env }, system) => servedOf(system).connections.get(req.raw, env),
+  );
+  app.route(
+    "POST",
+    "/connect",
+    ({ req, env }, system) => servedOf(system).connections.post(req.raw, env),
+  );
+}
+
+function identify(service: Service, { req, env }: Context): Promise<Caller> {
+  return service.identify(req.raw, remoteAddressOf(req.raw, env));
+}

@@ -1,0 +1,96 @@
+/**
+ * The options of a gateway.
+ *
+ * @module
+ */
+
+import { resolveAppLimits } from "../http/app_limits.ts";
+import { APP_OPTION_NAMES, type AppOptions } from "../http/http_app.ts";
+import { checkNames } from "../option_names.ts";
+import type { QueueWriteOptions } from "../queues.ts";
+import { type Exposed, Exposure } from "./exposure.ts";
+import { GATEWAY_LIMITS, type GatewayLimits } from "./gateway_limits.ts";
+
+/**
+ * A call that `allow` decides on.
+ *
+ * @typeParam User What `identify` returns.
+ */
+export interface GatewayCall<User = unknown> {
+  /** The HTTP request of the call, or the one that opened the client's connection. */
+  readonly request: Request;
+  /** What `identify` has returned. */
+  readonly user: User;
+  /** What `actor` is the name of. */
+  readonly kind: "actor" | "topic" | "queue";
+  /** The name of the actor, topic or queue. It is always `"chat"` and never `"actors/chat"`. */
+  readonly actor: string;
+  /** The method; `"read"` or `"write"` for topics and queues. */
+  readonly method: string;
+  /** The arguments, the message or the records, as their schema has returned them. */
+  readonly args: readonly unknown[];
+}
+
+/**
+ * What a gateway exposes, and to whom. All that is not named is answered with 404.
+ *
+ * @typeParam User What `identify` returns.
+ */
+export interface GatewayOptions<User = unknown> extends AppOptions<User> {
+  /** The methods that can be called. A schema validates the list of arguments. */
+  readonly actors?: Exposed;
+  /** The topics to read and to publish to. A schema validates the message. */
+  readonly topics?: Exposed<"read" | "write">;
+  /** The queues to put records into. A schema validates each record. */
+  readonly queues?: Exposed<"write">;
+  /** The options with which a queue is opened. A client may be the first to open, and so create, it. */
+  readonly queueOptions?: (queue: string) => QueueWriteOptions;
+  /** The methods of `actors` whose streams survive a lost connection, with the same keys. */
+  readonly resumable?: Readonly<Record<string, readonly string[]>>;
+  /**
+   * Milliseconds for which a resumable stream waits for its client.
+   *
+   * @default 30_000
+   */
+  readonly resumeMs?: number;
+  /** Decides on each call. Anything but `true` is answered with 403. */
+  readonly allow?: (call: GatewayCall<User>) => boolean | Promise<boolean>;
+  /**
+   * Names the client that the limits count a request for. Set it for anonymous users behind a proxy.
+   *
+   * @default the `id` or `sub` of the user, or else the whole user; without one, the IP address
+   */
+  readonly clientKey?: (request: Request, user: User) => string;
+  /** Bounds to change. */
+  readonly limits?: Partial<GatewayLimits>;
+}
+
+/** {@link GatewayOptions} after the check. */
+export interface GatewaySettings
+  extends Pick<GatewayOptions, "allow" | "clientKey" | "queueOptions"> {
+  readonly exposure: Exposure;
+  readonly limits: GatewayLimits;
+  readonly resumeMs: number;
+}
+
+const FUNCTION_NAMES = ["allow", "clientKey", "queueOptions"] as const;
+const NAMES = new Set([
+  ...["actors", "topics", "queues", "resumable", "resumeMs", "limits"],
+  ...FUNCTION_NAMES,
+  ...APP_OPTION_NAMES,
+]);
+
+/** @throws {TypeError | RangeError} An option is unknown or has a wrong value. */
+export function resolveGatewayOptions(options: GatewayOptions): GatewaySettings {
+  checkNames("the gateway", options, NAMES);
+  for (const name of FUNCTION_NAMES) {
+    if (options[name] === undefined || typeof options[name] === "function") continue;
+    throw new TypeError(`Cannot set option "${name}": expected a function`);
+  }
+  const { resumeMs = 30_000 } = options;
+  if (typeof resumeMs !== "number" || !(resumeMs > 0)) {
+    throw new RangeError(`Cannot set option "resumeMs" to ${resumeMs}: expected a positive number`);
+  }
+  const limits = resolveAppLimits(GATEWAY_LIMITS, options.limits);
+  return { ...options, exposure: new Exposure(options), limits, resumeMs };
+}

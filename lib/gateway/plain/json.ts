@@ -1,0 +1,70 @@
+/**
+ * The JSON that plain HTTP clients get.
+ *
+ * @module
+ */
+
+import { checkPlain } from "../../client/protocol/values.ts";
+import { isCollectionIterator } from "../../collection_iterator.ts";
+import { PulsingRuntimeError } from "../../errors.ts";
+import type { HttpError } from "../../http/http_error.ts";
+
+/**
+ * Writes a value as one line of JSON.
+ *
+ * Where JSON has no form, `undefined` is `null`, a bigint a string, bytes are base64, a map is a list
+ * of pairs, and sets and other typed arrays are lists.
+ *
+ * @throws {PulsingRuntimeError} Kind `"not-encodable"`.
+ */
+export function toJson(value: unknown): string {
+  try {
+    // A replacer makes `JSON.stringify` several times slower (`bench/gateway_bench.ts`).
+    return (isSimple(value, 4) ? JSON.stringify(value) : JSON.stringify(value, replace)) ?? "null";
+  } catch (cause) {
+    throw new PulsingRuntimeError(`Cannot write the result as JSON: ${cause}`, {
+      kind: "not-encodable",
+      cause,
+    });
+  }
+}
+
+/** Writes `{ error }`. Details that have no JSON form are left out. */
+export function errorJson({ body }: HttpError): string {
+  try {
+    return toJson({ error: body });
+  } catch {
+    return toJson({ error: { ...body, details: undefined } });
+  }
+}
+
+/** Whether a value has only JSON's own types, within a number of levels. */
+function isSimple(value: unknown, levels: number): boolean {
+  if (typeof value !== "object" || value === null) return typeof value !== "bigint";
+  const isPlain = Array.isArray(value) || Object.getPrototypeOf(value) === Object.prototype;
+  return isPlain && levels > 0 && Object.values(value).every((part) => isSimple(part, levels - 1));
+}
+
+function replace(this: Record<string, unknown>, key: string, json: unknown): unknown {
+  const value = this[key]; // before its `toJSON`
+  if (typeof json === "bigint") return `${json}`;
+  if (typeof value !== "object" || value === null) return json;
+  if (Object.getPrototypeOf(value) === Object.prototype) return json;
+  checkPlain(value);
+  if (value instanceof Uint8Array) return toBase64(value);
+  if (value instanceof ArrayBuffer) return toBase64(new Uint8Array(value));
+  if (value instanceof DataView) {
+    return toBase64(new Uint8Array(value.buffer, value.byteOffset, value.byteLength));
+  }
+  const isList = value instanceof Map || value instanceof Set || ArrayBuffer.isView(value) ||
+    isCollectionIterator(value);
+  return isList ? [...value as Iterable<unknown>] : json; // all of these can be iterated
+}
+
+function toBase64(bytes: Uint8Array): string {
+  let text = "";
+  for (let at = 0; at < bytes.length; at += 8_192) {
+    text += Reflect.apply(String.fromCharCode, undefined, bytes.subarray(at, at + 8_192));
+  }
+  return btoa(text);
+}

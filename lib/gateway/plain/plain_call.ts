@@ -1,0 +1,77 @@
+/**
+ * A call as one HTTP request with JSON.
+ *
+ * @module
+ */
+
+import { badRequest, notFound } from "../../http/http_error.ts";
+import { parseJson, readJson } from "../../http/request_body.ts";
+import { Operation } from "../calls/operation.ts";
+import type { Caller, Service } from "../calls/service.ts";
+import { checkShape } from "../calls/value_shape.ts";
+import type { Target } from "../exposure.ts";
+import { toJson } from "./json.ts";
+import { EVENTS, LINES, streamResponse } from "./stream_response.ts";
+import { uploadOf } from "./upload_body.ts";
+
+const JSON_RESPONSE = { headers: { "content-type": "application/json" } };
+
+/** @throws {HttpError} The call was refused, or has failed before its stream was open. */
+export async function answerCall(
+  service: Service,
+  caller: Caller,
+  target: Target | undefined,
+): Promise<Response> {
+  const { request } = caller;
+  const { headers, signal } = request;
+  // Hono answers HEAD with the handler of GET, and would drop the stream without closing it.
+  if (target === undefined || request.method === "HEAD") throw notFound();
+  const operation: Operation<string> = new Operation(service, {
+    caller,
+    target,
+    timeoutMs: timeoutOf(headers.get("pulsing-timeout-ms")),
+    traceparent: headers.get("traceparent") ?? undefined,
+    lastItemId: headers.get("last-event-id") || undefined,
+    encode: toJson,
+    readArgs: () => readArgs(request, target, service, (reason) => operation.abort(reason)),
+  });
+  const onLeft = () => operation.detach();
+  signal.throwIfAborted();
+  signal.addEventListener("abort", onLeft);
+  const outcome = await operation.run();
+  if ("value" in outcome) return new Response(outcome.value, JSON_RESPONSE);
+  const format = headers.get("accept")?.includes(LINES.contentType) ? LINES : EVENTS;
+  const { resources: { clock }, settings: { limits: { heartbeatMs } } } = service;
+  return streamResponse(outcome, { format, clock, heartbeatMs, onLeft });
+}
+
+function timeoutOf(header: string | null): number | undefined {
+  if (header === null) return undefined;
+  if (/^\d+(?:\.\d+)?$/.test(header)) return Number(header);
+  throw badRequest('"pulsing-timeout-ms" is not a number of milliseconds');
+}
+
+async function readArgs(
+  request: Request,
+  { kind }: Target,
+  service: Service,
+  abort: (reason: unknown) => unknown,
+): Promise<unknown> {
+  if (request.method === "GET") return [];
+  const form = kind === "actor" ? uploadForm(request.headers.get("content-type")) : undefined;
+  if (form !== undefined) {
+    const others = checkShape(parseJson(new URL(request.url).searchParams.get("args") ?? "[]"));
+    return Array.isArray(others) ? [...others, uploadOf(request, form, service, abort)] : others;
+  }
+  const value = checkShape(
+    await readJson(request, service.settings.limits, service.resources.clock),
+  );
+  if (kind === "actor") return value === undefined ? [] : value;
+  if (value === undefined) throw badRequest("it has no body");
+  return [value];
+}
+
+function uploadForm(contentType: string | null): "bytes" | "lines" | undefined {
+  if (contentType?.startsWith("application/octet-stream")) return "bytes";
+  return contentType?.startsWith(LINES.contentType) ? "lines" : undefined;
+}

@@ -1,0 +1,145 @@
+/**
+ * Answers with a stream, as server-sent events or as JSON lines.
+ *
+ * @module
+ */
+
+import { toHttpError } from "../../http/http_error.ts";
+import { STREAM_HEADERS } from "../../http/long_response.ts";
+import type { Clock } from "../../world/clock.ts";
+import type { OpenStream } from "../calls/operation.ts";
+import { errorJson } from "./json.ts";
+
+/** The items of one turn of the event loop leave together, up to this many characters. */
+const BATCH_LENGTH = 16_384;
+
+/** A producer that computes without pausing is interrupted this often, so that its items leave. */
+const BATCH_MS = 4;
+
+/** How a stream is written. */
+export interface StreamFormat {
+  readonly contentType: string;
+  /** Keeps proxies from closing a quiet stream; empty where parsers would trip over it. */
+  readonly heartbeat: string;
+  readonly end: string;
+  item(json: string, id: string | undefined): string;
+  error(json: string): string;
+}
+
+/** Server-sent events. */
+export const EVENTS: StreamFormat = {
+  contentType: "text/event-stream",
+  heartbeat: ":\n\n",
+  end: "event: end\ndata: null\n\n",
+  item: (json, id) => id === undefined ? `data: ${json}\n\n` : `id: ${id}\ndata: ${json}\n\n`,
+  error: (json) => `event: error\ndata: ${json}\n\n`,
+};
+
+/** One line of JSON for each item. */
+export const LINES: StreamFormat = {
+  contentType: "application/x-ndjson",
+  heartbeat: "",
+  end: "",
+  item: (json) => `${json}\n`,
+  error: (json) => `${json}\n`,
+};
+
+/** What a streamed response needs besides its items. */
+export interface StreamSettings {
+  readonly format: StreamFormat;
+  readonly clock: Clock;
+  readonly heartbeatMs: number;
+  /** The server has cancelled the body, since the client has left. */
+  onLeft(): void;
+}
+
+const encoder = new TextEncoder();
+
+/** Makes the response. It takes items only as fast as the server reads its body. */
+export function streamResponse(stream: OpenStream<string>, settings: StreamSettings): Response {
+  const { streamId } = stream;
+  const headers = {
+    ...STREAM_HEADERS,
+    "content-type": settings.format.contentType,
+    ...(streamId !== undefined && { "pulsing-stream": streamId }),
+  };
+  return new Response(new ReadableStream(new StreamBody(stream, settings), { highWaterMark: 0 }), {
+    headers,
+  });
+}
+
+class StreamBody {
+  readonly #stream: OpenStream<string>;
+  readonly #settings: StreamSettings;
+  #position: number;
+  #text = "";
+  #state: "open" | "ended" | "cancelled" = "open";
+  #isFirst = true;
+  #isFilling = false;
+  #wake: (() => void) | undefined = undefined;
+
+  constructor(stream: OpenStream<string>, settings: StreamSettings) {
+    this.#stream = stream;
+    this.#settings = settings;
+    this.#position = stream.position;
+  }
+
+  async pull(controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> {
+    const { clock, format: { heartbeat } } = this.#settings;
+    void this.#fill();
+    await new Promise<void>((resolve) => clock.defer(resolve));
+    // Some servers send the head only with the first bytes of the body.
+    if (this.#isFirst) this.#text ||= heartbeat;
+    this.#isFirst = false;
+    if (this.#text === "" && this.#state === "open") await this.#nextText();
+    if (this.#state === "cancelled") return;
+    if (this.#text !== "") controller.enqueue(encoder.encode(this.#text));
+    this.#text = "";
+    if (this.#state === "ended") controller.close();
+  }
+
+  cancel(): void {
+    this.#state = "cancelled";
+    this.#wake?.();
+    this.#settings.onLeft();
+  }
+
+  async #nextText(): Promise<void> {
+    const { clock, heartbeatMs, format: { heartbeat } } = this.#settings;
+    const timer = heartbeat === ""
+      ? undefined
+      : clock.setTimer(() => this.#write(heartbeat), heartbeatMs);
+    await new Promise<void>((wake) => this.#wake = wake);
+    timer?.cancel();
+  }
+
+  async #fill(): Promise<void> {
+    if (this.#isFilling) return;
+    this.#isFilling = true;
+    const { items, streamId } = this.#stream;
+    const { format, clock } = this.#settings;
+    const until = clock.now() + BATCH_MS;
+    try {
+      while (this.#state === "open" && this.#text.length < BATCH_LENGTH) {
+        const next = await items.pull();
+        if (next.done) this.#finish(format.end);
+        else this.#write(format.item(next.value, streamId && `${streamId}:${++this.#position}`));
+        if (clock.now() > until) break;
+      }
+    } catch (error) {
+      this.#finish(format.error(errorJson(toHttpError(error))));
+    }
+    this.#isFilling = false;
+  }
+
+  #finish(text: string): void {
+    if (this.#state === "open") this.#state = "ended";
+    this.#write(text);
+  }
+
+  #write(text: string): void {
+    this.#text += text;
+    this.#wake?.();
+    this.#wake = undefined;
+  }
+}

@@ -1,0 +1,130 @@
+/**
+ * Tests the client in headless Chromium, from a page on another origin than its gateway.
+ *
+ * @module
+ */
+
+// deno-lint-ignore-file no-console -- a command-line tool
+
+import { existsSync } from "node:fs";
+import { delimiter, join } from "node:path";
+import process from "node:process";
+import { gzipSync } from "node:zlib";
+import { type Browser, chromium } from "playwright-core";
+import type { Runtime } from "../../lib/testing/processes/child_process.ts";
+import { endsWithin, systemClock } from "../../lib/world/clock.ts";
+import { readCommandLine, runTool } from "../command_line.ts";
+import { startScript } from "../other_runtime.ts";
+import { bundle } from "./bundle.ts";
+import { CHECKS, type OpenTab, type Stage } from "./checks.ts";
+import type { Tab, TabOptions } from "./tab.ts";
+
+const HELP = `deno task browser [--short]
+
+Runs each check with gateways on Deno, Bun and Node, over a WebSocket and over plain HTTP. Chromium
+is taken from the PATH, or from the variable PULSING_TEST_CHROMIUM.
+
+--short  only a gateway on Deno`;
+
+const CHECK_TIMEOUT_MS = 60_000;
+const SERVER = new URL("./server_script.ts", import.meta.url);
+const FLAGS = [
+  "--disable-gpu",
+  "--disable-quic",
+  "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
+];
+const WORKER = `import { openTab } from "/tab.js";
+onmessage = async ({ data, source }) => source.postMessage(await (await openTab(data)).desk.add(1, 2));`;
+
+await runTool(async (args) => {
+  const { values } = readCommandLine(args, {
+    short: { type: "boolean" },
+    help: { type: "boolean" },
+  });
+  const executablePath = findChromium();
+  if (values.help || executablePath === undefined) {
+    console.log(
+      values.help
+        ? HELP
+        : "SKIP  ALL BROWSER TESTS: install Chromium, or set PULSING_TEST_CHROMIUM",
+    );
+    return 0;
+  }
+  console.log(
+    `The client has ${
+      gzipSync(await bundle("lib/client/mod.ts")).length
+    } bytes, minified and gzipped.`,
+  );
+  await using pages = servePages({
+    "/tab.js": await bundle("tests/browser/tab.ts"),
+    "/worker.js": WORKER,
+  });
+  await using browser = await chromium.launch({ executablePath, args: FLAGS });
+  const results: boolean[] = [];
+  for (const runtime of values.short ? ["deno"] as const : ["deno", "bun", "node"] as const) {
+    results.push(...await runOn(runtime, browser, `http://127.0.0.1:${pages.addr.port}`));
+  }
+  const failed = results.filter((isOk) => !isOk).length;
+  console.log(`${results.length - failed} passed, ${failed} failed`);
+  return failed === 0 ? 0 : 1;
+});
+
+async function runOn(runtime: Runtime, browser: Browser, origin: string): Promise<boolean[]> {
+  let server = await startScript(runtime, SERVER, ["127.0.0.1:0", origin]);
+  const killServer = async () => {
+    server.kill();
+    await server[Symbol.asyncDispose]();
+  };
+  const startServer = async () =>
+    void (server = await startScript(runtime, SERVER, [server.line, origin]));
+  await using _server = { [Symbol.asyncDispose]: killServer };
+  const results: boolean[] = [];
+  for (const transport of ["websocket", "http"] as const) {
+    console.log(`== Chromium ${browser.version()} by ${transport} to a gateway on ${runtime}`);
+    await using context = await browser.newContext();
+    const options = { url: `http://${server.line}`, transport, user: "ann" };
+    const openTab = async (user: string): Promise<OpenTab> => {
+      const page = await context.newPage();
+      page.on("pageerror", (error) => results.push(fail("an uncaught error in the page", error)));
+      await page.goto(origin);
+      return { page, tab: await page.evaluateHandle(inTab, { ...options, user }) };
+    };
+    const stage = { ...await openTab("ann"), options, openTab, killServer, startServer };
+    for (const name in CHECKS) results.push(await check(name, stage));
+  }
+  return results;
+}
+
+async function inTab(options: TabOptions): Promise<Tab> {
+  return await (await import(`${location.origin}/tab.js`)).openTab(options);
+}
+
+async function check(name: string, stage: Stage): Promise<boolean> {
+  const result = CHECKS[name]!(stage).then((figures) => {
+    console.log(`OK    ${name}${figures ? `: ${figures}` : ""}`);
+    return true;
+  }, (error) => fail(name, error));
+  return await endsWithin(systemClock, result, CHECK_TIMEOUT_MS)
+    ? await result
+    : fail(name, "timed out");
+}
+
+function fail(name: string, error: unknown): false {
+  console.log(`FAIL  ${name}: ${error}`);
+  return false;
+}
+
+function servePages(scripts: Readonly<Record<string, string>>): Deno.HttpServer<Deno.NetAddr> {
+  return Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, ({ url }) => {
+    const script = scripts[new URL(url).pathname];
+    const headers = { "content-type": script === undefined ? "text/html" : "text/javascript" };
+    return new Response(script ?? "<!doctype html><title>tab</title>", { headers });
+  });
+}
+
+function findChromium(): string | undefined {
+  const names = ["chromium", "chromium-browser", "google-chrome"];
+  const folders = process.env.PATH?.split(delimiter) ?? [];
+  return process.env.PULSING_TEST_CHROMIUM ??
+    folders.flatMap((folder) => names.map((name) => join(folder, name))).find(existsSync);
+}

@@ -1,0 +1,45 @@
+/** What the entry points load. */
+
+import assert from "node:assert/strict";
+import { posix } from "node:path";
+import { gzipSync } from "node:zlib";
+import { staticImports } from "../architecture_rules.ts";
+import { bundle } from "../browser/bundle.ts";
+import { mixedTest } from "../harness.ts";
+import { type SourceFile, sourceFiles } from "../source_file.ts";
+
+/** The files, packages and built-in modules that an entry point leads to. */
+function reached(entry: string, importsOf: (file: SourceFile) => string[]): string[] {
+  const found = new Set([entry]);
+  for (const path of found) {
+    if (path.endsWith(".ts")) {
+      sourceFiles(path).flatMap(importsOf).forEach((next) => found.add(next));
+    }
+  }
+  return [...found];
+}
+
+mixedTest("the client has no dependencies, and at most 20 kB minified and gzipped", async () => {
+  assert.deepEqual(
+    reached("lib/client/mod.ts", staticImports).filter((path) => !path.startsWith("lib/")),
+    [],
+  );
+  const { length } = gzipSync(await bundle("lib/client/mod.ts"));
+  assert.ok(length > 5_000 && length <= 20_000, `${length} bytes`);
+});
+
+mixedTest(
+  "the main entry point imports neither Hono nor the gateway, not even late or for types",
+  () => {
+    const all = reached(
+      "mod.ts",
+      ({ path, imports }) =>
+        imports.map((name) => name.startsWith(".") ? posix.join(posix.dirname(path), name) : name),
+    );
+    assert.ok(all.includes("ws"));
+    assert.deepEqual(
+      all.filter((path) => /^hono|^lib\/(?:http|gateway|client|openai)\//.test(path)),
+      [],
+    );
+  },
+);

@@ -1,0 +1,16 @@
+/**
+ * Runs the tests of the gateway, the client and the node's HTTP port on Node: `deno task test:node`.
+ *
+ * @module
+ */
+
+import { spawnSync } from "node:child_process";
+import process from "node:process";
+import { runtimeCommand } from "../../lib/testing/processes/child_process.ts";
+import { testFiles } from "../parts.ts";
+
+const { command, args } = await runtimeCommand("node");
+const files = [...testFiles("tests/gateway/"), "tests/integration/http_handler_test.ts"];
+const options = ["--test", "--test-isolation=none", "--test-reporter=spec"];
+process.exitCode =
+  spawnSync(command, [...args, ...options, ...files], { stdio: "inherit" }).status ?? 1;
