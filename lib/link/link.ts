@@ -162,6 +162,11 @@ export class Link implements StreamLink, KeptLink {
     return this.#calls.size + this.#receiver.callCount + this.#streams.size;
   }
 
+  /** Whether messages wait until the peer has read earlier ones. */
+  get hasUnsent(): boolean {
+    return this.isCongested || this.#bulk.queuedBytes > 0 || this.#backlog.size > 0;
+  }
+
   get isCongested(): boolean {
     return this.#backpressure.isCongested;
   }

@@ -119,7 +119,7 @@ export class PoolWorker implements WorkerLoad, LaunchedThread {
 
   /** Whether anything waits for it. */
   get isNeeded(): boolean {
-    return this.link.pendingCount > 0;
+    return this.link.pendingCount > 0 || this.link.hasUnsent;
   }
 
   /** Resolves when its event loop turns; calls at the same time share one probe. */

@@ -15,6 +15,9 @@ export class Sink {
   async read(items: AsyncIterable<number>): Promise<number[]> {
     return await Array.fromAsync(items);
   }
+  block(ms: number): void {
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
+  }
   takeMarks(): unknown[] {
     return this.#marks.splice(0);
   }

@@ -71,6 +71,18 @@ for (const [distance, open] of Object.entries(DISTANCES)) {
   });
 }
 
+// Deno fails a test whose event loop runs empty.
+test("tells that wait for a busy worker keep the process alive", async () => {
+  const limits = { ...LIMITS, workerProbeMs: 10 };
+  await using system = await pul.actorSystem({ limits, workers: 1, logger: pul.silentLogger });
+  const sink = await system.spawnClass(Sink, { placement: "worker" });
+  for (const length of [SMALL, LARGE]) {
+    await sink.$ref.tell({ __call__: "block", args: [150] });
+    for (const n of upTo(10)) await tell(sink, marked(length, n));
+    assert.deepEqual(await sink.takeMarks(), upTo(10));
+  }
+});
+
 test("a small call to another actor passes large calls that wait", async () => {
   await using both = await pair();
   const other = await both.client.spawnClass(Sink, { placement: both.server.nodeId });
