@@ -42,6 +42,10 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
   ],
   "lib/gateway": ["lib", "lib/world", "lib/actor", "lib/system", "lib/http", "lib/client"],
   "lib/http": ["lib", "lib/world", "lib/actor", "lib/system"],
+  "lib/openai": [
+    ...["lib", "lib/world", "lib/actor", "lib/system", "lib/http"],
+    ...["lib/cluster/policies/cache_aware.ts", "lib/cluster/policies/policies.ts"],
+  ],
   "lib/testing": [
     ...["lib", "lib/world", "lib/actor", "lib/wire", "lib/link", "lib/cluster", "lib/worker"],
     ...["lib/system", "transports/memory.ts", "transports/tcp.ts", "mod.ts"],
@@ -175,7 +179,13 @@ const FILE_NAME = /^_?[a-z0-9]+(?:_[a-z0-9]+)*\.ts$/;
 const FOLDER_NAME = /^[a-z0-9]+(?:_[a-z0-9]+)*$/;
 const VAGUE_NAMES = ["src", "util", "utils", "helper", "helpers", "common", "core", "shared"];
 const BANNED_FILES = ["types.ts", "constants.ts", "index.ts"];
-const BARRELS = ["mod.ts", "lib/client/mod.ts", "lib/gateway/mod.ts", "lib/testing/mod.ts"];
+const BARRELS = [
+  "mod.ts",
+  "lib/client/mod.ts",
+  "lib/gateway/mod.ts",
+  "lib/openai/mod.ts",
+  "lib/testing/mod.ts",
+];
 
 /** Imports go down only, as in the tables of rooms. */
 export const rooms: Rule = (file) => {

@@ -127,6 +127,21 @@ export const parts: Readonly<Record<string, () => Promise<void>>> = {
     const answer = await echo.ask(Message.pack("Ping", [1]));
     assert.deepEqual(answer instanceof Message ? answer.unpack() : answer, [1]);
   },
+  async openai() {
+    const { openai } = await import("@pulsing/core/openai");
+    const app = openai({ models: { llm: "llm" } });
+    await using system = await pul.actorSystem({ addr, http: app.fetch });
+    class Model {
+      *chat(): Generator<string> {
+        yield "hello";
+      }
+    }
+    await system.spawnClass(Model, { name: "llm" });
+    const body = JSON.stringify({ model: "llm", messages: [{ role: "user" }], stream: true });
+    const url = `http://${system.addr}/v1/chat/completions`;
+    const response = await fetch(url, { method: "POST", body });
+    assert.match(await response.text(), /"content":"hello"[^]*\[DONE\]/);
+  },
   async testing() {
     const { TestCluster } = await import("@pulsing/core/testing");
     await using cluster = await TestCluster.start(2, { seed: 7 });

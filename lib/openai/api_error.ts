@@ -1,0 +1,56 @@
+/**
+ * Errors in the form of the OpenAI API.
+ *
+ * @module
+ */
+
+import { HttpError } from "../http/http_error.ts";
+import { isFields, isText } from "./shapes.ts";
+
+const TYPES: Readonly<Record<number, string>> = {
+  401: "authentication_error",
+  403: "permission_error",
+  429: "rate_limit_error",
+};
+
+const WORKER_LOST = "Cannot finish the answer: the connection to its worker was lost";
+
+/** The body of an error answer, and the data of an error event. */
+export function errorBody({ status, body }: HttpError): object {
+  const { kind, code = kind, details, stack } = body;
+  const message = kind === "node-lost" && stack === undefined ? WORKER_LOST : body.message;
+  const type = TYPES[status] ?? (status < 500 ? "invalid_request_error" : "server_error");
+  const param = isFields(details) && isText(details.param) ? details.param : null;
+  return { error: { message, type, param, code: String(code), stack } };
+}
+
+/** 400: a field of the request is wrong. */
+export function invalidField(param: string, expected: string): HttpError {
+  const message = `Cannot use "${param}": expected ${expected}`;
+  return new HttpError(400, "invalid-message", message, { details: { param } });
+}
+
+/** 404: the app has no such model. */
+export function unknownModel(name: string): HttpError {
+  const message = `Cannot find model "${name.slice(0, 256)}": see /v1/models for the names`;
+  const fields = { code: "model_not_found", details: { param: "model" } };
+  return new HttpError(404, "actor-not-found", message, fields);
+}
+
+/** 500: the model broke its contract. The error has a cause, so that it is logged. */
+export function invalidAnswer(why: string): HttpError {
+  const cause = new TypeError(`Cannot use the model's answer: ${why}`);
+  return new HttpError(500, "actor-error", cause.message, { cause });
+}
+
+/** 503 from a router that shuts down. */
+export class DrainingError extends HttpError {
+  constructor() {
+    super(503, "shutdown", "Cannot take the request: the server is shutting down");
+  }
+
+  /** Closes the connection, so that the client's retry can reach another router. */
+  override get headers(): Record<string, string> {
+    return { ...super.headers, connection: "close" };
+  }
+}

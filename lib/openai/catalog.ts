@@ -1,0 +1,56 @@
+/**
+ * The models of an app, and who may use them.
+ *
+ * @module
+ */
+
+import { HttpError } from "../http/http_error.ts";
+import { InFlightCalls } from "../system/resolving/in_flight_calls.ts";
+import { resourcesOf } from "../system/services/system_resources.ts";
+import { unknownModel } from "./api_error.ts";
+import type { OpenaiOptions, Settings } from "./options.ts";
+import type { Visit } from "./routed_request.ts";
+import { ServedModel } from "./served_model.ts";
+
+/** Finds models by their public names. */
+export class Catalog<User> {
+  readonly #models = new Map<string, ServedModel>();
+  readonly #allow: OpenaiOptions<User>["allow"];
+  /** When a model was first described, in Unix seconds. An app has no clock before a request. */
+  #created: number | undefined;
+
+  constructor({ models, limits }: Settings, allow: OpenaiOptions<User>["allow"]) {
+    this.#allow = allow;
+    const open = new InFlightCalls();
+    for (const [name, options] of models) {
+      this.#models.set(name, new ServedModel(name, options, limits, open));
+    }
+  }
+
+  /** @throws {HttpError} 404: there is no such model. 403: the user may not use it. */
+  async find(name: string, visit: Visit): Promise<ServedModel> {
+    const model = this.#models.get(name);
+    if (model === undefined) throw unknownModel(name);
+    if (await this.#allows(name, visit)) return model;
+    throw new HttpError(403, "forbidden", `Cannot use model "${name}": the user is not allowed to`);
+  }
+
+  /** The body of `/v1/models`. */
+  async list(visit: Visit): Promise<object> {
+    const models = [...this.#models.values()];
+    const allowed = await Promise.all(models.map(({ name }) => this.#allows(name, visit)));
+    const data = models.filter((_, at) => allowed[at]).map((model) => this.describe(model, visit));
+    return { object: "list", data };
+  }
+
+  /** One entry of that list. */
+  describe({ name }: ServedModel, { system }: Visit): object {
+    this.#created ??= Math.floor(resourcesOf(system).clock.wallTime() / 1_000);
+    return { id: name, object: "model", created: this.#created, owned_by: "pulsing" };
+  }
+
+  async #allows(model: string, { user, request }: Visit): Promise<boolean> {
+    const access = { user: user as User, model, request }; // `identify` has returned it
+    return this.#allow === undefined || await this.#allow(access) === true;
+  }
+}

@@ -1,0 +1,187 @@
+/**
+ * What an actor must do to be served as a model.
+ *
+ * Fields have the names of the OpenAI API, so a model can pass them on to an inference engine.
+ *
+ * @module
+ */
+
+/** An actor that answers `/v1/chat/completions`. */
+export interface ChatModel {
+  /**
+   * Generates one answer. A string is short for `{ content }`.
+   *
+   * It must have no side effects: until its first token has arrived, the request may be sent to
+   * another instance as well. When the client leaves, `context().signal` aborts and the generator's
+   * `finally` runs. Throw a `PulsingBusinessError` to refuse the request.
+   */
+  chat(request: ChatRequest): ChatAnswer | Promise<ChatAnswer>;
+}
+
+/** The pieces of an answer, or the whole answer as one piece. */
+export type ChatAnswer =
+  | AsyncIterable<string | ChatDelta>
+  | Generator<string | ChatDelta>
+  | string
+  | ChatDelta;
+
+/** An actor that answers `/v1/embeddings`. */
+export interface EmbeddingModel {
+  /** Returns one vector for each text, in the same order. It may run on two instances. */
+  embed(texts: readonly string[], options: EmbedOptions): Embeddings | Promise<Embeddings>;
+}
+
+/**
+ * The client's JSON body. The types of the listed fields are checked, and those that the client set
+ * to `null` are absent. It is up to the model to obey them.
+ */
+export interface ChatRequest {
+  /** The public name of the model. */
+  readonly model: string;
+  /** The conversation so far; at least one message. */
+  readonly messages: readonly ChatMessage[];
+  /** The tools that the model may call. */
+  readonly tools?: readonly ChatTool[];
+  /** The most tokens to generate. Also set if the client used the older name `max_tokens`. */
+  readonly max_completion_tokens?: number;
+  /** The sampling temperature, 0 to 2. */
+  readonly temperature?: number;
+  /** The probability mass to sample from, 0 to 1. */
+  readonly top_p?: number;
+  /** Texts that end the answer. */
+  readonly stop?: string | readonly string[];
+  /** Whether the client reads a stream. The model yields the same either way. */
+  readonly stream?: boolean;
+  /** Whether a stream ends with the token counts. */
+  readonly stream_options?: { readonly include_usage?: boolean | null };
+  /** All other fields, unchanged and unchecked. */
+  readonly [field: string]: unknown;
+}
+
+/** One message of a conversation. */
+export interface ChatMessage {
+  /** Usually `"system"`, `"developer"`, `"user"`, `"assistant"` or `"tool"`. */
+  readonly role: string;
+  /** A text, or a list of parts such as texts and images. {@link messageText} reads both. */
+  readonly content?: string | readonly ContentPart[] | null;
+  /** All other fields, such as `tool_calls` and `tool_call_id`. */
+  readonly [field: string]: unknown;
+}
+
+/** One part of a message. */
+export interface ContentPart {
+  /** For example `"text"` or `"image_url"`. */
+  readonly type: string;
+  /** The text of a `"text"` part. */
+  readonly text?: string;
+  /** All other fields. */
+  readonly [field: string]: unknown;
+}
+
+/** A tool that the client offers. */
+export interface ChatTool {
+  /** Usually `"function"`. */
+  readonly type: string;
+  /** The name of a function, with its `description` and the JSON Schema of its `parameters`. */
+  readonly function?: { readonly name: string; readonly [field: string]: unknown };
+}
+
+/** One piece of an answer. */
+export interface ChatDelta {
+  /** The next piece of the text. */
+  readonly content?: string | null;
+  /** Tool calls, or pieces of them. */
+  readonly tool_calls?: readonly ToolCallDelta[] | null;
+  /**
+   * Why the answer ends, for example `"length"`. It is sent when the generator has returned.
+   *
+   * @default "stop", or "tool_calls" if there were any
+   */
+  readonly finish_reason?: string | null;
+  /** The token counts so far. A later count replaces an earlier one. */
+  readonly usage?: Usage | null;
+  /** The log probabilities of this piece, as `{ content: […] }`. */
+  readonly logprobs?: object | null;
+  /**
+   * Other fields, such as `refusal` or `reasoning_content`, reach the client unchanged. Without a
+   * stream, their strings and lists are joined, and of other values the last one counts.
+   */
+  readonly [field: string]: unknown;
+}
+
+/** A tool call, or a piece of one. */
+export interface ToolCallDelta {
+  /**
+   * Which call of the answer this piece belongs to, counted from 0.
+   *
+   * @default a new call if the piece has a name, otherwise the latest call
+   */
+  readonly index?: number;
+  /**
+   * The id that the client quotes in the tool's result.
+   *
+   * @default a new id
+   */
+  readonly id?: string | null;
+  /** The name, required in the first piece, and the next piece of the arguments as JSON text. */
+  readonly function?: { readonly name?: string | null; readonly arguments?: string | null } | null;
+  /** Other fields reach the client unchanged. */
+  readonly [field: string]: unknown;
+}
+
+/** Token counts. `total_tokens` is added to them. */
+export interface Usage {
+  /**
+   * Tokens of the input.
+   *
+   * @default 0
+   */
+  readonly prompt_tokens?: number;
+  /**
+   * Tokens of the answer.
+   *
+   * @default the number of pieces that were sent
+   */
+  readonly completion_tokens?: number;
+  /** Other fields, such as `prompt_tokens_details`, reach the client unchanged. */
+  readonly [field: string]: unknown;
+}
+
+/** The client's JSON body without `input` and `encoding_format`. */
+export interface EmbedOptions {
+  /** The public name of the model. */
+  readonly model: string;
+  /** The vector length that the client wants. It gets a 400 if the vectors have another one. */
+  readonly dimensions?: number;
+  /** All other fields, unchanged and unchecked. */
+  readonly [field: string]: unknown;
+}
+
+/** An embedding. Clients get its numbers as 32-bit floats. */
+export type Vector = readonly number[] | Float32Array | Float64Array;
+
+/** Vectors of equal length, alone or with token counts. */
+export type Embeddings =
+  | readonly Vector[]
+  | { readonly vectors: readonly Vector[]; readonly usage?: Usage };
+
+/**
+ * Returns the text of a message, whether its content is a string or a list of parts.
+ *
+ * @param message A message of a {@link ChatRequest}.
+ * @returns Its text parts, one on each line; an empty string if it has none.
+ *
+ * @example Read a message with an image
+ * ```ts
+ * import { messageText } from "@pulsing/core/openai";
+ * import assert from "node:assert/strict";
+ *
+ * const content = [{ type: "image_url" }, { type: "text", text: "What is this?" }];
+ * assert.equal(messageText({ role: "user", content }), "What is this?");
+ * ```
+ */
+export function messageText(message: ChatMessage): string {
+  const content = message.content ?? "";
+  if (typeof content === "string") return content;
+  return content.flatMap(({ text }) => text ?? []).join("\n");
+}

@@ -1,0 +1,139 @@
+/**
+ * Checks the bodies of requests, so that a malformed one never reaches a model.
+ *
+ * @module
+ */
+
+import { invalidField } from "./api_error.ts";
+import type { ChatRequest, EmbedOptions } from "./model.ts";
+import { type Fields, isAbsent, isCount, isFields, isListOf, isText } from "./shapes.ts";
+
+/** A checked request for embeddings. */
+export interface EmbeddingRequest {
+  readonly texts: readonly string[];
+  readonly encoding: "float" | "base64";
+  readonly options: EmbedOptions;
+}
+
+interface Rule {
+  readonly expected: string;
+  readonly isRequired?: true;
+  fits(value: unknown): boolean;
+}
+
+type Rules = Readonly<Record<string, Rule>>;
+
+/** The same limit as OpenAI's, so clients already split their batches at it. */
+const MAX_TEXTS = 2_048;
+
+/** Well below the default of `limits.maxDepth`, and far above any schema of a tool. */
+const MAX_DEPTH = 128;
+
+const MODEL: Rule = { expected: "the name of a model", isRequired: true, fits: isText };
+const POSITIVE: Rule = { expected: "an integer of 1 or more", fits: (n) => isCount(n) && n > 0 };
+
+const CHAT: Rules = {
+  model: MODEL,
+  messages: {
+    expected: "a list of one or more messages, each with a role and a text or parts as content",
+    isRequired: true,
+    fits: (list) => isListOf(list, isMessage) && list.length > 0,
+  },
+  tools: {
+    expected: "a list of tools, each with a type, and functions with a name",
+    fits: (list) => isListOf(list, isTool),
+  },
+  max_tokens: POSITIVE,
+  max_completion_tokens: POSITIVE,
+  temperature: numberUpTo(2),
+  top_p: numberUpTo(1),
+  stop: {
+    expected: "a string or a list of strings",
+    fits: (stop) => isText(stop) || isListOf(stop, isText),
+  },
+  n: { expected: "1; send one request for each choice", fits: (n) => n === 1 },
+  stream: { expected: "true or false", fits: (stream) => typeof stream === "boolean" },
+  stream_options: {
+    expected: "an object whose include_usage is true or false",
+    fits: (options) => isFields(options) && typeof (options.include_usage ?? false) === "boolean",
+  },
+};
+
+const EMBEDDING: Rules = {
+  model: MODEL,
+  input: {
+    expected: `a string or a list of 1 to ${MAX_TEXTS} strings; token ids are not supported`,
+    isRequired: true,
+    fits: (input) =>
+      isText(input) || isListOf(input, isText) && input.length > 0 && input.length <= MAX_TEXTS,
+  },
+  encoding_format: {
+    expected: '"float" or "base64"',
+    fits: (format) => format === "float" || format === "base64",
+  },
+  dimensions: POSITIVE,
+};
+
+/**
+ * Reads the body of a request for a chat completion.
+ *
+ * @throws {HttpError} 400, with the wrong field as `param`.
+ */
+export function chatRequestOf(body: unknown): ChatRequest {
+  const fields = checked(body, CHAT);
+  const limit = "max_tokens" in fields && { max_completion_tokens: fields.max_tokens };
+  return { ...limit, ...fields } as ChatRequest; // the rules cover all fields of the type
+}
+
+/**
+ * Reads the body of a request for embeddings.
+ *
+ * @throws {HttpError} 400, with the wrong field as `param`.
+ */
+export function embeddingRequestOf(body: unknown): EmbeddingRequest {
+  const { input, encoding_format: encoding = "float", ...options } = checked(body, EMBEDDING);
+  const texts = isText(input) ? [input] : input;
+  return { texts, encoding, options } as EmbeddingRequest; // the rules cover all three
+}
+
+/** The fields of a body that keeps the rules, without the known ones that are `null`. */
+function checked(body: unknown, rules: Rules): Fields {
+  if (!isFields(body)) throw invalidField("body", "a JSON object");
+  if (!isSendable(body, MAX_DEPTH)) {
+    throw invalidField("body", `at most ${MAX_DEPTH} levels of nesting, and no key "__proto__"`);
+  }
+  const fields = { ...body };
+  for (const [name, { expected, isRequired, fits }] of Object.entries(rules)) {
+    if (isAbsent(fields[name]) && !isRequired) delete fields[name];
+    else if (!fits(fields[name])) throw invalidField(name, expected);
+  }
+  return fields;
+}
+
+/** Whether JSON can travel to another node. If not, that is the client's fault and no 500. */
+function isSendable(value: unknown, levels: number): boolean {
+  if (typeof value !== "object" || value === null) return true;
+  if (levels === 0 || Object.hasOwn(value, "__proto__")) return false;
+  return Object.values(value).every((inner) => isSendable(inner, levels - 1));
+}
+
+function numberUpTo(most: number): Rule {
+  const fits = (value: unknown) => typeof value === "number" && value >= 0 && value <= most;
+  return { expected: `a number from 0 to ${most}`, fits };
+}
+
+function isMessage(message: unknown): boolean {
+  if (!isFields(message) || !isText(message.role)) return false;
+  return isText(message.content ?? "") || isListOf(message.content, isPart);
+}
+
+function isPart(part: unknown): boolean {
+  if (!isFields(part) || !isText(part.type)) return false;
+  return part.text === undefined ? part.type !== "text" : isText(part.text);
+}
+
+function isTool(tool: unknown): boolean {
+  if (!isFields(tool) || !isText(tool.type)) return false;
+  if (tool.function === undefined) return tool.type !== "function";
+  return isFields(tool.function) && isText(tool.function.name);
+}

@@ -1,0 +1,66 @@
+/**
+ * Joins the pieces of an answer for a client that does not read a stream.
+ *
+ * @module
+ */
+
+import { invalidAnswer } from "./api_error.ts";
+import type { Completion, CompletionHead, Piece, ToolCallPiece } from "./completion.ts";
+import { isAbsent, isText } from "./shapes.ts";
+
+type ToolCall = Pick<ToolCallPiece, "function">;
+
+/** The pieces of one answer so far. */
+export class WholeAnswer {
+  readonly #maxChars: number;
+  readonly #message = new Map<string, unknown>([["content", null], ["refusal", null]]);
+  readonly #logprobs = new Map<string, unknown>();
+  readonly #toolCalls: ToolCall[] = [];
+  #chars = 0;
+
+  /** @param maxChars The most characters that the pieces may have together, as JSON. */
+  constructor(maxChars: number) {
+    this.#maxChars = maxChars;
+  }
+
+  /** @throws {HttpError} 500: the answer is too long. */
+  add(piece: Piece): void {
+    this.#chars += JSON.stringify(piece).length;
+    if (this.#chars > this.#maxChars) {
+      throw invalidAnswer(`it exceeds maxAnswerChars of ${this.#maxChars}; ask for a stream`);
+    }
+    const { tool_calls = [], ...fields } = piece.delta;
+    join(this.#message, fields);
+    join(this.#logprobs, piece.logprobs ?? {});
+    for (const call of tool_calls) this.#addToolCall(call);
+  }
+
+  /** The body of the response. */
+  body(head: CompletionHead, { finishReason, usage }: Completion): object {
+    const fields = Object.fromEntries(this.#message);
+    const message = this.#toolCalls.length > 0
+      ? { role: "assistant", ...fields, tool_calls: this.#toolCalls }
+      : { role: "assistant", ...fields, content: fields.content ?? (fields.refusal ? null : "") };
+    const logprobs = this.#logprobs.size > 0 ? Object.fromEntries(this.#logprobs) : null;
+    const choices = [{ index: 0, message, logprobs, finish_reason: finishReason }];
+    return { ...head, object: "chat.completion", choices, usage };
+  }
+
+  #addToolCall({ index, ...piece }: ToolCallPiece): void {
+    const call = this.#toolCalls[index];
+    const args = (call?.function.arguments ?? "") + piece.function.arguments;
+    const called = { ...(call ?? piece).function, arguments: args };
+    this.#toolCalls[index] = { ...call, ...piece, function: called };
+  }
+}
+
+/** Appends strings and lists to the earlier ones of their field, and replaces other values. */
+function join(joined: Map<string, unknown>, fields: object): void {
+  for (const [name, value] of Object.entries(fields)) {
+    const before = joined.get(name);
+    if (isText(before) && isText(value)) joined.set(name, before + value);
+    else if (Array.isArray(before) && Array.isArray(value)) value.forEach((v) => before.push(v));
+    else if (Array.isArray(value)) joined.set(name, [...value]); // a local model still owns its list
+    else if (!isAbsent(value) || before === undefined) joined.set(name, value);
+  }
+}
