@@ -60,7 +60,7 @@ const transferred = new WeakSet<ArrayBufferLike>();
  * @returns The value to send. If a call fails before it was sent, send the same value again.
  * @throws {TypeError} A buffer is listed twice, is detached, resizable, shared or no `ArrayBuffer`,
  * or the value does not have it. Or the runtime cannot move it: the memory of WebAssembly, and on
- * Deno the memory that small `Buffer`s share. No buffer is given away then.
+ * Deno and Node the memory that small `Buffer`s share. No buffer is given away then.
  *
  * @example Give an image to an actor
  * ```ts
