@@ -104,7 +104,7 @@ export function checkCallOptions(options: ClientCallOptions = {}): ClientCallOpt
 export function urlsOf(addresses: string | URL | readonly (string | URL)[]): string[] {
   const page: string | undefined = Reflect.get(globalThis, "location")?.href;
   const urls = [addresses].flat().map((address) => {
-    const url = URL.canParse(address, page) ? new URL(address, page) : undefined;
+    const url = URL.canParse(String(address), page) ? new URL(address, page) : undefined;
     if (url === undefined || !/^https?:$/.test(url.protocol)) {
       throw new TypeError(`Cannot connect to "${address}": expected an http or https URL`);
     }

@@ -100,7 +100,7 @@ export function tooSlow(timeoutMs: number): HttpError {
 }
 
 async function readAll(
-  reader: ReadableStreamDefaultReader<Uint8Array>,
+  reader: Pick<ReadableStreamDefaultReader<Uint8Array>, "read" | "cancel">,
   maxBytes: number,
 ): Promise<Uint8Array> {
   let bytes: Uint8Array = new Uint8Array();

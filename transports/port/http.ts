@@ -104,7 +104,7 @@ export function toRequest(
   const headers = Object.entries(incoming.headers).map((
     [name, value],
   ): [string, string] => [name, `${value}`]);
-  const init = { method, headers, body, signal, duplex: "half" };
+  const init = { method, headers, body, signal, duplex: "half" as const };
   try {
     return new Request(new URL(url, origin).href, init);
   } catch {

@@ -100,7 +100,7 @@ async function respond(
 }
 
 async function copy(
-  reader: ReadableStreamDefaultReader<Uint8Array>,
+  reader: Pick<ReadableStreamDefaultReader<Uint8Array>, "read" | "cancel">,
   outgoing: ServerResponse,
   signal: AbortSignal,
 ): Promise<void> {

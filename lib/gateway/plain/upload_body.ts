@@ -40,7 +40,7 @@ export function uploadOf(
 }
 
 async function* chunksOf(
-  reader: ReadableStreamDefaultReader<Uint8Array> | undefined,
+  reader: Pick<ReadableStreamDefaultReader<Uint8Array>, "read" | "cancel"> | undefined,
   service: Service,
 ): AsyncGenerator<Uint8Array, undefined> {
   const { maxUploadBytes, bodyTimeoutMs } = service.settings.limits;
