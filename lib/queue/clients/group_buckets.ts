@@ -57,7 +57,7 @@ export class GroupBuckets implements ReaderBuckets {
   readonly #memberships = new Map<number, AbortController>();
   #isLeaving = false;
   #attending: Promise<unknown> | undefined = undefined;
-  #cursors: readonly BucketCursor[] = [];
+  #cursors: readonly BucketCursor[] | undefined = undefined;
 
   constructor(options: GroupBucketsOptions) {
     this.#options = options;
@@ -65,7 +65,10 @@ export class GroupBuckets implements ReaderBuckets {
   }
 
   get cursors(): readonly BucketCursor[] {
-    return this.#cursors;
+    return this.#cursors ??= [...this.#held]
+      .filter(([, { isRecalled }]) => !isRecalled)
+      .sort(([one], [other]) => one - other)
+      .map(([, { cursor }]) => cursor);
   }
 
   /**
@@ -213,10 +216,7 @@ export class GroupBuckets implements ReaderBuckets {
   }
 
   #changed(): void {
-    this.#cursors = [...this.#held]
-      .filter(([, { isRecalled }]) => !isRecalled)
-      .sort(([one], [other]) => one - other)
-      .map(([, { cursor }]) => cursor);
+    this.#cursors = undefined;
     this.#changes.notify();
   }
 

@@ -11,6 +11,7 @@ import type { ActorSystem } from "../../system/actor_system.ts";
 import { resourcesOf, type SystemResources } from "../../system/services/system_resources.ts";
 import { checkWait, untilAborted } from "../../system/services/waiting.ts";
 import type { BucketCursor } from "./bucket_cursor.ts";
+import { BucketWatches } from "./bucket_watches.ts";
 import { DEFAULT_TIMEOUT_MS } from "./default_timeout.ts";
 import type { QueueHandle } from "./queue_handle.ts";
 import type { ReaderBuckets } from "./reader_buckets.ts";
@@ -51,6 +52,7 @@ export class ShardedReader<T extends object> implements QueueReader<T> {
   readonly #late = new WeakSet<BucketCursor>();
   readonly #loops: RecordLoops<T>;
   readonly #end: ReaderEnd;
+  readonly #watches: BucketWatches;
   /** The bucket that may give one record more than the others. */
   #turn = 0;
 
@@ -60,6 +62,8 @@ export class ShardedReader<T extends object> implements QueueReader<T> {
     this.#resources = resourcesOf(system);
     this.#loops = new RecordLoops(system, () => this.#next());
     this.#end = new ReaderEnd(system, buckets, this.#loops);
+    const { clock, draining, ended } = this.#resources;
+    this.#watches = new BucketWatches(clock, AbortSignal.any([this.#end.closed, draining, ended]));
   }
 
   get queue(): string {
@@ -89,7 +93,8 @@ export class ShardedReader<T extends object> implements QueueReader<T> {
       const given = signal === undefined ? [] : [signal];
       const over = AbortSignal.any([late.signal, this.#end.closed, end, ...given]);
       try {
-        await this.#poll(over);
+        const mustAsk = (cursor: BucketCursor) => !canWait || !this.#watches.has(cursor);
+        await this.#poll(this.#cursors.filter(mustAsk), over);
         while (canWait && this.#available === 0 && !over.aborted) await this.#wait(over);
       } finally {
         timer.cancel();
@@ -132,6 +137,7 @@ export class ShardedReader<T extends object> implements QueueReader<T> {
       );
     }
     for (const cursor of cursors) cursor.seek(offset);
+    this.#watches.cancel(); // they wait at the old offsets
   }
 
   commit(options: QueueWaitOptions = {}): Promise<void> {
@@ -163,8 +169,16 @@ export class ShardedReader<T extends object> implements QueueReader<T> {
   /** The next record for a loop; `undefined` if the reader gives out no more. */
   #next(): T | undefined | Promise<T | undefined> {
     if (this.#end.hasBegun) return undefined;
-    const [record] = this.#available > 0 ? this.#take(1) : [];
-    return record ?? this.#waitForNext();
+    const cursors = this.#cursors;
+    for (let step = 0; step < cursors.length; step++) {
+      const index = (this.#turn + step) % cursors.length;
+      const cursor = cursors[index];
+      if (cursor === undefined || cursor.available === 0) continue;
+      cursor.prepare(1);
+      this.#turn = (index + 1) % cursors.length;
+      return cursor.take(1)[0] as T; // the user declares what is in the queue
+    }
+    return this.#waitForNext();
   }
 
   async #waitForNext(): Promise<T | undefined> {
@@ -192,25 +206,27 @@ export class ShardedReader<T extends object> implements QueueReader<T> {
   }
 
   /**
-   * Asks all buckets once.
+   * Asks buckets once.
    *
    * A slow bucket delays the records of the others by {@link SLOW_BUCKET_MS} once. After that they
    * do not wait for it until it has answered.
    */
-  async #poll(over: AbortSignal): Promise<void> {
+  async #poll(cursors: readonly BucketCursor[], over: AbortSignal): Promise<void> {
     const enough = new AbortController();
-    const asked = new Set(this.#cursors);
+    const asked = new Set(cursors.filter((cursor) => !this.#late.has(cursor)));
+    let hasRecords = this.#available > 0;
     let timer: Timer | undefined;
     const check = () => {
-      if (this.#available === 0 || enough.signal.aborted) return;
+      if (!hasRecords || enough.signal.aborted) return;
       timer ??= this.#resources.clock.setTimer(() => {
         for (const cursor of asked) this.#late.add(cursor);
         enough.abort();
       }, SLOW_BUCKET_MS);
-      if ([...asked].every((cursor) => this.#late.has(cursor))) enough.abort();
+      if (asked.size === 0) enough.abort();
     };
-    const polls = [...asked].map(async (cursor) => {
+    const polls = cursors.map(async (cursor) => {
       await cursor.poll({ timeoutMs: DEFAULT_TIMEOUT_MS, signal: this.#end.closed });
+      hasRecords ||= cursor.available > 0;
       asked.delete(cursor);
       this.#late.delete(cursor);
       check();
@@ -231,25 +247,23 @@ export class ShardedReader<T extends object> implements QueueReader<T> {
   async #wait(over: AbortSignal): Promise<void> {
     const first = new AbortController();
     const either = AbortSignal.any([over, first.signal]);
-    const waits = this.#cursors.map((cursor) =>
-      cursor.fetch({ wait: true, timeoutMs: Infinity, signal: either })
-    );
     try {
-      await Promise.race([...waits, this.#buckets.change(either)]);
+      await this.#watches.next(this.#cursors, this.#buckets.change(either));
     } catch (error) {
       if (!over.aborted) throw error;
     } finally {
       first.abort();
-      await Promise.allSettled(waits);
     }
   }
 
   #take(limit: number): T[] {
-    const cursors = this.#cursors;
-    const counts = shares(cursors.map(({ available }) => available), limit, this.#turn);
+    const all = this.#cursors;
+    const cursors = all.filter(({ available }) => available > 0);
+    const first = all.filter(({ available }, index) => index < this.#turn && available > 0).length;
+    const counts = shares(cursors.map(({ available }) => available), limit, first);
     // Decode everything before anything is taken: taken records are never given out again.
     for (const [index, cursor] of cursors.entries()) cursor.prepare(counts[index] ?? 0);
-    this.#turn = (this.#turn + 1) % Math.max(1, cursors.length);
+    this.#turn = (this.#turn + 1) % Math.max(1, all.length);
     const taken = cursors.flatMap((cursor, index) => cursor.take(counts[index] ?? 0));
     return taken as T[]; // the user declares what is in the queue
   }

@@ -51,13 +51,14 @@ export interface BucketGroupOptions {
 interface PresentReader {
   /** What to tell the reader next. A newer update replaces one that was not sent yet. */
   update: GroupUpdate | undefined;
+  /** Wakes this reader alone: an update concerns one or two readers, however many there are. */
+  readonly updated: Notifier;
 }
 
 /** Assigns a bucket to one of the readers of a group, and tells them. */
 export class BucketGroup {
   readonly #options: BucketGroupOptions;
   readonly #present = new Map<string, PresentReader>();
-  readonly #updates = new Notifier();
   readonly #mutex = new Mutex();
   readonly #failed = new AbortController();
   #state: GroupState;
@@ -98,14 +99,17 @@ export class BucketGroup {
     signal: AbortSignal,
   ): AsyncGenerator<GroupUpdate, void> {
     const either = AbortSignal.any([signal, this.failed]);
-    const present: PresentReader = { update: { kind: "waiting", grant: 0, offset: 0 } };
+    const present: PresentReader = {
+      update: { kind: "waiting", grant: 0, offset: 0 },
+      updated: new Notifier(),
+    };
     this.#present.set(reader, present);
     try {
       await this.#decide({ kind: "joined", reader, grant });
       while (!either.aborted) {
         const { update } = present;
         present.update = undefined;
-        if (update === undefined) await this.#updates.wait(either);
+        if (update === undefined) await present.updated.wait(either);
         else yield update;
       }
     } finally {
@@ -163,9 +167,10 @@ export class BucketGroup {
     const offset = await log.committed(group);
     for (const { reader, kind } of notices) {
       const present = this.#present.get(reader);
-      if (present !== undefined) present.update = { kind, grant: state.grant, offset };
+      if (present === undefined) continue;
+      present.update = { kind, grant: state.grant, offset };
+      present.updated.notify();
     }
-    this.#updates.notify();
   }
 
   /** Decides without a caller that waits for it: failures are only logged. */

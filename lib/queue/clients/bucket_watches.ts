@@ -1,0 +1,101 @@
+/**
+ * The requests with which a reader waits for records, one at each of its buckets.
+ *
+ * @module
+ */
+
+import { runInBackground } from "../../system/services/background_work.ts";
+import type { Clock, Timer } from "../../world/clock.ts";
+import type { BucketCursor } from "./bucket_cursor.ts";
+
+/**
+ * Above this number of buckets, the requests stay open for the next wait. Sending and cancelling one
+ * for each bucket would otherwise make up most of the cost of each record that a reader waits for.
+ */
+const FEW_BUCKETS = 16;
+
+/** How long they stay open while nobody waits. */
+const LINGER_MS = 1_000;
+
+type Waiter = Pick<PromiseWithResolvers<void>, "resolve" | "reject">;
+
+/** Waits for records in many buckets at once. */
+export class BucketWatches {
+  readonly #clock: Clock;
+  readonly #ended: AbortSignal;
+  readonly #requests = new Map<BucketCursor, AbortController>();
+  readonly #waiters = new Set<Waiter>();
+  #cursors: readonly BucketCursor[] = [];
+  #timer: Timer | undefined = undefined;
+
+  /** @param ended Cancels all requests: the reader is closed, or its system shuts down. */
+  constructor(clock: Clock, ended: AbortSignal) {
+    this.#clock = clock;
+    this.#ended = ended;
+  }
+
+  /** Whether a bucket sends its next records without being asked again. */
+  has(cursor: BucketCursor): boolean {
+    return this.#requests.has(cursor);
+  }
+
+  /**
+   * Waits until one of the buckets has answered.
+   *
+   * @param interruption Ends the wait when it settles.
+   * @throws Why a bucket cannot be read.
+   */
+  async next(cursors: readonly BucketCursor[], interruption: Promise<void>): Promise<void> {
+    const waiter = Promise.withResolvers<void>();
+    this.#timer?.cancel();
+    this.#waiters.add(waiter);
+    this.#ended.addEventListener("abort", this.cancel);
+    this.#watch(cursors);
+    try {
+      await Promise.race([waiter.promise, interruption]);
+    } finally {
+      this.#waiters.delete(waiter);
+      if (this.#waiters.size === 0) this.#rest();
+    }
+  }
+
+  /** Cancels all requests, and ends all waits. */
+  readonly cancel = (): void => {
+    this.#timer?.cancel();
+    this.#ended.removeEventListener("abort", this.cancel);
+    this.#watch([]);
+    for (const { resolve } of this.#waiters) resolve();
+  };
+
+  #rest(): void {
+    if (this.#cursors.length <= FEW_BUCKETS || this.#ended.aborted) this.cancel();
+    else this.#timer = this.#clock.setTimer(this.cancel, LINGER_MS);
+  }
+
+  /** Leaves exactly one open request for each of these buckets. */
+  #watch(cursors: readonly BucketCursor[]): void {
+    if (cursors !== this.#cursors) {
+      const kept = new Set(this.#cursors = cursors);
+      for (const [cursor, request] of this.#requests) {
+        if (!kept.has(cursor) && this.#requests.delete(cursor)) request.abort();
+      }
+    }
+    for (const cursor of cursors) if (!this.has(cursor)) this.#request(cursor);
+  }
+
+  #request(cursor: BucketCursor): void {
+    const request = new AbortController();
+    const { signal } = request;
+    this.#requests.set(cursor, request);
+    const end = (tell: (waiter: Waiter) => void) => {
+      if (signal.aborted) return;
+      this.#requests.delete(cursor);
+      this.#waiters.forEach(tell);
+    };
+    // If nobody waits when it fails, the next `get` asks the bucket again and gets the error itself.
+    runInBackground(() => cursor.fetch({ wait: true, timeoutMs: Infinity, signal })).then(
+      () => end(({ resolve }) => resolve()),
+      (error) => end(({ reject }) => reject(error)),
+    );
+  }
+}
