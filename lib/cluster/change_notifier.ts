@@ -4,19 +4,30 @@
  * @module
  */
 
+import type { ActorPath } from "../address.ts";
 import type { Clock } from "../world/clock.ts";
 
 /** Calls listeners at every change; they find out themselves what has changed. */
 export class ChangeNotifier {
   readonly #clock: Clock;
   readonly #listeners = new Set<() => void>();
+  /** Listeners that care about one name only. */
+  readonly #byPath = new Map<ActorPath, Set<() => void>>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  /** Calls all listeners. */
-  notify(): void {
+  /**
+   * Calls the listeners.
+   *
+   * @param paths The names that have changed, if nothing else has.
+   */
+  notify(paths: readonly ActorPath[] = [...this.#byPath.keys()]): void {
+    for (const path of paths) {
+      const listeners = this.#byPath.get(path);
+      for (const listener of [...listeners ?? []]) if (listeners?.has(listener)) listener();
+    }
     for (const listener of [...this.#listeners]) listener();
   }
 
@@ -42,15 +53,21 @@ export class ChangeNotifier {
    * @param check Looks at the condition. It runs at once with each change, so that nothing can come
    * between the change and what the check does.
    * @param timeoutMs How long to wait at most; then the check runs a last time.
+   * @param path The only name that the condition depends on. Changes of others skip the check.
    * @returns Whether the condition holds.
    * @throws The signal's reason if it aborts first.
    * @throws What the check throws.
    */
-  until(check: () => boolean, timeoutMs: number, signal?: AbortSignal): Promise<boolean> {
+  until(
+    check: () => boolean,
+    timeoutMs: number,
+    signal?: AbortSignal,
+    path?: ActorPath,
+  ): Promise<boolean> {
     return new Promise((resolve, reject) => {
       if (signal?.aborted) return reject(signal.reason);
       const stop = () => {
-        this.#listeners.delete(onChange);
+        stopListening();
         timer.cancel();
         signal?.removeEventListener("abort", onAbort);
       };
@@ -70,8 +87,18 @@ export class ChangeNotifier {
         reject(signal?.reason);
       };
       const timer = this.#clock.setTimer(() => look(true), timeoutMs);
-      this.#listeners.add(onChange);
+      const stopListening = path === undefined
+        ? this.listen(onChange)
+        : this.#listenTo(path, onChange);
       signal?.addEventListener("abort", onAbort, { once: true });
     });
+  }
+
+  #listenTo(path: ActorPath, listener: () => void): () => void {
+    const listeners = this.#byPath.get(path) ?? new Set();
+    this.#byPath.set(path, listeners.add(listener));
+    return () => {
+      if (listeners.delete(listener) && listeners.size === 0) this.#byPath.delete(path);
+    };
   }
 }

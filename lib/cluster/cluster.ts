@@ -124,7 +124,7 @@ export class Cluster {
       reach,
       actors,
       onGone,
-      onChange: () => changes.notify(),
+      onChange: () => changes.notify(this.#view.takeChangedPaths()),
       onTick: () => names.cleanUp(),
     });
   }
@@ -150,14 +150,19 @@ export class Cluster {
   }
 
   /** Waits for a change after which a condition holds; see {@link ChangeNotifier.until}. */
-  until(check: () => boolean, timeoutMs: number, signal?: AbortSignal): Promise<boolean> {
-    return this.#changes.until(check, timeoutMs, signal);
+  until(
+    check: () => boolean,
+    timeoutMs: number,
+    signal?: AbortSignal,
+    path?: ActorPath,
+  ): Promise<boolean> {
+    return this.#changes.until(check, timeoutMs, signal, path);
   }
 
   /** Reports a change that other nodes do not see, such as a private name of this node. */
-  changedLocally(): void {
+  changedLocally(path?: ActorPath): void {
     this.#localChanges++;
-    this.#changes.notify();
+    this.#changes.notify(path === undefined ? undefined : [path]);
   }
 
   /** All known members, this node included. */

@@ -14,7 +14,10 @@ import { Policies } from "./policies/policies.ts";
 import type { ClusterView } from "./views/cluster_view.ts";
 
 /** What is read of a view. */
-type KnownNames = Pick<ClusterView, "revision" | "member" | "instances" | "entries">;
+type KnownNames = Pick<
+  ClusterView,
+  "revision" | "member" | "instances" | "entries" | "entryWithId"
+>;
 
 /** Which instance of a name to find, and how long to wait for it. */
 export interface ResolveRequest {
@@ -92,7 +95,7 @@ export class NameLookup {
       return found !== undefined;
     };
     signal?.throwIfAborted();
-    if (!look() && timeoutMs > 0) await changes.until(look, timeoutMs, signal);
+    if (!look() && timeoutMs > 0) await changes.until(look, timeoutMs, signal, path);
     if (found === undefined) throw notFound(path, request);
     return found;
   }
@@ -103,10 +106,10 @@ export class NameLookup {
     return view.instances(path).map((entry) => located(entry, view));
   }
 
-  /** Finds a named actor by its id. */
+  /** Finds a named actor of another node or thread by its id. */
   withId(actorId: ActorId): RemoteActor | undefined {
     const view = this.#options.view();
-    const entry = view.entries().find((candidate) => candidate.actorId === actorId);
+    const entry = view.entryWithId(actorId);
     return entry === undefined ? undefined : located(entry, view);
   }
 

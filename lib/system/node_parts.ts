@@ -78,7 +78,7 @@ export class NodeParts<N extends Network = Network> {
       onUnused: (actorId) => threads.onUnused(actorId),
       onNamed: (cell, metadata) => threads.onNamed(cell, metadata),
       onReleased: (cell) => threads.onReleased(cell),
-      onLocalChange: () => this.cluster.changedLocally(),
+      onLocalChange: (path) => this.cluster.changedLocally(path),
       spawnChild: (parent, actor, options) => this.spawning.child(parent, actor, options),
       ...(threads.nodeId === undefined && { systemActor: () => this.#systemActor() }),
       zeroCopy,

@@ -4,7 +4,8 @@
  * @module
  */
 
-import type { ActorPath, NodeId } from "../address.ts";
+import type { ActorId, ActorPath, NodeId } from "../address.ts";
+import { ChangedPaths } from "../cluster/gossip/changed_paths.ts";
 import { type ClusterMessage, type OutgoingMessage, readMessage } from "../cluster/messages.ts";
 import { isReachable, type MemberRecord, type MemberUpdate } from "../cluster/membership/member.ts";
 import type { ClusterView, Ignored } from "../cluster/views/cluster_view.ts";
@@ -20,6 +21,8 @@ export class MirroredView implements ClusterView {
   readonly #nodeId: NodeId;
   readonly #members = new Map<NodeId, MemberRecord>();
   readonly #byPath = new Map<ActorPath, Map<NodeId, RegistryEntry>>();
+  readonly #byId = new Map<ActorId, RegistryEntry>();
+  readonly #changed = new ChangedPaths();
   #list: readonly MemberRecord[] | undefined = undefined;
   #revision = 0;
 
@@ -53,6 +56,15 @@ export class MirroredView implements ClusterView {
 
   entries(): readonly RegistryEntry[] {
     return [...this.#byPath.keys()].flatMap((path) => this.instances(path));
+  }
+
+  entryWithId(actorId: ActorId): RegistryEntry | undefined {
+    const entry = this.#byId.get(actorId);
+    return entry !== undefined && isReachable(this.member(entry.nodeId)) ? entry : undefined;
+  }
+
+  takeChangedPaths(): readonly ActorPath[] | undefined {
+    return this.#changed.take();
   }
 
   receive(_from: NodeId, value: unknown): void {
@@ -106,6 +118,7 @@ export class MirroredView implements ClusterView {
   /** A member that has left and has no address is one to forget. */
   #takeMember({ by: _, ...member }: MemberUpdate): void {
     const { nodeId, addr, status } = member;
+    this.#changed.addAll();
     if (status === "left" && addr === "") this.#members.delete(nodeId);
     else this.#members.set(nodeId, member);
   }
@@ -113,8 +126,14 @@ export class MirroredView implements ClusterView {
   #takeEntry(entry: RegistryEntry): void {
     const { path, nodeId, state } = entry;
     const instances = this.#byPath.get(path) ?? new Map<NodeId, RegistryEntry>();
-    if (state === "live") instances.set(nodeId, entry);
-    else if (instances.get(nodeId)?.actorId === entry.actorId) instances.delete(nodeId);
+    const known = instances.get(nodeId);
+    if (state !== "live" && known?.actorId !== entry.actorId) return;
+    this.#changed.add(path);
+    if (known !== undefined) this.#byId.delete(known.actorId);
+    if (state === "live") {
+      instances.set(nodeId, entry);
+      this.#byId.set(entry.actorId, entry);
+    } else instances.delete(nodeId);
     if (instances.size > 0) this.#byPath.set(path, instances);
     else this.#byPath.delete(path);
   }

@@ -169,3 +169,15 @@ test("a call does not wait out its deadline for an actor whose link was down for
   assert.ok(performance.now() - began < 10_000);
   for (const ref of references) assert.equal(await eventually(() => ref.where()), one.nodeId);
 });
+
+test("refer finds the actor that has a name on another node, and not the one before it", async () => {
+  await using all = await NamedNodes.start(2);
+  const first = await all.at(1).spawnClass(Service, { name: "service" });
+  await all.gossip();
+  await all.at(0).refer(first.$ref.actorId);
+  await all.at(1).stop("service");
+  const second = await all.at(1).spawnClass(Service, { name: "service" });
+  await all.gossip();
+  assert.equal((await all.at(0).refer(second.$ref.actorId)).nodeId, all.at(1).nodeId);
+  await assert.rejects(all.at(0).refer(first.$ref.actorId), { kind: "actor-not-found" });
+});

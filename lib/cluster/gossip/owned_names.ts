@@ -37,6 +37,7 @@ export interface NameList {
 export class OwnedNames {
   readonly owner: NodeId;
   readonly #entries = new Map<ActorPath, RegistryEntry>();
+  readonly #liveById = new Map<ActorId, RegistryEntry>();
   /** The entries above the floor by version, stopped ones included. */
   readonly #aboveFloor = new Map<number, RegistryEntry>();
   #floor = 0;
@@ -68,6 +69,11 @@ export class OwnedNames {
 
   get(path: ActorPath): RegistryEntry | undefined {
     return this.#entries.get(path);
+  }
+
+  /** The live entry of an actor. */
+  withId(actorId: ActorId): RegistryEntry | undefined {
+    return this.#liveById.get(actorId);
   }
 
   /** What is known, for a comparison with another node. */
@@ -175,13 +181,17 @@ export class OwnedNames {
     if (known !== undefined) this.#delete(known);
     this.#entries.set(entry.path, entry);
     this.#aboveFloor.set(entry.version, entry);
-    if (entry.state === "live") this.#hash ^= hashOf(entry);
+    if (entry.state !== "live") return;
+    this.#liveById.set(entry.actorId, entry);
+    this.#hash ^= hashOf(entry);
   }
 
   #delete(entry: RegistryEntry): void {
     this.#entries.delete(entry.path);
     this.#aboveFloor.delete(entry.version);
-    if (entry.state === "live") this.#hash ^= hashOf(entry);
+    if (entry.state !== "live") return;
+    this.#liveById.delete(entry.actorId);
+    this.#hash ^= hashOf(entry);
   }
 }
 

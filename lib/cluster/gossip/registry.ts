@@ -8,6 +8,7 @@
  */
 
 import { type ActorId, type ActorPath, isId, type NodeId, parsePath } from "../../address.ts";
+import { ChangedPaths } from "./changed_paths.ts";
 import { type NameList, OwnedNames, type RegistryEntry } from "./owned_names.ts";
 
 /** A named actor of this node that is added to the registry. */
@@ -23,6 +24,7 @@ const MAX_TEXT = 256;
 
 /** The names that one node knows. */
 export class Registry {
+  readonly changed: ChangedPaths = new ChangedPaths();
   readonly #self: NodeId;
   readonly #maxEntries: number;
   readonly #isGone: (owner: NodeId) => boolean;
@@ -197,6 +199,7 @@ export class Registry {
 
   #list(path: ActorPath, owner: NodeId): void {
     this.#revision++;
+    this.changed.add(path);
     const owners = this.#byPath.get(path);
     if (owners === undefined) this.#byPath.set(path, new Set([owner]));
     else owners.add(owner);
@@ -204,6 +207,7 @@ export class Registry {
 
   #unlist(path: ActorPath, owner: NodeId): void {
     this.#revision++;
+    this.changed.add(path);
     const owners = this.#byPath.get(path);
     owners?.delete(owner);
     if (owners?.size === 0) this.#byPath.delete(path);

@@ -39,6 +39,10 @@ export interface ClusterView {
   instances(path: ActorPath): readonly RegistryEntry[];
   /** All live entries on reachable members. */
   entries(): readonly RegistryEntry[];
+  /** The live entry of an actor on a reachable member. It need not find actors of this thread. */
+  entryWithId(actorId: ActorId): RegistryEntry | undefined;
+  /** The names whose instances have changed since the last call; `undefined` if any may have. */
+  takeChangedPaths(): readonly ActorPath[] | undefined;
   /** The number of actors that a node has announced last. */
   actorsOf(nodeId: NodeId): number | undefined;
 

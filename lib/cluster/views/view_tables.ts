@@ -47,6 +47,8 @@ export abstract class ViewTables {
   readonly fullComparisons: FullComparisons = new FullComparisons();
   /** Owners of names that were no members at the last cleanup. */
   #unknownOwners: ReadonlySet<NodeId> = new Set();
+  /** The revision of the members when the changed paths were last taken. */
+  #takenMembers = -1;
   #outgoing: OutgoingMessage[] = [];
   #gone: MemberRecord[] = [];
   #ignored: Ignored | undefined = undefined;
@@ -101,6 +103,21 @@ export abstract class ViewTables {
       }
     }
     return entries;
+  }
+
+  entryWithId(actorId: ActorId): RegistryEntry | undefined {
+    for (const owner of this.registry.owners()) {
+      const entry = this.registry.of(owner)?.withId(actorId);
+      if (entry !== undefined && isReachable(this.member(owner))) return entry;
+    }
+    return undefined;
+  }
+
+  takeChangedPaths(): readonly ActorPath[] | undefined {
+    const { registry: { changed }, membership: { revision } } = this;
+    if (revision !== this.#takenMembers || this.#withdrawn !== undefined) changed.addAll();
+    this.#takenMembers = revision;
+    return changed.take();
   }
 
   actorsOf(nodeId: NodeId): number | undefined {

@@ -47,13 +47,18 @@ export class LoneCluster implements NodeCluster {
     return this.#changes.listen(listener);
   }
 
-  until(check: () => boolean, timeoutMs: number, signal?: AbortSignal): Promise<boolean> {
-    return this.#changes.until(check, timeoutMs, signal);
+  until(
+    check: () => boolean,
+    timeoutMs: number,
+    signal?: AbortSignal,
+    path?: ActorPath,
+  ): Promise<boolean> {
+    return this.#changes.until(check, timeoutMs, signal, path);
   }
 
-  changedLocally(): void {
+  changedLocally(path?: ActorPath): void {
     this.#revision++;
-    this.#changes.notify();
+    this.#changes.notify(path === undefined ? undefined : [path]);
   }
 
   members(): readonly MemberRecord[] {
@@ -105,13 +110,13 @@ export class LoneCluster implements NodeCluster {
       ...(className !== undefined && { className }),
       ...(Object.keys(metadata).length > 0 && { metadata }),
     });
-    this.changedLocally();
+    this.changedLocally(path);
   }
 
   unregister({ path, actorId }: ActorCell): void {
     if (path === undefined || this.#entries.get(path)?.actorId !== actorId) return;
     this.#entries.delete(path);
-    this.changedLocally();
+    this.changedLocally(path);
   }
 
   drain(): void {
@@ -135,6 +140,8 @@ export class LoneCluster implements NodeCluster {
   }
 
   addressOf(): undefined {}
+
+  entryWithId(): undefined {}
 
   judge(): undefined {}
 

@@ -59,7 +59,7 @@ export interface LocalNodeOptions {
   /**
    * Called when an actor with `public: false` starts or ends, and when the node drains and closes.
    */
-  onLocalChange(): void;
+  onLocalChange(path?: ActorPath): void;
   /** Starts an actor as the child of another one. */
   spawnChild: CellNode["spawnChild"];
   /** Makes the system actor; absent in workers, which have none. */
@@ -303,7 +303,7 @@ export class LocalNode implements CellNode {
   release(cell: ActorCell): void {
     if (this.#actors.removeId(cell.actorId)) this.counters.ended++;
     const name = this.#actors.removeName(cell);
-    if (name === "private") this.#options.onLocalChange();
+    if (name === "private") this.#options.onLocalChange(cell.path);
     else if (name === "public") this.#options.onReleased(cell);
   }
 
@@ -351,7 +351,7 @@ export class LocalNode implements CellNode {
   #announce(cell: ActorCell): ActorCell | Promise<ActorCell> {
     if (cell.path === undefined || !isServed(cell)) return cell;
     if (this.#actors.isPrivate(cell)) {
-      this.#options.onLocalChange();
+      this.#options.onLocalChange(cell.path);
       return cell;
     }
     try {

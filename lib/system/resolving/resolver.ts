@@ -47,7 +47,7 @@ export class Resolver implements Resolving {
     this.#cluster = cluster;
     this.waitingCalls = new WaitingCalls({
       maxCalls: node.limits.maxPendingCalls,
-      until: (check, timeoutMs, signal) => cluster.until(check, timeoutMs, signal),
+      until: (check, timeoutMs, signal, path) => cluster.until(check, timeoutMs, signal, path),
       copy: (message) => refs.copy(message),
     });
   }

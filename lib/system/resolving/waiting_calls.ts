@@ -14,11 +14,16 @@ export interface WaitingCallsOptions {
   /** Maximum number of calls that wait at the same time. */
   readonly maxCalls: number;
   /**
-   * Waits until a condition holds, which is checked at each change of names.
+   * Waits until a condition holds, which is checked at each change of the name.
    *
    * @returns Whether it holds within `timeoutMs`.
    */
-  until(check: () => boolean, timeoutMs: number, signal?: AbortSignal): Promise<boolean>;
+  until(
+    check: () => boolean,
+    timeoutMs: number,
+    signal?: AbortSignal,
+    path?: ActorPath,
+  ): Promise<boolean>;
   /**
    * Copies a message for an actor of another node.
    *
@@ -73,7 +78,7 @@ export class WaitingCalls {
     const copy = this.#copyOf(payload);
     this.#size++;
     try {
-      return await until(() => send(copy), timeoutMs, signalOf(options, from));
+      return await until(() => send(copy), timeoutMs, signalOf(options, from), path);
     } finally {
       this.#size--;
     }

@@ -40,3 +40,16 @@ test("ChangeNotifier.until rejects with what the check throws, and with the sign
   assert.equal(clock.pendingTimers, 0);
   await assert.rejects(changes.next(1_000, caller.signal), /enough/);
 });
+
+test("a new name does not wake the waits for all other names", async () => {
+  const changes = new ChangeNotifier(new ManualClock());
+  const checked: string[] = [];
+  const waits = ["actors/a", "actors/b"].map((path) =>
+    changes.until(() => checked.push(path) > 0, 1_000, undefined, path)
+  );
+  changes.notify(["actors/b", "actors/c", "actors/b"]);
+  assert.deepEqual(checked, ["actors/b"]);
+  changes.notify();
+  assert.deepEqual(checked, ["actors/b", "actors/a"]);
+  assert.deepEqual(await Promise.all(waits), [true, true]);
+});
