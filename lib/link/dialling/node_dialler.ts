@@ -7,7 +7,7 @@
 import { isWildcardAddress, type NodeId } from "../../address.ts";
 import { asError } from "../../errors.ts";
 import type { Limits } from "../../limits.ts";
-import type { Clock } from "../../world/clock.ts";
+import { type Clock, sleep } from "../../world/clock.ts";
 import type { Logger } from "../../world/logger.ts";
 import { isRejected } from "../handshake/handshake.ts";
 import type { Link } from "../link.ts";
@@ -15,6 +15,9 @@ import type { NodeStanding } from "../remote_watches.ts";
 import { CircuitBreakers, isTransportFailure } from "./circuit_breaker.ts";
 import { type Dialler, unreachable } from "./dialler.ts";
 import { Dials } from "./dials.ts";
+
+/** Time between two looks at the address of a member that has no host yet, in milliseconds. */
+const LOCATING_STEP_MS = 50;
 
 /** The parts of a node that links on demand need. */
 export interface NodeDiallerParts {
@@ -103,6 +106,7 @@ export class NodeDialler {
   async #dial(nodeId: NodeId, address: string): Promise<Link> {
     const { host, dialler } = this.#parts;
     try {
+      if (isWildcardAddress(address)) return await this.#dialWithoutHost(nodeId, address);
       return await dialler.dial({ address, expects: nodeId });
     } catch (thrown) {
       const link = this.#parts.linkTo(nodeId);
@@ -115,6 +119,28 @@ export class NodeDialler {
       // now.
       const wasMember = host.standing(nodeId) === "member";
       if (wasMember && isRejected(error, "other-node")) this.#linkToSuccessor(address);
+      throw error;
+    }
+  }
+
+  /**
+   * Dials a node whose host is unknown, which reaches it only on this machine.
+   *
+   * A member that has just joined may be known a moment before its host is. So after a failure this
+   * waits for its address or its link, for as long as a dial may take.
+   */
+  async #dialWithoutHost(nodeId: NodeId, wildcard: string): Promise<Link> {
+    const { host, dialler, signal, linkTo } = this.#parts;
+    const deadline = host.clock.now() + host.limits.dialTimeoutMs;
+    try {
+      return await dialler.dial({ address: wildcard, expects: nodeId });
+    } catch (error) {
+      while (host.standing(nodeId) === "member" && host.clock.now() < deadline) {
+        const [link, address = wildcard] = [linkTo(nodeId), host.addressOf(nodeId)];
+        if (link !== undefined) return link;
+        if (!isWildcardAddress(address)) return await dialler.dial({ address, expects: nodeId });
+        await sleep(host.clock, LOCATING_STEP_MS, signal);
+      }
       throw error;
     }
   }
