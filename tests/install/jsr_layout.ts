@@ -85,8 +85,13 @@ function publishedFiles(checkout: Project): ReadonlyMap<string, string> {
   const isPublished = (path: string) => config.publish.include.some((one) => path.startsWith(one));
   return new Map(
     [...filesIn(checkout.path, isPublished)]
-      .map(([path, text]) => [path, text.replace(IMPORTED, (name) => imports[name] ?? name)]),
+      .map(([path, text]) => [path, text.replace(IMPORTED, mapped)]),
   );
+}
+
+/** An entry of the import map also covers the paths into its package, such as `hono/cors`. */
+function mapped(specifier: string): string {
+  return specifier.replace(/^(?:@[^/]+\/)?[^/]+/, (name) => imports[name] ?? name);
 }
 
 function filesIn(
