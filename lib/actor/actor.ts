@@ -36,7 +36,8 @@ export interface ActorHooks {
   /**
    * Returns facts about the actor, which the registry shows next to its name.
    *
-   * A `metadata` that declares parameters is an ordinary method, not this hook.
+   * A `metadata` that declares parameters is also an ordinary method. If it fails without
+   * arguments, or returns something else, the actor starts without metadata.
    */
   metadata?(): Record<string, string> | Promise<Record<string, string>>;
 }

@@ -8,6 +8,9 @@ import { asActorError } from "../errors.ts";
 import type { ActorHooks } from "./actor.ts";
 import { hasHook } from "./hooks.ts";
 
+const MAX_ENTRIES = 32;
+const MAX_TEXT = 256;
+
 /** Strings by name. */
 export type Metadata = Record<string, string>;
 
@@ -22,7 +25,7 @@ export function metadataOf(
   actor: string,
 ): Metadata | Promise<Metadata> {
   try {
-    if (!hasHook(hooks, "metadata")) return {};
+    if (!hasHook(hooks, "metadata")) return metadataOfMethod(hooks);
     const metadata: unknown = hooks?.metadata?.() ?? {};
     if (!(metadata instanceof Promise)) return checked(metadata, actor);
     return metadata.then((value) => checked(value, actor), (error) => {
@@ -30,6 +33,31 @@ export function metadataOf(
     });
   } catch (error) {
     throw asActorError(error, actor);
+  }
+}
+
+/** Whether a value has only strings, and is small enough for the registry. */
+export function isMetadata(value: unknown): value is Metadata {
+  if (typeof value !== "object" || value === null) return false;
+  const isText = (text: unknown) => typeof text === "string" && text.length <= MAX_TEXT;
+  const fields = Object.entries(value);
+  return fields.length <= MAX_ENTRIES && fields.every((field) => field.every(isText));
+}
+
+/**
+ * Tries a `metadata` with parameters as the hook.
+ *
+ * At run time the hook `metadata(prefix?)` looks the same as the ordinary method `metadata(id)`.
+ * So a failure only means that the actor has no metadata.
+ */
+export function metadataOfMethod(hooks: ActorHooks | undefined): Metadata | Promise<Metadata> {
+  if (typeof hooks?.metadata !== "function") return {};
+  const usable = (value: unknown) => isMetadata(value) && !Array.isArray(value) ? { ...value } : {};
+  try {
+    const result: unknown = hooks.metadata();
+    return result instanceof Promise ? result.then(usable).catch(() => ({})) : usable(result);
+  } catch {
+    return {};
   }
 }
 

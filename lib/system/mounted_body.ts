@@ -9,6 +9,7 @@ import type { ActorBody } from "../actor/cell/actor_body.ts";
 import type { Envelope } from "../actor/calls/envelope.ts";
 import type { Method } from "../actor/classes/methods.ts";
 import { hasHook } from "../actor/hooks.ts";
+import { metadataOfMethod } from "../actor/metadata.ts";
 
 /** Delays the hooks of an object until the constructor that mounted it has returned. */
 export class MountedBody implements ActorBody {
@@ -40,7 +41,7 @@ export class MountedBody implements ActorBody {
 /** Only objects with start hooks are delayed; others are available at once. */
 function hooksLater(hooks: ActorHooks): ActorHooks {
   const has = (name: keyof ActorHooks) => hasHook(hooks, name);
-  if (!has("onStart") && !has("metadata")) return hooks;
+  if (!has("onStart") && typeof hooks.metadata !== "function") return hooks;
   return {
     async onStart(id, context) {
       await undefined; // lets the constructor return first
@@ -48,6 +49,6 @@ function hooksLater(hooks: ActorHooks): ActorHooks {
     },
     onStop: (reason) => has("onStop") ? hooks.onStop?.(reason) : undefined,
     onTerminated: (notice) => has("onTerminated") ? hooks.onTerminated?.(notice) : undefined,
-    metadata: () => has("metadata") ? hooks.metadata?.() ?? {} : {},
+    metadata: () => has("metadata") ? hooks.metadata?.() ?? {} : metadataOfMethod(hooks),
   };
 }

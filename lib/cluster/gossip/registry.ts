@@ -7,6 +7,7 @@
  * @module
  */
 
+import { isMetadata } from "../../actor/metadata.ts";
 import { type ActorId, type ActorPath, isId, type NodeId, parsePath } from "../../address.ts";
 import { ChangedPaths } from "./changed_paths.ts";
 import { type NameList, OwnedNames, type RegistryEntry } from "./owned_names.ts";
@@ -19,7 +20,6 @@ export interface Registration {
   readonly metadata?: Readonly<Record<string, string>>;
 }
 
-const MAX_METADATA_ENTRIES = 32;
 const MAX_TEXT = 256;
 
 /** The names that one node knows. */
@@ -246,11 +246,4 @@ function isPath(path: string): boolean {
 
 function isText(value: unknown): value is string {
   return typeof value === "string" && value.length <= MAX_TEXT;
-}
-
-function isMetadata(value: unknown): value is Record<string, string> {
-  if (typeof value !== "object" || value === null) return false;
-  const fields = Object.entries(value);
-  return fields.length <= MAX_METADATA_ENTRIES &&
-    fields.every(([name, text]) => isText(name) && isText(text));
 }
