@@ -269,13 +269,15 @@ export class Encoder {
     this.#nested(Ext.formedStream, [id, form]);
   }
 
-  #iterator(iterator: Iterable<unknown>): void {
+  #iterator(iterator: IteratorObject<unknown>): void {
     if (this.#hooks?.hasValueForms !== true) {
       throw this.#refuse("an iterator", "send a list of its items: [...iterator]");
     }
     const { maxMessageObjects } = this.#limits;
     const items = itemsOf(iterator, maxMessageObjects);
-    if (items !== undefined) return this.#nested(Ext.iterator, items);
+    if (Array.isArray(items)) return this.#nested(Ext.iterator, items);
+    const detached = this.#hooks.detach(items);
+    if (detached?.kind === "stream") return this.#stream(detached);
     const what = `an iterator of more than ${maxMessageObjects} items`;
     throw this.#refuse(what, "send a generator, which arrives as a stream");
   }

@@ -4,23 +4,54 @@
  * @module
  */
 
+/** All items of an iterator: a list, or a generator if they are too many for one message. */
+type Items = unknown[] | Generator<unknown>;
+
 /** What was taken out of iterators. A message that found no actor is encoded once more. */
-const taken = new WeakMap<Iterable<unknown>, readonly unknown[]>();
+const taken = new WeakMap<object, Items>();
 
 /**
- * Takes all items out of an iterator.
+ * Takes the items out of an iterator.
  *
  * @param most The most items that a message may have.
- * @returns `undefined` when there are more.
  */
-export function itemsOf(iterator: Iterable<unknown>, most: number): readonly unknown[] | undefined {
-  const known = taken.get(iterator);
-  if (known !== undefined) return known;
-  const items: unknown[] = [];
-  for (const item of iterator) {
-    if (items.length === most) return undefined;
-    items.push(item);
-  }
+export function itemsOf(iterator: IteratorObject<unknown>, most: number): Items {
+  const items = taken.get(iterator) ?? take(iterator, most);
   taken.set(iterator, items);
   return items;
+}
+
+/** Whether encoding has emptied an iterator in a message, so that only a copy has its items. */
+export function hasEmptiedIterator(message: unknown): boolean {
+  const found = new Set<object>();
+  const add = (value: unknown) => {
+    if (typeof value === "object" && value !== null && !ArrayBuffer.isView(value)) found.add(value);
+  };
+  add(message);
+  for (const object of found) {
+    if (taken.has(object)) return true;
+    if (Array.isArray(object) || object instanceof Map || object instanceof Set) {
+      for (const item of object) add(item);
+    } else {
+      for (const { value } of Object.values(Object.getOwnPropertyDescriptors(object))) add(value);
+    }
+  }
+  return false;
+}
+
+function take(iterator: IteratorObject<unknown>, most: number): Items {
+  const items: unknown[] = [];
+  for (let next = iterator.next(); !next.done; next = iterator.next()) {
+    if (items.push(next.value) > most) return joined(items, iterator);
+  }
+  return items;
+}
+
+function* joined(first: unknown[], rest: IteratorObject<unknown>): Generator<unknown> {
+  try {
+    yield* first.splice(0);
+    yield* rest;
+  } finally {
+    rest.return?.();
+  }
 }

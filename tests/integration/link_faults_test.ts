@@ -301,6 +301,29 @@ test("a reference to an own actor that has stopped says so when it comes back", 
   await assert.rejects(back.ask(1), { kind: "actor-stopped" });
 });
 
+test("an iterator with more items than a message may have arrives as a stream", async () => {
+  await using both = await pair({ maxMessageObjects: 100 });
+  let isClosed = false;
+  function* naturals(): Generator<number> {
+    try {
+      for (let n = 0;; n++) yield n;
+    } finally {
+      isClosed = true;
+    }
+  }
+  class Evens {
+    all() {
+      return naturals().map((n) => 2 * n);
+    }
+  }
+  await both.server.spawnClass(Evens, { name: "evens" });
+  const evens = (await both.client.resolve("evens", { timeoutMs: 5_000 })).asType(Evens);
+  const items: number[] = [];
+  for await (const n of await evens.all()) if (items.push(n) === 150) break;
+  assert.deepEqual(items, Array.from({ length: 150 }, (_, n) => 2 * n));
+  await eventually(() => isClosed);
+});
+
 test("a link that only listens is not given up while it is sent to slowly", async () => {
   const transport = slow(pul.memory(new pul.MemoryNetwork(pul.systemClock)));
   // As by default, a member probes the others several times in linkTimeoutMs.

@@ -15,6 +15,9 @@ class Service {
   seen(): unknown[] {
     return this.#seen;
   }
+  list({ items }: { items: Iterable<number> }): number[] {
+    return [...items];
+  }
   where(): string {
     return pul.context().nodeId;
   }
@@ -180,4 +183,46 @@ test("refer finds the actor that has a name on another node, and not the one bef
   await all.gossip();
   assert.equal((await all.at(0).refer(second.$ref.actorId)).nodeId, all.at(1).nodeId);
   await assert.rejects(all.at(0).refer(first.$ref.actorId), { kind: "actor-not-found" });
+});
+
+test("an iterator keeps its items while its call waits", async () => {
+  for (const at of [0, 1]) {
+    await using all = await NamedNodes.start(2);
+    const call = lazyOf(all.at(0)).$with({ timeoutMs: 5_000 }).list({ items: [1, 2].values() });
+    await all.at(at).spawnClass(Service, { name: "service" });
+    assert.deepEqual(await all.soon(call), [1, 2]);
+  }
+});
+
+test("an iterator keeps its items when its call moves on to an actor of this node", async () => {
+  await using all = await NamedNodes.start(2);
+  await all.at(1).spawnClass(Service, { name: "service" });
+  await all.gossip();
+  const service = (await all.at(0).resolve("service")).asType(Service);
+  await all.at(0).spawnClass(Service, { name: "service" });
+  await all.at(1).stop("service");
+  assert.deepEqual(await all.soon(service.list({ items: [1, 2].values() })), [1, 2]);
+});
+
+test("with cloned messages, a waiting call does not see later changes of its arguments", async () => {
+  await using all = await NamedNodes.start(1, { isolate: "clone" });
+  const record = { n: 1 };
+  const call = lazyOf(all.at(0)).$with({ timeoutMs: 5_000 }).see(record);
+  record.n = 2;
+  await all.at(0).spawnClass(Service, { name: "service" });
+  assert.deepEqual(await all.soon(call), { n: 1 });
+});
+
+test("callTimeoutMs lets a call wait for a name, and an inherited deadline does not", async () => {
+  await using all = await NamedNodes.start(1, { callTimeoutMs: 5_000 });
+  const service = lazyOf(all.at(0));
+  class Relay {
+    ask() {
+      return service.where().catch((error: pul.PulsingError) => error.kind);
+    }
+  }
+  const waiting = service.see(1);
+  assert.equal(await all.soon((await all.at(0).spawnClass(Relay)).ask()), "no-instance");
+  await all.at(0).spawnClass(Service, { name: "service" });
+  assert.equal(await all.soon(waiting), 1);
 });

@@ -175,7 +175,7 @@ export class NamedTarget implements ActorTarget {
       const isNew = ({ actorId }: RemoteActor) => !attempt.tried.has(actorId);
       const target = resolver.candidates(path, steps).some(isNew) ? this.#next(attempt) : undefined;
       if (target === undefined) return false;
-      const next = { ...attempt, copy, isFirst: false };
+      const next = { ...attempt, copy: attempt.copy ?? copy, isFirst: false };
       reply = forSender(attempt, () => this.#send(next, target));
       reply.catch(() => {}); // awaited below, a few microtasks later
       return true;
@@ -193,9 +193,13 @@ export class NamedTarget implements ActorTarget {
       if (timeoutMs <= 0) return Promise.reject(this.#noInstance(attempt)); // it has just passed
       left = { ...options, timeoutMs };
     }
-    const { actorId, nodeId } = target;
-    const isOwn = attempt.copy === undefined || nodeId === this.#resolver.nodeId;
-    const payload = isOwn ? attempt.payload : attempt.copy;
+    const { actorId } = target;
+    let { payload } = attempt;
+    try {
+      if (!isFirst) payload = this.#resolver.payloadFor(actorId, payload, attempt.copy);
+    } catch (error) {
+      return Promise.reject(error);
+    }
     const call = this.#resolver.inFlight?.begin(actorId);
     const reply = target.ask(method, payload, left, (error) => {
       call?.end();
@@ -207,7 +211,7 @@ export class NamedTarget implements ActorTarget {
   }
 
   #tell(attempt: Attempt): Promise<void> {
-    const { method, payload, options } = attempt;
+    const { method, options, isFirst } = attempt;
     let target: ActorTarget | undefined;
     try {
       target = this.#next(attempt);
@@ -216,6 +220,9 @@ export class NamedTarget implements ActorTarget {
     }
     if (target === undefined) return Promise.reject(this.#noInstance(attempt));
     const { actorId } = target;
+    const payload = isFirst
+      ? attempt.payload
+      : this.#resolver.payloadFor(actorId, attempt.payload, undefined);
     return target.tell(method, payload, options).catch((error) => {
       if (!isActorGone(error)) throw error;
       return this.#sendToAnother(attempt, actorId, error, (next) => this.#tell(next));

@@ -11,6 +11,7 @@ import type { LocatedActor, ResolveRequest } from "../../cluster/name_lookup.ts"
 import { type Candidate, RandomPolicy, RoundRobinPolicy } from "../../cluster/policies/policies.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import type { RemoteActor } from "../../link/calls/remote_target.ts";
+import { hasEmptiedIterator } from "../../wire/iterator_items.ts";
 import type { ResolveSteps, Resolving } from "../builders/resolve_builder.ts";
 import type { LocalNode } from "../node/local_node.ts";
 import { InFlightCalls } from "./in_flight_calls.ts";
@@ -50,11 +51,6 @@ export class Resolver implements Resolving {
       until: (check, timeoutMs, signal, path) => cluster.until(check, timeoutMs, signal, path),
       copy: (message) => refs.copy(message),
     });
-  }
-
-  /** The node that this resolver belongs to. */
-  get nodeId(): NodeId {
-    return this.#node.nodeId;
   }
 
   /** The actors of a name on reachable nodes, in the order of their nodes. */
@@ -122,6 +118,19 @@ export class Resolver implements Resolving {
     return withTimeout === undefined
       ? options
       : withTimeout({ path, className: undefined }, options);
+  }
+
+  /**
+   * What an actor gets of a message that has waited, or that another actor has refused.
+   *
+   * @param copy The message as it was when it began to wait; `undefined` if it has not waited.
+   * @throws {PulsingRuntimeError} Kind `"not-encodable"`: it needs a copy, and cannot be copied.
+   */
+  payloadFor(actorId: ActorId, payload: unknown, copy: unknown): unknown {
+    const isByReference = this.#node.clone === undefined &&
+      this.#node.cellWithId(actorId)?.runner.isInWorker === false;
+    if (!isByReference) return copy ?? payload;
+    return hasEmptiedIterator(payload) ? this.#refs.copy(payload) : payload;
   }
 
   /** Whether a node shuts down, and only finishes what it is doing. */

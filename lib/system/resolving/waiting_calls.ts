@@ -62,7 +62,7 @@ export class WaitingCalls {
    *
    * @param timeoutMs How long the call may wait.
    * @param send Sends the call if an actor has the name now, and returns whether it did. The
-   * argument is the payload as it is at this moment, for actors of other nodes: the caller may go on
+   * argument is the payload as it is at this moment, for actors that get a copy: the caller may go on
    * changing its own.
    * @returns Whether the call was sent.
    * @throws {PulsingRuntimeError} Kind `"limit-exceeded"`, retryable: too many calls wait already.

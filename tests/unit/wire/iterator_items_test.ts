@@ -30,7 +30,7 @@ test("a message with an iterator can be sent to another actor when the first one
   }
 });
 
-test("an iterator without an end is refused, and the error says what to send", () => {
+test("an iterator without an end is refused where no stream can be sent", () => {
   const endless = (function* () {
     for (let n = 0;; n++) yield n;
   })().map((n) => 2 * n);

@@ -76,6 +76,10 @@ class Names {
     return actor as Actor;
   }
 
+  payloadFor(_actorId: string, payload: unknown): unknown {
+    return payload;
+  }
+
   withTimeout(_path: string, options?: CallOptions): CallOptions | undefined {
     return options;
   }
