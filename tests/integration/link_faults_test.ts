@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import { bytesOnly } from "../byte_transport.ts";
 import { eventually, test } from "../harness.ts";
+import { NamedNodes } from "./named_nodes.ts";
 
 class Subject {
   static readonly gate: PromiseWithResolvers<void> = Promise.withResolvers();
@@ -107,10 +108,8 @@ function watched(): { items: AsyncGenerator<number>; state: { isOver: boolean } 
 async function pair(
   limits: Partial<pul.Limits> = {},
   transport: pul.Transport = bytesOnly(pul.memory(new pul.MemoryNetwork(pul.systemClock))),
-  gossip: Partial<pul.ClusterSettings> = {},
 ) {
-  const common = { addr: "127.0.0.1:0", transport, limits, logger: pul.silentLogger };
-  const options = { ...common, gossip };
+  const options = { addr: "127.0.0.1:0", transport, limits, logger: pul.silentLogger };
   const stack = new AsyncDisposableStack();
   const server = stack.use(await pul.actorSystem(options));
   const client = stack.use(await pul.actorSystem({ ...options, seeds: [server.addr!] }));
@@ -325,21 +324,30 @@ test("an iterator with more items than a message may have arrives as a stream", 
 });
 
 test("a link that only listens is not given up while it is sent to slowly", async () => {
-  const transport = slow(pul.memory(new pul.MemoryNetwork(pul.systemClock)));
-  // As by default, a member probes the others several times in linkTimeoutMs.
-  const probes = { probeIntervalMs: 250, probeTimeoutMs: 225, suspicionMultiplier: 100 };
-  await using both = await pair({ linkIdleMs: 250, linkTimeoutMs: 750 }, transport, probes);
-  assert.equal(await both.subject.size("x".repeat(60_000)), 60_000);
+  await using all = new NamedNodes();
+  const { clock } = all;
+  const options = {
+    transport: slow(pul.memory(new pul.MemoryNetwork(clock)), clock),
+    limits: { linkIdleMs: 250, linkTimeoutMs: 750 },
+    // As by default, a member probes the others several times in linkTimeoutMs.
+    gossip: { probeIntervalMs: 250, probeTimeoutMs: 225, suspicionMultiplier: 100 },
+  };
+  await (await all.add(options)).spawnClass(Subject, { name: "subject" });
+  const client = await all.add(options);
+  const subject = (await all.soon(client.resolve("subject", { timeoutMs: 5_000 }))).asType(Subject);
+  const start = clock.now();
+  assert.equal(await all.soon(subject.size("x".repeat(60_000))), 60_000);
+  assert.ok(clock.now() - start >= 2 * options.limits.linkTimeoutMs);
 });
 
 /** Lets 4 KB pass every 100 ms, as a slow line with a deep buffer does. */
-function slow(inner: pul.Transport): pul.Transport {
+function slow(inner: pul.Transport, clock: pul.Clock): pul.Transport {
   const wrap = (connection: pul.Connection): pul.Connection => {
     const start = connection.start.bind(connection);
     connection.start = (handler) => {
       const queue: Uint8Array[] = [];
       let end: (() => void) | undefined;
-      const timer = setInterval(() => {
+      const pass = () => {
         for (let room = 4_000; room > 0 && queue.length > 0;) {
           const [first = new Uint8Array(0)] = queue;
           const part = first.subarray(0, room);
@@ -348,11 +356,10 @@ function slow(inner: pul.Transport): pul.Transport {
           else queue[0] = first.subarray(part.length);
           handler.onBytes(part);
         }
-        if (end !== undefined && queue.length === 0) {
-          clearInterval(timer);
-          end();
-        }
-      }, 100);
+        if (end !== undefined && queue.length === 0) end();
+        else clock.setTimer(pass, 100);
+      };
+      clock.setTimer(pass, 100);
       start({
         onBytes: (bytes) => void queue.push(bytes),
         onDrain: () => handler.onDrain(),
