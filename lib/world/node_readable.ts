@@ -32,7 +32,7 @@ export function hasNodeReader(stream: Readable): boolean {
 export function makeNodeReadable(source: ChunkSource, objectMode: boolean): Readable {
   // Loaded at the first use, since most programs need no such stream.
   const { Readable } = globalThis.process.getBuiltinModule("node:stream");
-  return new Readable({
+  const stream = new Readable({
     objectMode,
     highWaterMark: 1,
     read() {
@@ -45,4 +45,6 @@ export function makeNodeReadable(source: ChunkSource, objectMode: boolean): Read
       source.cancel(error).then(() => callback(error), callback);
     },
   });
+  // `pipe` handles no errors of its source, and a sender that gives up must not end this process.
+  return stream.on("error", () => {});
 }

@@ -1,6 +1,7 @@
 /** What user code and large values can do to a link, and must not do to the other calls on it. */
 
 import assert from "node:assert/strict";
+import { PassThrough, type Readable } from "node:stream";
 import * as pul from "../../mod.ts";
 import { bytesOnly } from "../byte_transport.ts";
 import { eventually, test } from "../harness.ts";
@@ -321,6 +322,25 @@ test("an iterator with more items than a message may have arrives as a stream", 
   for await (const n of await evens.all()) if (items.push(n) === 150) break;
   assert.deepEqual(items, Array.from({ length: 150 }, (_, n) => 2 * n));
   await eventually(() => isClosed);
+});
+
+test("a caller that gives up an upload does not end the process that pipes it", async () => {
+  await using both = await pair();
+  const sink = new PassThrough();
+  const closed = Promise.withResolvers<Error | null>();
+  class Store {
+    async save(upload: Readable) {
+      upload.on("close", () => closed.resolve(upload.errored)).pipe(sink);
+      await closed.promise;
+    }
+  }
+  await both.server.spawnClass(Store, { name: "store" });
+  const store = (await both.client.resolve("store", { timeoutMs: 5_000 })).asType(Store);
+  const [upload, caller] = [new PassThrough(), new AbortController()];
+  upload.write("first");
+  sink.once("data", () => caller.abort());
+  await assert.rejects(store.$with({ signal: caller.signal }).save(upload));
+  assert.ok(await closed.promise instanceof Error);
 });
 
 test("a link that only listens is not given up while it is sent to slowly", async () => {
