@@ -11,6 +11,12 @@ import { malformed } from "./malformed.ts";
 /** Up to this length, a loop decodes a string faster than `TextDecoder`. */
 const SHORT_STRING = 24;
 
+/** An array for each short length. Appending characters instead would make a string for each. */
+const CODES = Array.from(
+  { length: SHORT_STRING + 1 },
+  (_, length) => Array.from({ length }, () => 0),
+);
+
 /** The size of the cache for keys of objects, which are often the same in many messages. */
 const KEY_SLOTS = 256;
 
@@ -99,13 +105,13 @@ export class ByteReader {
     const start = this.#skip(length);
     const bytes = this.#bytes;
     if (length > SHORT_STRING) return textDecoder.decode(bytes.subarray(start, start + length));
-    let text = "";
+    const codes = CODES[length] as number[]; // there is one for each short length
     for (let index = start; index < start + length; index++) {
       const code = bytes[index] as number; // in range after the skip
       if (code >= 0x80) return textDecoder.decode(bytes.subarray(start, start + length));
-      text += String.fromCharCode(code);
+      codes[index - start] = code;
     }
-    return text;
+    return String.fromCharCode.apply(undefined, codes);
   }
 
   /**
