@@ -113,9 +113,11 @@ export class Mailbox {
 }
 
 const FULL: Readonly<Record<MailboxOverflow, string>> = {
-  "wait": "its mailbox and the places of waiting senders are full",
-  "reject": "its mailbox is full",
-  "drop-oldest": "its mailbox is full, and a newer message took the place of this one",
+  "wait": "its mailbox and the places of waiting senders are full, await earlier messages first " +
+    '(option "mailboxCapacity", limit "mailboxWaiters")',
+  "reject": 'its mailbox is full (option "mailboxCapacity")',
+  "drop-oldest": "its mailbox is full, and a newer message took the place of this one " +
+    '(option "mailboxCapacity")',
 };
 
 /** The error for a message that a full mailbox refused: no actor has handled it. */

@@ -18,8 +18,9 @@ interface RareState {
   isCancellable: boolean;
   isCancelled: boolean;
   reason: unknown;
+  /** Makes `reason` when it is first read. */
+  makeReason: (() => Error) | undefined;
   controller: AbortController | undefined;
-  onAccepted: ((refusal?: Error) => void) | undefined;
   onCancel: Set<(reason: unknown) => void> | undefined;
   point: TracePoint | undefined;
   headers: CallHeaders | undefined;
@@ -49,6 +50,7 @@ export class Envelope {
   /** Whether the actor has finished with the message. */
   isDone = false;
   #chain: CallChain | undefined = undefined;
+  #onAccepted: ((refusal?: Error) => void) | undefined = undefined;
   /** State that most messages do not need. Kept apart, so that a `tell` stays a small object. */
   #rare: RareState | undefined = undefined;
 
@@ -167,7 +169,8 @@ export class Envelope {
 
   /** Why the caller has given up. */
   get reason(): unknown {
-    return this.#rare?.reason;
+    const state = this.#rare;
+    return state?.makeReason === undefined ? state?.reason : state.reason ??= state.makeReason();
   }
 
   /** Aborts when the caller gives up. Created on first use. */
@@ -175,7 +178,7 @@ export class Envelope {
     const state = this.#state;
     if (state.controller === undefined) {
       state.controller = new AbortController();
-      if (state.isCancelled) state.controller.abort(state.reason);
+      if (state.isCancelled) state.controller.abort(this.reason);
     }
     return state.controller.signal;
   }
@@ -186,14 +189,14 @@ export class Envelope {
    * It gets no argument when there is a place, and an error when the message was refused.
    */
   whenAccepted(callback: (refusal?: Error) => void): void {
-    this.#state.onAccepted = callback;
+    this.#onAccepted = callback;
   }
 
   /** Calls the callback of a sender that waits for a place in the mailbox. */
   accepted(refusal?: Error): void {
-    const onAccepted = this.#rare?.onAccepted;
+    const onAccepted = this.#onAccepted;
     if (onAccepted === undefined) return;
-    this.#state.onAccepted = undefined;
+    this.#onAccepted = undefined;
     onAccepted(refusal);
   }
 
@@ -225,10 +228,17 @@ export class Envelope {
     return this.#rare !== undefined && this.#rare.isAbandoned;
   }
 
-  /** Marks the object that handles the message as ended. */
-  abandon(error: Error): void {
-    this.cancel(error);
-    this.#state.isAbandoned = true;
+  /**
+   * Marks the object that handles the message as ended.
+   *
+   * @param error Called only if anybody looks: an error with its stack costs more than a whole stop.
+   */
+  abandon(error: () => Error): void {
+    const state = this.#state;
+    const isObserved = state.controller !== undefined || state.onCancel !== undefined;
+    if (!isObserved && !state.isCancelled) state.makeReason = error;
+    this.cancel(isObserved ? error() : undefined);
+    state.isAbandoned = true;
   }
 
   get #state(): RareState {
@@ -239,8 +249,8 @@ export class Envelope {
       isCancellable: false,
       isCancelled: false,
       reason: undefined,
+      makeReason: undefined,
       controller: undefined,
-      onAccepted: undefined,
       onCancel: undefined,
       point: undefined,
       headers: undefined,

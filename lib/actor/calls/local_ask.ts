@@ -4,6 +4,7 @@
  * @module
  */
 
+import { inMicrotask } from "../../world/microtask.ts";
 import { Envelope } from "./envelope.ts";
 import type { OnRefused } from "./refusal.ts";
 import { ObservedPromise } from "./lifecycle_wait.ts";
@@ -41,6 +42,11 @@ export class LocalAsk extends Envelope {
 
   override fail(error: unknown): void {
     this.#reject?.(error);
+  }
+
+  /** The sender may not have the promise yet; see `rejectSoon` for why that matters. */
+  override refuse(error: Error): void {
+    inMicrotask(() => this.fail(error));
   }
 }
 

@@ -6,12 +6,14 @@
  * @module
  */
 
+import { rejectSoon } from "../../world/microtask.ts";
+
 /** The fallback for a call that no actor handled. Its result becomes the answer. */
 export type OnRefused = (error: Error) => Promise<unknown>;
 
 /** Rejects a call that no actor handled, or has `onRefused` answer it. */
 export function refused(error: Error, onRefused: OnRefused | undefined): Promise<unknown> {
-  return onRefused === undefined ? Promise.reject(error) : onRefused(error);
+  return onRefused === undefined ? rejectSoon(error) : onRefused(error);
 }
 
 /**

@@ -413,7 +413,8 @@ export class ActorCell implements ActorTarget, Inbox, Runnable, Watcher {
 
   #refuseQueued(cause?: Error): void {
     if (this.#mailbox.length === 0) return;
-    for (const envelope of this.#mailbox.drain()) this.#refuse(envelope, this.stoppedError(cause));
+    const error = this.stoppedError(cause); // one for all: its stack is most of the cost
+    for (const envelope of this.#mailbox.drain()) this.#refuse(envelope, error);
   }
 
   #refuse(envelope: Envelope, error: PulsingRuntimeError): PulsingRuntimeError {

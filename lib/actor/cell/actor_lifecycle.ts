@@ -15,11 +15,12 @@
 import type { ActorId } from "../../address.ts";
 import { endsWithin } from "../../world/clock.ts";
 import { asActorError } from "../../errors.ts";
+import type { ActorHooks } from "../actor.ts";
 import { unlessInCycle } from "../calls/ask_cycle.ts";
 import type { Envelope } from "../calls/envelope.ts";
 import { beginWait, type Wait } from "../calls/lifecycle_wait.ts";
 import { discardPromise } from "../classes/discarded_promise.ts";
-import { currentEnvelope } from "../context.ts";
+import { type CellContext, currentEnvelope } from "../context.ts";
 import type { Terminated, TerminationReason } from "../death_watch.ts";
 import { decideRestart, type RestartCause, type Supervision } from "../supervision.ts";
 import type { ActorCell } from "./actor_cell.ts";
@@ -55,9 +56,8 @@ export class ActorLifecycle {
   #restartCount = 0;
   /** Whether the object has started, so that its `onStop` has to run. */
   #hasStarted: boolean;
-  #isStarting = false;
   #waits: Wait[] | undefined = undefined;
-  /** Settles when the last start has succeeded or failed. */
+  /** Settles when the start has succeeded or failed; `undefined` when none is under way. */
   #started: Promise<void> | undefined = undefined;
   /** Resolves when the actor runs or no restart is left; `undefined` when it is not restarting. */
   #restarted: Promise<void> | undefined = undefined;
@@ -182,7 +182,7 @@ export class ActorLifecycle {
   stopItself(): Promise<void> {
     const spec = this.#supervision;
     const { state } = this.#cell;
-    if (spec?.restartPolicy !== "always" || this.#isStarting) return this.stop();
+    if (spec?.restartPolicy !== "always" || this.#started !== undefined) return this.stop();
     if (state === "running") this.#beginRestart(spec, "own-stop", undefined);
     return Promise.resolve();
   }
@@ -237,33 +237,42 @@ export class ActorLifecycle {
 
   /** Creates the user's object and calls `onStart`. A stop can wait for this in `#started`. */
   #startRunner(): Promise<void> {
-    const { promise, resolve, reject } = Promise.withResolvers<void>();
-    this.#started = promise;
-    this.#isStarting = true;
-    this.#runStart().then(resolve, reject);
-    return promise.finally(() => this.#isStarting = false);
+    const cell = this.#cell;
+    const { promise, resolve, reject } = Promise.withResolvers<unknown>();
+    let wait: Wait | undefined;
+    const started = this.#started = promise.then(() => {
+      this.#endStart(wait);
+      this.#hasStarted = true;
+    }, (error) => {
+      this.#endStart(wait);
+      throw error;
+    });
+    try {
+      if (cell.hooks === undefined) cell.instantiate();
+      if (typeof cell.hooks?.onStart === "function") {
+        wait = this.#waitOfSpawner();
+        this.#abortOnStart = () => reject(actorStopped(cell.label, cell.node.nodeId));
+        const hook = cell.runner.runHook(callOnStart) ?? Promise.resolve();
+        hook.then(resolve, reject);
+      } else resolve(undefined);
+    } catch (error) {
+      reject(error);
+    }
+    return started;
   }
 
-  async #runStart(): Promise<void> {
-    const cell = this.#cell;
-    if (cell.hooks === undefined) cell.instantiate();
-    if (typeof cell.hooks?.onStart === "function") {
-      const waiter = cell.state === "starting" ? currentEnvelope() : undefined;
-      const wait = waiter && beginWait(waiter);
-      if (wait !== undefined) this.#waits = [wait];
-      const { promise: aborted, reject } = Promise.withResolvers<never>();
-      this.#abortOnStart = () => reject(actorStopped(cell.label, cell.node.nodeId));
-      try {
-        await Promise.race([
-          cell.runner.runHook((hooks, context) => hooks.onStart?.(cell.actorId, context)),
-          aborted,
-        ]);
-      } finally {
-        this.#abortOnStart = undefined;
-        if (wait !== undefined) this.#waits = this.#waits?.filter((other) => other !== wait);
-      }
-    }
-    this.#hasStarted = true;
+  /** Notes that a handler waits for the first start, if the actor is spawned by one. */
+  #waitOfSpawner(): Wait | undefined {
+    const waiter = this.#cell.state === "starting" ? currentEnvelope() : undefined;
+    const wait = waiter && beginWait(waiter);
+    if (wait !== undefined) this.#waits = [wait];
+    return wait;
+  }
+
+  #endStart(wait: Wait | undefined): void {
+    this.#started = undefined;
+    this.#abortOnStart = undefined;
+    if (wait !== undefined) this.#waits = this.#waits?.filter((other) => other !== wait);
   }
 
   /** Ends an actor whose first start has failed. The children that it has started stop first. */
@@ -346,36 +355,62 @@ export class ActorLifecycle {
 
   /** Ends the user's object with its calls, children, watches and timers, and calls `onStop`. */
   async #endRunner(reason: TerminationReason, failure: Error | undefined): Promise<void> {
-    const cell = this.#cell;
-    const { runner } = cell;
-    const { isInWorker } = runner;
+    const { runner } = this.#cell;
     if (failure !== undefined) runner.interruptCalls("failed in another call", failure);
-    else if (!isInWorker) await runner.finishCalls();
-    const childReason = reason === "shutdown" ? reason : "stopped";
-    await this.#stopChildren(childReason);
-    if (this.#hasStarted && cell.state !== "stopped") await this.#runOnStop(reason);
-    if (isInWorker) await runner.finishCalls(); // large answers may still be in transit
-    await this.#stopChildren(childReason); // `onStop` may have started some
+    // Always awaited, so that a handler that has caused the end returns first.
+    await (failure === undefined && !runner.isInWorker ? runner.finishCalls() : undefined);
+    if (this.children.size > 0) await this.#stopChildren(reason);
+    await this.#endIdleRunner(reason);
+  }
+
+  /** The part of `#endRunner` from `onStop` on. Returns no promise if nothing has to be awaited. */
+  #endIdleRunner(reason: TerminationReason): Promise<void> | void {
+    const hook = this.#runOnStop(reason);
+    const isOver = hook === undefined && this.children.size === 0 && !this.#cell.runner.isInWorker;
+    return isOver ? this.#releaseRunner() : this.#releaseAfter(hook, reason);
+  }
+
+  async #releaseAfter(
+    hook: Promise<unknown> | undefined,
+    reason: TerminationReason,
+  ): Promise<void> {
+    const { runner } = this.#cell;
+    if (hook !== undefined) await this.#waitForOnStop(hook);
+    if (runner.isInWorker) await runner.finishCalls(); // large answers may still be in transit
+    if (this.children.size > 0) await this.#stopChildren(reason); // `onStop` may have started some
+    this.#releaseRunner();
+  }
+
+  #releaseRunner(): void {
     this.#hasStarted = false;
     this.watches.unwatchAll();
-    cell.endRunner();
+    this.#cell.endRunner();
   }
 
-  async #stopChildren(reason: TerminationReason): Promise<void> {
-    if (this.children.size === 0) return;
-    await this.children.stop(reason, this.#cell.runner.hookEnvelope);
+  #stopChildren(reason: TerminationReason): Promise<void> {
+    const childReason = reason === "shutdown" ? reason : "stopped";
+    return this.children.stop(childReason, this.#cell.runner.hookEnvelope);
   }
 
-  async #runOnStop(reason: TerminationReason): Promise<void> {
+  /** A hook that returns no promise needs no timer, and so stops in a fraction of the time. */
+  #runOnStop(reason: TerminationReason): Promise<unknown> | undefined {
+    const { state, hooks, runner } = this.#cell;
+    const isDue = this.#hasStarted && state !== "stopped" && typeof hooks?.onStop === "function";
+    return isDue ? runner.runHook((hooks) => hooks.onStop?.(reason)) : undefined;
+  }
+
+  async #waitForOnStop(hook: Promise<unknown>): Promise<void> {
     const cell = this.#cell;
-    if (typeof cell.hooks?.onStop !== "function") return;
     const { runner, node: { clock, stopTime, logger } } = cell;
     const timeoutMs = runner.isInWorker ? stopTime.workerMs : stopTime.hookMs;
-    const hook = runner.runHook((hooks) => hooks.onStop?.(reason)).catch((error) =>
-      logger.error("actor's onStop failed", { actor: cell.label, error })
-    );
-    const killed = new Promise<void>((resolve) => this.#abortOnStop = resolve);
-    if (await endsWithin(clock, Promise.race([hook, killed]), timeoutMs)) return;
+    const ended = new Promise<unknown>((resolve) => {
+      this.#abortOnStop = () => resolve(undefined);
+      hook.then(resolve, (error) => {
+        logger.error("actor's onStop failed", { actor: cell.label, error });
+        resolve(undefined);
+      });
+    });
+    if (await endsWithin(clock, ended, timeoutMs)) return;
     logger.error("actor's onStop was abandoned", {
       actor: cell.label,
       shutdownTimeoutMs: timeoutMs,
@@ -410,7 +445,10 @@ export class ActorLifecycle {
     await this.#restarted;
     if (cell.state === "stopped") return;
     const ending = this.#ending ?? { reason, failure };
-    await this.#endRunner(ending.reason, ending.failure);
+    const released = cell.runner.hasOnlySyncCalls && this.children.size === 0
+      ? this.#endIdleRunner(ending.reason)
+      : this.#endRunner(ending.reason, ending.failure);
+    if (released !== undefined) await released;
     if (cell.state === "stopping") this.#end(ending.reason, ending.failure);
   }
 
@@ -433,4 +471,8 @@ export class ActorLifecycle {
     this.#parent?.lifecycle.childEnded(id, this.#supervision === undefined ? undefined : failure);
     for (const watcher of watchers) queueMicrotask(() => watcher.terminated(notice));
   }
+}
+
+function callOnStart(hooks: ActorHooks, context: CellContext): unknown {
+  return hooks.onStart?.(context.id, context);
 }

@@ -17,6 +17,7 @@ import { isThenable, learnForm, type Method } from "../classes/methods.ts";
 import { type CellContext, contextOf, enterTurn, leaveTurn, runAcrossTurns } from "../context.ts";
 import type { Terminated } from "../death_watch.ts";
 import { DelayedTimers } from "../delayed_calls.ts";
+import { Mailbox } from "../mailbox.ts";
 import { iteratorOf, ReplyStream } from "../reply_stream.ts";
 import type { ActorBody } from "./actor_body.ts";
 import type { ActorCell } from "./actor_cell.ts";
@@ -32,7 +33,7 @@ export class ActorRunner {
   #body: ActorBody | undefined = undefined;
   // The other parts are created on first use, which keeps spawning cheap.
   #running: RunningCalls | undefined = undefined;
-  #signals: Envelope[] | undefined = undefined;
+  #signals: Mailbox | undefined = undefined;
   #timers: DelayedTimers | undefined = undefined;
   #hookEnvelope: Envelope | undefined = undefined;
   #hasHandledMessage = false;
@@ -68,6 +69,11 @@ export class ActorRunner {
     if (this.#isHeld) return true;
     const running = this.runningCalls;
     return running > 0 && (this.isSequential || running >= this.cell.node.limits.runningCalls);
+  }
+
+  /** Whether every call so far has ended within its turn, so that a stop has nothing to wait for. */
+  get hasOnlySyncCalls(): boolean {
+    return this.#running === undefined && !this.isInWorker;
   }
 
   /** Calls and streams that have not ended. */
@@ -140,7 +146,7 @@ export class ActorRunner {
   addSignal(notice: Terminated): void {
     const signal = new Envelope(undefined, notice);
     signal.cell = this.cell;
-    (this.#signals ??= []).push(signal);
+    (this.#signals ??= new Mailbox(Infinity, 0)).push(signal); // at most one for each watch
   }
 
   /** Removes and returns the oldest notice. Notices are handled before messages. */
@@ -148,13 +154,24 @@ export class ActorRunner {
     return this.#signals?.shift();
   }
 
-  /** Calls a hook in the context of the actor. */
-  async runHook(hook: (hooks: ActorHooks, context: CellContext) => unknown): Promise<void> {
+  /**
+   * Calls a hook in the context of the actor.
+   *
+   * @returns Settles as the hook does; `undefined` if it has succeeded without a promise.
+   */
+  runHook(
+    hook: (hooks: ActorHooks, context: CellContext) => unknown,
+  ): Promise<unknown> | undefined {
     const { hooks } = this;
-    if (hooks === undefined) return;
+    if (hooks === undefined) return undefined;
     const { hookEnvelope } = this;
     const context = contextOf(this.cell, hookEnvelope);
-    await runAcrossTurns(hookEnvelope, () => hook(hooks, context));
+    try {
+      const result = runAcrossTurns(hookEnvelope, () => hook(hooks, context));
+      return Object(result) === result ? Promise.resolve(result) : undefined;
+    } catch (error) {
+      return Promise.reject(error);
+    }
   }
 
   /** Runs `onTerminated` for a notice. */
@@ -210,12 +227,16 @@ export class ActorRunner {
   }
 
   /** Waits for the running calls, and fails those that take too long. */
-  async finishCalls(): Promise<void> {
+  finishCalls(): Promise<void> | undefined {
+    return this.#running && this.#finish(this.#running);
+  }
+
+  async #finish(running: RunningCalls): Promise<void> {
     const { node, label } = this.cell;
-    this.#running?.failStreams(() => this.cell.stoppedError());
+    running.failStreams(() => this.cell.stoppedError());
     const error = () => this.#interrupted("was stopped");
-    const left = await this.#running?.finish(node.clock, node.stopTime.callsMs, error);
-    if (left === undefined || left === 0) return;
+    const left = await running.finish(node.clock, node.stopTime.callsMs, error);
+    if (left === 0) return;
     const text = "calls did not end within shutdownTimeoutMs of a stop, and were given up";
     node.logger.warn(text, { actor: label, calls: left });
   }
@@ -232,7 +253,7 @@ export class ActorRunner {
 
   /** Ends the object. The signal of its hooks aborts, and its timers are cancelled. */
   end(): void {
-    this.#hookEnvelope?.abandon(this.cell.stoppedError());
+    this.#hookEnvelope?.abandon(() => this.cell.stoppedError());
     this.#timers?.clear(); // after the abort, whose listeners may set timers
     this.#timers = undefined;
     this.#signals = undefined;

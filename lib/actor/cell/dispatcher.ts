@@ -7,7 +7,12 @@
 import type { Clock } from "../../world/clock.ts";
 import type { Limits } from "../../limits.ts";
 import type { Logger } from "../../world/logger.ts";
+import { inMicrotask } from "../../world/microtask.ts";
+import { TimeSlice } from "../../world/time_slice.ts";
 import { outsideCalls } from "../context.ts";
+
+/** Items of streams between two looks at the clock, each of which costs as much as an item. */
+const ITEMS_PER_LOOK = 64;
 
 /** Something that handles messages in turns. */
 export interface Runnable {
@@ -38,6 +43,8 @@ export class Dispatcher {
   #current: Runnable | undefined = undefined;
   #isScheduled = false;
   #handled = 0;
+  #items = 0;
+  readonly #slice: TimeSlice;
   readonly #run = (): void => this.#runAll();
   readonly #runDue = (): void => this.#runReady();
   readonly #queueRun = (): void => this.#queue();
@@ -46,6 +53,7 @@ export class Dispatcher {
 
   constructor(clock: Clock, limits: Limits, logger: Logger) {
     this.#clock = clock;
+    this.#slice = new TimeSlice(clock);
     this.#logger = logger;
     this.#throughput = limits.throughput;
     this.#turnMessages = limits.turnMessages;
@@ -77,13 +85,25 @@ export class Dispatcher {
     if (this.#ready.length > 0) outsideCalls(this.#runDue);
   }
 
+  /**
+   * Counts an item of a stream within this thread. All such streams share one time slice.
+   *
+   * @returns Resolves when the item may be produced; `undefined` if it need not wait.
+   */
+  countItem(): Promise<void> | undefined {
+    if (++this.#items < ITEMS_PER_LOOK) return undefined;
+    const pause = this.#slice.pause();
+    if (pause === undefined) this.#items = 0;
+    return pause;
+  }
+
   #scheduleRun(): void {
     this.#isScheduled = true;
     outsideCalls(this.#queueRun);
   }
 
   #queue(): void {
-    if (this.#handled < this.#turnMessages) return queueMicrotask(this.#run);
+    if (this.#handled < this.#turnMessages) return inMicrotask(this.#run);
     this.#handled = 0;
     this.#clock.defer(this.#run);
   }
@@ -111,9 +131,10 @@ export class Dispatcher {
       if (runnable.hasWork) ready.push(runnable);
       if (this.#handled >= this.#turnMessages) {
         this.#ready = ready.slice(index + 1);
-        break;
+        return;
       }
     }
-    if (this.#ready === ready) ready.length = 0;
+    // V8 frees the storage of an array whose length is set to 0, which takes 70 ns for each call.
+    while (ready.length > 0) ready.pop();
   }
 }

@@ -98,11 +98,13 @@ function askWithin(
 }
 
 function whenTaken(envelope: Envelope): Promise<void> {
-  return tellPromise(
-    new Promise((resolve, reject) =>
-      envelope.whenAccepted((refusal) => refusal === undefined ? resolve() : reject(refusal))
-    ),
-  );
+  const { promise, resolve, reject } = Promise.withResolvers<void>();
+  envelope.whenAccepted((refusal) => {
+    if (refusal === undefined) return resolve();
+    void tellPromise(promise); // only here, since it costs another promise and a microtask
+    reject(refusal);
+  });
+  return promise;
 }
 
 /** The error of a message that cannot be copied. */

@@ -13,17 +13,23 @@ import type { Envelope } from "../calls/envelope.ts";
 import { LocalAsk } from "../calls/local_ask.ts";
 import { StreamEnd, type StreamSource } from "../reply_stream.ts";
 
+type Step = IteratorResult<unknown, undefined>;
+
 /** Runs an actor's generator item by item, in the context of the call. */
 export class LocalStream implements StreamSource<unknown> {
   readonly #cell: ActorCell;
   readonly #runner: ActorRunner;
   readonly #envelope: Envelope;
   readonly #iterator: AsyncIterator<unknown> | Iterator<unknown>;
+  readonly #isAsync: boolean;
+  readonly #isReadHere: boolean;
+  readonly #next = () => this.#iterator.next();
   readonly #end = new StreamEnd();
   #isOver = false;
   #failure: Error | undefined = undefined;
   #closing: Promise<void> | undefined = undefined;
-  #endWait: (() => void) | undefined = undefined;
+  /** Settles the read that waits for the producer. */
+  #endWait: ((last: Step | Promise<Step>) => void) | undefined = undefined;
 
   constructor(
     runner: ActorRunner,
@@ -34,30 +40,21 @@ export class LocalStream implements StreamSource<unknown> {
     this.#runner = runner;
     this.#envelope = envelope;
     this.#iterator = iterator;
+    this.#isAsync = Symbol.asyncIterator in iterator;
+    this.#isReadHere = envelope instanceof LocalAsk;
     envelope.whenCancelled(() => void this.#close());
     if (envelope.isCancelled) void this.#close();
   }
 
   /** Whether it is read by another node or thread, or within a call. */
   get isAwaited(): boolean {
-    return !(this.#envelope instanceof LocalAsk) || isRunningCall(this.#envelope.from);
+    return !this.#isReadHere || isRunningCall(this.#envelope.from);
   }
 
-  async pull(): Promise<IteratorResult<unknown, undefined>> {
-    if (this.#isOver) return this.#last();
-    try {
-      const step = this.#step();
-      const result = "then" in step ? await this.#unlessClosed(step) : step;
-      if (this.#isOver) return this.#last();
-      if (!result.done) return this.#isolated(result);
-    } catch (error) {
-      this.#finish();
-      this.#runner.failed(this.#envelope, error);
-      throw asActorError(error, this.#cell.label);
-    }
-    this.#runner.handledMessage(this.#envelope);
-    this.#finish();
-    return { done: true, value: undefined };
+  pull(): Promise<Step> {
+    // A link pauses its producers by itself.
+    const pause = this.#isReadHere ? this.#cell.node.dispatcher.countItem() : undefined;
+    return pause === undefined ? this.#pull() : pause.then(() => this.#pull());
   }
 
   async cancel(reason?: unknown): Promise<void> {
@@ -65,6 +62,11 @@ export class LocalStream implements StreamSource<unknown> {
     this.#envelope.cancel(reason ?? new DOMException("The stream was cancelled", "AbortError"));
     // While the producer works on an item, its `finally` blocks have to wait, perhaps forever.
     if (!isWaiting) await this.#closing;
+  }
+
+  /** Runs a loop that reads the stream in the context of the call, so that no item has to enter it. */
+  readWithin<R>(loop: () => R): R {
+    return this.#isAsync ? runAcrossTurns(this.#envelope, loop) : loop();
   }
 
   whenEnded(callback: () => void): void {
@@ -78,35 +80,63 @@ export class LocalStream implements StreamSource<unknown> {
     void this.cancel(error);
   }
 
-  #step(): IteratorResult<unknown> | Promise<IteratorResult<unknown>> {
-    const iterator = this.#iterator;
-    if (Symbol.asyncIterator in iterator) {
-      return runAcrossTurns(this.#envelope, () => iterator.next());
+  /** Not an async function, which would cost a second promise and a microtask for each item. */
+  #pull(): Promise<Step> {
+    if (this.#isOver) return Promise.resolve(this.#last());
+    try {
+      const step = this.#step();
+      return "then" in step ? this.#unlessClosed(step) : Promise.resolve(this.#produced(step));
+    } catch (error) {
+      return Promise.reject(this.#failed(error));
     }
+  }
+
+  #step(): IteratorResult<unknown> | Promise<IteratorResult<unknown>> {
+    if (this.#isAsync) return runAcrossTurns(this.#envelope, this.#next);
     const previous = enterTurn(this.#envelope);
     try {
-      return iterator.next();
+      return this.#iterator.next();
     } finally {
       leaveTurn(previous);
     }
   }
 
   /** Waits for an item or for the end of the stream. */
-  #unlessClosed(step: PromiseLike<IteratorResult<unknown>>): Promise<IteratorResult<unknown>> {
+  #unlessClosed(step: PromiseLike<IteratorResult<unknown>>): Promise<Step> {
     return new Promise((resolve, reject) => {
-      this.#endWait = () => resolve({ done: true, value: undefined });
-      step.then((result) => {
+      this.#endWait = resolve;
+      Promise.resolve(step).then((result) => {
         this.#endWait = undefined;
-        resolve(result);
+        try {
+          resolve(this.#produced(result));
+        } catch (error) {
+          reject(this.#failed(error)); // the iterator gave no object
+        }
       }, (error) => {
         this.#endWait = undefined;
-        if (this.#isOver) logLateFailure(this.#cell, this.#envelope, error);
-        reject(error);
+        if (!this.#isOver) return reject(this.#failed(error));
+        logLateFailure(this.#cell, this.#envelope, error);
+        reject(asActorError(error, this.#cell.label));
       });
     });
   }
 
-  #isolated(result: IteratorResult<unknown>): IteratorResult<unknown, undefined> {
+  #produced(result: IteratorResult<unknown>): Step | Promise<Step> {
+    if (this.#isOver) return this.#last();
+    if (!result.done) return this.#isolated(result);
+    this.#runner.handledMessage(this.#envelope);
+    this.#finish();
+    return { done: true, value: undefined };
+  }
+
+  /** Ends the stream after an error of the producer, and returns the error for the consumer. */
+  #failed(error: unknown): Error {
+    this.#finish();
+    this.#runner.failed(this.#envelope, error);
+    return asActorError(error, this.#cell.label);
+  }
+
+  #isolated(result: IteratorResult<unknown>): Step | Promise<Step> {
     const { clone } = this.#cell.node;
     if (clone === undefined) return result as IteratorYieldResult<unknown>; // it is not done
     try {
@@ -117,18 +147,18 @@ export class LocalStream implements StreamSource<unknown> {
     }
   }
 
-  #last(): IteratorResult<unknown, undefined> {
+  #last(): Step | Promise<Step> {
     const failure = this.#failure;
     if (failure === undefined) return { done: true, value: undefined };
     this.#failure = undefined;
-    throw failure;
+    return Promise.reject(failure);
   }
 
   #close(): Promise<void> {
     if (this.#isOver) return this.#closing ?? Promise.resolve();
     this.#isOver = true;
     this.#end.reach();
-    this.#endWait?.();
+    this.#endWait?.(this.#last());
     this.#closing = this.#runFinally();
     return this.#closing;
   }

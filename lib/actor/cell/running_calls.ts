@@ -110,7 +110,7 @@ export class RunningCalls {
       const stream = streams.get(envelope);
       if (stream === undefined) envelope.fail(error());
       else stream.fail(error());
-      envelope.abandon(error());
+      envelope.abandon(error);
       envelope.done();
     }
     this.#resolveIdle();

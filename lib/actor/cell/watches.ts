@@ -13,9 +13,10 @@ import type { ActorCell } from "./actor_cell.ts";
 /** The watches of one actor, in both directions. */
 export class Watches {
   readonly #cell: ActorCell;
+  // Created on first use: an empty map takes some 200 bytes, and most actors need neither.
   /** By {@link Watcher.watcherId}. */
-  readonly #watchers = new Map<string, Watcher>();
-  readonly #watched = new Map<ActorId, ActorTarget>();
+  #watchers: Map<string, Watcher> | undefined = undefined;
+  #watched: Map<ActorId, ActorTarget> | undefined = undefined;
 
   constructor(cell: ActorCell) {
     this.#cell = cell;
@@ -23,23 +24,24 @@ export class Watches {
 
   /** Watchers and watched actors together. */
   get size(): number {
-    return this.#watchers.size + this.#watched.size;
+    return (this.#watchers?.size ?? 0) + (this.#watched?.size ?? 0);
   }
 
   /** Has a watcher told of this actor's end. */
   addWatcher(watcher: Watcher): void {
-    this.#watchers.set(watcher.watcherId, watcher);
+    (this.#watchers ??= new Map()).set(watcher.watcherId, watcher);
   }
 
   /** Undoes {@link Watches.addWatcher}. */
   removeWatcher(watcher: Watcher): void {
-    this.#watchers.delete(watcher.watcherId);
+    this.#watchers?.delete(watcher.watcherId);
   }
 
   /** Removes and returns all watchers. */
   takeWatchers(): readonly Watcher[] {
+    if (this.#watchers === undefined) return [];
     const watchers = [...this.#watchers.values()];
-    this.#watchers.clear();
+    this.#watchers = undefined;
     return watchers;
   }
 
@@ -50,38 +52,40 @@ export class Watches {
    */
   watch(target: ActorTarget): void {
     const { state, label, node } = this.#cell;
-    if (state === "stopped" || this.#watched.has(target.actorId)) return;
-    if (this.#watched.size >= node.limits.watches) throw tooManyWatches(label);
+    if (state === "stopped" || this.isWatching(target.actorId)) return;
+    const watched = this.#watched ??= new Map();
+    if (watched.size >= node.limits.watches) throw tooManyWatches(label);
     target.watch(this.#cell); // first: it may throw
-    this.#watched.set(target.actorId, target);
+    watched.set(target.actorId, target);
   }
 
   /** Undoes {@link Watches.watch}. */
   unwatch(target: ActorTarget): void {
-    if (this.#watched.delete(target.actorId)) target.unwatch(this.#cell);
+    if (this.deleteWatched(target.actorId)) target.unwatch(this.#cell);
   }
 
   /** Undoes {@link Watches.watch} for every watched actor with a path. */
   unwatchPath(path: ActorPath | undefined): void {
-    for (const target of [...this.#watched.values()]) {
+    for (const target of [...this.#watched?.values() ?? []]) {
       if (target.path === path) this.unwatch(target);
     }
   }
 
   /** Undoes {@link Watches.watch} for all actors. */
   unwatchAll(): void {
+    if (this.#watched === undefined) return;
     for (const target of this.#watched.values()) target.unwatch(this.#cell);
     this.#watched.clear();
   }
 
   /** Whether this actor watches another one. */
   isWatching(actorId: ActorId): boolean {
-    return this.#watched.has(actorId);
+    return this.#watched?.has(actorId) ?? false;
   }
 
   /** Removes a watched actor that has ended; `false` when it is not watched. */
   deleteWatched(actorId: ActorId): boolean {
-    return this.#watched.delete(actorId);
+    return this.#watched?.delete(actorId) ?? false;
   }
 }
 

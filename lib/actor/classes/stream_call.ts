@@ -78,8 +78,11 @@ class LazySource<T> implements StreamSource<T> {
     return this.#opening ??= this.#open();
   }
 
-  async pull(): Promise<IteratorResult<T, undefined>> {
-    if (this.#source !== undefined) return await this.#source.pull();
+  pull(): Promise<IteratorResult<T, undefined>> {
+    return this.#source === undefined ? this.#openAndPull() : this.#source.pull();
+  }
+
+  async #openAndPull(): Promise<IteratorResult<T, undefined>> {
     if (this.#isCancelled && this.#opening === undefined) return { done: true, value: undefined };
     const source = await this.open();
     return await source.pull();

@@ -18,6 +18,8 @@ export class ActorTable {
   /** The oldest first. */
   readonly #ends = new Map<ActorId, Terminated>();
   readonly #maxEnds: number;
+  /** Kept, because a new iterator would step over all deleted entries again. */
+  #oldestEnds: Iterator<ActorId> | undefined = undefined;
 
   /** @param maxEnds How many ended actors to remember: `limits.rememberedEnds`. */
   constructor(maxEnds: number) {
@@ -79,7 +81,7 @@ export class ActorTable {
     if (notice.reason === "stopped") return; // also the answer for actors that nobody remembers
     this.#ends.set(notice.id, notice);
     if (this.#ends.size <= this.#maxEnds) return;
-    for (const oldest of this.#ends.keys()) return void this.#ends.delete(oldest);
+    this.#ends.delete((this.#oldestEnds ??= this.#ends.keys()).next().value);
   }
 
   /** How an actor ended, if that is remembered. */

@@ -22,10 +22,14 @@ import { PulsingRuntimeError } from "../../errors.ts";
 import type { Limits } from "../../limits.ts";
 import type { Logger } from "../../world/logger.ts";
 import { type Random, randomId } from "../../world/random.ts";
+import { TimeSlice } from "../../world/time_slice.ts";
 import type { ByteCounters } from "../../link/byte_counters.ts";
 import type { ZeroCopyMode } from "../../wire/zero_copy.ts";
 import { ActorTable } from "./actor_table.ts";
 import { usualStopTime } from "./shutdown_deadline.ts";
+
+/** Stops that a shutdown begins together. Each takes memory until it ends. */
+const STOPS_AT_ONCE = 256;
 
 /** What a {@link LocalNode} is made of. */
 export interface LocalNodeOptions {
@@ -270,7 +274,10 @@ export class LocalNode implements CellNode {
     options.parent?.lifecycle.children.add(cell);
     const started = cell.start();
     if (cell.state === "running") return this.#announce(cell);
-    return this.#whenStarted(cell, started, options);
+    const isLimited = options.timeoutMs !== undefined || options.signal !== undefined ||
+      currentEnvelope() !== undefined;
+    if (isLimited) return this.#whenStarted(cell, started, options);
+    return started.then(() => this.#announce(cell));
   }
 
   async #whenStarted(
@@ -327,8 +334,18 @@ export class LocalNode implements CellNode {
   stopActors(isStopped: (cell: ActorCell) => boolean): Promise<unknown> | undefined {
     this.#isStopping = true;
     const cells = [...this.#actors.cells()].reverse().filter(isStopped);
-    const stops = cells.map((cell) => cell.stop("shutdown"));
-    return cells.every(({ state }) => state === "stopped") ? undefined : Promise.all(stops);
+    return cells.length > STOPS_AT_ONCE ? this.#stopInTurns(cells) : stopAll(cells);
+  }
+
+  /** Does not wait for one group before the next: a hook may wait for the stop of any other actor. */
+  async #stopInTurns(cells: readonly ActorCell[]): Promise<void> {
+    const slice = new TimeSlice(this.clock);
+    const stops: (Promise<unknown> | undefined)[] = [];
+    for (let first = 0; first < cells.length; first += STOPS_AT_ONCE) {
+      stops.push(stopAll(cells.slice(first, first + STOPS_AT_ONCE)));
+      await slice.pause();
+    }
+    await Promise.all(stops);
   }
 
   /** Stops all actors that are left, and refuses new ones. */
@@ -386,6 +403,12 @@ const SYSTEM_ACTOR: SpawnCellOptions = Object.freeze({
   supervision: undefined,
   isPublic: false,
 });
+
+/** Resolves when the actors have ended; `undefined` if they have ended at once. */
+function stopAll(cells: readonly ActorCell[]): Promise<unknown> | undefined {
+  const stops = cells.map((cell) => cell.stop("shutdown"));
+  return cells.every(({ state }) => state === "stopped") ? undefined : Promise.all(stops);
+}
 
 /** Whether an actor handles messages, now or after its restart. */
 function isServed({ state }: ActorCell): boolean {

@@ -1,0 +1,22 @@
+/**
+ * Microtasks for hot paths.
+ *
+ * @module
+ */
+
+const SETTLED: Promise<void> = Promise.resolve();
+
+/** Like `queueMicrotask`, which takes 40 % longer on Deno. The callback must not throw. */
+export function inMicrotask(callback: () => void): void {
+  void SETTLED.then(callback);
+}
+
+/**
+ * Like `Promise.reject`, but rejects when the caller has had the time to add a handler.
+ *
+ * Deno keeps a list of rejected promises without a handler, and searches it whenever one gets its
+ * handler. For 100 000 rejections in one turn that takes seconds.
+ */
+export function rejectSoon(error: unknown): Promise<never> {
+  return new Promise((_, reject) => inMicrotask(() => reject(error)));
+}

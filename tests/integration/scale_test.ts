@@ -1,0 +1,117 @@
+/** What large amounts of work cost, counted in timers, errors and turns of the event loop. */
+
+import assert from "node:assert/strict";
+import { ManualClock } from "../../lib/testing/mod.ts";
+import { type Clock, systemClock } from "../../lib/world/clock.ts";
+import * as pul from "../../mod.ts";
+import { test } from "../harness.ts";
+
+class Numbers {
+  *upTo(count: number) {
+    for (let item = 0; item < count; item++) yield item;
+  }
+  onStart() {}
+  onStop() {}
+}
+
+/** A clock on which all work is slow: a millisecond passes whenever it is read. */
+function hastyClock(): Clock {
+  let now = 0;
+  return { ...systemClock, now: () => now++ };
+}
+
+test("a long local stream lets the event loop turn", async () => {
+  await using system = await pul.actorSystem({ clock: hastyClock() });
+  const stream = await (await system.spawnClass(Numbers)).upTo(2_000);
+  let last = 0;
+  const atTurn = new Promise<number>((resolve) => systemClock.defer(() => resolve(last)));
+  for await (const item of stream) last = item;
+  assert.ok(await atTurn < 1_000);
+  assert.equal(last, 1_999);
+});
+
+test("reads of a local stream that wait for the next turn keep their order", async () => {
+  await using system = await pul.actorSystem({ clock: hastyClock() });
+  const stream = await (await system.spawnClass(Numbers)).upTo(1_000);
+  const steps = await Promise.all(Array.from({ length: 1_000 }, () => stream.next()));
+  assert.ok(steps.every(({ value }, index) => value === index));
+});
+
+test("long streams and large shutdowns do not wait for a manual clock", async () => {
+  const system = await pul.actorSystem({ clock: new ManualClock() });
+  for (let made = 0; made < 1_000; made++) await system.spawnClass(Numbers);
+  const actor = await system.spawnClass(Numbers);
+  assert.equal((await Array.fromAsync(actor.upTo(5_000))).length, 5_000);
+  await system.shutdown();
+});
+
+test("a shutdown of many actors lets the event loop turn, and stops them last first", async () => {
+  const system = await pul.actorSystem({ clock: hastyClock() });
+  const stopped: number[] = [];
+  for (let made = 0; made < 3_000; made++) {
+    await system.spawn({ receive() {}, onStop: () => void stopped.push(made) });
+  }
+  const atTurn = new Promise<number>((resolve) => systemClock.defer(() => resolve(stopped.length)));
+  await system.shutdown();
+  assert.ok(await atTurn < 2_000);
+  assert.deepEqual(stopped, Array.from({ length: 3_000 }, (_, index) => 2_999 - index));
+});
+
+test("hooks that return no promise need no timer", async () => {
+  let timers = 0;
+  const setTimer: Clock["setTimer"] = (callback, delayMs) => {
+    timers++;
+    return systemClock.setTimer(callback, delayMs);
+  };
+  await using system = await pul.actorSystem({ clock: { ...systemClock, setTimer } });
+  timers = 0;
+  await system.stop((await system.spawnClass(Numbers)).$ref.actorId);
+  assert.equal(timers, 0);
+});
+
+test("the signal of a hook has its reason, even if it is first read after the stop", async () => {
+  await using system = await pul.actorSystem();
+  const contexts: pul.CellContext[] = [];
+  const ref = await system.spawn({ receive() {}, onStart: (_, one) => void contexts.push(one) });
+  await system.stop(ref.actorId);
+  assert.equal(contexts[0]!.signal.reason.kind, "actor-stopped");
+  assert.throws(() => contexts[0]!.delayed(1), (error) => error === contexts[0]!.signal.reason);
+});
+
+test("a stop makes one error for all the messages that it refuses", async () => {
+  await using system = await pul.actorSystem();
+  const ref = await system.spawn({ receive() {} });
+  const errors = Array.from(
+    { length: 300 },
+    () => ref.ask(0).then(() => assert.fail(), (error) => error),
+  );
+  await system.stop(ref.actorId);
+  assert.deepEqual([...new Set(await Promise.all(errors))].map(({ kind }) => kind), [
+    "actor-stopped",
+  ]);
+});
+
+test("a refused ask is not rejected before its caller has the promise", async () => {
+  await using system = await pul.actorSystem();
+  const ref = await system.spawn({ receive() {} }, {
+    mailboxCapacity: 1,
+    mailboxOverflow: "reject",
+  });
+  void ref.tell(0);
+  const refused = ref.ask(0);
+  assert.equal(await Promise.race([refused, "pending"]), "pending");
+  await assert.rejects(refused, { kind: "mailbox-full", message: /"mailboxCapacity"/ });
+});
+
+test("a watcher hears of more ends than its mailbox holds, in their order", async () => {
+  await using system = await pul.actorSystem({ limits: { mailboxCapacity: 1, mailboxWaiters: 1 } });
+  const refs = await Promise.all(Array.from({ length: 100 }, () => system.spawn({ receive() {} })));
+  const ended: string[] = [];
+  const watcher = await system.spawn({
+    onStart: (_, context) => refs.forEach((ref) => context.watch(ref)),
+    onTerminated: ({ id }) => void ended.push(id),
+    receive: () => ended,
+  });
+  await Promise.all(refs.map(({ actorId }) => system.stop(actorId)));
+  assert.deepEqual(await watcher.ask(0), refs.map(({ actorId }) => actorId));
+});
