@@ -19,6 +19,7 @@ import { costOf, type InboundLoad, loadIsFull } from "../inbound_load.ts";
 import type { LinkHost } from "../link_host.ts";
 import type { LinkIds } from "../link_ids.ts";
 import { readCallHead } from "./call_head.ts";
+import { CallTable } from "./call_table.ts";
 import { readCaller } from "./caller_address.ts";
 import { InboundCall, type ReplyLink } from "./inbound_call.ts";
 import { tooManyCalls } from "./pending_calls.ts";
@@ -47,7 +48,7 @@ export interface CallReceiverParts {
 export class CallReceiver implements ReplyLink {
   readonly #parts: CallReceiverParts;
   /** The asks without an answer, by id. */
-  readonly #calls = new Map<number, InboundCall>();
+  readonly #calls = new CallTable<InboundCall>();
 
   constructor(parts: CallReceiverParts) {
     this.#parts = parts;
@@ -65,7 +66,7 @@ export class CallReceiver implements ReplyLink {
    */
   ask(head: HeadReader, body: Body | undefined, bulkId: number): void {
     const callId = head.varint();
-    if (!this.#parts.ids.isPeers(callId) || this.#calls.has(callId)) {
+    if (!this.#parts.ids.isPeers(callId) || this.#calls.get(callId) !== undefined) {
       throw new PulsingRuntimeError(
         `Cannot take call ${callId}: the peer cannot have made it now`,
         {
@@ -89,7 +90,7 @@ export class CallReceiver implements ReplyLink {
 
   answer(callId: number, value: unknown): void {
     const { link, writer } = this.#parts;
-    this.#calls.delete(callId);
+    this.#calls.take(callId);
     if (!link.isUp) return void cancelStream(value);
     try {
       writer.reply(callId, value);
@@ -100,18 +101,18 @@ export class CallReceiver implements ReplyLink {
 
   fail(callId: number, error: unknown): void {
     const { link, writer } = this.#parts;
-    this.#calls.delete(callId);
+    this.#calls.take(callId);
     if (link.isUp) writer.failure(callId, error);
   }
 
   refuse(callId: number, error: unknown): void {
     const { link, writer } = this.#parts;
-    this.#calls.delete(callId);
+    this.#calls.take(callId);
     if (link.isUp) writer.refusal(callId, error);
   }
 
   drop(callId: number): void {
-    this.#calls.delete(callId);
+    this.#calls.take(callId);
   }
 
   callerRef(text: string): ActorRef | undefined {
@@ -122,9 +123,7 @@ export class CallReceiver implements ReplyLink {
 
   /** Cancels all calls because the link is gone. */
   close(error: Error): void {
-    const calls = [...this.#calls.values()];
-    this.#calls.clear();
-    for (const call of calls) call.cancel(error);
+    for (const call of this.#calls.takeAll()) call.cancel(error);
   }
 
   #take(head: HeadReader, callId: number, body: Body | undefined, bulkId: number): void {
@@ -150,7 +149,7 @@ export class CallReceiver implements ReplyLink {
       return order.skip(bulkId);
     }
     call.hold(load, costOf(bytes, bodies.objects));
-    if (callId !== NO_CALL) this.#calls.set(callId, call);
+    if (callId !== NO_CALL) this.#calls.add(callId, call);
     // Most calls need no lane: without its name and a closure they take some 4 % less time.
     if (bulkId === 0 && order.isIdle) return this.#deliver(target, callId, call);
     order.run(actorLane(target), bulkId, () => this.#deliver(target, callId, call));
@@ -168,7 +167,7 @@ export class CallReceiver implements ReplyLink {
     const { host, link } = this.#parts;
     if (!link.isUp) return call.release();
     if (call.isCancelled) {
-      this.#calls.delete(callId);
+      this.#calls.take(callId);
       return call.release();
     }
     const cell = host.cellWithId(target);

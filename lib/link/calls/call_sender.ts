@@ -134,9 +134,15 @@ export class CallSender {
         if (this.#pending.size >= host.limits.maxPendingCalls) return refuse(tooManyCalls());
         const callId = ids.next();
         const sent = writer.ask(callId, outbound);
-        const onRefused = (error: Error) => Promise.reject(new Refusal(error));
-        const asked = { path, className: undefined, from: RELAYED };
-        this.#pending.add(callId, { resolve, reject, ...asked, sent, onRefused });
+        this.#pending.add(callId, {
+          resolve,
+          reject,
+          path,
+          className: undefined,
+          from: RELAYED,
+          sent,
+          onRefused: refuseRelayed,
+        });
         call.whenCancelled((reason) => {
           this.#cancel(callId, reason);
           reject(reason);
@@ -190,7 +196,9 @@ export class CallSender {
     const { host, link, writer } = this.#parts;
     return new Promise((resolve, reject) => {
       if (!link.isOpen) return resolve(refused(this.#parts.closedError(), onRefused));
-      if (this.#pending.size >= host.limits.maxPendingCalls) return reject(tooManyCalls());
+      if (this.#pending.size >= host.limits.maxPendingCalls) {
+        return resolve(refused(tooManyCalls(), undefined));
+      }
       try {
         const sent = writer.ask(callId, call);
         const { path } = call;
@@ -217,3 +225,7 @@ const SETTLED: Promise<void> = Promise.resolve();
 
 /** Stands for the handler of a message that is passed on: somebody waits for its answer. */
 const RELAYED = new Envelope(undefined, undefined);
+
+function refuseRelayed(error: Error): Promise<never> {
+  return Promise.reject(new Refusal(error));
+}

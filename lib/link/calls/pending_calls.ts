@@ -10,6 +10,7 @@ import { actorStopped } from "../../actor/cell/stopped_target.ts";
 import { type ActorPath, isId } from "../../address.ts";
 import { isPulsingError, PulsingRuntimeError } from "../../errors.ts";
 import type { Sent } from "../body_writer.ts";
+import { CallTable } from "./call_table.ts";
 
 /** An ask that was sent. */
 export interface PendingCall {
@@ -28,21 +29,19 @@ export interface PendingCall {
 
 /** Asks without an answer, by id. A late answer, to a caller that has given up, finds none. */
 export class PendingCalls {
-  readonly #calls = new Map<number, PendingCall>();
+  readonly #calls = new CallTable<PendingCall>();
 
   get size(): number {
     return this.#calls.size;
   }
 
   add(callId: number, call: PendingCall): void {
-    this.#calls.set(callId, call);
+    this.#calls.add(callId, call);
   }
 
   /** Removes and returns a call; `undefined` when its caller has given up. */
   take(callId: number): PendingCall | undefined {
-    const call = this.#calls.get(callId);
-    this.#calls.delete(callId);
-    return call;
+    return this.#calls.take(callId);
   }
 
   /**
@@ -64,12 +63,11 @@ export class PendingCalls {
    * @param refusal Makes the error for calls that never left, which may go elsewhere.
    */
   failAll(error: Error, refusal: () => Error): void {
-    for (const call of this.#calls.values()) {
+    for (const call of this.#calls.takeAll()) {
       // Later, so that the node knows of the loss when it looks for another actor.
       if (call.sent.transfer?.isWithheld) queueMicrotask(() => refuse(call, refusal()));
       else call.reject(error);
     }
-    this.#calls.clear();
   }
 }
 
