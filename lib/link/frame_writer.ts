@@ -111,6 +111,16 @@ export class FrameWriter {
     return this.#bodies.write(FrameKind.item, mark, value);
   }
 
+  /** See {@link Outbox.expectItem}. */
+  expectItem(): void {
+    this.#outbox.expectItem();
+  }
+
+  /** See {@link Outbox.hurry}. */
+  hurry(): void {
+    this.#outbox.hurry();
+  }
+
   /** Ends a stream after `sequence` items. */
   endStream(streamId: number, sequence: number): void {
     this.#numbers(FrameKind.end, streamId, sequence);

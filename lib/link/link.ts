@@ -396,7 +396,7 @@ function codecHooks(
       const isItems = !hasValueForms && isCollectionIterator(value);
       const iterator = isItems ? value : iteratorOf(value);
       if (iterator === undefined) return undefined;
-      return { kind: "stream", id: streams.open(iterator), form };
+      return { kind: "stream", id: streams.open(iterator, value), form };
     },
     attachRef: (record) => host.attachRef(record),
     attachStream: (id, form) => streams.attach(id, form),

@@ -7,6 +7,7 @@
 import type { Connection } from "../../transport.ts";
 import { ByteWriter } from "../../wire/byte_writer.ts";
 import { type FrameKind, LENGTH_BYTES } from "../../wire/frame.ts";
+import { inMicrotask } from "../../world/microtask.ts";
 import { HEAD_ROOM } from "./slab_pool.ts";
 
 /** Bytes that are written without waiting for the end of the turn. */
@@ -15,12 +16,19 @@ const FULL_BYTES = 262_144;
 /** Rounds of the microtask queue for which a write waits at most. */
 const MAX_ROUNDS = 8;
 
+/** Rounds for which a write waits for the next item of a stream. Each generator takes about four. */
+const ITEM_ROUNDS = 24;
+
+/** Bytes from which a write waits for no more items, so that both ends work at the same time. */
+const BATCH_BYTES = 8_192;
+
 /**
  * Collects frames and writes them together at the end of the turn of the event loop.
  *
  * One write costs as much as encoding some twenty frames. So the outbox waits as long as each round
  * of the microtask queue adds frames, for up to eight rounds: an answer resolves a promise, whose
- * owner sends the next call.
+ * owner sends the next call. An async generator needs several rounds for each item, so streams can
+ * ask for more with {@link Outbox.expectItem}.
  *
  * Encoding a message may run code of the user (a getter, an iterable) that sends another message on
  * the same link. Such a nested frame gets a buffer of its own, and follows the outermost frame.
@@ -43,6 +51,10 @@ export class Outbox {
   #isOpen = true;
   readonly #onRoom: () => void;
   #rounds = 0;
+  /** Rounds that are left to wait for the next item of a stream. */
+  #itemRounds = 0;
+  /** Whether the next write has something that must not wait for items. */
+  #isHurried = false;
   /** Bytes that were pending in the round before. */
   #pendingBefore = 0;
   readonly #onRound = (): void => this.#writeWhenQuiet();
@@ -111,7 +123,17 @@ export class Outbox {
     this.#isScheduled = true;
     this.#rounds = 0;
     this.#pendingBefore = 0;
-    queueMicrotask(this.#onRound);
+    inMicrotask(this.#onRound);
+  }
+
+  /** Lets the next write wait some microtasks for another item of a stream. */
+  expectItem(): void {
+    this.#itemRounds = ITEM_ROUNDS;
+  }
+
+  /** Keeps the next write from waiting for items. */
+  hurry(): void {
+    this.#isHurried = true;
   }
 
   /** Removes the frame that began at a mark. */
@@ -190,12 +212,18 @@ export class Outbox {
 
   #writeWhenQuiet(): void {
     const pending = this.writer.pending;
+    if (this.#itemRounds > 0 && !this.#isHurried && pending < BATCH_BYTES) {
+      this.#itemRounds--;
+      return inMicrotask(this.#onRound);
+    }
     if (pending !== this.#pendingBefore && this.#rounds < MAX_ROUNDS) {
       this.#pendingBefore = pending;
       this.#rounds++;
-      return queueMicrotask(this.#onRound);
+      return inMicrotask(this.#onRound);
     }
     this.#isScheduled = false;
+    this.#isHurried = false;
+    this.#itemRounds = 0;
     this.flush();
     this.#onRoom();
   }

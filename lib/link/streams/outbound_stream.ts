@@ -4,6 +4,8 @@
  * @module
  */
 
+import type { LocalStream } from "../../actor/cell/local_stream.ts";
+import { outsideCalls } from "../../actor/context.ts";
 import { asActorError } from "../../errors.ts";
 import { sleep } from "../../world/clock.ts";
 import type { BulkTransfer } from "../bulk/sender.ts";
@@ -20,21 +22,36 @@ type Step = IteratorResult<unknown, unknown>;
  */
 const MAX_RUN_MS = 20;
 
+/** Milliseconds for which items that follow each other without a wait are collected for a write. */
+const BATCH_MS = 1;
+
 /** Reads an iterator of this node and sends its items, as fast as the consumer gives credit. */
 export class OutboundStream {
   readonly id: number;
   readonly #link: StreamLink;
   readonly #iterator: AnyIterator;
+  readonly #source: LocalStream | undefined;
   readonly #credit: SendCredit;
   #sequence = 0;
+  #batchEndsAt = -Infinity;
   #isRunning = false;
   #isOver = false;
 
-  /** @param window The credit that the consumer gives at the start. */
-  constructor(id: number, link: StreamLink, iterator: AnyIterator, window: Credit) {
+  /**
+   * @param window The credit that the consumer gives at the start.
+   * @param source What the iterator reads, if that is the answer of an actor of this thread.
+   */
+  constructor(
+    id: number,
+    link: StreamLink,
+    iterator: AnyIterator,
+    window: Credit,
+    source?: LocalStream,
+  ) {
     this.id = id;
     this.#link = link;
     this.#iterator = iterator;
+    this.#source = source;
     this.#credit = new SendCredit(window);
   }
 
@@ -48,7 +65,8 @@ export class OutboundStream {
   start(): void {
     if (this.#isRunning || this.#isOver) return;
     this.#isRunning = true;
-    this.#produce().catch((error) => this.fail(error));
+    const produced = this.#source?.readWithin(() => this.#produce()) ?? this.#produce();
+    produced.catch((error) => this.fail(error));
   }
 
   /** Ends the producer, whose `finally` runs: the consumer has stopped, or the link is gone. */
@@ -68,9 +86,10 @@ export class OutboundStream {
 
   async #produce(): Promise<void> {
     const { clock } = this.#link;
-    let pauseAt = clock.now() + MAX_RUN_MS;
+    let now = clock.now();
+    let pauseAt = now + MAX_RUN_MS;
     while (this.#credit.isOpen) {
-      if (clock.now() >= pauseAt) {
+      if (now >= pauseAt) {
         // A timer: Deno polls sockets only rarely while deferred callbacks are pending.
         await sleep(clock, 0);
         if (this.#isOver) return;
@@ -78,7 +97,7 @@ export class OutboundStream {
       }
       if (this.#link.isCongested) {
         this.#isRunning = false;
-        return this.#link.whenRoom(() => this.start());
+        return this.#link.whenRoom(() => this.#resume());
       }
       const next = this.#iterator.next();
       const step: Step = "then" in next ? await next : next;
@@ -91,8 +110,17 @@ export class OutboundStream {
       this.#sequence++; // after the write: an item that cannot be encoded was never sent
       this.#credit.spend(sent.bytes);
       if (sent.transfer !== undefined) return this.#continueAfter(sent.transfer);
+      now = clock.now();
+      this.#batch(now);
     }
     this.#isRunning = false;
+  }
+
+  /** The first item, and the first after a wait, leave at once. The others leave together. */
+  #batch(now: number): void {
+    if (now < this.#batchEndsAt) return this.#link.writer.expectItem();
+    this.#batchEndsAt = now + BATCH_MS;
+    this.#link.writer.hurry();
   }
 
   /**
@@ -103,8 +131,13 @@ export class OutboundStream {
   #continueAfter(transfer: BulkTransfer): void {
     this.#isRunning = false;
     transfer.whenSettled((isSent) => {
-      if (isSent) this.start();
+      if (isSent) this.#resume();
     });
+  }
+
+  /** Goes on after a write, which may have run in the context of any other call. */
+  #resume(): void {
+    outsideCalls(() => this.start());
   }
 
   #end(): void {

@@ -4,6 +4,7 @@
  * @module
  */
 
+import { LocalStream } from "../../actor/cell/local_stream.ts";
 import { ReplyStream } from "../../actor/reply_stream.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import type { BulkTransfer } from "../bulk/sender.ts";
@@ -46,12 +47,15 @@ export class StreamTable {
   /**
    * Opens a stream for an iterator in an outgoing message; it produces nothing yet.
    *
+   * @param iterable Where the iterator comes from.
    * @returns Its id.
    * @throws {PulsingRuntimeError} kind `"limit-exceeded"`, retryable: `limits.maxStreams` are open.
    */
-  open(iterator: AnyIterator): number {
+  open(iterator: AnyIterator, iterable?: object): number {
     if (this.#outbound.size >= this.#link.limits.maxStreams) throw tooMany();
-    const stream = new OutboundStream(this.#ids.next(), this.#link, iterator, this.#window);
+    const source = iterable instanceof ReplyStream ? iterable.source : undefined;
+    const local = source instanceof LocalStream ? source : undefined;
+    const stream = new OutboundStream(this.#ids.next(), this.#link, iterator, this.#window, local);
     this.#outbound.set(stream.id, stream);
     this.#opened.push(stream);
     return stream.id;

@@ -1,0 +1,47 @@
+/** Which items of an async generator share a write. */
+
+import assert from "node:assert/strict";
+import { Outbox } from "../../../../lib/link/frames/outbox.ts";
+import { OutboundStream } from "../../../../lib/link/streams/outbound_stream.ts";
+import type { StreamLink } from "../../../../lib/link/streams/stream_link.ts";
+import { FrameKind, LENGTH_BYTES } from "../../../../lib/wire/frame.ts";
+import { systemClock } from "../../../../lib/world/clock.ts";
+import { test } from "../../../harness.ts";
+import { RecordingConnection } from "../../../vectors/recording_connection.ts";
+
+/** The number of items in each write of the first turn, from a producer that then hangs. */
+async function writesOf(count: number, msPerItem: number): Promise<number[]> {
+  const writes: number[] = [];
+  const connection = new RecordingConnection();
+  connection.write = ({ length }) => writes.push(length / (LENGTH_BYTES + 1)) > 0;
+  const outbox = new Outbox(connection, () => {});
+  const writer = {
+    item() {
+      outbox.end(outbox.begin(FrameKind.item));
+      return { bytes: 0 };
+    },
+    expectItem: () => outbox.expectItem(),
+    hurry: () => outbox.hurry(),
+  };
+  let now = 0;
+  async function* produce() {
+    for (let item = 0; item < count; item++, now += msPerItem) yield await Promise.resolve(item);
+    await new Promise(() => {});
+  }
+  const link = { clock: { now: () => now }, writer } as unknown as StreamLink;
+  new OutboundStream(1, link, produce(), { items: 1_024, bytes: 1 }).start();
+  await new Promise<void>((resolve) => systemClock.defer(resolve));
+  return writes;
+}
+
+test("the first item of a stream leaves alone, and those that are ready leave together", async () => {
+  assert.deepEqual(await writesOf(1_000, 0), [1, 999]);
+});
+
+test("items that take long to compute do not wait for each other", async () => {
+  assert.deepEqual(await writesOf(4, 2), [1, 1, 1, 1]);
+});
+
+test("items are collected for a millisecond at most", async () => {
+  assert.deepEqual(await writesOf(13, 0.25), [1, 4, 4, 4]);
+});
