@@ -6,7 +6,7 @@
 
 interface BareEnvelope {
   readonly message: number;
-  readonly resolve: (answer: number) => void;
+  readonly resolve: ((answer: number) => void) | undefined;
 }
 
 /** The simplest possible mailbox: messages in an array, which a microtask handles. */
@@ -20,18 +20,27 @@ export class BareMailbox {
   }
 
   ask(message: number): Promise<number> {
-    return new Promise((resolve) => {
-      this.#envelopes.push({ message, resolve });
-      if (this.#isScheduled) return;
-      this.#isScheduled = true;
-      queueMicrotask(() => this.#drain());
-    });
+    return new Promise((resolve) => this.#post({ message, resolve }));
+  }
+
+  tell(message: number): void {
+    this.#post({ message, resolve: undefined });
+  }
+
+  #post(envelope: BareEnvelope): void {
+    this.#envelopes.push(envelope);
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
+    queueMicrotask(() => this.#drain());
   }
 
   #drain(): void {
     const envelopes = this.#envelopes;
     this.#envelopes = [];
     this.#isScheduled = false;
-    for (const { message, resolve } of envelopes) resolve(this.#handle(message));
+    for (const { message, resolve } of envelopes) {
+      const answer = this.#handle(message);
+      resolve?.(answer);
+    }
   }
 }

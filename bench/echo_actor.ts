@@ -33,10 +33,6 @@ export class Echo {
   blob(bytes: Uint8Array): Uint8Array {
     return bytes;
   }
-  /** Counts up from 0. */
-  *items(count: number): Generator<number, void> {
-    for (let item = 0; item < count; item++) yield item;
-  }
 }
 
 /** A proxy of the actor in the server process. */

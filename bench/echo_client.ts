@@ -12,7 +12,7 @@ import { askRaw, flightRow, joinEcho } from "./echo_actor.ts";
 import { dialRaw } from "./raw_tcp.ts";
 
 const [, , rawPort = "", addr = ""] = process.argv;
-const link = await dialRaw(Number(rawPort), "each");
+const link = await dialRaw(Number(rawPort), "batched");
 const { echo } = await joinEcho({ addr }, "tcp");
 const raw = flightRow("raw", (value) => askRaw(link, value));
 const actor = flightRow("actor", (value) => echo.echo(value));

@@ -136,7 +136,7 @@ export async function inFlight(
   const lane = async () => {
     while (next < count) {
       const index = next++;
-      const startedAt = performance.now();
+      const startedAt = record === undefined ? 0 : performance.now();
       expectAnswer(await operation(index), index);
       record?.(performance.now() - startedAt);
       done++;

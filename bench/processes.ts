@@ -39,6 +39,11 @@ export class Peer implements AsyncDisposable {
     return { peer, ready: await peer.#answered.promise as T }; // as the caller says
   }
 
+  /** The id of the process. */
+  get pid(): number | undefined {
+    return this.#child.pid;
+  }
+
   /** Sends a message, and waits for the answer. */
   async ask<T>(message: string): Promise<T> {
     this.#answered = Promise.withResolvers();

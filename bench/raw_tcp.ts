@@ -9,6 +9,7 @@
 
 import { Buffer } from "node:buffer";
 import { connect, createServer, type Socket } from "node:net";
+import process from "node:process";
 
 const HEADER_BYTES = 4;
 const COPY_BELOW = 65_536;
@@ -74,7 +75,7 @@ function frameWriter(socket: Socket, writing: Writing): TakeFrame {
     socket.write(Buffer.concat(batch));
   };
   return (body) => {
-    if (parts.length === 0) queueMicrotask(flush);
+    if (parts.length === 0) process.nextTick(flush);
     parts.push(...framed(body));
   };
 }

@@ -12,12 +12,9 @@
 
 // deno-lint-ignore-file no-console -- a command-line tool
 
-import process from "node:process";
-import { fileURLToPath } from "node:url";
-import { bunCommand } from "../tests/bun_command.ts";
 import { readCommandLine, runTool, UsageError } from "../tests/command_line.ts";
 import { hasTarget, isReached, requestedRounds, type Result, table } from "./harness.ts";
-import { outputOf } from "./processes.ts";
+import { outputOn, requestedRuntimes, type Runtime } from "./runtimes.ts";
 
 const HELP = `deno task bench [--runtime deno|bun] [--rounds N] [--help] [topic ...]
 
@@ -44,7 +41,6 @@ const TOPICS: readonly string[] = [
   "topic",
   "gateway",
 ];
-const RUNTIMES: readonly string[] = ["deno", "bun"];
 const OPTIONS = {
   runtime: { type: "string" },
   rounds: { type: "string" },
@@ -71,17 +67,9 @@ await runTool(async (args) => {
   return 0;
 });
 
-async function runBench(runtime: string, topic: string, rounds: number): Promise<Result[]> {
-  const file = fileURLToPath(new URL(`${topic}_bench.ts`, import.meta.url));
-  const run = runtime === "bun" ? [...await bunCommand(), "run"] : [process.execPath, "run", "-A"];
-  const command = [...run, file, "--json", "--rounds", `${rounds}`];
-  return JSON.parse(await outputOf(command)) as Result[]; // written by the harness
-}
-
-function requestedRuntimes(runtime: string | undefined): readonly string[] {
-  if (runtime === undefined) return RUNTIMES;
-  if (RUNTIMES.includes(runtime)) return [runtime];
-  throw new UsageError(`Cannot run benches on "${runtime}": expected "deno" or "bun"`);
+async function runBench(runtime: Runtime, topic: string, rounds: number): Promise<Result[]> {
+  const output = await outputOn(runtime, `${topic}_bench.ts`, ["--json", "--rounds", `${rounds}`]);
+  return JSON.parse(output) as Result[]; // written by the harness
 }
 
 function requestedTopics(asked: readonly string[]): readonly string[] {

@@ -1,20 +1,14 @@
 /**
  * What does a call to another process cost, compared with a plain echo over TCP?
  *
+ * Streams are measured in `peers/`.
+ *
  * @module
  */
 
 import process from "node:process";
 import { askRaw, type EchoServer, flightRow, joinEcho, WIDTH } from "./echo_actor.ts";
-import {
-  compare,
-  type Comparison,
-  expectCount,
-  inFlight,
-  oneAtATime,
-  report,
-  type Row,
-} from "./harness.ts";
+import { compare, type Comparison, inFlight, oneAtATime, report, type Row } from "./harness.ts";
 import { Peer } from "./processes.ts";
 import { dialRaw } from "./raw_tcp.ts";
 
@@ -26,7 +20,6 @@ import { dialRaw } from "./raw_tcp.ts";
  */
 const WARM_UP = 50_000;
 const ASKS = 1_000;
-const ITEMS = 100_000;
 const BLOBS = 20;
 const BLOB = new Uint8Array(1_048_576).fill(7);
 const WARM_UP_BLOBS = 5_000;
@@ -42,13 +35,14 @@ const { system, echo } = await joinEcho(server, "tcp");
 started.use(system);
 
 const raw = (value: number) => askRaw(link, value);
+const batched = (value: number) => askRaw(batchedLink, value);
 const ask = (value: number) => echo.echo(value);
-for (const way of [raw, ask]) await inFlight(WARM_UP, WIDTH, way);
+for (const way of [raw, batched, ask]) await inFlight(WARM_UP, WIDTH, way);
 for (let index = 0; index < WARM_UP_BLOBS; index++) {
   await link.ask(SMALL_BLOB);
   await echo.blob(SMALL_BLOB);
 }
-const rawFlight = flightRow("raw echo, 256 in flight", raw);
+const rawFlight = flightRow("raw batched echo, 256 in flight", batched);
 const comparisons: readonly Comparison[] = [
   {
     control: askRow("raw echo, one at a time", raw),
@@ -58,14 +52,8 @@ const comparisons: readonly Comparison[] = [
   {
     control: rawFlight,
     measured: flightRow("ask, 256 in flight", ask),
-    target: 0.5,
-  },
-  {
-    control: flightRow("raw batched echo, 256 in flight", (value) => askRaw(batchedLink, value)),
-    measured: flightRow("ask, 256 in flight", ask),
     target: 0.4,
   },
-  { control: rawFlight, measured: items(), target: 1.0 },
   {
     control: blobRow("raw echo, 1 MiB", (blob) => link.ask(blob)),
     measured: blobRow("ask, 1 MiB", (blob) => echo.blob(blob)),
@@ -76,7 +64,7 @@ const results = await compare(comparisons);
 const clients = await startClients();
 results.push(
   ...await compare([{
-    control: clientsRow("four raw clients, 256 in flight each", "raw"),
+    control: clientsRow("four raw batched clients, 256 in flight each", "raw"),
     measured: clientsRow("four client nodes, 256 in flight each", "actor"),
     target: 0.6,
   }]),
@@ -89,18 +77,6 @@ function askRow(name: string, ask: (value: number) => Promise<number>): Row {
   return { name, run: (record) => oneAtATime(ASKS, ask, record) };
 }
 
-function items(): Row {
-  return {
-    name: "stream, items",
-    async run() {
-      let expected = 0;
-      for await (const item of echo.items(ITEMS)) expected += item === expected ? 1 : 0;
-      expectCount(expected, ITEMS);
-      return ITEMS;
-    },
-  };
-}
-
 function blobRow(name: string, ask: (blob: Uint8Array) => Promise<Uint8Array>): Row {
   const askLength = async (index: number) => {
     const answer = await ask(BLOB);
@@ -110,7 +86,7 @@ function blobRow(name: string, ask: (blob: Uint8Array) => Promise<Uint8Array>): 
 }
 
 async function startClients(): Promise<readonly Peer[]> {
-  const args = [`${server.rawPort}`, server.addr];
+  const args = [`${server.batchedPort}`, server.addr];
   return await Promise.all(Array.from({ length: CLIENTS }, async () => {
     const { peer } = await Peer.start("echo_client.ts", args);
     return started.use(peer);

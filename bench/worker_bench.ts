@@ -15,6 +15,7 @@ import {
   report,
   type Row,
 } from "./harness.ts";
+import { PlainWorker } from "./plain_worker.ts";
 import { Echo, mandelbrotPoints as points } from "./worker_actor.ts";
 
 const ASKS = 2_000;
@@ -25,40 +26,6 @@ const BOUNCES = 100;
 const BOUNCED_BYTES = 67_108_864;
 const SIDE = 150;
 const EXPECTED_POINTS = 3_795;
-
-/** Calls a plain worker. Each message has a number, to find the answer that belongs to it. */
-class PlainWorker {
-  readonly #worker = new Worker(new URL("worker_echo.ts", import.meta.url), { type: "module" });
-  readonly #open = new Map<number, (value: unknown) => void>();
-  #lastId = 0;
-
-  constructor() {
-    this.#worker.onmessage = ({ data }: MessageEvent<{ id: number; args: [unknown] }>) => {
-      this.#open.get(data.id)?.(data.args[0]);
-      this.#open.delete(data.id);
-    };
-  }
-
-  echo(value: number): Promise<unknown> {
-    const id = ++this.#lastId;
-    return new Promise((resolve) => {
-      this.#open.set(id, resolve);
-      this.#worker.postMessage({ id, method: "echo", args: [value] });
-    });
-  }
-
-  bounce(buffer: ArrayBuffer): Promise<unknown> {
-    const id = ++this.#lastId;
-    return new Promise((resolve) => {
-      this.#open.set(id, resolve);
-      this.#worker.postMessage({ id, method: "bounce", args: [buffer] }, [buffer]);
-    });
-  }
-
-  end(): void {
-    this.#worker.terminate();
-  }
-}
 
 const plain = new PlainWorker();
 await using system = await pul.actorSystem({ workers: 2 });

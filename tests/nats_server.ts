@@ -46,6 +46,11 @@ export class NatsProcess implements AsyncDisposable {
     return `127.0.0.1:${this.#port}`;
   }
 
+  /** The id of the process. */
+  get pid(): number | undefined {
+    return this.#child?.pid;
+  }
+
   /** Starts it again with its records. */
   async restart(): Promise<void> {
     const { path } = this.#folder;

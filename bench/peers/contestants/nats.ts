@@ -1,0 +1,36 @@
+/**
+ * NATS with a real server in between: requests for calls, a message for each token.
+ *
+ * @module
+ */
+
+import { connect, createInbox, type Msg } from "@nats-io/transport-node";
+import { type Remote, tokens } from "../contestant.ts";
+
+export async function serve(broker: string): Promise<string> {
+  const nats = await connect({ servers: broker });
+  nats.subscribe("echo", { callback: (_, call) => void call.respond(JSON.stringify(call.json())) });
+  nats.subscribe("stream", { callback: (_, call) => void stream(call) });
+  await nats.flush();
+  return broker;
+}
+
+export async function remote(broker: string): Promise<Remote> {
+  const nats = await connect({ servers: broker, noAsyncTraces: true });
+  return {
+    echo: async (value) => (await nats.request("echo", `${value}`, { timeout: 30_000 })).json(),
+    async stream(count, onToken) {
+      const reply = createInbox();
+      const { closed } = nats.subscribe(reply, {
+        max: count,
+        callback: (_, token) => void onToken(token.string()),
+      });
+      nats.publish("stream", `${count}`, { reply });
+      await closed;
+    },
+  };
+}
+
+async function stream(call: Msg): Promise<void> {
+  for await (const token of tokens(call.json())) call.respond(token);
+}
