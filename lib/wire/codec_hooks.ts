@@ -130,7 +130,7 @@ export const VIEWS: readonly ViewClass[] = [
   Float64Array,
   BigInt64Array,
   BigUint64Array,
-  Float16Array,
+  ...typeof Float16Array === "function" ? [Float16Array] : [], // older browsers lack it
 ];
 
 /** The longest bigint, in bytes with its sign; the runtimes do not support much longer ones. */

@@ -82,6 +82,7 @@ async function runOn(runtime: Runtime, browser: Browser, origin: string): Promis
   for (const transport of ["websocket", "http"] as const) {
     console.log(`== Chromium ${browser.version()} by ${transport} to a gateway on ${runtime}`);
     await using context = await browser.newContext();
+    await context.addInitScript("delete globalThis.Float16Array"); // as in older browsers
     const options = { url: `http://${server.line}`, transport, user: "ann" };
     const openTab = async (user: string): Promise<OpenTab> => {
       const page = await context.newPage();

@@ -176,3 +176,15 @@ test("gateway: it uses the system of the node, else its own, else the global one
   assert.equal(await add({}), "200 3");
   await pul.shutdown();
 });
+
+test("gateway: a reader of a topic that falls behind gets an error instead of a gap", async () => {
+  await using system = await pul.actorSystem({ logger: silentLogger });
+  const response = await gateway({ topics: { news: ["read"] }, system }).request("/topics/news");
+  const writer = await system.topic.write("news");
+  for (const first of [0, 9_000]) {
+    await Promise.all(Array.from({ length: 9_000 }, (_, n) => writer.publish(first + n)));
+  }
+  const text = await response.text();
+  assert.match(text, /event: error\ndata: .*"reader-evicted".*\n\n$/);
+  [...text.matchAll(/^data: (\d+)/gm)].forEach(([, n], index) => assert.equal(Number(n), index));
+});

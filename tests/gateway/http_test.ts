@@ -91,7 +91,7 @@ for (const server of SERVERS) {
       [head(sum, `content-type: ${BYTES}`, "content-length: 5000000"), / 413 [^]*maxUploadBytes/],
       [head(sum, `content-type: ${BYTES}`, chunked) + chunk, / 413 [^]*maxUploadBytes/],
       [head(echo, "content-length: 9") + "[", / 408 [^]*300 ms/],
-      [head(sum, `content-type: ${BYTES}`, "content-length: 9") + "a", / 408 [^]*300 ms/],
+      [head(sum, `content-type: ${BYTES}`, "content-length: 9") + "a", / 504 [^]*300 ms/],
       [call("echo", "[1,"), / 400 [^]*not valid JSON/],
       [call("echo", "{}"), / 400 [^]*expected a list/],
       [call("echo", `[${"0,".repeat(300)}0]`), / 400 [^]*at most 256/],

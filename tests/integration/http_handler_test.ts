@@ -85,3 +85,15 @@ test("http: its connections have their own limit, apart from that of handshakes"
   await using third = new RawHttp(node.addr, head("GET /"));
   await Promise.all([third.sees(/<>/), first.closed]);
 });
+
+test("http: a body that is still unread after the response fails, and does not look complete", async () => {
+  let kept: Request | undefined;
+  await using node = await serve((
+    request,
+  ) => (kept ??= request, new Response(`<${request.method}>`)));
+  await using client = new RawHttp(node.addr, head("POST /", "content-length: 2") + "a");
+  await client.sees(/<POST>/);
+  client.socket.write(`b${head("GET /")}`);
+  await client.sees(/<GET>/);
+  await assert.rejects(kept!.text());
+});

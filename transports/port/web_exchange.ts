@@ -22,9 +22,9 @@ export async function exchange(
   const { socket } = incoming;
   const onClose = () => left.abort();
   socket.once("close", onClose);
+  const body = hasBody(incoming) ? bodyOf(incoming, application.idleTimeoutMs) : undefined;
   try {
-    const body = hasBody(incoming) ? bodyOf(incoming, application.idleTimeoutMs) : null;
-    const request = toRequest(incoming, body, left.signal);
+    const request = toRequest(incoming, body?.stream ?? null, left.signal);
     if (request === undefined) return void outgoing.writeHead(400).end();
     const response = await application.fetch(request, { remoteAddress });
     // The request is passed on to keep it alive: on Node, the signal of a collected one never aborts.
@@ -36,7 +36,8 @@ export async function exchange(
   } finally {
     socket.off("close", onClose);
     // Discards an unread body. Closing instead could reset the connection before the answer is read.
-    incoming.removeAllListeners("data").resume();
+    body?.abort();
+    incoming.resume();
   }
 }
 
@@ -44,11 +45,15 @@ function hasBody({ headers }: IncomingMessage): boolean {
   return headers["transfer-encoding"] !== undefined || Number(headers["content-length"]) > 0;
 }
 
-function bodyOf(incoming: IncomingMessage, idleTimeoutMs: number): ReadableStream<Uint8Array> {
+function bodyOf(
+  incoming: IncomingMessage,
+  idleTimeoutMs: number,
+): { stream: ReadableStream<Uint8Array>; abort(): void } {
   const { socket } = incoming;
   let timer: ReturnType<typeof setTimeout> | undefined;
   let stop: () => void;
-  return new ReadableStream<Uint8Array>({
+  let abort: (() => void) | undefined;
+  const stream = new ReadableStream<Uint8Array>({
     start(controller) {
       const onData = (bytes: Uint8Array) => {
         clearTimeout(timer);
@@ -56,11 +61,12 @@ function bodyOf(incoming: IncomingMessage, idleTimeoutMs: number): ReadableStrea
         controller.enqueue(new Uint8Array(bytes));
       };
       const onEnd = () => (stop(), controller.close());
-      const onClose = () => {
+      const onClose = abort = () => {
         stop();
-        controller.error(new DOMException("The client has left", "AbortError"));
+        controller.error(new DOMException("The request has ended", "AbortError"));
       };
       stop = () => {
+        abort = undefined;
         clearTimeout(timer);
         incoming.off("data", onData).off("end", onEnd);
         socket.off("close", onClose);
@@ -75,6 +81,7 @@ function bodyOf(incoming: IncomingMessage, idleTimeoutMs: number): ReadableStrea
     },
     cancel: () => stop(),
   }, { highWaterMark: 0 });
+  return { stream, abort: () => abort?.() };
 }
 
 async function respond(

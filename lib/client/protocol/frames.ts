@@ -12,6 +12,7 @@
  */
 
 import { type ErrorKind, PulsingRuntimeError } from "../../errors.ts";
+import { uint32At } from "../../wire/integers.ts";
 
 /** The version of this protocol. A gateway refuses all others. */
 export const VERSION = 1;
@@ -119,35 +120,53 @@ export class FrameReader {
   /** The longest body that is accepted. */
   maxBodyBytes: number = Infinity;
   readonly #onFrame: (kind: number, id: number, body: Uint8Array) => void;
-  readonly #head = new Uint8Array(HEAD_BYTES);
-  readonly #view = new DataView(this.#head.buffer);
-  /** The head or the body that is being filled. */
-  #part = this.#head;
+  /** An incomplete frame; only its head until that is complete. */
+  #part = new Uint8Array(HEAD_BYTES);
   #filled = 0;
 
-  /** @param onFrame May keep the body: it is a copy. */
+  /** @param onFrame Its body may be a view of the piece that was read. */
   constructor(onFrame: (kind: number, id: number, body: Uint8Array) => void) {
     this.#onFrame = onFrame;
   }
 
   /** @throws {PulsingRuntimeError} Kind `"protocol-violation"`: a body is too long. */
   read(bytes: Uint8Array): void {
-    for (let at = 0;;) {
-      const part = this.#part;
-      const piece = bytes.subarray(at, at + part.length - this.#filled);
-      part.set(piece, this.#filled);
-      at += piece.length;
-      if ((this.#filled += piece.length) < part.length) return;
-      this.#filled = 0;
-      if (part === this.#head) {
-        const length = this.#view.getUint32(0);
-        if (length > this.maxBodyBytes) throw violation("a frame is too long");
-        this.#part = new Uint8Array(length);
-      } else {
-        this.#part = this.#head;
-        this.#onFrame(this.#view.getUint8(4), this.#view.getUint32(5), part);
-      }
+    for (let at = 0; at < bytes.length;) {
+      const hasHead = this.#filled === 0 && at + HEAD_BYTES <= bytes.length;
+      const end = hasHead ? at + this.#lengthAt(bytes, at) : Infinity;
+      if (end > bytes.length) at += this.#collect(bytes.subarray(at));
+      else this.#deliver(bytes, at, at = end);
     }
+  }
+
+  /** Adds to a frame that spans pieces, and returns how many bytes it took. */
+  #collect(bytes: Uint8Array): number {
+    const part = this.#part;
+    const taken = bytes.subarray(0, part.length - this.#filled);
+    part.set(taken, this.#filled);
+    if ((this.#filled += taken.length) < part.length) return taken.length;
+    const length = this.#lengthAt(part, 0);
+    if (length > part.length) (this.#part = new Uint8Array(length)).set(part);
+    else {
+      this.#part = new Uint8Array(HEAD_BYTES);
+      this.#filled = 0;
+      this.#deliver(part, 0, length);
+    }
+    return taken.length;
+  }
+
+  #lengthAt(bytes: Uint8Array, at: number): number {
+    const length = uint32At(bytes, at);
+    if (length > this.maxBodyBytes) throw violation("a frame is too long");
+    return HEAD_BYTES + length;
+  }
+
+  #deliver(bytes: Uint8Array, start: number, end: number): void {
+    this.#onFrame(
+      bytes[start + 4] ?? 0,
+      uint32At(bytes, start + 5),
+      bytes.subarray(start + HEAD_BYTES, end),
+    );
   }
 }
 

@@ -64,7 +64,9 @@ export class Destinations {
 
   async #publish(name: string, message: unknown, { signal }: ClientCall): Promise<void> {
     const writer = await writerOf(this.#topics, name, () => this.#system.topic.write(name));
-    await writer.publish(message, { signal });
+    await writer.publish(message, { signal }).catch((error) => {
+      throw isFull(error) ? notHandled(error) : error;
+    });
   }
 
   async #put(name: string, records: unknown[], { signal }: ClientCall): Promise<unknown> {
@@ -76,7 +78,8 @@ export class Destinations {
       if (error instanceof TypeError) {
         throw badRequest("each record must be an object with the bucket column");
       }
-      throw error;
+      // Of several records, those for other buckets may have been stored.
+      throw isFull(error) && records.length === 1 ? notHandled(error) : error;
     }
   }
 
@@ -104,6 +107,10 @@ export class Destinations {
       cancel: stop,
     });
   }
+}
+
+function isFull(error: unknown): boolean {
+  return isPulsingError(error, "limit-exceeded") && error.retryable;
 }
 
 function writerOf<W extends { close(): Promise<void> }>(

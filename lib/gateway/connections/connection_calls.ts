@@ -151,7 +151,7 @@ export class ConnectionCalls {
     if (upload === undefined) return;
     const { maxUploadBytes } = this.#service.settings.limits;
     if ((upload.call.uploadedBytes += item.length) <= maxUploadBytes) {
-      return upload.items.push(item);
+      return upload.items.push(new Uint8Array(item)); // a view would keep its whole message
     }
     upload.items.end({
       error: upload.call.operation.abort(overLimit(413, "maxUploadBytes", maxUploadBytes)),

@@ -5,7 +5,7 @@
  */
 
 import { toWebStream } from "../../actor/reply_stream.ts";
-import { overLimit } from "../../http/http_error.ts";
+import { HttpError, overLimit } from "../../http/http_error.ts";
 import { inTime, parseJson } from "../../http/request_body.ts";
 import type { Service } from "../calls/service.ts";
 import { checkShape } from "../calls/value_shape.ts";
@@ -34,7 +34,9 @@ export function uploadOf(
   const cancel = async () => await reader?.cancel().catch(() => {}); // it may have failed by itself
   const fail = (error: unknown) => {
     void cancel();
-    throw abort(error);
+    // Clients repeat a 408, but the method has begun.
+    const isStalled = error instanceof HttpError && error.status === 408;
+    throw abort(isStalled ? new HttpError(504, "timeout", error.message) : error);
   };
   return toWebStream({ pull: () => items.next().catch(fail), cancel });
 }
