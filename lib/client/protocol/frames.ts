@@ -33,7 +33,7 @@ export const Frame = {
   open: 6,
   /** One item of a stream or an upload. */
   item: 7,
-  /** A stream or an upload is complete. */
+  /** A stream or an upload is complete. The gateway also answers a `cancel` with it. */
   end: 8,
   /** The receiver of a stream or an upload has room for this many more bytes. */
   credit: 9,

@@ -62,6 +62,8 @@ export class ConnectionCalls {
       call?.operation.cancel();
       if (call !== undefined) this.#end(id, call);
       if (typeof streamId === "string") this.#service.store.cancel(streamId, caller.userKey);
+      // Without an answer TCP delays its acknowledgement, and a client on Deno its next call, by 40 ms.
+      this.#host.send(Frame.end, id);
     }
   }
 
