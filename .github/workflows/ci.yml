@@ -56,6 +56,8 @@ jobs:
         run: |
           deno task test:long
           deno task test:install
+          deno task test:node
+          deno task browser
           deno task matrix
 
   publish:

@@ -127,6 +127,21 @@ export const parts: Readonly<Record<string, () => Promise<void>>> = {
     const answer = await echo.ask(Message.pack("Ping", [1]));
     assert.deepEqual(answer instanceof Message ? answer.unpack() : answer, [1]);
   },
+  async gateway() {
+    const { gateway } = await import("@pulsing/core/gateway");
+    const { connect } = await import("@pulsing/core/client");
+    const app = gateway({ actors: { counter: ["incr", "countTo"] } });
+    await using system = await pul.actorSystem({ addr, http: app.fetch });
+    await Counter.spawn({ name: "counter", system });
+    const url = `http://${system.addr}`;
+    const response = await fetch(`${url}/actors/counter/incr`, { method: "POST", body: "[5]" });
+    assert.equal(await response.json(), 5);
+    await using cluster = await connect(url, { transport: "websocket" });
+    const counter = await cluster.resolve<typeof Counter>("counter");
+    const items: number[] = [];
+    for await (const n of counter.countTo(3)) items.push(n);
+    assert.deepEqual(items, [1, 2, 3]);
+  },
   async openai() {
     const { openai } = await import("@pulsing/core/openai");
     const app = openai({ models: { llm: "llm" } });
