@@ -4,21 +4,24 @@
  * @module
  */
 
-/** The lists of a message in which names are looked for, since the runtimes offer no fast way. */
-export const CHECKED_LISTS = 16;
-
-/** The most items of such a list. With each item it takes longer: up to 0.1 µs on Bun. */
-const MAX_CHECKED_ITEMS = 16;
+/**
+ * The longest list of numbers in which names are looked for.
+ *
+ * The runtimes can only list all keys, at 15 to 400 ns for each item. That is many times the cost of
+ * encoding a number.
+ */
+const MAX_CHECKED_NUMBERS = 16;
 
 const NO_NAMES: readonly string[] = Object.freeze([]);
 
 /** What the result of a text match has beside its texts. */
 const MATCH_NAMES = ["index", "input", "groups", "indices"] as const;
 
-/** The names of the properties that are no items; none for a long list of no other class. */
+/** The names of the properties that are not items; none for a long plain list of numbers. */
 export function namesOf(items: readonly unknown[]): readonly string[] {
   const { length } = items;
-  if (length > MAX_CHECKED_ITEMS && Object.getPrototypeOf(items) === Array.prototype) {
+  const isVector = length > MAX_CHECKED_NUMBERS && typeof items[0] === "number";
+  if (isVector && Object.getPrototypeOf(items) === Array.prototype) {
     return NO_NAMES;
   }
   const keys = Object.keys(items); // the items come first

@@ -21,7 +21,7 @@ import {
 } from "./codec_hooks.ts";
 import { itemsOf } from "./iterator_items.ts";
 import { Message } from "./message.ts";
-import { CHECKED_LISTS, isMatch, matchNames, namesOf } from "./array_properties.ts";
+import { isMatch, matchNames, namesOf } from "./array_properties.ts";
 import {
   writeBigint,
   writeBuffer,
@@ -72,8 +72,8 @@ export class Encoder {
   /** The numbers of all objects, once they are more. */
   #numbers: Map<object, number> | undefined = undefined;
   #depth = 0;
-  /** The number of lists in which named properties were looked for; -1 to leave out the first. */
-  #checkedLists = 0;
+  /** Whether the next list is that of the arguments, which has no named properties. */
+  #isArgumentList = false;
   /** Where the current part is in the value, for error messages. */
   #path: (string | number)[] = [];
 
@@ -109,7 +109,7 @@ export class Encoder {
   ): readonly Uint8Array[] {
     const mark = writer.mark();
     this.#writer = writer;
-    this.#checkedLists = role === "arguments" ? -1 : 0;
+    this.#isArgumentList = role === "arguments";
     this.#isOutOfBand = buffers === "outOfBand";
     try {
       this.#value(value);
@@ -193,7 +193,8 @@ export class Encoder {
   }
 
   #array(items: readonly unknown[]): void {
-    if (this.#checkedLists < CHECKED_LISTS && this.#checkedLists++ >= 0) {
+    if (this.#isArgumentList) this.#isArgumentList = false;
+    else {
       const names = namesOf(items);
       if (names.length > 0) return this.#namedList(items, names);
     }

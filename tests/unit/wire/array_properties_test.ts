@@ -9,7 +9,7 @@ class Page extends Array<number> {
   total = 100;
 }
 
-test("named properties are looked for in short lists, and in those of a class", () => {
+test("named properties are looked for in all lists but long plain ones of numbers", () => {
   const named = (length: number) => Object.assign(Array(length).fill(0), { total: 1 });
   assert.deepEqual(namesOf(named(0)), ["total"]);
   assert.deepEqual(namesOf(named(16)), ["total"]);
@@ -19,7 +19,9 @@ test("named properties are looked for in short lists, and in those of a class", 
   // deno-lint-ignore no-sparse-arrays -- a hole and a name are as many keys as items
   assert.deepEqual(namesOf(Object.assign([1, , 3], { total: 1 })), ["total"]);
   const lists = Array.from({ length: 17 }, () => [0]);
-  encodeValue([...lists, named(1)]);
+  assert.throws(() => encodeValue([...lists, named(1)]), /"total" at value\[17\]/);
+  const rows = Object.assign(Array.from({ length: 500 }, (_, id) => ({ id })), { count: 500 });
+  assert.throws(() => encodeValue(rows), /"count"/);
   assert.throws(() => encodeValue([named(1), ...lists]), /"total" at value\[0\]/);
 });
 
