@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { Host, type NodeOptions } from "./host.ts";
+import { Peer } from "./peer.ts";
 import { startWithRelease, test } from "./release.ts";
 
 test("a node of the release calls a node that advertises a URL, and passes the URL on", async () => {
@@ -15,6 +16,8 @@ test("a node of the release calls a node that advertises a URL, and passes the U
     release.asType(Host).talk("release", "proxied"),
     today.talk("proxied", "release"),
   ]);
+  const peer = async (name: string) => (await today.at("proxied").resolve(name)).asType(Peer);
+  assert.equal(await (await peer("proxied")).seenBy(await peer("release")), "actors/proxied");
   await today.start("third", { headAddr: child.line });
   assert.ok(today.at("third").members().some(({ addr }) => addr === options.advertise));
 });

@@ -46,6 +46,14 @@ export class Peer {
   async callBack(other: AnyProxy, value: unknown): Promise<unknown> {
     return await other.echo?.(value);
   }
+  /** The path of the actor that calls. */
+  callerPath(): string | undefined {
+    return pul.context().caller?.path;
+  }
+  /** Asks another actor who calls it. */
+  async seenBy(other: ActorProxy<Peer>): Promise<string | undefined> {
+    return await other.callerPath();
+  }
   timeLeft(): number | undefined {
     return pul.context().deadlineMs;
   }

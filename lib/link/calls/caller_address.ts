@@ -9,13 +9,14 @@
  */
 
 import type { ActorRef, ActorTarget } from "../../actor/actor_ref.ts";
+import { toWireAddress } from "../../node_url.ts";
 import type { RefRecord } from "../../wire/codec.ts";
 import { faultOf } from "./ref_record.ts";
 
 /** Writes the actor of a reference. */
 export function writeCaller(ref: ActorRef): string {
   const { actorId, nodeId, path, target: { address } } = ref;
-  return callerText({ actorId, nodeId, path, address });
+  return callerText({ actorId, nodeId, path, address: address && toWireAddress(address) });
 }
 
 /** Writes an actor; {@link readCaller} reads it. */
