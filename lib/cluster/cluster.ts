@@ -41,6 +41,7 @@ import { HeadLink } from "./joining/head_link.ts";
 import { Joining } from "./joining/joining.ts";
 import { isReachable, MAX_INCARNATION, memberOf, type MemberRecord } from "./membership/member.ts";
 import { judgePeer } from "./membership/peer_judgement.ts";
+import { membersAt } from "./membership/shared_addresses.ts";
 import { NameLookup } from "./name_lookup.ts";
 import type { ClusterSettings } from "./settings.ts";
 import type { ClusterView } from "./views/cluster_view.ts";
@@ -116,6 +117,8 @@ export class Cluster {
       signal,
       probeIntervalMs: settings.seedProbeIntervalMs,
       isKnown: (address) => this.#isKnown(address),
+      nodesAt: (address) => membersAt(this.members(), address).map(({ nodeId }) => nodeId),
+      isReachable: (nodeId) => isReachable(this.#view.member(nodeId)),
     });
     const reach = this.#reach = new ReachWarnings(node.clock, node.logger, settings);
     this.#driver = new ViewDriver(this.#newView(), {
@@ -256,10 +259,11 @@ export class Cluster {
    *
    * @param seeds `host:port` each; the address of this node is ignored.
    * @param timeoutMs How long to try; with 0 this returns at once and the node keeps trying.
+   * @param bound The address on which this node listens, if it may differ from its own.
    * @throws {PulsingRuntimeError} kind `"join-failed"`, with each seed and its error.
    */
-  join(seeds: readonly string[], timeoutMs: number): Promise<void> {
-    return this.#joining.join(seeds, timeoutMs);
+  join(seeds: readonly string[], timeoutMs: number, bound?: string): Promise<void> {
+    return this.#joining.join(seeds, timeoutMs, bound);
   }
 
   /**

@@ -226,7 +226,8 @@ export class Links {
    */
   async dial(address: string, signal?: AbortSignal): Promise<Link> {
     const link = this.at(address);
-    if (link !== undefined) return link;
+    // A node that has dialled this one may only share the address with the node that listens there.
+    if (link?.isDialler) return link;
     const dial = { address, ...(signal !== undefined && { signal }) };
     return await startOutsideCalls(() => this.#dialler.dial(dial));
   }

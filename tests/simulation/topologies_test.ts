@@ -173,3 +173,40 @@ test("a dead machine is not warned of as unreachable", async () => {
   await net.cluster.advance(20_000);
   assert.deepEqual([0, 1, 2].flatMap((index) => net.warnings(index)), []);
 });
+
+const ON_SEED_HOST: readonly Place[] = [{}, { seenAs: "node-0", isClosed: true }, {}];
+
+for (
+  const [mode, places] of Object.entries({
+    "gossip": ON_SEED_HOST,
+    "gossip, two nodes": ON_SEED_HOST.slice(0, 2),
+    "head": withHead(ON_SEED_HOST),
+  })
+) {
+  test(`a restarted seed is found although a member has its address: ${mode}`, async () => {
+    await using net = await Topology.start(places);
+    const { cluster } = net;
+    await cluster.run((await net.service(1, places.length - 1)).echo(0));
+    await cluster.advance(10_000);
+    cluster.kill(0);
+    await cluster.advance(330_000); // dead members are forgotten by then
+    await cluster.restart(0);
+    const isWhole = () => places.every((_, index) => net.member(0, index)?.status === "alive");
+    await cluster.until(isWhole, { withinMs: 20_000 });
+  });
+}
+
+test("a node that has copied the advertise of its seed does not stay alone", async () => {
+  await using net = await Topology.start([{}, { options: { advertise: "node-0:7000" } }]);
+  await net.cluster.until(() => net.member(0, 1)?.status === "alive", { withinMs: 6_000 });
+  await net.cluster.advance(20_000);
+  assert.deepEqual([net.warnings(1), net.deaths], [[SHARED], []]);
+});
+
+test("members that cannot be dialled do not delay the redial of a lost link", async () => {
+  await using net = await Topology.start([{}, ...Array(30).fill(BEHIND_NAT)]);
+  await net.cluster.advance(15_000);
+  net.reset();
+  await net.cluster.advance(15_000);
+  assert.deepEqual(net.deaths, []);
+});

@@ -5,6 +5,7 @@
  */
 
 import type { CellNode } from "../../actor/cell/cell_node.ts";
+import type { NodeId } from "../../address.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import type { Random } from "../../world/random.ts";
 import type { Links } from "../../link/links.ts";
@@ -32,6 +33,10 @@ export interface JoiningOptions {
   readonly probeIntervalMs: number;
   /** Whether a link or a reachable member has an address. */
   isKnown(address: string): boolean;
+  /** The members with an address, whatever their status, this node included. */
+  nodesAt(address: string): readonly NodeId[];
+  /** Whether a member is alive or suspect. */
+  isReachable(nodeId: NodeId): boolean;
 }
 
 /** Which seeds to dial, and for how long. */
@@ -63,12 +68,17 @@ export class Joining {
    *
    * @param seeds `host:port` each.
    * @param timeoutMs How long to try; with 0 this returns at once and the node keeps trying.
+   * @param bound The address on which this node listens, if it may differ from its own.
    * @throws {PulsingRuntimeError} kind `"join-failed"`, with each seed and its error.
    * @throws The signal's reason.
    */
-  async join(seeds: readonly string[], timeoutMs: number): Promise<void> {
+  async join(
+    seeds: readonly string[],
+    timeoutMs: number,
+    bound: string | undefined = this.#options.node.address,
+  ): Promise<void> {
     const refusing = this.#refusing;
-    const probe = () => new SeedProbing({ ...this.#options, seeds, refusing }).run();
+    const probe = () => new SeedProbing({ ...this.#options, seeds, refusing, bound }).run();
     if (timeoutMs > 0) {
       await this.#linkWithin(seeds, timeoutMs);
       return this.#inBackground(probe);

@@ -5,9 +5,11 @@
  */
 
 import type { CellNode } from "../../actor/cell/cell_node.ts";
+import type { NodeId } from "../../address.ts";
 import { sleep } from "../../world/clock.ts";
 import { asError } from "../../errors.ts";
 import { type Random, randomInteger } from "../../world/random.ts";
+import { isRejected } from "../../link/handshake/handshake.ts";
 import type { Links } from "../../link/links.ts";
 import type { RefusingSeeds } from "../../link/dialling/refusals.ts";
 import { type Candidate, lookUpSeeds } from "./seeds.ts";
@@ -27,6 +29,12 @@ export interface SeedProbingOptions {
   readonly refusing: RefusingSeeds;
   /** Whether a link or a reachable member has an address. */
   isKnown(address: string): boolean;
+  /** The members with an address, whatever their status, this node included. */
+  nodesAt(address: string): readonly NodeId[];
+  /** Whether a member is alive or suspect. */
+  isReachable(nodeId: NodeId): boolean;
+  /** The address on which this node listens. */
+  readonly bound: string | undefined;
 }
 
 /**
@@ -34,11 +42,17 @@ export interface SeedProbingOptions {
  *
  * There is one dial per interval, at a random moment. All addresses are dialled in random order
  * before the next round begins.
+ *
+ * A member may have the address of a seed without being that seed: behind the same NAT, or with a
+ * copied `advertise`. So if several members have had the address, or this node has it without
+ * listening on it, only the node that answers there counts.
  */
 export class SeedProbing {
   readonly #options: SeedProbingOptions;
   /** The addresses that are still to be dialled in this round. */
   #round: Candidate[] = [];
+  /** The seed addresses that may be shared, with the node that last answered there. */
+  readonly #answered = new Map<string, NodeId | undefined>();
 
   constructor(options: SeedProbingOptions) {
     this.#options = options;
@@ -65,28 +79,52 @@ export class SeedProbing {
     const { node, links, signal, refusing } = this.#options;
     const candidate = this.#next() ?? (await this.#newRound(), this.#next());
     if (candidate === undefined) return;
-    const { seed, target } = candidate;
+    const { seed, address, target } = candidate;
     try {
-      await links.dial(target, signal);
+      this.#noteAnswer(address, (await links.dial(target, signal)).nodeId);
     } catch (error) {
+      if (isRejected(error, "self")) this.#noteAnswer(address, node.nodeId);
       refusing.failed(seed, asError(error));
       node.logger.debug("no new member at a seed", { seed, target, error });
     }
   }
 
+  #noteAnswer(address: string, nodeId: NodeId): void {
+    if (this.#answered.has(address)) this.#answered.set(address, nodeId);
+  }
+
   async #newRound(): Promise<void> {
-    const { node } = this.#options;
-    const { candidates, failures } = await lookUpSeeds({ ...this.#options, own: node.address });
+    const { node, bound } = this.#options;
+    const { candidates, failures } = await lookUpSeeds({ ...this.#options, own: bound });
     this.#round = [...candidates];
+    const current = new Set(candidates.map(({ address }) => address));
+    for (const address of this.#answered.keys()) {
+      if (!current.has(address)) this.#answered.delete(address);
+    }
     for (const [seed, error] of failures) node.logger.debug("seed not found", { seed, error });
   }
 
   #next(): Candidate | undefined {
-    const { isKnown } = this.#options;
     for (;;) {
       const candidate = this.#round.pop();
       if (candidate === undefined) return undefined;
-      if (!isKnown(candidate.seed) && !isKnown(candidate.address)) return candidate;
+      if (this.#mayBeShared(candidate) && !this.#answered.has(candidate.address)) {
+        this.#answered.set(candidate.address, undefined);
+      }
+      if (!this.#hasMember(candidate)) return candidate;
     }
+  }
+
+  #mayBeShared({ seed, address }: Candidate): boolean {
+    const { node, nodesAt } = this.#options;
+    const holders = [...new Set([seed, address])].flatMap(nodesAt);
+    return holders.length > 1 || holders[0] === node.nodeId;
+  }
+
+  #hasMember({ seed, address }: Candidate): boolean {
+    const { isKnown, isReachable } = this.#options;
+    if (!this.#answered.has(address)) return isKnown(seed) || isKnown(address);
+    const answered = this.#answered.get(address);
+    return answered !== undefined && isReachable(answered);
   }
 }

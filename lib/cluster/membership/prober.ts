@@ -107,6 +107,8 @@ export class Prober {
   readonly #helperProbes = new Map<number, HelperProbe>();
   /** Doubted members that are not probed yet. */
   readonly #doubts = new Set<NodeId>();
+  /** Members that were doubted for a failed dial, and for no other reason since. */
+  readonly #undialable = new Set<NodeId>();
   #nextTurnAt: number;
   #seq = 0;
 
@@ -146,9 +148,22 @@ export class Prober {
 
   /** Probes a member before its turn, because it may be unreachable. */
   doubt(nodeId: NodeId, now: number): void {
+    this.#undialable.delete(nodeId);
     if (this.#isProbed(nodeId)) return;
     this.#doubts.add(nodeId);
     this.#probeDoubts(now);
+  }
+
+  /**
+   * Doubts a member because a dial has failed, but only once.
+   *
+   * Each probe dials again. Living members behind NAT would otherwise be doubted without end, and
+   * the doubt about a lost link would wait behind them.
+   */
+  doubtOnce(nodeId: NodeId, now: number): void {
+    if (this.#undialable.has(nodeId) || this.#isProbed(nodeId)) return;
+    this.doubt(nodeId, now);
+    this.#undialable.add(nodeId);
   }
 
   /**
@@ -165,6 +180,7 @@ export class Prober {
 
   /** Ends all probes of a member that is dead or has left. */
   cancel(nodeId: NodeId): void {
+    this.#undialable.delete(nodeId);
     this.#doubts.delete(nodeId);
     for (const [seq, probe] of this.#probes) {
       if (probe.target === nodeId) this.#probes.delete(seq);
@@ -230,7 +246,10 @@ export class Prober {
     if (this.#doubts.size === 0) return;
     let underWay = 0;
     for (const { reason } of this.#probes.values()) if (reason === "doubt") underWay++;
-    for (const nodeId of this.#doubts) {
+    if (underWay >= MAX_DOUBTS) return;
+    // Lost links first: one of them may be the only way to the cluster.
+    const rank = (nodeId: NodeId) => Number(this.#undialable.has(nodeId));
+    for (const nodeId of [...this.#doubts].sort((one, other) => rank(one) - rank(other))) {
       if (underWay >= MAX_DOUBTS) return;
       this.#doubts.delete(nodeId);
       this.#begin(nodeId, "doubt", now);

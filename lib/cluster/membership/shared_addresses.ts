@@ -46,6 +46,7 @@ export class SharedAddresses {
     if (member === undefined) return [];
     this.#met.add(nodeId);
     if (!isReachable(member) || this.#shared.has(member.addr)) return [];
+    if (membersAt([this.#membership.self], member.addr).length > 0) this.#noteShared(member.addr);
     const others = this.#othersAt(member);
     for (const other of others) this.#newcomers.set(other.nodeId, { nodeId, since: now });
     return others;
@@ -58,9 +59,7 @@ export class SharedAddresses {
     const [member, other] = [this.#membership.get(nodeId), this.#membership.get(newcomer.nodeId)];
     if (member?.status !== "alive" || other?.status !== "alive") return;
     this.#newcomers.delete(nodeId);
-    if (member.addr !== other.addr || this.#shared.has(member.addr)) return;
-    this.#shared.add(member.addr);
-    this.#found.push(member.addr);
+    if (member.addr === other.addr && !this.#shared.has(member.addr)) this.#noteShared(member.addr);
   }
 
   /**
@@ -91,6 +90,11 @@ export class SharedAddresses {
     for (const addr of this.#shared) {
       if (membersAt(this.#membership.all, addr).length < 2) this.#shared.delete(addr);
     }
+  }
+
+  #noteShared(addr: string): void {
+    this.#shared.add(addr);
+    this.#found.push(addr);
   }
 
   #othersAt({ nodeId, addr }: MemberRecord): readonly MemberRecord[] {

@@ -103,7 +103,8 @@ export class GossipView extends ViewTables implements ClusterView {
   unreachable(nodeId: NodeId, at: number, failure?: DialFailure): void {
     const now = this.#advance(at);
     this.#prober.unreachable(nodeId, now, failure);
-    this.linkLost(nodeId, at);
+    this.fullComparisons.giveUp(nodeId);
+    if (this.membership.get(nodeId)?.status === "alive") this.#prober.doubtOnce(nodeId, now);
   }
 
   refute(incarnation: number, at: number): void {

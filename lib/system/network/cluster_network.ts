@@ -83,7 +83,7 @@ export class ClusterNetwork implements Network {
     const { cluster } = this;
     if (meetingPoint !== undefined) await this.#meet(meetingPoint);
     else if (headAddr !== undefined) await cluster.joinHead(headAddr, joinTimeoutMs);
-    else if (seeds.length > 0) await cluster.join(seeds, joinTimeoutMs);
+    else if (seeds.length > 0) await cluster.join(seeds, joinTimeoutMs, this.#listener?.address);
   }
 
   leaveMeetingPoint(timeoutMs: number): Promise<void> | undefined {
