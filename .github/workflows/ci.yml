@@ -25,7 +25,7 @@ jobs:
     runs-on: ${{ matrix.os }}
     # The suite is known to pass on Linux only, so the other two do not block a release.
     continue-on-error: ${{ matrix.os != 'ubuntu-latest' }}
-    timeout-minutes: 60
+    timeout-minutes: 90
     steps:
       - name: Keep line endings
         run: git config --global core.autocrlf false
@@ -58,6 +58,7 @@ jobs:
           deno task test:install
           deno task test:node
           deno task browser
+          deno task test:released
           deno task matrix
 
   publish:
