@@ -73,7 +73,7 @@ test("package.json names the packages of the published code, so that Bun install
     sourceFiles("mod.ts", "lib", "transports").flatMap((file) => file.imports),
   );
   const used = Object.entries(imports).filter(([name]) => imported.has(name));
-  const versions = used.map(([name, from]) => [name, from.slice(`npm:${name}@`.length)]);
+  const versions = used.map(([, from]) => /^npm:(@?[^@]+)@([^/]+)/.exec(from)!.slice(1));
   const { dependencies } = readJson<{ dependencies: object }>("package.json");
   assert.deepEqual(dependencies, Object.fromEntries(versions));
 });
