@@ -28,6 +28,8 @@ import { Children } from "./children.ts";
 import { actorStopped } from "./stopped_target.ts";
 import { Watches } from "./watches.ts";
 
+const NO_RESTARTS: readonly number[] = Object.freeze([]);
+
 /** The state of an actor. */
 export type CellState = "starting" | "running" | "restarting" | "stopping" | "stopped";
 
@@ -52,7 +54,7 @@ export class ActorLifecycle {
   readonly #supervision: Supervision | undefined;
   readonly #parent: ActorCell | undefined;
   /** The times of the restarts that count towards `maxRestarts`: those after failures in a row. */
-  #restarts: readonly number[] = [];
+  #restarts: readonly number[] = NO_RESTARTS;
   #restartCount = 0;
   /** Whether the object has started, so that its `onStop` has to run. */
   #hasStarted: boolean;
@@ -282,7 +284,7 @@ export class ActorLifecycle {
   }
 
   #beginRestart(spec: Supervision, cause: RestartCause, failure: Error | undefined): void {
-    if (this.#cell.runner.hasHandledMessage) this.#restarts = [];
+    if (this.#cell.runner.hasHandledMessage) this.#restarts = NO_RESTARTS;
     const restarted = this.#restarted = this.#restart(spec, cause, failure).then(() => {
       this.#restarted = undefined;
       const ending = this.#ending;

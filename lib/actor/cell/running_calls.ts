@@ -8,9 +8,13 @@ import { type Clock, endsWithin } from "../../world/clock.ts";
 import type { Envelope } from "../calls/envelope.ts";
 import type { LocalStream } from "./local_stream.ts";
 
+/** The least number of calls that end before the set of calls is replaced. */
+const RENEW_AFTER = 512;
+
 /** The async calls and streams of one actor that have not ended. */
 export class RunningCalls {
-  readonly #envelopes = new Set<Envelope>();
+  #envelopes = new Set<Envelope>();
+  #removals = 0;
   readonly #streams = new Map<Envelope, LocalStream>();
   readonly #excluded = new Set<Envelope>();
   #idle: PromiseWithResolvers<void> | undefined = undefined;
@@ -67,6 +71,7 @@ export class RunningCalls {
     this.#streams.delete(envelope);
     this.#excluded.delete(envelope);
     if (!this.#envelopes.delete(envelope)) return false;
+    if (++this.#removals > RENEW_AFTER + 4 * this.size) this.#renew();
     if (this.#envelopes.size === 0) this.#resolveIdle();
     return true;
   }
@@ -114,6 +119,15 @@ export class RunningCalls {
       envelope.done();
     }
     this.#resolveIdle();
+  }
+
+  /**
+   * In V8 the discarded storage of an old, busy set keeps finished calls alive until a full
+   * collection. That took a quarter of the time of async calls. A new set has no such past.
+   */
+  #renew(): void {
+    this.#envelopes = new Set(this.#envelopes);
+    this.#removals = 0;
   }
 
   #resolveIdle(): void {
