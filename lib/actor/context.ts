@@ -189,7 +189,6 @@ export function runAcrossTurns<R>(envelope: Envelope, body: (envelope: Envelope)
   const previous = current;
   current = undefined;
   try {
-    if (scope.get() === envelope) return body(envelope); // entering it takes 450 ns on Deno
     return scope.run(envelope, () => body(envelope));
   } finally {
     current = previous;

@@ -64,9 +64,27 @@ export class LocalStream implements StreamSource<unknown> {
     if (!isWaiting) await this.#closing;
   }
 
-  /** Runs a loop that reads the stream in the context of the call, so that no item has to enter it. */
-  readWithin<R>(loop: () => R): R {
-    return this.#isAsync ? runAcrossTurns(this.#envelope, loop) : loop();
+  /** Whether {@link LocalStream.pushWhile} may be used. */
+  get canPush(): boolean {
+    return this.#isAsync && this.#cell.node.clone === undefined;
+  }
+
+  /**
+   * Gives items to `take` until it returns `false`. It must not throw.
+   *
+   * Unlike `pull` this enters the context of the call only once, which takes 450 ns on Deno, and
+   * makes no promise for each item.
+   *
+   * @returns As `pull`, but `take` has had the item already.
+   */
+  pushWhile(take: (item: unknown) => boolean): Promise<Step> {
+    if (this.#isOver) return Promise.resolve(this.#last());
+    return this.#unlessClosed(runAcrossTurns(this.#envelope, async () => {
+      for (;;) {
+        const step = await this.#iterator.next();
+        if (this.#isOver || step.done || !take(step.value)) return step;
+      }
+    }));
   }
 
   whenEnded(callback: () => void): void {

@@ -34,12 +34,16 @@ export class OutboundStream {
   readonly #credit: SendCredit;
   #sequence = 0;
   #batchEndsAt = -Infinity;
+  #pausesAt = 0;
+  #isPauseDue = false;
+  /** The last item, if it is a large one. */
+  #transfer: BulkTransfer | undefined = undefined;
   #isRunning = false;
   #isOver = false;
 
   /**
    * @param window The credit that the consumer gives at the start.
-   * @param source What the iterator reads, if that is the answer of an actor of this thread.
+   * @param source What the iterator reads, if that can push its items.
    */
   constructor(
     id: number,
@@ -65,8 +69,7 @@ export class OutboundStream {
   start(): void {
     if (this.#isRunning || this.#isOver) return;
     this.#isRunning = true;
-    const produced = this.#source?.readWithin(() => this.#produce()) ?? this.#produce();
-    produced.catch((error) => this.fail(error));
+    this.#produce().catch((error) => this.fail(error));
   }
 
   /** Ends the producer, whose `finally` runs: the consumer has stopped, or the link is gone. */
@@ -86,34 +89,53 @@ export class OutboundStream {
 
   async #produce(): Promise<void> {
     const { clock } = this.#link;
-    let now = clock.now();
-    let pauseAt = now + MAX_RUN_MS;
+    this.#beginRun();
     while (this.#credit.isOpen) {
-      if (now >= pauseAt) {
+      if (this.#isPauseDue) {
         // A timer: Deno polls sockets only rarely while deferred callbacks are pending.
         await sleep(clock, 0);
         if (this.#isOver) return;
-        pauseAt = clock.now() + MAX_RUN_MS;
+        this.#beginRun();
       }
       if (this.#link.isCongested) {
         this.#isRunning = false;
         return this.#link.whenRoom(() => this.#resume());
       }
-      const next = this.#iterator.next();
+      const next = this.#source?.pushWhile((item) => this.#send(item)) ?? this.#iterator.next();
       const step: Step = "then" in next ? await next : next;
       if (this.#isOver) return;
       if (step.done) {
         this.#end();
         return this.#link.writer.endStream(this.id, this.#sequence);
       }
-      const sent = this.#link.writer.item(this.id, this.#sequence, step.value);
-      this.#sequence++; // after the write: an item that cannot be encoded was never sent
-      this.#credit.spend(sent.bytes);
-      if (sent.transfer !== undefined) return this.#continueAfter(sent.transfer);
-      now = clock.now();
-      this.#batch(now);
+      if (this.#source === undefined) this.#send(step.value);
+      if (this.#isOver) return;
+      if (this.#transfer !== undefined) return this.#continueAfter(this.#transfer);
     }
     this.#isRunning = false;
+  }
+
+  #beginRun(): void {
+    this.#pausesAt = this.#link.clock.now() + MAX_RUN_MS;
+    this.#isPauseDue = false;
+  }
+
+  /** Sends an item, and returns whether the next one may follow at once. */
+  #send(item: unknown): boolean {
+    const link = this.#link;
+    try {
+      const { bytes, transfer } = link.writer.item(this.id, this.#sequence, item);
+      this.#sequence++; // after the write: an item that cannot be encoded was never sent
+      this.#credit.spend(bytes);
+      this.#transfer = transfer;
+    } catch (error) {
+      this.fail(error);
+    }
+    if (this.#isOver || this.#transfer !== undefined) return false;
+    const now = link.clock.now();
+    this.#batch(now);
+    this.#isPauseDue = now >= this.#pausesAt;
+    return this.#credit.isOpen && !this.#isPauseDue && !link.isCongested;
   }
 
   /** The first item, and the first after a wait, leave at once. The others leave together. */
@@ -130,6 +152,7 @@ export class OutboundStream {
    */
   #continueAfter(transfer: BulkTransfer): void {
     this.#isRunning = false;
+    this.#transfer = undefined;
     transfer.whenSettled((isSent) => {
       if (isSent) this.#resume();
     });

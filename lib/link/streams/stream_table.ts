@@ -54,7 +54,7 @@ export class StreamTable {
   open(iterator: AnyIterator, iterable?: object): number {
     if (this.#outbound.size >= this.#link.limits.maxStreams) throw tooMany();
     const source = iterable instanceof ReplyStream ? iterable.source : undefined;
-    const local = source instanceof LocalStream ? source : undefined;
+    const local = source instanceof LocalStream && source.canPush ? source : undefined;
     const stream = new OutboundStream(this.#ids.next(), this.#link, iterator, this.#window, local);
     this.#outbound.set(stream.id, stream);
     this.#opened.push(stream);
