@@ -5,7 +5,7 @@
  */
 
 import { type WaitingActor, waitingActors } from "../../actor/calls/ask_cycle.ts";
-import { CallChain, parseTraceparent } from "../../actor/calls/call_chain.ts";
+import { parseTraceparent } from "../../actor/calls/call_chain.ts";
 import { type CallOptions, NO_CALL_OPTIONS } from "../../actor/calls/call_options.ts";
 import { withUser } from "../../actor/calls/call_user.ts";
 import type { Envelope } from "../../actor/calls/envelope.ts";
@@ -107,7 +107,7 @@ function outbound(
     payload: bodyOf(method, payload),
     remainingMs,
     caller: from?.cell === undefined ? undefined : writeCaller(from.cell.ref),
-    trace: given ?? from?.tracePoint(random) ?? new CallChain().point(random),
+    trace: given ?? from?.tracePoint(random), // without one, the receiver begins the chain
     waiting,
     headers: withUser(headers, from?.userJson),
   };
