@@ -19,7 +19,7 @@ const HELP = `deno task bench:peers [--runtime deno|bun] [--rounds N] [--long] [
 
   --runtime  only this runtime; both when absent
   --rounds   rounds of each row; 5 when absent
-  --long     measures for 1 s instead of 0.15 s, with a warm-up that is longer by as much
+  --long     measures for 0.5 s instead of 0.15 s, with a warm-up that is longer by as much
   row        ${NAMES.join(", ")}; all when absent
 
 Each line has the median rate, the median ratio to the control of the same round, and the lowest and
@@ -38,7 +38,7 @@ await runTool(async (args) => {
     return 0;
   }
   const rows = requestedRows(positionals);
-  const plan = [`${requestedRounds(values.rounds)}`, values.long ? "1000" : "150", ...rows];
+  const plan = [`${requestedRounds(values.rounds)}`, values.long ? "500" : "150", ...rows];
   for (const runtime of requestedRuntimes(values.runtime)) {
     install();
     const rates: Rates = JSON.parse(await outputOn(runtime, "peers/rounds.ts", plan));
