@@ -48,8 +48,6 @@ interface Ending {
  * cheaper.
  */
 export class ActorLifecycle {
-  readonly children: Children = new Children();
-  readonly watches: Watches;
   readonly #cell: ActorCell;
   readonly #supervision: Supervision | undefined;
   readonly #parent: ActorCell | undefined;
@@ -71,6 +69,9 @@ export class ActorLifecycle {
   /** Set when no restart is left. A later stop does not change it. */
   #ending: Ending | undefined = undefined;
   #notice: Terminated | undefined = undefined;
+  // Created on first use: many actors have a lifecycle only for their hooks.
+  #children: Children | undefined = undefined;
+  #watches: Watches | undefined = undefined;
 
   constructor(
     cell: ActorCell,
@@ -81,7 +82,14 @@ export class ActorLifecycle {
     this.#supervision = supervision;
     this.#parent = parent;
     this.#hasStarted = cell.state === "running";
-    this.watches = new Watches(cell);
+  }
+
+  get children(): Children {
+    return this.#children ??= new Children();
+  }
+
+  get watches(): Watches {
+    return this.#watches ??= new Watches(this.#cell);
   }
 
   /** The handlers that wait for the start or the stop of the actor. */
@@ -134,7 +142,7 @@ export class ActorLifecycle {
   /** Stops an actor whose start takes too long; `start` rejects as for a stopped actor. */
   abandonStart(): void {
     this.#abortOnStart?.();
-    if (this.#cell.state !== "starting" || this.children.size > 0) return;
+    if (this.#cell.state !== "starting" || this.#hasChildren) return;
     this.#stopped ??= Promise.resolve();
     this.#end("stopped", undefined); // at once: the name has to be free before `spawn` rejects
   }
@@ -210,7 +218,7 @@ export class ActorLifecycle {
     if (this.#cell.state === "stopped") return;
     this.#stopped ??= Promise.resolve();
     this.#cell.runner.interruptCalls("was killed");
-    this.children.kill();
+    this.#children?.kill();
     this.#end("killed", undefined);
     this.#abortOnStart?.();
     this.#endBackoff?.();
@@ -235,6 +243,10 @@ export class ActorLifecycle {
       child,
       error: failure,
     });
+  }
+
+  get #hasChildren(): boolean {
+    return this.#children !== undefined && this.#children.size > 0;
   }
 
   /** Creates the user's object and calls `onStart`. A stop can wait for this in `#started`. */
@@ -279,7 +291,7 @@ export class ActorLifecycle {
 
   /** Ends an actor whose first start has failed. The children that it has started stop first. */
   async #endFailedStart(failure: Error): Promise<void> {
-    if (this.children.size > 0) await this.children.stop("stopped");
+    if (this.#hasChildren) await this.children.stop("stopped");
     if (this.#cell.state === "starting") this.#end("failed", failure);
   }
 
@@ -347,7 +359,7 @@ export class ActorLifecycle {
         error: failure,
       });
     }
-    const mustWait = failure === undefined || this.children.size > 0 ||
+    const mustWait = failure === undefined || this.#hasChildren ||
       this.#hasStarted && typeof cell.hooks?.onStop === "function";
     if (mustWait) return cell.enter("stopping"); // `#beginRestart` then stops the actor
     cell.runner.interruptCalls("failed in another call", failure);
@@ -361,14 +373,14 @@ export class ActorLifecycle {
     if (failure !== undefined) runner.interruptCalls("failed in another call", failure);
     // Always awaited, so that a handler that has caused the end returns first.
     await (failure === undefined && !runner.isInWorker ? runner.finishCalls() : undefined);
-    if (this.children.size > 0) await this.#stopChildren(reason);
+    if (this.#hasChildren) await this.#stopChildren(reason);
     await this.#endIdleRunner(reason);
   }
 
   /** The part of `#endRunner` from `onStop` on. Returns no promise if nothing has to be awaited. */
   #endIdleRunner(reason: TerminationReason): Promise<void> | void {
     const hook = this.#runOnStop(reason);
-    const isOver = hook === undefined && this.children.size === 0 && !this.#cell.runner.isInWorker;
+    const isOver = hook === undefined && !this.#hasChildren && !this.#cell.runner.isInWorker;
     return isOver ? this.#releaseRunner() : this.#releaseAfter(hook, reason);
   }
 
@@ -379,13 +391,13 @@ export class ActorLifecycle {
     const { runner } = this.#cell;
     if (hook !== undefined) await this.#waitForOnStop(hook);
     if (runner.isInWorker) await runner.finishCalls(); // large answers may still be in transit
-    if (this.children.size > 0) await this.#stopChildren(reason); // `onStop` may have started some
+    if (this.#hasChildren) await this.#stopChildren(reason); // `onStop` may have started some
     this.#releaseRunner();
   }
 
   #releaseRunner(): void {
     this.#hasStarted = false;
-    this.watches.unwatchAll();
+    this.#watches?.unwatchAll();
     this.#cell.endRunner();
   }
 
@@ -447,7 +459,7 @@ export class ActorLifecycle {
     await this.#restarted;
     if (cell.state === "stopped") return;
     const ending = this.#ending ?? { reason, failure };
-    const released = cell.runner.hasOnlySyncCalls && this.children.size === 0
+    const released = cell.runner.hasOnlySyncCalls && !this.#hasChildren
       ? this.#endIdleRunner(ending.reason)
       : this.#endRunner(ending.reason, ending.failure);
     if (released !== undefined) await released;
@@ -465,11 +477,11 @@ export class ActorLifecycle {
       ...(path !== undefined && { path }),
       ...(failure !== undefined && { error: failure }),
     };
-    this.watches.unwatchAll();
+    this.#watches?.unwatchAll();
     this.#waits = undefined;
     this.#cell.end(failure);
     node.ended(notice);
-    const watchers = this.watches.takeWatchers();
+    const watchers = this.#watches?.takeWatchers() ?? [];
     this.#parent?.lifecycle.childEnded(id, this.#supervision === undefined ? undefined : failure);
     for (const watcher of watchers) queueMicrotask(() => watcher.terminated(notice));
   }

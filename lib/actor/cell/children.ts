@@ -11,19 +11,19 @@ import type { ActorCell } from "./actor_cell.ts";
 
 /** The children of one actor that have not ended. */
 export class Children {
-  /** In the order in which they were started. Created on first use: most actors have none. */
-  #cells: Map<ActorId, ActorCell> | undefined = undefined;
+  /** In the order in which they were started. */
+  readonly #cells = new Map<ActorId, ActorCell>();
 
   get size(): number {
-    return this.#cells?.size ?? 0;
+    return this.#cells.size;
   }
 
   add(child: ActorCell): void {
-    (this.#cells ??= new Map()).set(child.actorId, child);
+    this.#cells.set(child.actorId, child);
   }
 
   delete(actorId: ActorId): void {
-    this.#cells?.delete(actorId);
+    this.#cells.delete(actorId);
   }
 
   /**
@@ -32,11 +32,11 @@ export class Children {
    * @param waiter The message whose handler waits for the stop.
    */
   async stop(reason: TerminationReason, waiter?: Envelope): Promise<void> {
-    while (this.size > 0) { // a child may be added while others stop
+    while (this.#cells.size > 0) { // a child may be added while others stop
       for (const child of this.#lastFirst()) {
         const stopped = child.stop(reason, waiter);
         if (child.state !== "stopped") await stopped;
-        this.delete(child.actorId);
+        this.#cells.delete(child.actorId);
       }
     }
   }
@@ -47,6 +47,6 @@ export class Children {
   }
 
   #lastFirst(): readonly ActorCell[] {
-    return [...this.#cells?.values() ?? []].reverse();
+    return [...this.#cells.values()].reverse();
   }
 }

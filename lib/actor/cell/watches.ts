@@ -13,7 +13,7 @@ import type { ActorCell } from "./actor_cell.ts";
 /** The watches of one actor, in both directions. */
 export class Watches {
   readonly #cell: ActorCell;
-  // Created on first use: an empty map takes some 200 bytes, and most actors need neither.
+  // Created on first use: an empty map takes some 200 bytes, and most actors need only one.
   /** By {@link Watcher.watcherId}. */
   #watchers: Map<string, Watcher> | undefined = undefined;
   #watched: Map<ActorId, ActorTarget> | undefined = undefined;
