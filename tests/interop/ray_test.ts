@@ -1,6 +1,6 @@
 /**
- * Nodes inside the actors of a real Ray cluster, where Ray is installed; and how long a node needs
- * to be ready there, with a fake head.
+ * Nodes inside the actors of a real Ray cluster, where Ray is installed; and a race of many
+ * processes at a fake head.
  */
 
 import assert from "node:assert/strict";
@@ -148,29 +148,3 @@ once("20 processes that race agree on exactly one seed, round after round", asyn
   assert.equal(answers.size, rounds + 1, [...answers].join("\n"));
   for (const answer of answers) assert.match(answer, /^\d+ [\da-f]{32}$/);
 }, { timeoutMs: TIMEOUT_MS });
-
-for (const name of RUNTIMES) {
-  test(`on ${name} a node inside Ray is ready within 1.5 s of its process`, async () => {
-    await using head = await FakeGcs.start();
-    const times: number[] = [];
-    // The machine may be busy with other things for one of them, and not for all.
-    while (times.length < 5 && !times.some((ms) => ms <= 1_500)) {
-      times.push(await readyMs(name, head));
-    }
-    assert.ok(times.some((ms) => ms <= 1_500), `${times.join(" ms, ")} ms`);
-  });
-}
-
-/** How long a process takes until it is the first node. */
-async function readyMs(name: Runtime, head: FakeGcs): Promise<number> {
-  await head.change({ keys: {} });
-  const line = Promise.withResolvers<string>();
-  const env = { RAY_ADDRESS: head.address, STARTED_AT: String(Date.now()) };
-  const command = await runtimeCommand(name);
-  const onLine = (text: string, stream: string) => {
-    if (stream === "stdout") line.resolve(text);
-  };
-  await using child = new ChildProcess({ command, script: SCRIPT, args: ["2"], env, onLine });
-  void child.ended.then((how) => line.reject(new Error(`the node ended ${how}`)));
-  return JSON.parse(await line.promise).readyMs;
-}

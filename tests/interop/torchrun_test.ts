@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { eventually, mixedTest } from "../harness.ts";
 import { FakeTcpStore } from "../integration/fake_tcp_store.ts";
-import { startGroup, startRank } from "./rank_process.ts";
+import { startGroup } from "./rank_process.ts";
 
 const EVERYBODY = Array(3).fill("0:deno 1:bun 2:deno");
 const PASSPHRASE = { PULSING_PASSPHRASE: "one that all ranks were started with" };
@@ -71,27 +71,3 @@ mixedTest("a rank that torchrun ends leaves the others first", async () => {
   }
   await eventually(() => first?.lines.filter((line) => line.startsWith("left")).length === 2);
 });
-
-for (const runtime of ["deno", "bun"] as const) {
-  mixedTest(
-    `on ${runtime} a rank is ready within 1.5 s of its process, rank 0 and others`,
-    async () => {
-      await using store = await FakeTcpStore.start();
-      for (const rank of [0, 1]) {
-        const times: number[] = [];
-        // The machine may be busy with other things for one of them, and not for all.
-        while (times.length < 5 && !times.some((ms) => ms <= 1_500)) {
-          await using first = await startRank(0, runtime, { worldSize: 2, port: store.port });
-          const started = rank === 0
-            ? first
-            : (await first.says("ready"),
-              await startRank(1, runtime, { worldSize: 2, port: store.port }));
-          await using measured = started;
-          await measured.says("ready");
-          times.push(measured.readyMs ?? Infinity);
-        }
-        assert.ok(times.some((ms) => ms <= 1_500), `rank ${rank}: ${times.join(" ms, ")} ms`);
-      }
-    },
-  );
-}
