@@ -15,10 +15,17 @@ export function isNodeUrl(address: string): boolean {
   return address.startsWith("ws://") || address.startsWith("wss://");
 }
 
+/** Whether an address was meant as a URL, perhaps with the wrong scheme. */
+export function looksLikeUrl(address: string): boolean {
+  return /^(ws|http)s?:\/\//i.test(address);
+}
+
 /** Says what is wrong with the URL of a node; `undefined` if nothing is. */
 export function faultOfNodeUrl(address: string): string | undefined {
   const url = /^wss?:\/\/(?!\/)[!-~]+$/.test(address) ? URL.parse(address) : null;
-  if (url === null || url.port === "0") return 'expected a URL like "wss://example.com/pulsing"';
+  if (url === null || url.port === "0") {
+    return 'expected "host:port" or a URL like "wss://example.com/pulsing"';
+  }
   if (url.username + url.password !== "" || /[?#]/.test(address)) {
     return "the URL of a node has no user, password, query or fragment";
   }

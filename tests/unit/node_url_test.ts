@@ -48,3 +48,9 @@ test("a malformed URL is refused with the name of its option, and without its se
   }
   assert.throws(() => resolveOptions({ addr: "wss://example.com" }), /host:port/);
 });
+
+test("an https URL as a seed is refused with a hint at wss", () => {
+  const url = "https://example.com/a";
+  assert.throws(() => resolveOptions({ addr: ":0", seeds: [url] }), /"wss:/);
+  assert.throws(() => variableOptions(new Map([["PULSING_SEEDS", url]])), /"wss:/);
+});

@@ -6,7 +6,7 @@
 
 import { type HostPort, parseHostPort, withListenHost } from "../../address.ts";
 import type { NodeRole } from "../../link/handshake/handshake.ts";
-import { faultOfNodeUrl, isNodeUrl } from "../../node_url.ts";
+import { faultOfNodeUrl, looksLikeUrl } from "../../node_url.ts";
 import type { InitOptions } from "./init_options.ts";
 
 /**
@@ -42,7 +42,7 @@ function endpointOf(name: string, address: unknown): HostPort {
 }
 
 function checkDialable(name: string, address: unknown): void {
-  if (typeof address === "string" && isNodeUrl(address)) {
+  if (typeof address === "string" && looksLikeUrl(address)) {
     const fault = faultOfNodeUrl(address);
     if (fault === undefined) return;
     throw new TypeError(`Cannot set option "${name}": ${fault}`); // the URL may contain a secret

@@ -5,7 +5,7 @@
  */
 
 import { parseHostPort, withListenHost } from "../../address.ts";
-import { faultOfNodeUrl, isNodeUrl } from "../../node_url.ts";
+import { faultOfNodeUrl, looksLikeUrl } from "../../node_url.ts";
 import { type Environment, systemEnvironment } from "../../world/environment.ts";
 import type { InitOptions } from "./init_options.ts";
 
@@ -88,7 +88,7 @@ function jsonListIn(text: string): readonly string[] | undefined {
 }
 
 function checkDialable(name: string, address: string): void {
-  if (!isNodeUrl(address)) return checkAddress(name, address, 1);
+  if (!looksLikeUrl(address)) return checkAddress(name, address, 1);
   const fault = faultOfNodeUrl(address);
   if (fault !== undefined) throw new TypeError(`Cannot use ${name}: ${fault}`);
 }
