@@ -1,5 +1,7 @@
 /**
- * What a link does while its connection is full: senders wait, and the peer is not read.
+ * What a link does while its connection is full: streams pause, and the peer is not read.
+ *
+ * Calls that find no room wait in `backlog.ts`.
  *
  * @module
  */
