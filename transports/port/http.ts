@@ -6,9 +6,13 @@
 
 import { type IncomingMessage, type ServerResponse, STATUS_CODES } from "node:http";
 import type { Duplex } from "node:stream";
+import { refuse } from "./refusal.ts";
 
 /** The largest request body in bytes; a larger one is refused with 413. */
 const MAX_BODY_BYTES = 1_048_576;
+
+/** Milliseconds for the body of a response that refuses a WebSocket. */
+const REFUSAL_TIMEOUT_MS = 1_000;
 
 type Handler = (request: Request) => Response | Promise<Response>;
 
@@ -38,9 +42,14 @@ export function answerWith(
   };
 }
 
-/** Answers a request for a WebSocket with an ordinary response, and closes its socket. */
+/**
+ * Answers a request for a WebSocket with an ordinary response, and closes its socket.
+ *
+ * A response that is long or slow, such as an endless stream, is cancelled and replaced by 400.
+ */
 export async function answerOnSocket(socket: Duplex, response: Response): Promise<void> {
-  const body = new Uint8Array(await response.arrayBuffer());
+  const body = await shortBodyOf(response);
+  if (body === undefined) return refuse(socket, "400 Bad Request");
   const headers = new Headers(response.headers);
   headers.set("content-length", `${body.length}`);
   headers.set("connection", "close");
@@ -48,6 +57,24 @@ export async function answerOnSocket(socket: Duplex, response: Response): Promis
   headers.forEach((value, name) => lines.push(`${name}: ${value}`));
   socket.write(`${lines.join("\r\n")}\r\n\r\n`);
   socket.end(body, () => socket.destroy());
+}
+
+async function shortBodyOf({ body }: Response): Promise<Uint8Array | undefined> {
+  if (body === null) return new Uint8Array();
+  const reader = body.getReader();
+  const cancel = () => void reader.cancel().catch(() => {}); // it may have failed by itself
+  let isLate = false;
+  const timer = setTimeout(() => (isLate = true, cancel()), REFUSAL_TIMEOUT_MS);
+  async function* chunks(): AsyncGenerator<Uint8Array> {
+    for (let next; !(next = await reader.read()).done;) yield next.value;
+  }
+  try {
+    const bytes = await readBody(chunks());
+    return isLate ? undefined : bytes;
+  } finally {
+    clearTimeout(timer);
+    cancel();
+  }
 }
 
 async function answer(
@@ -73,10 +100,12 @@ async function answer(
   );
 }
 
-async function readBody(incoming: IncomingMessage): Promise<Uint8Array<ArrayBuffer> | undefined> {
+async function readBody(
+  source: AsyncIterable<Uint8Array>,
+): Promise<Uint8Array<ArrayBuffer> | undefined> {
   const chunks: Uint8Array[] = [];
   let length = 0;
-  for await (const chunk of incoming as AsyncIterable<Uint8Array>) {
+  for await (const chunk of source) {
     length += chunk.length;
     if (length > MAX_BODY_BYTES) return undefined;
     chunks.push(chunk);

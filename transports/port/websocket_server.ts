@@ -43,6 +43,8 @@ export function acceptUpgrades(
     if (path !== WEBSOCKET_PATH) {
       return refuse(socket, path === undefined ? "400 Bad Request" : "404 Not Found");
     }
+    // Only browsers send this header, and they let any page open a WebSocket, even to loopback.
+    if (request.headers.origin !== undefined) return refuse(socket, "403 Forbidden");
     const remoteAddress = `${request.socket.remoteAddress}:${request.socket.remotePort}`;
     const incoming = known(request.socket);
     const end = { remoteAddress, trust: incoming?.trust };
