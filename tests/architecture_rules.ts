@@ -40,7 +40,10 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
     "lib/actor/reply_stream.ts",
     "lib/actor/classes/proxy.ts",
   ],
-  "lib/gateway": ["lib", "lib/world", "lib/actor", "lib/system", "lib/http", "lib/client"],
+  "lib/gateway": [
+    ...["lib", "lib/world", "lib/actor", "lib/system", "lib/http", "lib/client"],
+    ...["lib/wire/codec_hooks.ts", "lib/wire/decoder.ts"],
+  ],
   "lib/http": ["lib", "lib/world", "lib/actor", "lib/system"],
   "lib/openai": [
     ...["lib", "lib/world", "lib/actor", "lib/system", "lib/http"],

@@ -146,6 +146,9 @@ function rulesOf(
         `Cannot expose "${method}" of "${key}": expected true or a Standard Schema`,
       );
     }
+    if (schema !== true && kind === "topic" && method === "read") {
+      throw new TypeError(`Cannot expose "read" of "${key}": only "write" can have a schema`);
+    }
     const isResumable = Array.isArray(resumable) && resumable.includes(method);
     return [method, { schema: schema === true ? undefined : schema, isResumable }];
   }));

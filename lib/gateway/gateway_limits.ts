@@ -65,7 +65,7 @@ export interface GatewayLimits extends BodyLimits {
    */
   readonly resumeBytes: number;
   /**
-   * Resumable streams of all clients. One more replaces the oldest complete one, or gets 429.
+   * Resumable streams of all clients. One more replaces a complete one, or gets 429.
    *
    * @default 1_024
    */

@@ -165,7 +165,7 @@ export class HttpApp {
 
 /** Whether a request asks for a WebSocket. */
 export function wantsWebSocket(request: Request): boolean {
-  return request.headers.get("upgrade")?.toLowerCase() === "websocket";
+  return /\bwebsocket\b/i.test(request.headers.get("upgrade") ?? "");
 }
 
 function withoutCookies(request: Request): Request {

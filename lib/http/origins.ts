@@ -43,10 +43,15 @@ export function originTest(cors: CorsOptions = { origin: [] }): (origin: string)
 }
 
 /** The origin of the page that made a request, unless that is the app's own or there is no page. */
-export function foreignOrigin({ headers, url }: Request): string | undefined {
+export function foreignOrigin(request: Request): string | undefined {
+  const { headers } = request;
   const origin = headers.get("origin");
   if (origin === null) return undefined;
   const site = headers.get("sec-fetch-site"); // also right behind a proxy that changes the host
   if (site !== null) return site === "same-origin" ? undefined : origin;
-  return URL.parse(origin)?.host === new URL(url).host ? undefined : origin;
+  const page = URL.parse(origin);
+  const own = new URL(request.url);
+  // Behind a proxy that terminates TLS, the app's own page has HTTPS and the request has not.
+  const isOwn = page?.host === own.host && [own.protocol, "https:"].includes(page.protocol);
+  return isOwn ? undefined : origin;
 }

@@ -51,6 +51,10 @@ export interface CodecHooks {
   readonly hasValueForms?: boolean;
   /** Whether errors are sent with the places in their stacks; absent: without. */
   readonly sendsStacks?: boolean;
+  /** Called before an extension is decoded. It throws to refuse what the sender may not send. */
+  checkExtension?(type: number): void;
+  /** Called with the size of a `Map` or `Set` before it is filled. It throws to refuse it. */
+  checkEntries?(count: number): void;
   /**
    * Called for every object that is neither plain data nor a class that the codec knows.
    *

@@ -160,6 +160,7 @@ export class Decoder {
 
   #ext(length: number): unknown {
     const type = this.#reader.byte();
+    this.#hooks?.checkExtension?.(type);
     this.#checkCount(length);
     const end = this.#reader.position + length;
     const value = this.#extValue(type, end);
@@ -264,6 +265,7 @@ export class Decoder {
     this.#remember(map);
     const count = this.#listLength();
     if (count % 2 !== 0) throw malformed("a map has a key without a value");
+    this.#hooks?.checkEntries?.(count / 2);
     for (let index = 0; index < count; index += 2) map.set(this.#value(), this.#value());
     this.#depth--;
     return map;
@@ -273,6 +275,7 @@ export class Decoder {
     const set = new Set<unknown>();
     this.#remember(set);
     const count = this.#listLength();
+    this.#hooks?.checkEntries?.(count);
     for (let index = 0; index < count; index++) set.add(this.#value());
     this.#depth--;
     return set;

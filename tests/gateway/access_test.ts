@@ -91,6 +91,7 @@ test("gateway: wrong options fail at once", () => {
     [{ actors: { a: { b: false } } }, /Standard Schema/],
     [{ queues: { a: ["read"] } }, /expected write/],
     [{ actors: { a: ["b"] }, resumable: { a: ["c"] } }, /resumable/],
+    [{ topics: { a: { read: z.string() } } }, /only "write"/],
     [{ allow: true }, /expected a function/],
     [{ limits: { maxCalls: 0 } }, /positive/],
     [{ cors: { origin: "*", credentials: true } }, /list the origins/],

@@ -22,9 +22,12 @@ export class RawConnection implements AcceptedSocket, Disposable {
   /** The last frame for each id. */
   readonly last: Map<number, { kind: number; value: unknown }> = new Map();
   events: SocketEvents | undefined;
-  readonly #reader = new FrameReader((kind, id, body) =>
-    this.last.set(id, { kind, value: decode(body) })
-  );
+  onFrame: ((kind: number, value: unknown) => void) | undefined;
+  readonly #reader = new FrameReader((kind, id, body) => {
+    const value = decode(body);
+    this.last.set(id, { kind, value });
+    this.onFrame?.(kind, value);
+  });
 
   /** @param hello The first frame; `null` sends none. */
   static async open(app: Gateway, hello: unknown = { version: VERSION }): Promise<RawConnection> {

@@ -5,13 +5,14 @@
  */
 
 import * as pul from "../../mod.ts";
-import { gateway, type GatewayOptions } from "../../lib/gateway/mod.ts";
+import { type Gateway, gateway, type GatewayOptions } from "../../lib/gateway/mod.ts";
 import { silentLogger } from "../../lib/world/logger.ts";
 import { type Counts, DeskActor, METHODS } from "./desk.ts";
 import { serveNatively, type ServerKind } from "./servers.ts";
 
 export interface Site extends AsyncDisposable {
   readonly system: pul.ActorSystem;
+  readonly app: Gateway;
   readonly addr: string;
   readonly url: string;
   readonly actor: DeskActor;
@@ -54,6 +55,7 @@ export async function startSite<User>(
   const url = `http://${addr}`;
   return {
     system,
+    app,
     addr,
     url,
     actor,

@@ -19,16 +19,9 @@ import { malformed } from "../../wire/malformed.ts";
 /** Gives a stream in the arguments its id. */
 export type DetachUpload = (stream: object) => number;
 
-/** Makes the stream for an id in the arguments; `form` is `"web"` for a `ReadableStream`. */
-export type AttachUpload = (id: number, form?: string) => unknown;
-
 const sharedWriter = new ByteWriter();
 const sharedEncoder = new Encoder(DEFAULT_LIMITS, hooksOf());
-const sharedDecoder = new Decoder(
-  DEFAULT_LIMITS,
-  hooksOf(undefined, (id, form) => attach(id, form)),
-);
-let attach: AttachUpload = refuseAttachment;
+const sharedDecoder = new Decoder(DEFAULT_LIMITS, hooksOf());
 let depth = 0;
 
 /**
@@ -52,17 +45,12 @@ export function encode(value: unknown, detach?: DetachUpload): Uint8Array {
 }
 
 /**
- * Decodes a value; no bytes are `undefined`.
+ * Decodes a value that a gateway has sent; no bytes are `undefined`.
  *
  * @throws {PulsingRuntimeError} Kind `"not-decodable"`.
  */
-export function decode(bytes: Uint8Array, attachUpload: AttachUpload = refuseAttachment): unknown {
-  attach = attachUpload;
-  try {
-    return bytes.length === 0 ? undefined : sharedDecoder.decode(bytes, 0, bytes.length);
-  } finally {
-    attach = refuseAttachment;
-  }
+export function decode(bytes: Uint8Array): unknown {
+  return bytes.length === 0 ? undefined : sharedDecoder.decode(bytes, 0, bytes.length);
 }
 
 /** @throws {PulsingRuntimeError} Kind `"not-encodable"`: it is a stream, a reference or a proxy. */
@@ -75,7 +63,7 @@ export function checkPlain(value: object): void {
   });
 }
 
-function hooksOf(detach?: DetachUpload, attachStream: AttachUpload = refuseAttachment): CodecHooks {
+function hooksOf(detach?: DetachUpload): CodecHooks {
   return {
     hasValueForms: true,
     detach(value) {
@@ -85,7 +73,7 @@ function hooksOf(detach?: DetachUpload, attachStream: AttachUpload = refuseAttac
       return undefined;
     },
     attachRef: refuseAttachment,
-    attachStream,
+    attachStream: refuseAttachment,
   };
 }
 

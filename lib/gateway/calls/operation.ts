@@ -63,6 +63,8 @@ export class Operation<T extends Encoded> implements Work {
   #timer: Timer | undefined = undefined;
   #items: Items<T> | undefined = undefined;
   #failure: HttpError | undefined = undefined;
+  /** The schema or `allow`, while it runs. */
+  #check: Promise<unknown> | undefined = undefined;
   #isOver = false;
 
   constructor(service: Service, request: OperationRequest<T>) {
@@ -96,6 +98,7 @@ export class Operation<T extends Encoded> implements Work {
    */
   abort(reason: unknown): unknown {
     if (this.#isOver) return this.#call.reason ?? reason;
+    if (this.#check) this.#service.abandoned.add(this.#request.caller.clientKey, this.#check);
     this.#end();
     this.#outcome.reject(this.#failure = this.#service.report(reason));
     this.#call.cancel(reason);
@@ -111,8 +114,8 @@ export class Operation<T extends Encoded> implements Work {
     if (!Array.isArray(given) || given.length > MAX_ARGUMENTS) {
       throw badRequest(`expected a list of at most ${MAX_ARGUMENTS} arguments`);
     }
-    const args = await argumentsFor(target, given);
-    await this.#authorize(args);
+    const args = await this.#checked(() => argumentsFor(target, given));
+    await this.#checked(() => this.#authorize(args));
     await request.turn;
     const result = await this.#send(args);
     this.#checkWanted();
@@ -128,6 +131,7 @@ export class Operation<T extends Encoded> implements Work {
     const { quotas, streaming, settings: { limits }, resources: { clock } } = this.#service;
     const { caller: { clientKey }, target: { kind, rule, method }, lastItemId } = this.#request;
     this.#service.begin(this);
+    this.#service.abandoned.admit(clientKey);
     this.#callPlace = quotas.calls.take(clientKey);
     const willStream = rule.isResumable || streaming.has(rule) ||
       (kind === "topic" && method === "read");
@@ -140,6 +144,15 @@ export class Operation<T extends Encoded> implements Work {
     this.#call.deadline = clock.now() + timeoutMs;
     const onTimeout = () => this.abort(new PulsingTimeoutError(method, timeoutMs));
     this.#timer = clock.setTimer(onTimeout, timeoutMs + GRACE_MS);
+  }
+
+  async #checked<R>(check: () => Promise<R>): Promise<R> {
+    this.#checkWanted();
+    try {
+      return await (this.#check = check());
+    } finally {
+      this.#check = undefined;
+    }
   }
 
   async #authorize(args: unknown[]): Promise<void> {
@@ -185,7 +198,7 @@ export class Operation<T extends Encoded> implements Work {
     const [, streamId, seen] = /^(\w+):(\d+)$/.exec(lastItemId) ?? [];
     if (streamId === undefined) throw expired();
     const find = () => this.#service.store.find(streamId, { userKey, target, encode });
-    await this.#authorize(find().args);
+    await this.#checked(() => this.#authorize(find().args));
     this.#checkWanted();
     this.#items = find().stream.attach(Number(seen)); // it may have expired meanwhile
     this.#end();

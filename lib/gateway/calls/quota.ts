@@ -18,6 +18,11 @@ export class Quota {
     this.#limit = limits[name];
   }
 
+  /** How many places a client has. */
+  countOf(client: string): number {
+    return this.#counts.get(client) ?? 0;
+  }
+
   /**
    * Takes a place.
    *
@@ -25,7 +30,7 @@ export class Quota {
    * @throws {HttpError} 429: the client has no place left.
    */
   take(client: string): () => void {
-    if ((this.#counts.get(client) ?? 0) >= this.#limit) {
+    if (this.countOf(client) >= this.#limit) {
       throw overLimit(429, this.#name, this.#limit);
     }
     return this.force(client);
@@ -38,7 +43,7 @@ export class Quota {
   }
 
   #add(client: string, change: number): void {
-    const count = (this.#counts.get(client) ?? 0) + change;
+    const count = this.countOf(client) + change;
     if (count === 0) this.#counts.delete(client);
     else this.#counts.set(client, count);
   }

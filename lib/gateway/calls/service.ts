@@ -15,6 +15,7 @@ import {
 } from "../../system/services/system_resources.ts";
 import type { Rule } from "../exposure.ts";
 import type { GatewaySettings } from "../gateway_options.ts";
+import { AbandonedChecks } from "./abandoned_checks.ts";
 import { Destinations } from "./destinations.ts";
 import { Quota } from "./quota.ts";
 import { StreamStore } from "./stream_store.ts";
@@ -42,6 +43,7 @@ export class Service {
   readonly resources: SystemResources;
   readonly destinations: Destinations;
   readonly store: StreamStore;
+  readonly abandoned: AbandonedChecks;
   readonly quotas: Readonly<Record<"calls" | "streams" | "resumable" | "connections", Quota>>;
   /** The methods that have returned a stream. A gateway does not know the classes of its actors. */
   readonly streaming: Set<Rule> = new Set();
@@ -57,6 +59,7 @@ export class Service {
     this.#system = system;
     this.destinations = new Destinations(system, settings);
     this.store = new StreamStore(settings, this.resources);
+    this.abandoned = new AbandonedChecks(limits, this.resources);
     this.quotas = {
       calls: new Quota(limits, "maxCalls"),
       streams: new Quota(limits, "maxStreams"),

@@ -43,9 +43,7 @@ export class StreamStore {
   ): StoredStream<T> {
     const { resumeMs, limits: { resumeBytes, maxResumableStreams } } = this.#settings;
     const { clock, random } = this.#resources;
-    if (this.#streams.size >= maxResumableStreams) {
-      this.#streams.values().find(({ stream }) => stream.isComplete)?.stream.cancel();
-    }
+    if (this.#streams.size >= maxResumableStreams) this.#makeRoom(origin.userKey);
     const id = randomId(random);
     const onGone = () => void this.#streams.delete(id);
     const stream = new ResumableStream(source, { clock, resumeMs, resumeBytes, onGone });
@@ -82,5 +80,13 @@ export class StreamStore {
 
   cancelAll(): void {
     for (const { stream } of this.#streams.values()) stream.cancel();
+  }
+
+  /** The user's own streams go first, so that one user cannot push out those of all others. */
+  #makeRoom(user: string | undefined): void {
+    const complete = [...this.#streams.values()].filter(({ stream }) => stream.isComplete);
+    const unread = complete.filter(({ stream }) => stream.isDetached);
+    const isOwn = ({ userKey }: StoredStream<Encoded>) => userKey === user;
+    (unread.find(isOwn) ?? complete.find(isOwn) ?? unread[0] ?? complete[0])?.stream.cancel();
   }
 }

@@ -38,9 +38,7 @@ function sizeOf(value: unknown): number {
 function childrenOf(value: object): Iterable<unknown> {
   if (Array.isArray(value) || value instanceof Map || value instanceof Set) return value;
   if (ArrayBuffer.isView(value) || value instanceof ReadableStream) return [];
-  const children = [...Object.keys(value), ...Object.values(value)];
-  if (value instanceof Error) {
-    children.push(value.message, value.cause, Reflect.get(value, "errors"));
-  }
-  return children;
+  // `JSON.parse` allows this key. It cannot travel to another node, and `Object.assign` obeys it.
+  if (Object.hasOwn(value, "__proto__")) throw badRequest('it has a key "__proto__"');
+  return [...Object.keys(value), ...Object.values(value)];
 }

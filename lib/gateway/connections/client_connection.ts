@@ -12,13 +12,14 @@ import {
   violation,
   type Welcome,
 } from "../../client/protocol/frames.ts";
-import { decode, encode } from "../../client/protocol/values.ts";
+import { encode } from "../../client/protocol/values.ts";
 import { asError } from "../../errors.ts";
 import { HttpError } from "../../http/http_error.ts";
 import { tooSlow } from "../../http/request_body.ts";
 import type { AcceptedSocket, SocketEvents } from "../../http_handler.ts";
 import type { Timer } from "../../world/clock.ts";
 import type { Caller, Service, Work } from "../calls/service.ts";
+import { decode } from "./client_values.ts";
 import { ConnectionCalls, encodeFailure } from "./connection_calls.ts";
 
 /** The longest frame before the user is known. */

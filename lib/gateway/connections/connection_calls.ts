@@ -7,11 +7,13 @@
 import { ReplyStream, toWebStream } from "../../actor/reply_stream.ts";
 import { type CallBody, Frame, violation } from "../../client/protocol/frames.ts";
 import { ItemReceiver, ItemSender, WINDOW_BYTES } from "../../client/protocol/item_flow.ts";
-import { type AttachUpload, decode, encode } from "../../client/protocol/values.ts";
+import { encode } from "../../client/protocol/values.ts";
 import { badRequest, HttpError, notFound, overLimit, toHttpError } from "../../http/http_error.ts";
 import { Operation } from "../calls/operation.ts";
 import type { Caller, Service } from "../calls/service.ts";
 import { checkShape } from "../calls/value_shape.ts";
+import { type AttachUpload, decode } from "./client_values.ts";
+import { Turns } from "./turns.ts";
 
 /** Streams in the arguments of one call. Each can hold a window of items. */
 const MAX_UPLOADS = 16;
@@ -39,7 +41,7 @@ export class ConnectionCalls {
     number,
     { readonly call: RunningCall; readonly items: ItemReceiver }
   >();
-  #lastSent: Promise<unknown> = Promise.resolve();
+  readonly #turns = new Turns();
 
   constructor(service: Service, host: CallsHost) {
     this.#service = service;
@@ -81,13 +83,17 @@ export class ConnectionCalls {
       throw violation("a call is malformed");
     }
     const [kind, name, method, args, timeoutMs, traceparent, lastItemId] = body;
-    const { exposure } = this.#service.settings;
+    const { exposure, limits: { maxCalls, maxStreams } } = this.#service.settings;
     if (kind === "resolve" && exposure.hasActor(name)) return this.#host.send(Frame.reply, id);
     const target = kind === "resolve" ? undefined : exposure.find(kind, name, method);
     if (target === undefined) return this.#host.send(Frame.failure, id, encodeFailure(notFound()));
-    const turn = this.#lastSent;
-    const { promise: sent, resolve: onSent } = Promise.withResolvers<void>();
-    this.#lastSent = turn.then(() => sent);
+    // A stream that has ended or was taken over holds no quota, but stays here until it gets credit.
+    // `maxCalls` counts twice, since the first calls of a method open streams above `maxStreams`.
+    if (this.#calls.size >= 2 * maxCalls + maxStreams) {
+      const full = overLimit(429, "maxStreams", maxStreams);
+      return this.#host.send(Frame.failure, id, encodeFailure(full));
+    }
+    const { turn, leave: onSent } = this.#turns.join();
     const attach: AttachUpload = (uploadId, form) => this.#attach(call, uploadId, form);
     const readArgs = () => readValue(args, kind === "actor" ? attach : undefined);
     const request = {

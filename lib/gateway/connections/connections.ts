@@ -15,6 +15,7 @@ import { randomId } from "../../world/random.ts";
 import type { Service } from "../calls/service.ts";
 import { acceptWebSocket, remoteAddressOf } from "../server.ts";
 import { ClientConnection } from "./client_connection.ts";
+import { ResponseSocket } from "./response_socket.ts";
 
 /** Connections whose user is not known yet. One more closes the oldest of the busiest address. */
 const MAX_UNIDENTIFIED = 1_024;
@@ -72,29 +73,18 @@ export class Connections {
   #openResponse(request: Request, env: unknown): Response {
     const open = this.#opener(request, env);
     const id = randomId(this.#service.resources.random);
-    const body = new ReadableStream<Uint8Array>({
-      start: (controller) => {
-        const socket: AcceptedSocket = {
-          get bufferedBytes() {
-            return -(controller.desiredSize ?? 0);
-          },
-          send: (bytes) => controller.enqueue(bytes),
-          close: () => this.#byId.delete(id) && controller.close(),
-        };
-        this.#byId.set(id, open(socket));
-      },
-      cancel: () => {
-        const connection = this.#byId.get(id);
-        this.#byId.delete(id);
-        connection?.onClose();
-      },
-    }, { highWaterMark: 0, size: (bytes) => bytes?.length ?? 0 });
+    const socket = new ResponseSocket(this.#service.resources.draining, () => {
+      const connection = this.#byId.get(id);
+      this.#byId.delete(id);
+      connection?.onClose();
+    });
+    this.#byId.set(id, open(socket));
     keepOpen(request, env);
     const headers = {
       ...STREAM_HEADERS,
       "content-type": "application/octet-stream",
       [CONNECTION_HEADER]: id,
     };
-    return new Response(body, { headers });
+    return new Response(socket.body, { headers });
   }
 }

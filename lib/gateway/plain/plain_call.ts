@@ -4,6 +4,7 @@
  * @module
  */
 
+import { wantsWebSocket } from "../../http/http_app.ts";
 import { badRequest, notFound } from "../../http/http_error.ts";
 import { parseJson, readJson } from "../../http/request_body.ts";
 import { Operation } from "../calls/operation.ts";
@@ -26,6 +27,8 @@ export async function answerCall(
   const { headers, signal } = request;
   // Hono answers HEAD with the handler of GET, and would drop the stream without closing it.
   if (target === undefined || request.method === "HEAD") throw notFound();
+  // A server may hand over such a request without its body.
+  if (wantsWebSocket(request)) throw badRequest('only "/connect" accepts a WebSocket');
   const operation: Operation<string> = new Operation(service, {
     caller,
     target,

@@ -1,0 +1,68 @@
+/**
+ * Decodes what clients send. They may send fewer kinds of values than nodes, which are trusted.
+ *
+ * A regular expression, an error or a descriptor of a few hundred bytes can take minutes to build,
+ * and iterators, matches and messages hide their content from `checkShape`.
+ *
+ * @module
+ */
+
+import { badRequest } from "../../http/http_error.ts";
+import { DEFAULT_LIMITS } from "../../limits.ts";
+import { Ext } from "../../wire/codec_hooks.ts";
+import { Decoder } from "../../wire/decoder.ts";
+
+/** Makes the stream for an id in the arguments; `form` is `"web"` for a `ReadableStream`. */
+export type AttachUpload = (id: number, form?: string) => unknown;
+
+/** Entries of one map or set. Keys with the same hash take quadratic time to insert. */
+const MAX_ENTRIES = 4_096;
+
+const ACCEPTED: ReadonlySet<number> = new Set([
+  Ext.undefined,
+  Ext.back,
+  Ext.bigint,
+  Ext.date,
+  Ext.map,
+  Ext.set,
+  Ext.buffer,
+  Ext.stream,
+  Ext.formedStream,
+]);
+
+let attach: AttachUpload = refuse;
+/** What the maps and sets of the current value cost at worst. */
+let comparisons = 0;
+
+const decoder = new Decoder(DEFAULT_LIMITS, {
+  detach: refuse,
+  attachRef: refuse,
+  attachStream: (id, form) => attach(id, form),
+  checkExtension(type) {
+    if (!ACCEPTED.has(type)) refuse();
+  },
+  checkEntries(count) {
+    if ((comparisons += count ** 2) <= MAX_ENTRIES ** 2) return;
+    throw badRequest("its maps and sets are too large, send lists instead");
+  },
+});
+
+/**
+ * Decodes a value of a client; no bytes are `undefined`.
+ *
+ * @throws {HttpError} 400: a client may not send it.
+ * @throws {PulsingRuntimeError} Kind `"not-decodable"`.
+ */
+export function decode(bytes: Uint8Array, attachUpload: AttachUpload = refuse): unknown {
+  attach = attachUpload;
+  comparisons = 0;
+  try {
+    return bytes.length === 0 ? undefined : decoder.decode(bytes, 0, bytes.length);
+  } finally {
+    attach = refuse;
+  }
+}
+
+function refuse(): never {
+  throw badRequest("expected only JSON values, undefined, bigints, dates, maps, sets and buffers");
+}
