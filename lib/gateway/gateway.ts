@@ -119,5 +119,5 @@ function addRoutes(app: HttpApp, servedOf: (system: ActorSystem) => Served): voi
 }
 
 function identify(service: Service, { req, env }: Context): Promise<Caller> {
-  return service.identify(req.raw, remoteAddressOf(req.raw, env));
+  return service.identify(req.raw, () => remoteAddressOf(req.raw, env));
 }

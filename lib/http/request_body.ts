@@ -62,8 +62,14 @@ export async function readBytes(
   clock: Clock,
 ): Promise<Uint8Array> {
   const { maxBodyBytes, bodyTimeoutMs } = limits;
-  if (Number(request.headers.get("content-length")) > maxBodyBytes) {
-    throw overLimit(413, "maxBodyBytes", maxBodyBytes);
+  const { headers } = request;
+  const length = Number(headers.get("content-length"));
+  if (length > maxBodyBytes) throw overLimit(413, "maxBodyBytes", maxBodyBytes);
+  // The server ends such a body at its length, and reads it faster without a stream.
+  if (length > 0 && !headers.has("transfer-encoding") && !headers.has("content-encoding")) {
+    const whole = await inTime(request.arrayBuffer(), bodyTimeoutMs, clock);
+    if (whole.byteLength > maxBodyBytes) throw overLimit(413, "maxBodyBytes", maxBodyBytes);
+    return new Uint8Array(whole);
   }
   const reader = request.body?.getReader();
   if (reader === undefined) return new Uint8Array();

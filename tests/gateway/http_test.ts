@@ -64,6 +64,13 @@ for (const server of SERVERS) {
     await eventually(() => site.counts.aborted === 3);
   });
 
+  test(`gateway in ${server}: a client that leaves as its call begins aborts it`, async () => {
+    const allow = () => (client.socket.destroy(), true);
+    await using site = await startSite({ allow }, server);
+    await using client: RawHttp = new RawHttp(site.addr, call("wait", "[]"));
+    await eventually(() => site.counts.aborted === 1);
+  });
+
   test(`gateway in ${server}: uploads are streams, and a bad one does not restart the actor`, async () => {
     const limits = { maxBodyBytes: 100, maxUploadBytes: 500_000 };
     await using site = await startSite({ actors: { other: ["sum"] }, limits }, server);

@@ -74,12 +74,12 @@ export class Service {
   }
 
   /** @throws {HttpError} 401. */
-  async identify(request: Request, remoteAddress: string): Promise<Caller> {
+  async identify(request: Request, remoteAddress: () => string): Promise<Caller> {
     const { user, userJson } = await this.#app.identify(request);
     const { id, sub } = typeof user === "object" ? Object(user) : NO_FIELDS;
     const userKey = JSON.stringify(id ?? sub ?? undefined) ?? userJson;
     const clientKey = this.settings.clientKey?.(request, user) ?? userKey ??
-      originOf(remoteAddress);
+      originOf(remoteAddress());
     return { request, user, userJson, userKey, clientKey };
   }
 

@@ -123,7 +123,7 @@ export class ClientConnection implements SocketEvents, Work {
 
   async #identify(hello: unknown): Promise<void> {
     const request = requestOf(this.#opening, hello);
-    const caller = await this.#service.identify(request, this.#opening.remoteAddress);
+    const caller = await this.#service.identify(request, () => this.#opening.remoteAddress);
     if (this.#isClosed) return;
     if (this.#caller === undefined) this.#welcome(caller);
     else if (this.#caller.userKey !== caller.userKey) {

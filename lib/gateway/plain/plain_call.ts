@@ -15,6 +15,9 @@ import { toJson } from "./json.ts";
 import { EVENTS, LINES, streamResponse } from "./stream_response.ts";
 import { uploadOf } from "./upload_body.ts";
 
+/** A faster call never reads `request.signal`, which costs `Deno.serve` almost as much as a request. */
+const WATCH_AFTER_MS = 5;
+
 const JSON_RESPONSE = { headers: { "content-type": "application/json" } };
 
 /** @throws {HttpError} The call was refused, or has failed before its stream was open. */
@@ -24,7 +27,7 @@ export async function answerCall(
   target: Target | undefined,
 ): Promise<Response> {
   const { request } = caller;
-  const { headers, signal } = request;
+  const { headers } = request;
   // Hono answers HEAD with the handler of GET, and would drop the stream without closing it.
   if (target === undefined || request.method === "HEAD") throw notFound();
   // A server may hand over such a request without its body.
@@ -39,13 +42,18 @@ export async function answerCall(
     readArgs: () => readArgs(request, target, service, (reason) => operation.abort(reason)),
   });
   const onLeft = () => operation.detach();
-  signal.throwIfAborted();
-  signal.addEventListener("abort", onLeft);
-  const outcome = await operation.run();
-  if ("value" in outcome) return new Response(outcome.value, JSON_RESPONSE);
-  const format = headers.get("accept")?.includes(LINES.contentType) ? LINES : EVENTS;
   const { resources: { clock }, settings: { limits: { heartbeatMs } } } = service;
+  const timer = clock.setTimer(() => watch(request, onLeft), WATCH_AFTER_MS);
+  const outcome = await operation.run().finally(() => timer.cancel());
+  if ("value" in outcome) return new Response(outcome.value, JSON_RESPONSE);
+  watch(request, onLeft);
+  const format = headers.get("accept")?.includes(LINES.contentType) ? LINES : EVENTS;
   return streamResponse(outcome, { format, clock, heartbeatMs, onLeft });
+}
+
+function watch({ signal }: Request, onLeft: () => void): void {
+  if (signal.aborted) onLeft();
+  else signal.addEventListener("abort", onLeft);
 }
 
 function timeoutOf(header: string | null): number | undefined {
