@@ -12,7 +12,12 @@ import { head, RawHttp } from "../raw_http.ts";
 import { RawConnection } from "./raw_connection.ts";
 import { brief, by, byToken, startSite } from "./site.ts";
 
-const UPGRADE = ["connection: upgrade", "upgrade: websocket"];
+const UPGRADE = [
+  "connection: upgrade",
+  "upgrade: websocket",
+  "sec-websocket-version: 13",
+  `sec-websocket-key: ${"A".repeat(22)}==`,
+];
 
 test("gateway: values that are costly to decode are refused, also before the user is known", async () => {
   await using site = await startSite();
@@ -132,14 +137,9 @@ test("port: an endless response to a request for a WebSocket is cancelled", asyn
 
 test("port: a web page cannot connect as a node", async () => {
   await using system = await pul.actorSystem({ addr: "127.0.0.1:0" });
-  const headers = [
-    ...UPGRADE,
-    "sec-websocket-version: 13",
-    `sec-websocket-key: ${"A".repeat(22)}==`,
-  ];
   await using page = new RawHttp(
     system.addr,
-    head("GET /pulsing", ...headers, "origin: https://other.example"),
+    head("GET /pulsing", ...UPGRADE, "origin: https://other.example"),
   );
   await page.sees(/ \d{3} /);
   assert.match(page.text, / 403 /);
@@ -151,4 +151,14 @@ test("gateway: a page without TLS is foreign to the same host with TLS", async (
     brief(site.app.request(`${own}/actors/desk/echo`, { method: "POST", headers: { origin } }));
   assert.equal(await from("http://localhost", "https://localhost"), "403 forbidden");
   assert.equal(await from("https://localhost", "http://localhost"), "200 null");
+});
+
+test("port: a burst of pings does not queue a pong for each", async () => {
+  await using site = await startSite();
+  await using client = new RawHttp(site.addr, head("GET /connect", ...UPGRADE));
+  await client.sees(/ 101 /);
+  const ping = (text: string) => [0x89, 0x81, 0, 0, 0, 0, text.charCodeAt(0)];
+  client.socket.write(Uint8Array.from([..."#".repeat(1_000), "!"].flatMap(ping)));
+  await client.sees(/!/);
+  assert.ok(client.text.split("#").length < 100);
 });

@@ -20,10 +20,11 @@ export const MAX_PAYLOAD_BYTES = 2_097_152;
 export interface WebSocketLike {
   readonly bufferedAmount: number;
   on(event: "open" | "close", listener: () => void): void;
-  on(event: "message", listener: (data: Uint8Array) => void): void;
+  on(event: "message" | "ping", listener: (data: Uint8Array) => void): void;
   on(event: "error", listener: (error: Error) => void): void;
   off(event: "message", listener: (data: Uint8Array) => void): void;
   send(data: Uint8Array, onSent: (error?: Error) => void): void;
+  pong(data: Uint8Array, mask: false, onSent: () => void): void;
   pause(): void;
   resume(): void;
   close(code?: number): void;
@@ -56,7 +57,7 @@ export interface UpgradeServer {
 export interface WsLibrary {
   readonly WebSocket: new (url: string, options: ClientOptions) => WebSocketLike;
   readonly WebSocketServer: new (
-    options: SocketOptions & { readonly noServer: true },
+    options: SocketOptions & { readonly noServer: true; readonly autoPong?: boolean },
   ) => UpgradeServer;
 }
 
@@ -72,9 +73,33 @@ export async function loadWs(): Promise<WsLibrary> {
 /** Makes a server for upgrade requests. */
 export async function makeUpgradeServer(): Promise<UpgradeServer> {
   const { WebSocketServer } = await loadWs();
-  return new WebSocketServer({
+  const server = new WebSocketServer({
     noServer: true,
+    autoPong: false,
     perMessageDeflate: false,
     maxPayload: MAX_PAYLOAD_BYTES,
+  });
+  return {
+    handleUpgrade: (request, socket, head, done) =>
+      server.handleUpgrade(request, socket, head, (upgraded) => {
+        answerPings(upgraded);
+        done(upgraded);
+      }),
+  };
+}
+
+/** Writes one pong at a time, for the latest ping. `ws` would queue all for a peer that never reads. */
+function answerPings(socket: WebSocketLike): void {
+  let latest: Uint8Array | undefined;
+  let isWriting = false;
+  const answer = () => {
+    const data = latest;
+    latest = undefined;
+    isWriting = data !== undefined;
+    if (data !== undefined) socket.pong(data, false, answer);
+  };
+  socket.on("ping", (data) => {
+    latest = data;
+    if (!isWriting) answer();
   });
 }
