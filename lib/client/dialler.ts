@@ -4,7 +4,7 @@
  * @module
  */
 
-import { isPulsingError } from "../errors.ts";
+import { asError, isPulsingError } from "../errors.ts";
 import { type Clock, sleep } from "../world/clock.ts";
 import { type Random, randomFraction } from "../world/random.ts";
 import { fetchChannel, type OpenChannel, webSocketChannel } from "./channel.ts";
@@ -61,7 +61,7 @@ export class Dialler {
     }
     throw retryableError(
       "node-unreachable",
-      `Cannot connect to ${this.#urls.join(", ")}: no gateway is available`,
+      `Cannot connect to ${this.#urls.join(", ")}: no gateway is available (${reasonOf(cause)})`,
       cause,
     );
   }
@@ -115,6 +115,12 @@ export class Dialler {
     }
     throw failure;
   }
+}
+
+/** The cause of a lost connection tells a wrong path from a server that is down. */
+function reasonOf(thrown: unknown): string {
+  const error = asError(thrown);
+  return (error.cause instanceof Error ? error.cause : error).message;
 }
 
 /** Whether every gateway would give this answer. */

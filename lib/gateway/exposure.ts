@@ -98,6 +98,11 @@ function shortName(name: string): string {
 }
 
 function entriesOf(kind: TargetKind, exposed: Exposed, resumable: Resumable): Entry[] {
+  if (typeof exposed !== "object" || exposed === null || Array.isArray(exposed)) {
+    throw new TypeError(
+      `Cannot set option "${kind}s": expected an object with a list for each name`,
+    );
+  }
   return Object.entries(exposed).map(([key, methods]): Entry => {
     if (kind === "actor") checkActorName(key);
     const segments = (kind === "actor" ? shortName(key) : key).split("/");

@@ -93,17 +93,18 @@ function addRoutes(app: HttpApp, servedOf: (system: ActorSystem) => Served): voi
       const { service } = servedOf(system);
       const caller = await identify(service, context);
       keepOpen(caller.request, context.env);
-      return await answerCall(
-        service,
-        caller,
-        find(service.settings.exposure, context.req.param("path") ?? ""),
-      );
+      const path = context.req.param("path") ?? "";
+      const target = find(service.settings.exposure, path);
+      // Hono answers HEAD with the handler of GET, and would drop the stream without closing it.
+      if (target === undefined || caller.request.method === "HEAD") throw notFound(path);
+      return await answerCall(service, caller, target);
     });
   }
   app.route("DELETE", "/streams/:id", async (context, system) => {
     const { service } = servedOf(system);
     const { userKey } = await identify(service, context);
-    if (!service.store.cancel(context.req.param("id") ?? "", userKey)) throw notFound();
+    const id = context.req.param("id") ?? "";
+    if (!service.store.cancel(id, userKey)) throw notFound(id, "the user has no such stream");
     return new Response(null, { status: 204 });
   });
   app.route(

@@ -70,6 +70,7 @@ export class HttpApp {
   readonly #allowsOrigin: (origin: string) => boolean;
   readonly #reported = new WeakSet<HttpError>();
   readonly #paths = new Set<string>();
+  readonly #routes: string[] = [];
 
   /**
    * @param formatError Makes the JSON body of an error answer.
@@ -80,12 +81,16 @@ export class HttpApp {
     this.#options = options;
     this.#formatError = formatError;
     this.#allowsOrigin = originTest(options.cors);
-    this.hono.notFound(() => this.#errorResponse(notFound()));
+    this.hono.notFound(({ req }) => {
+      const routes = `the routes are ${this.#routes.join(", ")}`;
+      return this.#errorResponse(notFound(`${req.method} ${req.path}`, routes));
+    });
   }
 
   /** Adds a route. Its handler has to call {@link HttpApp.identify}. */
   route(method: "GET" | "POST" | "DELETE", path: string, handler: RouteHandler): void {
     this.#addCors(path);
+    this.#routes.push(`${method} ${path.replace(/:.*/, "*")}`);
     this.hono.on(method, path, async (context) => {
       let system: ActorSystem | undefined;
       try {
@@ -93,7 +98,7 @@ export class HttpApp {
         this.#checkOrigin(context.req.raw);
         return await handler(context, system);
       } catch (error) {
-        return this.#errorResponse(this.report(error, system));
+        return this.#errorResponse(this.report(error, system, { path: context.req.path }));
       }
     });
   }
@@ -114,13 +119,14 @@ export class HttpApp {
   }
 
   /** Returns what the client is told about an error, and logs a failure that it is not told. */
-  report(thrown: unknown, system: ActorSystem | undefined): HttpError {
+  report(thrown: unknown, system: ActorSystem | undefined, fields?: object): HttpError {
     if (thrown instanceof HttpError && this.#reported.has(thrown)) return thrown;
     const error = toHttpError(thrown);
     this.#reported.add(error);
     const hasClientLeft = thrown instanceof DOMException && thrown.name === "AbortError";
     if (error.status === 500 && error.cause !== undefined && !hasClientLeft && system) {
-      resourcesOf(system).logger.warn("the request of a client failed", { error: error.cause });
+      const { logger } = resourcesOf(system);
+      logger.warn("the request of a client failed", { ...fields, error: error.cause });
     }
     return this.#options.exposeErrors ? withCauseShown(error) : error;
   }

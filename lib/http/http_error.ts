@@ -68,9 +68,13 @@ export function badRequest(why: string, details?: unknown): HttpError {
   return new HttpError(400, "invalid-message", `Cannot accept the request: ${why}`, { details });
 }
 
-/** 404: the same answer for what does not exist and for what is not exposed. */
-export function notFound(): HttpError {
-  return new HttpError(404, "actor-not-found", "Cannot serve the request: not found");
+/**
+ * 404: the same answer for what does not exist and for what is not exposed.
+ *
+ * @param what Only what the client itself has named.
+ */
+export function notFound(what: string, why = "it does not exist or is not exposed"): HttpError {
+  return new HttpError(404, "actor-not-found", `Cannot find "${what.slice(0, 256)}": ${why}`);
 }
 
 /** 413 or 429: a limit is reached. */

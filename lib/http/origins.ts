@@ -27,6 +27,9 @@ export interface CorsOptions {
  * @throws {TypeError} The options are malformed.
  */
 export function originTest(cors: CorsOptions = { origin: [] }): (origin: string) => boolean {
+  if (cors?.origin === undefined) {
+    throw new TypeError('Cannot set option "cors": expected { origin: "https://example.com" }');
+  }
   checkNames('"cors"', cors, new Set(["origin", "credentials"]));
   const { origin, credentials } = cors;
   if (typeof origin === "function") return (candidate) => origin(candidate) === true;

@@ -97,19 +97,29 @@ class OpenaiApp<User> {
   async #chat(visit: Visit): Promise<Response> {
     const request = chatRequestOf(await this.#bodyOf(visit));
     const routed = new RoutedRequest(await this.#catalog.find(request.model, visit), visit);
-    const chat = await beginChat(routed, request, resourcesOf(visit.system));
-    return request.stream
-      ? streamedResponse(chat, (error) => this.http.report(error, visit.system))
-      : await wholeResponse(chat, this.#limits.maxAnswerChars);
+    const report = (error: unknown) =>
+      this.http.report(error, visit.system, { model: request.model });
+    try {
+      const chat = await beginChat(routed, request, resourcesOf(visit.system));
+      return request.stream
+        ? streamedResponse(chat, report)
+        : await wholeResponse(chat, this.#limits.maxAnswerChars);
+    } catch (error) {
+      throw report(error);
+    }
   }
 
   async #embed(visit: Visit): Promise<Response> {
     const request = embeddingRequestOf(await this.#bodyOf(visit));
     const routed = new RoutedRequest(await this.#catalog.find(request.options.model, visit), visit);
     const args = [request.texts, request.options];
-    const answer = await routed.start({ method: "embed", args, begin: (call) => call.next() });
-    routed.end();
-    return Response.json(embeddingList(answer.value, request));
+    try {
+      const answer = await routed.start({ method: "embed", args, begin: (call) => call.next() });
+      routed.end();
+      return Response.json(embeddingList(answer.value, request));
+    } catch (error) {
+      throw this.http.report(error, visit.system, { model: request.options.model });
+    }
   }
 
   #bodyOf({ request, system }: Visit): Promise<unknown> {

@@ -24,6 +24,11 @@ const CHECKS = Object.entries({
 export function deltaOf(item: unknown): ChatDelta {
   if (isText(item)) return { content: item };
   if (!isFields(item)) throw invalidAnswer("it yielded neither a string nor a delta");
+  // Unknown fields are passed on, so these mistakes would give an empty answer.
+  if ("choices" in item) throw invalidAnswer("it yielded a whole chunk instead of its delta");
+  if ("text" in item && !("content" in item)) {
+    throw invalidAnswer('it yielded "text" instead of "content"');
+  }
   for (const [name, fits] of CHECKS) {
     if (isAbsent(item[name]) || fits(item[name])) continue;
     throw invalidAnswer(`"${name}" of a delta is malformed`);

@@ -14,7 +14,7 @@ import { RawConnection } from "./raw_connection.ts";
 import { brief, by, byToken, startSite } from "./site.ts";
 
 test("gateway: of all actors, methods, attributes and hooks only the named methods exist", async () => {
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ logger: silentLogger });
   const desks = await Promise.all(
     ["desk", "other", "rooms/a", "rooms/a/b"].map((name) => Desk.spawn({ system, name })),
   );
@@ -92,6 +92,8 @@ test("gateway: wrong options fail at once", () => {
     [{ queues: { a: ["read"] } }, /expected write/],
     [{ actors: { a: ["b"] }, resumable: { a: ["c"] } }, /resumable/],
     [{ topics: { a: { read: z.string() } } }, /only "write"/],
+    [{ actors: ["a"] }, /option "actors"/],
+    [{ cors: true }, /option "cors"/],
     [{ allow: true }, /expected a function/],
     [{ limits: { maxCalls: 0 } }, /positive/],
     [{ cors: { origin: "*", credentials: true } }, /list the origins/],

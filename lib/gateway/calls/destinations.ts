@@ -13,7 +13,7 @@ import type { QueueWriter } from "../../queues.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
 import { resourcesOf } from "../../system/services/system_resources.ts";
 import type { TopicWriter } from "../../topics.ts";
-import type { Target } from "../exposure.ts";
+import type { Rule, Target } from "../exposure.ts";
 import type { GatewaySettings } from "../gateway_options.ts";
 
 /** References and writers of each kind that are kept. Clients choose the names that match a `*`. */
@@ -26,6 +26,7 @@ export class Destinations {
   readonly #actors = new Map<string, ActorRef>();
   readonly #topics = new Map<string, Promise<TopicWriter>>();
   readonly #queues = new Map<string, Promise<QueueWriter<object>>>();
+  readonly #missing = new Set<Rule>();
 
   constructor(system: ActorSystem, settings: GatewaySettings) {
     this.#system = system;
@@ -44,10 +45,16 @@ export class Destinations {
       return method === "read" ? this.#read(name, call) : this.#publish(name, args[0], call);
     }
     return call.ask(this.#actor(name), method, args, { timeoutMs }).catch((error) => {
-      throw isPulsingError(error, "method-not-found") && error.method === method
-        ? notFound()
-        : error;
+      if (!isPulsingError(error, "method-not-found") || error.method !== method) throw error;
+      this.#logMissing(target);
+      throw notFound(`${name}/${method}`);
     });
+  }
+
+  #logMissing({ name: actor, method, rule }: Target): void {
+    if (this.#missing.has(rule)) return;
+    this.#missing.add(rule);
+    resourcesOf(this.#system).logger.warn("an exposed method does not exist", { actor, method });
   }
 
   #actor(name: string): ActorRef {
@@ -58,7 +65,7 @@ export class Destinations {
       keep(this.#actors, name, actor);
       return actor;
     } catch (error) {
-      throw error instanceof TypeError ? notFound() : notHandled(error); // too long for a name
+      throw error instanceof TypeError ? notFound(name) : notHandled(error); // too long for a name
     }
   }
 
@@ -76,7 +83,9 @@ export class Destinations {
       return await writer.put(records as object[], { signal }); // `put` checks each record
     } catch (error) {
       if (error instanceof TypeError) {
-        throw badRequest("each record must be an object with the bucket column");
+        // Only the error knows the column of a queue that existed before.
+        const [column = "column"] = /column "[^"]*"/.exec(error.message) ?? [];
+        throw badRequest(`each record must be an object with the bucket ${column}`);
       }
       // Of several records, those for other buckets may have been stored.
       throw isFull(error) && records.length === 1 ? notHandled(error) : error;

@@ -100,7 +100,7 @@ export class Operation<T extends Encoded> implements Work {
     if (this.#isOver) return this.#call.reason ?? reason;
     if (this.#check) this.#service.abandoned.add(this.#request.caller.clientKey, this.#check);
     this.#end();
-    this.#outcome.reject(this.#failure = this.#service.report(reason));
+    this.#outcome.reject(this.#failure = this.#service.report(reason, this.#request.target));
     this.#call.cancel(reason);
     return reason;
   }
@@ -112,7 +112,7 @@ export class Operation<T extends Encoded> implements Work {
     if (lastItemId !== undefined) return await this.#resume(lastItemId);
     const given = await request.readArgs();
     if (!Array.isArray(given) || given.length > MAX_ARGUMENTS) {
-      throw badRequest(`expected a list of at most ${MAX_ARGUMENTS} arguments`);
+      throw badRequest(`expected a list of at most ${MAX_ARGUMENTS} arguments, such as ["a", 1]`);
     }
     const args = await this.#checked(() => argumentsFor(target, given));
     await this.#checked(() => this.#authorize(args));

@@ -13,7 +13,7 @@ import {
   resourcesOf,
   type SystemResources,
 } from "../../system/services/system_resources.ts";
-import type { Rule } from "../exposure.ts";
+import type { Rule, Target } from "../exposure.ts";
 import type { GatewaySettings } from "../gateway_options.ts";
 import { AbandonedChecks } from "./abandoned_checks.ts";
 import { Destinations } from "./destinations.ts";
@@ -84,8 +84,9 @@ export class Service {
   }
 
   /** What the client is told about an error. */
-  report(error: unknown): HttpError {
-    return this.#app.report(error, this.#system);
+  report(error: unknown, target?: Target): HttpError {
+    const fields = target && { [target.kind]: target.name, method: target.method };
+    return this.#app.report(error, this.#system, fields);
   }
 
   /** @throws {HttpError} 503: the system is shutting down. */

@@ -86,7 +86,10 @@ export class ConnectionCalls {
     const { exposure, limits: { maxCalls, maxStreams } } = this.#service.settings;
     if (kind === "resolve" && exposure.hasActor(name)) return this.#host.send(Frame.reply, id);
     const target = kind === "resolve" ? undefined : exposure.find(kind, name, method);
-    if (target === undefined) return this.#host.send(Frame.failure, id, encodeFailure(notFound()));
+    if (target === undefined) {
+      const missing = notFound(kind === "actor" ? `${name}/${method}` : name);
+      return this.#host.send(Frame.failure, id, encodeFailure(missing));
+    }
     // A stream that has ended or was taken over holds no quota, but stays here until it gets credit.
     // `maxCalls` counts twice, since the first calls of a method open streams above `maxStreams`.
     if (this.#calls.size >= 2 * maxCalls + maxStreams) {

@@ -44,7 +44,7 @@ export class Connections {
     const id = request.headers.get(CONNECTION_HEADER);
     if (id === null) return this.#openResponse(request, env);
     const connection = this.#byId.get(id);
-    if (connection === undefined) throw notFound();
+    if (connection === undefined) throw notFound(id, "no such connection is open");
     const { settings: { limits: { bodyTimeoutMs } }, resources: { clock } } = this.#service;
     connection.onBytes(
       await readBytes(request, { maxBodyBytes: MAX_MESSAGE_BYTES, bodyTimeoutMs }, clock),

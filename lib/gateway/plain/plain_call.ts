@@ -5,7 +5,7 @@
  */
 
 import { wantsWebSocket } from "../../http/http_app.ts";
-import { badRequest, notFound } from "../../http/http_error.ts";
+import { badRequest } from "../../http/http_error.ts";
 import { parseJson, readJson } from "../../http/request_body.ts";
 import { Operation } from "../calls/operation.ts";
 import type { Caller, Service } from "../calls/service.ts";
@@ -24,12 +24,10 @@ const JSON_RESPONSE = { headers: { "content-type": "application/json" } };
 export async function answerCall(
   service: Service,
   caller: Caller,
-  target: Target | undefined,
+  target: Target,
 ): Promise<Response> {
   const { request } = caller;
   const { headers } = request;
-  // Hono answers HEAD with the handler of GET, and would drop the stream without closing it.
-  if (target === undefined || request.method === "HEAD") throw notFound();
   // A server may hand over such a request without its body.
   if (wantsWebSocket(request)) throw badRequest('only "/connect" accepts a WebSocket');
   const operation: Operation<string> = new Operation(service, {
@@ -74,12 +72,22 @@ async function readArgs(
     const others = checkShape(parseJson(new URL(request.url).searchParams.get("args") ?? "[]"));
     return Array.isArray(others) ? [...others, uploadOf(request, form, service, abort)] : others;
   }
+  if (kind === "actor" && looksLikeUpload(request)) {
+    throw badRequest(
+      `an upload and "?args" need the type application/octet-stream or ${LINES.contentType}`,
+    );
+  }
   const value = checkShape(
     await readJson(request, service.settings.limits, service.resources.clock),
   );
   if (kind === "actor") return value === undefined ? [] : value;
   if (value === undefined) throw badRequest("it has no body");
   return [value];
+}
+
+function looksLikeUpload({ url, headers }: Request): boolean {
+  return /[?&]args=/.test(url) ||
+    /^(?:multipart|image|audio|video)\//.test(headers.get("content-type") ?? "");
 }
 
 function uploadForm(contentType: string | null): "bytes" | "lines" | undefined {

@@ -53,3 +53,9 @@ test("Completion refuses malformed items", () => {
     assert.throws(() => answerOf(item), { status: 500 }, JSON.stringify(item));
   }
 });
+
+test("completion: a whole chunk or a misnamed text is an error, not an empty answer", () => {
+  const completion = new Completion(() => "id");
+  assert.throws(() => completion.add({ choices: [{ delta: { content: "a" } }] }), /whole chunk/);
+  assert.throws(() => completion.add({ text: "a" }), /instead of "content"/);
+});
