@@ -4,6 +4,8 @@
  * @module
  */
 
+import { Buffer } from "node:buffer";
+import { uint32At } from "../lib/wire/integers.ts";
 import * as pul from "../mod.ts";
 import { inFlight, type Row } from "./harness.ts";
 import type { EchoLink } from "./raw_tcp.ts";
@@ -59,10 +61,10 @@ export async function joinEcho(
 
 /** Sends a number to the plain echo server, in a message as long as that of a small call. */
 export async function askRaw(link: EchoLink, value: number): Promise<number> {
-  const body = new Uint8Array(SMALL_BYTES);
-  new DataView(body.buffer).setUint32(0, value);
+  const body = Buffer.allocUnsafe(SMALL_BYTES); // pooled: an ArrayBuffer costs more than a call
+  body.writeUInt32BE(value);
   const answer = await link.ask(body);
-  return new DataView(answer.buffer, answer.byteOffset).getUint32(0);
+  return uint32At(answer, 0);
 }
 
 /** Makes the row that has 256 calls pending at any time. */

@@ -83,8 +83,8 @@ function frameWriter(socket: Socket, writing: Writing): TakeFrame {
 /** Joins header and body of small messages, for a single write. Large bodies are not copied. */
 function framed(body: Uint8Array): readonly Uint8Array[] {
   const isSmall = body.length < COPY_BELOW;
-  const bytes = new Uint8Array(HEADER_BYTES + (isSmall ? body.length : 0));
-  new DataView(bytes.buffer).setUint32(0, body.length);
+  const bytes = Buffer.allocUnsafe(HEADER_BYTES + (isSmall ? body.length : 0));
+  bytes.writeUInt32BE(body.length);
   if (!isSmall) return [bytes, body];
   bytes.set(body, HEADER_BYTES);
   return [bytes];
@@ -104,7 +104,7 @@ function readFrames(socket: Socket, onFrame: TakeFrame): void {
       if (headerFilled < HEADER_BYTES) {
         header[headerFilled++] = chunk[at++] ?? 0;
         if (headerFilled < HEADER_BYTES) continue;
-        body = new Uint8Array(headerView.getUint32(0));
+        body = Buffer.allocUnsafe(headerView.getUint32(0));
         bodyFilled = 0;
       }
       const part = chunk.subarray(at, at + body.length - bodyFilled);
