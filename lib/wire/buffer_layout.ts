@@ -4,6 +4,8 @@
  * @module
  */
 
+import { shownValue } from "./shown_value.ts";
+
 /** The type of an element, with its name in numpy and torch. */
 export type DType =
   | "bool"
@@ -76,11 +78,13 @@ export function checkLayout({ dtype, shape, strides }: BufferLayout, bytes: numb
     if (shape === undefined && strides === undefined) return;
     throw new TypeError("Cannot describe buffers: a shape or strides need a dtype");
   }
-  const item = Object.hasOwn(ITEM_BYTES, dtype) ? ITEM_BYTES[dtype] : undefined;
-  if (item === undefined) {
+  if (typeof dtype !== "string" || !Object.hasOwn(ITEM_BYTES, dtype)) {
     const known = Object.keys(ITEM_BYTES).join(", ");
-    throw new TypeError(`Cannot describe buffers: dtype "${dtype}" is none of ${known}`);
+    throw new TypeError(
+      `Cannot describe buffers: dtype "${shownValue(dtype)}" is none of ${known}`,
+    );
   }
+  const item = ITEM_BYTES[dtype];
   if (shape === undefined) {
     if (strides !== undefined) {
       throw new TypeError("Cannot describe buffers: strides need a shape");
@@ -104,8 +108,8 @@ function checkIntegers(what: string, list: readonly number[], least: number): vo
     list.every((number) => Number.isSafeInteger(number) && number >= least);
   if (isGood) return;
   throw new TypeError(
-    `Cannot describe buffers: ${what} "${String(list)}" is no list of up to ${MAX_DIMENSIONS} ` +
-      `integers${least === 0 ? " from 0 on" : ""}`,
+    `Cannot describe buffers: ${what} "${shownValue(list)}" is no list of up to ` +
+      `${MAX_DIMENSIONS} integers${least === 0 ? " from 0 on" : ""}`,
   );
 }
 

@@ -337,8 +337,11 @@ export class Decoder {
 const NO_BUFFERS: readonly Uint8Array[] = Object.freeze([]);
 
 function toRegExp(source: unknown, flags: unknown): RegExp {
+  if (typeof source !== "string" || typeof flags !== "string") {
+    throw malformed("a regular expression is no text");
+  }
   try {
-    return new RegExp(String(source), String(flags));
+    return new RegExp(source, flags);
   } catch (cause) {
     throw malformed("a regular expression is invalid", cause);
   }

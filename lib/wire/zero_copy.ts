@@ -6,6 +6,7 @@
 
 import { checksumOf } from "../world/checksum.ts";
 import { type BufferLayout, checkLayout, type DType } from "./buffer_layout.ts";
+import { shownValue } from "./shown_value.ts";
 
 /**
  * How buffers are sent in messages to other nodes and to workers.
@@ -180,7 +181,7 @@ export function fieldsOf(descriptor: ZeroCopyDescriptor): readonly unknown[] {
 export function fromFields(fields: readonly unknown[]): ZeroCopyDescriptor {
   const [version, buffers, dtype, shape, strides, transport, checksum] = fields;
   if (version !== 1) {
-    throw new TypeError(`Cannot read descriptor: version "${String(version)}" is not known`);
+    throw new TypeError(`Cannot read descriptor: version "${shownValue(version)}" is not known`);
   }
   const options = { buffers, dtype, shape, strides, transport, checksum };
   const descriptor = new ZeroCopyDescriptor(options as ZeroCopyOptions); // checked there
@@ -188,7 +189,7 @@ export function fromFields(fields: readonly unknown[]): ZeroCopyDescriptor {
   const actual = checksumOf(descriptor.buffers.map(bytesOf));
   if (checksum === actual) return descriptor;
   throw new RangeError(
-    `Cannot verify buffers: their checksum is ${actual}, expected ${String(checksum)}`,
+    `Cannot verify buffers: their checksum is ${actual}, expected ${shownValue(checksum)}`,
   );
 }
 
@@ -199,12 +200,12 @@ function checkOptions({ buffers, transport, checksum }: ZeroCopyOptions): void {
     );
   }
   if (transport !== undefined && typeof transport !== "string") {
-    throw new TypeError(`Cannot describe buffers: transport "${String(transport)}" is no text`);
+    throw new TypeError(`Cannot describe buffers: transport "${shownValue(transport)}" is no text`);
   }
   if (checksum === undefined || checksum === true) return;
   if (Number.isInteger(checksum) && checksum >= 0 && checksum < 2 ** 32) return;
   throw new TypeError(
-    `Cannot describe buffers: checksum "${String(checksum)}" is neither true nor a CRC-32`,
+    `Cannot describe buffers: checksum "${shownValue(checksum)}" is neither true nor a CRC-32`,
   );
 }
 

@@ -6,16 +6,17 @@ import { isPulsingError } from "../../lib/errors.ts";
 import { DEFAULT_LIMITS } from "../../lib/limits.ts";
 import { ByteWriter } from "../../lib/wire/byte_writer.ts";
 import { decodeValue, Encoder, encodeValue } from "../../lib/wire/codec.ts";
+import { Ext } from "../../lib/wire/codec_hooks.ts";
 import { ZeroCopyDescriptor } from "../../lib/wire/zero_copy.ts";
 import { test } from "../harness.ts";
 
 /** The bytes of a descriptor with fields of any kind. */
-function forged(fields: readonly unknown[]): Uint8Array {
+function forged(fields: readonly unknown[], type: number = Ext.zeroCopy): Uint8Array {
   const writer = new ByteWriter();
   new Encoder(DEFAULT_LIMITS).encode(fields, writer);
   const list = writer.take();
   const bytes = new Uint8Array(6 + list.length);
-  bytes.set([0xc9, 0, 0, 0, 0, 14]);
+  bytes.set([0xc9, 0, 0, 0, 0, type]);
   new DataView(bytes.buffer).setUint32(1, list.length);
   bytes.set(list, 6);
   return bytes;
@@ -29,6 +30,19 @@ test("a descriptor of forged bytes is read when all agrees, and later fields are
     const read = decodeValue(forged(fields));
     assert.ok(read instanceof ZeroCopyDescriptor);
     assert.deepEqual(read.buffers, BUFFERS);
+  }
+});
+
+test("lists that share their items are not expanded in place of a text or a number", () => {
+  let bomb: unknown[] = [];
+  for (let depth = 0; depth < 50; depth++) bomb = [bomb, bomb];
+  const descriptors = GOOD.map((_, at) => forged(GOOD.map((good, n) => n === at ? bomb : good)));
+  const patterns = [[bomb, ""], ["", bomb]].map((fields) => forged(fields, Ext.regexp));
+  for (const bytes of [...descriptors, ...patterns]) {
+    assert.throws(() => decodeValue(bytes), {
+      kind: "not-decodable",
+      message: /descriptor|regular/,
+    });
   }
 });
 
