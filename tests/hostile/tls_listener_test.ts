@@ -126,7 +126,7 @@ function speakTls(address: string, options: object) {
       said.isSecured = true;
       socket.write(Uint8Array.of(...MAGIC, ...rawFrame(FrameKind.hello, EMPTY)));
     });
-    socket.on("data", (bytes) => heard.push(...bytes));
+    socket.on("data", (bytes: Uint8Array) => heard.push(...bytes));
     socket.on("error", () => {});
     socket.on("close", () => resolve(said));
   });

@@ -48,9 +48,11 @@ export class ManualNodes implements AsyncDisposable {
 
   constructor(count: number, options: ManualNodesOptions = {}) {
     const { clock, network } = this;
+    // Probes begin at a random time, which must be the same in each run.
+    const random = pul.seededRandom(1);
     this.nodes = Array.from({ length: count }, () => {
       const transport = new FreezingTransport(pul.memory(network));
-      return new ManualNode({ ...options, clock, transport }, transport);
+      return new ManualNode({ ...options, clock, random, transport }, transport);
     });
   }
 

@@ -10,6 +10,7 @@ import type { ActorClass } from "../../lib/actor/classes/proxy.ts";
 import { definitionOf } from "../../lib/actor/classes/remote_class.ts";
 import type { ClassSpawnOptions } from "../../lib/actor/spawn_options.ts";
 import type { Clock } from "../../lib/world/clock.ts";
+import type { Random } from "../../lib/world/random.ts";
 import type { GossipOptions } from "../../lib/cluster/settings.ts";
 import type { Limits } from "../../lib/limits.ts";
 import {
@@ -30,6 +31,7 @@ import type { Listener, Transport } from "../../lib/transport.ts";
 /** What a bare node is made of. */
 export interface BareNodeOptions {
   readonly clock: Clock;
+  readonly random?: Random;
   readonly transport: Transport;
   readonly limits?: Partial<Limits>;
   readonly logger?: Logger;

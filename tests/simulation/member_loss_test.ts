@@ -120,7 +120,7 @@ test("a call to a node that was declared dead took as long as a dial, again and 
     for (let n = 0; n < 20; n++) {
       await cluster.advance(500);
       const calledAt = cluster.now();
-      const error = await cluster.run(far.ask("hello").catch((error: unknown) => error));
+      const error: unknown = await cluster.run(far.ask("hello").catch((error: unknown) => error));
       assert.ok(pul.isPulsingError(error, "node-unreachable") && error.retryable, String(error));
       assert.ok(cluster.now() - calledAt < 10, `${cluster.now() - calledAt} ms`);
     }
