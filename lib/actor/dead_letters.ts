@@ -53,6 +53,7 @@ export interface DeadLetter {
 export class DeadLetters implements AsyncIterable<DeadLetter> {
   readonly #capacity: number;
   readonly #readers = new Set<LetterReader>();
+  readonly #onLetter: ((letter: DeadLetter) => void) | undefined;
   #count = 0;
   #isClosed = false;
 
@@ -60,8 +61,10 @@ export class DeadLetters implements AsyncIterable<DeadLetter> {
    * Made by the system; see `system.deadLetters`.
    *
    * @param capacity Dead letters that are kept for each iteration.
+   * @param onLetter Sees every dead letter.
    */
-  constructor(capacity: number) {
+  constructor(capacity: number, onLetter?: (letter: DeadLetter) => void) {
+    this.#onLetter = onLetter;
     this.#capacity = capacity;
   }
 
@@ -70,11 +73,12 @@ export class DeadLetters implements AsyncIterable<DeadLetter> {
     return this.#count;
   }
 
-  /** Adds a dead letter. The function is only called when there is an iteration to read it. */
+  /** Adds a dead letter. The function is only called when something reads it. */
   add(letter: () => DeadLetter): void {
     this.#count++;
-    if (this.#readers.size === 0) return;
+    if (this.#readers.size === 0 && this.#onLetter === undefined) return;
     const one = letter();
+    this.#onLetter?.(one);
     for (const reader of this.#readers) reader.add(one, this.#capacity);
   }
 

@@ -162,6 +162,11 @@ export class Link implements StreamLink, KeptLink {
     return this.#calls.size + this.#receiver.callCount + this.#streams.size;
   }
 
+  /** Bytes that were written since the link opened. */
+  get sentBytes(): number {
+    return this.#outbox.sentBytes;
+  }
+
   /** Whether messages wait until the peer has read earlier ones. */
   get hasUnsent(): boolean {
     return this.isCongested || this.#bulk.queuedBytes > 0 || this.#backlog.size > 0;

@@ -100,7 +100,8 @@ export class ActorSystem implements AsyncDisposable {
     this.#threads = threads;
     const { clock, random, logger, limits } = options;
     const nodeEvents = (signal: AbortSignal) => this.#resolver.nodeEvents(signal);
-    setResources(this, { clock, random, logger, limits, nodeEvents });
+    const observer = () => this.#node.observer;
+    setResources(this, { clock, random, logger, limits, nodeEvents, observer });
     const parts = this.#parts = new NodeParts({ options, network, threads, system: this });
     const { node, refs, cluster } = parts;
     this.nodeId = node.nodeId;

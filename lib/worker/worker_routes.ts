@@ -26,6 +26,7 @@ import { callerText } from "../link/calls/caller_address.ts";
 import type { RemoteActor, RemoteTargetNode } from "../link/calls/remote_target.ts";
 import { ThreadWatches } from "./thread_watches.ts";
 import { placedPrefix, type WorkerId, workerIdIn } from "./worker_id.ts";
+import type { CallObserver } from "../actor/call_observer.ts";
 
 /** What the routes need from the worker's system. */
 export interface WorkerRoutesHost {
@@ -38,6 +39,7 @@ export interface WorkerRoutesHost {
   /** Adds the default timeout of the system to a call; absent without one. */
   readonly withTimeout: WithTimeout | undefined;
   interceptors(): Interceptors | undefined;
+  observer?(): CallObserver | undefined;
   copy(message: unknown): unknown;
   /** The link to the node. */
   parent(): Link;
@@ -85,6 +87,10 @@ export class WorkerRoutes implements RemoteTargetNode {
 
   get interceptors(): Interceptors | undefined {
     return this.#host.interceptors();
+  }
+
+  get observer(): CallObserver | undefined {
+    return this.#host.observer?.();
   }
 
   /** The links to other workers. */

@@ -26,20 +26,21 @@ const FORM = /^[0-9a-f]{2}-([0-9a-f]{32})-([0-9a-f]{16})-([0-9a-f]{2})(-|$)/;
 export class CallChain {
   /** The user for whom the chain runs, as JSON. Only a chain that a client began has one. */
   readonly userJson: string | undefined;
+  /** The span that the chain continues; `undefined` if it begins here. */
+  readonly origin: TracePoint | undefined;
   #trace: TracePoint["trace"] | undefined;
-  readonly #flags: number;
 
   /** @param origin The chain on the node where it began; absent when it begins here. */
-  constructor(origin?: Pick<TracePoint, "trace" | "flags">, userJson?: string) {
+  constructor(origin?: TracePoint, userJson?: string) {
     this.userJson = userJson;
     this.#trace = origin?.trace;
-    this.#flags = origin?.flags ?? SAMPLED;
+    this.origin = origin;
   }
 
   /** Draws the position for a new message. */
   point(random: Random): TracePoint {
     const trace = this.#trace ??= [random.next(), random.next(), random.next(), nonZero(random)];
-    return { trace, span: [random.next(), nonZero(random)], flags: this.#flags };
+    return { trace, span: [random.next(), nonZero(random)], flags: this.origin?.flags ?? SAMPLED };
   }
 }
 

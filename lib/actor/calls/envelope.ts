@@ -10,6 +10,7 @@ import type { ActorCell } from "../cell/actor_cell.ts";
 import type { WaitingActor } from "./ask_cycle.ts";
 import { CallChain, type TracePoint } from "./call_chain.ts";
 import { ReplyStream } from "../reply_stream.ts";
+import type { ObservedCall } from "../call_observer.ts";
 
 interface RareState {
   isAbandoned: boolean;
@@ -24,6 +25,7 @@ interface RareState {
   onCancel: Set<(reason: unknown) => void> | undefined;
   point: TracePoint | undefined;
   headers: CallHeaders | undefined;
+  observed: ObservedCall | undefined;
 }
 
 let lastSerial = 0;
@@ -68,6 +70,7 @@ export class Envelope {
 
   /** Marks the message as finished and releases the message that led to it. */
   done(): void {
+    this.#rare?.observed?.end();
     this.isDone = true;
     this.from = undefined;
   }
@@ -106,13 +109,28 @@ export class Envelope {
     return this.#state.point ??= this.chain.point(random);
   }
 
+  /** Sets the position of the message, and so the trace of the calls that its handler makes. */
+  setTracePoint(point: TracePoint): void {
+    this.#chain = new CallChain(point, this.userJson);
+    this.#state.point = point;
+  }
+
+  /** Set while the node measures or traces its calls. */
+  get observed(): ObservedCall | undefined {
+    return this.#rare?.observed;
+  }
+
+  set observed(call: ObservedCall | undefined) {
+    this.#state.observed = call;
+  }
+
   /** The headers that the sender gave. */
   get headers(): CallHeaders | undefined {
     return this.#rare?.headers;
   }
 
   set headers(headers: CallHeaders | undefined) {
-    if (headers !== undefined) this.#state.headers = headers;
+    if (headers !== undefined || this.#rare !== undefined) this.#state.headers = headers;
   }
 
   /** Whether the caller may give up. Calls made by the handler are then cancelled, too. */
@@ -254,6 +272,7 @@ export class Envelope {
       onCancel: undefined,
       point: undefined,
       headers: undefined,
+      observed: undefined,
     };
   }
 

@@ -13,10 +13,12 @@ import { changedOptions, type InterceptedCall, outgoingCall } from "./intercepte
 import type { Interceptors } from "./interceptors.ts";
 import { iteratorOf, IteratorSource, ReplyStream } from "../reply_stream.ts";
 import { tellPromise } from "./tell_promise.ts";
+import type { CallObserver } from "../call_observer.ts";
 
 /** The called actor, and what its calls need to pass the interceptors. */
 export interface InterceptedTarget {
   readonly interceptors: Interceptors;
+  readonly observer?: CallObserver | undefined;
   readonly clock: Clock;
   readonly random: Random;
   readonly target: ActorTarget;
@@ -35,13 +37,13 @@ export interface InterceptedMessage {
  * @param send Sends the message as the interceptors have left it.
  */
 export function askThrough(
-  { interceptors, clock, random, target }: InterceptedTarget,
+  { interceptors, observer, clock, random, target }: InterceptedTarget,
   message: InterceptedMessage,
   send: (payload: unknown, options: CallOptions | undefined) => Promise<unknown>,
 ): Promise<unknown> {
   const { method, options } = message;
   const from = currentEnvelope();
-  const call = outgoingCall(target, random, { kind: "ask", ...message });
+  const call = outgoingCall(target, random, { kind: "ask", ...traced(message, observer) });
   const isLimited = options?.timeoutMs !== undefined || options?.signal !== undefined;
   if (!isLimited && from?.isCancellable !== true) {
     return asAnswer(
@@ -76,11 +78,21 @@ async function asAnswer(answer: Promise<unknown>): Promise<unknown> {
  * @param send Sends the message as the interceptors have left it.
  */
 export function tellThrough(
-  { interceptors, random, target }: InterceptedTarget,
+  { interceptors, observer, random, target }: InterceptedTarget,
   message: InterceptedMessage,
   send: (payload: unknown, options: CallOptions | undefined) => Promise<void>,
 ): Promise<void> {
-  const call = outgoingCall(target, random, { kind: "tell", ...message });
+  const call = outgoingCall(target, random, { kind: "tell", ...traced(message, observer) });
   const last = (last: InterceptedCall) => send(last.payload, changedOptions(message.options, last));
   return tellPromise(interceptors.run(call, last).then(() => {}));
+}
+
+/** Lets interceptors see the span that is active, so that reading the trace begins no new one. */
+function traced(
+  message: InterceptedMessage,
+  observer: CallObserver | undefined,
+): InterceptedMessage {
+  const traceparent = observer?.traceparent;
+  if (traceparent === undefined) return message;
+  return { ...message, options: { traceparent, ...message.options } };
 }

@@ -226,6 +226,7 @@ export class ActorCell implements ActorTarget, Inbox, Runnable, Watcher {
     if (this.#state === "stopping" || this.#state === "stopped") {
       return this.#refuse(envelope, this.stoppedError());
     }
+    this.node.observer?.arrived(this, envelope);
     if (envelope.wantsReply && this.isSequential) breakCycle(envelope, this);
     if (!this.#mailbox.push(envelope)) {
       const { overflow } = this.#mailbox;
@@ -254,7 +255,8 @@ export class ActorCell implements ActorTarget, Inbox, Runnable, Watcher {
       handled++;
       if (signal !== undefined) this.#runner.handleSignal(signal);
       else if (envelope.isCancelled) skip(envelope);
-      else this.#runner.handle(envelope);
+      else if (envelope.observed === undefined) this.#runner.handle(envelope);
+      else envelope.observed.handle();
     }
     this.node.counters.messages += handled;
     return handled;
@@ -402,8 +404,8 @@ export class ActorCell implements ActorTarget, Inbox, Runnable, Watcher {
   }
 
   #interceptedTarget(interceptors: Interceptors): InterceptedTarget {
-    const { clock, random } = this.node;
-    return { interceptors, clock, random, target: this };
+    const { clock, random, observer } = this.node;
+    return { interceptors, observer, clock, random, target: this };
   }
 
   #schedule(): void {
@@ -422,6 +424,8 @@ export class ActorCell implements ActorTarget, Inbox, Runnable, Watcher {
     const { method } = envelope;
     if (!envelope.wantsReply) logger.debug("dead letter", { actor: this.label, method, error });
     if (!envelope.hasFallback) deadLetters.add(() => deadLetterOf(envelope, this, error));
+    envelope.observed?.failed(error);
+    envelope.observed?.end();
     envelope.accepted(error);
     envelope.refuse(error);
     return error;

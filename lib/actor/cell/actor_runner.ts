@@ -81,6 +81,11 @@ export class ActorRunner {
     return this.#running?.size ?? 0;
   }
 
+  /** The part of {@link ActorRunner.runningCalls} that are streams. */
+  get openStreams(): number {
+    return this.#running?.streams ?? 0;
+  }
+
   /** Whether the object has handled a message without failing. */
   get hasHandledMessage(): boolean {
     return this.#hasHandledMessage;
@@ -336,7 +341,7 @@ export class ActorRunner {
       return envelope.done();
     }
     const running = this.#running ??= new RunningCalls();
-    const stream = new LocalStream(this, envelope, iterator);
+    const stream = new LocalStream(this, envelope, envelope.observed?.stream(iterator) ?? iterator);
     if (!envelope.wantsReply) return void stream.cancel();
     running.addStream(envelope, stream);
     envelope.succeed(new ReplyStream(stream));

@@ -13,6 +13,7 @@ import type { ActorCell } from "./actor_cell.ts";
 /** Answers a message with an error and logs the error. */
 export function failCall(cell: ActorCell, envelope: Envelope, error: unknown): void {
   const refusal = Refusal.errorOf(error);
+  envelope.observed?.failed(refusal ?? error);
   if (refusal !== undefined) {
     envelope.refuse(refusal);
     return envelope.done();

@@ -18,6 +18,7 @@ import type { Dispatcher } from "./dispatcher.ts";
 import type { Interceptors } from "../calls/interceptors.ts";
 import type { MailboxOverflow } from "../mailbox.ts";
 import type { Supervision } from "../supervision.ts";
+import type { CallObserver } from "../call_observer.ts";
 
 /** Counters of a node since its start. */
 export interface NodeCounters {
@@ -61,6 +62,8 @@ export interface CellNode {
   readonly deadLetters: DeadLetters;
   /** The interceptors; `undefined` when there are none. */
   readonly interceptors: Interceptors | undefined;
+  /** Measures and traces calls; absent while nothing asks for that. */
+  readonly observer?: CallObserver | undefined;
   /** Adds the default timeout of the system to a call; absent without one. */
   readonly withTimeout?: WithTimeout | undefined;
   /** Limits the stop of an actor. */

@@ -95,6 +95,7 @@ export class LocalStream implements StreamSource<unknown> {
   fail(error: Error): void {
     if (this.#isOver) return;
     this.#failure = error;
+    this.#envelope.observed?.failed(error);
     void this.cancel(error);
   }
 
@@ -149,6 +150,7 @@ export class LocalStream implements StreamSource<unknown> {
 
   /** Ends the stream after an error of the producer, and returns the error for the consumer. */
   #failed(error: unknown): Error {
+    this.#envelope.observed?.failed(error);
     this.#finish();
     this.#runner.failed(this.#envelope, error);
     return asActorError(error, this.#cell.label);

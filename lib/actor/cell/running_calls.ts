@@ -24,6 +24,10 @@ export class RunningCalls {
     return this.#envelopes.size;
   }
 
+  get streams(): number {
+    return this.#streams.size;
+  }
+
   add(envelope: Envelope): void {
     this.#envelopes.add(envelope);
   }

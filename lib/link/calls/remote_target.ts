@@ -29,6 +29,7 @@ import type { Random } from "../../world/random.ts";
 import type { Link } from "../link.ts";
 import type { Addressee } from "../link_host.ts";
 import type { RemoteMessage } from "./outbound_call.ts";
+import type { CallObserver } from "../../actor/call_observer.ts";
 
 /** An actor that is not on this node, and how to reach it. */
 export interface RemoteActor {
@@ -48,6 +49,8 @@ export interface RemoteTargetNode {
   readonly withTimeout?: WithTimeout | undefined;
   /** Run around every call; absent while there are none. */
   readonly interceptors: Interceptors | undefined;
+  /** Measures and traces calls; absent while nothing asks for that. */
+  readonly observer?: CallObserver | undefined;
   /**
    * Returns the link to an actor, or opens it.
    *
@@ -143,11 +146,23 @@ export class RemoteTarget implements ActorTarget, Addressee {
   }
 
   #way(interceptors: Interceptors): InterceptedTarget {
-    const { random, clock } = this.#node;
-    return { interceptors, clock, random, target: this };
+    const { random, clock, observer } = this.#node;
+    return { interceptors, observer, clock, random, target: this };
   }
 
   #ask(
+    method: string | undefined,
+    payload: unknown,
+    options: CallOptions | undefined,
+    onRefused: OnRefused | undefined,
+  ): Promise<unknown> {
+    const { observer } = this.#node;
+    if (observer === undefined) return this.#sendAsk(method, payload, options, onRefused);
+    const call = { kind: "ask", target: this, method, options, onRefused } as const;
+    return observer.send(call, this.#sendAsk.bind(this, method, payload));
+  }
+
+  #sendAsk(
     method: string | undefined,
     payload: unknown,
     options: CallOptions | undefined,
@@ -197,6 +212,17 @@ export class RemoteTarget implements ActorTarget, Addressee {
   }
 
   #tell(
+    method: string | undefined,
+    payload: unknown,
+    options: CallOptions | undefined,
+  ): Promise<void> {
+    const { observer } = this.#node;
+    if (observer === undefined) return this.#sendTell(method, payload, options);
+    const call = { kind: "tell", target: this, method, options } as const;
+    return observer.send(call, this.#sendTell.bind(this, method, payload));
+  }
+
+  #sendTell(
     method: string | undefined,
     payload: unknown,
     options: CallOptions | undefined,

@@ -27,6 +27,7 @@ import type { ByteCounters } from "../../link/byte_counters.ts";
 import type { ZeroCopyMode } from "../../wire/zero_copy.ts";
 import { ActorTable } from "./actor_table.ts";
 import { usualStopTime } from "./shutdown_deadline.ts";
+import type { CallObserver } from "../../actor/call_observer.ts";
 
 /** Stops that a shutdown begins together. Each takes memory until it ends. */
 const STOPS_AT_ONCE = 256;
@@ -94,6 +95,7 @@ export class LocalNode implements CellNode {
   readonly withTimeout: WithTimeout | undefined;
   address: string | undefined = undefined;
   interceptors: Interceptors | undefined = undefined;
+  observer: CallObserver | undefined = undefined;
   readonly #options: LocalNodeOptions;
   readonly #actors: ActorTable;
   #stopTime: StopTime;

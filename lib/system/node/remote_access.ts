@@ -15,6 +15,7 @@ import type { RemoteActor, RemoteTargetNode } from "../../link/calls/remote_targ
 import type { RemoteWatches } from "../../link/remote_watches.ts";
 import type { LocalNode } from "./local_node.ts";
 import type { NodeLinks } from "../network.ts";
+import type { CallObserver } from "../../actor/call_observer.ts";
 
 /** Gives remote references access to the parts of their node. */
 export class RemoteAccess implements RemoteTargetNode {
@@ -40,6 +41,10 @@ export class RemoteAccess implements RemoteTargetNode {
 
   get interceptors(): Interceptors | undefined {
     return this.#node.interceptors;
+  }
+
+  get observer(): CallObserver | undefined {
+    return this.#node.observer;
   }
 
   open({ nodeId, address }: RemoteActor): Link | Promise<Link> {

@@ -13,6 +13,8 @@ import type { Limits } from "../../limits.ts";
 import type { Logger } from "../../world/logger.ts";
 import type { Random } from "../../world/random.ts";
 import type { ActorSystem } from "../actor_system.ts";
+import type { CallObserver } from "../../actor/call_observer.ts";
+import type { ServiceFigures } from "../node_report.ts";
 
 /**
  * What a system was made with; in a simulation its clock and random numbers are not the machine's.
@@ -35,6 +37,8 @@ export interface SystemResources {
    * Unlike a subscription of users it goes on while running calls finish.
    */
   nodeEvents(signal: AbortSignal): AsyncIterable<unknown>;
+  /** Measures and traces work; `undefined` while nothing asks for that, so do not keep it. */
+  observer?(): CallObserver | undefined;
 }
 
 /** The two steps of a shutdown. */
@@ -51,9 +55,13 @@ interface ShutdownSignals {
  */
 export type FinishWork = () => Promise<unknown> | undefined;
 
+/** Reads figures from memory, for each report and each scrape. */
+export type ReadFigures = () => Partial<ServiceFigures>;
+
 const resources = new WeakMap<ActorSystem, SystemResources>();
 const signals = new WeakMap<ActorSystem, ShutdownSignals>();
 const work = new WeakMap<ActorSystem, Set<FinishWork>>();
+const figures = new WeakMap<ActorSystem, Set<ReadFigures>>();
 const shutdownTasks = new WeakMap<ActorSystem, readonly ShutdownTask[]>();
 
 /** Registers the resources of a new system. */
@@ -135,4 +143,20 @@ export function runShutdownTasks(
 ): Promise<unknown> | undefined {
   const tasks = shutdownTasks.get(system);
   return tasks && Promise.all(tasks.map((task) => task(timeoutMs)));
+}
+
+/**
+ * Adds a source of figures for reports and metrics. Figures of the same name are added up.
+ *
+ * @returns Removes the source when it is disposed.
+ */
+export function addFigures(system: ActorSystem, read: ReadFigures): Disposable {
+  const all = figures.get(system) ?? new Set();
+  figures.set(system, all.add(read));
+  return { [Symbol.dispose]: () => void all.delete(read) };
+}
+
+/** The sources that {@link addFigures} has added. */
+export function figureSources(system: ActorSystem): Iterable<ReadFigures> {
+  return figures.get(system) ?? [];
 }

@@ -216,6 +216,7 @@ export class ParentNode implements OtherThreads {
       random: node.random,
       withTimeout: node.withTimeout,
       interceptors: () => node.interceptors,
+      observer: () => node.observer,
       copy: (message) => refs.copy(message),
       parent: () => this.#link,
       locate: (actorId) => this.#ask("locate", [actorId]),

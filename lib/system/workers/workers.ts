@@ -198,6 +198,9 @@ export class Workers implements OtherThreads {
       get interceptors() {
         return node.interceptors;
       },
+      get observer() {
+        return node.observer;
+      },
       open: () => {
         worker.onSend();
         return worker.link;

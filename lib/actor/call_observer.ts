@@ -1,0 +1,85 @@
+/**
+ * The hooks through which calls are measured and traced.
+ *
+ * A node has no observer until something asks for metrics or traces. Without one, each hook is one
+ * test of a field. An observer never changes the order or the outcome of calls.
+ *
+ * @module
+ */
+
+import type { ActorTarget } from "./actor_ref.ts";
+import type { CallOptions } from "./calls/call_options.ts";
+import type { Envelope } from "./calls/envelope.ts";
+import type { OnRefused } from "./calls/refusal.ts";
+import type { ActorCell } from "./cell/actor_cell.ts";
+
+/** What produces the items of a stream. */
+export type Producer = AsyncIterator<unknown> | Iterator<unknown>;
+
+/** Sees the calls of one thread. */
+export interface CallObserver {
+  /** A message arrives at a mailbox. The observer may set `envelope.observed`. */
+  arrived(cell: ActorCell, envelope: Envelope): void;
+  /** Runs `send`, which sends a message to another node or thread. */
+  send<R>(
+    call: SentCall,
+    send: (options: CallOptions | undefined, onRefused: OnRefused | undefined) => Promise<R>,
+  ): Promise<R>;
+  /** Begins work that is not the call of an actor. The caller must end it. */
+  begin(work: MessagingWork | RequestWork): ObservedWork;
+  /** The span that the running code belongs to, if it is traced. */
+  readonly traceparent: string | undefined;
+}
+
+/** A message that leaves its thread. */
+export interface SentCall {
+  readonly kind: "ask" | "tell";
+  readonly target: ActorTarget;
+  readonly method: string | undefined;
+  readonly options: CallOptions | undefined;
+  readonly onRefused?: OnRefused | undefined;
+}
+
+/** One message, from its arrival to its end. */
+export interface ObservedCall {
+  /** Gives the message to the runner of its actor. */
+  handle(): void;
+  /** The answer is a stream. Returns the producer to use. */
+  stream(producer: Producer): Producer;
+  /** Notes the error with which the call is going to end. */
+  failed(error: unknown): void;
+  /** The call or its stream has ended. Only the first time counts. */
+  end(): void;
+}
+
+/** Sending to a queue or topic, or working on what came from one. */
+export interface MessagingWork {
+  readonly kind: "send" | "receive" | "process";
+  readonly service: "queue" | "topic";
+  /** The name of the queue or topic. */
+  readonly name: string;
+  readonly group?: string | undefined;
+  /** How many records or messages; 1 when absent. */
+  readonly count?: number;
+  /** For `"process"`: the {@link ObservedWork.traceparent} of the sender. */
+  readonly traceparent?: string | undefined;
+}
+
+/** The request of a client that is not a node. */
+export interface RequestWork {
+  readonly kind: "request";
+  /** The name of the span; it must not contain ids. */
+  readonly name: string;
+  /** As the client has sent it. */
+  readonly traceparent?: string | undefined;
+}
+
+/** Work that is measured, and that is a span if traces are on. */
+export interface ObservedWork {
+  /** To be stored with what is sent; `undefined` unless traces are on. */
+  readonly traceparent: string | undefined;
+  /** Runs code whose calls and spans are children of this work. */
+  run<R>(body: () => R): R;
+  /** Ends the work, with its error if it has failed. Only the first time counts. */
+  end(error?: unknown): void;
+}

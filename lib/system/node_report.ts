@@ -1,0 +1,218 @@
+/**
+ * What a node tells the tools that watch it: the question and the answer of `SystemActor.report`.
+ *
+ * A report is plain data of bounded size. It has no arguments or results of calls. Times named `at`
+ * are milliseconds since 1970 on the clock of the reporting node.
+ *
+ * @module
+ */
+
+import type { ActorId, NodeId } from "../address.ts";
+import type { ActorStatus, NodeMetrics } from "./system_actor.ts";
+
+/** Chooses the parts of a {@link NodeReport} that can be long. */
+export interface ReportQuery {
+  /**
+   * How many actors to list, 1000 at most.
+   *
+   * @default 0
+   */
+  readonly actors?: number;
+  /**
+   * Which actors come first: the highest values, or names in alphabetical order.
+   *
+   * @default "load", which is calls in flight plus calls a second
+   */
+  readonly sort?: "load" | "mailbox" | "inFlight" | "calls" | "errors" | "restarts" | "name";
+  /** Lists only actors whose path, class or id contains this text. */
+  readonly match?: string;
+  /** Whether to list the actors of the runtime too, such as the buckets of queues. */
+  readonly runtime?: boolean;
+  /** Whether to list the links. */
+  readonly links?: boolean;
+  /** The `cursor` of an earlier report: leaves out the warnings, letters and calls that it had. */
+  readonly after?: number;
+  /**
+   * The path or id of an actor. For ten seconds the node records up to 10 of its calls a second,
+   * and the calls that these lead to. Ask all nodes, and ask again to go on.
+   */
+  readonly follow?: string;
+}
+
+/** Calls that have ended while the node was measuring. Rates cover the time between reports. */
+export interface CallFigures {
+  /** Handled messages, the failed ones included. */
+  readonly calls: number;
+  /** Messages that ended with an error. */
+  readonly errors: number;
+  /** The rate of `calls`. */
+  readonly callsPerSecond: number;
+  /** The rate of `errors`. */
+  readonly errorsPerSecond: number;
+  /** The mean time that the latest calls waited for their turn. */
+  readonly waitMs: number;
+  /** The mean time that the latest calls were handled. Streams do not count. */
+  readonly handleMs: number;
+}
+
+/** One actor in a report. */
+export interface ActorReport extends ActorStatus, CallFigures {
+  /** Streams that it produces. */
+  readonly streams: number;
+  /** Whether it runs in a worker thread. */
+  readonly isInWorker: boolean;
+}
+
+/** The link to one other node. */
+export interface LinkReport {
+  /** The other node. */
+  readonly nodeId: NodeId;
+  /** Calls and streams that have not ended, in both directions. */
+  readonly pending: number;
+  /** Bytes written since the link opened. */
+  readonly sentBytes: number;
+  /** How long nothing has arrived. */
+  readonly silentMs: number;
+  /** Whether the other node reads more slowly than this one writes. */
+  readonly isCongested: boolean;
+}
+
+/** A warning or an error from the log, whatever the level of the logger is. */
+export interface WarningReport {
+  /** When it was logged. */
+  readonly at: number;
+  /** How serious it is. */
+  readonly level: "warn" | "error";
+  /** What has happened. */
+  readonly message: string;
+  /** The details, each cut to 300 characters. */
+  readonly fields: Readonly<Record<string, string>>;
+}
+
+/** A message that no actor handled. */
+export interface DeadLetterReport {
+  /** When it was refused. */
+  readonly at: number;
+  /** The path or id that it was sent to. */
+  readonly actor: string;
+  /** Absent for a message to `receive`. */
+  readonly method?: string | undefined;
+  /** The kind of the error, such as `"mailbox-full"`. */
+  readonly reason: string;
+}
+
+/** A call of a followed actor, or one that such a call led to. */
+export interface FollowedCall {
+  /** When it arrived. */
+  readonly at: number;
+  /** Shared by all calls of a chain, on all nodes. */
+  readonly traceId: string;
+  /** Identifies this call. */
+  readonly spanId: string;
+  /** The `spanId` of the call that made this one. That call is reported once it has ended. */
+  readonly parentId?: string | undefined;
+  /** The path of the called actor, or its id. */
+  readonly actor: string;
+  /** The id of the called actor. */
+  readonly actorId: ActorId;
+  /** `Class/method`. */
+  readonly method: string;
+  /** The path or id of the calling actor, if an actor called. */
+  readonly caller?: string | undefined;
+  /** How long it waited for its turn. */
+  readonly waitMs: number;
+  /** How long it was handled; for a stream, until its end. */
+  readonly handleMs: number;
+  /** The kind or class of its error. */
+  readonly error?: string | undefined;
+}
+
+/** The buckets of a queue that one node owns. The sum over all nodes describes the queue. */
+export interface QueueFigures {
+  /** The name of the queue. */
+  readonly name: string;
+  /** How many buckets these figures cover. */
+  readonly buckets: number;
+  /** Stored records. */
+  readonly records: number;
+  /** The groups that read it. */
+  readonly groups: readonly {
+    readonly name: string;
+    /** Records that the group has not finished. */
+    readonly lag: number;
+    /** Jobs that a worker has taken. */
+    readonly running?: number;
+    /** Jobs that wait for their time or for their next attempt. */
+    readonly delayed?: number;
+    /** Jobs that have used up their attempts. */
+    readonly failed?: number;
+  }[];
+}
+
+/** A topic whose broker is on the node. */
+export interface TopicFigures {
+  /** The name of the topic. */
+  readonly name: string;
+  /** Its readers on all nodes. */
+  readonly readers: number;
+  /** Messages that the broker has accepted. */
+  readonly published: number;
+}
+
+/** The entities of one class that a node owns. */
+export interface EntityFigures {
+  /** The name of the class. */
+  readonly name: string;
+  /** Entities in memory. */
+  readonly awake: number;
+  /** Entities that are only stored; absent if the node does not know. */
+  readonly asleep?: number;
+}
+
+/** What queues, topics and entities report. */
+export interface ServiceFigures {
+  /** Queues with a bucket on the node. */
+  readonly queues: readonly QueueFigures[];
+  /** Topics with their broker on the node. */
+  readonly topics: readonly TopicFigures[];
+  /** Classes of entities. */
+  readonly entities: readonly EntityFigures[];
+}
+
+/** The state of one node. */
+export interface NodeReport extends ServiceFigures {
+  /** The id of the node. */
+  readonly nodeId: NodeId;
+  /** When the report was made. */
+  readonly at: number;
+  /** Whether the node is shutting down. */
+  readonly isDraining: boolean;
+  /** Its process; absent in a simulation. */
+  readonly process?: {
+    /** For example `"deno 2.9.6"`. */
+    readonly runtime: string;
+    readonly residentBytes: number;
+    /** CPU time since the start. */
+    readonly cpuMs: number;
+    /** The longest delay of the event loop in the last five seconds. */
+    readonly loopDelayMs: number;
+  } | undefined;
+  /** Counters since the start of the node. */
+  readonly metrics: NodeMetrics;
+  /** The calls of all actors that do not belong to the runtime. */
+  readonly total: CallFigures;
+  /** The first actors that match the query. */
+  readonly actors: readonly ActorReport[];
+  /** How many actors match the query. */
+  readonly matched: number;
+  /** Empty unless the query asks for them. */
+  readonly links: readonly LinkReport[];
+  /** The last 50, the oldest first. */
+  readonly warnings: readonly WarningReport[];
+  /** The last 50, the oldest first. */
+  readonly deadLetters: readonly DeadLetterReport[];
+  /** The last 200, in the order of their ends; empty unless the query follows an actor. */
+  readonly followed: readonly FollowedCall[];
+  /** For {@link ReportQuery.after}. */
+  readonly cursor: number;
+}
