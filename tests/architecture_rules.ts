@@ -24,13 +24,14 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
   "lib/world": ["lib"],
   "lib/actor": ["lib", "lib/world"],
   "lib/wire": ["lib", "lib/world"],
+  "lib/nats": ["lib", "lib/world"],
   "lib/link": ["lib", "lib/world", "lib/actor", "lib/wire"],
   "lib/cluster": ["lib", "lib/world", "lib/actor", "lib/wire", "lib/link"],
   "lib/worker": ["lib", "lib/world", "lib/actor", "lib/wire", "lib/link", "lib/cluster"],
   "lib/system": [
     ...["lib", "lib/world", "lib/actor", "lib/wire", "lib/link", "lib/cluster", "lib/worker"],
   ],
-  "lib/queue": ["lib", "lib/world", "lib/system"],
+  "lib/queue": ["lib", "lib/world", "lib/system", "lib/nats"],
   "lib/topic": ["lib", "lib/world", "lib/system"],
   "lib/bootstrap": ["lib", "lib/world", "lib/system"],
   "lib/client": [
@@ -111,10 +112,10 @@ const INNER_ROOMS: Readonly<Record<string, readonly string[]>> = {
   "transports/port": ["transports/sockets", "transports/websockets"],
 };
 
-/** The npm packages of the published code, and the folder that hides each. */
-const PACKAGES: Readonly<Record<string, string>> = {
-  "@nats-io/jetstream": "lib/queue/nats",
-  "@nats-io/transport-node": "lib/queue/nats",
+/** The npm packages of the published code, and the folders that hide each. */
+const PACKAGES: Readonly<Record<string, string | readonly string[]>> = {
+  "@nats-io/jetstream": ["lib/nats", "lib/queue/nats"],
+  "@nats-io/transport-node": ["lib/nats", "lib/queue/nats"],
   "asn1js": "transports/sockets",
   "hono": "lib/http",
   "pkijs": "transports/sockets",
@@ -126,7 +127,7 @@ const PACKAGES: Readonly<Record<string, string>> = {
  * the sockets, the files of a queue, and both ends of a process.
  */
 const WORLD_READERS =
-  /^(?:lib\/world\/|transports\/|lib\/(?:link\/handshake\/keys|testing\/processes\/(?:child|parent)_process|bootstrap\/ray\/(?:http2_connection|read_text)|queue\/sqlite\/files)\.ts$)/;
+  /^(?:lib\/world\/|transports\/|lib\/(?:link\/handshake\/keys|testing\/processes\/(?:child|parent)_process|bootstrap\/ray\/(?:http2_connection|read_text)|nats\/transport|queue\/sqlite\/files)\.ts$)/;
 
 /**
  * What a room loads only when it is used: whoever simulates starts no process, who has no
@@ -136,7 +137,7 @@ const WORLD_READERS =
 const LOADED_LATE: Readonly<Record<string, RegExp>> = {
   "mod.ts": /^lib\/(?:queue|topic)\/open_\w+\.ts$/,
   "lib/link": /^lib\/link\/handshake\/passphrase\.ts$/,
-  "lib/queue": /^lib\/queue\/(?:sqlite|nats)\/\w+\.ts$/,
+  "lib/queue": /^lib\/(?:queue\/)?(?:sqlite|nats)\/\w+\.ts$/,
   "lib/system": /^lib\/(?:link\/handshake\/passphrase|world\/termination)\.ts$/,
   "lib/bootstrap": /^lib\/bootstrap\/(?:ray\/ray|torchrun\/torchrun)\.ts$/,
   "transports":
@@ -218,7 +219,7 @@ export const packages: Rule = (file) => {
   if (roomOf(file.path) === undefined) return [];
   return file.imports
     .filter((name) => !name.startsWith(".") && !isBuiltin(name))
-    .filter((name) => PACKAGES[packageOf(name)] !== posix.dirname(file.path))
+    .filter((name) => ![PACKAGES[packageOf(name)]].flat().includes(posix.dirname(file.path)))
     .map((name) => `${file.path}: may not import the package "${name}"`);
 };
 

@@ -1,15 +1,24 @@
-/** A real NATS server with JetStream, where one is installed. */
+/**
+ * A real NATS server with JetStream, where one is installed.
+ *
+ * The variable `PULSING_TEST_NATS` names another program than the installed one.
+ */
 
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
+import { writeFile } from "node:fs/promises";
+import { join } from "node:path";
 import process from "node:process";
 import { type TemporaryFolder, temporaryFolder } from "./temporary_folder.ts";
+
+const { PULSING_TEST_NATS } = process.env;
 
 /** Debian keeps it where only root looks. */
 const PLACES = ["nats-server", "/usr/sbin/nats-server"];
 
 const READY = /Listening for client connections on 127\.0\.0\.1:(\d+)[^]*Server is ready/;
+const MAX_LOG_LENGTH = 100_000;
 
-const program = PLACES.find((place) => {
+const program = PULSING_TEST_NATS || PLACES.find((place) => {
   try {
     return execFileSync(place, ["--version"]).length > 0;
   } catch {
@@ -26,19 +35,36 @@ export const whyNoNats: string | undefined = program === undefined
 export class NatsProcess implements AsyncDisposable {
   readonly #folder: TemporaryFolder;
   readonly #options: readonly string[];
+  #config = "";
   #child: ChildProcess | undefined;
-  #port = -1;
+  #port: number;
+  #log = "";
 
-  constructor(folder: TemporaryFolder, options: readonly string[]) {
+  constructor(folder: TemporaryFolder, options: readonly string[], port: number) {
     this.#folder = folder;
     this.#options = options;
+    this.#port = port;
   }
 
-  /** Starts one; its records end with it. */
-  static async start(options: readonly string[] = ["-js"]): Promise<NatsProcess> {
-    const server = new NatsProcess(await temporaryFolder(), options);
-    await server.restart();
-    return server;
+  /**
+   * Starts one; its records end with it.
+   *
+   * @param options Its command line.
+   * @param config The text of its configuration file.
+   */
+  static async start(
+    options: readonly string[] = ["-js"],
+    config = "",
+    port = -1,
+  ): Promise<NatsProcess> {
+    const server = new NatsProcess(await temporaryFolder(), options, port);
+    try {
+      await server.restart(config);
+      return server;
+    } catch (error) {
+      await server[Symbol.asyncDispose]();
+      throw error;
+    }
   }
 
   /** `host:port`, the same after a restart. */
@@ -51,28 +77,37 @@ export class NatsProcess implements AsyncDisposable {
     return this.#child?.pid;
   }
 
-  /** Starts it again with its records. */
-  async restart(): Promise<void> {
+  /** The end of what it has logged since its last start. */
+  get log(): string {
+    return this.#log;
+  }
+
+  /** Kills it if it runs, and starts it again with its records. */
+  async restart(config: string = this.#config): Promise<void> {
+    await this.signal("SIGKILL");
     const { path } = this.#folder;
-    const args = [...this.#options, "-sd", path, "-a", "127.0.0.1", "-p", `${this.#port}`];
+    const file = join(path, "server.conf");
+    await writeFile(file, `listen: "127.0.0.1:${this.#port}"\n${this.#config = config}\n`);
+    const args = [...this.#options, "-c", file, "-sd", path];
     const child = this.#child = spawn(program ?? "", args, { stdio: ["ignore", "ignore", "pipe"] });
+    this.#log = "";
     this.#port = await new Promise((resolve, reject) => {
-      let text = "";
       child.stderr.on("data", (piece) => {
-        const match = READY.exec(text += piece);
+        const match = READY.exec(this.#log = (this.#log + piece).slice(-MAX_LOG_LENGTH));
         if (match !== null) resolve(Number(match[1]));
       });
-      child.once("close", () => reject(new Error(`Cannot start nats-server: ${text}`)));
+      child.once("error", reject);
+      child.once("close", () => reject(new Error(`Cannot start nats-server: ${this.#log}`)));
     });
   }
 
-  /** Signals it; on a kill it returns when the process has ended. */
-  async signal(name: "SIGKILL" | "SIGSTOP" | "SIGCONT"): Promise<void> {
+  /** Signals it. After `SIGKILL` and `SIGINT` it returns when the process has ended. */
+  async signal(name: "SIGKILL" | "SIGINT" | "SIGSTOP" | "SIGCONT"): Promise<void> {
     const child = this.#child;
     if (child?.pid === undefined || child.exitCode !== null || child.signalCode !== null) return;
-    const ended = new Promise((resolve) => child.once("close", resolve));
     process.kill(child.pid, name); // not child.kill: on Deno its second signal is not sent
-    if (name === "SIGKILL") await ended;
+    if (name === "SIGSTOP" || name === "SIGCONT") return;
+    await new Promise((resolve) => child.once("close", resolve));
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -1,0 +1,138 @@
+/**
+ * A connection to NATS servers with JetStream that outlasts their restarts and elections.
+ *
+ * @module
+ */
+
+import {
+  jetstream,
+  type JetStreamClient,
+  type JetStreamManager,
+  jetstreamManager,
+} from "@nats-io/jetstream";
+import type { NatsConnection } from "@nats-io/transport-node";
+import { isPulsingError } from "../errors.ts";
+import { type Clock, endsWithin, sleep } from "../world/clock.ts";
+import { hasNoResponders, type NatsFailure, natsFailure, problemOf } from "./failure.ts";
+import type { NatsOptions } from "./options.ts";
+import { connectGuarded, type GuardedConnection } from "./protocol.ts";
+
+/** The first and the longest wait between two tries. */
+const [FIRST_RETRY_MS, LAST_RETRY_MS] = [10, 250];
+
+/** How long refused credentials are retried. Another server may accept them meanwhile. */
+const REFUSAL_MS = 1_000;
+
+/** Holds one connection, moves it to a healthy server, and repeats requests. */
+export class NatsClient {
+  readonly options: NatsOptions;
+  readonly connection: NatsConnection;
+  readonly jetstream: JetStreamClient;
+  readonly manager: JetStreamManager;
+  readonly #guarded: GuardedConnection;
+  readonly #clock: Clock;
+  readonly #closed = new AbortController();
+  #maxPayload: number;
+
+  /** Use {@link NatsClient.connect}. */
+  constructor(
+    guarded: GuardedConnection,
+    manager: JetStreamManager,
+    options: NatsOptions,
+    clock: Clock,
+  ) {
+    this.options = options;
+    this.connection = guarded.connection;
+    this.jetstream = jetstream(this.connection, { ...options.jetstream });
+    this.manager = manager;
+    this.#guarded = guarded;
+    this.#clock = clock;
+    this.#maxPayload = this.connection.info?.max_payload ?? Infinity;
+  }
+
+  /**
+   * Tries each server once. After a success, the client reconnects until it is closed.
+   *
+   * @throws The error of the NATS client; `natsFailure` describes it.
+   */
+  static async connect(options: NatsOptions, clock: Clock): Promise<NatsClient> {
+    const guarded = await connectGuarded({ ...options.connection });
+    const { connection } = guarded;
+    try {
+      const manager = await jetstreamManager(connection, { ...options.jetstream, checkAPI: false });
+      // A server without JetStream may still forward requests to one that has it.
+      if (!connection.info?.jetstream) await expectJetStream(manager);
+      return new NatsClient(guarded, manager, options, clock);
+    } catch (error) {
+      await connection.close();
+      throw error;
+    }
+  }
+
+  /** The largest message that the most recent server takes, in bytes, headers included. */
+  get maxPayload(): number {
+    return this.#maxPayload = this.connection.info?.max_payload ?? this.#maxPayload;
+  }
+
+  /**
+   * Runs requests, and repeats them for `retryForMs` while the servers are unavailable.
+   *
+   * A try that failed may have taken effect, or may still do so. Writes must therefore name the
+   * sequence number that they expect.
+   *
+   * @param work Called only while a server is connected.
+   * @param signal Stops the repeating, as closing the client does.
+   * @throws The error of the last try; {@link NatsClient.failure} describes it.
+   */
+  async run<T>(work: () => Promise<T>, signal?: AbortSignal): Promise<T> {
+    const began = this.#clock.now();
+    for (let waitMs = FIRST_RETRY_MS;; waitMs = Math.min(2 * waitMs, LAST_RETRY_MS)) {
+      const outage = this.#guarded.whyDisconnected();
+      try {
+        if (outage !== undefined) throw outage;
+        return await work();
+      } catch (error) {
+        if (this.#clock.now() - began >= this.#patienceMs(error, outage)) throw error;
+        const either = AbortSignal.any([this.#closed.signal, ...(signal ? [signal] : [])]);
+        await sleep(this.#clock, waitMs, either).catch(() => Promise.reject(error));
+      }
+    }
+  }
+
+  /** Describes an error of a request. Credentials that have worked before may work again. */
+  failure(thrown: unknown): NatsFailure {
+    const failure = natsFailure(this.options.address, thrown);
+    return problemOf(thrown) === "credentials" ? { ...failure, retryable: true } : failure;
+  }
+
+  /** Closes the connection, after a server that answers has seen all that was sent. Never fails. */
+  async close(): Promise<void> {
+    this.#closed.abort();
+    if (this.#guarded.whyDisconnected() === undefined) {
+      const seen = this.connection.flush().catch(() => {}); // the connection is lost already
+      await endsWithin(this.#clock, seen, this.options.jetstream.timeout);
+    }
+    await this.connection.close();
+  }
+
+  #patienceMs(error: unknown, outage: Error | undefined): number {
+    if (isPulsingError(error)) return 0;
+    const { retryForMs } = this.options;
+    const problem = problemOf(error);
+    if (problem === "credentials") return Math.min(REFUSAL_MS, retryForMs);
+    // A server that has just restarted may not know all streams of its cluster yet.
+    const mayBeStarting = problem === "no-stream" && this.connection.info?.cluster !== undefined;
+    const isPassing = problem === "unreachable" || problem === "unavailable" || mayBeStarting;
+    return isPassing || outage !== undefined ? retryForMs : 0;
+  }
+}
+
+async function expectJetStream(manager: JetStreamManager): Promise<void> {
+  try {
+    await manager.getAccountInfo();
+  } catch (error) {
+    // Only here does a request without responders mean what the client says: no JetStream.
+    if (error instanceof Error && hasNoResponders(error)) error.cause = undefined;
+    throw error;
+  }
+}

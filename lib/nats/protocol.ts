@@ -1,0 +1,74 @@
+/**
+ * Connects the NATS client through {@link GuardedTransport}.
+ *
+ * The client has no option for its transport. This file and `transport.ts` therefore extend its
+ * internal classes, and the packages are pinned to one version.
+ *
+ * @module
+ */
+
+import {
+  ConnectionError,
+  type NatsConnection,
+  NatsConnectionImpl,
+  type NodeConnectionOptions,
+  ProtocolHandler,
+  setTransportFactory,
+} from "@nats-io/transport-node";
+import { nodeResolveHost } from "@nats-io/transport-node/lib/node_transport.js";
+import { asError } from "../errors.ts";
+import { GuardedTransport } from "./transport.ts";
+
+const TRANSPORT = { factory: () => new GuardedTransport(), dnsResolveFn: nodeResolveHost };
+
+/** A connection that reconnects by itself. */
+export interface GuardedConnection {
+  readonly connection: NatsConnection;
+  /** Why no server is connected; `undefined` while one is. */
+  whyDisconnected(): Error | undefined;
+}
+
+/**
+ * Tries each server once.
+ *
+ * @throws The client's error for the last server.
+ */
+export async function connectGuarded(options: NodeConnectionOptions): Promise<GuardedConnection> {
+  setTransportFactory(TRANSPORT);
+  const connection: NatsConnectionImpl = Reflect.construct(NatsConnectionImpl, [options]);
+  const protocol = connection.protocol = new GuardedProtocol(connection.options, connection);
+  try {
+    await protocol.dialLoop();
+  } catch (error) {
+    await connection.close();
+    throw error;
+  }
+  return { connection, whyDisconnected: () => protocol.whyDisconnected };
+}
+
+class GuardedProtocol extends ProtocolHandler {
+  #dialError: Error | undefined;
+
+  get whyDisconnected(): Error | undefined {
+    return this.connected ? undefined : this.#dialError ?? new ConnectionError("connection lost");
+  }
+
+  override async dial(server: Parameters<ProtocolHandler["dial"]>[0]): Promise<void> {
+    if (this.isClosed()) throw new ConnectionError("connection closed");
+    // The factory is global, and each `connect` of the program itself replaces it.
+    setTransportFactory(TRANSPORT);
+    try {
+      await super.dial(server);
+      this.#dialError = undefined;
+    } catch (error) {
+      throw this.#dialError = asError(error);
+    }
+  }
+
+  /** Fails pending requests at once, so that they are repeated without waiting for a timeout. */
+  override disconnected(error?: Error): Promise<void> {
+    this.heartbeats.cancel();
+    this.muxSubscriptions.close();
+    return super.disconnected(error);
+  }
+}
