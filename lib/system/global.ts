@@ -40,6 +40,13 @@ interface GlobalSystem {
 let global: GlobalSystem | undefined;
 let nextShutdown = new AbortController();
 
+let simulatedSystem: (() => ActorSystem | undefined) | undefined;
+
+/** Sets how code on a simulated node finds its system, which stands in for the global one. */
+export function setSimulatedSystem(find: typeof simulatedSystem): void {
+  simulatedSystem = find;
+}
+
 /** Makes a worker's system the global system of its thread. */
 export function setWorkerSystem(system: ActorSystem): void {
   const starting = Promise.resolve(system);
@@ -114,6 +121,8 @@ export function shutdownSignal(): AbortSignal {
  */
 export function getSystem(): ActorSystem {
   if (isRunning(global)) return global.system;
+  const simulated = simulatedSystem?.();
+  if (simulated !== undefined) return simulated;
   const text = `Cannot get the global system: ${whyNone(global)}`;
   throw new PulsingRuntimeError(text, { kind: "not-initialized" });
 }

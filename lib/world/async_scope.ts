@@ -9,6 +9,7 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 
 const outside = AsyncLocalStorage.snapshot();
+const loading = new Set<Promise<unknown>>();
 
 /**
  * Imports a module outside of the current call.
@@ -19,7 +20,26 @@ const outside = AsyncLocalStorage.snapshot();
  * @param load Calls `import()`.
  */
 export function loadOutsideCalls<M>(load: () => Promise<M>): Promise<M> {
-  return outside(load);
+  const loaded = outside(load);
+  const forget = () => void loading.delete(loaded);
+  loading.add(loaded);
+  loaded.then(forget, forget);
+  return loaded;
+}
+
+/** Resolves when the imports under way have ended, if any is. Simulated time waits for that. */
+export function pendingImports(): Promise<unknown> | undefined {
+  return loading.size === 0 ? undefined : Promise.allSettled(loading);
+}
+
+/** Runs code without the value of any {@link AsyncScope}. */
+export function outsideScopes<R>(body: () => R): R {
+  return outside(body);
+}
+
+/** Returns a function that runs code with the values that all scopes have now. */
+export function captureScopes(): <R>(body: () => R) => R {
+  return AsyncLocalStorage.snapshot();
 }
 
 /** A variable that has its own value in each call, also after an `await`. */

@@ -7,6 +7,8 @@
  * @module
  */
 
+import type { SimulatedMachine } from "./machine.ts";
+
 /** A timer that has not fired yet. */
 export interface Timer {
   /** Stops the timer. Does nothing if it has fired or was cancelled before. */
@@ -32,6 +34,13 @@ export interface Clock {
   setTimer(callback: () => void, delayMs: number): Timer;
   /** Runs a callback in a later turn of the event loop, after pending I/O. */
   defer(callback: () => void): void;
+}
+
+/** The simulated machine that a clock belongs to; `undefined` for all other clocks. */
+export function machineOf(
+  clock: Clock & { readonly machine?: SimulatedMachine | undefined },
+): SimulatedMachine | undefined {
+  return clock.machine;
 }
 
 /** The longest delay of `setTimeout`; with a longer one it fires at once. */

@@ -13,6 +13,8 @@ import { toHex } from "./hex.ts";
 export interface Random {
   /** Returns the next number: an integer from 0 to 2³² − 1, uniformly distributed. */
   next(): number;
+  /** A separate source for trace ids. With it, reading a trace does not change a seeded run. */
+  readonly traces?: Random;
 }
 
 const POOL_WORDS = 1024;

@@ -38,7 +38,8 @@ export class CallChain {
   }
 
   /** Draws the position for a new message. */
-  point(random: Random): TracePoint {
+  point(source: Random): TracePoint {
+    const random = source.traces ?? source;
     const trace = this.#trace ??= [random.next(), random.next(), random.next(), nonZero(random)];
     return { trace, span: [random.next(), nonZero(random)], flags: this.origin?.flags ?? SAMPLED };
   }

@@ -12,7 +12,7 @@
  */
 
 import type { ActorId, ActorPath, NodeId } from "../../address.ts";
-import type { Timer } from "../../world/clock.ts";
+import { machineOf, type Timer } from "../../world/clock.ts";
 import { asActorError, type PulsingRuntimeError } from "../../errors.ts";
 import type { ActorHooks } from "../actor.ts";
 import { ActorRef, type ActorTarget } from "../actor_ref.ts";
@@ -67,6 +67,7 @@ export class ActorCell implements ActorTarget, Inbox, Runnable, Watcher {
     if (options.supervision !== undefined || options.parent !== undefined) {
       this.#lifecycle = new ActorLifecycle(this, options.supervision, options.parent);
     }
+    machineOf(node.clock)?.adoptTarget(this);
   }
 
   get nodeId(): NodeId {

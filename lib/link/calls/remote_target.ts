@@ -23,7 +23,7 @@ import {
 import type { Interceptors } from "../../actor/calls/interceptors.ts";
 import { tellPromise } from "../../actor/calls/tell_promise.ts";
 import type { ActorId, ActorPath, NodeId } from "../../address.ts";
-import type { Clock } from "../../world/clock.ts";
+import { type Clock, machineOf } from "../../world/clock.ts";
 import { asError } from "../../errors.ts";
 import type { Random } from "../../world/random.ts";
 import type { Link } from "../link.ts";
@@ -89,6 +89,7 @@ export class RemoteTarget implements ActorTarget, Addressee {
     this.path = actor.path;
     this.address = actor.address;
     this.className = actor.className;
+    machineOf(node.clock)?.adoptTarget(this);
   }
 
   ask(

@@ -13,7 +13,7 @@ import { Envelope } from "../../actor/calls/envelope.ts";
 import { type OnRefused, refused } from "../../actor/calls/refusal.ts";
 import { tellPromise } from "../../actor/calls/tell_promise.ts";
 import type { ActorId, ActorPath, NodeId } from "../../address.ts";
-import type { Clock } from "../../world/clock.ts";
+import { type Clock, machineOf } from "../../world/clock.ts";
 import type { Candidate, Policy, PolicyCall } from "../../cluster/policies/policies.ts";
 import { type ErrorKind, isPulsingError, PulsingRuntimeError } from "../../errors.ts";
 import type { RemoteActor } from "../../link/calls/remote_target.ts";
@@ -86,6 +86,7 @@ export class NamedTarget implements ActorTarget {
     this.identity = actor?.actorId ?? query.path;
     this.#current = this.#last = actor && resolver.targetOf(actor);
     this.#revision = resolver.revision;
+    machineOf(clock)?.adoptTarget(this);
   }
 
   get path(): ActorPath {
@@ -238,7 +239,7 @@ export class NamedTarget implements ActorTarget {
   ): Promise<R> {
     if (this.#current?.actorId === refusedBy) this.#current = undefined;
     const tried = new Set([...attempt.tried, refusedBy]);
-    const unreached = isPulsingError(refusal) && UNREACHED_KINDS.has(refusal.kind)
+    const unreached = mayComeBack(refusal)
       ? new Set([...attempt.unreached, refusedBy])
       : attempt.unreached;
     const next = { ...attempt, tried, unreached, refusal, isFirst: false };
@@ -375,6 +376,12 @@ const GONE_KINDS: ReadonlySet<ErrorKind> = new Set<ErrorKind>([
   "actor-not-found",
   ...UNREACHED_KINDS,
 ]);
+
+/** Whether an actor was only out of reach. It is gone if another node listens in place of its own. */
+function mayComeBack(refusal: Error): boolean {
+  const isReplaced = "reason" in refusal && refusal.reason === "other-node";
+  return isPulsingError(refusal) && UNREACHED_KINDS.has(refusal.kind) && !isReplaced;
+}
 
 /** Whether a message was refused because its actor or its node is gone. */
 export function isActorGone(error: unknown): error is Error {

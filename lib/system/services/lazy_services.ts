@@ -10,7 +10,9 @@
 import { PulsingRuntimeError } from "../../errors.ts";
 import type { Queues } from "../../queues.ts";
 import type { Topics } from "../../topics.ts";
+import { machineOf } from "../../world/clock.ts";
 import type { ActorSystem } from "../actor_system.ts";
+import { resourcesOf } from "./system_resources.ts";
 
 /** A service that is loaded once, for all systems. */
 interface LazyService<S> {
@@ -45,7 +47,7 @@ export async function loadServices(): Promise<void> {
 
 /** The queues of a system; the first `write` or `read` loads them. */
 export function lazyQueues(system: () => ActorSystem): Queues {
-  const queues = async () => await serviceOf(system(), services?.queue);
+  const queues = async () => await serviceOf(system(), "queue", services?.queue);
   return {
     write: async (name, options) => await (await queues()).write(name, options),
     read: async (name, options) => await (await queues()).read(name, options),
@@ -54,15 +56,22 @@ export function lazyQueues(system: () => ActorSystem): Queues {
 
 /** The topics of a system; the first `write` or `read` loads them. */
 export function lazyTopics(system: () => ActorSystem): Topics {
-  const topics = async () => await serviceOf(system(), services?.topic);
+  const topics = async () => await serviceOf(system(), "topic", services?.topic);
   return {
     write: async (name, options) => await (await topics()).write(name, options),
     read: async (name, options) => await (await topics()).read(name, options),
   };
 }
 
-async function serviceOf<S>(system: ActorSystem, service: LazyService<S> | undefined): Promise<S> {
-  if (service !== undefined) return (await loaded(service))(system);
+async function serviceOf<S extends object>(
+  system: ActorSystem,
+  kind: "queue" | "topic",
+  service: LazyService<S> | undefined,
+): Promise<S> {
+  if (service !== undefined) {
+    const made = (await loaded(service))(system);
+    return machineOf(resourcesOf(system).clock)?.adoptService(kind, made) ?? made;
+  }
   throw new PulsingRuntimeError(
     'Cannot open a queue or topic of a system: import "@pulsing/core" first',
     { kind: "unsupported" },

@@ -1,0 +1,45 @@
+/**
+ * What the parts of a node see of a simulation. They find it with `machineOf(clock)`.
+ *
+ * Parts hand themselves over once, when they are made, and the simulator wraps their methods. So a
+ * call on a real machine pays nothing for the simulator, not even a check.
+ *
+ * @module
+ */
+
+/** The simulated machine of a node, from its start to its end. */
+export interface SimulatedMachine {
+  /** Takes the place of the file system. */
+  readonly storage: SimulatedStorage;
+  /** Takes a new `ActorTarget`. Calls through it are recorded, and fail if the node is killed. */
+  adoptTarget(target: object): void;
+  /** Does the same for the queues or topics of the node. Returns what to use in their place. */
+  adoptService<S extends object>(kind: "queue" | "topic", service: S): S;
+}
+
+/**
+ * SQLite databases and locks. All nodes see the same paths, like the processes of one machine.
+ *
+ * Writes suffer the faults of the node's disk.
+ */
+export interface SimulatedStorage {
+  /**
+   * Opens a database, which outlives the node. A transaction must end before the next `await`.
+   *
+   * @param create Makes an empty database: `() => new DatabaseSync(":memory:")`.
+   * @returns A connection with the members of {@link SqliteDatabase}, and no others.
+   */
+  openDatabase<D extends SqliteDatabase>(path: string, create: () => D): D;
+  /** Takes a lock until it is disposed or the node ends; `undefined` if the lock is held. */
+  lock(path: string): Disposable | undefined;
+  /** Frees a lock, whoever holds it. */
+  breakLock(path: string): void;
+}
+
+/** The part of `DatabaseSync` that a simulated database has. */
+export interface SqliteDatabase {
+  readonly isTransaction: boolean;
+  exec(sql: string): void;
+  prepare(sql: string): Record<"run" | "get" | "all", (...values: never[]) => unknown>;
+  close(): void;
+}
