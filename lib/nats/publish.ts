@@ -1,0 +1,60 @@
+/**
+ * Compare-and-set on a subject, also on servers whose own check has a gap.
+ *
+ * A replicated stream on NATS 2.9.10 checks the expected sequence number when it receives a message,
+ * but not when it stores it. Two messages that expect the same number can both be stored and
+ * acknowledged. Message ids are checked on storing, so there the id names the predecessor.
+ *
+ * Newer servers get no id. They reserve it on receipt, so a message that is lost in an election
+ * could block its subject.
+ *
+ * @module
+ */
+
+import { type MsgHdrs, parseSemVer } from "@nats-io/transport-node";
+import type { NatsClient } from "./client.ts";
+import { problemOf } from "./failure.ts";
+
+/** A message, and the conditions for storing it. */
+export interface ConditionalMessage {
+  readonly subject: string;
+  readonly bytes: Uint8Array;
+  readonly headers?: MsgHdrs;
+  /** The sequence number of the subject's last message; 0 if it must have none. */
+  readonly after: number;
+  /** The sequence number of the whole stream's last message, if that matters too. */
+  readonly afterInStream?: number | undefined;
+}
+
+/**
+ * Sends a message once. Of all messages with the same subject and `after`, at most one is stored.
+ *
+ * @returns Its sequence number, or `undefined` if a condition does not hold.
+ * @throws The error of the client.
+ */
+export async function publishAfter(
+  client: NatsClient,
+  { subject, bytes, headers, after, afterInStream }: ConditionalMessage,
+): Promise<number | undefined> {
+  // 0 is checked on storing by all servers, and comes again after a subject is purged.
+  const needsId = after > 0 && mayCheckTooEarly(client);
+  try {
+    const { seq, duplicate } = await client.jetstream.publish(subject, bytes, {
+      expect: { lastSubjectSequence: after, lastSequence: afterInStream },
+      ...(headers && { headers }),
+      ...(needsId && { msgID: `${subject} ${after}` }),
+    });
+    return duplicate ? undefined : seq;
+  } catch (error) {
+    if (problemOf(error) === "overtaken") return undefined;
+    throw error;
+  }
+}
+
+/** 2.10.3 is the oldest version that is known to check on storing. */
+function mayCheckTooEarly({ connection: { info } }: NatsClient): boolean {
+  if (info === undefined) return true;
+  if (info.jetstream && info.cluster === undefined) return false;
+  const { major, minor, micro } = parseSemVer(info.version);
+  return major === 2 && (minor < 10 || (minor === 10 && micro < 3));
+}
