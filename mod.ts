@@ -269,7 +269,11 @@ export type {
   BucketStorage,
   ReadLimits,
   RecordBatch,
+  StateTable,
+  StorageUpkeep,
   StoredBatch,
+  TableChanges,
+  TableRow,
   VolatileStorage,
 } from "./lib/queue/storage.ts";
 

@@ -14,6 +14,7 @@ import type {
   BucketOpening,
   ReadLimits,
   RecordBatch,
+  StorageUpkeep,
   StoredBatch,
   VolatileStorage,
 } from "./storage.ts";
@@ -41,6 +42,13 @@ export const openMemoryBucket: Backend = (opening) => {
 /** The records of one bucket, in an array. */
 class MemoryStorage implements VolatileStorage {
   readonly groups = new Map<string, number>();
+  readonly upkeep: StorageUpkeep = {
+    start: () => this.start,
+    commits: () => this.groups,
+    forget: (name) => void this.groups.delete(name),
+    trim: (offset) => this.#trim(offset),
+    destroy: () => this.#trim(this.#end),
+  };
   readonly #bucket: string;
   readonly #maxBytes: number;
   /** Batches before `#first` are deleted. They are cut off once they make up half of the array. */
@@ -126,6 +134,14 @@ class MemoryStorage implements VolatileStorage {
     while (this.#bytes + cost > this.#maxBytes) {
       const oldest = this.#batches[this.#first];
       if (oldest === undefined || oldest.offset + oldest.count > done) throw this.#isFull(cost);
+      this.#trim(oldest.offset + oldest.count);
+    }
+  }
+
+  #trim(offset: number): void {
+    for (;;) {
+      const oldest = this.#batches[this.#first];
+      if (oldest === undefined || oldest.offset + oldest.count > offset) break;
       this.#batches[this.#first++] = undefined;
       this.#bytes -= oldest.bytes.length + BATCH_BYTES;
     }

@@ -83,6 +83,56 @@ export interface BucketStorage {
   committed(group: string): number | Promise<number>;
   /** Flushes, and lets another node open the bucket. May be called more than once. */
   close(): void | Promise<void>;
+  /** Needed for `retention`, to list all groups, and to remove groups and queues. */
+  readonly upkeep?: StorageUpkeep;
+  /**
+   * Opens the table for the state of the bucket's jobs. It is flushed and closed with the storage.
+   *
+   * Without this method, the owner keeps that state in memory and logs its changes to a second
+   * bucket of the same backend; see {@link BucketOpening.purpose}. Not used if the storage is
+   * volatile.
+   */
+  openStateTable?(): StateTable | Promise<StateTable>;
+}
+
+/**
+ * Lists and deletes what a storage holds.
+ *
+ * `start` and `commits` can be used at any time, the others only while no call to the storage is
+ * pending. They fail with kind `"not-owner"` if another node has opened the bucket in the meantime.
+ */
+export interface StorageUpkeep {
+  /** The offset of the oldest record that is still there, or the end if there is none. */
+  start(): number;
+  /** Everything that was committed, by name, metadata included. */
+  commits(): ReadonlyMap<string, number>;
+  /** Deletes what was committed under a name, if anything was. */
+  forget(name: string): void | Promise<void>;
+  /** Deletes the batches that end at an offset or before it. The end of the log stays as it is. */
+  trim(offset: number): void | Promise<void>;
+  /** Deletes the whole bucket: it opens as a new one next time. Only `close` is called afterwards. */
+  destroy(): void | Promise<void>;
+}
+
+/** A key of ASCII characters, and its value. */
+export type TableRow = readonly [key: string, value: string];
+
+/** New values by their keys; `undefined` deletes a key. */
+export type TableChanges = ReadonlyMap<string, string | undefined>;
+
+/** A table that is sorted by its keys. It can be read at any time. */
+export interface StateTable {
+  /** The value of a key, if it has one. */
+  get(key: string): string | undefined;
+  /** The first `limit` rows with `from <= key < to`, in order. */
+  range(from: string, to: string, limit: number): readonly TableRow[];
+  /**
+   * Makes all changes or none, as durably as an appended record, even if the bucket is full.
+   *
+   * @throws {PulsingRuntimeError} kind `"not-owner"`, even without changes: another node has opened
+   * the bucket in the meantime.
+   */
+  write(changes: TableChanges): void | Promise<void>;
 }
 
 /**
@@ -114,6 +164,12 @@ export interface BucketOpening {
   readonly queue: string;
   /** The number of the bucket, from 0 on. */
   readonly bucketId: number;
+  /**
+   * `"state"` if the bucket logs the state of another queue's jobs; `queue` is then that queue's
+   * name followed by `"$state"`. Do not apply the size limit for records to it: finishing jobs is
+   * what frees a full queue. Its batches have up to 32 KiB, and its owner trims it.
+   */
+  readonly purpose?: "state";
   /** The node that opens the bucket. */
   readonly nodeId: NodeId;
   /**

@@ -8,7 +8,7 @@ import fc from "fast-check";
 import { systemClock } from "../../lib/world/clock.ts";
 import { isPulsingError } from "../../lib/errors.ts";
 import { silentLogger } from "../../lib/world/logger.ts";
-import type { Backend, BucketOpening, BucketStorage } from "../../lib/queue/storage.ts";
+import type { Backend, BucketOpening, BucketStorage, ReadLimits } from "../../lib/queue/storage.ts";
 import { test } from "../harness.ts";
 
 /** A backend with a location of its own, for one test. */
@@ -18,15 +18,16 @@ export interface StoragePlace extends AsyncDisposable {
   readonly opening: Partial<BucketOpening>;
 }
 
-const ONE = "1".repeat(32);
-const OTHER = "2".repeat(32);
-const ALL = { records: Infinity, bytes: Infinity };
+export const ONE: string = "1".repeat(32);
+export const OTHER: string = "2".repeat(32);
+export const ALL: ReadLimits = { records: Infinity, bytes: Infinity };
 
-const isNotOwner = (error: unknown) => isPulsingError(error, "not-owner") && error.retryable;
+export const isNotOwner = (error: unknown): boolean =>
+  isPulsingError(error, "not-owner") && error.retryable;
 const isInUse = (error: unknown) => isPulsingError(error, "storage-in-use") && error.retryable;
 
 /** Opens buckets in one location, and closes them at the end of the test. */
-class Opener implements AsyncDisposable {
+export class Opener implements AsyncDisposable {
   readonly #place: StoragePlace;
   readonly #opened: BucketStorage[] = [];
 

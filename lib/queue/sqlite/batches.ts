@@ -21,6 +21,9 @@ export interface BatchRow extends StoredBatch {
 /** How many batches are deleted at a time, the oldest first. */
 const MAX_DELETED = 16;
 
+/** Roughly what a row costs beside the bytes of its batch. */
+const ROW_BYTES = 24;
+
 /** The name under which the table `groups` has the offset of the first record. */
 const START = "$start";
 
@@ -39,7 +42,10 @@ export class SqliteBatches {
   readonly #selectDone: Statement;
   readonly #deleteBefore: Statement;
   readonly #noteStart: Statement;
+  readonly #selectBytes: Statement;
   #start: number;
+  /** Counted when it is first needed. */
+  #bytes: number | undefined = undefined;
 
   constructor(database: Database, epoch: number) {
     this.#database = database;
@@ -63,13 +69,23 @@ export class SqliteBatches {
     this.#deleteBefore = database.prepare(
       "DELETE FROM batches WHERE offset < ? AND (SELECT epoch FROM bucket) = ?",
     );
+    this.#selectBytes = database.prepare(
+      `SELECT total(length(bytes) + ${ROW_BYTES}) AS bytes FROM batches WHERE offset < ?`,
+    );
     this.#noteStart = database.prepare("INSERT OR REPLACE INTO groups VALUES (?, ?)");
   }
 
   /** Adds a batch; `false` if the bucket was opened again, and nothing was added. */
   add(offset: number, { count, bytes }: RecordBatch): boolean {
     const checksum = checksumOfBatch(offset, count, bytes);
-    return this.#insert.run(offset, count, checksum, bytes, this.#epoch).changes !== 0;
+    if (this.#insert.run(offset, count, checksum, bytes, this.#epoch).changes === 0) return false;
+    if (this.#bytes !== undefined) this.#bytes += bytes.length + ROW_BYTES;
+    return true;
+  }
+
+  /** The size of all batches. */
+  get bytes(): number {
+    return this.#bytes ??= this.#bytesBefore(Number.MAX_SAFE_INTEGER);
   }
 
   /** The last batch that begins at an offset or before it. */
@@ -90,14 +106,30 @@ export class SqliteBatches {
 
   /** Deletes the oldest batches that end at an offset or before it; `false` if there are none. */
   deleteDone(done: number): boolean {
-    const start = startOf(this.#selectDone.get(done));
-    if (start === 0) return false;
+    return this.#startAt(startOf(this.#selectDone.get(done)));
+  }
+
+  /** Deletes all batches that end at an offset or before it. */
+  trim(offset: number): void {
+    const last = this.find(offset);
+    if (last === undefined) return;
+    const end = last.offset + last.count;
+    this.#startAt(end <= offset ? end : last.offset);
+  }
+
+  #bytesBefore(offset: number): number {
+    return Number(this.#selectBytes.get(offset)?.bytes);
+  }
+
+  #startAt(start: number): boolean {
+    if (start <= this.#start) return false;
+    const left = this.#bytes === undefined ? undefined : this.#bytes - this.#bytesBefore(start);
     this.#database.exec("BEGIN IMMEDIATE");
     try {
       const isOwner = this.#deleteBefore.run(start, this.#epoch).changes !== 0;
       if (isOwner) this.#noteStart.run(START, start);
       this.#database.exec("COMMIT");
-      if (isOwner) this.#start = start;
+      if (isOwner) [this.#start, this.#bytes] = [start, left];
       return isOwner;
     } catch (error) {
       if (this.#database.isTransaction) this.#database.exec("ROLLBACK");

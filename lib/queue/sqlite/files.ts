@@ -10,7 +10,16 @@
  * @module
  */
 
-import { closeSync, constants, mkdirSync, openSync, readSync, rmSync, writeSync } from "node:fs";
+import {
+  closeSync,
+  constants,
+  mkdirSync,
+  openSync,
+  readSync,
+  rmdirSync,
+  rmSync,
+  writeSync,
+} from "node:fs";
 import { dirname, resolve } from "node:path";
 import process from "node:process";
 import { DatabaseSync, type StatementSync } from "node:sqlite";
@@ -123,6 +132,25 @@ export class SqliteFiles implements Disposable {
     using last = new DatabaseSync(this.path, { readOnly: true });
     last.exec("SELECT count(*) FROM sqlite_schema");
     this[Symbol.dispose]();
+  }
+
+  /** Closes and deletes the files, and their folder if no other bucket is left in it. */
+  destroy(): void {
+    this[Symbol.dispose]();
+    // The mark goes first: without its log it would report lost records.
+    const paths = [
+      this.markPath,
+      this.path,
+      `${this.path}-wal`,
+      `${this.path}-shm`,
+      this.#lockPath,
+    ];
+    for (const path of paths) rmSync(path, { force: true });
+    try {
+      rmdirSync(dirname(this.path));
+    } catch {
+      // The folder has other files.
+    }
   }
 
   /** Closes the files and releases the lock. */

@@ -6,7 +6,7 @@
  * @module
  */
 
-import { committedByAll } from "../group_offsets.ts";
+import type { GroupOffsets } from "../group_offsets.ts";
 import type { Database, Statement } from "./files.ts";
 
 /** Creates the table. */
@@ -17,6 +17,7 @@ export const GROUPS_SCHEMA =
 export class SqliteGroups {
   readonly #epoch: number;
   readonly #commit: Statement;
+  readonly #delete: Statement;
   readonly #selectOne: Statement;
   readonly #selectAll: Statement;
 
@@ -26,6 +27,9 @@ export class SqliteGroups {
     this.#commit = database.prepare(
       "INSERT INTO groups SELECT ?, ? WHERE (SELECT epoch FROM bucket) = ? " +
         "ON CONFLICT (name) DO UPDATE SET offset = excluded.offset",
+    );
+    this.#delete = database.prepare(
+      "DELETE FROM groups WHERE name = ? AND (SELECT epoch FROM bucket) = ?",
     );
     this.#selectOne = database.prepare("SELECT offset FROM groups WHERE name = ?");
     this.#selectAll = database.prepare("SELECT name, offset FROM groups");
@@ -42,9 +46,14 @@ export class SqliteGroups {
     return row?.offset ?? 0;
   }
 
-  /** The offset up to which all groups have committed. */
-  committedByAll(): number {
+  /** Deletes a name, unless the bucket was opened again. */
+  forget(name: string): void {
+    this.#delete.run(name, this.#epoch);
+  }
+
+  /** Everything that was committed. */
+  all(): GroupOffsets {
     const rows = this.#selectAll.all() as { name: string; offset: number }[]; // the table is strict
-    return committedByAll(new Map(rows.map(({ name, offset }) => [name, offset])));
+    return new Map(rows.map(({ name, offset }) => [name, offset]));
   }
 }

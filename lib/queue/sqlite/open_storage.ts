@@ -1,0 +1,293 @@
+/**
+ * A bucket in a file that this node has taken over.
+ *
+ * @module
+ */
+
+import { type Clock, sleep } from "../../world/clock.ts";
+import { isPulsingError } from "../../errors.ts";
+import { committedByAll } from "../group_offsets.ts";
+import type {
+  BucketOpening,
+  BucketStorage,
+  ReadLimits,
+  RecordBatch,
+  StateTable,
+  StorageUpkeep,
+  StoredBatch,
+} from "../storage.ts";
+import { NOT_OWNER, storageError } from "../storage_error.ts";
+import { isIntact, type SqliteBatches } from "./batches.ts";
+import type { ClaimedBucket } from "./claim.ts";
+import { isBusy, isFull, sqliteFailure } from "./errors.ts";
+import type { SqliteFiles, Statement } from "./files.ts";
+import { SqliteGroups } from "./groups.ts";
+import { SqliteTable } from "./table.ts";
+
+/** How long another process may write before this one gives up. */
+const BUSY_MS = 5_000;
+const RETRY_MS = 10;
+
+/** The size limit of a file that SQLite has by default. */
+const MAX_PAGES = 4_294_967_294;
+
+/** One bucket in its open file. */
+export class SqliteStorage implements BucketStorage {
+  readonly upkeep: StorageUpkeep = {
+    start: () => this.#batches.start,
+    commits: () => this.#read("list the groups of", () => this.#groups.all()),
+    forget: (name) => this.#delete("remove a group of", () => this.#groups.forget(name)),
+    trim: (offset) => this.#delete("trim", () => this.#batches.trim(offset)),
+    destroy: () =>
+      this.#delete("remove", () => {
+        this.#isClosed = true;
+        this.#files.destroy();
+      }),
+  };
+  readonly #opening: BucketOpening;
+  readonly #files: SqliteFiles;
+  readonly #batches: SqliteBatches;
+  readonly #groups: SqliteGroups;
+  readonly #countFlush: Statement;
+  readonly #epoch: number;
+  #end: number;
+  /** The size limit of the batches, if the file as a whole has none. */
+  #maxBatchBytes: number | undefined = undefined;
+  #isClosed = false;
+  /** Whether something was written that may not have reached the disk. */
+  #isDirty = false;
+
+  constructor(opening: BucketOpening, files: SqliteFiles, { batches, epoch, end }: ClaimedBucket) {
+    this.#opening = opening;
+    this.#files = files;
+    this.#batches = batches;
+    this.#groups = new SqliteGroups(files.database, epoch);
+    this.#countFlush = files.database.prepare(
+      "UPDATE bucket SET flushes = flushes + 1 WHERE epoch = ?",
+    );
+    this.#epoch = epoch;
+    this.#end = end;
+    this.#markDurable();
+  }
+
+  get end(): number {
+    return this.#end;
+  }
+
+  append(batch: RecordBatch): void | Promise<void> {
+    return this.#write("append to", () => {
+      if (!this.#add(batch)) throw this.#notOwner("append to");
+      this.#end += batch.count;
+      this.#onWritten();
+    });
+  }
+
+  /**
+   * Returns the batches before a damaged one. A read that begins with a damaged batch fails: the
+   * error says at which offset to continue.
+   */
+  read(offset: number, limits: ReadLimits): readonly StoredBatch[] {
+    const found: StoredBatch[] = [];
+    try {
+      this.#readInto(found, offset, limits);
+    } catch (error) {
+      if (found.length === 0) throw this.#explained(`read offset ${offset} of`, error);
+    }
+    return found;
+  }
+
+  /** Waits for the disk once. Includes what was appended before the bucket was last opened. */
+  flush(): void | Promise<void> {
+    if (!this.#isDirty) return;
+    const { database } = this.#files;
+    return this.#write("flush", () => {
+      // A transaction that waits for the disk makes all earlier ones durable as well. If nothing
+      // changes here, another node has opened the bucket, and its opening was such a transaction.
+      database.exec("PRAGMA synchronous = FULL");
+      try {
+        if (this.#countFlush.run(this.#epoch).changes !== 0) this.#markDurable();
+      } finally {
+        database.exec("PRAGMA synchronous = NORMAL");
+      }
+      this.#isDirty = false;
+    });
+  }
+
+  commit(group: string, offset: number): void | Promise<void> {
+    return this.#write("commit to", () => {
+      if (!this.#groups.commit(group, offset)) throw this.#notOwner("commit to");
+      this.#onWritten();
+    });
+  }
+
+  committed(group: string): number {
+    return this.#read("read a group of", () => this.#groups.committed(group));
+  }
+
+  async openStateTable(): Promise<StateTable> {
+    const { database } = this.#files;
+    const { clock, backendOptions: { maxBytes } } = this.#opening;
+    const verb = "keep the jobs of";
+    // Finishing jobs is what frees a full bucket, so their state must always fit.
+    if (maxBytes !== undefined) this.#maxBatchBytes = Number(maxBytes);
+    const table = await afterOthers(clock, () => {
+      database.exec(`PRAGMA max_page_count = ${MAX_PAGES}`);
+      return new SqliteTable(database, this.#epoch);
+    }).catch((error) => Promise.reject(this.#explained(verb, error)));
+    return {
+      get: (key) => this.#read(verb, () => table.get(key)),
+      range: (from, to, limit) => this.#read(verb, () => table.range(from, to, limit)),
+      write: (changes) =>
+        this.#write(verb, () => {
+          if (!table.write(changes)) throw this.#notOwner(verb);
+          this.#onWritten();
+        }),
+    };
+  }
+
+  async close(): Promise<void> {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    try {
+      await this.flush();
+    } finally {
+      this.#files[Symbol.dispose]();
+    }
+  }
+
+  /**
+   * Appends a batch. A full bucket deletes what all groups have committed.
+   *
+   * @throws {PulsingRuntimeError} kind `"limit-exceeded"`: the batch still does not fit.
+   */
+  #add(batch: RecordBatch): boolean {
+    const { maxBytes } = this.#opening.backendOptions;
+    const limit = this.#maxBatchBytes;
+    do {
+      if (limit !== undefined && this.#batches.bytes + batch.bytes.length > limit) continue;
+      try {
+        return this.#batches.add(this.#end, batch);
+      } catch (error) {
+        if (maxBytes === undefined || !isFull(error)) throw error;
+      }
+    } while (this.#batches.deleteDone(committedByAll(this.#groups.all())));
+    throw this.#noRoom(batch.bytes.length < Number(maxBytes));
+  }
+
+  #noRoom(canFit: boolean): Error {
+    const { path } = this.#files;
+    return storageError("append to", this.#opening, {
+      kind: "limit-exceeded",
+      retryable: canFit,
+      state: canFit
+        ? `"${path}", or its disk, is full with what not all groups have committed, commit what a ` +
+          'group has read or raise "maxBytes"'
+        : `that is more at once than its "maxBytes"`,
+    });
+  }
+
+  #readInto(found: StoredBatch[], offset: number, limits: ReadLimits): void {
+    let next = Math.max(offset, this.#batches.start);
+    let records = 0;
+    let length = 0;
+    while (next < this.#end) {
+      const row = this.#batches.find(next);
+      const behind = row === undefined ? 0 : row.offset + row.count;
+      if (row === undefined || behind <= next || !isIntact(row)) throw this.#damaged(next);
+      records += behind - next;
+      length += row.bytes.length;
+      if (found.length > 0 && (records > limits.records || length > limits.bytes)) return;
+      found.push({ offset: row.offset, count: row.count, bytes: row.bytes });
+      next = behind;
+    }
+  }
+
+  #read<R>(verb: string, work: () => R): R {
+    try {
+      return work();
+    } catch (error) {
+      throw this.#explained(verb, error);
+    }
+  }
+
+  /** Refuses a former owner, even if there is nothing to delete. */
+  #delete(verb: string, work: () => void): void | Promise<void> {
+    return this.#write(verb, () => {
+      if (this.#countFlush.run(this.#epoch).changes === 0) throw this.#notOwner(verb);
+      this.#onWritten();
+      work();
+    });
+  }
+
+  /** Writes at once if no other process does. While this node owns the bucket, none does. */
+  #write(verb: string, work: () => void): void | Promise<void> {
+    try {
+      return work();
+    } catch (error) {
+      if (!isBusy(error)) throw this.#explained(verb, error);
+    }
+    return afterOthers(this.#opening.clock, work).catch((error) => {
+      throw this.#explained(verb, error);
+    });
+  }
+
+  #onWritten(): void {
+    if (this.#opening.durability === "always") this.#markDurable();
+    else this.#isDirty = true;
+  }
+
+  /**
+   * Notes that everything has reached the disk. A failure is only logged.
+   *
+   * Without the note, lost records may go unnoticed after a crash, but nothing else fails.
+   */
+  #markDurable(): void {
+    try {
+      this.#files.writeMark(this.#end);
+    } catch (error) {
+      const { path: file } = this.#files;
+      this.#opening.logger.warn("how far a log is durable cannot be written down", { file, error });
+    }
+  }
+
+  #notOwner(verb: string): Error {
+    return storageError(verb, this.#opening, NOT_OWNER);
+  }
+
+  #damaged(offset: number): Error {
+    const next = this.#batches.nextAfter(offset) ?? this.#end;
+    return storageError(`read offset ${offset} of`, this.#opening, {
+      kind: "storage-corrupt",
+      retryable: false,
+      state: `its batch in "${this.#files.path}" is damaged, restore it or read on from ${next}`,
+    });
+  }
+
+  #explained(verb: string, error: unknown): Error {
+    return explained(verb, this.#opening, this.#files.path, error);
+  }
+}
+
+/** Runs work that needs exclusive access. Repeats it while another process is writing. */
+export async function afterOthers<T>(clock: Clock, work: () => T): Promise<T> {
+  const deadline = clock.now() + BUSY_MS;
+  while (true) {
+    try {
+      return work();
+    } catch (error) {
+      if (!isBusy(error) || clock.now() >= deadline) throw error;
+    }
+    await sleep(clock, RETRY_MS);
+  }
+}
+
+/** Turns an error of SQLite into one that says what to do. */
+export function explained(
+  verb: string,
+  opening: BucketOpening,
+  path: string,
+  error: unknown,
+): Error {
+  if (isPulsingError(error)) return error;
+  return storageError(verb, opening, sqliteFailure(path, error), error);
+}
