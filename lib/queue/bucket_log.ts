@@ -92,6 +92,11 @@ export class BucketLog {
     return this.#storage.end;
   }
 
+  /** See {@link BucketStorage.maxBatchBytes}. */
+  get maxBatchBytes(): number | undefined {
+    return this.#storage.maxBatchBytes;
+  }
+
   /**
    * How many unread records would be lost with this node.
    *

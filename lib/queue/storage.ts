@@ -52,6 +52,11 @@ export interface BucketStorage {
   /** The offset that the next record gets. */
   readonly end: number;
   /**
+   * The size up to which writers merge several puts into one batch. A single `put` can be larger;
+   * if `append` cannot take it, it fails with kind `"limit-exceeded"`, not retryable.
+   */
+  readonly maxBatchBytes?: number;
+  /**
    * Appends a batch, all of it or nothing.
    *
    * @returns When readers may see the batch. Whether it is durable by then depends on `durability`,
@@ -190,6 +195,8 @@ export interface BucketOpening {
   readonly clock: Clock;
   /** The log of the node, for failures that no caller is told of. */
   readonly logger: Logger;
+  /** Aborts when the node shuts down: stop waiting for a server then. More calls may follow. */
+  readonly signal?: AbortSignal;
 }
 
 /**

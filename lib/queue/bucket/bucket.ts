@@ -45,6 +45,8 @@ export interface Attachment {
   readonly logId: string;
   /** The offset that the next record gets. */
   readonly end: number;
+  /** Up to which size puts may be merged, if the storage has a limit. */
+  readonly maxBatchBytes?: number | undefined;
 }
 
 /** What the actor needs while it runs. */
@@ -123,7 +125,8 @@ class Bucket {
       if (open === undefined) return UNKNOWN_QUEUE;
       this.#defined.notify();
       if (wasOpen && from !== undefined) await this.#ownership.merge(from);
-      return { definition: open.definition, logId: open.log.id, end: open.log.end };
+      const { id: logId, end, maxBatchBytes } = open.log;
+      return { definition: open.definition, logId, end, maxBatchBytes };
     } finally {
       this.#ownersChanged("nodes"); // stops this actor if another node owns the bucket
     }

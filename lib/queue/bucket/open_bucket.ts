@@ -34,7 +34,7 @@ export async function openLog(
   definition: FullDefinition,
   former?: BucketPart,
 ): Promise<OpenBucket> {
-  const { clock, random, logger, limits: { maxMessageBytes } } = resourcesOf(system);
+  const { clock, random, logger, ended, limits: { maxMessageBytes } } = resourcesOf(system);
   const open = await backendNamed(definition.backend);
   const storage = await open({
     ...name,
@@ -45,6 +45,7 @@ export async function openLog(
     backendOptions: definition.backendOptions ?? {},
     clock,
     logger,
+    signal: ended,
   });
   const options = { name, nodeId: system.nodeId, storage, maxMessageBytes };
   if (!isVolatile(storage)) return { log: new BucketLog({ ...options, id: LASTING }), definition };

@@ -5,12 +5,13 @@
  */
 
 import type { Clock } from "../../world/clock.ts";
-import { PulsingRuntimeError } from "../../errors.ts";
+import { isPulsingError, PulsingRuntimeError } from "../../errors.ts";
 import { MAX_WAITING_PUT_BYTES } from "../../fixed_limits.ts";
 import { runInBackground } from "../../system/services/background_work.ts";
 import { RecordWriter } from "../../system/services/encoded_records.ts";
 import { HEADER_BYTES, writeHeader } from "../batch_header.ts";
 import type { BucketClient, FoundBucket } from "./bucket_client.ts";
+import { type Batch, halvesOf, type PendingPut } from "./outgoing_batch.ts";
 
 /** The size from which on a batch takes no more records. */
 const BATCH_BYTES = 1_048_576;
@@ -31,21 +32,9 @@ export interface BucketWriterOptions {
   readonly clock: Clock;
 }
 
-/** Records that travel together. */
-interface Batch {
-  readonly bytes: Uint8Array;
-  readonly count: number;
-  /** When the last caller that waits for the batch gives up. */
-  readonly deadline: number;
-  readonly puts: readonly PendingPut[];
-}
-
-/** The records of one `put`. */
-interface PendingPut {
-  /** The index of its first record in the batch. */
-  readonly index: number;
-  readonly resolve: (offset: number) => void;
-  readonly reject: (error: unknown) => void;
+/** A closed batch, with the callers of `settled` that wait for it. */
+interface SealedBatch extends Batch {
+  readonly waiters: (() => void)[];
 }
 
 /** Writes records to one bucket, in their order. */
@@ -63,9 +52,9 @@ export class BucketWriter {
   /** The size of the records that belong to a `put`. */
   #length = 0;
   #deadline = 0;
-  #sealed: Batch[] = [];
-  /** The puts of the last batch that was closed, until it is stored or has failed. */
-  #last: PendingPut[] | undefined = undefined;
+  #sealed: SealedBatch[] = [];
+  /** The last batch that was closed, until it is stored or has failed. */
+  #last: SealedBatch | undefined = undefined;
   #waitingBytes = 0;
   #serial = 0;
   #sending: Promise<void> | undefined = undefined;
@@ -83,9 +72,8 @@ export class BucketWriter {
   /** Waits until everything that was put before is stored or has failed. */
   async settled(): Promise<void> {
     if (this.#count > 0) this.#seal();
-    const puts = this.#last;
-    if (puts === undefined) return;
-    await new Promise<unknown>((resolve) => puts.push({ index: 0, resolve, reject: resolve }));
+    const last = this.#last;
+    if (last !== undefined) await new Promise<void>((resolve) => last.waiters.push(resolve));
   }
 
   /**
@@ -126,7 +114,7 @@ export class BucketWriter {
    */
   put(timeoutMs: number): Promise<number> {
     const put = new Promise<number>((resolve, reject) => {
-      this.#puts.push({ index: this.#count, resolve, reject });
+      this.#puts.push({ index: this.#count, start: this.#length || HEADER_BYTES, resolve, reject });
     });
     this.#count = this.#added;
     this.#length = this.#records.length;
@@ -143,13 +131,14 @@ export class BucketWriter {
     const bytes = this.#records.take();
     writeHeader(bytes, this.#options.writerId, this.#serial++);
     this.#waitingBytes += bytes.length;
-    this.#sealed.push({
+    this.#last = {
       bytes,
       count: this.#count,
       deadline: this.#deadline,
       puts: this.#puts,
-    });
-    this.#last = this.#puts;
+      waiters: [],
+    };
+    this.#sealed.push(this.#last);
     this.#puts = [];
     this.#added =
       this.#count =
@@ -166,11 +155,14 @@ export class BucketWriter {
       for (const batch of batches) {
         await this.#store(batch);
         this.#waitingBytes -= batch.bytes.length;
+        if (this.#last === batch) this.#last = undefined;
+        for (const wake of batch.waiters) wake();
       }
     }
     this.#sending = undefined;
   }
 
+  /** Stores a batch, in parts if it is too large for the storage. */
   async #store(batch: Batch): Promise<void> {
     const { count, puts } = batch;
     try {
@@ -178,12 +170,17 @@ export class BucketWriter {
       this.#earliest = offset + count;
       for (const { index, resolve } of puts) resolve(offset + index);
     } catch (error) {
-      for (const { reject } of puts) reject(error);
+      const isTooLarge = isPulsingError(error, "limit-exceeded") && !error.retryable;
+      const halves = isTooLarge ? halvesOf(batch) : undefined;
+      if (halves === undefined) return puts.forEach(({ reject }) => reject(error));
+      for (const half of halves) {
+        writeHeader(half.bytes, this.#options.writerId, this.#serial++);
+        await this.#store(half);
+      }
     }
-    if (this.#last === puts) this.#last = undefined;
   }
 
-  async #put({ bytes, count, deadline }: Batch): Promise<number> {
+  async #put({ bytes, count, deadline, puts }: Batch): Promise<number> {
     const { clock, durability } = this.#options;
     const { bucketId, queue } = this.#client.name;
     const operation = `put into bucket ${bucketId} of queue "${queue}"`;
@@ -191,6 +188,9 @@ export class BucketWriter {
     let mustFlush = false;
     const offset = await this.#client.run({
       call: (bucket, mayBeDone) => {
+        // A batch that may be stored already must stay whole, or the bucket would not recognize it.
+        const mayBeSplit = puts.length > 1 && !mayBeDone;
+        if (mayBeSplit && bytes.length > (bucket.maxBatchBytes ?? Infinity)) throw mustBeSplit();
         mustFlush = durability === "always" && bucket.definition.durability !== durability;
         const from = this.#earliestIn(bucket);
         const request = { bytes, count, patienceMs: timeoutMs * WAIT_SHARE };
@@ -230,4 +230,10 @@ export class BucketWriter {
       { kind: "limit-exceeded", retryable: true },
     );
   }
+}
+
+function mustBeSplit(): PulsingRuntimeError {
+  return new PulsingRuntimeError("Cannot store batch: it is larger than the storage takes", {
+    kind: "limit-exceeded",
+  });
 }

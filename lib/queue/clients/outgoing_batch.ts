@@ -1,0 +1,46 @@
+/**
+ * A batch on its way to a bucket, with the puts that wait for it.
+ *
+ * @module
+ */
+
+import { HEADER_BYTES } from "../batch_header.ts";
+
+/** Records that travel together. */
+export interface Batch {
+  readonly bytes: Uint8Array;
+  readonly count: number;
+  /** When the last caller that waits for the batch gives up. */
+  readonly deadline: number;
+  readonly puts: readonly PendingPut[];
+}
+
+/** The records of one `put`. */
+export interface PendingPut {
+  /** The index of its first record in the batch. */
+  readonly index: number;
+  /** The position of that record in the bytes of the batch. */
+  readonly start: number;
+  readonly resolve: (offset: number) => void;
+  readonly reject: (error: unknown) => void;
+}
+
+/**
+ * Splits a batch between two puts, since each put is stored whole or not at all.
+ *
+ * @returns Two batches whose headers are still to be written; `undefined` if there is only one put.
+ */
+export function halvesOf({ bytes, count, deadline, puts }: Batch): [Batch, Batch] | undefined {
+  const cut = puts.length >> 1;
+  const middle = puts[cut];
+  if (cut === 0 || middle === undefined) return undefined;
+  const shift = middle.start - HEADER_BYTES;
+  const later = puts.slice(cut).map((put) => {
+    return { ...put, index: put.index - middle.index, start: put.start - shift };
+  });
+  const copy = (from: number, to?: number) => new Uint8Array(bytes.subarray(from, to));
+  return [
+    { bytes: copy(0, middle.start), count: middle.index, deadline, puts: puts.slice(0, cut) },
+    { bytes: copy(shift), count: count - middle.index, deadline, puts: later },
+  ];
+}
