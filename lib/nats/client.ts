@@ -69,6 +69,11 @@ export class NatsClient {
     }
   }
 
+  /** Whether a server is connected at the moment. */
+  get isConnected(): boolean {
+    return this.#guarded.whyDisconnected() === undefined;
+  }
+
   /** The largest message that the most recent server takes, in bytes, headers included. */
   get maxPayload(): number {
     return this.#maxPayload = this.connection.info?.max_payload ?? this.#maxPayload;
@@ -108,7 +113,7 @@ export class NatsClient {
   /** Closes the connection, after a server that answers has seen all that was sent. Never fails. */
   async close(): Promise<void> {
     this.#closed.abort();
-    if (this.#guarded.whyDisconnected() === undefined) {
+    if (this.isConnected) {
       const seen = this.connection.flush().catch(() => {}); // the connection is lost already
       await endsWithin(this.#clock, seen, this.options.jetstream.timeout);
     }

@@ -69,6 +69,15 @@ class GuardedProtocol extends ProtocolHandler {
   override disconnected(error?: Error): Promise<void> {
     this.heartbeats.cancel();
     this.muxSubscriptions.close();
+    if (this.connectPromise === null) this.#tryOthersFirst();
     return super.disconnected(error);
+  }
+
+  /** Rotates the list until the lost server is last. The client would begin with it again. */
+  #tryOthersFirst(): void {
+    const lost = this.servers.getCurrentServer();
+    for (let left = this.servers.length(); left > 0; left--) {
+      if (this.servers.selectServer() === lost) return;
+    }
   }
 }

@@ -21,8 +21,8 @@ export interface ConditionalMessage {
   readonly bytes: Uint8Array;
   readonly headers?: MsgHdrs;
   /** The sequence number of the subject's last message; 0 if it must have none. */
-  readonly after: number;
-  /** The sequence number of the whole stream's last message, if that matters too. */
+  readonly after: number | undefined;
+  /** The sequence number of the whole stream's last message, if that is a condition. */
   readonly afterInStream?: number | undefined;
 }
 
@@ -37,7 +37,7 @@ export async function publishAfter(
   { subject, bytes, headers, after, afterInStream }: ConditionalMessage,
 ): Promise<number | undefined> {
   // 0 is checked on storing by all servers, and comes again after a subject is purged.
-  const needsId = after > 0 && mayCheckTooEarly(client);
+  const needsId = Boolean(after) && mayCheckTooEarly(client);
   try {
     const { seq, duplicate } = await client.jetstream.publish(subject, bytes, {
       expect: { lastSubjectSequence: after, lastSequence: afterInStream },

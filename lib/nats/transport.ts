@@ -10,7 +10,7 @@
  */
 
 import { createConnection, type Socket } from "node:net";
-import type { TLSSocket } from "node:tls";
+import { checkServerIdentity, type PeerCertificate, type TLSSocket } from "node:tls";
 import { ConnectionError } from "@nats-io/transport-node";
 import { NodeTransport } from "@nats-io/transport-node/lib/node_transport.js";
 
@@ -34,6 +34,7 @@ export class GuardedTransport extends NodeTransport {
   }
 
   override async startTLS(): Promise<TLSSocket> {
+    if (!this.tlsName) this.#acceptAddress(this.socket.remoteAddress ?? "");
     return this.#guard(await super.startTLS());
   }
 
@@ -50,6 +51,14 @@ export class GuardedTransport extends NodeTransport {
     const closed = super.close(error);
     for (const socket of this.#sockets.splice(0).reverse()) socket.destroy();
     return closed;
+  }
+
+  /** For a server that is given by its IP address, the client expects the name "localhost". */
+  #acceptAddress(address: string): void {
+    const check = (name: string, certificate: PeerCertificate) =>
+      checkServerIdentity(name, certificate) && checkServerIdentity(address, certificate);
+    const tls = { checkServerIdentity: check, ...this.options.tls };
+    this.options = { ...this.options, tls };
   }
 
   /** The client learns of a broken socket from its `close` event, so the error can be dropped. */

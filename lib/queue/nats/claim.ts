@@ -14,32 +14,41 @@
  *       43   node B                    42    stored
  * ```
  *
- * A node that is not known to be gone keeps its bucket for as long as its connection is alive. To
- * show that, it answers requests on a subject of its own.
+ * A stream may have no room for the claim. The bucket opens all the same, and its first write is the
+ * claim. If the former owner writes first, the new one is refused and opens the bucket again.
+ *
+ * A node that is not known to be gone keeps its bucket until it closes it; see `hold.ts`.
  *
  * @module
  */
 
 import { nuid } from "@nats-io/transport-node";
-import { safeName } from "../bucket_path.ts";
+import type { NatsClient } from "../../nats/client.ts";
+import { problemOf } from "../../nats/failure.ts";
 import type { BucketOpening } from "../storage.ts";
 import { storageError } from "../storage_error.ts";
 import { decodeCommits } from "./commits.ts";
-import { endOf, type Entry, nodeOf } from "./message_header.ts";
-import type { NatsOptions } from "./options.ts";
-import type { Message, NatsServer } from "./server.ts";
+import { closedName, expectFree, hold } from "./hold.ts";
+import { endOf } from "./message_header.ts";
+import { type Message, NatsStream } from "./stream.ts";
+import { planStream } from "./stream_plan.ts";
 import { NatsSubject } from "./subject.ts";
 
 /** How often to try to take over a subject to which its former owner still writes. */
 const MAX_CLAIMS = 100;
 
 /** The subjects of a bucket that this node has taken over. */
-export interface ClaimedSubjects {
-  readonly server: NatsServer;
+export interface Claim {
   readonly log: NatsSubject;
   readonly groups: NatsSubject;
-  /** How far each group has committed. */
+  /** How far each group had committed. */
   readonly committed: ReadonlyMap<string, number>;
+  /**
+   * Lets other nodes open the bucket. Never fails.
+   *
+   * @param commits The current commits; `undefined` if the bucket was deleted.
+   */
+  release(commits: Uint8Array | undefined): Promise<void>;
 }
 
 /**
@@ -48,76 +57,61 @@ export interface ClaimedSubjects {
  * @throws {PulsingRuntimeError} kind `"storage-in-use"`: a node that may be alive has the bucket
  * open.
  */
-export async function claimSubjects(
-  server: NatsServer,
-  opening: BucketOpening,
-  options: NatsOptions,
-): Promise<ClaimedSubjects> {
-  const { prefix } = options;
+export async function claimSubjects(client: NatsClient, opening: BucketOpening): Promise<Claim> {
   const writer = `${opening.nodeId}.${nuid.next()}`;
   const subjectOf = async (what: "log" | "groups") => {
-    const names = namesOf(opening, prefix, what);
-    await server.ensure({ ...options, ...names, name: names.stream, what });
-    return new NatsSubject({ ...names, server, writer, clock: opening.clock });
+    const plan = planStream(opening, client.options, what);
+    return new NatsSubject(await NatsStream.open(client, plan, opening), writer, opening.clock);
   };
-  server.hold(`${prefix}.hold.${writer}`);
-  const log = await subjectOf("log");
+  const held = hold(client, opening, writer);
+  const [log, groups] = [await subjectOf("log"), await subjectOf("groups")];
+  // The owner of a full log is named only by its commits.
+  const former = (await groups.fetchLast())?.entry;
+  if (former !== undefined) await expectFree(client, opening, former);
   await claim(log, opening, async ({ entry }) => {
-    await expectFree(server, opening, prefix, entry);
+    const isChecked = [entry.writer, closedName(entry.writer)].includes(former?.writer ?? "");
+    if (!isChecked) await expectFree(client, opening, entry);
     return new Uint8Array();
   });
-  const groups = await subjectOf("groups");
-  const commits = await claim(groups, opening, ({ bytes }) => Promise.resolve(bytes));
-  return { server, log, groups, committed: decodeCommits(commits) };
+  const committed = decodeCommits(await claim(groups, opening, ({ bytes }) => bytes));
+  const release = async (commits: Uint8Array | undefined) => {
+    held.unsubscribe();
+    if (commits === undefined || !client.isConnected) return;
+    await groups.signOff(closedName(writer), commits).catch(() => {}); // others then ask the holder
+  };
+  return { log, groups, committed, release };
 }
 
-/** The stream that all buckets of a queue share, and the subject of one bucket. */
-function namesOf({ queue, bucketId }: BucketOpening, prefix: string, what: "log" | "groups") {
-  const name = safeName(queue).replace(".", "="); // NATS splits subjects at dots
-  return {
-    stream: `${prefix}_${name}_${what}`,
-    subjects: `${prefix}.${name}.*.${what}`,
-    subject: `${prefix}.${name}.${bucketId}.${what}`,
-  };
+/** Runs a write that can be left out if there is no room for it; returns `undefined` then. */
+export async function unlessFull<T>(write: Promise<T>): Promise<T | undefined> {
+  try {
+    return await write;
+  } catch (error) {
+    if (["stream-full", "server-full"].includes(problemOf(error))) return undefined;
+    throw error;
+  }
 }
 
 /**
- * Writes a message behind the last one of a subject. From then on the former writer is refused.
+ * Writes a message after the last one of a subject. From then on the former writer is refused.
  *
  * @param contentOf Returns what to write, given the last message.
- * @returns What was written.
+ * @returns That content.
  */
 async function claim(
   subject: NatsSubject,
   opening: BucketOpening,
-  contentOf: (last: Message) => Promise<Uint8Array>,
+  contentOf: (last: Message) => Uint8Array | Promise<Uint8Array>,
 ): Promise<Uint8Array> {
   for (let tries = 0; tries < MAX_CLAIMS; tries++) {
     const last = await subject.fetchLast();
     const bytes = last === undefined ? new Uint8Array() : await contentOf(last);
-    if (await subject.publish(endOf(subject.last), 0, bytes) === "stored") return bytes;
+    const outcome = await unlessFull(subject.publish(endOf(subject.last), 0, bytes));
+    if (outcome === "stored" || outcome === undefined) return bytes;
   }
   throw storageError("open", opening, {
     kind: "storage-in-use",
     retryable: true,
     state: "others write to it all the time, end them first",
-  });
-}
-
-/** Checks that the last writer is this node, is gone, or has closed its connection. */
-async function expectFree(
-  server: NatsServer,
-  { queue, bucketId, nodeId, isGone }: BucketOpening,
-  prefix: string,
-  last: Entry,
-): Promise<void> {
-  const holder = nodeOf(last);
-  if (holder === nodeId || isGone(holder)) return;
-  if (!await server.isHeld(`${prefix}.hold.${last.writer}`)) return;
-  throw storageError("open", { queue, bucketId }, {
-    kind: "storage-in-use",
-    retryable: true,
-    nodeId: holder,
-    state: `node "${holder}" has it open, shut it down or join its cluster`,
   });
 }

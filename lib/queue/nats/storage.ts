@@ -17,170 +17,216 @@
  */
 
 import { isPulsingError } from "../../errors.ts";
-import { endOf, type Entry, sequenceOf } from "./message_header.ts";
-import { type ClaimedSubjects, claimSubjects } from "./claim.ts";
-import { encodeCommits } from "./commits.ts";
-import { natsOptions } from "./options.ts";
-import { type Message, NatsServer } from "./server.ts";
-import type { NatsSubject, Outcome } from "./subject.ts";
-import { natsFailure } from "./errors.ts";
+import { NatsClient } from "../../nats/client.ts";
+import { natsFailure } from "../../nats/failure.ts";
+import { natsOptions } from "../../nats/options.ts";
 import type {
   Backend,
   BucketOpening,
   BucketStorage,
   ReadLimits,
   RecordBatch,
+  StorageUpkeep,
   StoredBatch,
 } from "../storage.ts";
 import { NOT_OWNER, storageError, type StorageFailure } from "../storage_error.ts";
+import { type Claim, claimSubjects, unlessFull } from "./claim.ts";
+import { encodeCommits } from "./commits.ts";
+import { LogReader } from "./log_reader.ts";
+import { endOf } from "./message_header.ts";
+import type { NatsSubject, Outcome } from "./subject.ts";
 
-/** How many positions at which reads ended are remembered. */
-const MAX_PLACES = 1_024;
+const NO_BYTES = new Uint8Array();
 
-const ALREADY_STORED: StorageFailure = {
-  kind: "storage-failed",
-  retryable: true,
-  state: "one before it, whose answer was lost, has been stored since, put it again",
+const FAILURES: Readonly<Record<Exclude<Outcome, "stored">, StorageFailure>> = {
+  overtaken: NOT_OWNER,
+  late: {
+    kind: "storage-failed",
+    retryable: true,
+    state: "one before it, whose answer was lost, has been stored since, put it again",
+  },
+  unknown: {
+    kind: "storage-failed",
+    retryable: true,
+    state: "the answer was lost and the log has changed since, the batch may be stored",
+  },
 };
 
 /**
  * Opens a bucket on a NATS server, and creates the streams of its queue if there are none.
  *
- * The `backendOptions`, with their defaults:
- *
- * - `servers` (`"127.0.0.1:4222"`): one `"host:port"` or several.
- * - `user` and `pass`, `token`, `tls`: as the NATS client takes them.
- * - `prefix` (`"pulsing"`): begins all names on the server. Clusters that share a server need
- *   different ones.
- * - `replicas` (1): used when a stream is created.
- * - `maxBytes` (unlimited): the size of all records of a queue. A full queue refuses batches. Used
- *   when a stream is created.
- *
- * When the server cannot be reached, calls wait for five seconds and then fail with a retryable
- * error.
+ * The `backendOptions` are those of {@link natsOptions}. While the servers are unavailable, calls
+ * wait for `retryForMs` and then fail with a retryable error.
  *
  * @throws {PulsingRuntimeError} kind `"storage-in-use"`: another connection has the bucket open,
  * and its node may be alive; `"storage-failed"`: the server does not answer, or refuses.
  */
 export const openNatsBucket: Backend = async (opening) => {
   const options = natsOptions(opening.backendOptions);
-  let server: NatsServer | undefined;
+  let client: NatsClient | undefined;
   try {
-    server = await NatsServer.connect(options.connection);
-    return new NatsStorage(opening, options.address, await claimSubjects(server, opening, options));
+    client = await NatsClient.connect(options, opening.clock);
+    const claim = await claimSubjects(client, opening);
+    const { stream } = claim.log;
+    const first = await stream.run(() => stream.next(1, "leader"));
+    return new NatsStorage(opening, client, claim, first?.entry.offset ?? 0);
   } catch (error) {
-    await server?.close(opening.clock);
-    throw explained("open", opening, options.address, error);
+    await client?.close();
+    if (isPulsingError(error)) throw error;
+    throw storageError("open", opening, natsFailure(options.address, error), error);
   }
 };
 
 /** One bucket on a NATS server. */
 class NatsStorage implements BucketStorage {
+  readonly upkeep: StorageUpkeep = {
+    start: () => this.#start,
+    commits: () => this.#committed,
+    forget: (name) => this.#try("commit to", () => this.#commit(name, undefined)),
+    trim: (offset) => this.#try("trim", () => this.#trim(offset)),
+    destroy: () => this.#try("delete", () => this.#destroy()),
+  };
   readonly #opening: BucketOpening;
-  readonly #address: string;
-  readonly #server: NatsServer;
-  readonly #log: NatsSubject;
-  readonly #groups: NatsSubject;
-  /** The sequence number at which to continue, for offsets at which a read has ended. */
-  readonly #places = new Map<number, number>();
-  #committed: ReadonlyMap<string, number>;
-  #isClosed = false;
+  readonly #client: NatsClient;
+  readonly #claim: Claim;
+  readonly #reader: LogReader;
+  #committed: ReadonlyMap<string, number> = new Map();
+  #start: number;
+  #isDestroyed = false;
+  #closing: Promise<void> | undefined;
 
-  constructor(opening: BucketOpening, address: string, claimed: ClaimedSubjects) {
+  constructor(opening: BucketOpening, client: NatsClient, claim: Claim, start: number) {
     this.#opening = opening;
-    this.#address = address;
-    this.#server = claimed.server;
-    this.#log = claimed.log;
-    this.#groups = claimed.groups;
-    this.#committed = claimed.committed;
+    this.#client = client;
+    this.#claim = claim;
+    this.#reader = new LogReader(claim.log);
+    this.#start = start;
+    this.#setCommitted(claim.committed);
   }
 
   get end(): number {
-    return endOf(this.#log.last);
+    return endOf(this.#claim.log.last);
+  }
+
+  get maxBatchBytes(): number {
+    return this.#claim.log.maxBytes;
   }
 
   append({ count, bytes }: RecordBatch): Promise<void> {
+    const { log } = this.#claim;
     return this.#try("append to", async () => {
-      const outcome = await this.#log.publish(this.end, count, bytes);
-      if (outcome === "late") throw storageError("append to", this.#opening, ALREADY_STORED);
-      this.#expectOwned("append to", outcome);
+      if (!log.isClaimed) await this.#expectOwned("append to");
+      const outcome = await log.publish(this.end, count, bytes);
+      if (outcome !== "stored") throw storageError("append to", this.#opening, FAILURES[outcome]);
     });
   }
 
   read(offset: number, limits: ReadLimits): Promise<readonly StoredBatch[]> {
-    return this.#try(`read offset ${offset} of`, async () => {
-      const found: StoredBatch[] = [];
-      let records = 0;
-      let length = 0;
-      for await (const { entry, bytes } of this.#messages(offset)) {
-        records += endOf(entry) - Math.max(offset, entry.offset);
-        length += bytes.length;
-        if (found.length > 0 && (records > limits.records || length > limits.bytes)) break;
-        found.push({ offset: entry.offset, count: entry.count, bytes });
-        this.#remember(entry);
-      }
-      return found;
-    });
+    const from = Math.max(offset, this.#start);
+    return this.#try(`read offset ${offset} of`, () => this.#reader.read(from, limits));
   }
 
   /** Does nothing: a batch is on the server as soon as `append` resolves. */
   flush(): void {}
 
   commit(group: string, offset: number): Promise<void> {
-    return this.#try("commit to", async () => {
-      const committed = new Map(this.#committed).set(group, offset);
-      const bytes = encodeCommits(committed);
-      let outcome = await this.#groups.publish(0, 0, bytes);
-      if (outcome === "late") outcome = await this.#groups.publish(0, 0, bytes);
-      this.#expectOwned("commit to", outcome);
-      this.#committed = committed;
-    });
+    return this.#try("commit to", () => this.#commit(group, offset));
   }
 
   committed(group: string): number {
     return this.#committed.get(group) ?? 0;
   }
 
-  async close(): Promise<void> {
-    if (this.#isClosed) return;
-    this.#isClosed = true;
-    await this.#server.close(this.#opening.clock);
+  close(): Promise<void> {
+    const commits = this.#isDestroyed ? undefined : encodeCommits(this.#committed);
+    return this.#closing ??= this.#claim.release(commits).then(() => this.#client.close());
   }
 
-  /** The messages with records, beginning with the one that contains an offset. */
-  async *#messages(offset: number): AsyncGenerator<Message, void> {
-    if (offset >= this.end) return;
-    const { sequence: last } = this.#log.last;
-    const next = async (sequence: number) => (await this.#log.next(sequence))?.entry;
-    let sequence = this.#places.get(offset) ?? await sequenceOf(offset, last, next);
-    while (sequence <= last) {
-      const message = await this.#log.next(sequence);
-      if (message === undefined) return;
-      if (message.entry.count > 0) yield message;
-      sequence = message.entry.sequence + 1;
+  async #commit(name: string, value: number | undefined): Promise<void> {
+    const committed = new Map(this.#committed);
+    if (value === undefined) committed.delete(name);
+    else committed.set(name, value);
+    const write = this.#write("commit to", this.#claim.groups, encodeCommits(committed));
+    // Each opening commits the queue's definition again, and must also succeed in a full account.
+    await (this.#committed.get(name) === value ? unlessFull(write) : write);
+    this.#setCommitted(committed);
+  }
+
+  #setCommitted(committed: ReadonlyMap<string, number>): void {
+    const { log, groups } = this.#claim;
+    this.#committed = committed;
+    log.room.numBuckets = groups.room.numBuckets = committed.get("$numBuckets") ?? Infinity;
+  }
+
+  /** The last message always stays, because it says where the log ends. */
+  async #trim(offset: number): Promise<void> {
+    const { log } = this.#claim;
+    await this.#expectOwned("trim");
+    if (offset <= this.#start) return;
+    const kept = (await this.#reader.find(offset, "leader"))?.entry ?? log.last;
+    if (kept.sequence === log.last.sequence && !await this.#indexLast()) return;
+    await purge(log, kept.sequence);
+    this.#start = kept.offset;
+    if (kept.count === 0 || endOf(kept) > offset) return;
+    // A marker takes the place of the last batch. The purge above has made room for it.
+    if (!await this.#addMarker()) return;
+    await purge(log, kept.sequence + 1);
+    this.#start = endOf(kept);
+  }
+
+  /** A purge would hide a last message that the server has not indexed; see `indexedLast`. */
+  async #indexLast(): Promise<boolean> {
+    const { stream, last } = this.#claim.log;
+    if (await stream.run(() => stream.indexedLast()) !== undefined) return true;
+    const before = await this.#reader.find(last.offset - 1, "leader");
+    if (before !== undefined && before.entry.sequence < last.sequence) {
+      await this.#trim(before.entry.offset);
     }
+    return await this.#addMarker();
   }
 
-  #remember(entry: Entry): void {
-    this.#places.set(endOf(entry), entry.sequence + 1);
-    if (this.#places.size <= MAX_PLACES) return;
-    for (const oldest of this.#places.keys()) return void this.#places.delete(oldest);
+  /** @returns Whether there was room for it. */
+  async #addMarker(): Promise<boolean> {
+    return await unlessFull(this.#write("trim", this.#claim.log, NO_BYTES).then(() => true)) ??
+      false;
   }
 
-  #expectOwned(verb: string, outcome: Outcome): void {
-    if (outcome === "overtaken") throw storageError(verb, this.#opening, NOT_OWNER);
+  /**
+   * Deletes the records, the commits, and last the end of the log. In another order, a crash would
+   * leave records without their commits, or commits beyond the end.
+   *
+   * The streams stay. NATS cannot delete one on the condition that it is still empty.
+   */
+  async #destroy(): Promise<void> {
+    const { log, groups } = this.#claim;
+    await this.#trim(this.end);
+    await unlessFull(this.#write("delete", groups, NO_BYTES));
+    this.#isDestroyed = true;
+    for (const subject of [groups, log]) await purge(subject, subject.last.sequence + 1);
+  }
+
+  /** Adds a message without records. */
+  async #write(verb: string, subject: NatsSubject, bytes: Uint8Array): Promise<void> {
+    const publish = () => subject.publish(endOf(subject.last), 0, bytes);
+    let outcome = await publish();
+    if (outcome === "late") outcome = await publish();
+    if (outcome !== "stored") throw storageError(verb, this.#opening, NOT_OWNER);
+  }
+
+  async #expectOwned(verb: string): Promise<void> {
+    if (await this.#claim.groups.isOvertaken()) throw storageError(verb, this.#opening, NOT_OWNER);
   }
 
   async #try<T>(verb: string, work: () => Promise<T>): Promise<T> {
     try {
       return await work();
     } catch (error) {
-      throw explained(verb, this.#opening, this.#address, error);
+      if (isPulsingError(error)) throw error;
+      throw storageError(verb, this.#opening, this.#client.failure(error), error);
     }
   }
 }
 
-function explained(verb: string, opening: BucketOpening, address: string, error: unknown): Error {
-  if (isPulsingError(error)) return error;
-  return storageError(verb, opening, natsFailure(address, error), error);
+function purge({ stream }: NatsSubject, before: number): Promise<void> {
+  return stream.run(() => stream.purge(before));
 }

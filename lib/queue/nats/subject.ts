@@ -4,14 +4,18 @@
  * @module
  */
 
-import { type Clock, sleep } from "../../world/clock.ts";
-import { type Entry, NO_ENTRY } from "./message_header.ts";
-import type { Message, NatsServer } from "./server.ts";
-import { isOvertaken, isUnreachable } from "./errors.ts";
+import { headers } from "@nats-io/transport-node";
+import { publishAfter } from "../../nats/publish.ts";
+import type { Clock } from "../../world/clock.ts";
+import { type Entry, ENTRY_HEADER, formatEntry, NO_ENTRY } from "./message_header.ts";
+import { Room } from "./room.ts";
+import { type Message, type NatsStream, notCurrent } from "./stream.ts";
 
-/** How long to repeat a message while the server cannot be reached. */
-const RESEND_MS = 5_000;
-const RETRY_MS = 100;
+/** More than the headers and the server's framing add to a message, apart from names. */
+const OVERHEAD_BYTES = 280;
+
+/** How long a new leader may lack a stored message, before the stream counts as replaced. */
+const CATCH_UP_MS = 15_000;
 
 /** What became of a message. */
 export type Outcome =
@@ -19,16 +23,9 @@ export type Outcome =
   /** Not stored: another writer has taken over the subject. */
   | "overtaken"
   /** Not stored: an earlier message, whose sender had given up, has arrived after all. */
-  | "late";
-
-/** The subject, and its writer. */
-export interface SubjectOptions {
-  readonly server: NatsServer;
-  readonly stream: string;
-  readonly subject: string;
-  readonly writer: string;
-  readonly clock: Clock;
-}
+  | "late"
+  /** Its answer was lost, and the place where it would be has since been deleted. */
+  | "unknown";
 
 /**
  * Adds messages to a subject.
@@ -38,12 +35,21 @@ export interface SubjectOptions {
  * is sent.
  */
 export class NatsSubject {
-  readonly #options: SubjectOptions;
+  readonly stream: NatsStream;
+  readonly room: Room;
+  readonly #writer: string;
+  readonly #clock: Clock;
+  readonly #overheadBytes: number;
   #last: Entry = NO_ENTRY;
   #turn = 0;
+  #catchUpDeadline: number | undefined;
 
-  constructor(options: SubjectOptions) {
-    this.#options = options;
+  constructor(stream: NatsStream, writer: string, clock: Clock) {
+    this.stream = stream;
+    this.room = new Room(stream, clock);
+    this.#writer = writer;
+    this.#clock = clock;
+    this.#overheadBytes = OVERHEAD_BYTES + writer.length + 2 * stream.plan.subject.length;
   }
 
   /** The last message that this writer knows. */
@@ -51,57 +57,99 @@ export class NatsSubject {
     return this.#last;
   }
 
-  /** Asks the server for the last message. The next one is added behind it. */
+  /** Whether this writer has stored a message, so that all former writers are refused. */
+  get isClaimed(): boolean {
+    return this.#last.writer === this.#writer;
+  }
+
+  /** The most bytes that surely fit into a message, and fill at most a quarter of the stream. */
+  get maxBytes(): number {
+    const { client, config } = this.stream;
+    const limits = [client.maxPayload, config.max_msg_size, Math.floor(config.max_bytes / 4)];
+    return Math.min(...limits.filter((limit) => limit > 0)) - this.#overheadBytes;
+  }
+
+  /** Asks the server for the last message. The next one is added after it. */
   async fetchLast(): Promise<Message | undefined> {
-    const { server, stream, subject } = this.#options;
-    const message = await server.last(stream, subject);
+    const message = await this.stream.run(() => this.stream.last());
     this.#last = message?.entry ?? NO_ENTRY;
+    this.room.reset();
     return message;
   }
 
-  /** The first message at a sequence number or behind it. */
-  next(sequence: number): Promise<Message | undefined> {
-    const { server, stream, subject } = this.#options;
-    return server.next(stream, subject, sequence);
+  /** Asks the server whether another writer has added a message. */
+  async isOvertaken(): Promise<boolean> {
+    const last = (await this.stream.run(() => this.stream.last()))?.entry ?? NO_ENTRY;
+    return last.sequence > this.#last.sequence && last.writer !== this.#writer;
   }
 
   /**
-   * Adds a message behind the last known one.
+   * Adds a message after the last known one.
    *
-   * @throws The error of the client, if the server refuses the message or cannot be reached. In the
+   * @throws The error of the client, if the server refuses the message or stays unavailable. In the
    * second case the message may still arrive; the next call notices that.
    */
-  async publish(offset: number, count: number, bytes: Uint8Array): Promise<Outcome> {
-    const { clock, writer } = this.#options;
-    const entry = { sequence: 0, writer, turn: ++this.#turn, offset, count };
-    const deadline = clock.now() + RESEND_MS;
-    for (let isAgain = false;; isAgain = true) {
-      try {
-        return (isAgain ? await this.#outcomeOf(entry) : undefined) ??
-          await this.#send(entry, bytes);
-      } catch (error) {
-        if (!isAgain && isOvertaken(error)) continue; // the server answers, so ask it why, even late
-        const isUnsure = isOvertaken(error) || isUnreachable(error);
-        if (!isUnsure || clock.now() >= deadline) throw error;
-        if (isUnreachable(error)) await sleep(clock, RETRY_MS);
-      }
-    }
+  publish(offset: number, count: number, bytes: Uint8Array): Promise<Outcome> {
+    const entry = { sequence: 0, writer: this.#writer, turn: ++this.#turn, offset, count };
+    let tries = 0;
+    return this.stream.run(async () => {
+      const isRepeated = tries++ > 0;
+      const outcome = (isRepeated ? await this.#outcomeOf(entry) : undefined) ??
+        await this.#send(entry, bytes) ?? await this.#outcomeOf(entry) ??
+        await this.#sendUnindexed(entry, bytes);
+      if (outcome === undefined) throw notCurrent();
+      return outcome === "unknown" && !isRepeated ? "overtaken" : outcome;
+    });
   }
 
-  async #send(entry: Entry, bytes: Uint8Array): Promise<Outcome> {
-    const { server, subject } = this.#options;
-    const sequence = await server.publish(subject, entry, bytes, this.#last.sequence);
+  /** Tries once to add a last message, under another name of the writer. */
+  async signOff(writer: string, bytes: Uint8Array): Promise<void> {
+    await this.#send({ ...NO_ENTRY, writer }, bytes);
+  }
+
+  /**
+   * @param streamEnd Expects this last sequence number of the stream, instead of the subject's.
+   * @returns `undefined` if another message came first, in the subject or in the stream.
+   */
+  async #send(entry: Entry, bytes: Uint8Array, streamEnd?: number): Promise<"stored" | undefined> {
+    const { client, plan: { subject, holds } } = this.stream;
+    const kind = entry.count === 0 && holds !== "commits" ? "marker" : "content";
+    const afterInStream = await this.room.take(bytes.length + this.#overheadBytes, kind);
+    const condition = streamEnd === undefined
+      ? { after: this.#last.sequence, afterInStream }
+      : { after: undefined, afterInStream: streamEnd };
+    const message = { subject, bytes, headers: headers(), ...condition };
+    message.headers.set(ENTRY_HEADER, formatEntry(entry));
+    const sequence = await publishAfter(client, message);
+    if (sequence === undefined) return undefined;
     this.#last = { ...entry, sequence };
+    this.#catchUpDeadline = undefined;
     return "stored";
   }
 
-  /** Finds out what became of a message without an answer; `undefined` if it did not arrive. */
-  async #outcomeOf({ writer, turn }: Entry): Promise<Outcome | undefined> {
-    const { server, stream, subject } = this.#options;
-    const last = (await server.last(stream, subject))?.entry ?? NO_ENTRY;
-    if (last.sequence === this.#last.sequence) return undefined;
-    if (last.writer !== writer) return "overtaken";
-    this.#last = last;
-    return last.turn === turn ? "stored" : "late";
+  /**
+   * Looks at the place where a message would be; `undefined` if that is still free.
+   *
+   * The subject's last message would not tell: a new owner may have written after this one.
+   */
+  async #outcomeOf({ writer, turn, offset }: Entry): Promise<Outcome | undefined> {
+    const next = (await this.stream.next(this.#last.sequence + 1, "leader"))?.entry;
+    if (next === undefined) return undefined;
+    if (next.writer !== writer) return next.offset > offset ? "unknown" : "overtaken";
+    this.#last = next;
+    this.room.reset();
+    return next.turn === turn ? "stored" : "late";
+  }
+
+  /** Handles a refusal although nothing follows the last message: the server may have lost that. */
+  async #sendUnindexed(entry: Entry, bytes: Uint8Array): Promise<Outcome | undefined> {
+    const { sequence } = this.#last;
+    if (((await this.stream.indexedLast())?.entry.sequence ?? 0) >= sequence) return undefined;
+    const { config, state } = await this.stream.info();
+    const last = (await this.stream.last())?.entry.sequence ?? 0;
+    if (last === sequence) return await this.#send(entry, bytes, state.last_seq);
+    const mayCatchUp = config.num_replicas > 1 && state.last_seq < sequence &&
+      this.#clock.now() < (this.#catchUpDeadline ??= this.#clock.now() + CATCH_UP_MS);
+    return last > sequence || mayCatchUp ? undefined : "unknown";
   }
 }

@@ -1,0 +1,118 @@
+/**
+ * Keeps a stream below its `max_bytes`, although its buckets write from different nodes.
+ *
+ * NATS 2.9 and early 2.10 underestimate a message when they check for room. They store one that does
+ * not quite fit, and then drop the oldest message of the stream. So a stream must never get that
+ * full. Its last sixteenth is kept free of records:
+ *
+ * ```text
+ * |  records: 30/32  |  markers: 1/32  |  allowances: 1/32  |  max_bytes
+ * ```
+ *
+ * Markers are empty messages that claim or trim a bucket, so a full queue can do both.
+ *
+ * A bucket that has seen free room may write a few bytes without looking again: its allowance.
+ * The allowances of all buckets fit into the last part, however late they are used. A larger message
+ * is sent on the condition that nobody has written since the bucket looked.
+ *
+ * @module
+ */
+
+import { DiscardPolicy, JetStreamApiError, type StreamConfig } from "@nats-io/jetstream";
+import type { Clock } from "../../world/clock.ts";
+import type { NatsStream } from "./stream.ts";
+
+const PART = 1 / 32;
+
+/** How long an allowance lasts. An administrator may change the limit at any time. */
+const ALLOWANCE_MS = 10_000;
+
+/** Whether a message has content, or only claims or trims its bucket. */
+export type MessageKind = "content" | "marker";
+
+/** How full a stream is. */
+export interface Usage {
+  readonly maxBytes: number;
+  readonly usedBytes: number;
+  /** How many buckets write to it; `Infinity` if that is not known. */
+  readonly numBuckets: number;
+}
+
+/** Whether a message may be sent. */
+export type Admission =
+  | { readonly kind: "full" }
+  | { readonly kind: "if-unchanged" }
+  | { readonly kind: "allowed"; readonly bytesLeft: number };
+
+/** Decides on a message that takes up to `size` bytes on the server. */
+export function admit(usage: Usage, size: number, kind: MessageKind): Admission {
+  const part = usage.maxBytes * PART;
+  const free = usage.maxBytes - 2 * part - usage.usedBytes;
+  if (size > (kind === "marker" ? free + part : free)) return { kind: "full" };
+  const bytesLeft = Math.min(free, part / usage.numBuckets) - size;
+  return bytesLeft < 0 ? { kind: "if-unchanged" } : { kind: "allowed", bytesLeft };
+}
+
+/** The allowance of one bucket in one stream. */
+export class Room {
+  /** See {@link Usage.numBuckets}. */
+  numBuckets: number = Infinity;
+  readonly #stream: NatsStream;
+  readonly #clock: Clock;
+  #bytesLeft = 0;
+  #seenAt: number;
+
+  constructor(stream: NatsStream, clock: Clock) {
+    this.#stream = stream;
+    this.#clock = clock;
+    this.#seenAt = clock.now();
+  }
+
+  /**
+   * Takes room for a message.
+   *
+   * @returns The sequence number that must still be the stream's last one, if that is a condition.
+   * @throws The same error as the server's, if the stream is full.
+   */
+  async take(size: number, kind: MessageKind): Promise<number | undefined> {
+    this.#bytesLeft -= size;
+    const isRecent = this.#clock.now() - this.#seenAt < ALLOWANCE_MS;
+    if (isRecent && (this.#bytesLeft >= 0 || !this.#isGuarded(kind))) return undefined;
+    const { config, state } = await this.#stream.info();
+    this.#seenAt = this.#clock.now();
+    this.#bytesLeft = 0;
+    if (!this.#isGuarded(kind)) return undefined;
+    const { numBuckets } = this;
+    const usage = { maxBytes: config.max_bytes, usedBytes: state.bytes, numBuckets };
+    const admission = admit(usage, size, kind);
+    if (admission.kind === "full") throw streamFull();
+    if (admission.kind === "if-unchanged") {
+      return refusesSafely(config) ? undefined : state.last_seq;
+    }
+    this.#bytesLeft = admission.bytesLeft;
+    return undefined;
+  }
+
+  /** Gives up the allowance, after the bucket has got messages that it does not account for. */
+  reset(): void {
+    this.#bytesLeft = 0;
+  }
+
+  #isGuarded(kind: MessageKind): boolean {
+    const { config, plan } = this.#stream;
+    if (config.max_bytes <= 0) return false;
+    if (refusesSafely(config)) return kind === "content" && plan.holds === "records";
+    // Without `maxBytes`, a stream that drops old messages is taken to be meant that way.
+    return config.discard === DiscardPolicy.New || plan.maxBytes !== undefined;
+  }
+}
+
+/** From 2.11 on, the leader names its version in the metadata. All of those count correctly. */
+function refusesSafely({ discard, metadata }: StreamConfig): boolean {
+  return discard === DiscardPolicy.New && metadata?.["_nats.ver"] !== undefined;
+}
+
+function streamFull(): Error {
+  const description = "maximum bytes exceeded";
+  return new JetStreamApiError({ code: 503, err_code: 10_077, description });
+}

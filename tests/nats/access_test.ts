@@ -1,0 +1,122 @@
+/** Credentials, permissions, TLS, and streams that an administrator has made. */
+
+import assert from "node:assert/strict";
+import { writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { connect as plainConnect, type NatsConnectionImpl, nkeys } from "@nats-io/transport-node";
+import { GuardedTransport } from "../../lib/nats/transport.ts";
+import { eventually } from "../harness.ts";
+import { batchAt, expectWhole } from "../integration/storage_batches.ts";
+import { temporaryFolder } from "../temporary_folder.ts";
+import { TEST_CREDENTIALS } from "../test_certificates.ts";
+import { ALL, fill, refusal, test } from "./buckets.ts";
+
+const onlyUser = (user: string) => `authorization { users: [{ user: ${user}, pass: p }] }`;
+
+test("a bucket stayed broken after its server had refused the user", async ({ open }, server) => {
+  await refusal("storage-failed", ["credentials"], () => open({ user: "app", pass: "wrong" }));
+  const storage = await open({ user: "app", pass: "p" });
+  await server.restart(onlyUser("other"));
+  const error = await refusal("storage-failed", ["credentials"], () => storage.append(batchAt(0)));
+  assert.ok(error.retryable);
+  await server.restart(onlyUser("app"));
+  await eventually(async () => await storage.append(batchAt(0)) ?? true);
+  await expectWhole(storage);
+}, onlyUser("app"));
+
+test("a late error of a closed socket ended the process", async ({ connect }, server) => {
+  const client = await connect();
+  await (await plainConnect({ servers: server.address })).close(); // sets the default transport
+  await server.restart();
+  await client.run(() => client.connection.flush());
+  const { transport } = (client.connection as NatsConnectionImpl).protocol;
+  assert.ok(transport instanceof GuardedTransport);
+  const { socket } = transport;
+  await client.close();
+  assert.ok(socket.emit("error", new Error("read ECONNRESET")));
+});
+
+/** The permissions that the documentation lists. */
+const NEEDED = {
+  publish: [
+    "pulsing.>",
+    ...["INFO", "CREATE", "MSG.GET", "PURGE"].map((verb) => `$JS.API.STREAM.${verb}.*`),
+  ],
+  subscribe: ["_INBOX.>", "pulsing.hold.>"],
+};
+const without = (user: string, subject: string) => {
+  const [publish, subscribe] = Object.values(NEEDED).map((all) => all.filter((s) => s !== subject));
+  return { user, pass: "p", permissions: { publish, subscribe } };
+};
+const USERS = [
+  without("least", ""),
+  without("nopub", "pulsing.>"),
+  without("noinfo", "$JS.API.STREAM.INFO.*"),
+  without("nocreate", "$JS.API.STREAM.CREATE.*"),
+  without("noget", "$JS.API.STREAM.MSG.GET.*"),
+  without("nosub", "_INBOX.>"),
+  without("nohold", "pulsing.hold.>"),
+];
+const ACCOUNTS = `accounts {
+  APP { jetstream: enabled, users: ${JSON.stringify(USERS, null, 1)} }
+  PLAIN { users: [{ user: nojs, pass: p }] }
+}`;
+
+test("a missing permission is named at once, or done without", async ({ open, warnings }) => {
+  const named = {
+    nojs: '"jetstream"',
+    nocreate: "Publish to '$JS.API.STREAM.CREATE.pulsing_orders_log'",
+    noinfo: "Publish to '$JS.API.STREAM.INFO.",
+    noget: "Publish to '$JS.API.STREAM.MSG.GET.",
+    nopub: "Publish to 'pulsing.orders.0.log'",
+    nosub: "Subscription to '_INBOX.",
+  };
+  for (const [user, words] of Object.entries(named)) {
+    const attempt = () => open({ user, pass: "p", maxBytes: 200_000 });
+    assert.equal((await refusal("storage-failed", [words], attempt)).retryable, false);
+  }
+  for (const user of ["least", "nocreate", "nohold"]) {
+    const storage = await open({ user, pass: "p", maxBytes: user === "least" ? 400_000 : 200_000 });
+    await storage.append(batchAt(storage.end));
+    await expectWhole(storage);
+  }
+  assert.equal(warnings.length, 2);
+  assert.match(warnings.join(), /made larger.*STREAM\.UPDATE.*in use.*pulsing\.hold/);
+}, ACCOUNTS);
+
+test("streams of an administrator work, or their flaw is named", async (buckets) => {
+  const { streams } = (await buckets.connect()).manager;
+  const made = async (queue: string, config: object, options = {}) => {
+    const subjects = [`pulsing.${queue}.*.log`];
+    await streams.add({ name: `pulsing_${queue}_log`, subjects, ...config });
+    return await buckets.open(options, { queue });
+  };
+  // By default a stream has no direct reads, and drops old messages when it is full.
+  const plain = await made("plain", { max_bytes: 10_000 }, { maxBytes: 10_000 });
+  await fill(plain);
+  assert.equal((await plain.read(0, ALL)).length, plain.end);
+  assert.equal(buckets.warnings.length, 0);
+  await made("lossy", { max_bytes: 10_000, max_age: 1e12 });
+  assert.match(buckets.warnings.join(), /can lose data.*"max_age","max_bytes"/);
+  await refusal("storage-failed", ["pulsing.a.*.log"], () => made("a", { subjects: ["a"] }));
+  await refusal("storage-failed", ['"retention"'], () => made("b", { retention: "interest" }));
+  await refusal("storage-failed", ['"no_ack"'], () => made("c", { no_ack: true }));
+});
+
+test("a bucket reconnects over TLS, with an nkey and a domain", async ({ open }, server) => {
+  await using folder = await temporaryFolder();
+  const pem = join(folder.path, "server.pem");
+  await writeFile(pem, `${TEST_CREDENTIALS.cert}\n${TEST_CREDENTIALS.key}\n`);
+  const user = nkeys.createUser();
+  const nkey = new TextDecoder().decode(user.getSeed());
+  const options = { nkey, domain: "hub", tls: { ca: TEST_CREDENTIALS.ca } };
+  await refusal("storage-failed", ["does not support 'tls'"], () => open(options));
+  await server.restart(`jetstream { domain: hub }
+    tls { cert_file: ${JSON.stringify(pem)}, key_file: ${JSON.stringify(pem)} }
+    authorization { users: [{ nkey: ${user.getPublicKey()} }] }`);
+  await refusal("storage-failed", ["certificate"], () => open({ nkey }));
+  const storage = await open({ ...options, reconnectJitterTLS: 0 });
+  await server.restart();
+  await storage.append(batchAt(0));
+  await expectWhole(storage);
+});

@@ -1,0 +1,52 @@
+/**
+ * Checks the backend "nats" on three real servers.
+ *
+ * @module
+ */
+
+// deno-lint-ignore-file no-console -- a command-line tool
+
+import { readArguments, runTool, UsageError } from "../command_line.ts";
+import { NatsCluster } from "../nats_cluster.ts";
+import { whyNoNats } from "../nats_server.ts";
+import { Buckets } from "./buckets.ts";
+import { SCENARIOS, SHORT_SCENARIOS } from "./scenarios.ts";
+
+const HELP = `Checks buckets on three NATS servers that are killed, frozen, restarted and full.
+
+  --short       only the scenarios without an election
+  --only NAME   one of ${Object.keys(SCENARIOS).join(", ")}
+  -h, --help    this text
+
+PULSING_TEST_NATS names another nats-server than the installed one.`;
+
+const OPTIONS = {
+  short: { type: "boolean" },
+  only: { type: "string" },
+  help: { type: "boolean", short: "h" },
+} as const;
+
+await runTool(async (args) => {
+  const { short, only, help } = readArguments(args, OPTIONS);
+  const chosen = Object.entries(short ? SHORT_SCENARIOS : SCENARIOS)
+    .filter(([name]) => only === undefined || name === only);
+  if (chosen.length === 0) throw new UsageError(`Cannot run "${only}": it is not a scenario`);
+  if (help || whyNoNats !== undefined) {
+    console.log(help ? HELP : `SKIP three NATS servers: ${whyNoNats}`);
+    return 0;
+  }
+  await using cluster = await NatsCluster.start();
+  console.log(`three servers of NATS ${/Version:\s+(\S+)/.exec(cluster.servers[0]!.log)?.[1]}`);
+  for (const [name, scenario] of chosen) {
+    await using buckets = new Buckets(cluster.backendOptions);
+    try {
+      await cluster.healthy();
+      console.log(`ok   ${name}: ${await scenario(cluster, buckets, name)}`);
+    } catch (error) {
+      console.error(`FAIL ${name}:`, error);
+      for (const { log } of cluster.servers) console.error(log.slice(-2_000));
+      return 1;
+    }
+  }
+  return 0;
+});

@@ -1,0 +1,139 @@
+/**
+ * What must hold of buckets on three NATS servers. Elections take seconds, so `run.ts` runs these.
+ *
+ * @module
+ */
+
+import assert from "node:assert/strict";
+import { isPulsingError } from "../../lib/errors.ts";
+import type { BucketStorage } from "../../lib/queue/storage.ts";
+import { sleep, systemClock } from "../../lib/world/clock.ts";
+import { batchAt, expectWhole } from "../integration/storage_batches.ts";
+import type { NatsCluster } from "../nats_cluster.ts";
+import { ALL, type Buckets, fill } from "./buckets.ts";
+
+/** Fails by throwing, and returns what it has measured. It has a queue name of its own. */
+export type Scenario = (cluster: NatsCluster, buckets: Buckets, queue: string) => Promise<string>;
+
+const ROUNDS = 10;
+const ROLLING_MS = 60_000;
+
+const logOf = (queue: string) => `pulsing_${queue}_log`;
+
+/** Old and new owners write at once. Every acknowledged batch must be at its offset. */
+const racingOwners: Scenario = async (_, { open }, queue) => {
+  const acknowledged: (readonly [offset: number, owner: number | undefined])[] = [];
+  const write = async (storage: BucketStorage, owner: number) => {
+    try {
+      for (let n = 0; n < 20; n++) {
+        await storage.append({ count: 1, bytes: Uint8Array.of(owner) });
+        acknowledged.push([storage.end - 1, owner]);
+      }
+    } catch (error) {
+      if (!isPulsingError(error, "not-owner")) throw error;
+    }
+  };
+  await open({}, { queue });
+  await Promise.all([0, 1, 2].map(async (owner) => {
+    for (let round = 0; round < ROUNDS; round++) await write(await open({}, { queue }), owner);
+  }));
+  const stored = await (await open({}, { queue })).read(0, ALL);
+  acknowledged.sort(([one], [other]) => one - other);
+  assert.deepEqual(stored.map(({ offset, bytes }) => [offset, bytes[0]]), acknowledged);
+  return `${stored.length} batches of ${3 * ROUNDS} owners`;
+};
+
+const fullStream: Scenario = async (_, { open }, queue) => {
+  const openAll = (maxBytes: number) =>
+    Promise.all([0, 1, 2].map((bucketId) => open({ maxBytes }, { queue, bucketId })));
+  const filled = await openAll(50_000);
+  await Promise.all(filled.map(fill));
+  for (const [bucketId, storage] of (await openAll(50_000)).entries()) {
+    assert.equal((await storage.read(0, ALL)).length, filled[bucketId]!.end);
+    await storage.commit("g", storage.end);
+  }
+  for (const storage of await openAll(100_000)) await storage.append(batchAt(1));
+  return "filled, read, committed and made larger";
+};
+
+const leaderFails =
+  (signal: "SIGKILL" | "SIGSTOP"): Scenario => async (cluster, { open }, queue) => {
+    const storage = await open({}, { queue });
+    const leader = await cluster.leaderOf(logOf(queue));
+    await leader.signal(signal);
+    const waitMs = await longestAppend(storage);
+    await storage.commit("g", storage.end);
+    await expectWhole(storage);
+    await (signal === "SIGKILL" ? leader.restart() : leader.signal("SIGCONT"));
+    await longestAppend(storage);
+    await expectWhole(storage);
+    return `longest append ${seconds(waitMs)}`;
+  };
+
+/** The client is given one follower, and learns of the other servers from it. */
+const silentServer: Scenario = async (cluster, { open }, queue) => {
+  await open({}, { queue });
+  const leader = await cluster.leaderOf(logOf(queue));
+  const follower = cluster.servers.find((server) => server !== leader)!;
+  const storage = await open({ servers: follower.address }, { queue });
+  await follower.signal("SIGSTOP");
+  const waitMs = await longestAppend(storage).finally(() => follower.signal("SIGCONT"));
+  assert.ok(waitMs < 10_000, `left after ${seconds(waitMs)}`);
+  await expectWhole(storage);
+  return `longest append ${seconds(waitMs)}`;
+};
+
+/** Four buckets append, read, commit and trim. No call may fail. */
+const rollingFaults: Scenario = async (cluster, { open }, queue) => {
+  const storages = await Promise.all([0, 1, 2, 3].map((bucketId) => open({}, { queue, bucketId })));
+  const over = AbortSignal.timeout(ROLLING_MS);
+  let [faults, waitMs] = [0, 0];
+  const use = async (storage: BucketStorage, bucketId: number) => {
+    while (!over.aborted) {
+      const { end } = storage;
+      waitMs = Math.max(await longestAppend(storage), waitMs);
+      await expectWhole(storage, storage.upkeep!.start());
+      await storage.commit("g", storage.end);
+      await storage.upkeep!.trim(end);
+      await sleep(systemClock, 200);
+    }
+    const next = await open({}, { queue, bucketId });
+    assert.deepEqual([next.end, next.committed("g")], [storage.end, storage.end]);
+    await expectWhole(next, storage.upkeep!.start());
+  };
+  const rolling = cluster.rollFaults(over, () => faults++);
+  for (const result of await Promise.allSettled([...storages.map(use), rolling])) {
+    if (result.status === "rejected") throw result.reason;
+  }
+  return `${faults} faults, longest append ${seconds(waitMs)}`;
+};
+
+/** The scenarios without an election. */
+export const SHORT_SCENARIOS: Readonly<Record<string, Scenario>> = {
+  "racing-owners": racingOwners,
+  "full-stream": fullStream,
+};
+
+/** All scenarios, by name. */
+export const SCENARIOS: Readonly<Record<string, Scenario>> = {
+  ...SHORT_SCENARIOS,
+  "leader-killed": leaderFails("SIGKILL"),
+  "leader-frozen": leaderFails("SIGSTOP"),
+  "silent-server": silentServer,
+  "rolling-faults": rollingFaults,
+};
+
+/** Appends some batches, and returns the milliseconds that the slowest one took. */
+async function longestAppend(storage: BucketStorage): Promise<number> {
+  let longestMs = 0;
+  for (let round = 0; round < ROUNDS; round++) {
+    const began = systemClock.now();
+    await storage.append(batchAt(storage.end));
+    longestMs = Math.max(longestMs, systemClock.now() - began);
+  }
+  return longestMs;
+}
+
+function seconds(ms: number): string {
+  return `${(ms / 1_000).toFixed(1)} s`;
+}

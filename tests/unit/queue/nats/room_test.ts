@@ -1,0 +1,29 @@
+import assert from "node:assert/strict";
+import fc from "fast-check";
+import { admit } from "../../../../lib/queue/nats/room.ts";
+import { test } from "../../../harness.ts";
+
+const STREAM = { maxBytes: 3_200, numBuckets: 4 };
+
+test("admit keeps room for markers in a stream that is full of records", () => {
+  const usage = { ...STREAM, usedBytes: 3_000 };
+  assert.equal(admit(usage, 1, "content").kind, "full");
+  assert.equal(admit(usage, 100, "marker").kind, "if-unchanged");
+  assert.equal(admit(usage, 101, "marker").kind, "full");
+});
+
+test("admit never overfills a stream, however late allowances are used (property)", () => {
+  const size = fc.oneof(fc.integer({ min: 1, max: 25 }), fc.integer({ min: 1, max: 800 }));
+  const step = fc.tuple(fc.nat(3), size, fc.constantFrom("content" as const, "marker" as const));
+  fc.assert(fc.property(fc.array(step, { minLength: 60 }), (steps) => {
+    const allowances = [0, 0, 0, 0];
+    let usedBytes = 0;
+    for (const [bucket, size, kind] of steps) {
+      usedBytes += allowances[bucket]!;
+      const admission = admit({ ...STREAM, usedBytes }, size, kind);
+      allowances[bucket] = admission.kind === "allowed" ? size + admission.bytesLeft : 0;
+      if (admission.kind === "if-unchanged") usedBytes += size;
+      assert.ok(allowances.reduce((sum, bytes) => sum + bytes, usedBytes) <= STREAM.maxBytes);
+    }
+  }));
+});
