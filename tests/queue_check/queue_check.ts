@@ -11,9 +11,10 @@ import { systemRandom } from "../../lib/world/random.ts";
 import { ProcessCluster, type Runtime } from "../../lib/testing/mod.ts";
 import type * as pul from "../../mod.ts";
 import { Faulting } from "../soak/faulting.ts";
-import type { FaultChoice, FaultKind } from "../soak/faults.ts";
+import type { FaultChoice } from "../soak/faults.ts";
 import { soakOptions } from "../soak/soak_options.ts";
 import { SoakTransport } from "../soak/soak_transport.ts";
+import { NatsCluster } from "../nats_cluster.ts";
 import { NatsProcess } from "../nats_server.ts";
 import { temporaryFolder } from "../temporary_folder.ts";
 import { checkQueue, type QueuePromise, unreadBy, type Violation } from "./checker.ts";
@@ -31,6 +32,8 @@ export interface QueueCheckOptions {
   /** How many processes there are, alternating between Deno and Bun. */
   readonly nodes: number;
   readonly backend: "sqlite" | "nats" | "memory";
+  /** How many NATS servers there are. Three get faults of their own, one after the other. */
+  readonly servers?: "1" | "3";
   readonly durability: "flush" | "always";
   /** Called with the history so far, every few seconds. */
   readonly onProgress?: (history: readonly QueueEntry[]) => void;
@@ -39,7 +42,7 @@ export interface QueueCheckOptions {
 /** The result of a run. */
 export interface QueueCheckResult {
   readonly history: readonly QueueEntry[];
-  readonly faults: ReadonlyMap<FaultKind, number>;
+  readonly faults: ReadonlyMap<string, number>;
   readonly violations: readonly Violation[];
 }
 
@@ -73,19 +76,21 @@ const FINISH_TIMEOUT_MS = 90_000;
  */
 export async function checkProcesses(options: QueueCheckOptions): Promise<QueueCheckResult> {
   await using folder = await temporaryFolder();
-  await using server = options.backend === "nats" ? await NatsProcess.start() : undefined;
+  const nats = options.servers === "3" ? NatsCluster : NatsProcess;
+  await using server = options.backend === "nats" ? await nats.start() : undefined;
   using journals = new Journals(folder.path);
   const stored = await storageOf(options, folder.path, server);
   await using run = await CheckRun.start(options, stored, folder.path, journals);
-  return await run.run();
+  return await run.run(server instanceof NatsCluster ? server : undefined);
 }
 
 /** The storage of the queue, which all processes must reach. */
 async function storageOf(
   { backend, durability }: QueueCheckOptions,
   folder: string,
-  server: NatsProcess | undefined,
+  server: NatsProcess | NatsCluster | undefined,
 ): Promise<pul.QueueStorageOptions> {
+  if (server instanceof NatsCluster) return { backend, backendOptions: server.backendOptions };
   if (server !== undefined) return { backend, backendOptions: { servers: server.address } };
   if (backend !== "sqlite") return { backend };
   const storagePath = join(folder, "queue");
@@ -135,7 +140,7 @@ class CheckRun implements AsyncDisposable {
     return new CheckRun(options, cluster, journals, settings);
   }
 
-  async run(): Promise<QueueCheckResult> {
+  async run(servers: NatsCluster | undefined): Promise<QueueCheckResult> {
     const over = new AbortController();
     const faulting = new Faulting({
       ...{ cluster: this.#cluster, clock: this.#clock, seed: this.#options.seed },
@@ -148,13 +153,14 @@ class CheckRun implements AsyncDisposable {
     });
     const watched = this.#watch(over.signal);
     const faulted = faulting.run(over.signal);
+    const rolled = this.#rollFaults(servers, over.signal);
     await sleep(this.#clock, this.#options.durationMs);
     over.abort();
-    await Promise.all([watched, faulted]);
+    await Promise.all([watched, faulted, rolled]);
     await this.#finish();
     const history = this.#journals.entries;
     const violations = checkQueue(history, PROMISES[this.#options.backend]);
-    return { history, faults: faulting.counts, violations };
+    return { history, faults: new Map([...faulting.counts, ...await rolled]), violations };
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -194,6 +200,19 @@ class CheckRun implements AsyncDisposable {
         return true;
       }, wait);
     }));
+  }
+
+  /** Runs the faults of NATS servers, and counts them. */
+  async #rollFaults(
+    servers: NatsCluster | undefined,
+    signal: AbortSignal,
+  ): Promise<Map<string, number>> {
+    const counts = new Map<string, number>();
+    await servers?.rollFaults(signal, ({ kind, server, lastsMs }) => {
+      counts.set(`NATS ${kind}`, (counts.get(`NATS ${kind}`) ?? 0) + 1);
+      this.#note({ kind: "fault", text: `${kind} of NATS server ${server}, ${lastsMs} ms` });
+    });
+    return counts;
   }
 
   async #watch(signal: AbortSignal): Promise<void> {

@@ -20,11 +20,12 @@ const HELP = `Checks a queue whose writers, readers and owners are real processe
   --seed S         decides the faults; 1 when absent
   --nodes N        processes, Deno and Bun in turn, 2 at least; 4 when absent
   --backend B      sqlite, nats or memory; sqlite when absent
+  --servers N      1 or 3, of nats; three are killed, frozen and restarted in turn; 1 when absent
   --durability D   flush or always, of sqlite; flush when absent
   -h, --help       this text
 
 Processes are killed, asked to end, started again, frozen, and parted from the others; with
---backend memory none of them ends, as its records would with it. --backend nats starts a server.
+--backend memory none of them ends, as its records would with it. --backend nats starts its servers.
 
 What must hold: a record whose put has resolved is there, once, at its offset; each writer's records
 stand in their order; readers get each bucket without a gap; a group commits no record twice, and
@@ -39,6 +40,7 @@ const OPTIONS = {
   seed: { type: "string", default: "1" },
   nodes: { type: "string", default: "4" },
   backend: { type: "string", default: "sqlite" },
+  servers: { type: "string", default: "1" },
   durability: { type: "string", default: "flush" },
   help: { type: "boolean", short: "h" },
 } as const;
@@ -54,6 +56,7 @@ await runTool(async (args) => {
     seed: integer("seed", values.seed, 0),
     nodes: integer("nodes", values.nodes, 2),
     backend: oneOf("backend", values.backend, ["sqlite", "nats", "memory"]),
+    servers: oneOf("servers", values.servers, values.backend === "nats" ? ["1", "3"] : ["1"]),
     durability: oneOf("durability", values.durability, ["flush", "always"]),
     onProgress: (history) => console.log(progressLine(history)),
   };
