@@ -166,7 +166,7 @@ export class InboundStream implements StreamSource<unknown> {
     if (sequence !== this.#sequence) this.#load.remove(item.cost); // nobody will read it
     this.#checkSequence(sequence);
     this.#sequence++;
-    const read = this.#reads.shift();
+    const read = this.#reads.length > 0 ? this.#reads.shift() : undefined;
     if (read === undefined) {
       this.#arrived.push(item);
       return;
@@ -188,8 +188,9 @@ export class InboundStream implements StreamSource<unknown> {
 
   #take(): unknown {
     const item = this.#arrived[this.#taken++] as ArrivedItem; // the caller has checked
-    if (this.#taken === this.#arrived.length) {
-      this.#arrived = [];
+    // Also before the end, which a consumer that is slower than its producer never reaches.
+    if (2 * this.#taken >= this.#arrived.length) {
+      this.#arrived = this.#arrived.slice(this.#taken);
       this.#taken = 0;
     }
     this.#giveCredit(item);
@@ -227,6 +228,7 @@ export class InboundStream implements StreamSource<unknown> {
 
 /** Cancels those of the streams of a value that nobody has begun to read. */
 export function cancelUnread(streams: readonly InboundStream[]): void {
+  if (streams.length === 0) return; // a loop over a frozen array is slow, even over an empty one
   for (const stream of streams) stream.cancelUnread();
 }
 
