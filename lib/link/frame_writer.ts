@@ -116,6 +116,11 @@ export class FrameWriter {
     this.#outbox.expectItem();
   }
 
+  /** See {@link Outbox.flush}. */
+  flush(): void {
+    this.#outbox.flush();
+  }
+
   /** See {@link Outbox.hurry}. */
   hurry(): void {
     this.#outbox.hurry();

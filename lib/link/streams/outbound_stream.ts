@@ -138,11 +138,16 @@ export class OutboundStream {
     return this.#credit.isOpen && !this.#isPauseDue && !link.isCongested;
   }
 
-  /** The first item, and the first after a wait, leave at once. The others leave together. */
+  /**
+   * The first item is written before the producer goes on, which may compute for long. The first
+   * after a wait leaves with the other frames of its turn, and the following ones leave together.
+   */
   #batch(now: number): void {
-    if (now < this.#batchEndsAt) return this.#link.writer.expectItem();
+    const { writer } = this.#link;
+    if (now < this.#batchEndsAt) return writer.expectItem();
     this.#batchEndsAt = now + BATCH_MS;
-    this.#link.writer.hurry();
+    if (this.#sequence === 1) writer.flush();
+    else writer.hurry();
   }
 
   /**

@@ -21,11 +21,15 @@ async function writesOf(count: number, msPerItem: number): Promise<number[]> {
       return { bytes: 0 };
     },
     expectItem: () => outbox.expectItem(),
+    flush: () => outbox.flush(),
     hurry: () => outbox.hurry(),
   };
   let now = 0;
   async function* produce() {
-    for (let item = 0; item < count; item++, now += msPerItem) yield await Promise.resolve(item);
+    for (let item = 0; item < count; item++, now += msPerItem) {
+      yield await Promise.resolve(item);
+      assert.ok(writes.length > 0, "the producer went on before its first item was written");
+    }
     await new Promise(() => {});
   }
   const link = { clock: { now: () => now }, writer } as unknown as StreamLink;
