@@ -58,16 +58,10 @@ async function play(name: string, distance: Distance, rows: readonly PeerRow[]):
     const length = (row.clients ?? 1) - clients.length;
     const added = await Promise.all(Array.from({ length }, () => start(distance, server?.ready)));
     clients.push(...added.map(({ peer }) => peer));
-    await rateOf(row, clients, warmUpMs(row));
+    await rateOf(row, clients, row.warmUp * Number(sampleMs));
     using _pinned = row.isOnOneCore && pinToOneCore(pids);
     ((rates[row.name] ??= {})[name] ??= []).push(await rateOf(row, clients, Number(sampleMs)));
   }
-}
-
-/** Code is optimized after some 30 000 calls, which single calls and crowded cores reach late. */
-function warmUpMs({ distance, isOnOneCore, clients }: PeerRow): number {
-  const isSlow = isOnOneCore || clients !== undefined;
-  return (isSlow ? 6 : distance === "local" ? 1 : 3) * Number(sampleMs);
 }
 
 async function rateOf({ name }: PeerRow, clients: readonly Peer[], ms: number): Promise<number> {

@@ -18,6 +18,11 @@ export interface PeerRow {
   readonly peers: readonly string[];
   /** The ratio to the control that Pulsing aims at. */
   readonly target: { readonly deno: number; readonly bun: number };
+  /**
+   * The warm-up of each contestant, as a multiple of the measured time. Bun takes more than a second
+   * to optimize the path of a remote call, and until then runs it at a tenth of its rate.
+   */
+  readonly warmUp: number;
   /** Runs on one core: on two, most of the time of a single call goes to waking the other core. */
   readonly isOnOneCore?: true;
   /** The number of client processes; 1 when absent. */
@@ -35,6 +40,7 @@ const NETWORK = ["socket_io", "nats", "ws", "capnweb"];
 export const ROWS: readonly PeerRow[] = [
   {
     name: "remote-256",
+    warmUp: 10,
     distance: "remote",
     peers: NETWORK,
     target: { deno: 0.9, bun: 0.6 },
@@ -42,6 +48,7 @@ export const ROWS: readonly PeerRow[] = [
   },
   {
     name: "remote-one",
+    warmUp: 7,
     distance: "remote",
     peers: NETWORK,
     target: { deno: 0.9, bun: 0.9 },
@@ -50,6 +57,7 @@ export const ROWS: readonly PeerRow[] = [
   },
   {
     name: "stream",
+    warmUp: 4,
     distance: "remote",
     peers: NETWORK,
     target: { deno: 0.8, bun: 0.4 },
@@ -57,6 +65,7 @@ export const ROWS: readonly PeerRow[] = [
   },
   {
     name: "four-clients",
+    warmUp: 14,
     distance: "remote",
     peers: ["socket_io", "ws"],
     target: { deno: 0.8, bun: 0.6 },
@@ -65,6 +74,7 @@ export const ROWS: readonly PeerRow[] = [
   },
   {
     name: "worker-256",
+    warmUp: 10,
     distance: "worker",
     peers: ["comlink"],
     target: { deno: 1.5, bun: 0.8 },
@@ -72,6 +82,7 @@ export const ROWS: readonly PeerRow[] = [
   },
   {
     name: "worker-one",
+    warmUp: 10,
     distance: "worker",
     peers: ["comlink"],
     target: { deno: 0.7, bun: 0.6 },
@@ -80,6 +91,7 @@ export const ROWS: readonly PeerRow[] = [
   },
   {
     name: "local-ask",
+    warmUp: 3,
     distance: "local",
     peers: ["moleculer"],
     target: { deno: 0.5, bun: 0.45 },
@@ -87,6 +99,7 @@ export const ROWS: readonly PeerRow[] = [
   },
   {
     name: "local-tell",
+    warmUp: 2,
     distance: "local",
     peers: ["moleculer", "nact"],
     target: { deno: 0.35, bun: 0.3 },
@@ -94,6 +107,7 @@ export const ROWS: readonly PeerRow[] = [
   },
   {
     name: "spawn",
+    warmUp: 5,
     distance: "local",
     peers: ["nact"],
     target: { deno: 0.5, bun: 0.4 },

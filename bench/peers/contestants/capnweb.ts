@@ -36,7 +36,9 @@ export function serve(): Promise<string> {
 }
 
 export async function remote(address: string): Promise<Remote> {
-  const service = newWebSocketRpcSession(`ws://${address}`);
+  // With Deno's own WebSocket, each single call waits 40 ms for a delayed acknowledgement.
+  const { WebSocket } = load("ws");
+  const service = newWebSocketRpcSession(new WebSocket(`ws://${address}`));
   await service.echo(0); // connects
   return {
     echo: (value) => service.echo(value),

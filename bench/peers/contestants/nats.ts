@@ -7,6 +7,8 @@
 import { connect, createInbox, type Msg } from "@nats-io/transport-node";
 import { type Remote, tokens } from "../contestant.ts";
 
+const BATCH = 512;
+
 export async function serve(broker: string): Promise<string> {
   const nats = await connect({ servers: broker });
   nats.subscribe("echo", { callback: (_, call) => void call.respond(JSON.stringify(call.json())) });
@@ -31,6 +33,10 @@ export async function remote(broker: string): Promise<Remote> {
   };
 }
 
+/** The client writes once a microtask, so tokens are collected first: else each has its own write. */
 async function stream(call: Msg): Promise<void> {
-  for await (const token of tokens(call.json())) call.respond(token);
+  const ready: string[] = [];
+  const publish = () => ready.splice(0).forEach((token) => call.respond(token));
+  for await (const token of tokens(call.json())) if (ready.push(token) === BATCH) publish();
+  publish();
 }
