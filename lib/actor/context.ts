@@ -185,11 +185,11 @@ export function bindTurn<A extends unknown[], R>(body: (...args: A) => R): (...a
 }
 
 /** Runs code with a message that stays the current one after an `await`. */
-export function runAcrossTurns<R>(envelope: Envelope, body: (envelope: Envelope) => R): R {
+export function runAcrossTurns<R>(envelope: Envelope, body: () => R): R {
   const previous = current;
   current = undefined;
   try {
-    return scope.run(envelope, () => body(envelope));
+    return scope.run(envelope, body);
   } finally {
     current = previous;
   }

@@ -96,8 +96,6 @@ export interface SpawnCellOptions extends CellOptions {
   readonly isNeededToStop?: true;
   /** Milliseconds that the start may take; absent without a limit. */
   readonly timeoutMs?: number | undefined;
-  /** Cancels the start. */
-  readonly signal?: AbortSignal | undefined;
 }
 
 /** What a spawn needs to know of a class, which may be declared only in a worker. */

@@ -25,6 +25,8 @@ const [CURRENT, ACTORS] = [0, 1];
 export class CurrentActor {
   readonly memory: SharedArrayBuffer;
   readonly #words: Uint32Array;
+  /** The actor that was noted last, which saves parsing its id for each message. */
+  #last = { actorId: "", word: wordOf("") };
 
   /** @param memory The memory of the other thread's instance; absent: new memory. */
   constructor(memory: SharedArrayBuffer = new SharedArrayBuffer(2 * WORD_BYTES)) {
@@ -44,7 +46,8 @@ export class CurrentActor {
 
   /** Notes that code of an actor begins to run. */
   set(actorId: ActorId): void {
-    Atomics.store(this.#words, CURRENT, wordOf(actorId));
+    if (actorId !== this.#last.actorId) this.#last = { actorId, word: wordOf(actorId) };
+    Atomics.store(this.#words, CURRENT, this.#last.word);
   }
 
   /**

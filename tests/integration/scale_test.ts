@@ -115,3 +115,22 @@ test("a watcher hears of more ends than its mailbox holds, in their order", asyn
   await Promise.all(refs.map(({ actorId }) => system.stop(actorId)));
   assert.deepEqual(await watcher.ask(0), refs.map(({ actorId }) => actorId));
 });
+
+test("a stop ends at once if onStop kills its own actor and then hangs", async () => {
+  await using system = await pul.actorSystem({ clock: new ManualClock() });
+  const ref = await system.spawn({
+    receive() {},
+    onStop: () => new Promise<void>(() => void system.kill(pul.context().id)),
+  });
+  await system.stop(ref.actorId);
+  await assert.rejects(ref.ask(0), { kind: "actor-stopped" });
+});
+
+test("a signal cancels a spawn even if onStart has returned already", async () => {
+  await using system = await pul.actorSystem();
+  const caller = new AbortController();
+  const spawned = system.spawnClass(Numbers, { name: "numbers", signal: caller.signal });
+  caller.abort();
+  await assert.rejects(spawned, { name: "AbortError" });
+  await system.spawnClass(Numbers, { name: "numbers" });
+});

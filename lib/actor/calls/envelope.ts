@@ -52,7 +52,6 @@ export class Envelope {
   /** Whether the actor has finished with the message. */
   isDone = false;
   #chain: CallChain | undefined = undefined;
-  #onAccepted: ((refusal?: Error) => void) | undefined = undefined;
   /** State that most messages do not need. Kept apart, so that a `tell` stays a small object. */
   #rare: RareState | undefined = undefined;
 
@@ -97,6 +96,11 @@ export class Envelope {
 
   set chain(chain: CallChain) {
     this.#chain = chain;
+  }
+
+  /** Whether the message continues a chain, or its own has been looked at. */
+  get hasChain(): boolean {
+    return this.#chain !== undefined;
   }
 
   /** The user of the call chain, as JSON. */
@@ -201,22 +205,8 @@ export class Envelope {
     return state.controller.signal;
   }
 
-  /**
-   * Sets the callback of a sender that waits for a place in the mailbox.
-   *
-   * It gets no argument when there is a place, and an error when the message was refused.
-   */
-  whenAccepted(callback: (refusal?: Error) => void): void {
-    this.#onAccepted = callback;
-  }
-
-  /** Calls the callback of a sender that waits for a place in the mailbox. */
-  accepted(refusal?: Error): void {
-    const onAccepted = this.#onAccepted;
-    if (onAccepted === undefined) return;
-    this.#onAccepted = undefined;
-    onAccepted(refusal);
-  }
+  /** Tells a sender that waits for a place in the mailbox that it has one, or why it gets none. */
+  accepted(_refusal?: Error): void {}
 
   /**
    * Adds a callback for the case that the caller gives up.

@@ -4,6 +4,24 @@
  * @module
  */
 
+import { Envelope } from "./envelope.ts";
+
+/** A tell whose sender waits for a place in the mailbox. */
+export class WaitingTell extends Envelope {
+  /** Also rejects, by way of a rejected promise: there can be 65 536 of these in a mailbox. */
+  #resolve: ((outcome?: Promise<void>) => void) | undefined = undefined;
+  /** Settles when the message has a place or was refused. */
+  readonly taken: Promise<void> = new Promise((resolve) => this.#resolve = resolve);
+
+  override accepted(refusal?: Error): void {
+    const resolve = this.#resolve;
+    this.#resolve = undefined;
+    if (refusal === undefined) return resolve?.();
+    void tellPromise(this.taken); // only here, since it costs another promise and a microtask
+    resolve?.(failedTell(refusal));
+  }
+}
+
 /**
  * Marks the promise of a tell so that its rejection is not reported as unhandled.
  *

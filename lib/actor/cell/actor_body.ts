@@ -66,7 +66,9 @@ export class ClassBody implements ActorBody {
 
   run(method: Method, envelope: Envelope): unknown {
     // A message with a method has an array of arguments as its payload.
-    return Reflect.apply(method.body, this.#instance, envelope.payload as unknown[]);
+    const args = envelope.payload as unknown[];
+    if (args.length === 1) return method.body.call(this.#instance, args[0]); // can be inlined
+    return Reflect.apply(method.body, this.#instance, args);
   }
 
   unwrap(_envelope: Envelope, result: object): unknown {

@@ -21,8 +21,6 @@ import type { CallOptions } from "../calls/call_options.ts";
 import type { Envelope } from "../calls/envelope.ts";
 import type { OnRefused } from "../calls/refusal.ts";
 import type { Wait } from "../calls/lifecycle_wait.ts";
-import { askThrough, type InterceptedTarget, tellThrough } from "../calls/intercepted_send.ts";
-import type { Interceptors } from "../calls/interceptors.ts";
 import { deadLetterOf } from "../dead_letters.ts";
 import type { Terminated, TerminationReason, Watcher } from "../death_watch.ts";
 import { Mailbox, mailboxFull } from "../mailbox.ts";
@@ -32,7 +30,13 @@ import { ActorLifecycle, type CellState } from "./actor_lifecycle.ts";
 import { ActorRunner } from "./actor_runner.ts";
 import type { CellNode, CellOptions } from "./cell_node.ts";
 import type { Runnable } from "./dispatcher.ts";
-import { askLocally, type Inbox, tellLocally } from "./local_call.ts";
+import {
+  askIntercepted,
+  askLocally,
+  type Inbox,
+  tellIntercepted,
+  tellLocally,
+} from "./local_call.ts";
 import { actorStopped } from "./stopped_target.ts";
 
 /** One actor of this node. */
@@ -43,7 +47,9 @@ export class ActorCell implements ActorTarget, Inbox, Runnable, Watcher {
   readonly className: string | undefined;
   /** When it was spawned, in whole milliseconds on the node's clock. */
   readonly spawnedAt: number;
-  readonly #makeBody: () => ActorBody;
+  /** Kept only for restarts: it holds the arguments of the constructor. */
+  #makeBody: (() => ActorBody) | undefined;
+  #startSignal: AbortSignal | undefined;
   readonly #mailbox: Mailbox;
   #runner: ActorRunner;
   #state: CellState = "starting";
@@ -61,6 +67,7 @@ export class ActorCell implements ActorTarget, Inbox, Runnable, Watcher {
     this.className = options.className;
     this.spawnedAt = node.roughTime;
     this.#makeBody = makeBody;
+    this.#startSignal = options.signal;
     const capacity = options.mailboxCapacity ?? node.limits.mailboxCapacity;
     this.#mailbox = new Mailbox(capacity, node.limits.mailboxWaiters, options.mailboxOverflow);
     this.#runner = new ActorRunner(this);
@@ -176,21 +183,13 @@ export class ActorCell implements ActorTarget, Inbox, Runnable, Watcher {
     if (interceptors === undefined) {
       return askLocally(this, method, payload, options, onRefused);
     }
-    return askThrough(
-      this.#interceptedTarget(interceptors),
-      { method, payload, options },
-      (payload, options) => askLocally(this, method, payload, options, onRefused),
-    );
+    return askIntercepted(this, interceptors, { method, payload, options }, onRefused);
   }
 
   tell(method: string | undefined, payload: unknown, options?: CallOptions): Promise<void> {
     const { interceptors } = this.node;
     if (interceptors === undefined) return tellLocally(this, method, payload, options);
-    return tellThrough(
-      this.#interceptedTarget(interceptors),
-      { method, payload, options },
-      (payload, options) => tellLocally(this, method, payload, options),
-    );
+    return tellIntercepted(this, interceptors, { method, payload, options });
   }
 
   /** Sends the actor a message after a delay, unless it has stopped or restarted by then. */
@@ -288,7 +287,9 @@ export class ActorCell implements ActorTarget, Inbox, Runnable, Watcher {
    * @throws What the constructor or `onStart` threw, as an actor error; the actor is stopped then.
    */
   start(): Promise<void> {
-    if (this.#lifecycle !== undefined) return this.#lifecycle.start();
+    const signal = this.#startSignal;
+    this.#startSignal = undefined;
+    if (this.#lifecycle !== undefined) return this.#lifecycle.start(signal);
     try {
       this.instantiate();
     } catch (error) {
@@ -299,7 +300,7 @@ export class ActorCell implements ActorTarget, Inbox, Runnable, Watcher {
       this.#runner.end();
       return SETTLED;
     }
-    if (typeof this.hooks?.onStart === "function") return this.lifecycle.start();
+    if (typeof this.hooks?.onStart === "function") return this.lifecycle.start(signal);
     this.run();
     return SETTLED;
   }
@@ -359,7 +360,9 @@ export class ActorCell implements ActorTarget, Inbox, Runnable, Watcher {
 
   /** Creates the user's object; throws what its constructor throws. */
   instantiate(): void {
-    this.#runner.begin(this.#makeBody());
+    const makeBody = this.#makeBody as () => ActorBody; // only a restart calls this a second time
+    if (this.#lifecycle?.canRestart !== true) this.#makeBody = undefined;
+    this.#runner.begin(makeBody());
   }
 
   /** Begins to handle messages. */
@@ -402,11 +405,6 @@ export class ActorCell implements ActorTarget, Inbox, Runnable, Watcher {
     const { actorId: id, nodeId, path } = this;
     const notice = this.#lifecycle?.notice;
     return notice ?? { id, nodeId, reason: "stopped", ...(path !== undefined && { path }) };
-  }
-
-  #interceptedTarget(interceptors: Interceptors): InterceptedTarget {
-    const { clock, random, observer } = this.node;
-    return { interceptors, observer, clock, random, target: this };
   }
 
   #schedule(): void {

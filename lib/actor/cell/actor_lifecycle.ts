@@ -29,9 +29,20 @@ import { actorStopped } from "./stopped_target.ts";
 import { Watches } from "./watches.ts";
 
 const NO_RESTARTS: readonly number[] = Object.freeze([]);
+const SETTLED: Promise<void> = Promise.resolve();
 
 /** The state of an actor. */
 export type CellState = "starting" | "running" | "restarting" | "stopping" | "stopped";
+
+/** A start that is under way. */
+interface Start {
+  /** The wait of the handler that spawns the actor. */
+  wait: Wait | undefined;
+  /** Made on first use: a start that succeeds synchronously needs no promise. */
+  outcome: PromiseWithResolvers<unknown> | undefined;
+  /** Whether `onStart` was called, so that the start can be aborted. */
+  hasHook: boolean;
+}
 
 /** Why an actor ends. */
 interface Ending {
@@ -57,13 +68,11 @@ export class ActorLifecycle {
   /** Whether the object has started, so that its `onStop` has to run. */
   #hasStarted: boolean;
   #waits: Wait[] | undefined = undefined;
-  /** Settles when the start has succeeded or failed; `undefined` when none is under way. */
-  #started: Promise<void> | undefined = undefined;
+  #start: Start | undefined = undefined;
   /** Resolves when the actor runs or no restart is left; `undefined` when it is not restarting. */
   #restarted: Promise<void> | undefined = undefined;
   /** Resolves when the actor has ended; `undefined` until it is stopped. */
   #stopped: Promise<void> | undefined = undefined;
-  #abortOnStart: (() => void) | undefined = undefined;
   #abortOnStop: (() => void) | undefined = undefined;
   #endBackoff: (() => void) | undefined = undefined;
   /** Set when no restart is left. A later stop does not change it. */
@@ -97,6 +106,11 @@ export class ActorLifecycle {
     return this.#waits;
   }
 
+  /** Whether the actor has a restart policy. */
+  get canRestart(): boolean {
+    return this.#supervision !== undefined;
+  }
+
   /** How often the actor has been restarted. */
   get restartCount(): number {
     return this.#restartCount;
@@ -122,12 +136,20 @@ export class ActorLifecycle {
    *
    * If the start fails and the actor has a restart policy, it restarts in the background.
    *
+   * @param signal Can cancel the start, which then never ends synchronously.
    * @throws The error of the constructor or of `onStart`, as an actor error, without a restart
    * policy.
    */
-  async start(): Promise<void> {
+  start(signal?: AbortSignal): Promise<void> {
+    const started = this.#startRunner();
+    if (started !== undefined || signal !== undefined) return this.#runAfter(started);
+    if (this.#cell.state === "starting") this.#cell.run();
+    return SETTLED;
+  }
+
+  async #runAfter(started: Promise<void> | undefined): Promise<void> {
     try {
-      await this.#startRunner();
+      await started;
     } catch (thrown) {
       const error = asActorError(thrown, this.#cell.label);
       if (this.#cell.state !== "starting" || this.#supervision === undefined) {
@@ -141,7 +163,7 @@ export class ActorLifecycle {
 
   /** Stops an actor whose start takes too long; `start` rejects as for a stopped actor. */
   abandonStart(): void {
-    this.#abortOnStart?.();
+    this.#abortOnStart();
     if (this.#cell.state !== "starting" || this.#hasChildren) return;
     this.#stopped ??= Promise.resolve();
     this.#end("stopped", undefined); // at once: the name has to be free before `spawn` rejects
@@ -192,7 +214,7 @@ export class ActorLifecycle {
   stopItself(): Promise<void> {
     const spec = this.#supervision;
     const { state } = this.#cell;
-    if (spec?.restartPolicy !== "always" || this.#started !== undefined) return this.stop();
+    if (spec?.restartPolicy !== "always" || this.#start !== undefined) return this.stop();
     if (state === "running") this.#beginRestart(spec, "own-stop", undefined);
     return Promise.resolve();
   }
@@ -220,7 +242,7 @@ export class ActorLifecycle {
     this.#cell.runner.interruptCalls("was killed");
     this.#children?.kill();
     this.#end("killed", undefined);
-    this.#abortOnStart?.();
+    this.#abortOnStart();
     this.#endBackoff?.();
     this.#abortOnStop?.();
   }
@@ -249,30 +271,41 @@ export class ActorLifecycle {
     return this.#children !== undefined && this.#children.size > 0;
   }
 
-  /** Creates the user's object and calls `onStart`. A stop can wait for this in `#started`. */
-  #startRunner(): Promise<void> {
+  /** Creates the user's object and calls `onStart`. Returns no promise if that has succeeded. */
+  #startRunner(): Promise<void> | undefined {
     const cell = this.#cell;
-    const { promise, resolve, reject } = Promise.withResolvers<unknown>();
-    let wait: Wait | undefined;
-    const started = this.#started = promise.then(() => {
-      this.#endStart(wait);
-      this.#hasStarted = true;
-    }, (error) => {
-      this.#endStart(wait);
-      throw error;
-    });
+    const start: Start = this.#start = { wait: undefined, outcome: undefined, hasHook: false };
+    let hook: Promise<unknown> | undefined;
     try {
       if (cell.hooks === undefined) cell.instantiate();
       if (typeof cell.hooks?.onStart === "function") {
-        wait = this.#waitOfSpawner();
-        this.#abortOnStart = () => reject(actorStopped(cell.label, cell.node.nodeId));
-        const hook = cell.runner.runHook(callOnStart) ?? Promise.resolve();
-        hook.then(resolve, reject);
-      } else resolve(undefined);
+        start.wait = this.#waitOfSpawner();
+        start.hasHook = true;
+        hook = cell.runner.runHook(callOnStart);
+      }
     } catch (error) {
-      reject(error);
+      outcomeOf(start).reject(error);
     }
-    return started;
+    if (hook !== undefined || start.outcome !== undefined) return this.#awaitStart(start, hook);
+    this.#hasStarted = true;
+    this.#endStart(start);
+    return undefined;
+  }
+
+  async #awaitStart(start: Start, hook: Promise<unknown> = SETTLED): Promise<void> {
+    const { promise, resolve, reject } = outcomeOf(start);
+    hook.then(resolve, reject);
+    try {
+      await promise;
+      this.#hasStarted = true;
+    } finally {
+      this.#endStart(start);
+    }
+  }
+
+  #abortOnStart(): void {
+    const { label, nodeId } = this.#cell;
+    if (this.#start?.hasHook) outcomeOf(this.#start).reject(actorStopped(label, nodeId));
   }
 
   /** Notes that a handler waits for the first start, if the actor is spawned by one. */
@@ -283,9 +316,8 @@ export class ActorLifecycle {
     return wait;
   }
 
-  #endStart(wait: Wait | undefined): void {
-    this.#started = undefined;
-    this.#abortOnStart = undefined;
+  #endStart({ wait }: Start): void {
+    this.#start = undefined;
     if (wait !== undefined) this.#waits = this.#waits?.filter((other) => other !== wait);
   }
 
@@ -398,7 +430,8 @@ export class ActorLifecycle {
   #releaseRunner(): void {
     this.#hasStarted = false;
     this.#watches?.unwatchAll();
-    this.#cell.endRunner();
+    if (this.#cell.state === "restarting") this.#cell.endRunner();
+    else this.#cell.runner.end();
   }
 
   #stopChildren(reason: TerminationReason): Promise<void> {
@@ -419,6 +452,7 @@ export class ActorLifecycle {
     const timeoutMs = runner.isInWorker ? stopTime.workerMs : stopTime.hookMs;
     const ended = new Promise<unknown>((resolve) => {
       this.#abortOnStop = () => resolve(undefined);
+      if (cell.state === "stopped") resolve(undefined); // the hook has killed its actor
       hook.then(resolve, (error) => {
         logger.error("actor's onStop failed", { actor: cell.label, error });
         resolve(undefined);
@@ -446,37 +480,43 @@ export class ActorLifecycle {
     });
   }
 
-  async #stop(reason: TerminationReason, failure: Error | undefined): Promise<void> {
-    const cell = this.#cell;
-    const { clock, stopTime } = cell.node;
-    cell.enter("stopping");
+  /** Not an async function, whose frame would double the memory that a waiting stop takes. */
+  #stop(reason: TerminationReason, failure: Error | undefined): Promise<void> {
+    this.#cell.enter("stopping");
     this.#endBackoff?.();
-    if (this.#started !== undefined) {
-      const started = this.#started.catch(() => {}); // the spawner gets the error
-      if (!await endsWithin(clock, started, stopTime.hookMs)) this.#abortOnStart?.();
-      await started;
-    }
+    const ready = this.#start === undefined ? this.#restarted : this.#afterStart(this.#start);
+    return (ready ?? SETTLED).then(() => this.#finishStop(this.#ending ?? { reason, failure }));
+  }
+
+  /** Waits for a start, which is aborted if it takes too long, and for the restart around it. */
+  async #afterStart(start: Start): Promise<void> {
+    const { clock, stopTime } = this.#cell.node;
+    const started = outcomeOf(start).promise.catch(() => {}); // the spawner gets the error
+    if (!await endsWithin(clock, started, stopTime.hookMs)) this.#abortOnStart();
+    await started;
     await this.#restarted;
+  }
+
+  #finishStop({ reason, failure }: Ending): Promise<void> | void {
+    const cell = this.#cell;
     if (cell.state === "stopped") return;
-    const ending = this.#ending ?? { reason, failure };
     const released = cell.runner.hasOnlySyncCalls && !this.#hasChildren
-      ? this.#endIdleRunner(ending.reason)
-      : this.#endRunner(ending.reason, ending.failure);
-    if (released !== undefined) await released;
-    if (cell.state === "stopping") this.#end(ending.reason, ending.failure);
+      ? this.#endIdleRunner(reason)
+      : this.#endRunner(reason, failure);
+    const end = () => {
+      if (cell.state === "stopping") this.#end(reason, failure);
+    };
+    return released === undefined ? end() : released.then(end);
   }
 
   /** Ends the actor and tells its parent and its watchers. */
   #end(givenReason: TerminationReason, givenFailure: Error | undefined): void {
     const { reason, failure } = this.#ending ?? { reason: givenReason, failure: givenFailure };
     const { actorId: id, path, node } = this.#cell;
-    const notice: Terminated = this.#notice = {
-      id,
-      nodeId: node.nodeId,
-      reason,
-      ...(path !== undefined && { path }),
-      ...(failure !== undefined && { error: failure }),
-    };
+    let notice: Terminated = { id, nodeId: node.nodeId, reason };
+    if (path !== undefined) notice = { ...notice, path };
+    if (failure !== undefined) notice = { ...notice, error: failure };
+    this.#notice = notice;
     this.#watches?.unwatchAll();
     this.#waits = undefined;
     this.#cell.end(failure);
@@ -485,6 +525,10 @@ export class ActorLifecycle {
     this.#parent?.lifecycle.childEnded(id, this.#supervision === undefined ? undefined : failure);
     for (const watcher of watchers) queueMicrotask(() => watcher.terminated(notice));
   }
+}
+
+function outcomeOf(start: Start): PromiseWithResolvers<unknown> {
+  return start.outcome ??= Promise.withResolvers();
 }
 
 function callOnStart(hooks: ActorHooks, context: CellContext): unknown {

@@ -271,7 +271,7 @@ export class ActorRunner {
     try {
       return method.form === "sync" || method.form === "stream"
         ? body.run(method, envelope)
-        : runAcrossTurns(envelope, () => body.run(method, envelope));
+        : runInScope(body, method, envelope);
     } catch (error) {
       this.failed(envelope, error); // at once, so that the next message is for the new object
       throw error;
@@ -387,6 +387,11 @@ export class ActorRunner {
   #interrupted(why: Interruption, cause?: Error): Error {
     return callInterrupted(this.cell.label, this.cell.nodeId, why, cause);
   }
+}
+
+/** A function of its own: a closure makes every call of the function around it allocate. */
+function runInScope(body: ActorBody, method: Method, envelope: Envelope): unknown {
+  return runAcrossTurns(envelope, () => body.run(method, envelope));
 }
 
 /**

@@ -93,6 +93,8 @@ export interface CellOptions {
   readonly mailboxOverflow: MailboxOverflow;
   /** The restart policy; `undefined` when the actor is never restarted. */
   readonly supervision: Supervision | undefined;
+  /** Cancels the start. */
+  readonly signal?: AbortSignal | undefined;
   /** The actor that started this one as its child. */
   readonly parent?: ActorCell | undefined;
 }

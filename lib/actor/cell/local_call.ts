@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { ActorIdentity } from "../actor_ref.ts";
+import type { ActorIdentity, ActorTarget } from "../actor_ref.ts";
 import { CallChain, parseTraceparent } from "../calls/call_chain.ts";
 import {
   type CallOptions,
@@ -15,9 +15,11 @@ import {
 import type { CellNode } from "./cell_node.ts";
 import { currentEnvelope } from "../context.ts";
 import { Envelope } from "../calls/envelope.ts";
+import { askThrough, type InterceptedMessage, tellThrough } from "../calls/intercepted_send.ts";
+import type { Interceptors } from "../calls/interceptors.ts";
 import { AskWithFallback, LocalAsk } from "../calls/local_ask.ts";
 import type { OnRefused } from "../calls/refusal.ts";
-import { failedTell, tellPromise } from "../calls/tell_promise.ts";
+import { failedTell, WaitingTell } from "../calls/tell_promise.ts";
 
 /** An actor of this node as the destination of messages. */
 export interface Inbox extends ActorIdentity {
@@ -70,13 +72,42 @@ export function tellLocally(
   const { clone } = inbox.node;
   const copy = clone === undefined ? payload : copyOf(clone, payload);
   if (clone !== undefined && copy instanceof CopyFailure) return failedTell(copy.error);
-  const envelope = new Envelope(method, copy);
+  const waiting = inbox.mustWait ? new WaitingTell(method, copy) : undefined;
+  const envelope = waiting ?? new Envelope(method, copy);
   envelope.sentDuring(currentEnvelope());
   if (options !== undefined) setOptions(envelope, options);
-  const { mustWait } = inbox;
   const refusal = inbox.post(envelope);
   if (refusal !== undefined) return failedTell(refusal);
-  return mustWait ? whenTaken(envelope) : SETTLED;
+  return waiting?.taken ?? SETTLED;
+}
+
+/** Like {@link askLocally}, through interceptors. Other calls do not pay for its closure. */
+export function askIntercepted(
+  target: Inbox & ActorTarget,
+  interceptors: Interceptors,
+  message: InterceptedMessage,
+  onRefused: OnRefused | undefined,
+): Promise<unknown> {
+  const { observer, clock, random } = target.node;
+  return askThrough(
+    { interceptors, observer, clock, random, target },
+    message,
+    (payload, options) => askLocally(target, message.method, payload, options, onRefused),
+  );
+}
+
+/** Like {@link tellLocally}, through interceptors. */
+export function tellIntercepted(
+  target: Inbox & ActorTarget,
+  interceptors: Interceptors,
+  message: InterceptedMessage,
+): Promise<void> {
+  const { observer, clock, random } = target.node;
+  return tellThrough(
+    { interceptors, observer, clock, random, target },
+    message,
+    (payload, options) => tellLocally(target, message.method, payload, options),
+  );
 }
 
 function askWithin(
@@ -95,16 +126,6 @@ function askWithin(
     inbox.post(envelope);
     return { reply: envelope.reply, cancel: (reason) => envelope.cancel(reason) };
   });
-}
-
-function whenTaken(envelope: Envelope): Promise<void> {
-  const { promise, resolve, reject } = Promise.withResolvers<void>();
-  envelope.whenAccepted((refusal) => {
-    if (refusal === undefined) return resolve();
-    void tellPromise(promise); // only here, since it costs another promise and a microtask
-    reject(refusal);
-  });
-  return promise;
 }
 
 /** The error of a message that cannot be copied. */

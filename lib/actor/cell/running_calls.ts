@@ -72,8 +72,8 @@ export class RunningCalls {
    * @returns `false` when the call was abandoned before.
    */
   remove(envelope: Envelope): boolean {
-    this.#streams.delete(envelope);
-    this.#excluded.delete(envelope);
+    if (this.#streams.size > 0) this.#streams.delete(envelope);
+    if (this.#excluded.size > 0) this.#excluded.delete(envelope);
     if (!this.#envelopes.delete(envelope)) return false;
     if (++this.#removals > RENEW_AFTER + 4 * this.size) this.#renew();
     if (this.#envelopes.size === 0) this.#resolveIdle();

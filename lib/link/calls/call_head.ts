@@ -61,6 +61,7 @@ export function internNames(names: SentNames, { target, method, caller, waiting 
   names.numberOf(target);
   if (method !== undefined) names.numberOf(method);
   if (caller !== undefined) names.numberOf(caller);
+  if (waiting.length === 0) return; // a loop over a frozen array is slow, even over an empty one
   for (const one of waiting) names.numberOf(textOf(one));
 }
 

@@ -84,8 +84,8 @@ export function relayedCall(
     payload: bodyOf(method, payload),
     remainingMs: deadline === 0 ? 0 : Math.max(1, deadline - clock.now()),
     caller: callerRef && writeCaller(callerRef),
-    trace: call.tracePoint(random),
-    waiting: call.wantsReply ? waiting.slice(0, MAX_WAITING_ACTORS) : NOBODY,
+    trace: call.hasChain ? call.tracePoint(random) : undefined,
+    waiting: call.wantsReply && waiting.length > 0 ? waiting.slice(0, MAX_WAITING_ACTORS) : NOBODY,
     headers: withUser(headers, call.userJson),
   };
 }

@@ -8,7 +8,7 @@ import { test } from "../../harness.ts";
 
 function numbered(n: number, accepted: unknown[] = []): Envelope {
   const envelope = new Envelope(undefined, n);
-  envelope.whenAccepted((refusal) => accepted.push(refusal ?? n));
+  envelope.accepted = (refusal) => accepted.push(refusal ?? n);
   return envelope;
 }
 
