@@ -48,8 +48,10 @@ export interface CallHead {
 const MAX_REMAINING_MS = Number.MAX_SAFE_INTEGER;
 /** The most UTF-8 bytes that one UTF-16 unit takes. */
 const MAX_UNIT_BYTES = 3;
+/** Up to this length, a loop writes ASCII faster than `TextEncoder`, which allocates a buffer. */
+const SHORT_TEXT = 128;
+const NOT_ASCII = /[\u0080-\uffff]/;
 const encoder = new TextEncoder();
-const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 const NOBODY: readonly WaitingActor[] = Object.freeze([]);
 
 /**
@@ -151,13 +153,23 @@ function textOf({ actorId, label }: WaitingActor): string {
 }
 
 function writeHeaders(writer: ByteWriter, headers: CallHeaders): void {
-  const entries = Object.entries(headers);
-  writer.varint(entries.length);
-  for (const text of entries.flat()) {
-    const bytes = encoder.encode(text);
-    writer.varint(bytes.length);
-    writer.append(bytes);
+  const names = Object.keys(headers);
+  writer.varint(names.length);
+  for (const name of names) {
+    writeText(writer, name);
+    writeText(writer, headers[name] ?? "");
   }
+}
+
+function writeText(writer: ByteWriter, text: string): void {
+  if (text.length <= SHORT_TEXT && !NOT_ASCII.test(text)) {
+    writer.varint(text.length);
+    for (let index = 0; index < text.length; index++) writer.byte(text.charCodeAt(index));
+    return;
+  }
+  const bytes = encoder.encode(text);
+  writer.varint(bytes.length);
+  writer.append(bytes);
 }
 
 function readHeaders(head: HeadReader): CallHeaders {
@@ -175,7 +187,7 @@ function readHeaders(head: HeadReader): CallHeaders {
 /** Reads a text of at most `room` characters; one with too many bytes for that is not decoded. */
 function readText(head: HeadReader, room: number): string {
   const bytes = head.varint();
-  const text = bytes > room * MAX_UNIT_BYTES ? undefined : decoder.decode(head.run(bytes));
+  const text = bytes > room * MAX_UNIT_BYTES ? undefined : head.text(bytes);
   if (text !== undefined && text.length <= room) return text;
   throw new PulsingRuntimeError(
     `Cannot read call: its headers have more than ${MAX_HEADER_LENGTH} characters`,

@@ -5,6 +5,7 @@
  */
 
 import { PulsingRuntimeError } from "../../errors.ts";
+import { ByteReader } from "../../wire/byte_reader.ts";
 import { uint32At } from "../../wire/integers.ts";
 
 /** A cursor over the payload of a frame; one object is reused for all frames of a link. */
@@ -15,6 +16,7 @@ export class HeadReader {
   position = 0;
   /** Where the payload ends. */
   end = 0;
+  #texts: ByteReader | undefined = undefined;
 
   /** Moves the cursor to the start of another payload. */
   reset(bytes: Uint8Array, start: number, end: number): void {
@@ -62,6 +64,14 @@ export class HeadReader {
     const start = this.position;
     this.position += length;
     return this.bytes.subarray(start, this.position);
+  }
+
+  /** Reads UTF-8 of a length in bytes. */
+  text(length: number): string {
+    if (length > this.end - this.position) throw truncated();
+    const reader = this.#texts ??= new ByteReader();
+    reader.begin(this.bytes, this.position, this.position += length);
+    return reader.string(length);
   }
 
   /** Returns a view of all remaining bytes, not a copy. */
