@@ -98,8 +98,10 @@ export {
   type LogFields,
   type Logger,
   type LogLevel,
+  type LogLevels,
   silentLogger,
 } from "./lib/world/logger.ts";
+export { jsonLogger } from "./lib/system/node_log.ts";
 
 // Actor classes: how they are declared, spawned, restarted and found.
 export type {
@@ -213,6 +215,20 @@ export {
   type SpawnRequest,
   SystemActor,
 } from "./lib/system/system_actor.ts";
+export type {
+  ActorReport,
+  CallFigures,
+  DeadLetterReport,
+  EntityFigures,
+  FollowedCall,
+  LinkReport,
+  NodeReport,
+  QueueFigures,
+  ReportQuery,
+  ServiceFigures,
+  TopicFigures,
+  WarningReport,
+} from "./lib/system/node_report.ts";
 export type { ByteCounters } from "./lib/link/byte_counters.ts";
 export type { CellState } from "./lib/actor/cell/actor_lifecycle.ts";
 export type { Interceptor, NextCall } from "./lib/actor/calls/interceptors.ts";

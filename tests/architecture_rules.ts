@@ -32,7 +32,7 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
     ...["lib", "lib/world", "lib/actor", "lib/wire", "lib/link", "lib/cluster", "lib/worker"],
   ],
   "lib/queue": ["lib", "lib/world", "lib/system", "lib/nats"],
-  "lib/topic": ["lib", "lib/world", "lib/system"],
+  "lib/topic": ["lib", "lib/world", "lib/system", "lib/actor/call_observer.ts"],
   "lib/bootstrap": ["lib", "lib/world", "lib/system"],
   "lib/client": [
     "lib",
@@ -86,8 +86,14 @@ const INNER_ROOMS: Readonly<Record<string, readonly string[]>> = {
   "lib/system/node": ["lib/system/options"],
   "lib/system/resolving": ["lib/system/builders", "lib/system/node"],
   "lib/system/network": ["lib/system/options", "lib/system/node"],
-  "lib/system/workers": ["lib/system/options", "lib/system/node", "lib/system/network"],
+  "lib/system/workers": [
+    "lib/system/options",
+    "lib/system/node",
+    "lib/system/network",
+    "lib/system/telemetry",
+  ],
   "lib/system/services": [],
+  "lib/system/telemetry": ["lib/system/node", "lib/system/services"],
   "lib/queue/sqlite": [],
   "lib/queue/nats": [],
   "lib/queue/groups": [],
@@ -116,6 +122,7 @@ const INNER_ROOMS: Readonly<Record<string, readonly string[]>> = {
 const PACKAGES: Readonly<Record<string, string | readonly string[]>> = {
   "@nats-io/jetstream": ["lib/nats", "lib/queue/nats"],
   "@nats-io/transport-node": ["lib/nats", "lib/queue/nats"],
+  "@opentelemetry/api": "lib/system/telemetry",
   "asn1js": "transports/sockets",
   "hono": "lib/http",
   "pkijs": "transports/sockets",
@@ -138,7 +145,8 @@ const LOADED_LATE: Readonly<Record<string, RegExp>> = {
   "mod.ts": /^lib\/(?:queue|topic)\/open_\w+\.ts$/,
   "lib/link": /^lib\/link\/handshake\/passphrase\.ts$/,
   "lib/queue": /^lib\/(?:queue\/)?(?:sqlite|nats)\/\w+\.ts$/,
-  "lib/system": /^lib\/(?:link\/handshake\/passphrase|world\/termination)\.ts$/,
+  "lib/system":
+    /^lib\/(?:link\/handshake\/passphrase|world\/termination|system\/telemetry\/\w+)\.ts$/,
   "lib/bootstrap": /^lib\/bootstrap\/(?:ray\/ray|torchrun\/torchrun)\.ts$/,
   "transports":
     /^transports\/(?:sockets\/(?:certificates|tls)|port\/web\w+|websockets\/websocket_\w+)\.ts$/,
@@ -282,7 +290,7 @@ export const apart: Rule = (file) => {
   if (NAMED_ELSEWHERE.includes(file.path)) return [];
   return findAll(
     file,
-    /(?<![.\w$#]|\btypeof |\b(?:loadOutsideCalls|LateModule)\(\(\) =>\s+)import\s*\(/g,
+    /(?<![.\w$#]|\btypeof |\b(?:loadOutsideCalls|LateModule)\(\s*\(\) =>\s+)import\s*\(/g,
   )
     .map((found) => `${found} is not in loadOutsideCalls`);
 };

@@ -82,4 +82,6 @@ export interface ObservedWork {
   run<R>(body: () => R): R;
   /** Ends the work, with its error if it has failed. Only the first time counts. */
   end(error?: unknown): void;
+  /** Ends the work when a promise settles, and settles in the same way. */
+  endWith<R>(result: Promise<R>): Promise<R>;
 }

@@ -19,7 +19,7 @@
 
 import type { ActorCell } from "../actor/cell/actor_cell.ts";
 import type { Metadata } from "../actor/metadata.ts";
-import type { CellNode } from "../actor/cell/cell_node.ts";
+import type { NodeBasics } from "../actor/cell/cell_node.ts";
 import type { ActorPath, NodeId } from "../address.ts";
 import { PulsingRuntimeError } from "../errors.ts";
 import type { Random } from "../world/random.ts";
@@ -53,7 +53,7 @@ import { ViewDriver } from "./views/view_driver.ts";
 
 /** What the cluster part of a node is made of. */
 export interface ClusterOptions {
-  readonly node: CellNode;
+  readonly node: NodeBasics;
   readonly links: Links;
   readonly random: Random;
   readonly settings: ClusterSettings;
@@ -73,7 +73,7 @@ export class Cluster {
   readonly role: NodeRole | undefined;
   /** The named actors of all nodes. */
   readonly names: NameLookup;
-  readonly #node: CellNode;
+  readonly #node: NodeBasics;
   readonly #links: Links;
   readonly #settings: ClusterSettings;
   readonly #random: Random;

@@ -125,7 +125,7 @@ export class HttpApp {
     this.#reported.add(error);
     const hasClientLeft = thrown instanceof DOMException && thrown.name === "AbortError";
     if (error.status === 500 && error.cause !== undefined && !hasClientLeft && system) {
-      const { logger } = resourcesOf(system);
+      const { logger } = resourcesOf(system, "http");
       logger.warn("the request of a client failed", { ...fields, error: error.cause });
     }
     return this.#options.exposeErrors ? withCauseShown(error) : error;

@@ -88,7 +88,10 @@ export class RoutedRequest {
         if (!failure.hasRun) continue;
         runs++;
         const fields = { model: this.#model.name, nodeId: slot.instance.nodeId, error };
-        resourcesOf(system).logger.warn("an instance failed before its first token", fields);
+        resourcesOf(system, "http").logger.warn(
+          "an instance failed before its first token",
+          fields,
+        );
       }
     }
     throw failure?.error;

@@ -40,6 +40,7 @@ import { checkResolveOptions, type ResolveOptions } from "./resolving/resolve_op
 import { type InstanceEvent, subscribe, type SubscribeOptions } from "./resolving/subscription.ts";
 import type { MakeNetwork, NodeCluster } from "./network.ts";
 import { chooseNetwork } from "./network/network_choice.ts";
+import { NodeLog } from "./node_log.ts";
 
 /** What an actor's method knows about itself and the call it handles; see {@link context}. */
 export type ActorContext = CellContext<ActorSystem>;
@@ -91,20 +92,22 @@ export class ActorSystem implements AsyncDisposable {
 
   /** Does not start the system: use {@link actorSystem}. */
   constructor(
-    options: SystemOptions,
+    given: SystemOptions,
     network: MakeNetwork,
     onShutdown: () => void,
     threads: OtherThreads = new Workers(),
   ) {
     this.#onShutdown = onShutdown;
     this.#threads = threads;
+    const log = new NodeLog(given.logger, given.clock);
+    const options = { ...given, logger: log.logger };
     const { clock, random, logger, limits } = options;
     const nodeEvents = (signal: AbortSignal) => this.#resolver.nodeEvents(signal);
     const observer = () => this.#node.observer;
     setResources(this, { clock, random, logger, limits, nodeEvents, observer });
-    const parts = this.#parts = new NodeParts({ options, network, threads, system: this });
+    const parts = this.#parts = new NodeParts({ options, network, threads, log, system: this });
     const { node, refs, cluster } = parts;
-    this.nodeId = node.nodeId;
+    this.nodeId = log.nodeId = node.nodeId;
     this.#node = node;
     this.#cluster = cluster;
     this.#lifecycle = new NodeLifecycle(parts, options, threads);

@@ -31,6 +31,8 @@ export interface NetworkParts {
   readonly refs: RefTable;
   readonly watches: RemoteWatches;
   readonly threads: OtherThreads;
+  /** Makes the body of `GET /metrics`. */
+  scrape(): Promise<string>;
 }
 
 /** How a node connects to others. */

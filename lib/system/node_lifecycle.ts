@@ -34,6 +34,9 @@ export class NodeLifecycle {
    * @throws The address cannot be bound, or no certificate can be made.
    */
   async open(): Promise<void> {
+    const { telemetry, metricsToken, addr } = this.#options;
+    const isScraped = metricsToken !== undefined && addr !== undefined;
+    if (telemetry || isScraped) (await this.#parts.monitor()).startMetrics();
     if (!this.hasNodesToJoin) this.#readiness = "ready"; // nobody can ask before it listens
     await this.#parts.network.listen(() => this.#readiness);
   }
@@ -88,6 +91,7 @@ export class NodeLifecycle {
     cluster.leave();
     watches.close();
     await network.close(deadline.linksMs);
+    await this.#parts.closeMonitor();
     this.#lastWork?.[Symbol.dispose]();
   }
 }

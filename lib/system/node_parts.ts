@@ -21,12 +21,22 @@ import { isRuntimeClass } from "./services/runtime_actors.ts";
 import { Spawning } from "./spawning.ts";
 import { observe, type ObservedNode, SystemActor } from "./system_actor.ts";
 import type { OtherThreads, ThreadParts } from "./workers/other_threads.ts";
+import { LateModule } from "../world/late_module.ts";
+import { inRoom } from "../world/logger.ts";
+import type { NodeLog } from "./node_log.ts";
+import type { NodeMonitor } from "./telemetry/node_monitor.ts";
+
+/** The code of reports, metrics and traces. */
+export const monitorCode: LateModule<typeof import("./telemetry/node_monitor.ts")> = new LateModule(
+  () => import("./telemetry/node_monitor.ts"),
+);
 
 /** What a node is made from. */
 export interface NodePlan<N extends Network> {
   readonly options: SystemOptions;
   readonly network: MakeNetwork<N>;
   readonly threads: OtherThreads;
+  readonly log: NodeLog;
   /** The system that actors see in their context. */
   readonly system: ThreadParts["system"];
 }
@@ -41,13 +51,16 @@ export class NodeParts<N extends Network = Network> {
   readonly links: N["links"];
   readonly cluster: N["cluster"];
   readonly #observed: ObservedNode;
+  readonly #plan: NodePlan<N>;
+  #monitor: Promise<NodeMonitor> | undefined = undefined;
 
   constructor(plan: NodePlan<N>) {
-    const { options, network, threads, system } = plan;
+    const { options, network, threads, system } = this.#plan = plan;
+    const monitor = () => this.monitor();
     const node = this.node = this.#localNode(plan);
     const spawning = this.spawning = new Spawning(node);
     const members = () => this.cluster.members();
-    this.#observed = observe({ node, spawning, threads, members }); // the uptime begins here
+    this.#observed = observe({ node, spawning, threads, members, monitor }); // the uptime begins here
     const watches = this.watches = new RemoteWatches({
       links: () => this.links,
       standing: (nodeId) => this.cluster.standing(nodeId),
@@ -58,18 +71,42 @@ export class NodeParts<N extends Network = Network> {
       () => threads.remoteTargetNode(side),
       (actor) => threads.targetOf(actor),
     );
-    const { links, cluster } = this.network = network({ options, node, refs, watches, threads });
+    const scrape = async () => (await monitor()).scrape();
+    this.network = network({ options, node, refs, watches, threads, scrape });
+    const { links, cluster } = this.network;
     this.links = links;
     this.cluster = cluster;
     threads.open({ node, refs, spawning, cluster, options, system });
   }
 
-  #localNode({ options, threads, system }: NodePlan<N>): LocalNode {
+  /** Loads and makes the monitor of the node at its first use. */
+  monitor(): Promise<NodeMonitor> {
+    const { system, log, threads, options: { telemetry } } = this.#plan;
+    return this.#monitor ??= monitorCode.load().then(({ openMonitor }) =>
+      openMonitor({
+        node: this.node,
+        system,
+        log,
+        telemetry,
+        observed: this.#observed,
+        links: () => this.links.all,
+        measureWorkers: (record) => threads.measure?.(record),
+      })
+    );
+  }
+
+  /** Ends the monitor, if there is one. A failure to load it was reported to whoever asked. */
+  closeMonitor(): Promise<void> | undefined {
+    return this.#monitor?.then((monitor) => monitor.close(), () => {});
+  }
+
+  #localNode({ options, threads, system, log }: NodePlan<N>): LocalNode {
     const { clock, logger, limits, random, zeroCopy, isolate, callTimeoutMs } = options;
     return new LocalNode({
       nodeId: threads.nodeId ?? randomId(random),
       clock,
-      logger,
+      logger: inRoom(logger, "actor"),
+      onDeadLetter: (letter) => log.addDeadLetter(letter),
       limits,
       random,
       system,

@@ -23,6 +23,8 @@ import { isDeclaredRuntimeActor, runtimeActor } from "./services/runtime_actors.
 import type { Spawning } from "./spawning.ts";
 import { loadServices } from "./services/lazy_services.ts";
 import type { OtherThreads } from "./workers/other_threads.ts";
+import type { NodeReport, ReportQuery } from "./node_report.ts";
+import type { NodeMonitor } from "./telemetry/node_monitor.ts";
 
 /** The state of one actor, as its node reports it. */
 export interface ActorStatus {
@@ -95,6 +97,8 @@ export interface ObservedNode {
   find(name: string): ActorRef | undefined;
   /** The members of the cluster as the node sees them. */
   members(): readonly Member[];
+  /** Describes the node for tools. */
+  report(query: ReportQuery): Promise<NodeReport>;
   /** Spawns an actor on the node. */
   spawn(request: SpawnRequest): Promise<ActorRef>;
 }
@@ -165,6 +169,19 @@ export class SystemActor {
   }
 
   /**
+   * Describes the node for tools: its busiest actors, links, queues, warnings and dead letters.
+   *
+   * The node counts the calls of each actor from the first report until a minute after the last
+   * one. So the first report has no calls, and rates need two reports at least 500 ms apart.
+   *
+   * @param query Which actors to list, and what was seen already.
+   * @throws {PulsingActorError} The query is malformed.
+   */
+  async report(query: ReportQuery = {}): Promise<NodeReport> {
+    return await this.#node.report(query);
+  }
+
+  /**
    * Finds an actor of the node by name.
    *
    * It also finds actors with `public: false`, and new ones that other nodes do not know yet.
@@ -200,11 +217,14 @@ export interface ObservedParts {
   readonly node: LocalNode;
   readonly spawning: Spawning;
   readonly threads: OtherThreads;
+  monitor(): Promise<NodeMonitor>;
   members(): readonly Member[];
 }
 
 /** Makes what the system actor needs of its node. The uptime begins with this call. */
-export function observe({ node, spawning, threads, members }: ObservedParts): ObservedNode {
+export function observe(
+  { node, spawning, threads, members, monitor }: ObservedParts,
+): ObservedNode {
   const { nodeId, clock } = node;
   const startedAt = clock.now();
   return {
@@ -230,6 +250,7 @@ export function observe({ node, spawning, threads, members }: ObservedParts): Ob
     actors: () => [...node.cells()].map((cell) => statusOf(cell, clock.now())),
     find: (name) => node.cellAt(lookupPath(name))?.ref,
     members,
+    report: async (query) => (await monitor()).report(query),
     async spawn(request) {
       const { className, options = {} } = request ?? {}; // another node may send anything
       if (typeof className !== "string" || typeof options !== "object" || options === null) {
@@ -247,7 +268,8 @@ export function observe({ node, spawning, threads, members }: ObservedParts): Ob
   };
 }
 
-function statusOf(cell: ActorCell, now: number): ActorStatus {
+/** Describes one actor. */
+export function statusOf(cell: ActorCell, now: number): ActorStatus {
   const { actorId, path, className, state, mailboxLength, inFlight, restartCount, spawnedAt } =
     cell;
   return {

@@ -61,6 +61,7 @@ class SystemTopics implements Topics {
       writerId: checkText("writerId", writerId),
       isNamed: options.writerId !== undefined,
       waiting: this.#waiting,
+      observer: resourcesOf(this.#system).observer,
       session: () => this.#sessionOf(name),
     });
   }
@@ -79,8 +80,9 @@ class SystemTopics implements Topics {
       topic: checkText("topic", name),
       readerId: checkText("readerId", readerId),
       capacity: outboxCapacity,
-      logger: resourcesOf(this.#system).logger,
+      logger: resourcesOf(this.#system, "topic").logger,
       waiting: this.#waiting,
+      observer: resourcesOf(this.#system).observer,
       session: () => this.#sessionOf(name),
     });
   }

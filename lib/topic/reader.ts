@@ -13,6 +13,8 @@ import { MessageIterator } from "./message_iterator.ts";
 import { MAX_FAILURES } from "./broker/subscriber.ts";
 import type { TopicSession } from "./session/topic_session.ts";
 import type { Logger } from "../world/logger.ts";
+import type { SystemResources } from "../system/services/system_resources.ts";
+import type { ObservedWork } from "../actor/call_observer.ts";
 
 /** What a reader needs. */
 export interface ReaderParts {
@@ -21,6 +23,7 @@ export interface ReaderParts {
   readonly capacity: number;
   readonly logger: Logger;
   readonly waiting: Waiting;
+  readonly observer?: SystemResources["observer"];
   /** Returns the session of this node for the topic. */
   session(): TopicSession;
 }
@@ -45,6 +48,8 @@ export class Reader<T> implements TopicReader<T>, InboxOwner {
   #missed = 0;
   /** The message that is being handled. It may come from before the last `start`. */
   #handling: Promise<boolean> | undefined = undefined;
+  /** The handling of the current message, while the node measures. */
+  #work: ObservedWork | undefined = undefined;
   /** Set while the reader is started. */
   #running: Running | undefined = undefined;
 
@@ -136,7 +141,13 @@ export class Reader<T> implements TopicReader<T>, InboxOwner {
     const said = message as T; // the user declares the type of the topic
     const iterators = [...this.#iterators].map((iterator) => (one: T) => iterator.put(one));
     const callbacks = iterators.length === 0 ? this.#callbacks : [...this.#callbacks, ...iterators];
-    const handled = this.#handle(said, callbacks, 0, false);
+    this.#work = this.#parts.observer?.()?.begin({
+      kind: "process",
+      service: "topic",
+      name: this.topic,
+    });
+    const handled = this.#work?.run(() => this.#handle(said, callbacks, 0, false)) ??
+      this.#handle(said, callbacks, 0, false);
     if (typeof handled === "boolean") return handled;
     return this.#handling = handled.finally(() => this.#handling = undefined);
   }
@@ -171,6 +182,7 @@ export class Reader<T> implements TopicReader<T>, InboxOwner {
         hasFailed = true;
       }
     }
+    this.#work?.end();
     return hasFailed;
   }
 
@@ -199,6 +211,7 @@ export class Reader<T> implements TopicReader<T>, InboxOwner {
   }
 
   #failed(error: unknown): void {
+    this.#work?.end(error);
     const { topic, readerId } = this;
     this.#parts.logger.error("a callback of a topic's reader failed", { topic, readerId, error });
   }

@@ -15,6 +15,7 @@ import type {
 } from "../topics.ts";
 import { checkWait, type Waiting } from "../system/services/waiting.ts";
 import type { TopicSession } from "./session/topic_session.ts";
+import type { SystemResources } from "../system/services/system_resources.ts";
 
 const OPTION_NAMES: ReadonlySet<string> = new Set<keyof PublishOptions>([
   "mode",
@@ -31,6 +32,7 @@ export interface WriterParts {
   /** Whether the user has chosen the id: then a reader may have the same one. */
   readonly isNamed: boolean;
   readonly waiting: Waiting;
+  readonly observer?: SystemResources["observer"];
   /** Returns the session of this node for the topic. */
   session(): TopicSession;
 }
@@ -51,7 +53,13 @@ export class Writer<T> implements TopicWriter<T> {
   }
 
   publish(message: T, options: PublishOptions = NO_OPTIONS): Promise<PublishResult> {
-    const published = this.#publish(message, options);
+    const work = this.#parts.observer?.()?.begin({
+      kind: "send",
+      service: "topic",
+      name: this.topic,
+    });
+    const sent = this.#publish(message, options);
+    const published = work === undefined ? sent : work.endWith(sent);
     const isTold = (options?.mode ?? "fire-and-forget") === "fire-and-forget";
     if (isTold) published.catch(() => {}); // nobody needs to handle the rejection, as with a tell
     return published;

@@ -11,7 +11,7 @@ import type { Metadata } from "../actor/metadata.ts";
 import type { ClassOptions } from "../actor/classes/remote_class.ts";
 import type { ClassSpawnOptions } from "../actor/spawn_options.ts";
 import type { ActorId, ActorPath } from "../address.ts";
-import type { LogFields, LogLevel } from "../world/logger.ts";
+import type { LogEntry } from "../world/logger.ts";
 
 /** The target of the requests on a link; no actor id looks like it. */
 export const SERVICE = "service";
@@ -56,6 +56,8 @@ export interface WorkerRequests {
    * @param timeoutMs How long that may take.
    */
   finishWork(timeoutMs: number): Promise<unknown>;
+  /** Says what to record about calls. Traces include metrics. */
+  observe(what: "nothing" | "metrics" | "traces"): void;
   /** Stops all actors; answers when they have stopped. */
   end(): Promise<void>;
 }
@@ -81,5 +83,7 @@ export interface NodeRequests {
   /** Kills the actor with a name or id, in whichever thread of the node it runs. */
   kill(name: string): void;
   /** Writes to the log of the node. */
-  log(level: Exclude<LogLevel, "silent">, message: string, fields: LogFields | undefined): void;
+  log(entry: LogEntry): void;
+  /** Hands over the measurements of finished calls. */
+  measured(batch: readonly object[]): void;
 }

@@ -6,6 +6,7 @@
 
 import { errorClassName } from "../errors.ts";
 import { placeOf } from "./thrown_place.ts";
+import { type Environment, systemEnvironment } from "./environment.ts";
 
 /**
  * Details of a log entry; a logger can print them as JSON.
@@ -16,6 +17,40 @@ export type LogFields = Readonly<Record<string, unknown>>;
 
 /** The lowest level that is logged, from everything to nothing. */
 export type LogLevel = "debug" | "info" | "warn" | "error" | "silent";
+
+/** A level, or a list with exceptions for parts of the runtime: `"info,cluster=debug"`. */
+export type LogLevels = LogLevel | `${string}=${LogLevel}`;
+
+const ROOMS = [
+  "actor",
+  "link",
+  "cluster",
+  "worker",
+  "system",
+  "queue",
+  "topic",
+  "entity",
+  "http",
+] as const;
+
+/** A part of the runtime that can have a level of its own. */
+export type LogRoom = typeof ROOMS[number];
+
+/** Where an entry comes from, as far as that is known. */
+export interface LogOrigin {
+  nodeId?: string | undefined;
+  readonly room?: LogRoom | undefined;
+  readonly actor?: string | undefined;
+  readonly traceId?: string | undefined;
+  readonly spanId?: string | undefined;
+}
+
+/** An entry on its way to a logger. */
+export interface LogEntry extends LogOrigin {
+  readonly level: Exclude<LogLevel, "silent">;
+  readonly message: string;
+  readonly fields: LogFields | undefined;
+}
 
 /** Receives the log entries of the runtime, for example about lost links and failed hooks. */
 export interface Logger {
@@ -32,6 +67,9 @@ export interface Logger {
 /** Loggers that show errors with their place by themselves. */
 const selfSufficient = new WeakSet<Logger>();
 
+/** The loggers of this package take entries with their origin. */
+const writers = new WeakMap<Logger, (entry: LogEntry) => void>();
+
 const LEVELS: readonly LogLevel[] = ["debug", "info", "warn", "error", "silent"];
 
 /** A logger that discards all entries. */
@@ -46,19 +84,67 @@ showsErrors(silentLogger);
 /**
  * Creates a logger that writes one line per entry to the standard error stream.
  *
- * @param level The lowest level that is written.
- * @default level "warn"
+ * @param levels The lowest level that is written, with exceptions by room.
+ * @default levels the variable `PULSING_LOG`, else "warn"
  * @returns The logger.
+ * @throws {TypeError} A level or a room is unknown.
  */
-export function consoleLogger(level: LogLevel = "warn"): Logger {
-  const lowest = LEVELS.indexOf(level);
-  const at = (name: Exclude<LogLevel, "silent">): Logger["debug"] => {
-    if (LEVELS.indexOf(name) < lowest) return silentLogger.debug;
+export function consoleLogger(levels: LogLevels = variableLevels()): Logger {
+  return lineLogger(levels, formatLine);
+}
+
+/** Reads `PULSING_LOG`. */
+export function variableLevels(environment: Environment = systemEnvironment): LogLevels {
+  return (environment.get("PULSING_LOG")?.trim() || "warn") as LogLevels; // loggers check them
+}
+
+/** Creates a logger that writes the entries of some levels to the standard error stream. */
+export function lineLogger(levels: LogLevels, format: (entry: LogEntry) => string): Logger {
+  const lowest = parseLevels(levels);
+  const usual = lowest.get(undefined) ?? LEVELS.indexOf("warn");
+  return loggerOf((entry) => {
+    if (LEVELS.indexOf(entry.level) < (lowest.get(entry.room) ?? usual)) return;
     // deno-lint-ignore no-console -- only this file uses the console
-    return (message, fields) => console.error(formatLine(name, message, fields));
-  };
+    console.error(format(entry));
+  });
+}
+
+/** The index of the lowest level by room; that of all other rooms has the key `undefined`. */
+function parseLevels(text: string): Map<string | undefined, number> {
+  const parts = String(text).toLowerCase().replace(/\s/g, "").split(",").filter(Boolean);
+  return new Map(parts.map((part) => {
+    const [, room, level] = /^(?:(.*)=)?(.*)$/.exec(part) ?? [];
+    const index = LEVELS.findIndex((known) => known === level);
+    if (index >= 0 && (room === undefined || ROOMS.some((known) => known === room))) {
+      return [room, index];
+    }
+    const expected = index < 0
+      ? `levels are ${LEVELS.join(", ")}`
+      : `rooms are ${ROOMS.join(", ")}`;
+    throw new TypeError(`Cannot use "${part}" in PULSING_LOG or for a logger: the ${expected}`);
+  }));
+}
+
+/** Creates a logger that passes on whole entries. */
+export function loggerOf(write: (entry: LogEntry) => void, room?: LogRoom): Logger {
+  const at = (level: LogEntry["level"]): Logger["debug"] => (message, fields) =>
+    write({ level, message, fields, room });
   const logger = { debug: at("debug"), info: at("info"), warn: at("warn"), error: at("error") };
+  writers.set(logger, write);
   return showsErrors(logger);
+}
+
+/** The same log for the entries of one room. */
+export function inRoom(logger: Logger, room: LogRoom): Logger {
+  const write = writers.get(logger);
+  return write === undefined ? logger : loggerOf(write, room);
+}
+
+/** Writes an entry. A logger of the user gets its message and fields. */
+export function writeEntry(logger: Logger, entry: LogEntry): void {
+  const write = writers.get(logger);
+  if (write !== undefined) write(entry);
+  else logger[entry.level](entry.message, entry.fields);
 }
 
 /** Marks a logger that needs no help of {@link completeLogger}. */
@@ -139,7 +225,7 @@ function writeAsText(
   }
 }
 
-function formatLine(level: string, message: string, fields: LogFields = {}): string {
+function formatLine({ level, message, fields = {} }: LogEntry): string {
   const { error } = fields;
   const place = error instanceof Error ? placeOf(error) : undefined;
   const shown = Object.entries(fields)
@@ -149,8 +235,8 @@ function formatLine(level: string, message: string, fields: LogFields = {}): str
 }
 
 /** Never throws, since a field may contain any value that was thrown. */
-function formatValue(value: unknown): string {
-  for (const format of [describe, String]) {
+export function formatValue(value: unknown, first: (value: unknown) => string = describe): string {
+  for (const format of [first, String]) {
     try {
       return format(value);
     } catch {

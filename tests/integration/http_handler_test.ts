@@ -16,7 +16,7 @@ test("http: the handler gets the system and all paths but the node's, also with 
       new Response(`${system.nodeId} ${remoteAddress}`, { status: 201 }),
     { passphrase: "q3Vt9sXw-7Lr2-mBd8Kp5z" },
   );
-  const statuses = { "/": 201, "/health?x": 200, "/ready": 200, "/metrics": 404, "/pulsing": 426 };
+  const statuses = { "/": 201, "/health?x": 200, "/ready": 200, "/metrics": 403, "/pulsing": 426 };
   for (const [path, status] of Object.entries(statuses)) {
     const response = await fetch(`http://${node.addr}${path}`);
     assert.equal((await response.text()).startsWith(`${node.nodeId} 127.0.0.1:`), status === 201);

@@ -27,6 +27,8 @@ import { NodeParts } from "../../lib/system/node_parts.ts";
 import { resolveOptions } from "../../lib/system/options/system_options.ts";
 import { Workers } from "../../lib/system/workers/workers.ts";
 import type { Listener, Transport } from "../../lib/transport.ts";
+import { NodeLog } from "../../lib/system/node_log.ts";
+import { systemClock } from "../../lib/world/clock.ts";
 
 /** What a bare node is made of. */
 export interface BareNodeOptions {
@@ -56,6 +58,7 @@ export class BareNode extends NodeParts<ClusterNetwork> implements AsyncDisposab
       options: resolveOptions({ ...said, logger, cluster: "leak" }),
       network: (parts) => new ClusterNetwork(parts, { transport, authentication }),
       threads: new Workers(),
+      log: new NodeLog(logger, systemClock),
       system: NO_SYSTEM,
     });
     this.#transport = transport;

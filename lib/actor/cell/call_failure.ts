@@ -9,6 +9,7 @@ import type { Envelope } from "../calls/envelope.ts";
 import { Refusal } from "../calls/refusal.ts";
 import { iteratorOf } from "../reply_stream.ts";
 import type { ActorCell } from "./actor_cell.ts";
+import { enterTurn, leaveTurn } from "../context.ts";
 
 /** Answers a message with an error and logs the error. */
 export function failCall(cell: ActorCell, envelope: Envelope, error: unknown): void {
@@ -21,10 +22,12 @@ export function failCall(cell: ActorCell, envelope: Envelope, error: unknown): v
   const { label: actor, node: { logger } } = cell;
   const { method } = envelope;
   const failure = asActorError(error, actor);
+  const previous = enterTurn(envelope); // so that the entry has the trace of the call
   if (!envelope.wantsReply) {
     logger.error("a told message failed", { actor, method, error: failure });
   } else if (envelope.isCancelled) logLateFailure(cell, envelope, error);
   else logger.debug("a call failed", { actor, method, error: failure });
+  leaveTurn(previous);
   envelope.fail(failure);
   envelope.done();
 }
@@ -33,11 +36,13 @@ export function failCall(cell: ActorCell, envelope: Envelope, error: unknown): v
 export function logLateFailure(cell: ActorCell, envelope: Envelope, error: unknown): void {
   if (isCallersError(envelope, error)) return;
   const { method } = envelope;
+  const previous = enterTurn(envelope);
   cell.node.logger.warn("a call failed after it was given up", {
     actor: cell.label,
     method,
     error,
   });
+  leaveTurn(previous);
 }
 
 /** Closes a stream that was returned after the caller had given up. */

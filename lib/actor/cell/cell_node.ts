@@ -98,3 +98,9 @@ export interface CellOptions {
   /** The actor that started this one as its child. */
   readonly parent?: ActorCell | undefined;
 }
+
+/** The part of a node that has nothing to do with its actors. */
+export type NodeBasics = Pick<
+  CellNode,
+  "nodeId" | "address" | "clock" | "logger" | "limits" | "random"
+>;

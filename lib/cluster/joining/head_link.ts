@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { CellNode } from "../../actor/cell/cell_node.ts";
+import type { NodeBasics } from "../../actor/cell/cell_node.ts";
 import { isWildcardAddress, type NodeId } from "../../address.ts";
 import { sleep } from "../../world/clock.ts";
 import { asError, PulsingRuntimeError } from "../../errors.ts";
@@ -19,7 +19,7 @@ import { lookUpSeeds } from "./seeds.ts";
 
 /** What a {@link HeadLink} depends on. */
 export interface HeadLinkOptions {
-  readonly node: CellNode;
+  readonly node: NodeBasics;
   readonly links: Links;
   readonly random: Random;
   /** Notifies of changes of the head's status. */

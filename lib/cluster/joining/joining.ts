@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { CellNode } from "../../actor/cell/cell_node.ts";
+import type { NodeBasics } from "../../actor/cell/cell_node.ts";
 import type { NodeId } from "../../address.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import type { Random } from "../../world/random.ts";
@@ -22,7 +22,7 @@ const WARN_AFTER_MS = 5_000;
 
 /** What joining depends on. */
 export interface JoiningOptions {
-  readonly node: CellNode;
+  readonly node: NodeBasics;
   readonly links: Links;
   readonly random: Random;
   /** Gets what linked members know. */

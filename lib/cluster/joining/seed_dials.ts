@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { CellNode } from "../../actor/cell/cell_node.ts";
+import type { NodeBasics } from "../../actor/cell/cell_node.ts";
 import { endsWithin } from "../../world/clock.ts";
 import { asError } from "../../errors.ts";
 import type { Random } from "../../world/random.ts";
@@ -19,7 +19,7 @@ const DIAL_INTERVAL_MS = 250;
 
 /** What dialling seeds depends on. */
 export interface SeedDialsOptions {
-  readonly node: CellNode;
+  readonly node: NodeBasics;
   readonly links: Links;
   readonly random: Random;
   /** `host:port` each. */

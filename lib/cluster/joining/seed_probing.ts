@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { CellNode } from "../../actor/cell/cell_node.ts";
+import type { NodeBasics } from "../../actor/cell/cell_node.ts";
 import type { NodeId } from "../../address.ts";
 import { sleep } from "../../world/clock.ts";
 import { asError } from "../../errors.ts";
@@ -16,7 +16,7 @@ import { type Candidate, lookUpSeeds } from "./seeds.ts";
 
 /** What probing seeds depends on. */
 export interface SeedProbingOptions {
-  readonly node: CellNode;
+  readonly node: NodeBasics;
   readonly links: Links;
   readonly random: Random;
   /** Ends the probing when it aborts. */

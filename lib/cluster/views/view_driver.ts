@@ -7,7 +7,7 @@
  * @module
  */
 
-import type { CellNode } from "../../actor/cell/cell_node.ts";
+import type { NodeBasics } from "../../actor/cell/cell_node.ts";
 import type { NodeId } from "../../address.ts";
 import type { Timer } from "../../world/clock.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
@@ -26,7 +26,7 @@ const LONG_PAUSE_MS = 2_000;
 
 /** What a view is connected with. */
 export interface ViewDriverOptions {
-  readonly node: CellNode;
+  readonly node: NodeBasics;
   readonly links: Links;
   readonly reach: ReachWarnings;
   /** The number of actors on this node. */

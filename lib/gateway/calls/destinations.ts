@@ -54,7 +54,10 @@ export class Destinations {
   #logMissing({ name: actor, method, rule }: Target): void {
     if (this.#missing.has(rule)) return;
     this.#missing.add(rule);
-    resourcesOf(this.#system).logger.warn("an exposed method does not exist", { actor, method });
+    resourcesOf(this.#system, "http").logger.warn("an exposed method does not exist", {
+      actor,
+      method,
+    });
   }
 
   #actor(name: string): ActorRef {

@@ -15,6 +15,7 @@ import type { Target } from "../exposure.ts";
 import { validate } from "../schema.ts";
 import { type Encoded, expired, type Items } from "./resumable_stream.ts";
 import type { Caller, Service, Work } from "./service.ts";
+import type { ObservedWork } from "../../actor/call_observer.ts";
 
 /** Far more would overflow the stack, which would count as a failure of the actor. */
 const MAX_ARGUMENTS = 256;
@@ -57,6 +58,7 @@ export class Operation<T extends Encoded> implements Work {
   readonly #service: Service;
   readonly #request: OperationRequest<T>;
   readonly #call: ClientCall;
+  readonly #observed: ObservedWork | undefined;
   readonly #outcome = Promise.withResolvers<Outcome<T>>();
   readonly #streamPlaces: (() => void)[] = [];
   #callPlace: (() => void) | undefined = undefined;
@@ -70,12 +72,19 @@ export class Operation<T extends Encoded> implements Work {
   constructor(service: Service, request: OperationRequest<T>) {
     this.#service = service;
     this.#request = request;
-    this.#call = new ClientCall(request.caller.userJson, request.traceparent);
+    const { caller, target, traceparent } = request;
+    this.#observed = service.resources.observer?.()?.begin({
+      kind: "request",
+      name: `gateway ${target.method}`,
+      traceparent,
+    });
+    this.#call = new ClientCall(caller.userJson, this.#observed?.traceparent ?? traceparent);
   }
 
   /** Makes the call. Rejects with an `HttpError`. */
   run(): Promise<Outcome<T>> {
-    this.#run().then(this.#outcome.resolve, (error) => this.abort(error));
+    const running = this.#observed?.run(() => this.#run()) ?? this.#run();
+    running.then(this.#outcome.resolve, (error) => this.abort(error));
     return this.#outcome.promise;
   }
 
@@ -98,6 +107,7 @@ export class Operation<T extends Encoded> implements Work {
    */
   abort(reason: unknown): unknown {
     if (this.#isOver) return this.#call.reason ?? reason;
+    this.#observed?.end(reason);
     if (this.#check) this.#service.abandoned.add(this.#request.caller.clientKey, this.#check);
     this.#end();
     this.#outcome.reject(this.#failure = this.#service.report(reason, this.#request.target));
@@ -219,6 +229,7 @@ export class Operation<T extends Encoded> implements Work {
   }
 
   #giveUp(): void {
+    if (this.#items) this.#observed?.end(); // to leave a stream is no error
     if (!this.#isOver) this.abort(new DOMException("The client has left", "AbortError"));
   }
 
@@ -234,6 +245,7 @@ export class Operation<T extends Encoded> implements Work {
 
   #end(): void {
     this.#isOver = true;
+    this.#observed?.end();
     this.#answered();
     for (const release of this.#streamPlaces.splice(0)) release();
     this.#request.onSent?.();

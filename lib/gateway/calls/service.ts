@@ -54,7 +54,7 @@ export class Service {
 
   constructor(app: HttpApp, system: ActorSystem, settings: GatewaySettings) {
     const { limits } = this.settings = settings;
-    const { ended } = this.resources = resourcesOf(system);
+    const { ended } = this.resources = resourcesOf(system, "http");
     this.#app = app;
     this.#system = system;
     this.destinations = new Destinations(system, settings);

@@ -16,12 +16,15 @@ import type { Network, NetworkAccess, NetworkParts, NodeCluster } from "../netwo
 import {
   answerHttp,
   applicationOf,
+  type MetricsEndpoint,
   type NodeState,
   type Readiness,
 } from "../node/http_endpoints.ts";
 import type { LocalNode } from "../node/local_node.ts";
 import { nodeLinksHost } from "../node/node_links.ts";
 import type { SystemOptions } from "../options/system_options.ts";
+import { inRoom } from "../../world/logger.ts";
+import type { NodeBasics } from "../../actor/cell/cell_node.ts";
 
 export { createAuthentication } from "../node/authentication.ts";
 
@@ -33,6 +36,7 @@ export class ClusterNetwork implements Network {
   readonly links: Links;
   readonly cluster: Cluster;
   readonly #options: SystemOptions;
+  readonly #metrics: MetricsEndpoint;
   #listener: Listener | undefined = undefined;
   #meetingPoint: MeetingPointClient | undefined = undefined;
 
@@ -40,10 +44,12 @@ export class ClusterNetwork implements Network {
     const { options, node, watches, threads } = parts;
     this.node = node;
     this.#options = options;
+    const isPrivate = options.passphrase !== undefined;
+    this.#metrics = { token: options.metricsToken, isPrivate, scrape: parts.scrape };
     this.host = linksHost(parts, access, () => this.cluster);
     this.links = new Links(this.host);
     this.cluster = new Cluster({
-      node,
+      node: clusterNode(node),
       links: this.links,
       random: options.random,
       settings: options.gossip,
@@ -64,7 +70,8 @@ export class ClusterNetwork implements Network {
     const listener = this.#listener = await transport.listen({
       address: addr,
       accept: (connection) => links.accept(connection),
-      http: (request) => answerHttp(request, { ...this.#state(), readiness: readiness() }),
+      http: (request) =>
+        answerHttp(request, { ...this.#state(), readiness: readiness() }, this.#metrics),
       ...(http && { application: applicationOf(http, system, this.#options) }),
       handshakeTimeoutMs: limits.handshakeTimeoutMs,
       onUntrusted: (remoteAddress, fault) => links.refused(remoteAddress, fault),
@@ -155,4 +162,19 @@ function linksHost(
     addressee: (actorId) => threads.addressee(actorId),
     cluster,
   });
+}
+
+/** The node as its cluster sees it, with the log of that room. */
+function clusterNode(node: LocalNode): NodeBasics {
+  const { nodeId, clock, limits, random } = node;
+  return {
+    nodeId,
+    clock,
+    limits,
+    random,
+    logger: inRoom(node.logger, "cluster"),
+    get address() {
+      return node.address;
+    },
+  };
 }

@@ -9,6 +9,7 @@ import type { HttpApplication } from "../../http_handler.ts";
 import type { ActorSystem } from "../actor_system.ts";
 import type { HttpHandler } from "../options/init_options.ts";
 import type { SystemOptions } from "../options/system_options.ts";
+import { inRoom } from "../../world/logger.ts";
 
 const NODE_PATHS: ReadonlySet<string> = new Set(["/health", "/ready", "/metrics", "/pulsing"]);
 
@@ -32,6 +33,14 @@ export interface NodeState {
   readonly readiness: Readiness;
 }
 
+/** The metrics of a node, and who may read them. */
+export interface MetricsEndpoint {
+  readonly token: string | undefined;
+  /** Whether nobody may read them if there is no token. */
+  readonly isPrivate: boolean;
+  scrape(): Promise<string>;
+}
+
 /** Serves the option `http` on all paths that the node does not keep for itself. */
 export function applicationOf(
   http: HttpHandler,
@@ -41,21 +50,25 @@ export function applicationOf(
   return {
     serves: (path) => !NODE_PATHS.has(path),
     fetch: (request, connection) => http(request, { system, ...connection }),
-    onError: (error) => logger.error("the HTTP handler failed", { error }),
+    onError: (error) => inRoom(logger, "http").error("the HTTP handler failed", { error }),
     maxConnections: limits.maxHttpConnections,
     idleTimeoutMs: limits.httpIdleTimeoutMs,
   };
 }
 
 /**
- * Answers `GET /health` and `GET /ready`, and any other path with 404.
+ * Answers `GET /health`, `/ready` and `/metrics`, and any other path with 404.
  *
  * `/health` is 200 as long as the node runs, and `/ready` is 503 while it wants no new work.
  */
-export function answerHttp(request: Request, { readiness, ...state }: NodeState): Response {
+export function answerHttp(
+  request: Request,
+  { readiness, ...state }: NodeState,
+  metrics: MetricsEndpoint,
+): Response | Promise<Response> {
   const { pathname } = new URL(request.url);
   const isHealth = pathname === "/health";
-  if (!isHealth && pathname !== "/ready") {
+  if (!isHealth && pathname !== "/ready" && pathname !== "/metrics") {
     return Response.json({ error: "not found" }, { status: 404 });
   }
   if (request.method !== "GET" && request.method !== "HEAD") {
@@ -64,8 +77,35 @@ export function answerHttp(request: Request, { readiness, ...state }: NodeState)
       headers: { allow: "GET" },
     });
   }
+  if (pathname === "/metrics") return answerScrape(request, metrics);
   if (isHealth) return Response.json({ status: "ok", ...state });
   return Response.json({ status: readiness, ...state }, {
     status: readiness === "ready" ? 200 : 503,
   });
+}
+
+async function answerScrape(
+  request: Request,
+  { token, isPrivate, scrape }: MetricsEndpoint,
+): Promise<Response> {
+  if (token === undefined && isPrivate) {
+    const error = 'a node with a passphrase needs "metricsToken" or PULSING_METRICS_TOKEN';
+    return Response.json({ error }, { status: 403 });
+  }
+  const [, shown = ""] = /^Bearer +(\S+)$/i.exec(request.headers.get("authorization") ?? "") ?? [];
+  if (token !== undefined && !isToken(shown, token)) {
+    const headers = { "www-authenticate": "Bearer" };
+    return Response.json({ error: "wrong or missing bearer token" }, { status: 401, headers });
+  }
+  const headers = { "content-type": "text/plain; version=0.0.4; charset=utf-8" };
+  return new Response(await scrape(), { headers });
+}
+
+/** Takes the same time wherever the two differ. */
+function isToken(shown: string, token: string): boolean {
+  let difference = shown.length ^ token.length;
+  for (let at = 0; at < shown.length; at++) {
+    difference |= shown.charCodeAt(at) ^ token.charCodeAt(at % token.length);
+  }
+  return difference === 0;
 }

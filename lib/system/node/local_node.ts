@@ -9,7 +9,7 @@ import type { CellNode, NodeCounters, StopTime, WithTimeout } from "../../actor/
 import type { ActorBody } from "../../actor/cell/actor_body.ts";
 import { withCallOptions } from "../../actor/calls/call_options.ts";
 import { currentEnvelope } from "../../actor/context.ts";
-import { DeadLetters } from "../../actor/dead_letters.ts";
+import { type DeadLetter, DeadLetters } from "../../actor/dead_letters.ts";
 import type { Terminated } from "../../actor/death_watch.ts";
 import { Dispatcher } from "../../actor/cell/dispatcher.ts";
 import { type Interceptor, Interceptors } from "../../actor/calls/interceptors.ts";
@@ -65,6 +65,8 @@ export interface LocalNodeOptions {
    * Called when an actor with `public: false` starts or ends, and when the node drains and closes.
    */
   onLocalChange(path?: ActorPath): void;
+  /** Called for each message that reached no actor. */
+  readonly onDeadLetter?: (letter: DeadLetter) => void;
   /** Starts an actor as the child of another one. */
   spawnChild: CellNode["spawnChild"];
   /** Makes the system actor; absent in workers, which have none. */
@@ -113,7 +115,7 @@ export class LocalNode implements CellNode {
     this.limits = options.limits;
     this.random = options.random;
     this.system = options.system;
-    this.deadLetters = new DeadLetters(options.limits.deadLetters);
+    this.deadLetters = new DeadLetters(options.limits.deadLetters, options.onDeadLetter);
     this.spawnChild = options.spawnChild;
     this.zeroCopy = options.zeroCopy ?? "auto";
     this.#stopTime = usualStopTime(options.limits.shutdownTimeoutMs);

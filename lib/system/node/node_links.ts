@@ -19,6 +19,7 @@ import type { Transport } from "../../transport.ts";
 import type { LocalNode } from "./local_node.ts";
 import type { RefTable } from "./ref_table.ts";
 import type { NodeCluster } from "../network.ts";
+import { inRoom } from "../../world/logger.ts";
 
 /** The parts of a node that its links use. */
 export interface LinkedParts {
@@ -44,12 +45,13 @@ export function nodeLinksHost(parts: LinkedParts): LinksHost {
   const { node, refs, watches, transport, sendsStacks, clusterName } = parts;
   const { proofs, certificates, addressee, cluster } = parts;
   const { streamWindowItems: items, streamWindowBytes: bytes } = node.limits;
-  const warnings = new RateLimitedWarnings(node.clock, node.logger);
-  const ownAddress = new OwnAddress(node.logger, ipv4Beside);
+  const logger = inRoom(node.logger, "link");
+  const warnings = new RateLimitedWarnings(node.clock, logger);
+  const ownAddress = new OwnAddress(logger, ipv4Beside);
   return {
     nodeId: node.nodeId,
     clock: node.clock,
-    logger: node.logger,
+    logger,
     warnings,
     limits: node.limits,
     random: node.random,

@@ -198,7 +198,8 @@ export interface InitOptions {
   /**
    * Receives what the runtime has to report and no caller waits for, such as a lost link.
    *
-   * @default warnings and errors go to the standard error stream
+   * @default warnings and errors go to the standard error stream; the variables `PULSING_LOG` and
+   * `PULSING_LOG_FORMAT` choose other levels, or JSON
    */
   readonly logger?: Logger;
   /**
@@ -260,6 +261,21 @@ export interface InitOptions {
    * @default other paths are answered with 404
    */
   readonly http?: HttpHandler;
+  /**
+   * Whether to send traces and metrics through `@opentelemetry/api`, which is loaded only then.
+   *
+   * Register the SDK before the system starts. Deno has one built in.
+   *
+   * @default whether the variable `OTEL_DENO` is "true" or "1"
+   */
+  readonly telemetry?: boolean;
+  /**
+   * The bearer token that `GET /metrics` requires. A node with a `passphrase` serves no metrics
+   * without one. Scrapes are not encrypted, so do not use the passphrase for it.
+   *
+   * @default the variable `PULSING_METRICS_TOKEN`
+   */
+  readonly metricsToken?: string;
 }
 
 /**
@@ -300,6 +316,7 @@ export const INIT_OPTION_NAMES: ReadonlySet<keyof InitOptions> = new Set<keyof I
   "environment",
   "gossip",
   "http",
+  "metricsToken",
 ]);
 
 /** Whether two sets of options ask for the same system. */

@@ -9,7 +9,7 @@ import { type Clock, systemClock } from "../../world/clock.ts";
 import { type ClusterSettings, resolveClusterSettings } from "../../cluster/settings.ts";
 import { systemEnvironment } from "../../world/environment.ts";
 import { type Limits, resolveLimits } from "../../limits.ts";
-import { completeLogger, consoleLogger, type Logger } from "../../world/logger.ts";
+import { completeLogger, type Logger } from "../../world/logger.ts";
 import { checkNames } from "../../option_names.ts";
 import { type Random, systemRandom } from "../../world/random.ts";
 import type { NodeRole } from "../../link/handshake/handshake.ts";
@@ -21,6 +21,7 @@ import type { TransportName } from "./default_transport.ts";
 import { type HttpHandler, INIT_OPTION_NAMES, type InitOptions } from "./init_options.ts";
 import type { MeetingPoint } from "../meeting_point.ts";
 import { isZeroCopyMode, zeroCopyVariables } from "./zero_copy_options.ts";
+import { variableLogger } from "../node_log.ts";
 
 /** {@link InitOptions} after the check, with every default filled in. */
 export interface SystemOptions {
@@ -48,6 +49,8 @@ export interface SystemOptions {
   readonly zeroCopy: ZeroCopyMode;
   readonly gossip: ClusterSettings;
   readonly http: HttpHandler | undefined;
+  readonly telemetry: boolean;
+  readonly metricsToken: string | undefined;
 }
 
 /**
@@ -76,8 +79,10 @@ export function resolveOptions(options: InitOptions): SystemOptions {
     );
   }
   const short = mailboxCapacity === undefined ? {} : { mailboxCapacity };
-  const logger = completeLogger(options.logger ?? consoleLogger());
-  const variables = zeroCopyVariables(options.environment ?? systemEnvironment, logger);
+  const environment = options.environment ?? systemEnvironment;
+  const logger = completeLogger(options.logger ?? variableLogger(environment));
+  const hasDenoTelemetry = /^(true|1)$/i.test(environment.get("OTEL_DENO") ?? "");
+  const variables = zeroCopyVariables(environment, logger);
   return {
     addr: addr && withListenHost(addr),
     seeds,
@@ -102,6 +107,10 @@ export function resolveOptions(options: InitOptions): SystemOptions {
     zeroCopy: checkMode(options.zeroCopy ?? variables.mode),
     gossip: resolveClusterSettings(options.gossip),
     http: checkHttp(options),
+    telemetry: checkBoolean("telemetry", options.telemetry ?? (hasDenoTelemetry && !options.clock)),
+    metricsToken: checkToken(
+      options.metricsToken ?? environment.get("PULSING_METRICS_TOKEN")?.trim(),
+    ),
   };
 }
 
@@ -112,6 +121,14 @@ function checkHttp({ http, addr }: InitOptions): HttpHandler | undefined {
   }
   if (addr !== undefined) return http;
   throw new TypeError('Cannot set option "http" without "addr": the node would have no port');
+}
+
+function checkToken(token: unknown): string | undefined {
+  if (token === undefined || token === "") return undefined;
+  if (typeof token === "string" && /^[!-~]+$/.test(token)) return token;
+  throw new TypeError(
+    'Cannot use "metricsToken" or PULSING_METRICS_TOKEN: expected ASCII text without spaces',
+  );
 }
 
 function checkBoolean(name: string, value: unknown): boolean {

@@ -10,7 +10,7 @@
 import type { Clock } from "../../world/clock.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import type { Limits } from "../../limits.ts";
-import type { Logger } from "../../world/logger.ts";
+import { inRoom, type Logger, type LogRoom } from "../../world/logger.ts";
 import type { Random } from "../../world/random.ts";
 import type { ActorSystem } from "../actor_system.ts";
 import type { CallObserver } from "../../actor/call_observer.ts";
@@ -77,11 +77,12 @@ export function setResources(
 /**
  * The resources of a system.
  *
+ * @param room The room of the entries that the logger gets.
  * @throws {TypeError} Another copy of this library made the system.
  */
-export function resourcesOf(system: ActorSystem): SystemResources {
+export function resourcesOf(system: ActorSystem, room?: LogRoom): SystemResources {
   const found = resources.get(system);
-  if (found !== undefined) return found;
+  if (found !== undefined) return room ? { ...found, logger: inRoom(found.logger, room) } : found;
   throw new TypeError("Cannot use system: it was not made by this copy of the library");
 }
 

@@ -21,6 +21,9 @@ import type { ThreadParts } from "./other_threads.ts";
 import { threadHost } from "./thread_host.ts";
 import { WorkerRequestHandler } from "./worker_request_handler.ts";
 import type { Workers } from "./workers.ts";
+import { inRoom } from "../../world/logger.ts";
+
+export { shutDown } from "../../worker/start_errors.ts";
 
 /** The part of {@link Workers} that is loaded when the first actor is placed in a worker. */
 export class NodePool {
@@ -37,7 +40,7 @@ export class NodePool {
     this.pool = new WorkerPool({
       clock,
       limits,
-      logger,
+      logger: inRoom(logger, "worker"),
       nodePrefix,
       max: options.workers,
       launcher: workerLauncher,
@@ -49,9 +52,19 @@ export class NodePool {
       },
       linkHost: (worker) => this.#linkHost(worker),
       labelOf: (actorId) => node.cellWithId(actorId)?.label ?? actorId,
-      onUp: (worker) => feed.attach(worker.link),
+      onUp: (worker) => {
+        feed.attach(worker.link);
+        if (workers.record !== undefined) this.tellMeasuring(worker);
+      },
       onDown: (worker) => feed.detach(worker.link),
     });
+  }
+
+  /** Tells a worker whether to measure its calls. */
+  tellMeasuring({ link }: PoolWorker): void {
+    const on = this.#parts.options.telemetry ? "traces" : "metrics";
+    const payload = [this.#workers.record === undefined ? "nothing" : on];
+    void link.tell({ target: SERVICE, method: "observe", payload });
   }
 
   /** Chooses a worker, and starts the instance of an actor in it. */

@@ -24,6 +24,7 @@ import type { ActorSystem } from "../actor_system.ts";
 import type { SystemOptions } from "../options/system_options.ts";
 import type { AnyClassSpawnOptions, Spawning } from "../spawning.ts";
 import type { NodeCluster } from "../network.ts";
+import type { Measurement } from "../telemetry/measurement.ts";
 
 /** The parts of a system that its other threads use. */
 export interface ThreadParts {
@@ -90,6 +91,8 @@ export interface OtherThreads {
   /** Kills an actor of another thread, by name or id. */
   kill(name: string): void;
   readonly counts: WorkerCounts;
+  /** On the node: has the workers send their measurements to `record`, or stop measuring. */
+  measure?(record: ((measurement: Measurement) => void) | undefined): void;
   /**
    * In a worker, refuses what only the node itself can do; elsewhere it does nothing.
    *

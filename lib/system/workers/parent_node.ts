@@ -16,7 +16,7 @@ import { memberOf } from "../../cluster/membership/member.ts";
 import type { ClusterView } from "../../cluster/views/cluster_view.ts";
 import { firstRecord } from "../../link/handshake/node_record.ts";
 import { asError, PulsingRuntimeError } from "../../errors.ts";
-import type { LogFields, LogLevel } from "../../world/logger.ts";
+import type { LogEntry } from "../../world/logger.ts";
 import type { Link } from "../../link/link.ts";
 import type { LinkHost } from "../../link/link_host.ts";
 import {
@@ -43,6 +43,7 @@ import type { AnyClassSpawnOptions } from "../spawning.ts";
 import { ThreadShutdown } from "../thread_shutdown.ts";
 import { threadHost } from "./thread_host.ts";
 import type { OtherThreads, ThreadParts, WorkerCounts } from "./other_threads.ts";
+import { loadOutsideCalls } from "../../world/async_scope.ts";
 
 /** Ties the system in a worker to its node. */
 export class ParentNode implements OtherThreads {
@@ -57,6 +58,8 @@ export class ParentNode implements OtherThreads {
   #openRoutes: WorkerRoutes | undefined = undefined;
   #parent: Link | undefined = undefined;
   #shutdown: ThreadShutdown | undefined = undefined;
+  /** Resolves when the last `observe` request has taken effect. */
+  #observing: Promise<void> | undefined = undefined;
   /** Modules that are being imported. */
   readonly #imports = new Map<string, Promise<unknown>>();
 
@@ -183,9 +186,9 @@ export class ParentNode implements OtherThreads {
   close(): undefined {}
 
   /** Writes to the log of the node; fields that cannot be sent are replaced by a note. */
-  log(level: Exclude<LogLevel, "silent">, message: string, fields: LogFields | undefined): void {
-    this.#parent?.tell({ target: SERVICE, method: "log", payload: [level, message, fields] })
-      .catch(() => this.#tell("log", [level, message, { fields: "not encodable" }]));
+  log(entry: LogEntry): void {
+    this.#parent?.tell({ target: SERVICE, method: "log", payload: [entry] })
+      .catch(() => this.#tell("log", [{ ...entry, fields: { fields: "not encodable" } }]));
   }
 
   /** Whether the top level of an imported module may be running, rather than an actor. */
@@ -233,6 +236,7 @@ export class ParentNode implements OtherThreads {
         await this.#parts.node.cellWithId(actorId)?.stop(reason, currentEnvelope());
       },
       kill: (actorId) => this.#parts.node.cellWithId(actorId)?.kill(),
+      observe: (what) => void (this.#observing = this.#observe(what)),
       lost: (workerId) => this.#routes.lost(workerId),
       finishWork: async (timeoutMs) => await this.#beginShutdown(timeoutMs).finishWork(),
       end: async () => {
@@ -241,6 +245,22 @@ export class ParentNode implements OtherThreads {
         await shutdown.end();
       },
     };
+  }
+
+  async #observe(what: Parameters<WorkerRequests["observe"]>[0]): Promise<void> {
+    await this.#observing;
+    const { node } = this.#parts;
+    if (what === "nothing") return node.observer = undefined;
+    try {
+      const code = await loadOutsideCalls(() => import("../telemetry/worker_observer.ts"));
+      node.observer = await code.workerObserver({
+        clock: node.clock,
+        telemetry: what === "traces",
+        send: (batch) => this.#tell("measured", [batch]),
+      });
+    } catch (error) {
+      node.logger.warn("the calls of a worker are not measured", { error });
+    }
   }
 
   #beginShutdown(timeoutMs: number): ThreadShutdown {
@@ -253,6 +273,7 @@ export class ParentNode implements OtherThreads {
     { className, module, options }: SpawnOrder,
   ): Promise<Metadata> {
     const definition = await this.#imported(className, module);
+    if (this.#observing !== undefined) await this.#observing;
     const signal = currentEnvelope()?.signal;
     signal?.throwIfAborted(); // the caller may have given up during the import
     this.#placed.set(actorId, {});

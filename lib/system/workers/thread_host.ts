@@ -9,6 +9,7 @@ import type { LinkHost } from "../../link/link_host.ts";
 import { SlabPool } from "../../link/frames/slab_pool.ts";
 import type { LocalNode } from "../node/local_node.ts";
 import type { RefTable } from "../node/ref_table.ts";
+import { inRoom } from "../../world/logger.ts";
 
 /** Makes those parts; there is no passphrase and no certificate between threads. */
 export function threadHost(
@@ -18,11 +19,11 @@ export function threadHost(
   return {
     nodeId: node.nodeId,
     clock: node.clock,
-    logger: node.logger,
+    logger: inRoom(node.logger, "worker"),
     limits: node.limits,
     random: node.random,
     deadLetters: node.deadLetters,
-    warnings: new RateLimitedWarnings(node.clock, node.logger),
+    warnings: new RateLimitedWarnings(node.clock, inRoom(node.logger, "worker")),
     proofs: undefined,
     certificates: undefined,
     zeroCopy: node.zeroCopy,

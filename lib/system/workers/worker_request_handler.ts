@@ -13,6 +13,8 @@ import type { ForwardedOrder, NodeRequests, Reservation } from "../../worker/wor
 import type { ThreadParts } from "./other_threads.ts";
 import type { Workers } from "./workers.ts";
 import type { WorkerPool } from "../../worker/worker_pool.ts";
+import type { Measurement } from "../telemetry/measurement.ts";
+import { writeEntry } from "../../world/logger.ts";
 
 /** A named actor that starts in the worker, while its cell on the node waits for it. */
 interface StartingActor {
@@ -47,7 +49,9 @@ export class WorkerRequestHandler {
         (node.cellWithId(actorId) ?? this.#workers.addressee(actorId)) !== undefined,
       stop: (name) => system.stop(name),
       kill: (name) => system.kill(name),
-      log: (level, message, fields) => logger[level](message, { ...fields, worker: worker.id }),
+      log: (entry) =>
+        writeEntry(logger, { ...entry, fields: { ...entry.fields, worker: worker.id } }),
+      measured: (batch: readonly Measurement[]) => batch.forEach((one) => workers.record?.(one)),
     };
   }
 

@@ -7,7 +7,7 @@
  * @module
  */
 
-import { type Logger, showsErrors, withPlace } from "../../world/logger.ts";
+import { type Logger, loggerOf, withPlace } from "../../world/logger.ts";
 import type { Transport } from "../../transport.ts";
 import type { WorkerHost, WorkerSettings } from "../../worker_thread.ts";
 import { ActorSystem } from "../actor_system.ts";
@@ -16,12 +16,13 @@ import type { NetworkParts } from "../network.ts";
 import { ClusterNetwork } from "../network/cluster_network.ts";
 import { resolveOptions } from "../options/system_options.ts";
 import { ParentNode } from "./parent_node.ts";
+import { currentOrigin } from "../node_log.ts";
 
 /** Makes the global system of this thread and links it to the node. */
 export function beginWorker(settings: WorkerSettings, host: WorkerHost): void {
   const parent = new ParentNode(settings, host);
   const { limits, isolate, zeroCopy, callTimeoutMs } = settings;
-  const logger = loggerOf(parent);
+  const logger = forwardingLogger(parent);
   const options = resolveOptions({
     ...{ limits, isolate, zeroCopy, logger },
     ...(callTimeoutMs !== undefined && { callTimeoutMs }),
@@ -33,13 +34,11 @@ export function beginWorker(settings: WorkerSettings, host: WorkerHost): void {
 }
 
 /** Sends log lines to the logger of the node, with the places of errors that come without stack. */
-function loggerOf(parent: ParentNode): Logger {
-  return showsErrors({
-    // Each call that fails leaves such a line: to read its stack would take longer than the call.
-    debug: (message, fields) => parent.log("debug", message, fields),
-    info: (message, fields) => parent.log("info", message, withPlace(fields)),
-    warn: (message, fields) => parent.log("warn", message, withPlace(fields)),
-    error: (message, fields) => parent.log("error", message, withPlace(fields)),
+function forwardingLogger(parent: ParentNode): Logger {
+  return loggerOf((entry) => {
+    // Each call that fails leaves a debug line: to read its stack would take longer than the call.
+    const fields = entry.level === "debug" ? entry.fields : withPlace(entry.fields);
+    parent.log({ ...currentOrigin(), ...entry, fields });
   });
 }
 

@@ -23,18 +23,20 @@ import type { PoolWorker, RelayedActor } from "../../worker/pool_worker.ts";
 import { RelayBody, type RelayHost } from "../../worker/relay_body.ts";
 import { newActorId, newNodePrefix, placedPrefix } from "../../worker/worker_id.ts";
 import type { WorkerPool } from "../../worker/worker_pool.ts";
-import { shutDown } from "../../worker/start_errors.ts";
 import { LateModule } from "../../world/late_module.ts";
 import type { SpawnOrder } from "../../worker/worker_requests.ts";
 import type { ShutdownDeadline } from "../node/shutdown_deadline.ts";
 import type { AnyClassSpawnOptions } from "../spawning.ts";
 import type { OtherThreads, ThreadParts, WorkerCounts } from "./other_threads.ts";
 import type { NodePool } from "./node_pool.ts";
+import type { Measurement } from "../telemetry/measurement.ts";
 
 const poolCode = new LateModule(() => import("./node_pool.ts"));
 
 /** Ties the system of a node to its workers; loads nothing until an actor is placed in one. */
 export class Workers implements OtherThreads {
+  /** Takes the measurements of the workers; `undefined` while the node does not measure. */
+  record: ((measurement: Measurement) => void) | undefined = undefined;
   #openParts: ThreadParts | undefined = undefined;
   #nodePool: NodePool | undefined = undefined;
   #drawnPrefix: string | undefined = undefined;
@@ -57,6 +59,11 @@ export class Workers implements OtherThreads {
 
   open(parts: ThreadParts): void {
     this.#openParts = parts;
+  }
+
+  measure(record: Workers["record"]): void {
+    this.record = record;
+    for (const worker of this.running) this.#nodePool?.tellMeasuring(worker);
   }
 
   onUnused(): void {}
@@ -183,7 +190,7 @@ export class Workers implements OtherThreads {
 
   /** Loads the code of the pool and makes it. */
   async #open(): Promise<NodePool> {
-    const { NodePool } = await poolCode.load();
+    const { NodePool, shutDown } = await poolCode.load();
     if (this.#isShuttingDown) throw shutDown();
     return this.#nodePool ??= new NodePool(this, this.#parts, this.#nodePrefix);
   }

@@ -24,7 +24,11 @@ import {
 import { startInBackground } from "../../system/services/background_work.ts";
 import { remote, type RemoteClass } from "../../system/remote.ts";
 import { runtimeActor } from "../../system/services/runtime_actors.ts";
-import { resourcesOf, type SystemResources } from "../../system/services/system_resources.ts";
+import {
+  addFigures,
+  resourcesOf,
+  type SystemResources,
+} from "../../system/services/system_resources.ts";
 import type { TopicStats } from "../../topics.ts";
 import { type FormerReaders, GATHERING_MS } from "./absent_sessions.ts";
 import type {
@@ -56,6 +60,7 @@ class Broker {
   readonly #senders = new Map<string, DeliverySender>();
   /** The context of the start, for work that does not belong to a call. */
   #startContext: ActorContext | undefined = undefined;
+  #ownResources: SystemResources | undefined = undefined;
   #owners: Disposable | undefined = undefined;
   /** Limits the wait for expected readers, or for the first session. */
   #timer: Timer | undefined = undefined;
@@ -74,6 +79,11 @@ class Broker {
     this.#startContext = context();
     this.#timer = this.#resources.clock.setTimer(() => this.#stopIfUnused(), HISTORY_MS);
     this.#owners = onOwnersChange(this.#context.system, () => this.#checkOwner());
+    const figures = addFigures(this.#context.system, () => {
+      const { topic: name, subscriberCount: readers, totalPublished: published } = this.stats();
+      return { topics: [{ name, readers, published }] };
+    });
+    this.#context.signal.addEventListener("abort", () => figures[Symbol.dispose]());
     startInBackground(() => this.#meetOthers());
   }
 
@@ -173,7 +183,7 @@ class Broker {
   }
 
   get #resources(): SystemResources {
-    return resourcesOf(this.#context.system);
+    return this.#ownResources ??= resourcesOf(this.#context.system, "topic");
   }
 
   async #meetOthers(): Promise<void> {

@@ -30,7 +30,7 @@ export class BrokerFinder {
   constructor(system: ActorSystem, topic: string) {
     this.#topic = topic;
     this.#system = system;
-    this.#resources = resourcesOf(system);
+    this.#resources = resourcesOf(system, "topic");
     this.#warnings = new RateLimitedWarnings(this.#resources.clock, this.#resources.logger);
   }
 

@@ -57,7 +57,7 @@ export class TopicSession {
   constructor(system: ActorSystem, topic: string, onEnd: () => void) {
     this.#topic = topic;
     this.#system = system;
-    this.#resources = resourcesOf(system);
+    this.#resources = resourcesOf(system, "topic");
     this.#id = randomId(this.#resources.random);
     this.#finder = new BrokerFinder(system, topic);
     this.#onEnd = onEnd;

@@ -6,7 +6,8 @@ const state = { nodeId: "0".repeat(32), addr: "127.0.0.1:7000", actors: 2, membe
 
 async function answer(path: string, readiness: Readiness, method = "GET") {
   const request = new Request(`http://127.0.0.1:7000${path}`, { method });
-  const response = answerHttp(request, { ...state, readiness });
+  const metrics = { token: undefined, isPrivate: false, scrape: () => Promise.resolve("") };
+  const response = await answerHttp(request, { ...state, readiness }, metrics);
   return [response.status, await response.json()];
 }
 

@@ -1,0 +1,172 @@
+/**
+ * The log of a node: where each entry comes from, its JSON form, and the latest trouble.
+ *
+ * @module
+ */
+
+import { formatTraceparent } from "../actor/calls/call_chain.ts";
+import { currentEnvelope } from "../actor/context.ts";
+import type { DeadLetter } from "../actor/dead_letters.ts";
+import type { NodeId } from "../address.ts";
+import { type Clock, systemClock } from "../world/clock.ts";
+import type { Environment } from "../world/environment.ts";
+import {
+  consoleLogger,
+  formatValue,
+  lineLogger,
+  type LogEntry,
+  type Logger,
+  loggerOf,
+  type LogLevels,
+  type LogOrigin,
+  variableLevels,
+  withPlace,
+  writeEntry,
+} from "../world/logger.ts";
+import type { DeadLetterReport, WarningReport } from "./node_report.ts";
+
+/** How many warnings a node remembers, and how many dead letters. */
+const REMEMBERED = 50;
+const MAX_TEXT_LENGTH = 300;
+
+/**
+ * Creates a logger that writes one JSON object per line to the standard error stream.
+ *
+ * A line has `time`, `level`, `message` and the fields of its entry. Within a call it also has
+ * `node`, `actor`, `trace_id` and `span_id`, so your actors can use the logger too. Lines of the
+ * runtime have their `node` and `room`.
+ *
+ * @param levels The lowest level that is written, with exceptions by room.
+ * @default levels the variable `PULSING_LOG`, else "warn"
+ * @throws {TypeError} A level or a room is unknown.
+ *
+ * @example One logger for the runtime and the program
+ * ```ts
+ * import * as pul from "@pulsing/core";
+ *
+ * const logger = pul.jsonLogger("info,cluster=debug");
+ * await using system = await pul.actorSystem({ logger });
+ * const shop = await system.spawn({ receive: (item: unknown) => logger.info("sold", { item }) });
+ * await shop.ask("tea");
+ * ```
+ */
+export function jsonLogger(levels: LogLevels = variableLevels()): Logger {
+  return lineLogger(levels, formatJson);
+}
+
+/**
+ * The logger that `PULSING_LOG` and `PULSING_LOG_FORMAT` describe.
+ *
+ * @throws {TypeError} One of them is malformed.
+ */
+export function variableLogger(environment: Environment): Logger {
+  const format = environment.get("PULSING_LOG_FORMAT")?.trim() || "text";
+  if (format === "text") return consoleLogger(variableLevels(environment));
+  if (format === "json") return jsonLogger(variableLevels(environment));
+  throw new TypeError(`Cannot use PULSING_LOG_FORMAT with "${format}": expected "text" or "json"`);
+}
+
+/** The call that the running code belongs to. */
+export function currentOrigin(): LogOrigin {
+  const envelope = currentEnvelope();
+  if (envelope?.cell === undefined) return {};
+  const { nodeId, label: actor, node } = envelope.cell;
+  const [, traceId, spanId] = formatTraceparent(envelope.tracePoint(node.random)).split("-");
+  return { nodeId, actor, traceId, spanId };
+}
+
+/** The last items of a series, each with a number that rises. */
+export class Recent<T> {
+  readonly #capacity: number;
+  readonly #counter: { cursor: number };
+  readonly #items: (readonly [number, T])[] = [];
+
+  /** @param counter Shared by several series, so that a reader needs one cursor for all. */
+  constructor(capacity: number, counter: { cursor: number }) {
+    this.#capacity = capacity;
+    this.#counter = counter;
+  }
+
+  add(item: T): void {
+    if (this.#items.push([++this.#counter.cursor, item]) > this.#capacity) this.#items.shift();
+  }
+
+  after(cursor: number): T[] {
+    return this.#items.filter(([number]) => number > cursor).map(([, item]) => item);
+  }
+}
+
+/** Passes the entries of a node to its logger, and remembers warnings and dead letters. */
+export class NodeLog {
+  /** Set once the node has an id. */
+  nodeId: NodeId | undefined = undefined;
+  cursor = 0;
+  readonly logger: Logger;
+  readonly warnings: Recent<WarningReport> = new Recent(REMEMBERED, this);
+  readonly deadLetters: Recent<DeadLetterReport> = new Recent(REMEMBERED, this);
+  readonly counts = { warn: 0, error: 0 };
+  readonly #clock: Clock;
+
+  constructor(output: Logger, clock: Clock) {
+    this.#clock = clock;
+    this.logger = loggerOf((entry) => {
+      this.#remember(entry);
+      entry.nodeId = this.nodeId;
+      writeEntry(output, entry);
+    }, "system");
+  }
+
+  addDeadLetter({ actor, method, reason }: DeadLetter): void {
+    const at = this.#clock.wallTime();
+    this.deadLetters.add({
+      at,
+      actor: shortText(actor),
+      method: method && shortText(method),
+      reason,
+    });
+  }
+
+  /** Keeps texts only: an error could keep any amount of memory alive. */
+  #remember({ level, message, fields = {} }: LogEntry): void {
+    if (level !== "warn" && level !== "error") return;
+    this.counts[level]++;
+    const texts = Object.entries(fields).map(([name, value]) => [name, shortText(value)]);
+    const at = this.#clock.wallTime();
+    this.warnings.add({ at, level, message, fields: Object.fromEntries(texts) });
+  }
+}
+
+function shortText(value: unknown): string {
+  const text = formatValue(value, (value) => {
+    const isPlain = typeof value !== "object" || value instanceof Error;
+    return isPlain ? String(value) : `${JSON.stringify(value)}`;
+  });
+  if (text.length <= MAX_TEXT_LENGTH) return text;
+  return [...text.slice(0, MAX_TEXT_LENGTH - 1), "…"].join(""); // a slice would keep the whole text
+}
+
+function formatJson(entry: LogEntry): string {
+  const { level, message, room, fields } = entry;
+  const { nodeId: node, actor, traceId, spanId } = { ...currentOrigin(), ...entry };
+  const time = new Date(systemClock.wallTime()).toISOString();
+  const head = { time, level, message };
+  const origin = { room, node, actor, trace_id: traceId, span_id: spanId };
+  const members = Object.entries({ ...head, ...origin, ...withPlace(fields), ...head })
+    .filter(([, value]) => value !== undefined)
+    .map(([name, value]) => `${JSON.stringify(name)}:${jsonOf(value)}`);
+  return `{${members.join(",")}}`;
+}
+
+function jsonOf(value: unknown): string {
+  try {
+    return JSON.stringify(value, replace) ?? "null";
+  } catch {
+    return JSON.stringify(formatValue(value)); // it has a cycle, or throws when it is read
+  }
+}
+
+function replace(_name: string, value: unknown): unknown {
+  if (typeof value === "bigint") return String(value);
+  if (!(value instanceof Error)) return value;
+  return { name: value.name, message: value.message, ...("kind" in value && { kind: value.kind }) };
+}

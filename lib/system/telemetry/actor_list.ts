@@ -1,0 +1,115 @@
+/**
+ * The calls of each actor of a node, and the list of actors in a report.
+ *
+ * @module
+ */
+
+import type { ActorCell } from "../../actor/cell/actor_cell.ts";
+import type { LocalNode } from "../node/local_node.ts";
+import type { ActorReport, CallFigures, NodeReport, ReportQuery } from "../node_report.ts";
+import { isRuntimeActor } from "../services/runtime_actors.ts";
+import { statusOf } from "../system_actor.ts";
+import { CallTally } from "./call_tally.ts";
+import type { HandledCall } from "./measurement.ts";
+
+/** Reports that follow each other more closely, such as those of several viewers, share rates. */
+const MIN_PERIOD_MS = 500;
+const MAX_LISTED = 1_000;
+const UNUSED: CallFigures = new CallTally();
+
+type Sort = NonNullable<ReportQuery["sort"]>;
+
+/** The lowest rank is listed first. */
+type Rank = number | string;
+
+/** How each order ranks an actor. */
+export const RANKS: Readonly<Record<Sort, (cell: ActorCell, figures: CallFigures) => Rank>> = {
+  load: (cell, figures) => -cell.inFlight - figures.callsPerSecond,
+  mailbox: (cell) => -cell.mailboxLength,
+  inFlight: (cell) => -cell.inFlight,
+  calls: (_cell, figures) => -figures.callsPerSecond,
+  errors: (_cell, figures) => -figures.errorsPerSecond,
+  restarts: (cell) => -cell.restartCount,
+  name: (cell) => cell.path ?? "\uffff", // anonymous actors come last
+};
+
+/** Counts calls by actor. The count of an actor ends with the actor. */
+export class ActorList {
+  readonly #node: LocalNode;
+  readonly #total = new CallTally();
+  readonly #tallies = new WeakMap<ActorCell, CallTally>();
+  #periodBeganAt: number;
+
+  constructor(node: LocalNode) {
+    this.#node = node;
+    this.#periodBeganAt = node.clock.now();
+  }
+
+  /** @param cell `undefined` if the actor has ended, or if only its worker knows it. */
+  add(call: HandledCall, cell: ActorCell | undefined): void {
+    this.#total.add(call);
+    if (cell === undefined) return;
+    let tally = this.#tallies.get(cell);
+    if (tally === undefined) this.#tallies.set(cell, tally = new CallTally());
+    tally.add(call);
+  }
+
+  /** Walks over the actors once, and describes only those that are listed. */
+  read(query: ReportQuery, now: number): Pick<NodeReport, "total" | "actors" | "matched"> {
+    const periodMs = now - this.#periodBeganAt;
+    const isDue = periodMs >= MIN_PERIOD_MS;
+    if (isDue) {
+      this.#periodBeganAt = now;
+      this.#total.close(periodMs);
+    }
+    const rankOf = RANKS[query.sort ?? "load"];
+    const first = new First<ActorCell>(Math.min(query.actors ?? 0, MAX_LISTED));
+    for (const cell of this.#node.cells()) {
+      const tally = this.#tallies.get(cell);
+      if (isDue) tally?.close(periodMs);
+      if (isMatch(cell, query)) first.offer(cell, rankOf(cell, tally ?? UNUSED));
+    }
+    const actors = first.items.map((cell) => this.#describe(cell, now));
+    return { total: { ...this.#total }, actors, matched: first.offered };
+  }
+
+  #describe(cell: ActorCell, now: number): ActorReport {
+    const { openStreams: streams, isInWorker } = cell.runner;
+    const figures = this.#tallies.get(cell) ?? UNUSED;
+    return Object.assign(statusOf(cell, now), figures, { streams, isInWorker });
+  }
+}
+
+function isMatch(cell: ActorCell, { match, runtime }: ReportQuery): boolean {
+  if (runtime !== true && isRuntimeActor(cell)) return false;
+  return !match || [cell.path, cell.className, cell.actorId].some((text) => text?.includes(match));
+}
+
+/** Keeps the items with the lowest ranks; of equal ones, the earliest. */
+class First<T> {
+  offered = 0;
+  readonly #limit: number;
+  #kept: { readonly item: T; readonly rank: Rank }[] = [];
+  #worst: Rank | undefined = undefined;
+
+  constructor(limit: number) {
+    this.#limit = limit;
+  }
+
+  get items(): T[] {
+    this.#cut();
+    return this.#kept.map(({ item }) => item);
+  }
+
+  offer(item: T, rank: Rank): void {
+    this.offered++;
+    if (this.#limit === 0 || (this.#worst !== undefined && rank >= this.#worst)) return;
+    if (this.#kept.push({ item, rank }) >= 2 * this.#limit) this.#cut();
+  }
+
+  #cut(): void {
+    this.#kept.sort((one, other) => one.rank < other.rank ? -1 : +(one.rank > other.rank));
+    this.#kept = this.#kept.slice(0, this.#limit);
+    this.#worst = this.#kept[this.#limit - 1]?.rank;
+  }
+}

@@ -1,0 +1,52 @@
+/**
+ * What an observer tells the next one about a call, in a header that the next one removes.
+ *
+ * @module
+ */
+
+import { withUser } from "../../actor/calls/call_user.ts";
+import type { CallHeaders, Envelope } from "../../actor/calls/envelope.ts";
+
+const HEADER = ":observed";
+const FORM = /^(\d{0,15}) (\d{0,2}) ([0-9a-f]{16}|)$/;
+
+/** The position of a call below a followed one. */
+export interface FollowMark {
+  /** 0 for a call of the followed actor itself. */
+  readonly depth: number;
+  readonly parentId: string | undefined;
+}
+
+/** The content of the header. */
+export interface CallNotes {
+  /** When the call arrived at the node, in wall time. A busy worker does not see a call arrive. */
+  readonly arrivedAt?: number | undefined;
+  readonly mark: FollowMark | undefined;
+}
+
+/** Adds the notes, unless the other headers and the user leave no room for them. */
+export function withNotes(
+  headers: CallHeaders | undefined,
+  { arrivedAt, mark }: CallNotes,
+  userJson: string | undefined,
+): CallHeaders {
+  const all = { ...headers, [HEADER]: [arrivedAt, mark?.depth, mark?.parentId].join(" ") };
+  try {
+    if (headers !== undefined || userJson !== undefined) withUser(all, userJson ?? "");
+    return all;
+  } catch {
+    return headers ?? {};
+  }
+}
+
+/** Removes the notes from a message, and returns them if they are well formed. */
+export function takeNotes(envelope: Envelope): CallNotes | undefined {
+  if (envelope.headers?.[HEADER] === undefined) return undefined;
+  const { [HEADER]: text = "", ...others } = envelope.headers;
+  envelope.headers = Object.keys(others).length === 0 ? undefined : others;
+  const [, arrivedAt, depth, parentId] = FORM.exec(text) ?? [];
+  return {
+    arrivedAt: arrivedAt ? Number(arrivedAt) : undefined,
+    mark: depth ? { depth: Number(depth), parentId: parentId || undefined } : undefined,
+  };
+}

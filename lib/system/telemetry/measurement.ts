@@ -1,0 +1,87 @@
+/**
+ * What an observer finds out about finished work. Plain data, which workers send to their node.
+ *
+ * @module
+ */
+
+import type { MessagingWork } from "../../actor/call_observer.ts";
+import type { ActorId } from "../../address.ts";
+import { asError, isPulsingError, PulsingActorError } from "../../errors.ts";
+import type { FollowedCall } from "../node_report.ts";
+
+/** OpenTelemetry's label for values that are unknown, or that there are too many of. */
+export const OTHER = "_OTHER";
+
+const MAX_NAME_LENGTH = 100;
+
+/** Names a method. */
+export interface MethodName {
+  readonly className: string | undefined;
+  readonly method: string | undefined;
+}
+
+/** A message that has arrived at an actor. */
+export interface HandledCall extends MethodName {
+  readonly kind: "handled";
+  readonly actorId: ActorId;
+  readonly waitMs: number;
+  /** `undefined` if the message was refused or given up before its turn. */
+  readonly handleMs: number | undefined;
+  readonly isStream: boolean;
+  readonly error: string | undefined;
+  readonly followed: FollowedCall | undefined;
+}
+
+/** An ask to another node or thread. */
+export interface AnsweredCall extends MethodName {
+  readonly kind: "answered";
+  readonly durationMs: number;
+  readonly error: string | undefined;
+}
+
+/** Work on a queue or topic. */
+export interface FinishedWork extends MessagingWork {
+  readonly durationMs: number;
+  readonly error: string | undefined;
+}
+
+/** One piece of finished work. */
+export type Measurement = HandledCall | AnsweredCall | FinishedWork;
+
+/** The value of `rpc.method`. */
+export function fullName({ className = "Actor", method = "receive" }: MethodName): string {
+  return method === OTHER ? OTHER : `${className}/${method}`.slice(0, MAX_NAME_LENGTH);
+}
+
+/** Callers choose the names of methods that do not exist, so these must not become labels. */
+export function knownMethod(method: string | undefined, error: unknown): string | undefined {
+  return isPulsingError(error, "method-not-found") && error.method === method ? OTHER : method;
+}
+
+/** The value of `error.type`: the class of what an actor threw, else the kind of the error. */
+export function errorType(error: unknown): string {
+  const isThrown = isPulsingError(error, "actor-error") && error instanceof PulsingActorError;
+  const type = isThrown
+    ? error.errorName
+    : isPulsingError(error)
+    ? error.kind
+    : asError(error).name;
+  return typeof type === "string" ? type.slice(0, MAX_NAME_LENGTH) : OTHER;
+}
+
+/** OpenTelemetry's attributes of a call. */
+export function rpcAttributes(name: MethodName): Record<string, string> {
+  return { "rpc.system.name": "pulsing", "rpc.method": fullName(name) };
+}
+
+/** OpenTelemetry's attributes of work on a queue or topic. */
+export function messagingAttributes(work: MessagingWork): Record<string, string> {
+  return {
+    "messaging.system": "pulsing",
+    "messaging.operation.name": work.kind,
+    "messaging.operation.type": work.kind,
+    "messaging.destination.name": work.name,
+    "pulsing.destination.kind": work.service,
+    ...(work.group !== undefined && { "messaging.consumer.group.name": work.group }),
+  };
+}

@@ -1,0 +1,218 @@
+/**
+ * Collects the figures of a node for reports, scrapes and OpenTelemetry.
+ *
+ * ```text
+ * hooks ─► ThreadObserver ─► spans                ┌─► WorkMetrics ─► /metrics, OpenTelemetry
+ *                └─► measurements ─► NodeMonitor ─┤
+ *         those of workers, in batches ──┘        └─► ActorList ───► SystemActor.report
+ * ```
+ *
+ * Nothing of this folder is loaded until somebody asks.
+ *
+ * @module
+ */
+
+import type { ActorCell } from "../../actor/cell/actor_cell.ts";
+import type { Link } from "../../link/link.ts";
+import { systemClock } from "../../world/clock.ts";
+import { LoopDelay, processUsage } from "../../world/process_usage.ts";
+import type { ActorSystem } from "../actor_system.ts";
+import type { LocalNode } from "../node/local_node.ts";
+import { type NodeLog, Recent } from "../node_log.ts";
+import type {
+  FollowedCall,
+  LinkReport,
+  NodeReport,
+  ReportQuery,
+  ServiceFigures,
+} from "../node_report.ts";
+import { figureSources } from "../services/system_resources.ts";
+import type { ObservedNode } from "../system_actor.ts";
+import { ActorList } from "./actor_list.ts";
+import { FollowedActors } from "./followed_actors.ts";
+import type { Measurement } from "./measurement.ts";
+import type { Instruments, Reading } from "./metric.ts";
+import { prometheusText } from "./prometheus.ts";
+import { checkQuery } from "./report_query.ts";
+import type { MeasurementSink } from "./served_call.ts";
+import { readFigures } from "./service_figures.ts";
+import { classStates, readState, STATE_METRICS } from "./state_metrics.ts";
+import { ThreadObserver } from "./thread_observer.ts";
+import type { Tracing } from "./tracing.ts";
+import { WorkMetrics } from "./work_metrics.ts";
+
+/** How long calls are measured after a report, in milliseconds. */
+const REPORT_LEASE_MS = 60_000;
+/** How long a report shows a delay of the event loop, in milliseconds. */
+const DELAY_SHOWN_MS = 5_000;
+const FOLLOWED_CALLS = 200;
+/** Queues, groups of a queue, topics and classes of entities in a report. */
+const MAX_REPORTED_NAMES = 200;
+
+/** The parts of a node that its monitor uses. */
+export interface MonitorParts {
+  readonly node: LocalNode;
+  readonly system: ActorSystem;
+  readonly log: NodeLog;
+  readonly observed: Pick<ObservedNode, "metrics" | "members">;
+  /** Whether to use OpenTelemetry. */
+  readonly telemetry: boolean;
+  links(): Iterable<Link>;
+  /** Has the workers send their measurements to `record`, or stop measuring. */
+  measureWorkers(record: ((measurement: Measurement) => void) | undefined): void;
+}
+
+/** Makes the monitor of a node, which does not measure yet. */
+export function openMonitor(parts: MonitorParts): NodeMonitor {
+  return new NodeMonitor(parts);
+}
+
+/** Switches the measuring of a node on and off, and keeps its results. */
+export class NodeMonitor implements MeasurementSink {
+  readonly #parts: MonitorParts;
+  readonly #observer: ThreadObserver;
+  readonly #work: WorkMetrics;
+  readonly #following = new FollowedActors();
+  readonly #followed: Recent<FollowedCall>;
+  readonly #exported: Disposable | undefined;
+  /** Absent on a simulated clock, where the real process must not show. */
+  readonly #loop: LoopDelay | undefined;
+  /** Kept only while reports are asked for. */
+  #actors: ActorList | undefined = undefined;
+  #reportedAt = -Infinity;
+  #hasMetrics = false;
+  #delays: { readonly at: number; readonly delayMs: number }[] = [];
+
+  constructor(parts: MonitorParts, tracing?: Tracing, instruments?: Instruments) {
+    const { clock } = parts.node;
+    this.#parts = parts;
+    this.#observer = new ThreadObserver(clock, this, tracing);
+    this.#work = new WorkMetrics(instruments);
+    this.#followed = new Recent(FOLLOWED_CALLS, parts.log);
+    this.#loop = clock === systemClock ? new LoopDelay((ms) => this.#delayed(ms)) : undefined;
+    this.#exported = instruments?.observe(STATE_METRICS, () => this.#readState());
+  }
+
+  /** Measures from now until the node ends, so that counters have no gaps. */
+  startMetrics(): void {
+    if (this.#parts.node.isClosed) return;
+    this.#hasMetrics = true;
+    this.#update();
+    this.#loop?.sample();
+  }
+
+  /** The body of `GET /metrics`. */
+  scrape(): string {
+    this.startMetrics();
+    return prometheusText([...this.#work.families, ...this.#readState()]);
+  }
+
+  /** @throws {TypeError} The query is malformed. */
+  report(query: ReportQuery): NodeReport {
+    checkQuery(query);
+    const { node, log, observed, system } = this.#parts;
+    const { after = 0, follow } = query;
+    const now = node.clock.now();
+    if (follow !== undefined) this.#following.follow(follow, now);
+    return {
+      nodeId: node.nodeId,
+      at: node.clock.wallTime(),
+      isDraining: node.isDraining,
+      process: this.#loop && { ...processUsage(), loopDelayMs: this.#longestDelay(now) },
+      metrics: { ...observed.metrics() },
+      links: query.links ? this.#links() : [],
+      warnings: log.warnings.after(after),
+      deadLetters: log.deadLetters.after(after),
+      followed: follow === undefined ? [] : this.#followed.after(after),
+      cursor: log.cursor,
+      ...this.#renewLease(now).read(query, now),
+      ...shortened(readFigures(figureSources(system))),
+    };
+  }
+
+  onArrival(cell: ActorCell): boolean {
+    this.#loop?.sample(); // for reports alone, an idle node sets no timer
+    return !this.#following.isEmpty && this.#following.takes(cell, cell.node.clock.now());
+  }
+
+  record(measurement: Measurement, now: number, cell?: ActorCell): void {
+    if (this.#hasMetrics) this.#work.record(measurement);
+    this.#checkLease(now);
+    if (this.#actors === undefined || measurement.kind !== "handled") return;
+    this.#actors.add(measurement, cell ?? this.#parts.node.cellWithId(measurement.actorId));
+    if (measurement.followed !== undefined) this.#followed.add(measurement.followed);
+  }
+
+  close(): void {
+    this.#parts.node.observer = undefined;
+    this.#loop?.stop();
+    this.#exported?.[Symbol.dispose]();
+  }
+
+  #renewLease(now: number): ActorList {
+    this.#checkLease(now);
+    this.#reportedAt = now;
+    const actors = this.#actors ??= new ActorList(this.#parts.node);
+    this.#update();
+    return actors;
+  }
+
+  #checkLease(now: number): void {
+    if (this.#actors === undefined || now - this.#reportedAt <= REPORT_LEASE_MS) return;
+    this.#actors = undefined;
+    this.#update();
+  }
+
+  /** Installs or removes the observers of all threads. */
+  #update(): void {
+    const { node, measureWorkers } = this.#parts;
+    const isNeeded = (this.#hasMetrics || this.#actors !== undefined) && !node.isClosed;
+    if (isNeeded === (node.observer === this.#observer)) return;
+    node.observer = isNeeded ? this.#observer : undefined;
+    measureWorkers(isNeeded ? (one) => this.record(one, node.clock.now()) : undefined);
+  }
+
+  #delayed(delayMs: number): void {
+    const at = this.#parts.node.clock.now();
+    const longer = this.#delays.filter((one) =>
+      one.delayMs > delayMs && at - one.at < DELAY_SHOWN_MS
+    );
+    this.#delays = [...longer, { at, delayMs }];
+    if (!this.#hasMetrics) return;
+    this.#work.loopDelay.series().add(delayMs / 1_000);
+    this.#loop?.sample();
+  }
+
+  #longestDelay(now: number): number {
+    return this.#delays.find(({ at }) => now - at < DELAY_SHOWN_MS)?.delayMs ?? 0;
+  }
+
+  #links(): LinkReport[] {
+    return [...this.#parts.links()].map((link) => {
+      const { nodeId, pendingCount: pending, sentBytes, silentMs, isCongested } = link;
+      return { nodeId, pending, sentBytes, silentMs, isCongested };
+    });
+  }
+
+  #readState(): Reading[] {
+    const { node, observed, log, system } = this.#parts;
+    return readState({
+      counters: observed.metrics(),
+      classes: classStates(node.cells()),
+      members: observed.members(),
+      links: this.#links(),
+      logged: log.counts,
+      usage: this.#loop && processUsage(),
+      ...readFigures(figureSources(system)),
+    });
+  }
+}
+
+function shortened({ queues, topics, entities }: ServiceFigures): ServiceFigures {
+  const first = <T>(all: readonly T[]) => all.slice(0, MAX_REPORTED_NAMES);
+  return {
+    queues: first(queues).map((queue) => ({ ...queue, groups: first(queue.groups) })),
+    topics: first(topics),
+    entities: first(entities),
+  };
+}

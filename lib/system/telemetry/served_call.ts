@@ -1,0 +1,160 @@
+/**
+ * Observes one message from its arrival at a mailbox to its end.
+ *
+ * @module
+ */
+
+import type { ObservedCall, Producer } from "../../actor/call_observer.ts";
+import { formatTraceparent } from "../../actor/calls/call_chain.ts";
+import type { Envelope } from "../../actor/calls/envelope.ts";
+import type { ActorCell } from "../../actor/cell/actor_cell.ts";
+import { asError, isPulsingError } from "../../errors.ts";
+import { randomId } from "../../world/random.ts";
+import type { FollowedCall } from "../node_report.ts";
+import { type FollowMark, withNotes } from "./call_notes.ts";
+import { errorType, fullName, knownMethod, type Measurement } from "./measurement.ts";
+import type { OpenSpan } from "./tracing.ts";
+
+/** Actors that tell each other in a circle would be followed forever. */
+const MAX_FOLLOW_DEPTH = 32;
+
+/** Takes the measurements of a thread. */
+export interface MeasurementSink {
+  /** Called for each message to an actor of the user. Returns whether to follow it. */
+  onArrival(cell: ActorCell): boolean;
+  record(measurement: Measurement, now: number, cell?: ActorCell): void;
+}
+
+/** How a message is observed. */
+export interface Observation {
+  /** `undefined` for actors of the runtime, which only hand the trace and the mark on. */
+  readonly sink: MeasurementSink | undefined;
+  readonly span: OpenSpan | undefined;
+  readonly mark: FollowMark | undefined;
+  /** On the monotonic clock of the thread. */
+  readonly arrivedAt: number;
+}
+
+/** A message at an actor of this thread, or on its way to the actor's worker. */
+export class ServedCall implements ObservedCall {
+  readonly #cell: ActorCell;
+  readonly #envelope: Envelope;
+  readonly #how: Observation;
+  readonly #followId: string | undefined;
+  #beganAt: number | undefined = undefined;
+  #error: Error | undefined = undefined;
+  #isStream = false;
+  #isRelayed = false;
+  #isOver = false;
+
+  constructor(cell: ActorCell, envelope: Envelope, how: Observation) {
+    this.#cell = cell;
+    this.#envelope = envelope;
+    this.#how = how;
+    const { random } = cell.node;
+    this.#followId = how.mark && how.sink && randomId(random.traces ?? random).slice(0, 16);
+  }
+
+  /** The mark for the calls that the handler of a message makes. */
+  static markAfter(envelope: Envelope | undefined): FollowMark | undefined {
+    const call = envelope?.observed;
+    if (!(call instanceof ServedCall) || call.#isOver) return undefined;
+    const { mark } = call.#how;
+    if (mark === undefined || mark.depth >= MAX_FOLLOW_DEPTH) return undefined;
+    return { depth: mark.depth + 1, parentId: call.#followId ?? mark.parentId };
+  }
+
+  handle(): void {
+    const { runner, node } = this.#cell;
+    const { span, arrivedAt } = this.#how;
+    const waitMs = (this.#beganAt = node.clock.now()) - arrivedAt;
+    if (runner.isInWorker) this.#relay(waitMs);
+    if (span === undefined) return runner.handle(this.#envelope);
+    span.set("pulsing.wait.duration", waitMs / 1_000);
+    span.run(runner.handle.bind(runner, this.#envelope));
+  }
+
+  stream(producer: Producer): Producer {
+    this.#isStream = true;
+    const { span } = this.#how;
+    return span === undefined || this.#isRelayed ? producer : producerIn(span, producer);
+  }
+
+  failed(error: unknown): void {
+    this.#error ??= asError(error);
+  }
+
+  end(): void {
+    if (this.#isOver) return;
+    this.#isOver = true;
+    const envelope = this.#envelope;
+    // To leave a stream early is a normal way to end it.
+    if (envelope.isCancelled && !this.#isStream) this.failed(envelope.reason);
+    const { span, sink } = this.#how;
+    span?.end(this.#error);
+    if (sink !== undefined && (!this.#isRelayed || this.#hasLostWorker)) this.#record(sink);
+    this.#error = undefined;
+  }
+
+  /** The worker measures the call, since only it knows when the handling begins. */
+  #relay(waitMs: number): void {
+    this.#isRelayed = true;
+    const envelope = this.#envelope;
+    const arrivedAt = Math.round(this.#cell.node.clock.wallTime() - waitMs);
+    const notes = { arrivedAt, mark: this.#how.mark };
+    envelope.headers = withNotes(envelope.headers, notes, envelope.userJson);
+  }
+
+  get #hasLostWorker(): boolean {
+    const { nodeId } = this.#cell;
+    return isPulsingError(this.#error, "node-lost") && (this.#error.nodeId ?? nodeId) === nodeId;
+  }
+
+  #record(sink: MeasurementSink): void {
+    const { actorId, className, node } = this.#cell;
+    const now = node.clock.now();
+    const waitMs = (this.#beganAt ?? now) - this.#how.arrivedAt;
+    const handleMs = this.#beganAt === undefined ? undefined : now - this.#beganAt;
+    const call: Measurement = {
+      kind: "handled",
+      actorId,
+      className,
+      method: knownMethod(this.#envelope.method, this.#error),
+      waitMs,
+      handleMs,
+      isStream: this.#isStream,
+      error: this.#error && errorType(this.#error),
+      followed: this.#followed(waitMs, handleMs ?? 0),
+    };
+    sink.record(call, now, this.#cell);
+  }
+
+  #followed(waitMs: number, handleMs: number): FollowedCall | undefined {
+    if (this.#followId === undefined) return undefined;
+    const { actorId, className, label, node } = this.#cell;
+    const { method, callerRef } = this.#envelope;
+    return {
+      at: node.clock.wallTime() - waitMs - handleMs,
+      traceId: formatTraceparent(this.#envelope.tracePoint(node.random)).slice(3, 35),
+      spanId: this.#followId,
+      parentId: this.#how.mark?.parentId,
+      actor: label,
+      actorId,
+      method: fullName({ className, method }),
+      caller: callerRef?.path ?? callerRef?.actorId,
+      waitMs,
+      handleMs,
+      error: this.#error && errorType(this.#error),
+    };
+  }
+}
+
+/** A generator runs in the context of whoever pulls it, so each step has to enter the span. */
+function producerIn(span: OpenSpan, producer: Producer): Producer {
+  const steps = {
+    next: () => span.run(() => producer.next()),
+    return: () => span.run(() => producer.return?.()),
+    ...(Symbol.asyncIterator in producer && { [Symbol.asyncIterator]: (): unknown => steps }),
+  };
+  return steps as Producer; // its steps are async if those of `producer` are
+}

@@ -1,0 +1,39 @@
+/**
+ * Adds up what the buckets, brokers and entity hosts of a node report.
+ *
+ * @module
+ */
+
+import type { ServiceFigures } from "../node_report.ts";
+import type { ReadFigures } from "../services/system_resources.ts";
+
+interface Named {
+  readonly name: string;
+}
+
+/** Reads all sources. The result has one entry for each name, in the order of first appearance. */
+export function readFigures(sources: Iterable<ReadFigures>): ServiceFigures {
+  const all = [...sources].map((read) => read());
+  const queues = all.flatMap(({ queues = [] }) => queues);
+  return {
+    queues: byName(queues).map((parts) => ({
+      ...sum(parts),
+      groups: byName(parts.flatMap(({ groups }) => groups)).map(sum),
+    })),
+    topics: byName(all.flatMap(({ topics = [] }) => topics)).map(sum),
+    entities: byName(all.flatMap(({ entities = [] }) => entities)).map(sum),
+  };
+}
+
+function byName<T extends Named>(parts: readonly T[]): T[][] {
+  return [...Map.groupBy(parts, ({ name }) => name).values()];
+}
+
+/** Adds up the fields that are numbers. */
+function sum<T extends Named>(parts: readonly T[]): T {
+  const totals: Record<string, number> = {};
+  for (const [field, value] of parts.flatMap(Object.entries)) {
+    if (typeof value === "number") totals[field] = (totals[field] ?? 0) + value;
+  }
+  return Object.assign({}, parts[0], totals);
+}

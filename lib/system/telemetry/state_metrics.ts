@@ -1,0 +1,178 @@
+/**
+ * The metrics that are read from the state of a node when somebody asks.
+ *
+ * @module
+ */
+
+import type { ActorCell } from "../../actor/cell/actor_cell.ts";
+import type { Member } from "../../cluster/membership/member.ts";
+import type { ProcessUsage } from "../../world/process_usage.ts";
+import type { LinkReport, ServiceFigures } from "../node_report.ts";
+import { isRuntimeActor } from "../services/runtime_actors.ts";
+import type { NodeMetrics } from "../system_actor.ts";
+import { Family, type Labels, type Metric, type Reading } from "./metric.ts";
+
+/** The actors of one class. */
+export type ClassState = Record<"actors" | "waiting" | "longest" | "running" | "streams", number>;
+
+/** What the metrics are read from. */
+export interface NodeState extends ServiceFigures {
+  readonly counters: NodeMetrics;
+  readonly classes: ReadonlyMap<string, ClassState>;
+  readonly members: readonly Member[];
+  readonly links: readonly LinkReport[];
+  readonly logged: Readonly<Record<string, number>>;
+  readonly usage: ProcessUsage | undefined;
+}
+
+/** `undefined` stands for a value that is not known. */
+type Value = number | undefined;
+type Read = (state: NodeState) => Value | readonly (readonly [Labels, Value])[];
+
+/** A metric with the way to read it. */
+export interface StateMetric extends Metric {
+  readonly read: Read;
+}
+
+const DESTINATION = "messaging.destination.name";
+const STATUSES = ["alive", "suspect", "dead", "left"] as const;
+
+/** All metrics of this kind. */
+export const STATE_METRICS: readonly StateMetric[] = [
+  gauge("actors", "Actors of the program.", byClass("actors")),
+  gauge("mailbox.messages", "Messages that wait in mailboxes.", byClass("waiting")),
+  gauge("mailbox.longest", "Messages in the fullest mailbox.", byClass("longest")),
+  gauge("calls.running", "Calls that have begun and not ended.", byClass("running")),
+  gauge("streams.open", "Streams that actors produce.", byClass("streams")),
+  counter("messages", "Messages taken from mailboxes.", ofNode("messagesTotal")),
+  counter("actor.spawns", "Actors that were spawned.", ofNode("actorsCreated")),
+  counter("actor.restarts", "Restarts of actors.", ofNode("restarts")),
+  counter("dead_letters", "Messages that reached no actor.", ofNode("deadLetters")),
+  counter("log.entries", "Warnings and errors of the runtime.", byLevel),
+  gauge("workers", "Worker threads.", ofNode("workers")),
+  gauge("workers.silent", "Workers that are too busy to answer.", ofNode("silentWorkers")),
+  gauge("members", "Members of the cluster, as this node sees them.", byStatus),
+  gauge("links", "Links to other nodes.", ofLinks(() => 1)),
+  gauge(
+    "links.congested",
+    "Links whose peer reads too slowly.",
+    ofLinks((one) => +one.isCongested),
+  ),
+  gauge("links.pending", "Open calls and streams on links.", ofLinks((one) => one.pending)),
+  { ...counter("sent", "Messages sent to other nodes and threads.", sentBytes), unit: "By" },
+  gauge("queue.buckets", "Buckets that this node owns.", byQueue("buckets")),
+  gauge("queue.records", "Records in the buckets of this node.", byQueue("records")),
+  gauge("queue.lag", "Records that a group has not finished.", byGroup("lag")),
+  gauge("jobs.running", "Jobs that a worker has taken.", byGroup("running")),
+  gauge("jobs.delayed", "Jobs that wait for their time or next attempt.", byGroup("delayed")),
+  gauge("jobs.failed", "Jobs that have used up their attempts.", byGroup("failed")),
+  gauge("topic.readers", "Readers of the topics whose broker is on this node.", byTopic),
+  gauge("entities.awake", "Entities in memory.", byEntity),
+  {
+    name: "process.memory.usage",
+    prometheusName: "process_resident_memory_bytes",
+    type: "gauge",
+    unit: "By",
+    help: "Resident memory of the process.",
+    read: ({ usage }) => usage?.residentBytes,
+  },
+  {
+    name: "process.cpu.time",
+    prometheusName: "process_cpu_seconds_total",
+    type: "counter",
+    unit: "s",
+    help: "CPU time of the process.",
+    read: ({ usage }) => usage && usage.cpuMs / 1_000,
+  },
+  {
+    ...gauge("uptime", "Age of the node.", ({ counters }) => counters.uptimeMs / 1_000),
+    unit: "s",
+  },
+];
+
+/** Reads all of {@link STATE_METRICS}. */
+export function readState(state: NodeState): Reading[] {
+  return STATE_METRICS.map((metric) => {
+    const family = new Family(metric);
+    const found = metric.read(state);
+    for (const [labels, value] of typeof found === "object" ? found : [[{}, found] as const]) {
+      if (value !== undefined) family.series(labels).add(value);
+    }
+    return family;
+  });
+}
+
+/** Walks over all actors once. Running totals would cost time with every message. */
+export function classStates(cells: Iterable<ActorCell>): Map<string, ClassState> {
+  const classes = new Map<string, ClassState>();
+  for (const cell of cells) {
+    if (isRuntimeActor(cell)) continue;
+    const { className = "Actor", mailboxLength, runner } = cell;
+    let state = classes.get(className);
+    if (state === undefined) {
+      classes.set(className, state = { actors: 0, waiting: 0, longest: 0, running: 0, streams: 0 });
+    }
+    state.actors++;
+    state.waiting += mailboxLength;
+    state.longest = Math.max(state.longest, mailboxLength);
+    state.running += runner.runningCalls - runner.openStreams;
+    state.streams += runner.openStreams;
+  }
+  return classes;
+}
+
+function gauge(name: string, help: string, read: Read): StateMetric {
+  return { name: `pulsing.${name}`, type: "gauge", help, read };
+}
+
+function counter(name: string, help: string, read: Read): StateMetric {
+  return { ...gauge(name, help, read), type: "counter" };
+}
+
+function ofNode(field: keyof NodeMetrics): Read {
+  return ({ counters }) => counters[field];
+}
+
+function ofLinks(read: (link: LinkReport) => number): Read {
+  return ({ links }) => links.reduce((sum, link) => sum + read(link), 0);
+}
+
+function sentBytes({ counters }: NodeState): number {
+  return counters.bytesInline + counters.bytesChunked + counters.bytesHanded;
+}
+
+function byClass(field: keyof ClassState): Read {
+  return ({ classes }) => [...classes].map(([name, state]) => [{ class: name }, state[field]]);
+}
+
+function byLevel({ logged }: NodeState): ReturnType<Read> {
+  return Object.entries(logged).map(([level, count]) => [{ level }, count]);
+}
+
+function byStatus({ members }: NodeState): ReturnType<Read> {
+  return STATUSES.map((
+    status,
+  ) => [{ status }, members.filter((one) => one.status === status).length]);
+}
+
+function byQueue(field: "buckets" | "records"): Read {
+  return ({ queues }) => queues.map((queue) => [{ [DESTINATION]: queue.name }, queue[field]]);
+}
+
+function byGroup(field: "lag" | "running" | "delayed" | "failed"): Read {
+  return ({ queues }) =>
+    queues.flatMap(({ name, groups }) =>
+      groups.map((group) => {
+        const labels = { [DESTINATION]: name, "messaging.consumer.group.name": group.name };
+        return [labels, group[field]] as const;
+      })
+    );
+}
+
+function byTopic({ topics }: NodeState): ReturnType<Read> {
+  return topics.map(({ name, readers }) => [{ [DESTINATION]: name }, readers]);
+}
+
+function byEntity({ entities }: NodeState): ReturnType<Read> {
+  return entities.map(({ name, awake }) => [{ class: name }, awake]);
+}

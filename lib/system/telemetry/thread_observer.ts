@@ -1,0 +1,236 @@
+/**
+ * Turns the calls of one thread into measurements and spans.
+ *
+ * Actors of the runtime get neither: their calls are long polls and batches of many senders. Queues
+ * and topics describe their work with {@link ThreadObserver.begin} instead.
+ *
+ * @module
+ */
+
+import type { ActorTarget } from "../../actor/actor_ref.ts";
+import type {
+  CallObserver,
+  MessagingWork,
+  ObservedWork,
+  RequestWork,
+  SentCall,
+} from "../../actor/call_observer.ts";
+import {
+  formatTraceparent,
+  parseTraceparent,
+  type TracePoint,
+} from "../../actor/calls/call_chain.ts";
+import type { CallOptions } from "../../actor/calls/call_options.ts";
+import type { Envelope } from "../../actor/calls/envelope.ts";
+import type { OnRefused } from "../../actor/calls/refusal.ts";
+import type { ActorCell } from "../../actor/cell/actor_cell.ts";
+import { currentEnvelope } from "../../actor/context.ts";
+import { ReplyStream, whenStreamEnds } from "../../actor/reply_stream.ts";
+import { SYSTEM_ACTOR_PATH } from "../../address.ts";
+import { InboundCall } from "../../link/calls/inbound_call.ts";
+import type { Clock } from "../../world/clock.ts";
+import { isRuntimeActor, isRuntimeClass } from "../services/runtime_actors.ts";
+import { type FollowMark, takeNotes, withNotes } from "./call_notes.ts";
+import {
+  errorType,
+  fullName,
+  knownMethod,
+  type Measurement,
+  messagingAttributes,
+  rpcAttributes,
+} from "./measurement.ts";
+import { type MeasurementSink, ServedCall } from "./served_call.ts";
+import type { OpenSpan, Tracing } from "./tracing.ts";
+
+const FIRST_MARK: FollowMark = { depth: 0, parentId: undefined };
+
+type Send<R> = (options: CallOptions | undefined, onRefused: OnRefused | undefined) => Promise<R>;
+
+/** The observer of a node's own thread, or of a worker. */
+export class ThreadObserver implements CallObserver {
+  readonly #clock: Clock;
+  readonly #sink: MeasurementSink;
+  readonly #tracing: Tracing | undefined;
+
+  /** @param tracing `undefined` for measurements only. */
+  constructor(clock: Clock, sink: MeasurementSink, tracing: Tracing | undefined) {
+    this.#clock = clock;
+    this.#sink = sink;
+    this.#tracing = tracing;
+  }
+
+  get traceparent(): string | undefined {
+    const point = this.#tracing?.active();
+    return point && formatTraceparent(point);
+  }
+
+  arrived(cell: ActorCell, envelope: Envelope): void {
+    const notes = takeNotes(envelope);
+    const sink = isRuntimeActor(cell) ? undefined : this.#sink;
+    const first = sink?.onArrival(cell) ? FIRST_MARK : undefined;
+    const mark = notes?.mark ?? ServedCall.markAfter(envelope.from) ?? first;
+    const span = this.#tracing && serverSpan(this.#tracing, cell, envelope);
+    if (sink === undefined && mark === undefined && span === undefined) return;
+    if (span?.point !== undefined) envelope.setTracePoint(span.point);
+    const lateMs = notes?.arrivedAt === undefined ? 0 : this.#clock.wallTime() - notes.arrivedAt;
+    const arrivedAt = this.#clock.now() - Math.max(0, lateMs);
+    envelope.observed = new ServedCall(cell, envelope, { sink, span, mark, arrivedAt });
+  }
+
+  send<R>(call: SentCall, send: Send<R>): Promise<R> {
+    const { kind, target, onRefused } = call;
+    const span = this.#tracing && clientSpan(this.#tracing, call);
+    const options = observedOptions(call.options, span?.point);
+    if (!isOfUser(target) || (kind === "tell" && span === undefined)) {
+      return send(options, onRefused);
+    }
+    const end = this.#timed(span, (durationMs, thrown, error) => {
+      if (kind === "tell") return undefined;
+      const method = knownMethod(call.method, thrown);
+      return { kind: "answered", className: target.className, method, durationMs, error };
+    });
+    try {
+      const sent = send(options, onRefused && ((error) => (end(error), onRefused(error))));
+      if (kind === "ask") return endAtAnswer(sent, end);
+      sent.then(() => end(), end);
+      return sent;
+    } catch (error) {
+      end(error);
+      throw error;
+    }
+  }
+
+  begin(work: MessagingWork | RequestWork): ObservedWork {
+    const span = this.#tracing && workSpan(this.#tracing, work);
+    const end = this.#timed(span, (durationMs, _thrown, error) => {
+      if (work.kind === "request") return undefined;
+      const { kind, service, name, group, count = 1 } = work;
+      return { kind, service, name, group, count, durationMs, error };
+    });
+    return {
+      traceparent: span?.point && formatTraceparent(span.point),
+      run: (body) => span === undefined ? body() : span.run(body),
+      end,
+      endWith: (result) => endAtAnswer(result, end),
+    };
+  }
+
+  /** Returns a function that ends the span and records the time since now, once. */
+  #timed(
+    span: OpenSpan | undefined,
+    measure: (
+      durationMs: number,
+      thrown: unknown,
+      type: string | undefined,
+    ) => Measurement | undefined,
+  ): (error?: unknown) => void {
+    const beganAt = this.#clock.now();
+    let isOver = false;
+    return (error) => {
+      if (isOver) return;
+      isOver = true;
+      span?.end(error);
+      const now = this.#clock.now();
+      const found = measure(
+        now - beganAt,
+        error,
+        error === undefined ? undefined : errorType(error),
+      );
+      if (found !== undefined) this.#sink.record(found, now);
+    };
+  }
+}
+
+/** Only its own node knows whose an actor without class and name is. */
+function isOfUser({ path, className }: ActorTarget): boolean {
+  if (path === SYSTEM_ACTOR_PATH) return false;
+  return className === undefined ? path !== undefined : !isRuntimeClass(className);
+}
+
+/** Returns a new promise, so that a rejection which the caller ignores is still reported. */
+function endAtAnswer<R>(answer: Promise<R>, end: (error?: unknown) => void): Promise<R> {
+  return answer.then((value) => {
+    if (value instanceof ReplyStream) whenStreamEnds(value, end);
+    else end();
+    return value;
+  }, (error) => {
+    end(error);
+    throw error;
+  });
+}
+
+function observedOptions(
+  options: CallOptions | undefined,
+  point: TracePoint | undefined,
+): CallOptions | undefined {
+  const from = currentEnvelope();
+  const mark = ServedCall.markAfter(from);
+  if (point === undefined && mark === undefined) return options;
+  return {
+    ...options,
+    ...(point && { traceparent: formatTraceparent(point) }),
+    ...(mark && { headers: withNotes(options?.headers, { mark }, from?.userJson) }),
+  };
+}
+
+function serverSpan(tracing: Tracing, cell: ActorCell, envelope: Envelope): OpenSpan {
+  const { chain, from, method } = envelope;
+  // The code that reads a link runs in the context of whoever has opened it.
+  const isGiven = envelope instanceof InboundCall || (chain.origin && chain !== from?.chain);
+  const parent = isGiven ? chain.origin : tracing.active() ?? chain.origin;
+  return isRuntimeActor(cell)
+    ? tracing.pass(parent)
+    : callSpan(tracing, "SERVER", cell, method, parent);
+}
+
+function clientSpan(tracing: Tracing, { target, method, options }: SentCall): OpenSpan {
+  const parent = parseTraceparent(options?.traceparent ?? "") ?? currentParent(tracing);
+  return isOfUser(target)
+    ? callSpan(tracing, "CLIENT", target, method, parent)
+    : tracing.pass(parent);
+}
+
+function callSpan(
+  tracing: Tracing,
+  kind: "SERVER" | "CLIENT",
+  { className, path, actorId, nodeId }: ActorTarget,
+  method: string | undefined,
+  parent: TracePoint | undefined,
+): OpenSpan {
+  const attributes = {
+    ...rpcAttributes({ className, method }),
+    "pulsing.actor.path": path,
+    "pulsing.actor.id": actorId,
+    "pulsing.node.id": nodeId,
+  };
+  return tracing.start({ name: fullName({ className, method }), kind, parent, attributes });
+}
+
+function workSpan(tracing: Tracing, work: MessagingWork | RequestWork): OpenSpan | undefined {
+  const given = parseTraceparent(work.traceparent ?? "");
+  if (work.kind === "request") {
+    const parent = requestParent(given, tracing.recording());
+    return tracing.start({ name: work.name, kind: "SERVER", parent, attributes: {} });
+  }
+  if (work.kind === "receive") return undefined;
+  const isSend = work.kind === "send";
+  return tracing.start({
+    name: `${work.kind} ${work.name}`,
+    kind: isSend ? "PRODUCER" : "CONSUMER",
+    parent: isSend ? currentParent(tracing) : given,
+    attributes: { ...messagingAttributes(work), "messaging.batch.message_count": work.count },
+  });
+}
+
+/** Prefers the span of the HTTP server, unless the client has named another trace. */
+function requestParent(
+  given: TracePoint | undefined,
+  server: TracePoint | undefined,
+): TracePoint | undefined {
+  return given === undefined || given.trace.join() === server?.trace.join() ? server : given;
+}
+
+/** A thread without an SDK has no active span, but its messages still carry their trace. */
+function currentParent(tracing: Tracing): TracePoint | undefined {
+  return tracing.active() ?? currentEnvelope()?.chain.origin;
+}

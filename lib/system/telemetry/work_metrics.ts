@@ -1,0 +1,134 @@
+/**
+ * The metrics that are recorded when work ends.
+ *
+ * @module
+ */
+
+import {
+  type AnsweredCall,
+  type FinishedWork,
+  type HandledCall,
+  type Measurement,
+  messagingAttributes,
+  rpcAttributes,
+} from "./measurement.ts";
+import {
+  Family,
+  type Instruments,
+  type Labels,
+  MAX_SERIES,
+  type Metric,
+  type Series,
+} from "./metric.ts";
+
+/** The buckets that OpenTelemetry advises for calls and messages, in seconds. */
+const STANDARD = [0.005, 0.01, 0.025, 0.05, 0.075, 0.1, 0.25, 0.5, 0.75, 1, 2.5, 5, 7.5, 10];
+/** Most methods take far less than the first standard bucket. */
+const FINE = [0.00001, 0.0001, 0.0005, 0.001, 0.005, 0.01, 0.05, 0.1, 0.5, 1, 5, 10, 60];
+
+/** The series of a method, or of one kind of work on a queue. Each begins with its first value. */
+interface SeriesSet {
+  readonly labels: Labels;
+  served?: Series;
+  waited?: Series;
+  handled?: Series;
+  duration?: Series;
+  messages?: Series;
+}
+
+/** Histograms and counters of calls, messages and the event loop. */
+export class WorkMetrics {
+  readonly families: Family[] = [];
+  readonly loopDelay: Family;
+  readonly #rpc: Readonly<Record<"served" | "answered" | "waited" | "handled", Family>>;
+  readonly #messaging: Readonly<Record<"sending" | "processing" | "sent" | "consumed", Family>>;
+  readonly #methods = new SeriesCache();
+  readonly #work = {
+    queue: { send: new SeriesCache(), receive: new SeriesCache(), process: new SeriesCache() },
+    topic: { send: new SeriesCache(), receive: new SeriesCache(), process: new SeriesCache() },
+  };
+
+  constructor(instruments?: Instruments) {
+    const add = (metric: Metric) => {
+      const family = new Family(metric, instruments);
+      this.families.push(family);
+      return family;
+    };
+    const count = (name: string, help: string) => add({ name, help, type: "counter" });
+    const time = (name: string, help: string, bounds = STANDARD) =>
+      add({ name, help, type: "histogram", unit: "s", bounds });
+    this.#rpc = {
+      served: time("rpc.server.call.duration", "Time from the arrival of a call to its end."),
+      answered: time("rpc.client.call.duration", "Time of asks to other nodes and threads."),
+      waited: time("pulsing.call.wait.duration", "Time that calls waited for their turn.", FINE),
+      handled: time("pulsing.call.handle.duration", "Time in methods, without streams.", FINE),
+    };
+    this.#messaging = {
+      sending: time("messaging.client.operation.duration", "Time of puts and publications."),
+      processing: time("messaging.process.duration", "Time in handlers of jobs and topics."),
+      sent: count("messaging.client.sent.messages", "Messages sent to queues and topics."),
+      consumed: count("messaging.client.consumed.messages", "Messages given to readers."),
+    };
+    this.loopDelay = time("pulsing.event_loop.delay", "How late the event loop ran a timer.", FINE);
+  }
+
+  record(measurement: Measurement): void {
+    if (measurement.kind === "handled") this.#handled(measurement);
+    else if (measurement.kind === "answered") this.#answered(measurement);
+    else this.#finished(measurement);
+  }
+
+  #handled(call: HandledCall): void {
+    const { waitMs, handleMs, isStream, error } = call;
+    const { served, waited, handled } = this.#rpc;
+    const set = this.#methods.get(call.className, call.method, rpcAttributes, call);
+    const whole = failed(served, set, error) ?? (set.served ??= served.series(set.labels));
+    whole.add((waitMs + (handleMs ?? 0)) / 1_000);
+    (set.waited ??= waited.series(set.labels)).add(waitMs / 1_000);
+    if (handleMs === undefined || isStream) return;
+    (set.handled ??= handled.series(set.labels)).add(handleMs / 1_000);
+  }
+
+  #answered(call: AnsweredCall): void {
+    const set = this.#methods.get(call.className, call.method, rpcAttributes, call);
+    addDuration(this.#rpc.answered, set, call);
+  }
+
+  #finished(work: FinishedWork): void {
+    const { kind, service, name, group, count = 1, error } = work;
+    const { sending, processing, sent, consumed } = this.#messaging;
+    const set = this.#work[service][kind].get(name, group, messagingAttributes, work);
+    const counter = kind === "send" ? sent : consumed;
+    (failed(counter, set, error) ?? (set.messages ??= counter.series(set.labels))).add(count);
+    if (kind !== "receive") addDuration(kind === "send" ? sending : processing, set, work);
+  }
+}
+
+function addDuration(family: Family, set: SeriesSet, work: AnsweredCall | FinishedWork): void {
+  const series = failed(family, set, work.error) ?? (set.duration ??= family.series(set.labels));
+  series.add(work.durationMs / 1_000);
+}
+
+function failed(family: Family, set: SeriesSet, error: string | undefined): Series | undefined {
+  return error === undefined ? undefined : family.series({ ...set.labels, "error.type": error });
+}
+
+/** Finds series by two names without building a key, which would take longer than a local call. */
+class SeriesCache {
+  readonly #sets = new Map<string | undefined, Map<string | undefined, SeriesSet>>();
+  #size = 0;
+
+  get<T>(
+    outer: string | undefined,
+    inner: string | undefined,
+    labelsOf: (subject: T) => Labels,
+    subject: T,
+  ): SeriesSet {
+    const sets = this.#sets.get(outer);
+    const known = sets?.get(inner);
+    if (known !== undefined) return known;
+    const set = { labels: labelsOf(subject) };
+    if (this.#size++ < MAX_SERIES) this.#sets.set(outer, (sets ?? new Map()).set(inner, set));
+    return set;
+  }
+}
