@@ -146,10 +146,13 @@ export { type DeadLetter, DeadLetters } from "./lib/actor/dead_letters.ts";
 // Queues and topics in detail.
 export type {
   BucketStats,
+  GroupStats,
   QueueGetOptions,
+  QueuePutOptions,
   QueueReader,
   QueueReadOptions,
   QueueRecord,
+  QueueRetention,
   Queues,
   QueueStats,
   QueueStorageOptions,
@@ -158,6 +161,18 @@ export type {
   QueueWriter,
   RecordPlace,
 } from "./lib/queues.ts";
+export type {
+  DeadJob,
+  Job,
+  JobFailure,
+  JobHandler,
+  LeaseOptions,
+  QueueDeadLetterOptions,
+  QueueDeadLetters,
+  QueueWorker,
+  QueueWorkOptions,
+  TakenRecord,
+} from "./lib/jobs.ts";
 export type {
   MessageCallback,
   PublishMode,

@@ -148,3 +148,16 @@ export const MAX_BUCKET_WAITERS = 8_192;
 export const MAX_FETCHED_RECORDS = 4_096;
 /** Bytes of the records that {@link MAX_FETCHED_RECORDS} is about. */
 export const MAX_FETCHED_BYTES = 1_048_576;
+
+/** Jobs of one group that run at a time in one bucket. Further ones wait until a lease ends. */
+export const MAX_BUCKET_LEASES = 4_096;
+
+/** The length of a `jobId`. A longer one is a `TypeError`. */
+export const MAX_JOB_ID_LENGTH = 256;
+
+/**
+ * Bytes of ids, delays and dead letters that one bucket keeps in memory. Files have no such bound.
+ *
+ * Above it `put` waits, and then fails with `"limit-exceeded"`, retryable. Workers go on.
+ */
+export const MAX_JOB_STATE_BYTES = 268_435_456;

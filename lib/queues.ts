@@ -9,6 +9,15 @@
  */
 
 import type { NodeId } from "./address.ts";
+import type {
+  JobHandler,
+  LeaseOptions,
+  QueueDeadLetterOptions,
+  QueueDeadLetters,
+  QueueWorker,
+  QueueWorkOptions,
+  TakenRecord,
+} from "./jobs.ts";
 
 /**
  * One record: an object with values that can be encoded. References to actors cannot be stored.
@@ -38,7 +47,7 @@ export interface QueueStorageOptions {
    *
    * A full bucket drops the oldest records that all its groups have committed; if that is not
    * enough, `put` waits. Without a group nothing is dropped. A group counts from its first reader
-   * on, even if it never comes back. In memory a bucket is full at `maxBytes`, 256 MiB by default.
+   * on, until it is removed. In memory a bucket is full at `maxBytes`, 256 MiB by default.
    * Files drop records only if `maxBytes` is set, and a NATS server drops none.
    *
    * @default what the queue has already, else "sqlite" with a `storagePath` and "memory" without
@@ -73,6 +82,20 @@ export interface QueueStorageOptions {
   readonly backendOptions?: Readonly<Record<string, unknown>>;
 }
 
+/** When records, groups and the queue itself are deleted. Each rule is off unless it is set. */
+export interface QueueRetention {
+  /** Deletes records that were put this many milliseconds ago, even unfinished or delayed ones. */
+  readonly maxAgeMs?: number;
+  /** Keeps about this many bytes in each bucket. Deletes older records, even unfinished ones. */
+  readonly maxBytes?: number;
+  /** Deletes the records that all groups have finished. Without a group it deletes nothing. */
+  readonly deleteConsumed?: boolean;
+  /** Removes a group that has had no reader or worker for this many milliseconds. */
+  readonly groupIdleMs?: number;
+  /** Removes the queue after this many milliseconds without a put, a read or a member of a group. */
+  readonly queueIdleMs?: number;
+}
+
 /** Options to open a queue for writing. */
 export interface QueueWriteOptions extends QueueStorageOptions {
   /**
@@ -97,6 +120,12 @@ export interface QueueWriteOptions extends QueueStorageOptions {
    * @default 100, or the length of the list that one `put` gets
    */
   readonly batchSize?: number;
+  /**
+   * Replaces the retention of the queue; `{}` turns all rules off. Only writers set it.
+   *
+   * @default what the queue has already, else no rules
+   */
+  readonly retention?: QueueRetention;
   /** Ends the wait for the queue; opening it then rejects with the signal's reason. */
   readonly signal?: AbortSignal | undefined;
 }
@@ -107,7 +136,7 @@ export interface QueueWriteOptions extends QueueStorageOptions {
  * The options that the queue was opened with for writing are valid here as well. If the queue has
  * others, opening it fails.
  */
-export interface QueueReadOptions extends QueueStorageOptions {
+export interface QueueReadOptions extends QueueStorageOptions, LeaseOptions {
   /**
    * How many buckets the queue has, if this reader may be the first to open it.
    *
@@ -122,6 +151,8 @@ export interface QueueReadOptions extends QueueStorageOptions {
   readonly bucketColumn?: string;
   /** Has no effect on a reader. */
   readonly batchSize?: number;
+  /** Has no effect on a reader. */
+  readonly retention?: QueueRetention;
   /** The only bucket to read. */
   readonly bucketId?: number;
   /** The buckets to read. */
@@ -154,7 +185,20 @@ export interface QueueWaitOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** Options of {@link QueueReader.get}. */
+/** Options of {@link QueueWriter.put}. */
+export interface QueuePutOptions extends QueueWaitOptions {
+  /**
+   * Names the job, with up to 256 characters. It chooses the bucket, so no bucket column is needed.
+   *
+   * Until 24 hours after the job has ended, a put with the same id stores nothing and returns the
+   * place of the first record.
+   */
+  readonly jobId?: string | undefined;
+  /** Keeps the record from workers and from `take` for so many milliseconds, but not from `get`. */
+  readonly delayMs?: number | undefined;
+}
+
+/** Options of {@link QueueReader.get} and {@link QueueReader.take}. */
 export interface QueueGetOptions extends QueueWaitOptions {
   /**
    * How many records to return at most.
@@ -170,6 +214,24 @@ export interface QueueGetOptions extends QueueWaitOptions {
   readonly wait?: boolean;
 }
 
+/** What a group has left to do. */
+export interface GroupStats {
+  /** Records that it has not finished or committed: the sum of the next three. */
+  readonly lag: number;
+  /** Records that could begin now. */
+  readonly waiting: number;
+  /** Jobs that wait for their time, or for their next attempt. */
+  readonly delayed: number;
+  /** Jobs with a lease. */
+  readonly running: number;
+  /** Dead letters. */
+  readonly dead: number;
+  /** For how many milliseconds the oldest waiting record has waited, if there is one with a time. */
+  readonly oldestAgeMs: number | undefined;
+  /** Whether it has a reader or a worker. */
+  readonly isActive: boolean;
+}
+
 /** The state of one bucket. */
 export interface BucketStats {
   /** The node that owns the bucket. */
@@ -178,6 +240,10 @@ export interface BucketStats {
   readonly end: number;
   /** Puts that wait for their turn, or for room. */
   readonly waiting: number;
+  /** The offset of the oldest record; absent if the owner is of a version without jobs. */
+  readonly start?: number;
+  /** The groups by their names; absent if the owner is of a version without jobs. */
+  readonly groups?: Readonly<Record<string, GroupStats>>;
 }
 
 /** The state of a queue. */
@@ -190,6 +256,12 @@ export interface QueueStats {
   readonly numBuckets: number;
   /** The backend that stores the records. */
   readonly backend: string;
+  /** How many records are stored. */
+  readonly records: number;
+  /** The rules by which they are deleted. */
+  readonly retention: QueueRetention;
+  /** All groups by their names. */
+  readonly groups: Readonly<Record<string, GroupStats>>;
   /** All buckets by their numbers, also those that this writer or reader does not use. */
   readonly buckets: Readonly<Record<number, BucketStats>>;
 }
@@ -222,7 +294,7 @@ export interface QueueWriter<T extends object = QueueRecord> extends AsyncDispos
    * @throws {PulsingTimeoutError} The owner of the bucket was not found or did not answer in time.
    * The record may have been stored.
    */
-  put(record: T, options?: QueueWaitOptions): Promise<RecordPlace>;
+  put(record: T, options?: QueuePutOptions): Promise<RecordPlace>;
   /**
    * Stores several records.
    *
@@ -233,7 +305,7 @@ export interface QueueWriter<T extends object = QueueRecord> extends AsyncDispos
    * @param options How long to wait for the owners of their buckets, and for room.
    * @returns Where each record is, in the same order.
    */
-  put(records: readonly T[], options?: QueueWaitOptions): Promise<RecordPlace[]>;
+  put(records: readonly T[], options?: Omit<QueuePutOptions, "jobId">): Promise<RecordPlace[]>;
   /** Makes all records that were put before this call survive a power loss, in every bucket. */
   flush(options?: QueueWaitOptions): Promise<void>;
   /** Asks for the state of the queue and all its buckets. */
@@ -296,6 +368,22 @@ export interface QueueReader<T extends object = QueueRecord>
    * after it with `setOffset`.
    */
   get(options?: QueueGetOptions): Promise<T[]>;
+  /**
+   * Takes records as jobs: each has a lease, and is finished or given back by itself.
+   *
+   * They come from all buckets, as those of a worker do. Do not use `get` in the same group at the
+   * same time: it would return them too. Closing the reader gives back those without an outcome.
+   *
+   * @param options How many records, and how long to wait; as for {@link QueueReader.get}.
+   * @throws {TypeError} The reader has no group.
+   */
+  take(options?: QueueGetOptions): Promise<TakenRecord<T>[]>;
+  /**
+   * Goes back to the last commit, and gives back the taken records that have no outcome yet.
+   *
+   * @throws {TypeError} The reader has no group.
+   */
+  rewind(): void;
   /** Returns to the first record of each bucket. */
   reset(): void;
   /**
@@ -377,4 +465,62 @@ export interface Queues {
     name: string,
     options?: QueueReadOptions,
   ): Promise<QueueReader<T>>;
+  /**
+   * Starts a worker, which calls a function for each job of its group.
+   *
+   * @typeParam T The type of the records. It is not checked.
+   * @param name The name of the queue. If it has no writer yet, the worker waits for one.
+   * @param handler Does a job. If it throws, the job is retried, and in the end is a dead letter.
+   * @param options The group, and how jobs are run.
+   * @throws {TypeError | RangeError} An option is wrong.
+   *
+   * @example A job that succeeds at its second attempt
+   * ```ts
+   * import * as pul from "@pulsing/core";
+   * import assert from "node:assert/strict";
+   *
+   * await using system = await pul.actorSystem({ logger: pul.silentLogger });
+   * await using writer = await system.queue.write("emails");
+   * await writer.put({ to: "ann" }, { jobId: "welcome-ann" });
+   * const sent = Promise.withResolvers<string>();
+   * await using _worker = await system.queue.work<{ to: string }>("emails", (email, job) => {
+   *   if (job.attempt === 1) throw new Error("the mail server is busy");
+   *   sent.resolve(email.to);
+   * }, { minBackoffMs: 10 });
+   * assert.equal(await sent.promise, "ann");
+   * ```
+   */
+  work<T extends object = QueueRecord>(
+    name: string,
+    handler: JobHandler<T>,
+    options?: QueueWorkOptions,
+  ): Promise<QueueWorker>;
+  /** Opens the dead letters of a queue. */
+  deadLetters<T extends object = QueueRecord>(
+    name: string,
+    options?: QueueDeadLetterOptions,
+  ): Promise<QueueDeadLetters<T>>;
+  /** The names of the queues that any node has open, sorted. */
+  list(): Promise<string[]>;
+  /**
+   * Asks for the state of a queue and its groups. An unknown queue has no buckets.
+   *
+   * @param options Where it is stored, if no node has it open.
+   */
+  stats(name: string, options?: QueueStorageOptions): Promise<QueueStats>;
+  /**
+   * Deletes a queue, if it exists. Handles that are still open create it again when they are used.
+   *
+   * @param options Where it is stored, if no node has it open.
+   * @throws {PulsingRuntimeError} Kind `"storage-in-use"`: a group has members, or a reader waits.
+   * Kind `"unsupported"`: the backend cannot delete, or an owner is of a version without jobs.
+   */
+  remove(name: string, options?: QueueStorageOptions): Promise<void>;
+  /**
+   * Deletes the commits, attempts and dead letters of a group, if it exists.
+   *
+   * @param options Where the queue is stored, if no node has it open.
+   * @throws {PulsingRuntimeError} As {@link Queues.remove} does.
+   */
+  removeGroup(name: string, group: string, options?: QueueStorageOptions): Promise<void>;
 }

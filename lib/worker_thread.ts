@@ -12,6 +12,7 @@
  * @module
  */
 
+import type { KeeperThread } from "./keeper_thread.ts";
 import type { NodeId } from "./address.ts";
 import type { Limits } from "./limits.ts";
 import type { Connection } from "./transport.ts";
@@ -77,6 +78,8 @@ export interface WorkerLauncher {
   launch(settings: WorkerSettings, onEnd: (end: ThreadEnd) => void): WorkerThread;
   /** Opens a channel between two threads; each gets its end and the worker id of the other one. */
   join(one: LaunchedThread, other: LaunchedThread): void;
+  /** Starts the thread that renews the leases of jobs while this one is blocked. */
+  launchKeeper?(onError: (error: unknown) => void): Promise<KeeperThread>;
 }
 
 /** A thread and the id of its worker. */

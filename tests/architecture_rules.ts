@@ -57,6 +57,7 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
   "transports": [
     ...["lib", "lib/world", "lib/wire/frame.ts", "lib/wire/integers.ts"],
     "lib/system/workers/worker_system.ts", // the entry of a thread puts it together, as mod.ts does
+    "lib/queue/workers/stand_in.ts", // the same for the keeper thread
   ],
 };
 
@@ -92,13 +93,17 @@ const INNER_ROOMS: Readonly<Record<string, readonly string[]>> = {
     "lib/system/network",
     "lib/system/telemetry",
   ],
-  "lib/system/services": [],
+  "lib/system/services": ["lib/system/options/system_options.ts"],
   "lib/system/telemetry": ["lib/system/node", "lib/system/services"],
   "lib/queue/sqlite": [],
   "lib/queue/nats": [],
   "lib/queue/groups": [],
-  "lib/queue/bucket": ["lib/queue/groups"],
-  "lib/queue/clients": ["lib/queue/groups", "lib/queue/bucket"],
+  "lib/queue/state": [],
+  "lib/queue/upkeep": [],
+  "lib/queue/jobs": ["lib/queue/state"],
+  "lib/queue/bucket": ["lib/queue/groups", "lib/queue/state", "lib/queue/upkeep", "lib/queue/jobs"],
+  "lib/queue/clients": ["lib/queue/groups", "lib/queue/upkeep", "lib/queue/bucket"],
+  "lib/queue/workers": ["lib/queue/bucket", "lib/queue/clients"],
   "lib/topic/broker": [],
   "lib/topic/session": ["lib/topic/broker"],
   "lib/bootstrap/election": [],

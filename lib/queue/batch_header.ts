@@ -4,15 +4,22 @@
  * If the answer to a `put` is lost, the writer does not know whether its batch was stored. It sends
  * the batch again, and the bucket searches its log for the header.
  *
+ * ```text
+ * writer id (10 bytes)   put time (6 bytes)   -1 - serial (float64)
+ * writer id (16 bytes)                        serial (float64)         versions without jobs
+ * ```
+ *
+ * Those versions only compare headers, so they read both forms.
+ *
  * @module
  */
 
 import { fromHex, toHex } from "../world/hex.ts";
 
-/** The length of a header: the id of the writer, and a number that counts its batches. */
+/** The length of a header. */
 export const HEADER_BYTES = 24;
 
-const ID_BYTES = 16;
+const [TIME_AT, SERIAL_AT] = [10, 16];
 
 /**
  * Writes the header of a batch.
@@ -20,10 +27,26 @@ const ID_BYTES = 16;
  * @param bytes The batch, which begins with {@link HEADER_BYTES} free bytes.
  * @param writerId The id of the writer: 32 hex digits.
  * @param serial A different number for each batch of this writer.
+ * @param putAt Milliseconds since 1970.
  */
-export function writeHeader(bytes: Uint8Array, writerId: string, serial: number): void {
+export function writeHeader(
+  bytes: Uint8Array,
+  writerId: string,
+  serial: number,
+  putAt: number,
+): void {
   bytes.set(fromHex(writerId));
-  new DataView(bytes.buffer, bytes.byteOffset + ID_BYTES).setFloat64(0, serial);
+  const view = new DataView(bytes.buffer, bytes.byteOffset);
+  view.setUint16(TIME_AT, putAt / 2 ** 32);
+  view.setUint32(TIME_AT + 2, putAt % 2 ** 32);
+  view.setFloat64(SERIAL_AT, -1 - serial);
+}
+
+/** When a batch was put, in milliseconds since 1970, if its header says so. */
+export function putTimeOf(bytes: Uint8Array): number | undefined {
+  const view = new DataView(bytes.buffer, bytes.byteOffset);
+  if (view.getFloat64(SERIAL_AT) >= 0) return undefined;
+  return view.getUint16(TIME_AT) * 2 ** 32 + view.getUint32(TIME_AT + 2);
 }
 
 /** Whether two batches are the same one, sent twice. */

@@ -6,16 +6,22 @@
 
 import type { NodeId } from "../address.ts";
 import { isPulsingError, type PulsingError } from "../errors.ts";
-import { headerOf, isSameBatch } from "./batch_header.ts";
+import { headerOf } from "./batch_header.ts";
 import type { BucketName } from "./bucket_name.ts";
-import { committedByAll } from "./group_offsets.ts";
+import { committedByAll, type GroupOffsets } from "./group_offsets.ts";
 import { Notifier } from "./notifier.ts";
 import { notOwner } from "./ownership_error.ts";
-import type { BucketStorage, ReadLimits, StoredBatch, VolatileStorage } from "./storage.ts";
+import type {
+  BucketStorage,
+  ReadLimits,
+  StorageUpkeep,
+  StoredBatch,
+  VolatileStorage,
+} from "./storage.ts";
 import { Mutex } from "./mutex.ts";
-
-/** How much is searched, or handed over to another node, at a time. */
-const PART_LIMITS: ReadLimits = { records: 65_536, bytes: 8_388_608 };
+import { BucketState } from "./state/bucket_state.ts";
+import { NO_UPKEEP, storageError } from "./storage_error.ts";
+import { batchesOf, findBatch, PART_LIMITS } from "./stored_batches.ts";
 
 /** What a log needs. */
 export interface BucketLogOptions {
@@ -25,6 +31,8 @@ export interface BucketLogOptions {
   /** The node that has the log open. */
   readonly nodeId: NodeId;
   readonly storage: BucketStorage;
+  /** Where the state of jobs is kept; in memory if absent. */
+  readonly state?: BucketState;
   /** The largest message that the links of this node take, in bytes. */
   readonly maxMessageBytes: number;
 }
@@ -53,7 +61,8 @@ export class KnownBatches {
 /** Appends and reads, one call to the storage at a time. */
 export class BucketLog {
   readonly id: string;
-  /** Notified when records are appended, and when the log is closed. */
+  readonly state: BucketState;
+  /** Notified when records are appended or jobs are due, and when the log is closed. */
   readonly newRecords: Notifier = new Notifier();
   /** Notified when a group commits, since that may free space, and when the log is closed. */
   readonly newCommits: Notifier = new Notifier();
@@ -63,14 +72,17 @@ export class BucketLog {
   readonly #partBytes: number;
   readonly #ended = new AbortController();
   readonly #mutex = new Mutex();
+  /** The commits since the log was opened, if the storage cannot list all. */
+  readonly #seenCommits = new Map<string, number>();
   #isTakenOver = false;
   /** The error for all further calls, once the log is closed or handed over. */
   #refusal: PulsingError | undefined = undefined;
   /** The offset up to which the new owner has received the records. */
   #handedOver = 0;
 
-  constructor({ id, name, nodeId, storage, maxMessageBytes }: BucketLogOptions) {
+  constructor({ id, name, nodeId, storage, state, maxMessageBytes }: BucketLogOptions) {
     this.id = id;
+    this.state = state ?? new BucketState(storage);
     this.#name = name;
     this.#nodeId = nodeId;
     this.#storage = storage;
@@ -85,6 +97,21 @@ export class BucketLog {
   /** Whether the log takes calls: it is neither closed nor handed over. */
   get isOpen(): boolean {
     return this.#refusal === undefined;
+  }
+
+  /** The offset of the oldest record; 0 if the storage does not tell. */
+  get start(): number {
+    return this.#storage.upkeep?.start() ?? this.volatile?.start ?? 0;
+  }
+
+  /** What is known to be committed, metadata included. */
+  get commits(): GroupOffsets {
+    return this.#storage.upkeep?.commits() ?? this.volatile?.groups ?? this.#seenCommits;
+  }
+
+  /** Whether {@link BucketLog.upkeep} can be used. */
+  get canDelete(): boolean {
+    return this.#storage.upkeep !== undefined;
   }
 
   /** The offset that the next record gets. */
@@ -109,7 +136,7 @@ export class BucketLog {
     return end - Math.max(start, this.#handedOver, committedByAll(groups));
   }
 
-  /** Whether the storage refuses writes, since another node has opened it. */
+  /** Whether the bucket must be opened again, usually since another node has opened it. */
   get isTakenOver(): boolean {
     return this.#isTakenOver;
   }
@@ -131,9 +158,11 @@ export class BucketLog {
    * @returns The offset of its first record.
    */
   append(bytes: Uint8Array, count: number, from?: number): number | Promise<number> {
-    return this.#use(() => {
+    return this.use(() => {
       if (from === undefined) return this.#add(bytes, count);
-      return this.#find(bytes, from).then((offset) => offset ?? this.#add(bytes, count));
+      return findBatch(this.#storage, bytes, from).then((offset) =>
+        offset ?? this.#add(bytes, count)
+      );
     });
   }
 
@@ -144,31 +173,67 @@ export class BucketLog {
   ): readonly StoredBatch[] | Promise<readonly StoredBatch[]> {
     return offset >= this.end
       ? []
-      : this.#use(() => this.#storage.read(offset, this.#fitting(limits)));
+      : this.use(() => this.#storage.read(offset, this.#fitting(limits)));
   }
 
   /** Makes everything durable that was appended before. */
   flush(): void | Promise<void> {
-    return this.#use(() => this.#storage.flush());
+    return this.use(async () => {
+      await this.state.flush();
+      await this.#storage.flush();
+    });
   }
 
   /** Stores a number under the name of a group, or of metadata; see `BucketStorage.commit`. */
   async commit(group: string, offset: number): Promise<void> {
-    await this.#use(() => this.#storage.commit(group, offset));
+    await this.use(() => this.#storage.commit(group, offset));
+    this.noteCommit(group, offset);
+  }
+
+  /** Announces a commit that was made within {@link BucketLog.use}, or by an earlier owner. */
+  noteCommit(group: string, offset: number): void {
+    if (!this.canDelete) this.#seenCommits.set(group, offset);
     this.newCommits.notify();
+  }
+
+  /** @throws {PulsingRuntimeError} kind `"unsupported"`: the storage has no upkeep. */
+  upkeep(verb: string): StorageUpkeep {
+    if (this.#storage.upkeep !== undefined) return this.#storage.upkeep;
+    throw storageError(verb, this.#name, NO_UPKEEP);
+  }
+
+  /** Deletes the bucket, if a condition still holds when all earlier calls have ended. */
+  async destroyIf(isFree: () => boolean): Promise<boolean> {
+    return await this.use(async () => {
+      if (!isFree()) return false;
+      try {
+        await this.state.destroy();
+        await this.upkeep("remove").destroy();
+        return true;
+      } finally {
+        this.abandon();
+      }
+    });
+  }
+
+  /** Refuses all further calls, so that the bucket is opened again from what is stored. */
+  abandon(): void {
+    this.#isTakenOver = true;
+    this.#refuse(this.#nodeId);
   }
 
   /** The number that was last stored under a name, 0 if none was. */
   committed(group: string): number | Promise<number> {
-    return this.#use(() => this.#storage.committed(group));
+    return this.use(() => this.#storage.committed(group));
   }
 
   /** Closes the log after all running calls. Later calls fail with `"not-owner"`. */
   async close(): Promise<void> {
     this.#ended.abort();
-    await this.#mutex.run(() => {
+    await this.#mutex.run(async () => {
       this.#refuse(this.#nodeId);
-      return this.#storage.close();
+      const closeStorage = async () => await this.#storage.close();
+      await Promise.all([closeStorage(), this.state.close()]);
     });
   }
 
@@ -200,7 +265,7 @@ export class BucketLog {
 
   /** Appends a batch of the former owner, which this log continues. */
   async adopt(batch: StoredBatch): Promise<void> {
-    await this.#use(() => this.#adopt(batch));
+    await this.use(() => this.#adopt(batch));
   }
 
   /**
@@ -212,15 +277,23 @@ export class BucketLog {
    *
    * @param known Belongs to this log. With the same object for the next parts, only what is new in
    * the log is searched.
+   * @param onAdopt Called right before a batch is appended.
    */
-  async adoptMissing(batches: readonly StoredBatch[], known: KnownBatches): Promise<void> {
+  async adoptMissing(
+    batches: readonly StoredBatch[],
+    known: KnownBatches,
+    onAdopt?: (batch: StoredBatch, offset: number) => void,
+  ): Promise<void> {
     if (batches.length === 0) return;
-    await this.#use(async () => {
-      for await (const { bytes } of this.#batches(known.end)) known.headers.add(headerOf(bytes));
+    await this.use(async () => {
+      for await (const { bytes } of batchesOf(this.#storage, known.end)) {
+        known.headers.add(headerOf(bytes));
+      }
       for (const batch of batches) {
         const header = headerOf(batch.bytes);
         if (known.headers.has(header)) continue;
         known.headers.add(header);
+        onAdopt?.(batch, this.end);
         this.#adopt(batch);
       }
       known.end = this.end;
@@ -230,11 +303,11 @@ export class BucketLog {
   /**
    * Calls the storage once all earlier calls have ended. Notices when another node has opened it.
    */
-  #use<R>(work: () => R | Promise<R>): R | Promise<R> {
+  use<R>(work: (storage: BucketStorage) => R | Promise<R>): R | Promise<R> {
     return this.#mutex.run(() => {
       if (this.#refusal !== undefined) throw this.#refusal;
       try {
-        const result = work();
+        const result = work(this.#storage);
         return result instanceof Promise ? result.catch((error) => this.#failed(error)) : result;
       } catch (error) {
         return this.#failed(error);
@@ -273,24 +346,6 @@ export class BucketLog {
 
   #fitting({ records, bytes }: ReadLimits): ReadLimits {
     return { records, bytes: Math.min(bytes, this.#partBytes) };
-  }
-
-  /** Looks for a batch that may be stored already. Must run inside of `#use`. */
-  async #find(bytes: Uint8Array, from: number): Promise<number | undefined> {
-    for await (const batch of this.#batches(from)) {
-      if (isSameBatch(batch.bytes, bytes)) return batch.offset;
-    }
-    return undefined;
-  }
-
-  async *#batches(from: number): AsyncGenerator<StoredBatch, void> {
-    for (let next = from; next < this.#storage.end;) {
-      const batches = await this.#storage.read(next, PART_LIMITS);
-      yield* batches;
-      const last = batches.at(-1);
-      if (last === undefined) return;
-      next = last.offset + last.count;
-    }
   }
 }
 

@@ -11,6 +11,9 @@ import { md5Hex } from "../system/services/md5.ts";
 /** Names of queues that fit into an actor's path, with two characters before them. */
 const PLAIN = /^[\w-]{1,62}$/;
 
+/** Ends the name under which a backend logs the state of a queue's jobs. */
+export const STATE_SUFFIX = "$state";
+
 /** One bucket of one queue. */
 export interface BucketName {
   readonly queue: string;

@@ -5,7 +5,7 @@
  */
 
 import { md5 } from "../system/services/md5.ts";
-import type { QueueStorageOptions } from "../queues.ts";
+import type { QueueRetention, QueueStorageOptions } from "../queues.ts";
 
 /**
  * What is known of a queue, or requested for it.
@@ -15,6 +15,8 @@ import type { QueueStorageOptions } from "../queues.ts";
 export interface QueueDefinition extends QueueStorageOptions {
   readonly numBuckets?: number;
   readonly bucketColumn?: string;
+  /** What a bucket has told. It applies only to buckets that have none stored. */
+  readonly retention?: QueueRetention | undefined;
   /** Whether a writer requests it: then {@link DEFAULT_DEFINITION} fills what is not set. */
   readonly isWritten?: true;
   /** Whether `storagePath` is only a default: then the queue may have another one. */

@@ -38,3 +38,12 @@ export function committedByAll(groups: GroupOffsets): number {
   if (offsets.length === 0 || [...groups.keys()].some(hasBegun)) return 0;
   return Math.min(...offsets);
 }
+
+/** The committed offset of each group, with 0 for those that have readers but never committed. */
+export function groupsIn(commits: GroupOffsets): GroupOffsets {
+  const begun = [...commits.keys()].filter((name) => name.startsWith(GRANT));
+  return new Map([
+    ...begun.map((name) => [name.slice(GRANT.length), 0] as const),
+    ...committedOffsets(commits),
+  ]);
+}

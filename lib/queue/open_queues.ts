@@ -1,9 +1,11 @@
 /**
- * Opens writers and readers of queues: the implementation of `system.queue`.
+ * Opens writers, readers and workers of queues: the implementation of `system.queue`.
  *
  * @module
  */
 
+import type { JobHandler, QueueWorker, QueueWorkOptions } from "../jobs.ts";
+import { endsWithin } from "../world/clock.ts";
 import type {
   QueueReader,
   QueueReadOptions,
@@ -19,15 +21,42 @@ import { withStorageFolder } from "./backends.ts";
 import { SelectedBuckets } from "./clients/selected_buckets.ts";
 import { GroupBuckets } from "./clients/group_buckets.ts";
 import { QueueHandle } from "./clients/queue_handle.ts";
-import { checkQueueName, resolveReadOptions, resolveWriteOptions } from "./queue_options.ts";
+import {
+  checkGroup,
+  checkQueueName,
+  definitionIn,
+  resolveReadOptions,
+  resolveWriteOptions,
+} from "./queue_options.ts";
 import { ShardedReader } from "./clients/sharded_reader.ts";
 import { ShardedWriter } from "./clients/sharded_writer.ts";
+import { listQueues } from "./bucket/queue_node.ts";
+import { remove } from "./clients/removal.ts";
+import { leaseTermsOf, workTermsOf } from "./job_options.ts";
+import { DeadJobs } from "./workers/dead_jobs.ts";
+import { JobSource } from "./workers/job_source.ts";
+import { JobWorker } from "./workers/job_worker.ts";
+import { ReaderJobs } from "./workers/reader_jobs.ts";
+
+/** How long `work` waits for all buckets to know its group, before it starts with the others. */
+const JOIN_MS = 5_000;
 
 /** The queues of a cluster, reached through one system. */
 export function queuesOf(system: ActorSystem): Queues {
+  const { clock } = resourcesOf(system);
   return {
     write: (name, options) => write(system, name, options),
     read: (name, options) => read(system, name, options),
+    work: (name, handler, options) => work(system, name, handler, options),
+    deadLetters: async (name, options) =>
+      new DeadJobs(await open(system, name, options), options?.group),
+    list: () => listQueues(system),
+    stats: async (name, options) => await (await open(system, name, options)).stats(),
+    remove: async (name, options) => await remove(await open(system, name, options), clock),
+    removeGroup: async (name, group, options) => {
+      checkGroup(name, group);
+      await remove(await open(system, name, options), clock, group);
+    },
   };
 }
 
@@ -40,8 +69,11 @@ async function write<T extends object>(
   const { definition, batchSize } = resolveWriteOptions(queue, options);
   const handle = new QueueHandle(system, queue, await withStorageFolder(definition));
   await handle.open(options.signal);
+  if (options.retention !== undefined) {
+    await handle.retain({ ...options.retention }, options.signal);
+  }
   const { bucketColumn = "", numBuckets = 0 } = handle.definition; // `open` has learnt both
-  const { clock, random, limits: { maxMessageBytes } } = resourcesOf(system);
+  const { clock, random, observer, limits: { maxMessageBytes } } = resourcesOf(system);
   const waiting = new Waiting(clock);
   const writerId = randomId(random);
   return new ShardedWriter({
@@ -54,6 +86,7 @@ async function write<T extends object>(
     writerId,
     clock,
     waiting,
+    observer,
   });
 }
 
@@ -62,10 +95,8 @@ async function read<T extends object>(
   queue: string,
   options: QueueReadOptions = {},
 ): Promise<QueueReader<T>> {
-  checkQueueName(queue);
-  const definition = await withStorageFolder(resolveReadOptions(queue, options));
-  const handle = new QueueHandle(system, queue, definition);
-  await handle.open(options.signal);
+  const terms = leaseTermsOf(queue, options);
+  const handle = await open(system, queue, options);
   const resources = resourcesOf(system);
   const waiting = new Waiting(resources.clock);
   const { group } = options;
@@ -78,5 +109,46 @@ async function read<T extends object>(
     await buckets.close();
     throw error;
   }
-  return new ShardedReader({ system, handle, buckets });
+  const openTaker = () => new ReaderJobs<T>(system, handle, terms);
+  return new ShardedReader({ system, handle, buckets, group, openTaker });
+}
+
+async function work<T extends object>(
+  system: ActorSystem,
+  queue: string,
+  handler: JobHandler<T>,
+  options: QueueWorkOptions = {},
+): Promise<QueueWorker> {
+  checkQueueName(queue);
+  if (typeof handler !== "function") {
+    throw new TypeError(`Cannot work on queue "${queue}": expected a function that does a job`);
+  }
+  const terms = workTermsOf(queue, options);
+  const handle = new QueueHandle(
+    system,
+    queue,
+    await withStorageFolder(definitionIn(queue, options)),
+  );
+  await handle.open(options.signal);
+  const { clock, draining } = resourcesOf(system);
+  draining.throwIfAborted();
+  const source = new JobSource(system, handle, terms);
+  await endsWithin(clock, source.until(() => !source.isAwaited), JOIN_MS);
+  const { failure } = source;
+  if (failure === undefined) return new JobWorker({ system, queue, source, handler, terms });
+  await source.close();
+  throw failure;
+}
+
+/** Opens a queue without deciding on its buckets, which is up to its first writer. */
+async function open(
+  system: ActorSystem,
+  queue: string,
+  options: QueueReadOptions = {},
+): Promise<QueueHandle> {
+  checkQueueName(queue);
+  const definition = await withStorageFolder(resolveReadOptions(queue, options));
+  const handle = new QueueHandle(system, queue, definition);
+  await handle.open(options.signal);
+  return handle;
 }

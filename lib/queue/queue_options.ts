@@ -6,9 +6,15 @@
 
 import { MAX_BUCKETS } from "../fixed_limits.ts";
 import { checkNames } from "../option_names.ts";
-import type { QueueReadOptions, QueueStorageOptions, QueueWriteOptions } from "../queues.ts";
+import type {
+  QueueReadOptions,
+  QueueRetention,
+  QueueStorageOptions,
+  QueueWriteOptions,
+} from "../queues.ts";
 import { listBackends } from "./backends.ts";
 import type { QueueDefinition } from "./definition.ts";
+import { RETENTION_LIMITS } from "./upkeep/stored_retention.ts";
 
 const STORAGE_NAMES: readonly (keyof QueueStorageOptions)[] = [
   "backend",
@@ -16,11 +22,13 @@ const STORAGE_NAMES: readonly (keyof QueueStorageOptions)[] = [
   "durability",
   "backendOptions",
 ];
-const WRITE_NAME_LIST: readonly (keyof QueueWriteOptions)[] = [
+/** The options of a writer. */
+export const WRITE_NAME_LIST: readonly (keyof QueueWriteOptions)[] = [
   ...STORAGE_NAMES,
   "bucketColumn",
   "numBuckets",
   "batchSize",
+  "retention",
   "signal",
 ];
 const WRITE_NAMES: ReadonlySet<string> = new Set(WRITE_NAME_LIST);
@@ -32,7 +40,10 @@ const READ_NAMES: ReadonlySet<string> = new Set<keyof QueueReadOptions>([
   "rank",
   "worldSize",
   "group",
+  "attempts",
+  "leaseMs",
 ]);
+const RETENTION_NAMES: ReadonlySet<string> = new Set([...RETENTION_LIMITS, "deleteConsumed"]);
 
 /** The default of `batchSize`. */
 const BATCH_SIZE = 100;
@@ -86,9 +97,10 @@ export function resolveReadOptions(queue: string, options: QueueReadOptions): Qu
 }
 
 /** Checks the options that writers and readers share, and returns what they say of the queue. */
-function definitionIn(queue: string, options: QueueWriteOptions): QueueDefinition {
+export function definitionIn(queue: string, options: QueueWriteOptions): QueueDefinition {
   const { bucketColumn, numBuckets, batchSize, signal } = options;
   checkSignal(queue, signal);
+  if (options.retention !== undefined) checkRetention(queue, options.retention);
   if (bucketColumn !== undefined && (typeof bucketColumn !== "string" || bucketColumn === "")) {
     throw wrong(queue, "bucketColumn", bucketColumn, "a name");
   }
@@ -134,12 +146,27 @@ function storageOf(queue: string, options: QueueStorageOptions): QueueStorageOpt
   };
 }
 
+function checkRetention(queue: string, retention: QueueRetention): void {
+  if (Object(retention) !== retention) throw wrong(queue, "retention", retention, "an object");
+  checkNames(`the retention of queue "${queue}"`, retention, RETENTION_NAMES);
+  for (const name of RETENTION_LIMITS) {
+    if (retention[name] !== undefined) {
+      checkInteger(queue, name, retention[name], 1, Number.MAX_SAFE_INTEGER);
+    }
+  }
+  const { deleteConsumed = false } = retention;
+  if (typeof deleteConsumed !== "boolean") {
+    throw wrong(queue, "deleteConsumed", deleteConsumed, "a boolean");
+  }
+}
+
 function checkSignal(queue: string, signal: unknown): void {
   if (signal === undefined || signal instanceof AbortSignal) return;
   throw wrong(queue, "signal", signal, "an AbortSignal");
 }
 
-function checkGroup(queue: string, group: unknown): void {
+/** @throws {TypeError} It is not the name of a group. */
+export function checkGroup(queue: string, group: unknown): void {
   if (typeof group === "string" && /^[^$]/.test(group)) return;
   throw wrong(queue, "group", group, 'a name that does not begin with "$"');
 }

@@ -42,3 +42,10 @@ export const NOT_OWNER: StorageFailure = {
   retryable: true,
   state: "another node has opened it since, nothing was stored here",
 };
+
+/** The backend was written without `BucketStorage.upkeep`. */
+export const NO_UPKEEP: StorageFailure = {
+  kind: "unsupported",
+  retryable: false,
+  state: 'its backend cannot delete anything, add "upkeep" to its storage',
+};

@@ -104,7 +104,8 @@ export class ActorSystem implements AsyncDisposable {
     const { clock, random, logger, limits } = options;
     const nodeEvents = (signal: AbortSignal) => this.#resolver.nodeEvents(signal);
     const observer = () => this.#node.observer;
-    setResources(this, { clock, random, logger, limits, nodeEvents, observer });
+    const nodeOptions = threads instanceof Workers ? options : undefined;
+    setResources(this, { nodeOptions, clock, random, logger, limits, nodeEvents, observer });
     const parts = this.#parts = new NodeParts({ options, network, threads, log, system: this });
     const { node, refs, cluster } = parts;
     this.nodeId = log.nodeId = node.nodeId;

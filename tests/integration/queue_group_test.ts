@@ -23,14 +23,13 @@ async function queue(cluster: TestCluster, numBuckets = 4): Promise<pul.QueueWri
   return await cluster.run(cluster.at(0).system.queue.write<Numbered>("q", { numBuckets }));
 }
 
-test("readers of a group share the buckets as if their places were ranks", async () => {
+test("readers of a group share the buckets evenly", async () => {
   await using cluster = await TestCluster.start(3);
   const writer = await queue(cluster, 6);
   await cluster.run(writer.put(numbered(60)));
   const readers = [await groupOf(cluster, 0), await groupOf(cluster, 1), await groupOf(cluster, 2)];
   await cluster.until(() => readers.every(({ bucketIds }) => bucketIds.length === 2));
-  const shares = readers.map(({ bucketIds }) => bucketIds.join()).sort();
-  assert.deepEqual(shares, ["0,3", "1,4", "2,5"]);
+  assert.deepEqual(readers.flatMap(({ bucketIds }) => bucketIds).sort(), upTo(6));
   const read = await cluster.run(
     Promise.all(readers.map((reader) => reader.get({ limit: 100 }))),
   );
@@ -75,13 +74,15 @@ test("a reader whose node is lost is followed by the others, from its last commi
   else assert.ok(rest.length > 0);
 });
 
-test("what a reader commits that has not given a bucket back in time does not count", async () => {
+test("a reader that reads on without a commit loses the buckets of another share", async () => {
   await using cluster = await TestCluster.start(3, { seed: 4 });
   const writer = await queue(cluster);
   await cluster.run(writer.put(numbered(40)));
   const one = await groupOf(cluster, 1);
   await cluster.run(one.get({ limit: 20 }));
   const other = await groupOf(cluster, 2);
+  await cluster.advance(100);
+  await cluster.run(one.get());
   await cluster.until(() => other.bucketIds.length === 2, { withinMs: 10_000 });
   await assert.rejects(cluster.run(one.commit()), { kind: "not-owner", message: /is read again/ });
   assert.equal(one.bucketIds.length, 2);
@@ -112,4 +113,15 @@ test("only readers of a group can commit", async () => {
   await using cluster = await TestCluster.start(1);
   const reader = await cluster.run(cluster.at(0).system.queue.read("q"));
   await assert.rejects(cluster.run(reader.commit()), { name: "TypeError", message: /no group/ });
+});
+
+test("a reader that joined took a bucket from a long job, which then ran twice", async () => {
+  await using cluster = await TestCluster.start(1);
+  await cluster.run((await queue(cluster)).put(numbered(40)));
+  const busy = await groupOf(cluster, 0);
+  await cluster.run(busy.get());
+  const other = await groupOf(cluster, 0);
+  assert.deepEqual(await cluster.run(other.get({ wait: true, timeoutMs: 20_000 })), []);
+  await cluster.run(busy.commit());
+  await cluster.until(() => other.bucketIds.length === 2);
 });

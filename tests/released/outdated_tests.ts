@@ -15,6 +15,13 @@ export interface OutdatedTests {
 /** Any other failure means that a released program may break. */
 export const OUTDATED: readonly OutdatedTests[] = [
   {
+    reason: "readers of a group keep their buckets where they can, and while they work on them",
+    tests: [
+      "readers of a group share the buckets as if their places were ranks",
+      "what a reader commits that has not given a bucket back in time does not count",
+    ],
+  },
+  {
     reason: "maxRestarts counts failures in a row, and by default only failed starts",
     tests: [
       "case 34 an actor's life is that of the model",

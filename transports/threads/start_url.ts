@@ -4,7 +4,7 @@
  * @module
  */
 
-const OWN_FILE = /\/threads\/worker_entry\.m?[jt]s$/;
+const OWN_FILE = /\/threads\/(?:worker|keeper)_entry\.m?[jt]s$/;
 
 /** A thread that started from a bundle would run the whole program before it has a system. */
 const BUNDLED = 'this package is part of a bundle, mark "@pulsing/core" as external in the bundler';

@@ -16,6 +16,7 @@ import type {
   WorkerSettings,
   WorkerThread,
 } from "../../lib/worker_thread.ts";
+import { loadOutsideCalls } from "../../lib/world/async_scope.ts";
 import { PortConnection } from "./message_port.ts";
 import { startUrl } from "./start_url.ts";
 import { ENTRY_URL } from "./worker_entry.ts";
@@ -36,6 +37,10 @@ export function workerLauncher(): WorkerLauncher {
     endsBusyThreads: !("Deno" in globalThis),
     launch: (settings, onEnd) => new Thread(settings, onEnd),
     join,
+    launchKeeper: async (onError) => {
+      const { launchKeeper } = await loadOutsideCalls(() => import("./keeper_entry.ts"));
+      return await launchKeeper(onError);
+    },
   };
 }
 

@@ -8,9 +8,7 @@
  */
 
 import type { NodeId } from "../../address.ts";
-import { sleep } from "../../world/clock.ts";
-import { isPulsingError } from "../../errors.ts";
-import type { BucketStats } from "../../queues.ts";
+import type { QueueRetention } from "../../queues.ts";
 import type { ActorContext, ActorSystem } from "../../system/actor_system.ts";
 import { context } from "../../system/global.ts";
 import {
@@ -24,30 +22,24 @@ import { runInBackground } from "../../system/services/background_work.ts";
 import { remote, type RemoteClass } from "../../system/remote.ts";
 import { runtimeActor } from "../../system/services/runtime_actors.ts";
 import { resourcesOf } from "../../system/services/system_resources.ts";
-import type { BucketGroup, GroupUpdate } from "../groups/bucket_group.ts";
-import { BucketGroups } from "../groups/bucket_groups.ts";
+import type { GroupUpdate, SeatTerms } from "../groups/bucket_group.ts";
+import type { ShareRequest } from "../groups/group_shares.ts";
+import type * as jobs from "../job_messages.ts";
+import type { Removal } from "../upkeep/queue_removal.ts";
 import { bucketActorName, bucketKey, type BucketName } from "../bucket_name.ts";
 import type { QueueDefinition } from "../definition.ts";
 import { Notifier } from "../notifier.ts";
 import { bucketsOf } from "./node_buckets.ts";
 import { Ownership } from "./ownership.ts";
 import { notOwner } from "../ownership_error.ts";
-import { announceLeaving } from "./queue_node.ts";
-import { type PutRequest, type PutTarget, storeBatch } from "./put_request.ts";
+import { type Attachment, attachmentOf, UNKNOWN_QUEUE } from "./attachment.ts";
+import { statsOf, type StatsReply } from "./bucket_stats.ts";
+import { removeIfIdle } from "./idle_queue.ts";
+import { offer } from "./offer.ts";
+import type { ServedBucket } from "./served_bucket.ts";
+import { type PutReply, type PutRequest, type PutTarget, storeBatch } from "./put_request.ts";
 import type { ReadLimits, StoredBatch } from "../storage.ts";
 import type { BucketPart } from "./takeover.ts";
-
-/** What a handle learns when it opens a bucket. */
-export interface Attachment {
-  /** What is known of the queue; empty before its first writer. */
-  readonly definition: QueueDefinition;
-  /** Identifies the log. Offsets are only valid within the same log. */
-  readonly logId: string;
-  /** The offset that the next record gets. */
-  readonly end: number;
-  /** Up to which size puts may be merged, if the storage has a limit. */
-  readonly maxBatchBytes?: number | undefined;
-}
 
 /** What the actor needs while it runs. */
 interface BucketRuntime {
@@ -62,16 +54,12 @@ interface BucketRuntime {
   readonly registration: Disposable;
 }
 
-const UNKNOWN_QUEUE: Attachment = { definition: {}, logId: "", end: 0 };
-const OFFER_RETRY_MS = 250;
-
 /** Serves one bucket, as long as this node owns it; see `ownership.ts`. */
 class Bucket {
   readonly #name: BucketName;
   readonly #defined = new Notifier();
   readonly #ended = new AbortController();
   #startedRuntime: BucketRuntime | undefined = undefined;
-  #groups: BucketGroups | undefined = undefined;
   #offering: Promise<void> | undefined = undefined;
 
   constructor(queue: string, bucketId: number) {
@@ -83,7 +71,7 @@ class Bucket {
     const { system } = actor;
     const ownership = new Ownership(system, this.#name, (nodeId) => {
       return findOn(system, nodeId, bucketActorName(this.#name), QueueBucket);
-    });
+    }, () => this.#removeIfIdle());
     this.#startedRuntime = {
       actor,
       system,
@@ -91,7 +79,7 @@ class Bucket {
       target: {
         name: this.#name,
         clock: resourcesOf(system).clock,
-        log: () => ownership.owned.log,
+        served: () => ownership.owned.served,
         signal: () => this.#signal(),
       },
       ownersListener: onOwnersChange(system, (change) => this.#ownersChanged(change)),
@@ -125,8 +113,12 @@ class Bucket {
       if (open === undefined) return UNKNOWN_QUEUE;
       this.#defined.notify();
       if (wasOpen && from !== undefined) await this.#ownership.merge(from);
-      const { id: logId, end, maxBatchBytes } = open.log;
-      return { definition: open.definition, logId, end, maxBatchBytes };
+      // A bucket that was lost with its node learns the retention from those who know it.
+      const { served } = this.#ownership.owned;
+      if (requested.retention && !served.retention && served.log.canDelete) {
+        await served.retain(requested.retention);
+      }
+      return attachmentOf(this.#ownership.owned);
     } finally {
       this.#ownersChanged("nodes"); // stops this actor if another node owns the bucket
     }
@@ -140,8 +132,9 @@ class Bucket {
     }
   }
 
-  /** Stores a batch, and returns the offset of its first record. */
-  put(request: PutRequest): number | Promise<number> {
+  /** Stores a batch. */
+  put(request: PutRequest): number | Promise<PutReply> {
+    this.#served.usage.touch();
     return storeBatch(request, this.#runtime.target);
   }
 
@@ -155,8 +148,11 @@ class Bucket {
     limits: ReadLimits,
     wait: boolean,
   ): readonly StoredBatch[] | Promise<readonly StoredBatch[]> {
-    const { log } = this.#ownership.owned;
-    return !wait || offset < log.end ? log.read(offset, limits) : this.#readLater(offset, limits);
+    const { log, usage } = this.#served;
+    usage.touch();
+    return !wait || Math.max(offset, log.start) < log.end
+      ? log.read(offset, limits)
+      : this.#readLater(offset, limits);
   }
 
   /** Makes everything durable that was put before. */
@@ -165,10 +161,13 @@ class Bucket {
   }
 
   /** Statistics of the bucket. */
-  stats(): BucketStats {
-    const { log } = this.#ownership.owned;
-    const waiting = log.waiting + log.newCommits.waiting;
-    return { nodeId: this.#system.nodeId, end: log.end, waiting };
+  stats(): Promise<StatsReply> {
+    return statsOf(this.#served, this.#system.nodeId);
+  }
+
+  /** Tells a reader of a group its share of the buckets. Only bucket 0 is asked. */
+  async *shares(request: ShareRequest): AsyncGenerator<readonly number[], void> {
+    yield* this.#asMember(request.group, ({ shares }, signal) => shares.follow(request, signal));
   }
 
   /**
@@ -178,27 +177,72 @@ class Bucket {
    * @param grant The last grant that the reader got, if it lost the connection to this bucket.
    * @returns Whether the reader has the bucket: at once, and after every change.
    */
-  async *attend(group: string, reader: string, grant?: number): AsyncGenerator<GroupUpdate, void> {
-    const { signal } = context();
-    const either = AbortSignal.any([this.#signal(), this.#ownership.owned.log.ended]);
-    yield* (await this.#group(group)).attend(reader, grant, either);
-    // The bucket has stopped or moved, and the reader still wants it: it must look for it again.
-    if (!signal.aborted) throw notOwner(this.#name, this.#system.nodeId);
+  async *attend(
+    group: string,
+    reader: string,
+    grant?: number,
+    terms?: SeatTerms,
+  ): AsyncGenerator<GroupUpdate, void> {
+    yield* this.#asMember(
+      group,
+      async ({ groups }, signal) => (await groups.open(group)).attend(reader, grant, signal, terms),
+    );
   }
 
   /** Takes the bucket back from a reader, for the next one of its group. */
   async giveBack(group: string, grant: number): Promise<void> {
-    await (await this.#group(group)).giveBack(grant);
+    await (await this.#served.groups.open(group)).giveBack(grant);
   }
 
   /** Stores how far a group has read; `false` if another reader has the bucket by now. */
   async commit(group: string, grant: number, offset: number): Promise<boolean> {
-    return await (await this.#group(group)).commit(grant, offset);
+    this.#served.jobs.tidySoon();
+    return await (await this.#served.groups.open(group)).commit(grant, offset);
+  }
+
+  /** Tells a worker whether there are jobs: at once, and whenever there are some again. */
+  async *watchJobs(group: string, holder: string): AsyncGenerator<boolean, void> {
+    yield* this.#asMember(
+      group,
+      ({ jobs }, signal) => jobs.withGroup(group, (one) => one.watch(holder, signal)),
+    );
+  }
+
+  /** Gives out leases. */
+  takeJobs(request: jobs.TakeRequest): Promise<jobs.TakeReply> {
+    return this.#served.jobs.withGroup(request.group, (group) => group.take(request));
+  }
+
+  /** Ends and renews leases. */
+  reportJobs(request: jobs.ReportRequest): Promise<jobs.ReportReply> {
+    return this.#served.jobs.withGroup(request.group, (group) => group.report(request));
+  }
+
+  /** The groups that have dead letters here. */
+  groupsWithDead(): string[] {
+    return this.#served.jobs.groupsWithDead;
+  }
+
+  /** Lists, sends back or removes a page of dead letters. */
+  deadJobs(request: jobs.DeadRequest): Promise<jobs.DeadReply> {
+    return this.#served.jobs.dead(request);
+  }
+
+  /** Replaces the retention. */
+  async retain(retention: QueueRetention): Promise<void> {
+    await this.#served.retain(retention);
+  }
+
+  /** Removes a group, or the bucket; `false` if it is in use. */
+  async remove(removal: Removal): Promise<boolean> {
+    const isRemoved = await this.#served.remove(removal);
+    if (this.#ownership.open === undefined) this.#runtime.actor.stop();
+    return isRemoved;
   }
 
   /** Hands the bucket over to its new owner, one part per call; see `takeover.ts`. */
-  async leave(to: NodeId, from: number): Promise<BucketPart | undefined> {
-    const part = await this.#ownership.handOver(to, from);
+  async leave(to: NodeId, from: number, fromKey?: string): Promise<BucketPart | undefined> {
+    const part = await this.#ownership.handOver(to, from, fromKey);
     if (part === undefined) this.#runtime.actor.stop();
     return part;
   }
@@ -207,18 +251,39 @@ class Bucket {
     const signal = this.#signal();
     for (;;) {
       const { log } = this.#ownership.owned;
-      if (offset < log.end || signal.aborted) return await log.read(offset, limits);
+      if (Math.max(offset, log.start) < log.end || signal.aborted) {
+        return await log.read(offset, limits);
+      }
       await log.newRecords.wait(signal);
     }
   }
 
-  #group(group: string): Promise<BucketGroup> {
-    const { log } = this.#ownership.owned;
-    if (this.#groups?.log !== log) {
-      const { bucketId } = this.#name;
-      this.#groups = new BucketGroups({ bucketId, log, resources: resourcesOf(this.#system) });
-    }
-    return this.#groups.open(group);
+  /** Counts the caller as a member of a group for as long as it reads a stream. */
+  async *#asMember<T>(
+    group: string,
+    open: (
+      served: ServedBucket,
+      signal: AbortSignal,
+    ) => AsyncIterable<T> | Promise<AsyncIterable<T>>,
+  ): AsyncGenerator<T, void> {
+    const { signal } = context();
+    const served = this.#served;
+    using _member = served.usage.enter(group);
+    yield* await open(served, AbortSignal.any([this.#signal(), served.log.ended]));
+    // The bucket has stopped or moved, and the caller still wants it: it must look for it again.
+    if (!signal.aborted) throw notOwner(this.#name, this.#system.nodeId);
+  }
+
+  async #removeIfIdle(): Promise<void> {
+    const system = this.#system;
+    const find = (name: BucketName) =>
+      actorOn(system, bucketsOf(system).ownerOf(name), bucketActor(name));
+    const { definition } = attachmentOf(this.#ownership.owned);
+    await removeIfIdle(this.#name, definition, find, resourcesOf(system).logger);
+  }
+
+  get #served(): ServedBucket {
+    return this.#ownership.owned.served;
   }
 
   get #ownership(): Ownership {
@@ -261,37 +326,13 @@ class Bucket {
     await this.#offering;
   }
 
-  /**
-   * Asks the new owner to take the bucket over, until it does. This node serves the bucket
-   * meanwhile.
-   */
   async #offer(): Promise<void> {
-    const { clock, logger } = resourcesOf(this.#system);
-    const { signal } = this.#ended;
-    while (!signal.aborted && this.#ownership.nextStep() === "offer") {
-      const owner = bucketsOf(this.#system).ownerOf(this.#name);
-      try {
-        await this.#offerTo(owner);
-      } catch (error) {
-        this.#ownership.notTaken(owner);
-        logger.debug("the owner of a bucket does not take it yet", { ...this.#name, owner, error });
-        if (isPulsingError(error, "class-not-registered")) return; // too old to have queues
-      }
-      const isSame = bucketsOf(this.#system).ownerOf(this.#name) === owner;
-      if (isSame && this.#ownership.nextStep() === "offer") {
-        await sleep(clock, OFFER_RETRY_MS, signal).catch(() => {}); // the bucket stops
-      }
-    }
-  }
-
-  async #offerTo(owner: NodeId): Promise<void> {
-    const { nodeId } = this.#system;
-    const buckets = bucketsOf(this.#system);
-    if (buckets.isLeaving(nodeId) && !await announceLeaving(this.#system, owner)) {
-      return buckets.markLeaving(owner);
-    }
-    const actor = await actorOn(this.#system, owner, bucketActor(this.#name));
-    await actor.attach(this.#ownership.owned.definition, nodeId);
+    const { system, ownership } = this.#runtime;
+    const attachOn = async (owner: NodeId) => {
+      const actor = await actorOn(system, owner, bucketActor(this.#name));
+      await actor.attach(attachmentOf(ownership.owned).definition, system.nodeId);
+    };
+    await offer({ system, ownership, name: this.#name, signal: this.#ended.signal, attachOn });
   }
 }
 

@@ -11,7 +11,7 @@ import { ownerOf, possibleOwners } from "../../system/services/key_owners.ts";
 import { addShutdownTask, resourcesOf } from "../../system/services/system_resources.ts";
 import { bucketKey, type BucketName } from "../bucket_name.ts";
 import { isComplete, type QueueDefinition, withMissing } from "../definition.ts";
-import type { OpenBucket } from "./open_bucket.ts";
+import type { OwnedBucket } from "./ownership.ts";
 
 /** How many queues the warning about lost records names. */
 const MAX_NAMED = 10;
@@ -19,7 +19,7 @@ const MAX_NAMED = 10;
 /** A bucket on this node. */
 export interface NodeBucket extends BucketName {
   /** The log and the definition; `undefined` if the bucket is not open on this node. */
-  readonly open: OpenBucket | undefined;
+  readonly open: OwnedBucket | undefined;
   /**
    * Hands the bucket over to its next owner if its records would end with this node.
    *
@@ -56,6 +56,18 @@ export class NodeBuckets {
       if (isComplete(known)) break;
     }
     return known;
+  }
+
+  /** The queues that have an open bucket here. */
+  get queues(): string[] {
+    return [...new Set([...this.#buckets].flatMap(({ queue, open }) => open ? [queue] : []))];
+  }
+
+  /** Renews all leases of a holder; `false` if it has none here. */
+  keepLeases(queue: string, holder: string): boolean {
+    return [...this.#buckets].filter((one) =>
+      one.queue === queue && one.open?.served.jobs.keep(holder)
+    ).length > 0;
   }
 
   /** The node that owns a bucket, as far as this node knows. */

@@ -10,8 +10,10 @@ import { isGone } from "../../system/services/key_owners.ts";
 import { resourcesOf } from "../../system/services/system_resources.ts";
 import { backendNamed } from "../backends.ts";
 import { BucketLog, isVolatile } from "../bucket_log.ts";
-import type { BucketName } from "../bucket_name.ts";
+import { type BucketName, STATE_SUFFIX } from "../bucket_name.ts";
 import type { FullDefinition, QueueDefinition } from "../definition.ts";
+import { BucketState } from "../state/bucket_state.ts";
+import type { BucketOpening } from "../storage.ts";
 import type { BucketPart } from "./takeover.ts";
 
 /** A bucket whose log is open on this node. */
@@ -36,7 +38,7 @@ export async function openLog(
 ): Promise<OpenBucket> {
   const { clock, random, logger, ended, limits: { maxMessageBytes } } = resourcesOf(system);
   const open = await backendNamed(definition.backend);
-  const storage = await open({
+  const opening: BucketOpening = {
     ...name,
     nodeId: system.nodeId,
     isGone: (nodeId) => isGone(system, nodeId),
@@ -46,9 +48,16 @@ export async function openLog(
     clock,
     logger,
     signal: ended,
-  });
+  };
+  const storage = await open(opening);
   const options = { name, nodeId: system.nodeId, storage, maxMessageBytes };
-  if (!isVolatile(storage)) return { log: new BucketLog({ ...options, id: LASTING }), definition };
+  if (!isVolatile(storage)) {
+    const state = new BucketState(
+      storage,
+      () => open({ ...opening, queue: name.queue + STATE_SUFFIX, purpose: "state" }),
+    );
+    return { log: new BucketLog({ ...options, id: LASTING, state }), definition };
+  }
   checkDurability(name, definition, definition);
   if (former !== undefined) storage.startAt(former.start);
   const id = former?.logId ?? randomId(random);

@@ -33,6 +33,10 @@ import type { BucketName } from "../bucket_name.ts";
 import { isComplete, isEnoughToOpen, type QueueDefinition, withMissing } from "../definition.ts";
 import { Mutex } from "../mutex.ts";
 import { notOwner } from "../ownership_error.ts";
+import { resourcesOf } from "../../system/services/system_resources.ts";
+import { keyAfter } from "../state/rows.ts";
+import { MergedLog } from "./merged_log.ts";
+import { ServedBucket } from "./served_bucket.ts";
 import { bucketsOf } from "./node_buckets.ts";
 import { checkDurability, type OpenBucket, openLog } from "./open_bucket.ts";
 import { decideStep, type OwnershipStep } from "./ownership_step.ts";
@@ -44,12 +48,20 @@ import { type BucketPart, type FormerOwner, takeOver } from "./takeover.ts";
 /** The part for a new owner that can open the storage itself. */
 const NO_RECORDS: LogPart = { start: 0, batches: [], groups: [] };
 
+const STATE_PART_BYTES = 1_048_576;
+
+/** An open bucket with its groups and jobs. */
+export interface OwnedBucket extends OpenBucket {
+  readonly served: ServedBucket;
+}
+
 /** What one node has of one bucket. */
 export class Ownership {
   readonly #system: ActorSystem;
   readonly #name: BucketName;
   readonly #find: (nodeId: NodeId) => Promise<FormerOwner | undefined>;
-  #open: OpenBucket | undefined = undefined;
+  readonly #onIdle: ServedBucket["onIdle"];
+  #open: OwnedBucket | undefined = undefined;
   #opening: Promise<OpenBucket> | undefined = undefined;
   /** The node that has received the whole bucket from this one, until it confirms that. */
   #successor: NodeId | undefined = undefined;
@@ -61,14 +73,16 @@ export class Ownership {
     system: ActorSystem,
     name: BucketName,
     find: (nodeId: NodeId) => Promise<FormerOwner | undefined>,
+    onIdle: ServedBucket["onIdle"],
   ) {
+    this.#onIdle = onIdle;
     this.#system = system;
     this.#name = name;
     this.#find = find;
   }
 
   /** The open bucket, even if it is handed over already; `undefined` if it is not open here. */
-  get open(): OpenBucket | undefined {
+  get open(): OwnedBucket | undefined {
     if (this.#open?.log.isTakenOver) this.#drop();
     return this.#open;
   }
@@ -78,7 +92,7 @@ export class Ownership {
    *
    * @throws {PulsingRuntimeError} kind `"not-owner"`: it is not open here, or handed over.
    */
-  get owned(): OpenBucket {
+  get owned(): OwnedBucket {
     const { open } = this;
     if (open?.log.isOpen) return open;
     throw notOwner(this.#name, this.#successor ?? this.#owner);
@@ -117,7 +131,7 @@ export class Ownership {
    * to create the queue.
    * @throws {PulsingRuntimeError} kind `"not-owner"`: another node owns the bucket, or keeps it.
    */
-  async take(requested: QueueDefinition): Promise<OpenBucket | undefined> {
+  async take(requested: QueueDefinition): Promise<OwnedBucket | undefined> {
     this.#checkOwner();
     if (this.open === undefined) {
       const known = withMissing(await this.#findDefinition(), requested);
@@ -144,11 +158,11 @@ export class Ownership {
    */
   async merge(from: NodeId): Promise<void> {
     const { log, definition } = this.owned;
-    const known = new KnownBatches();
+    const merged = new MergedLog(log, new KnownBatches());
     let isShared = false;
     for await (const [, part] of this.#partsOf([from])) {
       if (log.volatile === undefined) isShared = true;
-      else await log.adoptMissing(part.batches, known);
+      else await merged.add(part);
     }
     if (!isShared) return;
     this.#drop();
@@ -160,14 +174,16 @@ export class Ownership {
    *
    * @returns `undefined` when the bucket is not open here, or the new owner has everything.
    */
-  async handOver(to: NodeId, from: number): Promise<BucketPart | undefined> {
+  async handOver(to: NodeId, from: number, fromKey?: string): Promise<BucketPart | undefined> {
     const { open } = this;
     if (this.#opening !== undefined || this.#owner !== to) {
       throw notOwner(this.#name, this.#system.nodeId);
     }
-    if (open === undefined || (this.#successor === to && from >= open.log.end)) {
-      this.#open = undefined;
-      return undefined;
+    if (open === undefined) return undefined;
+    if (this.#successor === to && from >= open.log.end) {
+      const part = this.#statePart(open, fromKey);
+      if (part === undefined) this.#drop();
+      return part;
     }
     const { log, definition } = open;
     const common = { definition, logId: log.id };
@@ -178,7 +194,7 @@ export class Ownership {
     }
     const part = await log.handOver(log.volatile, to, from);
     if (!log.isOpen) this.#successor = to;
-    return { ...common, ...part };
+    return { ...common, ...part, hasMoreState: log.state.memory.bytes > 0 };
   }
 
   /** Waits until a running opening has succeeded or failed. */
@@ -194,13 +210,32 @@ export class Ownership {
     await this.#open?.log.close();
   }
 
+  /** The next part of the state of jobs, if that ends with this node. */
+  #statePart({ log, definition }: OpenBucket, fromKey: string | undefined): BucketPart | undefined {
+    const { memory } = log.state;
+    const { limits, logger } = resourcesOf(this.#system);
+    if (log.volatile === undefined || memory.bytes === 0) return undefined;
+    if (fromKey === undefined) {
+      logger.warn(
+        "a bucket moves to a node that is too old for jobs: ids, delays and dead letters are lost",
+        { ...this.#name },
+      );
+      return undefined;
+    }
+    const state = memory.page(fromKey, Math.min(STATE_PART_BYTES, limits.maxMessageBytes / 8));
+    const last = state.at(-1);
+    if (last === undefined) return undefined;
+    const hasMoreState = memory.page(keyAfter(last[0]), 1).length > 0;
+    return { ...NO_RECORDS, definition, logId: log.id, start: log.end, state, hasMoreState };
+  }
+
   #resume(): void {
     this.#successor = undefined;
     if (this.#open?.log.volatile === undefined) this.#open = undefined; // its log is closed
     else this.#open.log.resume();
   }
 
-  /** Forgets a log whose storage another node has opened. */
+  /** Forgets a log that another node continues. */
   #drop(): void {
     this.#open?.log.close().catch(() => {}); // closing fails if the storage refuses this node
     this.#open = undefined;
@@ -223,7 +258,7 @@ export class Ownership {
   }
 
   /** Fills the gaps in the definition of the queue with what is requested. */
-  async #define(requested: QueueDefinition): Promise<OpenBucket> {
+  async #define(requested: QueueDefinition): Promise<OwnedBucket> {
     const definition = await withStoredDefinition(this.owned, this.#name, requested);
     return this.#open = { ...this.owned, definition };
   }
@@ -232,7 +267,7 @@ export class Ownership {
     return bucketsOf(this.#system).ownerOf(this.#name);
   }
 
-  async #openBucket(requested: QueueDefinition): Promise<OpenBucket> {
+  async #openBucket(requested: QueueDefinition): Promise<OwnedBucket> {
     await startQueueNode(this.#system); // first: failing after the takeover would lose records
     const open = (part: BucketPart) => openLog(this.#system, this.#name, part.definition, part);
     const definition = { ...requested, backend: requested.backend ?? "memory" };
@@ -240,7 +275,9 @@ export class Ownership {
       await openLog(this.#system, this.#name, definition);
     try {
       const complete = await withStoredDefinition(opened, this.#name, requested);
-      return this.#open = { ...opened, definition: complete };
+      const served = new ServedBucket(this.#system, this.#name, opened.log, this.#onIdle);
+      await served.resume();
+      return this.#open = { ...opened, definition: complete, served };
     } catch (error) {
       await opened.log.close();
       throw error;

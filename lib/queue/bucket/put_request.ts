@@ -7,8 +7,9 @@
 import type { Clock } from "../../world/clock.ts";
 import { isPulsingError } from "../../errors.ts";
 import { Waiting } from "../../system/services/waiting.ts";
-import type { BucketLog } from "../bucket_log.ts";
 import type { BucketName } from "../bucket_name.ts";
+import type { BatchLabel } from "../job_messages.ts";
+import type { ServedBucket } from "./served_bucket.ts";
 
 /** A batch to store. Part of the protocol between nodes: do not rename its fields. */
 export interface PutRequest {
@@ -20,14 +21,19 @@ export interface PutRequest {
   readonly patienceMs: number;
   /** Set if the batch may be stored already: the lowest offset at which it can be. */
   readonly from?: number;
+  /** The ids, delays and traces of its records. */
+  readonly labels?: readonly BatchLabel[];
 }
+
+/** The offset of the first record of a batch; of each record if they have ids. */
+export type PutReply = number | number[];
 
 /** The bucket that stores it. */
 export interface PutTarget {
   readonly name: BucketName;
   readonly clock: Clock;
-  /** The log that is open now: the bucket may open another one while the batch waits. */
-  log(): BucketLog;
+  /** What is open now: the bucket may open another log while the batch waits. */
+  served(): ServedBucket;
   /** Aborts when the current caller gives up, or the bucket stops. */
   signal(): AbortSignal;
 }
@@ -35,12 +41,11 @@ export interface PutTarget {
 /**
  * Stores a batch. If the bucket is full, it tries again after each commit of a group.
  *
- * @returns The offset of its first record.
  * @throws The last error of the log, if the time is over or the bucket is not full.
  */
-export function storeBatch(request: PutRequest, target: PutTarget): number | Promise<number> {
-  const { count: commits } = target.log().newCommits;
-  let offset: number | Promise<number>;
+export function storeBatch(request: PutRequest, target: PutTarget): number | Promise<PutReply> {
+  const { count: commits } = target.served().log.newCommits;
+  let offset: number | Promise<PutReply>;
   try {
     offset = append(request, target);
   } catch (refusal) {
@@ -51,9 +56,12 @@ export function storeBatch(request: PutRequest, target: PutTarget): number | Pro
   return offset.catch((refusal) => retryWhenFreed(refusal, commits, request, target, signal));
 }
 
-function append(request: PutRequest, { name, clock, log }: PutTarget): number | Promise<number> {
-  const { bytes, count, from, patienceMs } = request;
-  const offset = log().append(bytes, count, from);
+function append(
+  request: PutRequest,
+  { name, clock, served }: PutTarget,
+): number | Promise<PutReply> {
+  const { labels, from, patienceMs } = request;
+  const offset = served().jobs.put(request, labels, from);
   if (!(offset instanceof Promise)) return offset; // storages in memory and files answer at once
   const operation = `store in bucket ${name.bucketId} of queue "${name.queue}"`;
   return new Waiting(clock).within(offset, operation, { timeoutMs: patienceMs });
@@ -69,15 +77,17 @@ async function retryWhenFreed(
   request: PutRequest,
   target: PutTarget,
   signal: AbortSignal,
-): Promise<number> {
+): Promise<PutReply> {
   const late = new AbortController();
   const either = AbortSignal.any([signal, late.signal]);
   const timer = target.clock.setTimer(() => late.abort(), request.patienceMs);
   try {
     for (let [error, seen] = [refusal, commits];;) {
       if (!isFull(error) || either.aborted) throw error;
-      if (target.log().newCommits.count === seen) await target.log().newCommits.wait(either);
-      seen = target.log().newCommits.count;
+      if (target.served().log.newCommits.count === seen) {
+        await target.served().log.newCommits.wait(either);
+      }
+      seen = target.served().log.newCommits.count;
       try {
         return await append(request, target);
       } catch (again) {

@@ -10,9 +10,18 @@
  */
 
 import type { NodeId } from "../../address.ts";
+import { isPulsingError } from "../../errors.ts";
+import type { LeaseHolder } from "../../keeper_thread.ts";
+import { sleep } from "../../world/clock.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
 import { context } from "../../system/global.ts";
-import { actorOn, findOn, type KeyedActor, otherOwners } from "../../system/services/key_owners.ts";
+import {
+  actorOn,
+  findOn,
+  type KeyedActor,
+  otherOwners,
+  possibleOwners,
+} from "../../system/services/key_owners.ts";
 import { remote, type RemoteClass } from "../../system/remote.ts";
 import { runtimeActor } from "../../system/services/runtime_actors.ts";
 import { resourcesOf } from "../../system/services/system_resources.ts";
@@ -40,6 +49,27 @@ class Node {
     if (buckets.isLeaving(system.nodeId)) return false;
     for (const nodeId of leaving) buckets.markLeaving(nodeId);
     return true;
+  }
+
+  /** The queues that have an open bucket on this node. */
+  queues(): string[] {
+    return bucketsOf(context().system).queues;
+  }
+
+  /** Renews all leases of a holder whose thread may be blocked; `false` if it has none here. */
+  keepLeases(queue: string, holder: string): boolean {
+    return bucketsOf(context().system).keepLeases(queue, holder);
+  }
+
+  /** Keeps the leases of a holder in a worker thread of this node, until the call is cancelled. */
+  async keepLeasesOf(holder: LeaseHolder): Promise<void> {
+    const { system, signal } = context();
+    const { clock, ended } = resourcesOf(system);
+    const either = AbortSignal.any([signal, ended]);
+    while (!either.aborted) {
+      keepAtOwners(system, holder);
+      await sleep(clock, holder.leaseMs / 3, either).catch(() => {}); // the holder has ended
+    }
   }
 }
 
@@ -90,6 +120,47 @@ export async function findDefinition(system: ActorSystem, queue: string): Promis
     known = answers.reduce(withMissing, known);
   }
   return known;
+}
+
+/** The names of the queues that have an open bucket on any node, sorted. */
+export async function listQueues(system: ActorSystem): Promise<string[]> {
+  const lists = await Promise.all(
+    possibleOwners(system).map(async (nodeId) => {
+      const ask = async () => await (await findOn(system, nodeId, NODE.name, QueueNode))?.queues();
+      return await retryWhileMember(system, nodeId, ask).catch((error) => {
+        if (!isPulsingError(error, "method-not-found")) throw error; // older nodes cannot list theirs
+      }) ?? [];
+    }),
+  );
+  return [...new Set(lists.flat())].sort();
+}
+
+/** Makes the node of a worker thread keep the leases of a holder, until the signal aborts. */
+export async function keepFromNode(
+  system: ActorSystem,
+  holder: LeaseHolder,
+  signal: AbortSignal,
+): Promise<void> {
+  const node = await actorOn(system, system.nodeId, NODE);
+  node.$with({ signal }).keepLeasesOf(holder).catch(() => {}); // it ends by being cancelled
+}
+
+/** Asks the owners of a queue's buckets to renew the leases of a holder. Waits for none of them. */
+export function keepAtOwners(system: ActorSystem, holder: LeaseHolder, onKept?: () => void): void {
+  const { id, queue, numBuckets: length, leaseMs: timeoutMs } = holder;
+  const owners = Array.from(
+    { length },
+    (_, bucketId) => bucketsOf(system).ownerOf({ queue, bucketId }),
+  );
+  const keep = async (nodeId: NodeId) => {
+    const node = await findOn(system, nodeId, NODE.name, QueueNode);
+    if (await node?.$with({ timeoutMs }).keepLeases(queue, id)) onKept?.();
+  };
+  for (const nodeId of new Set(owners)) {
+    keep(nodeId).catch((error) =>
+      resourcesOf(system).logger.debug("leases were not kept", { queue, nodeId, error })
+    );
+  }
 }
 
 async function definitionOn(

@@ -8,6 +8,8 @@ import type { NodeId } from "../../address.ts";
 import { type BucketLog, KnownBatches } from "../bucket_log.ts";
 import type { BucketName } from "../bucket_name.ts";
 import { storageError } from "../storage_error.ts";
+import type { Changes } from "../state/rows.ts";
+import { MergedLog } from "./merged_log.ts";
 import type { OpenBucket } from "./open_bucket.ts";
 import type { BucketPart } from "./takeover.ts";
 
@@ -30,6 +32,8 @@ export async function openFromParts(
   let first: NodeId | undefined;
   let bucket: OpenBucket | undefined;
   const known = new KnownBatches();
+  const state: Changes = new Map();
+  const merged = new Map<NodeId, MergedLog>();
   try {
     for await (const [nodeId, part] of parts) {
       first ??= nodeId;
@@ -40,8 +44,11 @@ export async function openFromParts(
         bucket = undefined;
       }
       bucket ??= await checkStorage(name, await open(part), part);
-      if (nodeId === first) await copyPart(bucket.log, part);
-      else await bucket.log.adoptMissing(part.batches, known); // its offsets and commits differ
+      if (nodeId === first) await copyPart(bucket.log, part, state);
+      else {
+        if (!merged.has(nodeId)) merged.set(nodeId, new MergedLog(bucket.log, known));
+        await merged.get(nodeId)?.add(part);
+      }
     }
   } catch (error) {
     // The records that were received are nowhere else, so the bucket opens with them. A node that
@@ -73,7 +80,10 @@ async function checkStorage(
   });
 }
 
-async function copyPart(log: BucketLog, { batches, groups }: BucketPart): Promise<void> {
-  for (const batch of batches) await log.adopt(batch);
-  for (const [group, offset] of groups) await log.commit(group, offset);
+/** @param state Collects the state of jobs. Half of it would count open jobs as finished. */
+async function copyPart(log: BucketLog, part: BucketPart, state: Changes): Promise<void> {
+  for (const batch of part.batches) await log.adopt(batch);
+  for (const [group, offset] of part.groups) await log.commit(group, offset);
+  for (const [key, value] of part.state ?? []) state.set(key, value);
+  if (!part.hasMoreState) log.state.memory.write(state);
 }

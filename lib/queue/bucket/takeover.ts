@@ -15,6 +15,8 @@
  * The new owner stores each part before it asks for the next one. An answer that got lost costs
  * nothing but another question.
  *
+ * The state of jobs follows the last records, in parts of its own: it no longer changes by then.
+ *
  * If the new owner can open the storage itself, as with files on one machine, the former owner only
  * closes it and answers with one part without records.
  *
@@ -30,6 +32,8 @@ import { resourcesOf } from "../../system/services/system_resources.ts";
 import type { LogPart } from "../bucket_log.ts";
 import type { FullDefinition } from "../definition.ts";
 import { effectOfFailedCall } from "../failed_call.ts";
+import { keyAfter } from "../state/rows.ts";
+import type { TableRow } from "../storage.ts";
 
 /**
  * A part of a bucket on its way to the new owner.
@@ -41,6 +45,10 @@ export interface BucketPart extends LogPart {
   readonly definition: FullDefinition;
   /** Identifies the log, see `Attachment`. */
   readonly logId: string;
+  /** Rows of the state of jobs. */
+  readonly state?: readonly TableRow[];
+  /** Whether such rows follow. */
+  readonly hasMoreState?: boolean;
 }
 
 /** The actor of a bucket on another node. */
@@ -50,11 +58,12 @@ export interface FormerOwner {
    *
    * @param to The node that takes the bucket over.
    * @param from The offset up to which that node has the records.
+   * @param fromKey The key up to which it has the state of jobs; absent in versions without jobs.
    * @returns `undefined` when there are no more records, or the bucket is not open there.
    * @throws {PulsingRuntimeError} kind `"not-owner"`: that node keeps the bucket, since it sees
    * another owner than `to`.
    */
-  leave(to: NodeId, from: number): Promise<BucketPart | undefined>;
+  leave(to: NodeId, from: number, fromKey?: string): Promise<BucketPart | undefined>;
 }
 
 /**
@@ -85,8 +94,8 @@ export async function* takeOver(
   const found = await Promise.all(nodeIds.map(async (nodeId) => {
     return [nodeId, await retryWhileMember(system, nodeId, () => find(nodeId))] as const;
   }));
-  const next = (nodeId: NodeId, owner: FormerOwner | undefined, from: number) => {
-    const ask = async () => await owner?.leave(system.nodeId, from);
+  const next = (nodeId: NodeId, owner: FormerOwner | undefined, from: number, fromKey = "") => {
+    const ask = async () => await owner?.leave(system.nodeId, from, fromKey);
     return retryWhileMember(system, nodeId, ask, Infinity);
   };
   const refusals: unknown[] = [];
@@ -98,7 +107,7 @@ export async function* takeOver(
   for (const [index, [nodeId, owner]] of found.entries()) {
     for (let part = firsts[index]; part !== undefined;) {
       yield [nodeId, part];
-      part = await next(nodeId, owner, endOf(part));
+      part = await next(nodeId, owner, endOf(part), keyAfter(part.state?.at(-1)?.[0] ?? ""));
     }
   }
   if (refusals.length > 0) throw refusals[0];

@@ -12,11 +12,13 @@ import { actorOn } from "../../system/services/key_owners.ts";
 import { runInBackground } from "../../system/services/background_work.ts";
 import { resourcesOf } from "../../system/services/system_resources.ts";
 import { untilAborted } from "../../system/services/waiting.ts";
-import { type Attachment, bucketActor, type QueueBucket } from "../bucket/bucket.ts";
+import type { Attachment } from "../bucket/attachment.ts";
+import { bucketActor, type QueueBucket } from "../bucket/bucket.ts";
 import type { BucketName } from "../bucket_name.ts";
 import type { QueueDefinition } from "../definition.ts";
 import { bucketsOf } from "../bucket/node_buckets.ts";
 import { effectOfFailedCall } from "../failed_call.ts";
+import { storageError } from "../storage_error.ts";
 import { DEFAULT_TIMEOUT_MS } from "./default_timeout.ts";
 
 /** The bucket's actor, with its methods. */
@@ -76,6 +78,9 @@ export class BucketClient {
   readonly #queue: KnownQueue;
   #bucket: FoundBucket | undefined = undefined;
   #finding: Promise<FoundBucket> | undefined = undefined;
+  /** The last generation of the bucket that an owner has told, and how often that has changed. */
+  #generation: number | undefined = undefined;
+  #removals = 0;
 
   constructor(system: ActorSystem, name: BucketName, queue: KnownQueue) {
     this.#system = system;
@@ -125,6 +130,32 @@ export class BucketClient {
     }
   }
 
+  /**
+   * Calls a method that versions without jobs do not have.
+   *
+   * @throws {PulsingRuntimeError} kind `"unsupported"`, retryable: the owner is of such a version.
+   */
+  runNew<R>(
+    verb: string,
+    call: (actor: BucketProxy) => Promise<R>,
+    signal?: AbortSignal,
+  ): Promise<R> {
+    return this.run({
+      call: (bucket) => call(this.withJobs(verb, bucket)),
+      operation: `${verb} bucket ${this.name.bucketId} of queue "${this.name.queue}"`,
+      timeoutMs: DEFAULT_TIMEOUT_MS,
+      signal,
+    });
+  }
+
+  /** The actor of a bucket; throws as {@link BucketClient.runNew} does. */
+  withJobs(verb: string, bucket: FoundBucket): BucketProxy {
+    if (bucket.hasJobs) return bucket.actor;
+    this.forget(bucket); // it may have a newer owner next time
+    const state = "its owner is too old for jobs, upgrade all nodes";
+    throw storageError(verb, this.name, { kind: "unsupported", retryable: true, state });
+  }
+
   #isHeldByNonMember(error: unknown): boolean {
     if (!isPulsingError(error, "storage-in-use") || error.nodeId === undefined) return false;
     return this.#system.members().every(({ nodeId }) => nodeId !== error.nodeId);
@@ -142,7 +173,10 @@ export class BucketClient {
       this.#queue.definition,
     );
     this.#queue.learn(attachment.definition);
-    return this.#bucket = { ...attachment, actor };
+    const { logId, generation = this.#generation } = attachment;
+    if (generation !== (this.#generation ?? generation)) this.#removals++;
+    this.#generation = generation;
+    return this.#bucket = { ...attachment, logId: `${logId} ${this.#removals}`, actor };
   }
 }
 

@@ -10,8 +10,10 @@ import { MAX_WAITING_PUT_BYTES } from "../../fixed_limits.ts";
 import { runInBackground } from "../../system/services/background_work.ts";
 import { RecordWriter } from "../../system/services/encoded_records.ts";
 import { HEADER_BYTES, writeHeader } from "../batch_header.ts";
+import type { PutReply } from "../bucket/put_request.ts";
+import type { PutLabel } from "../job_messages.ts";
 import type { BucketClient, FoundBucket } from "./bucket_client.ts";
-import { type Batch, halvesOf, type PendingPut } from "./outgoing_batch.ts";
+import { type Batch, halvesOf, kindOf, labelsOf, type PendingPut } from "./outgoing_batch.ts";
 
 /** The size from which on a batch takes no more records. */
 const BATCH_BYTES = 1_048_576;
@@ -76,6 +78,11 @@ export class BucketWriter {
     if (last !== undefined) await new Promise<void>((resolve) => last.waiters.push(resolve));
   }
 
+  /** Begins a `put`, in a new batch if it cannot share the open one. */
+  begin(label: PutLabel | undefined): void {
+    if (this.#count > 0 && kindOf(label) !== kindOf(this.#puts[0]?.label)) this.#seal();
+  }
+
   /**
    * Encodes a record. The next {@link BucketWriter.put} sends it.
    *
@@ -112,9 +119,15 @@ export class BucketWriter {
    * @param timeoutMs How long to wait until they are stored, with everything that was put before.
    * @returns The offset of the first record.
    */
-  put(timeoutMs: number): Promise<number> {
+  put(timeoutMs: number, label?: PutLabel): Promise<number> {
     const put = new Promise<number>((resolve, reject) => {
-      this.#puts.push({ index: this.#count, start: this.#length || HEADER_BYTES, resolve, reject });
+      this.#puts.push({
+        index: this.#count,
+        start: this.#length || HEADER_BYTES,
+        label,
+        resolve,
+        reject,
+      });
     });
     this.#count = this.#added;
     this.#length = this.#records.length;
@@ -129,7 +142,7 @@ export class BucketWriter {
   /** Closes the open batch. */
   #seal(): void {
     const bytes = this.#records.take();
-    writeHeader(bytes, this.#options.writerId, this.#serial++);
+    this.#writeHeader(bytes);
     this.#waitingBytes += bytes.length;
     this.#last = {
       bytes,
@@ -145,6 +158,11 @@ export class BucketWriter {
       this.#length =
       this.#deadline =
         0;
+  }
+
+  #writeHeader(bytes: Uint8Array): void {
+    const { writerId, clock } = this.#options;
+    writeHeader(bytes, writerId, this.#serial++, clock.wallTime());
   }
 
   async #send(): Promise<void> {
@@ -167,6 +185,7 @@ export class BucketWriter {
     const { count, puts } = batch;
     try {
       const offset = await this.#put(batch);
+      if (Array.isArray(offset)) return offset.forEach((one, index) => puts[index]?.resolve(one));
       this.#earliest = offset + count;
       for (const { index, resolve } of puts) resolve(offset + index);
     } catch (error) {
@@ -174,17 +193,18 @@ export class BucketWriter {
       const halves = isTooLarge ? halvesOf(batch) : undefined;
       if (halves === undefined) return puts.forEach(({ reject }) => reject(error));
       for (const half of halves) {
-        writeHeader(half.bytes, this.#options.writerId, this.#serial++);
+        this.#writeHeader(half.bytes);
         await this.#store(half);
       }
     }
   }
 
-  async #put({ bytes, count, deadline, puts }: Batch): Promise<number> {
+  async #put({ bytes, count, deadline, puts }: Batch): Promise<PutReply> {
     const { clock, durability } = this.#options;
     const { bucketId, queue } = this.#client.name;
     const operation = `put into bucket ${bucketId} of queue "${queue}"`;
     const timeoutMs = Math.max(0, deadline - clock.now());
+    const labels = labelsOf(puts, count);
     let mustFlush = false;
     const offset = await this.#client.run({
       call: (bucket, mayBeDone) => {
@@ -193,7 +213,13 @@ export class BucketWriter {
         if (mayBeSplit && bytes.length > (bucket.maxBatchBytes ?? Infinity)) throw mustBeSplit();
         mustFlush = durability === "always" && bucket.definition.durability !== durability;
         const from = this.#earliestIn(bucket);
-        const request = { bytes, count, patienceMs: timeoutMs * WAIT_SHARE };
+        if (kindOf(labels?.[0]) !== "plain") this.#client.withJobs("put a job into", bucket);
+        const request = {
+          bytes,
+          count,
+          patienceMs: timeoutMs * WAIT_SHARE,
+          ...(labels && { labels }),
+        };
         return bucket.actor.put(mayBeDone ? { ...request, from } : request);
       },
       operation,

@@ -5,7 +5,7 @@
  */
 
 import { type PulsingError, PulsingRuntimeError } from "../../errors.ts";
-import { sleep } from "../../world/clock.ts";
+import type { Timer } from "../../world/clock.ts";
 import type { QueueWaitOptions } from "../../queues.ts";
 import { runInBackground } from "../../system/services/background_work.ts";
 import type { SystemResources } from "../../system/services/system_resources.ts";
@@ -14,6 +14,7 @@ import { BucketCursor } from "./bucket_cursor.ts";
 import type { GroupUpdate } from "../groups/bucket_group.ts";
 import { Notifier } from "../notifier.ts";
 import { DEFAULT_TIMEOUT_MS } from "./default_timeout.ts";
+import { GroupSeats } from "./group_seats.ts";
 import type { QueueHandle } from "./queue_handle.ts";
 import type { ReaderBuckets } from "./reader_buckets.ts";
 
@@ -27,10 +28,8 @@ export interface GroupBucketsOptions {
   readonly waiting: Waiting;
 }
 
-type Answer = PromiseWithResolvers<void>;
-
-/** The wait before a reader joins again, after a bucket has failed and not only moved. */
-const REJOIN_MS = 1_000;
+/** How long a reader keeps a bucket of another one's share if it reads on without a commit. */
+const OVERDUE_MS = 5_000;
 
 /** A bucket that this reader has. */
 interface HeldBucket {
@@ -42,7 +41,7 @@ interface HeldBucket {
   isRecalled: boolean;
 }
 
-/** Joins the group at every bucket of a queue, and keeps track of the buckets it gets. */
+/** Joins a group, and keeps track of the buckets it gets. */
 export class GroupBuckets implements ReaderBuckets {
   readonly areShared = true;
   readonly #options: GroupBucketsOptions;
@@ -53,37 +52,41 @@ export class GroupBuckets implements ReaderBuckets {
   readonly #closed = new AbortController();
   /** Aborts when the reader is closed, or its system shuts down. */
   readonly #ended: AbortSignal;
-  /** Ends the membership of the group at one bucket. */
-  readonly #memberships = new Map<number, AbortController>();
-  #isLeaving = false;
-  #attending: Promise<unknown> | undefined = undefined;
+  readonly #seats: GroupSeats;
+  /** Buckets that are no longer in its share, but have records that are being worked on. */
+  readonly #surplus = new Map<number, Timer | undefined>();
+  #hasJoined = false;
   #cursors: readonly BucketCursor[] | undefined = undefined;
 
   constructor(options: GroupBucketsOptions) {
     this.#options = options;
     this.#ended = AbortSignal.any([this.#closed.signal, options.resources.ended]);
+    this.#seats = new GroupSeats({
+      ...options,
+      ended: this.#ended,
+      grantOf: (bucketId) => this.#held.get(bucketId)?.grant,
+      onUpdate: (bucketId, update) => this.#accept(bucketId, update),
+      onShare: () => this.#leaveSurplus(),
+    });
   }
 
   get cursors(): readonly BucketCursor[] {
     return this.#cursors ??= [...this.#held]
-      .filter(([, { isRecalled }]) => !isRecalled)
+      .filter(([bucketId, { isRecalled }]) => !isRecalled && !this.#surplus.has(bucketId))
       .sort(([one], [other]) => one - other)
       .map(([, { cursor }]) => cursor);
   }
 
   /**
-   * @returns Resolves when every bucket has said whether the reader has it.
+   * @returns Resolves when every bucket of its share has said whether the reader has it.
    * @throws {PulsingRuntimeError} kind `"shutdown"`: the system shuts down.
    */
   async begin(signal: AbortSignal = this.#ended): Promise<void> {
     const { handle: { definition: { numBuckets } }, resources: { draining } } = this.#options;
     draining.throwIfAborted();
-    if (numBuckets === undefined || this.#attending !== undefined) return;
-    const answers = Array.from({ length: numBuckets }, () => Promise.withResolvers<void>());
-    this.#attending = Promise.all(
-      answers.map((answer, bucketId) => runInBackground(() => this.#attend(bucketId, answer))),
-    );
-    const all = Promise.all(answers.map(({ promise }) => promise));
+    if (numBuckets === undefined || this.#hasJoined) return;
+    this.#hasJoined = true;
+    const all = this.#seats.join(numBuckets);
     const { waiting, handle, group } = this.#options;
     const operation = `join group "${group}" of queue "${handle.queue}"`;
     const either = AbortSignal.any([signal, this.#closed.signal, draining]);
@@ -91,7 +94,7 @@ export class GroupBuckets implements ReaderBuckets {
   }
 
   async change(signal: AbortSignal): Promise<void> {
-    if (this.#attending !== undefined) return await this.#changes.wait(signal);
+    if (this.#hasJoined) return await this.#changes.wait(signal);
     await this.#options.handle.defined(signal);
     if (!signal.aborted) await this.begin();
   }
@@ -107,46 +110,52 @@ export class GroupBuckets implements ReaderBuckets {
     throw error;
   }
 
-  leaveIdle(): void {
-    this.#isLeaving = true;
-    for (const [bucketId, membership] of this.#memberships) {
-      const held = this.#held.get(bucketId);
-      if (held === undefined || held.cursor.offset === held.committed) membership.abort();
+  rewind(): void {
+    for (const [bucketId, { cursor, committed, isRecalled, grant }] of this.#held) {
+      cursor.seek(committed);
+      if (isRecalled) this.#giveBack(bucketId, grant);
     }
+    this.#uncommitted.clear();
+    this.#leaveSurplus();
+  }
+
+  readsOn(): void {
+    if (this.#surplus.size === 0 || this.#ended.aborted) return;
+    const { clock } = this.#options.resources;
+    for (const [bucketId, timer] of this.#surplus) {
+      this.#surplus.set(bucketId, timer ?? clock.setTimer(() => this.#leave(bucketId), OVERDUE_MS));
+    }
+  }
+
+  leaveIdle(): void {
+    this.#seats.resign();
   }
 
   async close(): Promise<void> {
     this.#closed.abort();
-    await this.#attending;
+    for (const timer of this.#surplus.values()) timer?.cancel();
+    await this.#seats.ended();
   }
 
-  /** Is a reader at one bucket until it is closed, and joins again when the bucket has moved. */
-  async #attend(bucketId: number, answer: Pick<Answer, "resolve" | "reject">): Promise<void> {
-    const { handle, group, reader, resources: { clock, logger } } = this.#options;
-    const membership = new AbortController();
-    this.#memberships.set(bucketId, membership);
-    const signal = AbortSignal.any([this.#ended, membership.signal]);
-    while (!signal.aborted) {
-      try {
-        await handle.bucket(bucketId).run({
-          call: async ({ actor }) => {
-            const { grant } = this.#held.get(bucketId) ?? {};
-            for await (const update of actor.$with({ signal }).attend(group, reader, grant)) {
-              this.#accept(bucketId, update);
-              answer.resolve();
-            }
-          },
-          operation: `read bucket ${bucketId} of queue "${handle.queue}" in group "${group}"`,
-          timeoutMs: Infinity,
-          signal,
-        });
-      } catch (error) {
-        if (signal.aborted) return;
-        answer.reject(error);
-        logger.warn("a reader does not reach its group", { group, bucketId, error });
-        await sleep(clock, REJOIN_MS, signal).catch(() => {}); // the reader is closed
-      }
+  /** Leaves the buckets outside of its share that have nothing to commit. */
+  #leaveSurplus(): void {
+    const surplus = new Set(this.#seats.surplus);
+    for (const [bucketId, timer] of this.#surplus) {
+      if (!surplus.has(bucketId) && this.#surplus.delete(bucketId)) timer?.cancel();
     }
+    for (const bucketId of surplus) {
+      const held = this.#held.get(bucketId);
+      if (held === undefined || held.cursor.offset === held.committed) this.#leave(bucketId);
+      else this.#surplus.set(bucketId, this.#surplus.get(bucketId));
+    }
+    this.#changed();
+  }
+
+  #leave(bucketId: number): void {
+    this.#surplus.get(bucketId)?.cancel();
+    this.#surplus.delete(bucketId);
+    this.#drop(bucketId);
+    this.#seats.leave(bucketId);
   }
 
   #accept(bucketId: number, { kind, grant, offset }: GroupUpdate): void {
@@ -170,6 +179,7 @@ export class GroupBuckets implements ReaderBuckets {
       case "revoked":
         this.#drop(bucketId);
     }
+    if (this.#surplus.has(bucketId)) this.#leaveSurplus();
     this.#changed();
   }
 
@@ -211,7 +221,7 @@ export class GroupBuckets implements ReaderBuckets {
     if (isDone) held.committed = offset;
     else if (this.#held.get(bucketId) === held) this.#drop(bucketId);
     if (isDone && held.isRecalled) this.#giveBack(bucketId, held.grant);
-    if (this.#isLeaving) this.leaveIdle();
+    if (this.#surplus.has(bucketId)) this.#leaveSurplus();
     this.#changed();
   }
 

@@ -5,6 +5,7 @@
  */
 
 import { HEADER_BYTES } from "../batch_header.ts";
+import type { BatchLabel, PutLabel } from "../job_messages.ts";
 
 /** Records that travel together. */
 export interface Batch {
@@ -21,6 +22,7 @@ export interface PendingPut {
   readonly index: number;
   /** The position of that record in the bytes of the batch. */
   readonly start: number;
+  readonly label: PutLabel | undefined;
   readonly resolve: (offset: number) => void;
   readonly reject: (error: unknown) => void;
 }
@@ -43,4 +45,23 @@ export function halvesOf({ bytes, count, deadline, puts }: Batch): [Batch, Batch
     { bytes: copy(0, middle.start), count: middle.index, deadline, puts: puts.slice(0, cut) },
     { bytes: copy(shift), count: count - middle.index, deadline, puts: later },
   ];
+}
+
+/** Only puts of one kind share a batch: a bucket stores or refuses each kind in its own way. */
+export type PutKind = "plain" | "delayed" | "identified";
+
+/** The kind of a put with this label. */
+export function kindOf(label: PutLabel | undefined): PutKind {
+  if (label?.jobId !== undefined) return "identified";
+  return label?.delayMs ? "delayed" : "plain";
+}
+
+/** The labels of a batch, if it has any. */
+export function labelsOf(puts: readonly PendingPut[], count: number): BatchLabel[] | undefined {
+  if (puts.every(({ label }) => label === undefined)) return undefined;
+  return puts.flatMap(({ label, index }, at) => {
+    return label === undefined
+      ? []
+      : [{ ...label, index, count: (puts[at + 1]?.index ?? count) - index }];
+  });
 }

@@ -4,13 +4,14 @@
  * @module
  */
 
-import { PulsingActorError } from "../../errors.ts";
-import type { BucketStats, QueueStats, QueueWaitOptions } from "../../queues.ts";
+import { isPulsingError, PulsingActorError } from "../../errors.ts";
+import type { QueueRetention, QueueStats, QueueWaitOptions } from "../../queues.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
 import { checkWait } from "../../system/services/waiting.ts";
 import { BucketClient, type FoundBucket, type KnownQueue } from "./bucket_client.ts";
 import { checkAgreement, type QueueDefinition, withMissing } from "../definition.ts";
 import { DEFAULT_TIMEOUT_MS } from "./default_timeout.ts";
+import { queueStatsOf } from "./queue_stats.ts";
 
 /** A queue, as one writer or reader knows it. */
 export class QueueHandle implements KnownQueue {
@@ -85,15 +86,32 @@ export class QueueHandle implements KnownQueue {
     const { signal, timeoutMs = DEFAULT_TIMEOUT_MS } = options;
     const operation = `read the stats of queue "${this.queue}"`;
     const call = ({ actor }: FoundBucket) => actor.$with({ signal, timeoutMs }).stats();
-    const all = await this.each<BucketStats>(operation, call, { signal, timeoutMs });
-    const { numBuckets = 0, bucketColumn, backend = "memory" } = this.#definition;
-    return {
-      queue: this.queue,
-      numBuckets,
-      backend,
-      buckets: Object.fromEntries(all.entries()),
-      ...(bucketColumn !== undefined && { bucketColumn }),
-    };
+    const all = await this.each(operation, call, { signal, timeoutMs });
+    return queueStatsOf(this.queue, this.#definition, all);
+  }
+
+  /** The number of buckets, asked for again if it is not known; 0 before the first writer. */
+  async countBuckets(): Promise<number> {
+    if (this.#definition.numBuckets === undefined) {
+      this.bucket(0).forget();
+      await this.open();
+    }
+    return this.#definition.numBuckets ?? 0;
+  }
+
+  /** Replaces the retention of all buckets. */
+  async retain(retention: QueueRetention, signal?: AbortSignal): Promise<void> {
+    await Promise.all(Array.from({ length: this.#definition.numBuckets ?? 0 }, (_, bucketId) => {
+      return this.bucket(bucketId).runNew(
+        "set the retention of",
+        (actor) => actor.retain(retention),
+        signal,
+      ).catch((error) => {
+        if (!isPulsingError(error, "unsupported") || !error.retryable) throw error;
+        // Its owner is too old. The next one gets the retention with the definition.
+      });
+    }));
+    this.learn({ retention });
   }
 }
 

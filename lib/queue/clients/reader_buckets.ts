@@ -19,6 +19,10 @@ export interface ReaderBuckets {
   change(signal: AbortSignal): Promise<void>;
   /** Commits for the group what the reader has given out. */
   commit(options: QueueWaitOptions): Promise<void>;
+  /** Goes back to the last commit. */
+  rewind(): void;
+  /** Notes that the user asks for more records, and so is not busy with the last ones. */
+  readsOn(): void;
   /**
    * Gives those buckets back to the group that have nothing to commit.
    *
@@ -27,4 +31,11 @@ export interface ReaderBuckets {
   leaveIdle(): void;
   /** Gives all buckets back. What was given out can be committed until another reader has them. */
   close(): Promise<void>;
+}
+
+/** The error of a method that only readers of a group have. */
+export function inNoGroup(method: string, queue: string): TypeError {
+  return new TypeError(
+    `Cannot call ${method}() on queue "${queue}": the reader is in no group, pass "group"`,
+  );
 }

@@ -8,7 +8,7 @@ import type { QueueReadOptions } from "../../queues.ts";
 import { BucketCursor } from "./bucket_cursor.ts";
 import type { QueueHandle } from "./queue_handle.ts";
 import { selectedBuckets } from "../reader_selection.ts";
-import type { ReaderBuckets } from "./reader_buckets.ts";
+import { inNoGroup, type ReaderBuckets } from "./reader_buckets.ts";
 
 /** The buckets that the user selected. */
 export class SelectedBuckets implements ReaderBuckets {
@@ -41,11 +41,14 @@ export class SelectedBuckets implements ReaderBuckets {
   }
 
   commit(): Promise<void> {
-    const { queue } = this.#handle;
-    throw new TypeError(
-      `Cannot commit what was read of queue "${queue}": the reader is in no group, pass "group"`,
-    );
+    throw inNoGroup("commit", this.#handle.queue);
   }
+
+  rewind(): void {
+    throw inNoGroup("rewind", this.#handle.queue);
+  }
+
+  readsOn(): void {}
 
   leaveIdle(): void {}
 

@@ -6,6 +6,7 @@
 
 import type { Timer } from "../../world/clock.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
+import type { TakenRecord } from "../../jobs.ts";
 import type { QueueGetOptions, QueueReader, QueueStats, QueueWaitOptions } from "../../queues.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
 import { resourcesOf, type SystemResources } from "../../system/services/system_resources.ts";
@@ -14,16 +15,20 @@ import type { BucketCursor } from "./bucket_cursor.ts";
 import { BucketWatches } from "./bucket_watches.ts";
 import { DEFAULT_TIMEOUT_MS } from "./default_timeout.ts";
 import type { QueueHandle } from "./queue_handle.ts";
-import type { ReaderBuckets } from "./reader_buckets.ts";
+import type { RecordTaker } from "./record_taker.ts";
+import { inNoGroup, type ReaderBuckets } from "./reader_buckets.ts";
 import { ReaderEnd } from "./reader_end.ts";
 import { RecordLoops } from "./record_loops.ts";
 import { shares } from "./limit_shares.ts";
 
 /** What a reader needs. */
-export interface ShardedReaderOptions {
+export interface ShardedReaderOptions<T> {
   readonly system: ActorSystem;
   readonly handle: QueueHandle;
   readonly buckets: ReaderBuckets;
+  readonly group: string | undefined;
+  /** Called when the reader first takes records as jobs. */
+  readonly openTaker: () => RecordTaker<T>;
 }
 
 const GET_NAMES: ReadonlySet<string> = new Set<keyof QueueGetOptions>([
@@ -53,10 +58,15 @@ export class ShardedReader<T extends object> implements QueueReader<T> {
   readonly #loops: RecordLoops<T>;
   readonly #end: ReaderEnd;
   readonly #watches: BucketWatches;
+  readonly #group: string | undefined;
+  readonly #openTaker: () => RecordTaker<T>;
+  #taker: RecordTaker<T> | undefined = undefined;
   /** The bucket that may give one record more than the others. */
   #turn = 0;
 
-  constructor({ system, handle, buckets }: ShardedReaderOptions) {
+  constructor({ system, handle, buckets, group, openTaker }: ShardedReaderOptions<T>) {
+    this.#group = group;
+    this.#openTaker = openTaker;
     this.#handle = handle;
     this.#buckets = buckets;
     this.#resources = resourcesOf(system);
@@ -76,12 +86,8 @@ export class ShardedReader<T extends object> implements QueueReader<T> {
 
   async get(options: QueueGetOptions = {}): Promise<T[]> {
     const { limit = 100, wait = false, timeoutMs = Infinity, signal } = options;
-    checkWait("get", options, GET_NAMES);
-    if (!Number.isSafeInteger(limit) || limit < 1) {
-      throw new RangeError(`Cannot get ${String(limit)} records: expected a positive integer`);
-    }
-    signal?.throwIfAborted();
-    this.#checkOpen();
+    this.#check("get", options);
+    this.#buckets.readsOn();
     if (this.#available < limit) {
       const { draining, ended } = this.#resources;
       const isOnePoll = !wait || timeoutMs === 0;
@@ -105,7 +111,24 @@ export class ShardedReader<T extends object> implements QueueReader<T> {
       (!isOnePoll && this.#available === 0 ? draining : ended).throwIfAborted();
     }
     if (this.#buckets.areShared) this.#resources.draining.throwIfAborted();
-    return this.#take(limit);
+    const records = this.#take(limit);
+    this.#received(records.length);
+    return records;
+  }
+
+  async take(options: QueueGetOptions = {}): Promise<TakenRecord<T>[]> {
+    this.#check("take", options);
+    if (this.#group === undefined) throw inNoGroup("take", this.queue);
+    this.#resources.draining.throwIfAborted();
+    const records = await (this.#taker ??= this.#openTaker()).take(options);
+    this.#received(records.length);
+    return records;
+  }
+
+  rewind(): void {
+    this.#buckets.rewind();
+    this.#taker?.giveBack();
+    this.#watches.cancel(); // they wait at the old offsets
   }
 
   reset(): void {
@@ -155,7 +178,7 @@ export class ShardedReader<T extends object> implements QueueReader<T> {
   }
 
   async close(): Promise<void> {
-    await this.#end.close();
+    await Promise.all([this.#end.close(), this.#taker?.close()]);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -169,6 +192,7 @@ export class ShardedReader<T extends object> implements QueueReader<T> {
   /** The next record for a loop; `undefined` if the reader gives out no more. */
   #next(): T | undefined | Promise<T | undefined> {
     if (this.#end.hasBegun) return undefined;
+    this.#buckets.readsOn();
     const cursors = this.#cursors;
     for (let step = 0; step < cursors.length; step++) {
       const index = (this.#turn + step) % cursors.length;
@@ -176,6 +200,7 @@ export class ShardedReader<T extends object> implements QueueReader<T> {
       if (cursor === undefined || cursor.available === 0) continue;
       cursor.prepare(1);
       this.#turn = (index + 1) % cursors.length;
+      this.#received(1);
       return cursor.take(1)[0] as T; // the user declares what is in the queue
     }
     return this.#waitForNext();
@@ -245,6 +270,7 @@ export class ShardedReader<T extends object> implements QueueReader<T> {
 
   /** Waits until a bucket has records, or the reader gets other buckets. */
   async #wait(over: AbortSignal): Promise<void> {
+    this.#buckets.readsOn();
     const first = new AbortController();
     const either = AbortSignal.any([over, first.signal]);
     try {
@@ -268,7 +294,26 @@ export class ShardedReader<T extends object> implements QueueReader<T> {
     return taken as T[]; // the user declares what is in the queue
   }
 
-  #checkOpen(): void {
+  #received(count: number): void {
+    if (count === 0) return;
+    this.#resources.observer?.()?.begin({
+      kind: "receive",
+      service: "queue",
+      name: this.queue,
+      group: this.#group,
+      count,
+    }).end();
+  }
+
+  #check(method: "get" | "take", options: QueueGetOptions): void {
+    const { limit = 1, signal } = options;
+    checkWait(method, options, GET_NAMES);
+    if (!Number.isSafeInteger(limit) || limit < 1) {
+      throw new RangeError(
+        `Cannot get ${String(limit)} records: expected a positive integer`,
+      );
+    }
+    signal?.throwIfAborted();
     if (!this.#end.closed.aborted) return;
     throw new PulsingRuntimeError(`Cannot read queue "${this.queue}": the reader is closed`, {
       kind: "stream-closed",

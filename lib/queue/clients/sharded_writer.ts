@@ -7,6 +7,7 @@
 import { PulsingRuntimeError } from "../../errors.ts";
 import { bucketOf } from "../record_bucket.ts";
 import type {
+  QueuePutOptions,
   QueueRecord,
   QueueStats,
   QueueWaitOptions,
@@ -14,6 +15,9 @@ import type {
   RecordPlace,
 } from "../../queues.ts";
 import { checkWait, type Waiting } from "../../system/services/waiting.ts";
+import type { SystemResources } from "../../system/services/system_resources.ts";
+import type { PutLabel } from "../job_messages.ts";
+import { checkDelay, checkJobId } from "../job_options.ts";
 import { BucketWriter, type BucketWriterOptions } from "./bucket_writer.ts";
 import { DEFAULT_TIMEOUT_MS } from "./default_timeout.ts";
 import type { QueueHandle } from "./queue_handle.ts";
@@ -24,7 +28,15 @@ export interface ShardedWriterOptions extends BucketWriterOptions {
   readonly bucketColumn: string;
   readonly numBuckets: number;
   readonly waiting: Waiting;
+  readonly observer: SystemResources["observer"];
 }
+
+const PUT_NAMES: ReadonlySet<string> = new Set<keyof QueuePutOptions>([
+  "timeoutMs",
+  "signal",
+  "jobId",
+  "delayMs",
+]);
 
 /** Writes to any number of buckets. */
 export class ShardedWriter<T extends object> implements QueueWriter<T> {
@@ -44,20 +56,37 @@ export class ShardedWriter<T extends object> implements QueueWriter<T> {
     return this.#options.handle.queue;
   }
 
-  put(record: T, options?: QueueWaitOptions): Promise<RecordPlace>;
-  put(records: readonly T[], options?: QueueWaitOptions): Promise<RecordPlace[]>;
+  put(record: T, options?: QueuePutOptions): Promise<RecordPlace>;
+  put(records: readonly T[], options?: Omit<QueuePutOptions, "jobId">): Promise<RecordPlace[]>;
   async put(
     what: T | readonly T[],
-    options: QueueWaitOptions = NO_OPTIONS,
+    options: QueuePutOptions = NO_OPTIONS,
   ): Promise<RecordPlace | RecordPlace[]> {
-    checkWait("put", options);
+    checkWait("put", options, PUT_NAMES);
     options.signal?.throwIfAborted();
     if (this.#isClosed) throw this.#closed();
-    const { timeoutMs = DEFAULT_TIMEOUT_MS } = options;
+    const { timeoutMs = DEFAULT_TIMEOUT_MS, jobId, delayMs } = options;
+    if (delayMs !== undefined) checkDelay(delayMs);
+    if (jobId !== undefined) checkJobId(jobId);
+    if (jobId !== undefined && isList(what)) {
+      throw new TypeError(
+        `Cannot put a list into queue "${this.queue}" with one "jobId": put each record with its own`,
+      );
+    }
+    const count = isList(what) ? what.length : 1;
+    const work = this.#options.observer?.()?.begin({
+      kind: "send",
+      service: "queue",
+      name: this.queue,
+      count,
+    });
+    const traceparent = work?.traceparent;
+    const label = jobId || delayMs || traceparent ? { jobId, delayMs, traceparent } : undefined;
     const put: Promise<RecordPlace | RecordPlace[]> = isList(what)
-      ? this.#putAll(what, timeoutMs)
-      : this.#putOne(what, timeoutMs);
-    if (options === NO_OPTIONS) return await put;
+      ? this.#putAll(what, timeoutMs, label)
+      : this.#putOne(what, timeoutMs, label);
+    if (work !== undefined) put.then(() => work.end(), (error) => work.end(error));
+    if (options.timeoutMs === undefined && options.signal === undefined) return await put;
     return await this.#options.waiting.within(put, `put into queue "${this.queue}"`, options);
   }
 
@@ -91,21 +120,29 @@ export class ShardedWriter<T extends object> implements QueueWriter<T> {
     await Promise.all(this.#buckets.map((bucket) => bucket.settled()));
   }
 
-  async #putOne(record: T, timeoutMs: number): Promise<RecordPlace> {
-    const bucketId = this.#bucketOf(record);
+  async #putOne(record: T, timeoutMs: number, label?: PutLabel): Promise<RecordPlace> {
+    const bucketId = this.#bucketOf(record, label?.jobId);
     const bucket = this.#bucket(bucketId);
+    bucket.begin(label);
     bucket.add(record);
-    return { bucketId, offset: await bucket.put(timeoutMs) };
+    return { bucketId, offset: await bucket.put(timeoutMs, label) };
   }
 
   /** Encodes all records before any of them is sent: if one is invalid, none is stored. */
-  async #putAll(records: readonly T[], timeoutMs: number): Promise<RecordPlace[]> {
+  async #putAll(
+    records: readonly T[],
+    timeoutMs: number,
+    label?: PutLabel,
+  ): Promise<RecordPlace[]> {
     const bucketIds = records.map((record) => this.#bucketOf(record));
     const marks = new Map<number, number>();
     try {
       for (const [index, bucketId] of bucketIds.entries()) {
         const bucket = this.#bucket(bucketId);
-        if (!marks.has(bucketId)) marks.set(bucketId, bucket.mark);
+        if (!marks.has(bucketId)) {
+          bucket.begin(label);
+          marks.set(bucketId, bucket.mark);
+        }
         bucket.add(records[index]);
       }
     } catch (error) {
@@ -114,7 +151,7 @@ export class ShardedWriter<T extends object> implements QueueWriter<T> {
     }
     const offsets = new Map<number, number>();
     await Promise.all([...marks.keys()].map(async (bucketId) => {
-      offsets.set(bucketId, await this.#bucket(bucketId).put(timeoutMs));
+      offsets.set(bucketId, await this.#bucket(bucketId).put(timeoutMs, label));
     }));
     return bucketIds.map((bucketId) => {
       const offset = offsets.get(bucketId) ?? 0; // every bucket has one
@@ -123,13 +160,14 @@ export class ShardedWriter<T extends object> implements QueueWriter<T> {
     });
   }
 
-  #bucketOf(record: T): number {
+  #bucketOf(record: T, jobId?: string): number {
     const { bucketColumn, numBuckets } = this.#options;
     if (typeof record !== "object" || record === null) {
       throw new TypeError(
         `Cannot put ${String(record)} into queue "${this.queue}": expected an object`,
       );
     }
+    if (jobId !== undefined) return bucketOf(jobId, numBuckets);
     if (!(bucketColumn in record)) {
       throw new TypeError(
         `Cannot put record into queue "${this.queue}": Missing partition column "${bucketColumn}", ` +

@@ -39,6 +39,12 @@ export interface GroupUpdate {
   readonly offset: number;
 }
 
+/** How a reader asks for a bucket. Part of the protocol between nodes. */
+export interface SeatTerms {
+  /** Whether the bucket is in its share. Otherwise it asks for all buckets. */
+  readonly isPlanned: boolean;
+}
+
 /** What a group needs. */
 export interface BucketGroupOptions {
   readonly group: string;
@@ -79,6 +85,7 @@ export class BucketGroup {
     const { volatile } = log;
     // The group counts from now on: a full bucket keeps what it has not read.
     if (volatile?.groups.has(group) === false) await log.commit(group, volatile.start);
+    if (!log.canDelete) log.noteCommit(group, await log.committed(group)); // for `stats()`
     return new BucketGroup(options, initialState(bucketId, stored, first));
   }
 
@@ -97,6 +104,7 @@ export class BucketGroup {
     reader: string,
     grant: number | undefined,
     signal: AbortSignal,
+    { isPlanned }: SeatTerms = { isPlanned: false },
   ): AsyncGenerator<GroupUpdate, void> {
     const either = AbortSignal.any([signal, this.failed]);
     const present: PresentReader = {
@@ -105,7 +113,7 @@ export class BucketGroup {
     };
     this.#present.set(reader, present);
     try {
-      await this.#decide({ kind: "joined", reader, grant });
+      await this.#decide({ kind: "joined", reader, grant, isPlanned });
       while (!either.aborted) {
         const { update } = present;
         present.update = undefined;
@@ -118,6 +126,11 @@ export class BucketGroup {
         this.#decideSoon({ kind: "left", reader });
       }
     }
+  }
+
+  /** Waits until all decisions so far are stored. */
+  async settled(): Promise<void> {
+    await this.#mutex.run(() => {});
   }
 
   /** Takes the bucket back from the reader with this grant. */

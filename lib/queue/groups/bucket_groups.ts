@@ -5,7 +5,6 @@
  */
 
 import { BucketGroup, type BucketGroupOptions } from "./bucket_group.ts";
-import type { BucketLog } from "../bucket_log.ts";
 
 /** Opens groups when they are first needed. Valid as long as the same log is open. */
 export class BucketGroups {
@@ -16,9 +15,14 @@ export class BucketGroups {
     this.#options = options;
   }
 
-  /** The log that the groups read. */
-  get log(): BucketLog {
-    return this.#options.log;
+  /** Waits until a group has stored its decisions, or has failed. */
+  async settled(group: string): Promise<void> {
+    await this.#groups.get(group)?.then((open) => open.settled(), () => {});
+  }
+
+  /** Forgets a group that is removed. */
+  forget(group: string): void {
+    this.#groups.delete(group);
   }
 
   /** Returns the group of a name. One that has failed is opened again. */

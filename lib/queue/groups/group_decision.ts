@@ -1,8 +1,11 @@
 /**
  * Decides which reader of a group has a bucket. A pure function, without time and network.
  *
- * Each bucket decides on its own. Since all buckets see the same readers, they agree: bucket `b`
- * goes to number `b % readers.length` of the readers, sorted by their ids. When that changes, the
+ * Readers ask only for the buckets of their share, see `share_decision.ts`. The first one to ask has
+ * the bucket until it leaves.
+ *
+ * Readers of versions without shares ask for all buckets. While one of them is there, bucket `b`
+ * goes to number `b % readers.length` of its readers, sorted by their ids. When that changes, the
  * bucket asks its reader to give it back first, so that the reader can commit what it has read:
  *
  * ```text
@@ -22,6 +25,8 @@ export interface GroupState {
   readonly bucketId: number;
   /** The ids of the connected readers, sorted. */
   readonly readers: readonly string[];
+  /** Those of them that follow no share. */
+  readonly unplanned: readonly string[];
   /** The reader that has the bucket. */
   readonly holder: string | undefined;
   /** Increases with each reader that gets the bucket. Only the last grant may commit. */
@@ -35,7 +40,12 @@ export interface GroupState {
 /** What can happen to a group at a bucket. */
 export type GroupEvent =
   /** A reader has connected; `grant` is the last one it got, if it lost its connection. */
-  | { readonly kind: "joined"; readonly reader: string; readonly grant: number | undefined }
+  | {
+    readonly kind: "joined";
+    readonly reader: string;
+    readonly grant: number | undefined;
+    readonly isPlanned?: boolean;
+  }
   /** A reader has left, or its node is lost. */
   | { readonly kind: "left"; readonly reader: string }
   /** The holder gives the bucket back. */
@@ -71,7 +81,7 @@ export interface GroupDecision {
  */
 export function initialState(bucketId: number, stored: number, first: number): GroupState {
   const grant = stored === 0 ? first : Math.floor(stored / 2);
-  const common = { bucketId, readers: [], holder: undefined, isRecalled: false };
+  const common = { bucketId, readers: [], unplanned: [], holder: undefined, isRecalled: false };
   return { ...common, grant, isAwaited: stored % 2 === 1 };
 }
 
@@ -91,8 +101,11 @@ export function decideGroup(state: GroupState, event: GroupEvent): GroupDecision
     case "joined": {
       const { reader, grant } = event;
       const readers = [...new Set([...state.readers, reader])].sort();
+      const unplanned = state.unplanned.filter((other) => other !== reader).concat(
+        event.isPlanned ? [] : [reader],
+      );
       // A reader that connects again may have missed its grant, so it gets a new one.
-      const before = { ...state.holder === reader ? free(state) : state, readers };
+      const before = { ...state.holder === reader ? free(state) : state, readers, unplanned };
       const isBack = before.holder === undefined && state.grant > 0 && grant === state.grant;
       if (!isBack) return balanced(before);
       const back = { ...before, holder: reader, isAwaited: false };
@@ -101,7 +114,8 @@ export function decideGroup(state: GroupState, event: GroupEvent): GroupDecision
     case "left": {
       const readers = state.readers.filter((reader) => reader !== event.reader);
       const isHeld = state.holder !== undefined && state.holder !== event.reader;
-      return balanced(isHeld ? { ...state, readers } : free({ ...state, readers }));
+      const unplanned = state.unplanned.filter((reader) => reader !== event.reader);
+      return balanced({ ...isHeld ? state : free(state), readers, unplanned });
     }
     case "returned":
       return event.grant === state.grant ? balanced(free(state)) : { state, notices: [] };
@@ -121,7 +135,9 @@ function free(state: GroupState): GroupState {
 /** Gives a free bucket to the reader whose turn it is, or asks the holder to return it. */
 function balanced(state: GroupState, notices: readonly GroupNotice[] = []): GroupDecision {
   const { readers, holder, bucketId, grant } = state;
-  const reader = readers[bucketId % readers.length];
+  const reader = state.unplanned.length === 0
+    ? holder ?? readers[0]
+    : readers[bucketId % readers.length];
   if (reader === undefined || state.isAwaited) return { state, notices };
   if (reader === holder) {
     if (!state.isRecalled) return { state, notices };

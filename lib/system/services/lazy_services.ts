@@ -45,12 +45,18 @@ export async function loadServices(): Promise<void> {
   if (services !== undefined) await Promise.all([loaded(services.queue), loaded(services.topic)]);
 }
 
-/** The queues of a system; the first `write` or `read` loads them. */
+/** The queues of a system; the first call loads them. */
 export function lazyQueues(system: () => ActorSystem): Queues {
   const queues = async () => await serviceOf(system(), "queue", services?.queue);
   return {
     write: async (name, options) => await (await queues()).write(name, options),
     read: async (name, options) => await (await queues()).read(name, options),
+    work: async (name, handler, options) => await (await queues()).work(name, handler, options),
+    deadLetters: async (name, options) => await (await queues()).deadLetters(name, options),
+    list: async () => await (await queues()).list(),
+    stats: async (name, options) => await (await queues()).stats(name, options),
+    remove: async (name, options) => await (await queues()).remove(name, options),
+    removeGroup: async (...args) => await (await queues()).removeGroup(...args),
   };
 }
 

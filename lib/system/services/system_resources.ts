@@ -15,6 +15,7 @@ import type { Random } from "../../world/random.ts";
 import type { ActorSystem } from "../actor_system.ts";
 import type { CallObserver } from "../../actor/call_observer.ts";
 import type { ServiceFigures } from "../node_report.ts";
+import type { SystemOptions } from "../options/system_options.ts";
 
 /**
  * What a system was made with; in a simulation its clock and random numbers are not the machine's.
@@ -24,6 +25,8 @@ export interface SystemResources {
   readonly random: Random;
   readonly logger: Logger;
   readonly limits: Limits;
+  /** What the node was started with; absent in a worker thread. */
+  readonly nodeOptions?: SystemOptions | undefined;
   /**
    * Aborts when the system begins to shut down. Whatever takes new work ends then: readers of
    * queues and topics. Calls that are running still finish, and may write, publish and commit.

@@ -9,7 +9,7 @@ test("a bucket that its next owner received and failed to store was never offere
   const { system } = cluster.at(0);
   const noOther = () => Promise.resolve(undefined);
   const buckets = Array.from({ length: 16 }, (_, bucketId) => {
-    return new Ownership(system, { queue: "q", bucketId }, noOther);
+    return new Ownership(system, { queue: "q", bucketId }, noOther, () => Promise.resolve());
   });
   for (const bucket of buckets) {
     await cluster.run(bucket.take({ numBuckets: buckets.length, isWritten: true }));

@@ -1,0 +1,178 @@
+/**
+ * The contract of jobs: records of a queue that a group finishes one by one.
+ *
+ * A worker gets a lease for each job that it takes. No other worker of its group gets the job until
+ * the lease ends. Jobs run at least once, and in no promised order.
+ *
+ * @module
+ */
+
+import type {
+  QueueRecord,
+  QueueStorageOptions,
+  QueueWaitOptions,
+  QueueWriteOptions,
+  RecordPlace,
+} from "./queues.ts";
+
+/** One attempt at a job. */
+export interface Job extends RecordPlace {
+  /** The id that it was put with, or else `"<bucketId>:<offset>"`. */
+  readonly jobId: string;
+  /** The number of this attempt, from 1. */
+  readonly attempt: number;
+  /**
+   * When it was put, in milliseconds since 1970 on the writer's clock; `undefined` if the writer was
+   * of a version without jobs.
+   */
+  readonly putAt: number | undefined;
+  /** Aborts when the lease is lost. Stop then: another worker may get the job. */
+  readonly signal: AbortSignal;
+}
+
+/**
+ * Does a job. Returning finishes it, and throwing gives it back for another attempt.
+ *
+ * @typeParam T The type of the records.
+ */
+export type JobHandler<T> = (value: T, job: Job) => unknown;
+
+/**
+ * A record that a reader has taken. Call one of its three methods, once.
+ *
+ * They resolve when the outcome is stored. They reject with kind `"not-owner"` if the lease has
+ * ended, and with a `PulsingTimeoutError` after 30 s; the outcome may still be stored then.
+ *
+ * @typeParam T The type of the record.
+ */
+export interface TakenRecord<T> extends Job {
+  /** The record. */
+  readonly value: T;
+  /** Finishes the job. */
+  ack(): Promise<void>;
+  /** Gives the job back, by default without a delay. After its last attempt it is a dead letter. */
+  retry(options?: { readonly delayMs?: number }): Promise<void>;
+  /** Makes the job a dead letter, even if it has attempts left. */
+  fail(error: unknown): Promise<void>;
+}
+
+/** The terms on which a worker or reader takes jobs. */
+export interface LeaseOptions {
+  /**
+   * How often a job may begin. An attempt whose worker is lost counts too.
+   *
+   * @default 5
+   */
+  readonly attempts?: number;
+  /**
+   * How long a job stays with a worker that has fallen silent, in milliseconds, at least 100.
+   *
+   * It does not limit how long a job runs: the lease renews itself.
+   *
+   * @default 30 000
+   */
+  readonly leaseMs?: number;
+}
+
+/** Options of a worker. It takes those of a writer too, so that both can use one object. */
+export interface QueueWorkOptions extends QueueWriteOptions, LeaseOptions {
+  /**
+   * The workers of a group share the jobs. Each group gets every job.
+   *
+   * @default "workers"
+   */
+  readonly group?: string;
+  /**
+   * How many jobs this worker runs at a time.
+   *
+   * @default 1
+   */
+  readonly concurrency?: number;
+  /**
+   * The delay after the first failed attempt, in milliseconds. It doubles with each further one, and
+   * up to a quarter is added at random.
+   *
+   * @default 1 000, or `maxBackoffMs` if that is less
+   */
+  readonly minBackoffMs?: number;
+  /**
+   * The longest delay between two attempts, in milliseconds.
+   *
+   * @default 3 600 000, or `minBackoffMs` if that is more
+   */
+  readonly maxBackoffMs?: number;
+}
+
+/** Runs the jobs of a queue until it is closed, or its system shuts down. */
+export interface QueueWorker extends AsyncDisposable {
+  /** The name of the queue. */
+  readonly queue: string;
+  /** How many jobs it is running. */
+  readonly running: number;
+  /**
+   * Takes no more jobs, and waits for the running ones. Does not wait if one of them calls it.
+   *
+   * @param options When to stop waiting; by default never. Jobs that still run then have their
+   * signal aborted and are given back, and this method resolves.
+   */
+  close(options?: QueueWaitOptions): Promise<void>;
+}
+
+/** Why an attempt failed. */
+export interface JobFailure {
+  /** The name of the error. */
+  readonly name: string;
+  /** Its message, cut off after 2 000 characters. */
+  readonly message: string;
+}
+
+/**
+ * A job that a group has given up.
+ *
+ * @typeParam T The type of the record.
+ */
+export interface DeadJob<T> extends RecordPlace {
+  /** See {@link Job.jobId}. */
+  readonly jobId: string;
+  /** The group that gave it up. */
+  readonly group: string;
+  /** The record; `undefined` if this program cannot decode it. */
+  readonly value: T | undefined;
+  /** Why its last attempt failed. */
+  readonly error: JobFailure;
+  /** How many attempts it had. */
+  readonly attempts: number;
+  /** When it was given up, in milliseconds since 1970. */
+  readonly failedAt: number;
+}
+
+/** Which dead letters to open. The storage options are needed if no node has the queue open. */
+export interface QueueDeadLetterOptions extends QueueStorageOptions {
+  /**
+   * The group whose dead letters are meant.
+   *
+   * @default all groups
+   */
+  readonly group?: string;
+}
+
+/**
+ * The dead letters of a queue. They stay until they are sent back or removed.
+ *
+ * `for await` gives all of them, ordered by bucket, group and id.
+ *
+ * @typeParam T The type of the records.
+ */
+export interface QueueDeadLetters<T extends object = QueueRecord>
+  extends AsyncIterable<DeadJob<T>> {
+  /** Returns the first `limit` dead letters, 1 000 by default. */
+  list(options?: { readonly limit?: number }): Promise<DeadJob<T>[]>;
+  /** Sends a job back to its group, to begin with attempt 1; `false` if it is no dead letter. */
+  retry(jobId: string): Promise<boolean>;
+  /** Deletes a dead letter; `false` if there is none with this id. */
+  remove(jobId: string): Promise<boolean>;
+  /** Sends all dead letters back, and returns their number. */
+  retryAll(): Promise<number>;
+  /** Deletes all dead letters, and returns their number. */
+  removeAll(): Promise<number>;
+}

@@ -1,0 +1,40 @@
+/**
+ * The contract of the thread that renews leases while a job blocks the thread of its node.
+ *
+ * @module
+ */
+
+/** A worker or reader whose leases are to be kept. Part of the protocol between nodes. */
+export interface LeaseHolder {
+  readonly id: string;
+  readonly queue: string;
+  readonly numBuckets: number;
+  readonly leaseMs: number;
+}
+
+/** The options with which the keeper joins the cluster. */
+export interface KeeperAccess {
+  readonly cluster: string;
+  readonly transport: "tcp" | "websocket";
+  readonly passphrase: string;
+  readonly acceptedPassphrase: string;
+  readonly seeds?: readonly string[];
+  readonly headAddr?: string;
+}
+
+/** Tells the keeper that the node's thread runs, and what to do when it stops running. */
+export interface Heartbeat {
+  /** The time until the next heartbeat, in milliseconds. */
+  readonly intervalMs: number;
+  /** `undefined` while there is no other node to join through. */
+  readonly access: KeeperAccess | undefined;
+  /** Each holder, with shared memory for the wall time at which its leases were last kept. */
+  readonly holders: readonly (readonly [holder: LeaseHolder, keptAt: SharedArrayBuffer])[];
+}
+
+/** A running keeper. It does not keep the process alive. */
+export interface KeeperThread {
+  beat(heartbeat: Heartbeat): void;
+  /** Lets it leave the cluster, and waits for its end. */
+  stop(): Promise<void>;
+}

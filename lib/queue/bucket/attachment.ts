@@ -1,0 +1,43 @@
+/**
+ * The answer of a bucket to a handle that opens it.
+ *
+ * Part of the protocol between nodes: do not rename its fields.
+ *
+ * @module
+ */
+
+import type { QueueDefinition } from "../definition.ts";
+import type { OwnedBucket } from "./ownership.ts";
+
+/** What a handle learns when it opens a bucket. */
+export interface Attachment {
+  /** What is known of the queue; empty before its first writer. */
+  readonly definition: QueueDefinition;
+  /** Identifies the log. Offsets are only valid within the same log. */
+  readonly logId: string;
+  /** The offset that the next record gets. */
+  readonly end: number;
+  /** Up to which size puts may be merged, if the storage has a limit. */
+  readonly maxBatchBytes?: number | undefined;
+  /** Differs from before if the bucket was removed and created again. */
+  readonly generation?: number | undefined;
+  /** Absent if the owner is of a version without jobs, shares and retention. */
+  readonly hasJobs?: true;
+}
+
+/** The answer for a queue that no node has opened. */
+export const UNKNOWN_QUEUE: Attachment = { definition: {}, logId: "", end: 0, hasJobs: true };
+
+/** The answer of an open bucket. */
+export function attachmentOf({ definition, log, served }: OwnedBucket): Attachment {
+  const { id: logId, end, maxBatchBytes } = log;
+  const { generation, retention } = served;
+  return {
+    definition: { ...definition, ...(retention && { retention }) },
+    logId,
+    end,
+    maxBatchBytes,
+    generation,
+    hasJobs: true,
+  };
+}

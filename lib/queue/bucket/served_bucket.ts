@@ -1,0 +1,133 @@
+/**
+ * Everything that lives as long as one log of a bucket is open: its groups, jobs and retention.
+ *
+ * @module
+ */
+
+import type { QueueRetention } from "../../queues.ts";
+import type { ActorSystem } from "../../system/actor_system.ts";
+import {
+  addFigures,
+  resourcesOf,
+  type SystemResources,
+} from "../../system/services/system_resources.ts";
+import type { BucketLog } from "../bucket_log.ts";
+import type { BucketName } from "../bucket_name.ts";
+import { grantKeyOf } from "../group_offsets.ts";
+import { BucketGroups } from "../groups/bucket_groups.ts";
+import { GroupShares } from "../groups/group_shares.ts";
+import { BucketJobs } from "../jobs/bucket_jobs.ts";
+import { Mutex } from "../mutex.ts";
+import { BucketUsage, idleKeyOf } from "../upkeep/bucket_usage.ts";
+import type { Removal } from "../upkeep/queue_removal.ts";
+import { retentionIn, storeRetention } from "../upkeep/stored_retention.ts";
+import { startSweeper } from "../upkeep/sweeper.ts";
+import { figuresOf } from "./bucket_stats.ts";
+
+/** The metadata that tells a bucket from a removed one of the same name. */
+const GENERATION = "$generation";
+
+/** The parts of an open bucket. They end when its log is closed. */
+export class ServedBucket {
+  readonly name: BucketName;
+  readonly log: BucketLog;
+  readonly resources: SystemResources;
+  readonly groups: BucketGroups;
+  readonly shares: GroupShares = new GroupShares();
+  readonly jobs: BucketJobs;
+  readonly usage: BucketUsage;
+  readonly onIdle: () => Promise<unknown>;
+  readonly #retaining = new Mutex();
+  #sweeper = new AbortController();
+  #retention: QueueRetention | undefined = undefined;
+  #generation: number | undefined = undefined;
+
+  /** @param onIdle Called when the bucket has been idle for as long as its queue may be. */
+  constructor(
+    system: ActorSystem,
+    name: BucketName,
+    log: BucketLog,
+    onIdle: ServedBucket["onIdle"],
+  ) {
+    const resources = this.resources = resourcesOf(system);
+    this.name = name;
+    this.log = log;
+    this.onIdle = onIdle;
+    this.groups = new BucketGroups({ bucketId: name.bucketId, log, resources });
+    this.jobs = new BucketJobs(name, log, resources);
+    this.usage = new BucketUsage(log);
+    const figures = addFigures(system, () => ({ queues: log.isOpen ? [figuresOf(this)] : [] }));
+    log.ended.addEventListener("abort", () => {
+      figures[Symbol.dispose]();
+      this.jobs[Symbol.dispose]();
+      this.#sweeper.abort();
+    }, { once: true });
+  }
+
+  /** `undefined` if none was ever set. */
+  get retention(): QueueRetention | undefined {
+    return this.#retention;
+  }
+
+  /** A random number for each time that the bucket was created, if its storage outlives nodes. */
+  get generation(): number | undefined {
+    return this.#generation;
+  }
+
+  /** Continues with what is stored. */
+  async resume(): Promise<void> {
+    const { log } = this;
+    await this.jobs.resume();
+    if (log.canDelete && log.volatile === undefined) {
+      if (!log.commits.has(GENERATION)) await log.commit(GENERATION, this.resources.random.next());
+      this.#generation = log.commits.get(GENERATION);
+    }
+    this.#sweep();
+  }
+
+  /** Replaces the retention. */
+  async retain(retention: QueueRetention): Promise<void> {
+    this.log.upkeep("set the retention of");
+    await this.#retaining.run(() => storeRetention(this.log, retention));
+    this.#sweep();
+  }
+
+  /** Deletes the records before an offset. */
+  async trim(offset: number): Promise<void> {
+    await this.log.use(() => this.log.upkeep("trim").trim(offset));
+    this.log.newCommits.notify();
+    this.jobs.tidySoon();
+  }
+
+  /** Removes a group, or the bucket; `false` if it is in use. */
+  async remove({ group, idleMs, isTrial }: Removal): Promise<boolean> {
+    const { log, usage, resources: { clock } } = this;
+    const upkeep = log.upkeep(group === undefined ? "remove" : "remove a group of");
+    const isFree = () =>
+      !usage.isActive(group) && (idleMs === 0 || usage.idleMs(clock.wallTime(), group) >= idleMs);
+    if (isTrial) return isFree();
+    if (group === undefined) return await log.destroyIf(isFree);
+    await this.groups.settled(group);
+    return await log.use(async () => {
+      if (!isFree()) return false;
+      this.groups.forget(group);
+      usage.forget(group);
+      await this.jobs.forget(group);
+      for (const name of [idleKeyOf(group), grantKeyOf(group), group]) await upkeep.forget(name);
+      log.newCommits.notify();
+      return true;
+    });
+  }
+
+  /** Sweeps with the stored retention, unless it does already. */
+  #sweep(): void {
+    const retention = retentionIn(this.log.commits);
+    if (JSON.stringify(retention) === JSON.stringify(this.#retention) || this.log.ended.aborted) {
+      return;
+    }
+    this.#retention = retention;
+    this.#sweeper.abort();
+    this.#sweeper = new AbortController();
+    startSweeper(this, retention ?? {}, this.#sweeper.signal);
+  }
+}

@@ -1,0 +1,51 @@
+/**
+ * Divides the buckets of a queue among the readers of a group, and moves as few as it can.
+ *
+ * @module
+ */
+
+/** The buckets of each reader, in the order in which it got them. */
+export type Shares = ReadonlyMap<string, readonly number[]>;
+
+/**
+ * Adds a reader.
+ *
+ * @param had The share that it had before it lost the connection, or before bucket 0 moved. It gets
+ * these buckets back. So when all readers have joined a new owner, each has its old share.
+ */
+export function withReader(
+  shares: Shares,
+  numBuckets: number,
+  reader: string,
+  had: readonly number[],
+): Shares {
+  const others = [...shares].filter(([other]) => other !== reader);
+  const fair = Math.ceil(numBuckets / (others.length + 1));
+  const kept = new Set(had.filter((bucketId) => bucketId < numBuckets).slice(0, fair));
+  const rest = others.map(([other, share]) =>
+    [other, share.filter((one) => !kept.has(one))] as const
+  );
+  return balanced(new Map([...rest, [reader, [...kept]]]), numBuckets);
+}
+
+/** Removes a reader. */
+export function withoutReader(shares: Shares, numBuckets: number, reader: string): Shares {
+  const others = [...shares].filter(([other]) => other !== reader);
+  return balanced(new Map(others.map(([other, share]) => [other, [...share]])), numBuckets);
+}
+
+/** Evens the shares out. Large ones keep the remainder, and give up what they got last. */
+function balanced(shares: Map<string, number[]>, numBuckets: number): Shares {
+  const largestFirst = [...shares.values()].sort((one, other) => other.length - one.length);
+  const sizeOf = (rank: number) =>
+    Math.floor(numBuckets / shares.size) + (rank < numBuckets % shares.size ? 1 : 0);
+  for (const [rank, share] of largestFirst.entries()) share.splice(sizeOf(rank));
+  const taken = new Set(largestFirst.flat());
+  const free = Array.from({ length: numBuckets }, (_, bucketId) => bucketId).filter((one) =>
+    !taken.has(one)
+  );
+  for (const [rank, share] of largestFirst.entries()) {
+    share.push(...free.splice(0, sizeOf(rank) - share.length));
+  }
+  return shares;
+}

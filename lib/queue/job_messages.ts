@@ -1,0 +1,122 @@
+/**
+ * What writers and workers tell a bucket about jobs, and what it answers.
+ *
+ * Part of the protocol between nodes: do not rename the fields.
+ *
+ * @module
+ */
+
+import type { JobFailure } from "../jobs.ts";
+
+/** What a `put` says about its records. */
+export interface PutLabel {
+  readonly jobId?: string | undefined;
+  readonly delayMs?: number | undefined;
+  readonly traceparent?: string | undefined;
+}
+
+/** A label with the place of its records in a batch. Either all records have an id, or none. */
+export interface BatchLabel extends PutLabel {
+  readonly index: number;
+  readonly count: number;
+}
+
+/** A request that can be repeated: with the same `serial` it has no further effect. */
+export interface HolderRequest {
+  readonly group: string;
+  /** The random id of a worker or reader. */
+  readonly holder: string;
+  readonly serial: number;
+}
+
+/** Asks for jobs. */
+export interface TakeRequest extends HolderRequest {
+  readonly limit: number;
+  readonly attempts: number;
+  readonly leaseMs: number;
+}
+
+/** A record with its label. */
+export interface JobRecord {
+  readonly offset: number;
+  /** The encoded record, with its length before it. */
+  readonly bytes: Uint8Array;
+  readonly putAt: number | undefined;
+  readonly jobId?: string | undefined;
+  readonly traceparent?: string | undefined;
+}
+
+/** A job for which the holder has got a lease. */
+export interface LeasedJob extends JobRecord {
+  readonly attempt: number;
+}
+
+/** The answer to a {@link TakeRequest}. */
+export interface TakeReply {
+  readonly jobs: readonly LeasedJob[];
+  /** Whether to ask again. If not, the bucket tells the holder when it has jobs. */
+  readonly hasMore: boolean;
+}
+
+/** Names a lease of a holder: the job, and the request that took it. */
+export type LeaseName = readonly [offset: number, serial: number];
+
+/** How a lease ends. */
+export type JobOutcome =
+  | { readonly kind: "done" }
+  | { readonly kind: "retry"; readonly delayMs: number; readonly error: JobFailure }
+  | { readonly kind: "fail"; readonly error: JobFailure }
+  /** The job has not begun, so the attempt does not count. */
+  | { readonly kind: "unused" };
+
+/** Ends some leases, and renews others. */
+export interface ReportRequest extends HolderRequest {
+  readonly outcomes: readonly (readonly [LeaseName, JobOutcome])[];
+  readonly renewals: readonly LeaseName[];
+}
+
+/** The leases that had ended before, as indexes into `outcomes` and into `renewals`. */
+export interface ReportReply {
+  readonly refused: readonly number[];
+  readonly lost: readonly number[];
+}
+
+/** Asks for one page of dead letters. */
+export interface DeadRequest {
+  readonly action: "list" | "retry" | "remove";
+  readonly group: string;
+  readonly jobId?: string | undefined;
+  /** The `next` of the page before. */
+  readonly from?: string | undefined;
+}
+
+/** A dead letter without its record. */
+export interface DeadRow {
+  readonly offset: number;
+  readonly jobId: string;
+  readonly putAt: number | undefined;
+  readonly error: JobFailure;
+  readonly attempts: number;
+  readonly failedAt: number;
+}
+
+/** The answer to a {@link DeadRequest}. */
+export interface DeadReply {
+  /** Empty unless they were to be listed. */
+  readonly letters: readonly (DeadRow & JobRecord)[];
+  readonly count: number;
+  /** Where the next page begins, if there may be one. */
+  readonly next: string | undefined;
+}
+
+/** The outcome of an attempt whose lease was not renewed. */
+export const LEASE_LOST: JobOutcome = {
+  kind: "retry",
+  delayMs: 0,
+  error: { name: "LeaseLost", message: "the worker did not renew its lease in time" },
+};
+
+/** The id of a job, which is its place if it was put without one. */
+export function jobIdOf(bucketId: number, { jobId, offset }: JobRecord): string {
+  return jobId ?? `${bucketId}:${offset}`;
+}

@@ -1,0 +1,200 @@
+/**
+ * The jobs of one bucket, for all its groups.
+ *
+ * @module
+ */
+
+import { isPulsingError } from "../../errors.ts";
+import { MAX_FETCHED_BYTES, MAX_JOB_STATE_BYTES } from "../../fixed_limits.ts";
+import type { SystemResources } from "../../system/services/system_resources.ts";
+import type { Timer } from "../../world/clock.ts";
+import type { BucketLog } from "../bucket_log.ts";
+import type { BucketName } from "../bucket_name.ts";
+import { committedByAll } from "../group_offsets.ts";
+import type { BatchLabel, DeadReply, DeadRequest } from "../job_messages.ts";
+import { HAS_STATE } from "../state/bucket_state.ts";
+import { type Changes, textKey } from "../state/rows.ts";
+import type { BucketStorage, RecordBatch } from "../storage.ts";
+import { storageError, type StorageFailure } from "../storage_error.ts";
+import { deadPage } from "./dead_page.ts";
+import { backlogOf, type GroupBacklog } from "./group_backlog.ts";
+import { GroupJobs } from "./group_jobs.ts";
+import { GroupRows, progressRows } from "./group_rows.ts";
+import { type JobStore, writeState } from "./job_store.ts";
+import { putLabelled, undoUnfinishedPut } from "./labelled_put.ts";
+import { Labels } from "./labels.ts";
+
+/** How many rows one write deletes, and how long after a change it does. */
+const [TIDY_ROWS, TIDY_MS] = [1_024, 1_000];
+
+/** Above this size of the state in memory, traces are not stored: they must never fill it. */
+const MAX_TRACED_BYTES = MAX_JOB_STATE_BYTES / 16;
+
+const STATE_FULL: StorageFailure = {
+  kind: "limit-exceeded",
+  retryable: true,
+  state:
+    `the ids, delays and dead letters of its jobs take more than ${MAX_JOB_STATE_BYTES} bytes, ` +
+    'remove dead letters or set "retention"',
+};
+
+/** Opens the state of jobs when it is first needed. Valid as long as the same log is open. */
+export class BucketJobs implements Disposable {
+  readonly #name: BucketName;
+  readonly #log: BucketLog;
+  readonly #resources: SystemResources;
+  readonly #groups = new Map<string, GroupJobs>();
+  #store: JobStore | undefined = undefined;
+  #tidying: Timer | undefined = undefined;
+  #isEnded = false;
+
+  constructor(name: BucketName, log: BucketLog, resources: SystemResources) {
+    this.#name = name;
+    this.#log = log;
+    this.#resources = resources;
+  }
+
+  /** Continues with the stored state, if there is any. Call it before anything is appended. */
+  async resume(): Promise<void> {
+    if (await this.#log.committed(HAS_STATE) === 0) return;
+    await this.#use(async (store) => {
+      for (const { group } of progressRows(store.table).values(Infinity)) {
+        await this.#open(store, group);
+      }
+    });
+  }
+
+  /** Appends a batch with or without labels; see `putLabelled`. */
+  put(
+    batch: RecordBatch,
+    labels?: readonly BatchLabel[],
+    from?: number,
+  ): number | Promise<number | number[]> {
+    const { bytes, count } = batch;
+    const used = this.#log.state.memory.bytes;
+    if (used > MAX_JOB_STATE_BYTES) {
+      this.tidySoon();
+      throw storageError("put into", this.#name, STATE_FULL);
+    }
+    const kept = labels?.filter(({ jobId, delayMs }) =>
+      jobId || delayMs || used < MAX_TRACED_BYTES
+    );
+    if (!kept?.length) return this.#log.append(bytes, count, from);
+    return this.#use((store) => putLabelled(store, { bytes, count }, kept, from));
+  }
+
+  /** Runs a step of a group, which counts as a group of the bucket from then on. */
+  withGroup<R>(group: string, step: (jobs: GroupJobs) => R | Promise<R>): Promise<R> {
+    return this.#use(async (store) =>
+      await step(this.#groups.get(group) ?? await this.#open(store, group))
+    );
+  }
+
+  /** The groups that have dead letters. */
+  get groupsWithDead(): string[] {
+    return [...this.#groups].flatMap(([group, { ledger }]) =>
+      ledger.progress.dead > 0 ? [group] : []
+    ).sort();
+  }
+
+  dead(request: DeadRequest): Promise<DeadReply> {
+    return this.#use(async (store) => {
+      const jobs = this.#groups.get(request.group);
+      if (jobs === undefined) return { letters: [], count: 0, next: undefined };
+      const reply = await deadPage(store, jobs.ledger, request);
+      jobs.changed();
+      this.#log.newCommits.notify(); // puts may wait for room in the state
+      return reply;
+    });
+  }
+
+  /** See {@link GroupJobs.keep}. */
+  keep(holder: string): boolean {
+    return [...this.#groups.values()].some((jobs) => jobs.keep(holder));
+  }
+
+  backlog(group: string, committed: number): GroupBacklog {
+    const jobs = this.#groups.get(group);
+    return backlogOf(this.#log, committed, this.#store && jobs && [this.#store, jobs.ledger]);
+  }
+
+  /** Deletes the rows of a group in one write. Runs within `BucketLog.use`. */
+  async forget(group: string): Promise<void> {
+    const store = this.#store;
+    if (store === undefined) return;
+    const changes: Changes = new Map();
+    const { all } = new GroupRows(store.table, group);
+    for (const [key] of all.entries(Infinity)) all.delete(changes, key);
+    progressRows(store.table).delete(changes, textKey(group));
+    await writeState(store, changes);
+    this.#groups.get(group)?.[Symbol.dispose]();
+    this.#groups.delete(group);
+  }
+
+  /** Deletes labels and ids that are not needed any more, in a moment. */
+  tidySoon(delayMs: number = TIDY_MS): void {
+    const store = this.#store;
+    if (store === undefined || this.#isEnded) return;
+    this.#tidying ??= this.#resources.clock.setTimer(() => void this.#tidy(store), delayMs);
+  }
+
+  [Symbol.dispose](): void {
+    this.#isEnded = true;
+    this.#tidying?.cancel();
+    for (const jobs of this.#groups.values()) jobs[Symbol.dispose]();
+  }
+
+  async #use<R>(step: (store: JobStore) => Promise<R>): Promise<R> {
+    return await this.#log.use(async (storage) => {
+      const store = this.#store ??= await this.#openStore(storage);
+      this.tidySoon();
+      return await step(store);
+    });
+  }
+
+  async #openStore(storage: BucketStorage): Promise<JobStore> {
+    const { clock, limits } = this.#resources;
+    const table = await this.#log.state.open();
+    const store: JobStore = {
+      ...{ name: this.#name, log: this.#log, storage, table, labels: new Labels(table) },
+      replyBytes: Math.min(MAX_FETCHED_BYTES, limits.maxMessageBytes / 4),
+      now: () => Math.floor(clock.wallTime()),
+    };
+    await undoUnfinishedPut(store).catch((error) => {
+      // A damaged batch was stored, and must not keep the rest of the bucket from opening.
+      if (!isPulsingError(error, "storage-corrupt")) throw error;
+    });
+    return store;
+  }
+
+  async #open(store: JobStore, group: string): Promise<GroupJobs> {
+    const jobs = new GroupJobs(store, group, this.#resources);
+    const committed = await store.storage.committed(group);
+    if (committed === 0) await store.storage.commit(group, 0);
+    this.#log.noteCommit(group, committed);
+    await jobs.ledger.finish(await jobs.ledger.begin()); // the last owner may not have committed
+    this.#groups.set(group, jobs);
+    if (this.#isEnded) jobs[Symbol.dispose]();
+    jobs.changed();
+    return jobs;
+  }
+
+  async #tidy(store: JobStore): Promise<void> {
+    const { log, labels } = store;
+    try {
+      await log.use(async () => {
+        this.#tidying = undefined;
+        const changes: Changes = new Map();
+        const done = Math.min(log.end, committedByAll(log.commits));
+        const hasMore = labels.tidy(changes, log.start, done, store.now(), TIDY_ROWS);
+        if (changes.size === 0) return;
+        await writeState(store, changes);
+        log.newCommits.notify(); // puts may wait for room in the state
+        if (hasMore) this.tidySoon(0);
+      });
+    } catch (error) {
+      this.#tidying = undefined;
+      this.#resources.logger.debug("the state of jobs is not tidied yet", { ...this.#name, error });
+    }
+  }
+}

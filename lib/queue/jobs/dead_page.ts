@@ -1,0 +1,47 @@
+/**
+ * Lists, sends back or removes the dead letters of a group, one page at a time.
+ *
+ * @module
+ */
+
+import type { DeadReply, DeadRequest } from "../job_messages.ts";
+import { keyAfter, LAST_KEY, textKey } from "../state/rows.ts";
+import type { GroupLedger } from "./group_ledger.ts";
+import type { JobStore } from "./job_store.ts";
+
+const PAGE_LETTERS = 256;
+
+/** Handles one page. Runs within `BucketLog.use`. */
+export async function deadPage(
+  store: JobStore,
+  ledger: GroupLedger,
+  request: DeadRequest,
+): Promise<DeadReply> {
+  const { rows } = ledger;
+  const prefix = request.jobId === undefined ? "" : `${textKey(request.jobId)}/`;
+  const page = rows.dead.entries(PAGE_LETTERS, request.from ?? prefix, prefix + LAST_KEY);
+  const last = page[PAGE_LETTERS - 1];
+  const next = last && keyAfter(last[0]);
+  if (request.action === "list") {
+    const letters = [];
+    let size = 0;
+    for (const [key, row] of page) {
+      const bytes = rows.copyOf(row.offset);
+      size += bytes.length + row.error.message.length;
+      if (letters.length > 0 && size > store.replyBytes) {
+        return { letters, count: letters.length, next: key };
+      }
+      letters.push({ ...row, bytes });
+    }
+    return { letters, count: letters.length, next };
+  }
+  const step = await ledger.begin();
+  for (const [key, { offset, jobId, putAt }] of page) {
+    rows.dead.delete(step.changes, key);
+    step.progress.dead--;
+    if (request.action === "remove") rows.removeCopy(step, offset);
+    else rows.addPending(step, { offset, attempt: 0, dueAt: store.now(), copy: { jobId, putAt } });
+  }
+  if (page.length > 0) await ledger.finish(step);
+  return { letters: [], count: page.length, next };
+}

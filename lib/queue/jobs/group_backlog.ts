@@ -1,0 +1,63 @@
+/**
+ * Counts what a group has left to do at one bucket.
+ *
+ * @module
+ */
+
+import type { GroupStats } from "../../queues.ts";
+import type { BucketLog } from "../bucket_log.ts";
+import type { GroupLedger } from "./group_ledger.ts";
+import type { JobStore } from "./job_store.ts";
+
+/** How many rows are read to tell waiting jobs from delayed ones. `lag` is exact beyond that too. */
+const MAX_COUNTED = 2_048;
+
+/** The numbers of a group, and where to find its oldest waiting record. */
+export interface GroupBacklog extends Omit<GroupStats, "oldestAgeMs" | "isActive"> {
+  /** The first waiting record that had no delay; the end of the log if there is none. */
+  readonly firstWaiting: number;
+  /** Since when the oldest job is due that had a delay or was given back; else `Infinity`. */
+  readonly dueSince: number;
+}
+
+/** Counts without a call to the storage. A group that only commits has no ledger. */
+export function backlogOf(
+  log: BucketLog,
+  committed: number,
+  jobs?: readonly [JobStore, GroupLedger],
+): GroupBacklog {
+  const from = Math.min(log.end, Math.max(log.start, committed, jobs?.[1].progress.next ?? 0));
+  const unread = log.end - from;
+  if (jobs === undefined) {
+    return {
+      lag: unread,
+      waiting: unread,
+      delayed: 0,
+      running: 0,
+      dead: 0,
+      firstWaiting: from,
+      dueSince: Infinity,
+    };
+  }
+  const [store, { rows, leases: { size: running }, progress: { pending, dead } }] = jobs;
+  const now = store.now();
+  const due = rows.due(now, MAX_COUNTED);
+  let delayed = due.length < MAX_COUNTED ? pending - due.length : 0;
+  let [firstWaiting, dueSince] = [from, due[0]?.dueAt ?? Infinity];
+  for (const { offset, count, dueAt } of store.labels.between(from, log.end, MAX_COUNTED)) {
+    if (dueAt === undefined) continue;
+    if (offset <= firstWaiting) firstWaiting = offset + count;
+    if (dueAt > now) delayed += offset + count - Math.max(offset, from);
+    else dueSince = Math.min(dueSince, dueAt);
+  }
+  const waiting = unread + pending - delayed;
+  return {
+    lag: waiting + delayed + running,
+    waiting,
+    delayed,
+    running,
+    dead,
+    firstWaiting,
+    dueSince,
+  };
+}

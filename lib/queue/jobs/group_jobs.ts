@@ -1,0 +1,173 @@
+/**
+ * Serves the workers of one group at one bucket: times their leases, and wakes them.
+ *
+ * Leases are timed by counting ticks. So a pause of this node, during which renewals wait unread,
+ * does not end them, and no clocks of two machines are compared. A new owner of the bucket gives
+ * every stored lease its full time.
+ *
+ * @module
+ */
+
+import type { Timer } from "../../world/clock.ts";
+import type { SystemResources } from "../../system/services/system_resources.ts";
+import {
+  LEASE_LOST,
+  type LeaseName,
+  type ReportReply,
+  type ReportRequest,
+  type TakeReply,
+  type TakeRequest,
+} from "../job_messages.ts";
+import { GroupLedger } from "./group_ledger.ts";
+import type { Lease } from "./group_rows.ts";
+import type { JobStore } from "./job_store.ts";
+
+const TICK_MS = 250;
+
+/** Due times are wall times, and the wall clock may jump. */
+const LONGEST_SLEEP_MS = 60_000;
+
+/**
+ * How many hex digits of a holder's id choose the row of its receipt, which bounds the rows.
+ *
+ * If another holder overwrites it, a repeated report is refused although it was stored.
+ */
+const RECEIPT_DIGITS = 3;
+
+/** The jobs of a group. `take` and `report` run within `BucketLog.use`. */
+export class GroupJobs implements Disposable {
+  readonly ledger: GroupLedger;
+  readonly #store: JobStore;
+  readonly #resources: SystemResources;
+  /** For how many ticks a lease was not renewed; absent for none. */
+  readonly #silences = new WeakMap<Lease, number>();
+  /** The connected holders, and whether each one knows that there are jobs. */
+  readonly #watchers = new Map<string, { isTold: boolean }>();
+  #ticker: Timer | undefined = undefined;
+  #alarm: Timer | undefined = undefined;
+  #isEnded = false;
+
+  constructor(store: JobStore, group: string, resources: SystemResources) {
+    this.ledger = new GroupLedger(store, group);
+    this.#store = store;
+    this.#resources = resources;
+  }
+
+  /** Yields at once whether there are jobs, then `true` whenever there are some again. */
+  async *watch(holder: string, signal: AbortSignal): AsyncGenerator<boolean, void> {
+    const { log } = this.#store;
+    const watcher = { isTold: this.ledger.hasMore };
+    this.#watchers.set(holder, watcher);
+    try {
+      this.changed();
+      yield watcher.isTold;
+      while (!signal.aborted && log.isOpen) {
+        if (watcher.isTold || !this.ledger.hasMore) await log.newRecords.wait(signal);
+        else yield watcher.isTold = true;
+      }
+    } finally {
+      if (this.#watchers.get(holder) === watcher) this.#watchers.delete(holder);
+      if (this.#watchers.size === 0) this.#alarm?.cancel();
+    }
+  }
+
+  async take(request: TakeRequest): Promise<TakeReply> {
+    const { holder, serial } = request;
+    const jobs = await this.ledger.take(request);
+    for (const { offset } of jobs) this.#renew(holder, [offset, serial]); // it may be a repetition
+    const { hasMore } = this.ledger;
+    const watcher = this.#watchers.get(holder);
+    if (watcher !== undefined) watcher.isTold = hasMore;
+    this.changed();
+    return { jobs, hasMore };
+  }
+
+  async report({ holder, serial, outcomes, renewals }: ReportRequest): Promise<ReportReply> {
+    const { ledger } = this;
+    const slot = holder.slice(0, RECEIPT_DIGITS);
+    const receipt = ledger.rows.receipts.get(slot);
+    const isRepeated = receipt?.holder === holder && receipt.serial === serial;
+    const refused = isRepeated ? [...receipt.refused] : [];
+    const step = await ledger.begin();
+    const ended: Lease[] = [];
+    for (const [index, [name, outcome]] of isRepeated ? [] : outcomes.entries()) {
+      const lease = this.#leaseOf(holder, name);
+      if (lease === undefined) refused.push(index);
+      else {
+        await ledger.settle(step, lease, outcome);
+        ended.push(lease);
+      }
+    }
+    if (ended.length > 0) ledger.rows.receipts.set(step.changes, slot, { holder, serial, refused });
+    await ledger.finish(step, [], ended);
+    const lost = renewals.flatMap((name, index) => this.#renew(holder, name) ? [] : [index]);
+    this.changed();
+    return { refused, lost };
+  }
+
+  /** Renews all leases of a holder whose thread is blocked; `false` if it has none. */
+  keep(holder: string): boolean {
+    const held = [...this.ledger.leases.values()].filter((lease) => lease.holder === holder);
+    for (const lease of held) this.#silences.delete(lease);
+    return held.length > 0;
+  }
+
+  /** Sets the timers and wakes idle workers, after a step of the ledger. */
+  changed(): void {
+    if (this.#isEnded) return;
+    const { clock } = this.#resources;
+    const { leases, dueAt } = this.ledger;
+    if (leases.size > 0) this.#ticker ??= clock.setTimer(() => void this.#tick(), TICK_MS);
+    this.#alarm?.cancel();
+    const waitMs = dueAt - this.#store.now();
+    if (waitMs > 0 && waitMs < Infinity && this.#watchers.size > 0) {
+      this.#alarm = clock.setTimer(() => this.changed(), Math.min(waitMs, LONGEST_SLEEP_MS));
+    }
+    const isAnyIdle = [...this.#watchers.values()].some(({ isTold }) => !isTold);
+    if (isAnyIdle && this.ledger.hasMore) this.#store.log.newRecords.notify();
+  }
+
+  [Symbol.dispose](): void {
+    this.#isEnded = true;
+    this.#ticker?.cancel();
+    this.#alarm?.cancel();
+  }
+
+  #leaseOf(holder: string, [offset, serial]: LeaseName): Lease | undefined {
+    const lease = this.ledger.leases.get(offset);
+    return lease?.holder === holder && lease.serial === serial ? lease : undefined;
+  }
+
+  #renew(holder: string, name: LeaseName): boolean {
+    const lease = this.#leaseOf(holder, name);
+    if (lease !== undefined) this.#silences.delete(lease);
+    return lease !== undefined;
+  }
+
+  async #tick(): Promise<void> {
+    const { log, name } = this.#store;
+    try {
+      await log.use(() => this.#expire());
+    } catch (error) {
+      this.#resources.logger.debug("leases that have run out are not ended yet", {
+        ...name,
+        error,
+      });
+    }
+    this.#ticker = undefined;
+    this.changed();
+  }
+
+  async #expire(): Promise<void> {
+    const expired: Lease[] = [];
+    for (const lease of this.ledger.leases.values()) {
+      const ticks = this.#silences.get(lease) ?? 0;
+      this.#silences.set(lease, ticks + 1);
+      if (ticks * TICK_MS > lease.leaseMs) expired.push(lease);
+    }
+    if (expired.length === 0 || this.#isEnded) return;
+    const step = await this.ledger.begin();
+    for (const lease of expired) await this.ledger.settle(step, lease, LEASE_LOST);
+    await this.ledger.finish(step, [], expired);
+  }
+}

@@ -1,0 +1,142 @@
+/**
+ * The rows that one group has in the state table of a bucket.
+ *
+ * A job at `next` or behind it is only in the log, so a backlog takes no rows. A job before `next`
+ * is finished unless it has a row. This is a stored format: do not rename keys or fields.
+ *
+ * ```text
+ * g/<group>                      progress
+ * j/<group>/l/<offset>           a lease
+ * j/<group>/p/<offset>           a pending job: it was delayed, or given back
+ * j/<group>/t/<time>/<offset>    the same jobs in the order in which they are due
+ * j/<group>/d/<id>/<offset>      a dead letter
+ * j/<group>/v/<offset>/<part>    the copy of its record, which outlives the one in the log
+ * j/<group>/r/<slot>             the answer to the last report of a holder
+ * ```
+ *
+ * @module
+ */
+
+import { fromHex, toHex } from "../../world/hex.ts";
+import type { DeadRow } from "../job_messages.ts";
+import { type Changes, LAST_KEY, numberKey, Rows, textKey } from "../state/rows.ts";
+import type { StateTable } from "../storage.ts";
+
+/** Copies are split, so that every row fits into a message when a bucket moves. */
+const COPY_PART_BYTES = 8_192;
+
+/** How far a group is, and how many pending and dead jobs it has. */
+export interface Progress {
+  readonly group: string;
+  /** The first offset that the group has not looked at. */
+  next: number;
+  pending: number;
+  dead: number;
+}
+
+/** A job that is neither finished nor dead. */
+export interface OpenJob {
+  readonly offset: number;
+  /** How many attempts have begun. */
+  readonly attempt: number;
+  /** Set if it was a dead letter: its record is then read from the copy. */
+  readonly copy?: Pick<DeadRow, "jobId" | "putAt"> | undefined;
+}
+
+/** A job that can be taken from a time on. */
+export interface PendingJob extends OpenJob {
+  readonly dueAt: number;
+}
+
+/** A job that a holder has taken, with the terms of its request. */
+export interface Lease extends OpenJob {
+  readonly jobId: string | undefined;
+  readonly holder: string;
+  readonly serial: number;
+  readonly attempts: number;
+  readonly leaseMs: number;
+}
+
+/** Lets a report be answered again, although its leases have ended. */
+export interface Receipt {
+  readonly holder: string;
+  readonly serial: number;
+  readonly refused: readonly number[];
+}
+
+/** The changes of one step, with the progress after it. */
+export interface Step {
+  readonly changes: Changes;
+  readonly progress: Progress;
+}
+
+/** The progress of all groups, by the keys of their names. */
+export function progressRows(table: StateTable): Rows<Progress> {
+  return new Rows(table, "g/");
+}
+
+/** Reads and changes the rows of a group. */
+export class GroupRows {
+  /** All rows except the progress. */
+  readonly all: Rows<unknown>;
+  readonly leases: Rows<Lease>;
+  readonly pending: Rows<number>;
+  readonly byTime: Rows<PendingJob>;
+  readonly dead: Rows<DeadRow>;
+  readonly receipts: Rows<Receipt>;
+  readonly #copies: Rows<string>;
+
+  constructor(table: StateTable, group: string) {
+    const prefix = `j/${textKey(group)}/`;
+    this.all = new Rows(table, prefix);
+    this.leases = new Rows(table, `${prefix}l/`);
+    this.pending = new Rows(table, `${prefix}p/`);
+    this.byTime = new Rows(table, `${prefix}t/`);
+    this.dead = new Rows(table, `${prefix}d/`);
+    this.receipts = new Rows(table, `${prefix}r/`);
+    this.#copies = new Rows(table, `${prefix}v/`);
+  }
+
+  /** The pending jobs that are due, the oldest first. */
+  due(now: number, limit: number): PendingJob[] {
+    return this.byTime.values(limit, "", numberKey(now + 1));
+  }
+
+  addPending({ changes, progress }: Step, job: PendingJob): void {
+    this.pending.set(changes, numberKey(job.offset), job.offset);
+    this.byTime.set(changes, timeKey(job), job);
+    progress.pending++;
+  }
+
+  removePending({ changes, progress }: Step, job: PendingJob): void {
+    this.pending.delete(changes, numberKey(job.offset));
+    this.byTime.delete(changes, timeKey(job));
+    progress.pending--;
+  }
+
+  addDead({ changes, progress }: Step, row: DeadRow, record: Uint8Array): void {
+    this.dead.set(changes, `${textKey(row.jobId)}/${numberKey(row.offset)}`, row);
+    for (let at = 0; at < record.length; at += COPY_PART_BYTES) {
+      const part = toHex(record.subarray(at, at + COPY_PART_BYTES));
+      this.#copies.set(changes, `${numberKey(row.offset)}/${numberKey(at)}`, part);
+    }
+    progress.dead++;
+  }
+
+  /** The record of a job that is or was a dead letter. */
+  copyOf(offset: number): Uint8Array {
+    return fromHex(this.#partsOf(offset).map(([, part]) => part).join(""));
+  }
+
+  removeCopy({ changes }: Step, offset: number): void {
+    for (const [key] of this.#partsOf(offset)) this.#copies.delete(changes, key);
+  }
+
+  #partsOf(offset: number): (readonly [string, string])[] {
+    return this.#copies.entries(Infinity, numberKey(offset), numberKey(offset) + LAST_KEY);
+  }
+}
+
+function timeKey({ dueAt, offset }: PendingJob): string {
+  return `${numberKey(dueAt)}/${numberKey(offset)}`;
+}

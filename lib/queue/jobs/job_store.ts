@@ -1,0 +1,33 @@
+/**
+ * What the jobs of a bucket are kept in.
+ *
+ * @module
+ */
+
+import type { BucketLog } from "../bucket_log.ts";
+import type { BucketName } from "../bucket_name.ts";
+import type { BucketStorage, StateTable, TableChanges } from "../storage.ts";
+import type { Labels } from "./labels.ts";
+
+/** The storage of a bucket with its state table. Call the storage within `BucketLog.use` only. */
+export interface JobStore {
+  readonly name: BucketName;
+  readonly log: BucketLog;
+  readonly storage: BucketStorage;
+  readonly table: StateTable;
+  readonly labels: Labels;
+  /** How many bytes of records an answer may have, unless its first one is larger. */
+  readonly replyBytes: number;
+  /** Whole milliseconds since 1970. */
+  now(): number;
+}
+
+/** Writes to the table. A failed write may still arrive, so the bucket is then opened again. */
+export async function writeState({ table, log }: JobStore, changes: TableChanges): Promise<void> {
+  try {
+    await table.write(changes);
+  } catch (error) {
+    log.abandon();
+    throw error;
+  }
+}

@@ -1,0 +1,115 @@
+/**
+ * The ids, due times and traces of records.
+ *
+ * They are kept beside the log, whose batches every version must be able to read.
+ *
+ * ```text
+ * m/<last offset>     the label of the records of one put
+ * i/<id>              where the job is, and when its id is free again
+ * e/<time>/<id>       the ids in the order in which they become free
+ * c                   the offset up to which committed labels were tidied
+ * ```
+ *
+ * @module
+ */
+
+import { type Changes, numberKey, Rows, textKey } from "../state/rows.ts";
+import type { StateTable } from "../storage.ts";
+
+/** How long an id stays taken after its job has ended. */
+const ID_MS = 86_400_000;
+
+/** The label of consecutive records. */
+export interface Label {
+  readonly offset: number;
+  readonly count: number;
+  readonly jobId?: string | undefined;
+  /** Milliseconds since 1970. */
+  readonly dueAt?: number | undefined;
+  readonly traceparent?: string | undefined;
+}
+
+/** Reads and changes the labels of one bucket. */
+export class Labels {
+  readonly #labels: Rows<Label>;
+  readonly #ids: Rows<{ readonly offset: number; readonly freeAt?: number }>;
+  readonly #expiries: Rows<string>;
+  readonly #tidied: Rows<number>;
+
+  constructor(table: StateTable) {
+    this.#labels = new Rows(table, "m/");
+    this.#ids = new Rows(table, "i/");
+    this.#expiries = new Rows(table, "e/");
+    this.#tidied = new Rows(table, "c");
+  }
+
+  /** The label of a record, if it has one. */
+  of(offset: number): Label | undefined {
+    const [label] = this.#labels.values(1, numberKey(offset));
+    return label !== undefined && label.offset <= offset ? label : undefined;
+  }
+
+  /** The first labels whose last record is at `from` or behind it, and before `to`. */
+  between(from: number, to: number, limit: number): Label[] {
+    return this.#labels.values(limit, numberKey(from), numberKey(to));
+  }
+
+  /** The offset of the job that has taken an id. */
+  offsetOf(jobId: string, now: number): number | undefined {
+    const { offset, freeAt = Infinity } = this.#ids.get(textKey(jobId)) ?? {};
+    return freeAt > now ? offset : undefined;
+  }
+
+  add(changes: Changes, label: Label): void {
+    this.#labels.set(changes, keyOf(label), label);
+    if (label.jobId !== undefined) {
+      this.#ids.set(changes, textKey(label.jobId), { offset: label.offset });
+    }
+  }
+
+  /** Undoes {@link Labels.add}. */
+  remove(changes: Changes, label: Label): void {
+    this.#labels.delete(changes, keyOf(label));
+    if (label.jobId !== undefined) this.#ids.delete(changes, textKey(label.jobId));
+  }
+
+  /** Notes that a job has ended, so that its id is free a day from now. */
+  release(changes: Changes, jobId: string, offset: number, now: number): void {
+    const [key, freeAt] = [textKey(jobId), now + ID_MS];
+    if (this.#ids.get(key)?.offset !== offset) return;
+    this.#ids.set(changes, key, { offset, freeAt });
+    this.#expiries.set(changes, `${numberKey(freeAt)}/${key}`, key);
+  }
+
+  /**
+   * Deletes rows that are not needed any more, up to `limit` of each kind.
+   *
+   * @param start The offset of the oldest record.
+   * @param done The offset up to which all groups have committed.
+   * @returns Whether more may be left.
+   */
+  tidy(changes: Changes, start: number, done: number, now: number, limit: number): boolean {
+    const expired = this.#expiries.entries(limit, "", numberKey(now + 1));
+    for (const [key, id] of expired) {
+      this.#expiries.delete(changes, key);
+      if ((this.#ids.get(id)?.freeAt ?? Infinity) <= now) this.#ids.delete(changes, id);
+    }
+    const deleted = this.between(0, start, limit);
+    const committed = this.between(Math.max(start, this.#tidied.get("") ?? 0), done, limit);
+    for (const label of [...deleted, ...committed]) {
+      const { jobId, offset, count, dueAt = 0 } = label;
+      // A group that joins later still needs the id and the due time.
+      const isNeeded = offset + count > start && (jobId !== undefined || dueAt > now);
+      if (!isNeeded) this.#labels.delete(changes, keyOf(label));
+      if (jobId === undefined || this.#ids.get(textKey(jobId))?.freeAt !== undefined) continue;
+      this.release(changes, jobId, offset, now); // it has ended without a worker
+    }
+    const last = committed.at(-1);
+    if (last !== undefined) this.#tidied.set(changes, "", last.offset + last.count);
+    return [expired, deleted, committed].some(({ length }) => length === limit);
+  }
+}
+
+function keyOf({ offset, count }: Label): string {
+  return numberKey(offset + count - 1);
+}

@@ -1,0 +1,58 @@
+/**
+ * Where a bucket keeps the state of its jobs. A bucket without jobs has none.
+ *
+ * ```text
+ * volatile storage           in memory; handed over with the records
+ * storage with a table       in that table
+ * any other storage          in memory, with its changes logged to a second bucket
+ * ```
+ *
+ * @module
+ */
+
+import type { BucketStorage, StateTable } from "../storage.ts";
+import { LoggedTable } from "./logged_table.ts";
+import { MemoryTable } from "./memory_table.ts";
+
+/** The metadata that says that a bucket has a state table; its value is the version of the rows. */
+export const HAS_STATE = "$state";
+
+/** Opens and closes the state table. Its methods count as calls to the storage. */
+export class BucketState {
+  /** The rows, unless the storage has a table. */
+  readonly memory: MemoryTable = new MemoryTable();
+  readonly #storage: BucketStorage;
+  readonly #openLog: (() => BucketStorage | Promise<BucketStorage>) | undefined;
+  #log: BucketStorage | undefined = undefined;
+  #table: StateTable | undefined = undefined;
+
+  /** @param openLog Opens the second bucket; absent if the storage is volatile. */
+  constructor(storage: BucketStorage, openLog?: () => BucketStorage | Promise<BucketStorage>) {
+    this.#storage = storage;
+    this.#openLog = openLog;
+  }
+
+  /** Opens the table, and creates it if there is none. */
+  async open(): Promise<StateTable> {
+    if (this.#table !== undefined) return this.#table;
+    await this.#storage.commit(HAS_STATE, 1); // also keeps a former owner from taking the log
+    if (this.#openLog === undefined) return this.#table = this.memory;
+    if (this.#storage.openStateTable) return this.#table = await this.#storage.openStateTable();
+    const table = new LoggedTable(this.#log ??= await this.#openLog(), this.memory);
+    await table.replay();
+    return this.#table = table;
+  }
+
+  async flush(): Promise<void> {
+    await this.#log?.flush();
+  }
+
+  /** Deletes what is not deleted with the storage. */
+  async destroy(): Promise<void> {
+    await this.#log?.upkeep?.destroy();
+  }
+
+  async close(): Promise<void> {
+    await this.#log?.close();
+  }
+}

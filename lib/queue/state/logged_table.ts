@@ -1,0 +1,97 @@
+/**
+ * A state table for backends that have only logs: it is in memory, and logs its changes.
+ *
+ * A write is a list of changes as JSON, in one or more batches. The first byte of each batch says
+ * whether it is the first and the last one, so a write that was cut off is ignored. When the log has
+ * grown, all rows are written again, and what came before them is deleted.
+ *
+ * @module
+ */
+
+import { batchesOf } from "../stored_batches.ts";
+import type { BucketStorage, StateTable, TableChanges, TableRow } from "../storage.ts";
+import type { MemoryTable } from "./memory_table.ts";
+import { keyAfter } from "./rows.ts";
+
+const [FIRST, LAST] = [1, 2];
+const PART_BYTES = 32_768;
+const PAGE_BYTES = 262_144;
+
+/** The group that commits where a replay begins. Backends may delete what all groups committed. */
+const REPLAY = "replay";
+
+/** Reading one more batch costs about as much as reading these bytes. */
+const BATCH_COST = 2_048;
+/** A log below this cost is not compacted. */
+const MIN_COST = 524_288;
+
+/** Makes a table in memory durable. After a failed write it must be opened again. */
+export class LoggedTable implements StateTable {
+  readonly #log: BucketStorage;
+  readonly #rows: MemoryTable;
+  /** The cost of a replay, in bytes. */
+  #cost = 0;
+
+  /** @param rows Empty until {@link LoggedTable.replay}. */
+  constructor(log: BucketStorage, rows: MemoryTable) {
+    this.#log = log;
+    this.#rows = rows;
+  }
+
+  /** Reads the log into memory. */
+  async replay(): Promise<void> {
+    let [decoder, text] = [new TextDecoder(), ""];
+    for await (const { bytes } of batchesOf(this.#log, await this.#log.committed(REPLAY))) {
+      const [flags = 0] = bytes;
+      this.#cost += bytes.length + BATCH_COST;
+      if (flags & FIRST) [decoder, text] = [new TextDecoder(), ""];
+      text += decoder.decode(bytes.subarray(1), { stream: !(flags & LAST) });
+      if (!(flags & LAST)) continue;
+      const changes: [string, string | null][] = JSON.parse(text);
+      this.#rows.write(new Map(changes.map(([key, value]) => [key, value ?? undefined])));
+    }
+  }
+
+  get(key: string): string | undefined {
+    return this.#rows.get(key);
+  }
+
+  range(from: string, to: string, limit: number): readonly TableRow[] {
+    return this.#rows.range(from, to, limit);
+  }
+
+  async write(changes: TableChanges): Promise<void> {
+    if (this.#cost > MIN_COST + 3 * this.#rows.bytes) await this.#compact();
+    await this.#append([...changes]);
+    this.#rows.write(changes);
+  }
+
+  /** A crash at any step is harmless: writing a row again does not change it. */
+  async #compact(): Promise<void> {
+    const start = this.#log.end;
+    this.#cost = 0;
+    for (let from = "";;) {
+      const rows = this.#rows.page(from, PAGE_BYTES);
+      const last = rows.at(-1);
+      if (last === undefined) break;
+      await this.#append(rows);
+      from = keyAfter(last[0]);
+    }
+    await this.#log.flush();
+    await this.#log.commit(REPLAY, start);
+    await this.#log.upkeep?.trim(start);
+  }
+
+  async #append(changes: readonly (readonly [string, string | undefined])[]): Promise<void> {
+    const all = new TextEncoder().encode(JSON.stringify(changes));
+    const size = Math.min(PART_BYTES, this.#log.maxBatchBytes ?? Infinity) - 1;
+    for (let at = 0; at < all.length; at += size) {
+      const part = all.subarray(at, at + size);
+      const bytes = new Uint8Array(1 + part.length);
+      bytes[0] = (at === 0 ? FIRST : 0) | (at + part.length === all.length ? LAST : 0);
+      bytes.set(part, 1);
+      await this.#log.append({ count: 1, bytes });
+      this.#cost += bytes.length + BATCH_COST;
+    }
+  }
+}

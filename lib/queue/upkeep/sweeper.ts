@@ -1,0 +1,86 @@
+/**
+ * Applies the retention of a queue to one bucket, at intervals.
+ *
+ * @module
+ */
+
+import type { QueueRetention } from "../../queues.ts";
+import { startInBackground } from "../../system/services/background_work.ts";
+import type { SystemResources } from "../../system/services/system_resources.ts";
+import { sleep } from "../../world/clock.ts";
+import type { BucketLog } from "../bucket_log.ts";
+import type { BucketName } from "../bucket_name.ts";
+import { effectOfFailedCall } from "../failed_call.ts";
+import { groupsIn } from "../group_offsets.ts";
+import type { BucketUsage } from "./bucket_usage.ts";
+import { ExpiredRecords } from "./expired_records.ts";
+import type { Removal } from "./queue_removal.ts";
+
+const [SHORTEST_MS, SIZE_MS, LONGEST_MS] = [50, 1_000, 60_000];
+
+/** The bucket that is swept. */
+export interface SweptBucket {
+  readonly name: BucketName;
+  readonly log: BucketLog;
+  readonly usage: BucketUsage;
+  readonly resources: SystemResources;
+  trim(offset: number): Promise<void>;
+  remove(removal: Removal): Promise<boolean>;
+  /** Called when the bucket has been idle for `queueIdleMs`. */
+  onIdle(): Promise<unknown>;
+}
+
+/** Sweeps until the signal aborts. A retention without rules sets no timer. */
+export function startSweeper(
+  bucket: SweptBucket,
+  retention: QueueRetention,
+  signal: AbortSignal,
+): void {
+  if (Object.keys(retention).length === 0) return;
+  const { name, log, resources: { clock, logger } } = bucket;
+  const expired = new ExpiredRecords(log, retention);
+  const sweep = async () => {
+    const now = Math.floor(clock.wallTime());
+    await removeIdle(bucket, retention, now);
+    const end = await expired.end(now);
+    if (end > log.start && !signal.aborted) await bucket.trim(end);
+  };
+  startInBackground(async () => {
+    for (let isFailing = false; !signal.aborted;) {
+      try {
+        await sleep(clock, expired.isBehind && !isFailing ? 0 : intervalOf(retention), signal);
+        await sweep();
+        isFailing = false;
+      } catch (error) {
+        if (signal.aborted) return;
+        const level = isFailing || effectOfFailedCall(error) !== undefined ? "debug" : "warn";
+        logger[level]("the retention of a queue cannot be applied", { ...name, error });
+        isFailing = true;
+      }
+    }
+  });
+}
+
+async function removeIdle(
+  bucket: SweptBucket,
+  retention: QueueRetention,
+  now: number,
+): Promise<void> {
+  const { name, log, usage, resources: { logger } } = bucket;
+  const { groupIdleMs = Infinity, queueIdleMs } = retention;
+  for (const group of groupIdleMs === Infinity ? [] : groupsIn(log.commits).keys()) {
+    await usage.mark(now, group);
+    if (usage.idleMs(now, group) < groupIdleMs) continue;
+    if (!await bucket.remove({ group, idleMs: groupIdleMs })) continue;
+    if (name.bucketId === 0) logger.info("an idle group was removed", { queue: name.queue, group });
+  }
+  if (queueIdleMs === undefined) return;
+  await usage.mark(now);
+  if (usage.idleMs(now) >= queueIdleMs) await bucket.onIdle();
+}
+
+function intervalOf(retention: QueueRetention): number {
+  const { maxAgeMs = Infinity, groupIdleMs = Infinity, queueIdleMs = Infinity } = retention;
+  const longest = retention.deleteConsumed || retention.maxBytes ? SIZE_MS : LONGEST_MS;
+  return Math.max(SHORTEST_MS, Math.min(longest, Math.min(maxAgeMs, groupIdleMs, queueIdleMs) / 8));
+}

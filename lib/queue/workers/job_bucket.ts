@@ -1,0 +1,80 @@
+/**
+ * One bucket as a holder sees it: whether it has jobs, and the request for some.
+ *
+ * A holder takes jobs only when it can begin them. Until then the bucket only says that it has some.
+ *
+ * @module
+ */
+
+import { runInBackground, startInBackground } from "../../system/services/background_work.ts";
+import { type HeldJob, HeldLeases } from "./held_leases.ts";
+import type { JobChannel } from "./job_channel.ts";
+
+/** Watches a bucket until the holder ends. */
+export class JobBucket {
+  readonly channel: JobChannel;
+  readonly leases: HeldLeases;
+  readonly #onChange: () => void;
+  #isKnown = false;
+  #mayHaveJobs = false;
+  #serial = 0;
+  #asking: Promise<void> | undefined = undefined;
+
+  /** @param onChange Called when anything changes that the holder may wait for. */
+  constructor(channel: JobChannel, onChange: () => void) {
+    this.channel = channel;
+    this.leases = new HeldLeases(channel, onChange);
+    this.#onChange = onChange;
+    startInBackground(() => this.#watch());
+  }
+
+  /** Whether to ask it for jobs. */
+  get isReady(): boolean {
+    return this.#mayHaveJobs && this.#asking === undefined;
+  }
+
+  /** Whether an answer is expected: its first one, or that to a request. */
+  get isAwaited(): boolean {
+    return this.channel.failure === undefined && (!this.#isKnown || this.#asking !== undefined);
+  }
+
+  /** The request that is under way. */
+  get asking(): Promise<void> | undefined {
+    return this.#asking;
+  }
+
+  /** Makes it ready, since the news of a job may still be on its way. */
+  doubt(): void {
+    this.#mayHaveJobs ||= this.#isKnown;
+  }
+
+  /** Asks for up to `limit` jobs, and passes them on whenever they arrive. */
+  ask(limit: number, accept: (jobs: HeldJob[]) => void): Promise<void> {
+    const { id: holder, group, attempts, leaseMs, resources: { clock } } = this.channel.holder;
+    const request = { group, holder, serial: this.#serial++, limit, attempts, leaseMs };
+    this.#mayHaveJobs = false;
+    return this.#asking = runInBackground(async () => {
+      let sentAt = 0;
+      const { jobs = [], hasMore = false } = await this.channel.call((actor) => {
+        sentAt = clock.now();
+        return actor.takeJobs(request);
+      }) ?? {};
+      this.#mayHaveJobs ||= hasMore;
+      this.#asking = undefined;
+      accept(this.leases.add(jobs, request.serial, sentAt));
+      this.#onChange();
+    });
+  }
+
+  async #watch(): Promise<void> {
+    const { id, group, ended: signal } = this.channel.holder;
+    await this.channel.call(async (actor) => {
+      for await (const hasJobs of actor.$with({ signal }).watchJobs(group, id)) {
+        this.channel.failure = undefined;
+        this.#isKnown = true;
+        this.#mayHaveJobs ||= hasJobs;
+        this.#onChange();
+      }
+    });
+  }
+}

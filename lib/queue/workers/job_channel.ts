@@ -1,0 +1,65 @@
+/**
+ * The calls of one worker or reader to one bucket. They are repeated until they are answered.
+ *
+ * @module
+ */
+
+import type { SystemResources } from "../../system/services/system_resources.ts";
+import { sleep } from "../../world/clock.ts";
+import type { BucketClient, BucketProxy } from "../clients/bucket_client.ts";
+import { isPulsingError } from "../../errors.ts";
+
+/** The wait after a bucket has failed and not only moved. */
+const RETRY_MS = 1_000;
+
+/** A worker or reader that takes jobs. */
+export interface Holder {
+  readonly id: string;
+  readonly group: string;
+  readonly attempts: number;
+  readonly leaseMs: number;
+  readonly resources: SystemResources;
+  /** Ends all its calls. */
+  readonly ended: AbortSignal;
+  /** How long ago another thread last renewed its leases; see `lease_keeper.ts`. */
+  keptMsAgo(): number;
+  /** Called when a bucket begins to fail. */
+  onFailure(bucketId: number, error: unknown): void;
+}
+
+/** Calls a bucket for a holder. */
+export class JobChannel {
+  readonly client: BucketClient;
+  readonly holder: Holder;
+  /** Why the last call failed, until the bucket answers again. */
+  failure: unknown = undefined;
+
+  constructor(client: BucketClient, holder: Holder) {
+    this.client = client;
+    this.holder = holder;
+  }
+
+  /**
+   * Makes a call that is safe to repeat. Waits while the owner is of a version without jobs.
+   *
+   * @returns `undefined` when the holder has ended.
+   */
+  async call<R>(call: (actor: BucketProxy) => Promise<R>): Promise<R | undefined> {
+    const { client, holder: { ended, resources: { clock } } } = this;
+    while (!ended.aborted) {
+      try {
+        const reply = await client.runNew("take jobs from", call, ended);
+        this.failure = undefined;
+        return reply;
+      } catch (error) {
+        if (ended.aborted) break;
+        if (isPulsingError(error, "timeout")) continue; // the bucket is still moving
+        const isNew = this.failure === undefined;
+        this.failure = error;
+        if (isNew) this.holder.onFailure(client.name.bucketId, error);
+        await sleep(clock, RETRY_MS, ended).catch(() => {}); // the holder has ended
+      }
+    }
+    return undefined;
+  }
+}

@@ -1,0 +1,185 @@
+/**
+ * Takes the jobs of a group from all buckets of a queue, for one worker or reader.
+ *
+ * @module
+ */
+
+import { isPulsingError } from "../../errors.ts";
+import type { ActorSystem } from "../../system/actor_system.ts";
+import { runInBackground } from "../../system/services/background_work.ts";
+import { resourcesOf } from "../../system/services/system_resources.ts";
+import { endsWithin, sleep } from "../../world/clock.ts";
+import { randomId } from "../../world/random.ts";
+import type { QueueHandle } from "../clients/queue_handle.ts";
+import type { JobOutcome } from "../job_messages.ts";
+import type { LeaseTerms } from "../job_options.ts";
+import { Notifier } from "../notifier.ts";
+import type { HeldJob } from "./held_leases.ts";
+import { JobBucket } from "./job_bucket.ts";
+import { type Holder, JobChannel } from "./job_channel.ts";
+import { keepLeases, type KeptLeases } from "./lease_keeper.ts";
+
+/** How long to wait for a bucket before the next one is asked. */
+const SLOW_BUCKET_MS = 250;
+const RETRY_MS = 1_000;
+
+const GIVEN_BACK: JobOutcome = {
+  kind: "retry",
+  delayMs: 0,
+  error: { name: "Unfinished", message: "the job was given back before it was finished" },
+};
+
+/** Asks the buckets that have jobs, in turn. */
+export class JobSource {
+  readonly #handle: QueueHandle;
+  readonly #holder: Holder;
+  readonly #closed = new AbortController();
+  readonly #changes = new Notifier();
+  readonly #starting: Promise<void>;
+  /** Jobs for the callers of `take`. If there is no caller, they are given back. */
+  readonly #arrived: HeldJob[] = [];
+  #buckets: readonly JobBucket[] = [];
+  #kept: KeptLeases | undefined = undefined;
+  #callers = 0;
+  #turn = 0;
+  #hasWarnedOfVersion = false;
+
+  constructor(system: ActorSystem, handle: QueueHandle, terms: LeaseTerms) {
+    const resources = resourcesOf(system);
+    this.#handle = handle;
+    this.#holder = {
+      ...{ ...terms, resources, id: randomId(resources.random) },
+      ended: AbortSignal.any([this.#closed.signal, resources.ended]),
+      keptMsAgo: () => this.#kept?.msAgo() ?? Infinity,
+      onFailure: (bucketId, error) => this.#warn(bucketId, error),
+    };
+    this.#starting = runInBackground(() => this.#start(system));
+  }
+
+  /** An error of a bucket that will not pass by itself, if there is one. */
+  get failure(): unknown {
+    return this.#buckets.map(({ channel }) => channel.failure)
+      .find((error) => error !== undefined && !(isPulsingError(error) && error.retryable));
+  }
+
+  /** Whether a bucket has yet to answer. */
+  get isAwaited(): boolean {
+    if (this.#buckets.length === 0) return this.#handle.definition.numBuckets !== undefined;
+    return this.#buckets.some(({ isAwaited }) => isAwaited);
+  }
+
+  /** Whether it has jobs without an outcome. */
+  get hasLeases(): boolean {
+    return this.#buckets.some(({ leases }) => leases.size > 0);
+  }
+
+  /** Waits until a condition on the properties above holds, or the holder ends. */
+  async until(condition: () => boolean): Promise<void> {
+    const { ended } = this.#holder;
+    while (!condition() && !ended.aborted) await this.#changes.wait(ended);
+  }
+
+  /** Makes the next `take` ask even the buckets that are not known to have jobs. */
+  doubt(): void {
+    for (const bucket of this.#buckets) bucket.doubt();
+  }
+
+  /**
+   * Waits for at least one job. The caller must settle each of them.
+   *
+   * @param signal Ends the wait without jobs.
+   * @param givesUp Asked whenever no bucket has jobs.
+   */
+  async take(limit: number, signal: AbortSignal, givesUp?: () => boolean): Promise<HeldJob[]> {
+    this.#callers++;
+    try {
+      for (;;) {
+        await this.#askRound(limit, signal);
+        if (signal.aborted) return [];
+        const jobs = this.#arrived.splice(0, limit).filter((job) => this.#begin(job));
+        if (jobs.length > 0) return jobs;
+        if (this.#arrived.length > 0 || this.#buckets.some(({ isReady }) => isReady)) continue;
+        if (givesUp?.()) return [];
+        await this.#changes.wait(signal);
+      }
+    } finally {
+      this.#callers--;
+      this.#accept([]);
+    }
+  }
+
+  /** Aborts all jobs without an outcome, and gives them back. */
+  giveBack(): void {
+    for (const { leases } of this.#buckets) leases.giveUp(GIVEN_BACK);
+  }
+
+  /** Gives all jobs back, and waits for up to `limits.shutdownTimeoutMs` until that is stored. */
+  async close(): Promise<void> {
+    const { clock, limits } = this.#holder.resources;
+    this.giveBack();
+    const reported = this.#buckets.map(async (bucket) => {
+      if (bucket.channel.failure === undefined) await bucket.asking;
+      await bucket.leases.reported;
+    });
+    await endsWithin(clock, Promise.all(reported), limits.shutdownTimeoutMs);
+    this.#closed.abort();
+    await this.#starting;
+    await this.#kept?.[Symbol.asyncDispose]();
+  }
+
+  async #start(system: ActorSystem): Promise<void> {
+    const [handle, holder] = [this.#handle, this.#holder];
+    const { id, leaseMs, ended, resources: { clock } } = holder;
+    while (handle.definition.numBuckets === undefined && !ended.aborted) {
+      await handle.defined(ended).catch(async (error) => {
+        if (!ended.aborted) this.#warn(0, error);
+        await sleep(clock, RETRY_MS, ended).catch(() => {}); // the holder has ended
+      });
+    }
+    if (ended.aborted) return;
+    const { queue, definition: { numBuckets = 0 } } = handle;
+    this.#kept = await keepLeases(system, { id, queue, numBuckets, leaseMs });
+    this.#buckets = Array.from({ length: numBuckets }, (_, bucketId) => {
+      return new JobBucket(
+        new JobChannel(handle.bucket(bucketId), holder),
+        () => this.#changes.notify(),
+      );
+    });
+  }
+
+  /** Asks each bucket at most once, until there are enough jobs. */
+  async #askRound(limit: number, signal: AbortSignal): Promise<void> {
+    const { length } = this.#buckets;
+    for (let step = 0; step < length && this.#arrived.length < limit && !signal.aborted; step++) {
+      const bucket = this.#buckets[this.#turn++ % length];
+      if (!bucket?.isReady) continue;
+      const asked = bucket.ask(limit - this.#arrived.length, (jobs) => this.#accept(jobs));
+      await endsWithin(this.#holder.resources.clock, asked, SLOW_BUCKET_MS);
+    }
+  }
+
+  #accept(jobs: readonly HeldJob[]): void {
+    this.#arrived.push(...jobs);
+    if (this.#callers > 0) return;
+    for (const job of this.#arrived.splice(0)) void job.settle({ kind: "unused" });
+  }
+
+  /** A job whose lease has run out on its way here must not begin. */
+  #begin(job: HeldJob): boolean {
+    job.hasBegun = !job.lost.signal.aborted && job.validUntil > this.#holder.resources.clock.now();
+    if (!job.hasBegun) void job.settle({ kind: "unused" });
+    return job.hasBegun;
+  }
+
+  #warn(bucketId: number, error: unknown): void {
+    const { group, resources: { logger } } = this.#holder;
+    const fields = { queue: this.#handle.queue, group, bucketId };
+    this.#changes.notify();
+    if (!isPulsingError(error, "unsupported")) {
+      return logger.warn("a worker cannot use a bucket", { ...fields, error });
+    }
+    if (this.#hasWarnedOfVersion) return;
+    this.#hasWarnedOfVersion = true;
+    logger.warn("jobs wait in buckets whose owner is too old for jobs: upgrade all nodes", fields);
+  }
+}

@@ -1,0 +1,148 @@
+/**
+ * Runs a handler for the jobs of a queue: the implementation of `queue.work`.
+ *
+ * @module
+ */
+
+import type { JobHandler, QueueWorker } from "../../jobs.ts";
+import type { QueueWaitOptions } from "../../queues.ts";
+import type { ActorSystem } from "../../system/actor_system.ts";
+import { runInBackground } from "../../system/services/background_work.ts";
+import {
+  addWork,
+  resourcesOf,
+  type SystemResources,
+} from "../../system/services/system_resources.ts";
+import { checkWait, Waiting } from "../../system/services/waiting.ts";
+import { isWithinWork, runWithinWork } from "../../system/services/work_scope.ts";
+import { randomFraction } from "../../world/random.ts";
+import type { JobOutcome } from "../job_messages.ts";
+import { backoffMs, SHUTDOWN_SHARE, type WorkTerms } from "../job_options.ts";
+import { Notifier } from "../notifier.ts";
+import type { HeldJob } from "./held_leases.ts";
+import type { JobSource } from "./job_source.ts";
+import { failureOf, jobOf, valueOf } from "./job_values.ts";
+
+/** What a worker needs. It closes the source. */
+export interface JobWorkerOptions<T> {
+  readonly system: ActorSystem;
+  readonly queue: string;
+  readonly source: JobSource;
+  readonly handler: JobHandler<T>;
+  readonly terms: WorkTerms;
+}
+
+/** Keeps up to `concurrency` jobs running. */
+export class JobWorker<T> implements QueueWorker {
+  readonly queue: string;
+  readonly #options: JobWorkerOptions<T>;
+  readonly #resources: SystemResources;
+  readonly #running = new Set<{ isRunning: boolean }>();
+  readonly #jobEnded = new Notifier();
+  /** The two steps of its end: it takes no more jobs, and it waits no longer for running ones. */
+  readonly #closing = new AbortController();
+  readonly #late = new AbortController();
+  readonly #ended: Promise<void>;
+
+  constructor(options: JobWorkerOptions<T>) {
+    this.queue = options.queue;
+    this.#options = options;
+    const { limits, draining } = this.#resources = resourcesOf(options.system);
+    const work = addWork(
+      options.system,
+      () => this.#end({ timeoutMs: limits.shutdownTimeoutMs * SHUTDOWN_SHARE }),
+    );
+    if (draining.aborted) this.#closing.abort();
+    this.#ended = runInBackground(() => this.#work()).finally(() => work[Symbol.dispose]());
+  }
+
+  get running(): number {
+    return this.#running.size;
+  }
+
+  async close(options: QueueWaitOptions = {}): Promise<void> {
+    checkWait("close", options);
+    await this.#end(options);
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.close();
+  }
+
+  /** @returns `undefined` for one of its own jobs, which would wait for itself. */
+  #end(options: QueueWaitOptions): Promise<void> | undefined {
+    this.#closing.abort();
+    new Waiting(this.#resources.clock).within(this.#ended, "close", options).catch(() =>
+      this.#late.abort()
+    );
+    return [...this.#running].some(isWithinWork) ? undefined : this.#ended;
+  }
+
+  async #work(): Promise<void> {
+    const { source, terms: { concurrency } } = this.#options;
+    const [closing, late] = [this.#closing.signal, this.#late.signal];
+    while (!closing.aborted) {
+      // Jobs that never wait would otherwise keep timers and sockets from their turn.
+      await new Promise<void>((resolve) => this.#resources.clock.defer(resolve));
+      if (this.running >= concurrency) await this.#jobEnded.wait(closing);
+      else {for (const job of await source.take(concurrency - this.running, closing)) {
+          void this.#run(job);
+        }}
+    }
+    while (this.running > 0 && !late.aborted) await this.#jobEnded.wait(late);
+    await source.close();
+  }
+
+  async #run(job: HeldJob): Promise<void> {
+    if (this.#closing.signal.aborted) return void job.settle({ kind: "unused" });
+    const scope = { isRunning: true };
+    this.#running.add(scope);
+    const outcome = await runWithinWork(scope, () => this.#attempt(job));
+    const settled = job.settle(outcome);
+    scope.isRunning = false;
+    this.#running.delete(scope);
+    this.#jobEnded.notify();
+    this.#log(job, outcome, await settled);
+  }
+
+  async #attempt(job: HeldJob): Promise<JobOutcome> {
+    const { handler, terms, queue: name } = this.#options;
+    const { observer, random } = this.#resources;
+    const { traceparent, attempt } = job;
+    const work = observer?.()?.begin({
+      kind: "process",
+      service: "queue",
+      name,
+      group: terms.group,
+      traceparent,
+    });
+    const handle = () => handler(valueOf(job), jobOf(job));
+    try {
+      await (work === undefined ? handle() : work.run(handle));
+      work?.end();
+      return { kind: "done" };
+    } catch (error) {
+      work?.end(error);
+      return {
+        kind: "retry",
+        delayMs: backoffMs(terms, attempt, randomFraction(random)),
+        error: failureOf(error),
+      };
+    }
+  }
+
+  #log({ jobId, attempt }: HeldJob, outcome: JobOutcome, isAccepted: boolean): void {
+    const { logger } = this.#resources;
+    const { queue, terms: { group, attempts } } = this.#options;
+    const fields = { queue, group, jobId, attempt };
+    if (!isAccepted) return logger.warn("a job has lost its lease, and may run again", fields);
+    if (outcome.kind !== "retry") return;
+    const error = `${outcome.error.name}: ${outcome.error.message}`;
+    if (attempt < attempts) {
+      logger.info("a job has failed, and will be retried", { ...fields, error });
+    } else {logger.warn("a job has failed its last attempt, and is a dead letter", {
+        ...fields,
+        error,
+      });}
+  }
+}

@@ -1,0 +1,126 @@
+/**
+ * Keeps the leases of a holder whose event loop is blocked by a job.
+ *
+ * To other nodes a blocked process looks like a frozen one. Only a second thread can tell them apart:
+ *
+ * - For a holder in a worker thread, that is the thread of its node.
+ * - For a holder on the node's own thread, it is a small keeper thread. When the heartbeats of the
+ *   node stop, it joins the cluster by itself; see `stand_in.ts`.
+ *
+ * A node that is alone needs neither: its buckets pause with it, see `jobs/group_jobs.ts`.
+ *
+ * @module
+ */
+
+import type { KeeperAccess, KeeperThread, LeaseHolder } from "../../keeper_thread.ts";
+import type { ActorSystem } from "../../system/actor_system.ts";
+import { isTransportName } from "../../system/options/default_transport.ts";
+import type { SystemOptions } from "../../system/options/system_options.ts";
+import { resourcesOf } from "../../system/services/system_resources.ts";
+import { workerLauncher } from "../../system/workers/default_launcher.ts";
+import { systemClock, type Timer } from "../../world/clock.ts";
+import { keepFromNode } from "../bucket/queue_node.ts";
+
+const BEATS_PER_LEASE = 12;
+const MAX_SEEDS = 5;
+
+/** Keeps leases until it is disposed. */
+export interface KeptLeases extends AsyncDisposable {
+  /** How long ago the keeper thread last renewed them. */
+  msAgo(): number;
+}
+
+const keepers = new WeakMap<ActorSystem, LeaseKeeper>();
+
+/** Begins to keep the leases of a holder. Never rejects. */
+export async function keepLeases(
+  system: ActorSystem,
+  holder: LeaseHolder,
+): Promise<KeptLeases | undefined> {
+  const { nodeOptions, clock, logger } = resourcesOf(system);
+  if (clock !== systemClock) return undefined; // simulated time does not pass while a job blocks
+  if (nodeOptions !== undefined) {
+    const keeper = keepers.get(system) ?? new LeaseKeeper(system, nodeOptions);
+    keepers.set(system, keeper);
+    return await keeper.add(holder);
+  }
+  const ended = new AbortController();
+  await keepFromNode(system, holder, ended.signal).catch((error) =>
+    logger.warn(NOT_KEPT, { error })
+  );
+  return { msAgo: () => Infinity, [Symbol.asyncDispose]: () => Promise.resolve(ended.abort()) };
+}
+
+const NOT_KEPT = "leases cannot be renewed while a job blocks the event loop";
+
+/** Shares one keeper thread among the holders of a node. It starts when there is another node. */
+class LeaseKeeper {
+  readonly #system: ActorSystem;
+  readonly #options: SystemOptions;
+  readonly #holders = new Map<LeaseHolder, SharedArrayBuffer>();
+  #thread: Promise<KeeperThread | undefined> | undefined = undefined;
+  #timer: Timer | undefined = undefined;
+
+  constructor(system: ActorSystem, options: SystemOptions) {
+    this.#system = system;
+    this.#options = options;
+  }
+
+  async add(holder: LeaseHolder): Promise<KeptLeases> {
+    const keptAt = new BigInt64Array(new SharedArrayBuffer(BigInt64Array.BYTES_PER_ELEMENT));
+    this.#holders.set(holder, keptAt.buffer);
+    await this.#beat();
+    return {
+      msAgo: () => Math.abs(this.#options.clock.wallTime() - Number(Atomics.load(keptAt, 0))),
+      [Symbol.asyncDispose]: () => this.#remove(holder),
+    };
+  }
+
+  async #remove(holder: LeaseHolder): Promise<void> {
+    this.#holders.delete(holder);
+    if (this.#holders.size > 0) return await this.#beat();
+    const thread = this.#thread;
+    this.#thread = undefined;
+    this.#timer?.cancel();
+    await (await thread)?.stop();
+  }
+
+  async #beat(): Promise<void> {
+    const holders = [...this.#holders];
+    const intervalMs = Math.min(...holders.map(([{ leaseMs }]) => leaseMs)) / BEATS_PER_LEASE;
+    this.#timer?.cancel();
+    if (resourcesOf(this.#system).ended.aborted) return;
+    this.#timer = this.#options.clock.setTimer(() => void this.#beat(), intervalMs);
+    const access = this.#access();
+    if (access !== undefined) this.#thread ??= this.#launch();
+    (await this.#thread)?.beat({ intervalMs, access, holders });
+  }
+
+  async #launch(): Promise<KeeperThread | undefined> {
+    const onError = (error: unknown) => void this.#options.logger.warn(NOT_KEPT, { error });
+    return await workerLauncher().then((launcher) => launcher.launchKeeper?.(onError)).catch(
+      onError,
+    );
+  }
+
+  #access(): KeeperAccess | undefined {
+    const {
+      cluster,
+      passphrase = "",
+      acceptedPassphrase = "",
+      role,
+      headAddr,
+      transport: given = "tcp",
+    } = this.#options;
+    const transport = typeof given === "string" ? given : given.name;
+    if (!isTransportName(transport) || role === "head") return undefined;
+    const common = { cluster, passphrase, acceptedPassphrase, transport };
+    if (headAddr !== undefined) return { ...common, headAddr };
+    const seeds = this.#system.members()
+      .filter(({ nodeId, addr, status }) =>
+        nodeId !== this.#system.nodeId && addr !== "" && status === "alive"
+      )
+      .slice(0, MAX_SEEDS).map(({ addr }) => addr);
+    return seeds.length === 0 ? undefined : { ...common, seeds };
+  }
+}

@@ -1,0 +1,128 @@
+/**
+ * The records that a reader takes one by one: the implementation of `reader.take`.
+ *
+ * @module
+ */
+
+import type { TakenRecord } from "../../jobs.ts";
+import { checkNames } from "../../option_names.ts";
+import type { QueueGetOptions } from "../../queues.ts";
+import type { ActorSystem } from "../../system/actor_system.ts";
+import { addWork, resourcesOf } from "../../system/services/system_resources.ts";
+import { Waiting } from "../../system/services/waiting.ts";
+import { endsWithin } from "../../world/clock.ts";
+import { DEFAULT_TIMEOUT_MS } from "../clients/default_timeout.ts";
+import type { QueueHandle } from "../clients/queue_handle.ts";
+import type { RecordTaker } from "../clients/record_taker.ts";
+import type { JobOutcome } from "../job_messages.ts";
+import { checkDelay, type LeaseTerms, SHUTDOWN_SHARE } from "../job_options.ts";
+import { type HeldJob, leaseEnded } from "./held_leases.ts";
+import { JobSource } from "./job_source.ts";
+import { failureOf, jobOf, valueOf } from "./job_values.ts";
+
+const RETRY_NAMES: ReadonlySet<string> = new Set(["delayMs"]);
+const RETRIED = { name: "Retried", message: "the job was given back in its last attempt" };
+
+/** Made when a reader first takes records. */
+export class ReaderJobs<T> implements RecordTaker<T> {
+  readonly #system: ActorSystem;
+  readonly #handle: QueueHandle;
+  readonly #source: JobSource;
+  readonly #work: Disposable;
+  readonly #closed = new AbortController();
+  #closing: Promise<void> | undefined = undefined;
+
+  constructor(system: ActorSystem, handle: QueueHandle, terms: LeaseTerms) {
+    const { clock, limits } = resourcesOf(system);
+    const source = this.#source = new JobSource(system, handle, terms);
+    this.#system = system;
+    this.#handle = handle;
+    this.#work = addWork(system, async () => {
+      await endsWithin(
+        clock,
+        source.until(() => !source.hasLeases),
+        limits.shutdownTimeoutMs * SHUTDOWN_SHARE,
+      );
+      await this.close();
+    });
+  }
+
+  async take(
+    { limit = 100, wait = false, timeoutMs, signal }: QueueGetOptions,
+  ): Promise<TakenRecord<T>[]> {
+    const { clock, draining } = resourcesOf(this.#system);
+    const source = this.#source;
+    const isOneLook = !wait || timeoutMs === 0;
+    const late = new AbortController();
+    const timer = clock.setTimer(
+      () => late.abort(),
+      timeoutMs || (isOneLook ? DEFAULT_TIMEOUT_MS : Infinity),
+    );
+    const over = AbortSignal.any([
+      late.signal,
+      this.#closed.signal,
+      draining,
+      ...signal ? [signal] : [],
+    ]);
+    const givesUp = () => !source.isAwaited && (isOneLook || source.failure !== undefined);
+    if (isOneLook) source.doubt();
+    try {
+      for (let jobs; (jobs = await source.take(limit, over, givesUp)).length > 0;) {
+        const records = jobs.flatMap((job) => this.#recordOf(job) ?? []);
+        if (records.length > 0) return records;
+      }
+    } finally {
+      timer.cancel();
+    }
+    signal?.throwIfAborted();
+    draining.throwIfAborted();
+    if (source.failure !== undefined) throw source.failure;
+    return [];
+  }
+
+  giveBack(): void {
+    this.#source.giveBack();
+  }
+
+  close(): Promise<void> {
+    this.#closed.abort();
+    return this.#closing ??= this.#source.close().finally(() => this.#work[Symbol.dispose]());
+  }
+
+  /** A record that cannot be decoded becomes a dead letter. */
+  #recordOf(job: HeldJob): TakenRecord<T> | undefined {
+    try {
+      return {
+        ...jobOf(job),
+        value: valueOf(job),
+        ack: () => this.#settle(job, { kind: "done" }),
+        fail: (error) => this.#settle(job, { kind: "fail", error: failureOf(error) }),
+        retry: async (options = {}) => {
+          checkNames("retry", options, RETRY_NAMES);
+          await this.#settle(job, {
+            kind: "retry",
+            delayMs: checkDelay(options.delayMs),
+            error: RETRIED,
+          });
+        },
+      };
+    } catch (error) {
+      const fields = { queue: this.#handle.queue, jobId: job.jobId, error };
+      resourcesOf(this.#system).logger.warn(
+        "a job cannot be decoded, and is a dead letter",
+        fields,
+      );
+      return void job.settle({ kind: "fail", error: failureOf(error) });
+    }
+  }
+
+  async #settle(job: HeldJob, outcome: JobOutcome): Promise<void> {
+    const { queue } = this.#handle;
+    const waiting = new Waiting(resourcesOf(this.#system).clock);
+    const operation = `finish job "${job.jobId}" of queue "${queue}"`;
+    const isAccepted = await waiting.within(job.settle(outcome), operation, {
+      timeoutMs: DEFAULT_TIMEOUT_MS,
+    });
+    if (!isAccepted) throw leaseEnded(queue, job);
+  }
+}

@@ -1,0 +1,90 @@
+/** The end of records, groups and queues. */
+
+import assert from "node:assert/strict";
+import { test } from "../harness.ts";
+import { jobCluster, numbered } from "./job_cluster.ts";
+
+for (const backend of ["memory", "sqlite"] as const) {
+  test(`${backend}: records end by age, by size, or when all groups have them`, async () => {
+    await using at = await jobCluster(backend, { retention: { maxAgeMs: 4_000 } });
+    const { cluster, queue, writer, run } = at;
+    const recordsAfter = async (
+      ms: number,
+    ) => (await cluster.advance(ms), (await run(writer.stats())).records);
+    await run(writer.put(numbered(3)));
+    assert.equal(await recordsAfter(3_000), 3);
+    await run(writer.put(numbered(2)));
+    assert.deepEqual([await recordsAfter(2_000), await recordsAfter(3_000)], [2, 0]);
+    const reader = await at.reader();
+    assert.deepEqual(await run(reader.get({ wait: true, timeoutMs: 100 })), []);
+
+    await run(queue.write("q", { retention: { maxBytes: 3_000 } }));
+    for (const { id } of numbered(10)) await run(writer.put({ id, text: "x".repeat(1_000) }));
+    assert.equal(await recordsAfter(1_500), 3);
+
+    await run(queue.write("q", { retention: { deleteConsumed: true } }));
+    await run(queue.work("q", () => {}, { group: "other" }));
+    assert.equal((await run(reader.get({ limit: 1 })))[0]?.id, 7);
+    await run(reader.commit());
+    assert.equal(await recordsAfter(1_500), 2);
+    assert.deepEqual((await run(queue.stats("q"))).retention, { deleteConsumed: true });
+  });
+
+  test(`${backend}: a group that was gone for good stopped a full queue`, async () => {
+    await using at = await jobCluster(backend, { backendOptions: { maxBytes: 100_000 } });
+    const { queue, writer, run } = at;
+    const groups = async () => Object.keys((await run(queue.stats("q"))).groups).sort();
+    for (const group of ["__proto__", "idle"]) await run((await at.reader({ group })).close());
+    await run(queue.work("q", () => {}));
+    assert.deepEqual(await groups(), ["__proto__", "idle", "workers"]);
+    await assert.rejects(run(queue.removeGroup("q", "workers")), { kind: "storage-in-use" });
+    await run(queue.removeGroup("q", "__proto__"));
+    assert.deepEqual(await groups(), ["idle", "workers"]);
+    await run(queue.write("q", { retention: { groupIdleMs: 2_000 } }));
+    for (const { id } of numbered(8)) await run(writer.put({ id, text: "x".repeat(30_000) }));
+    assert.deepEqual(await groups(), ["workers"]);
+  });
+
+  test(`${backend}: a queue is removed on request, or when all its buckets are idle`, async () => {
+    await using at = await jobCluster(
+      backend,
+      { numBuckets: 2, retention: { queueIdleMs: 2_000 } },
+      2,
+    );
+    const { cluster, queue, writer, run } = at;
+    await run(writer.put(numbered(6)));
+    const reader = await at.reader({ group: undefined });
+    assert.equal((await run(reader.get())).length, 6);
+    await run(queue.remove("q"));
+    assert.deepEqual(await run(queue.list()), []);
+    await run(writer.put(numbered(6)));
+    assert.equal((await run(reader.get())).length, 6, "open handles begin again");
+    for (let puts = 0; puts < 4; puts++) {
+      await cluster.advance(1_000);
+      await run(writer.put({ id: 1 }));
+    }
+    assert.deepEqual([await run(queue.list()), (await run(writer.stats())).records], [["q"], 10]);
+    await cluster.advance(6_000);
+    assert.deepEqual(await run(queue.list()), []);
+    const fresh = await run(queue.write("q", { ...at.storage, numBuckets: 1 }));
+    assert.equal((await run(fresh.stats())).records, 0);
+  });
+}
+
+test("retention and idle times survive a restart", async () => {
+  await using at = await jobCluster("sqlite", { retention: { groupIdleMs: 8_000 } });
+  await at.run((await at.reader()).close());
+  await at.cluster.advance(6_000);
+  await at.cluster.stop(0);
+  await at.cluster.restart(0);
+  assert.equal((await at.workers()).isActive, false);
+  await at.cluster.advance(5_000);
+  assert.equal(await at.workers(), undefined);
+});
+
+test("a backend without upkeep says what it lacks", async () => {
+  await using at = await jobCluster("shelf");
+  const lack = { kind: "unsupported", message: /"upkeep"/ };
+  await assert.rejects(at.run(at.queue.write("q", { retention: { maxAgeMs: 1 } })), lack);
+  await assert.rejects(at.run(at.queue.remove("q")), lack);
+});

@@ -1,0 +1,102 @@
+/**
+ * Starts and runs the keeper thread; see `lib/queue/workers/lease_keeper.ts`.
+ *
+ * The thread only counts missed heartbeats. It loads the rest of the library when it must act. If
+ * the whole process is frozen, it does not count either, and the leases end as they should.
+ *
+ * @module
+ */
+
+import { once } from "node:events";
+import { parentPort, Worker, workerData } from "node:worker_threads";
+import type { Heartbeat, KeeperAccess, KeeperThread } from "../../lib/keeper_thread.ts";
+import { loadOutsideCalls } from "../../lib/world/async_scope.ts";
+import { startUrl } from "./start_url.ts";
+
+/** After so many intervals without a heartbeat the node counts as blocked. */
+const MISSED_BEATS = 2;
+
+/** How long to go on after that. The node may have been declared dead, and must join again. */
+const LINGER_MS = 10_000;
+
+/** How long the keeper has to leave the cluster. */
+const STOP_MS = 1_000;
+
+/**
+ * Starts the thread, and waits until it listens.
+ *
+ * @param onError Called when it fails later, or cannot join the cluster.
+ */
+export async function launchKeeper(onError: (error: unknown) => void): Promise<KeeperThread> {
+  const { url } = import.meta;
+  const worker = new Worker(startUrl(url), {
+    name: "pulsing keeper",
+    workerData: { pulsingEntry: url },
+  });
+  const ended = new Promise((resolve) => worker.once("exit", resolve));
+  await once(worker, "message");
+  worker.on("error", onError).on("message", onError).unref();
+  return {
+    beat: (heartbeat) => worker.postMessage(heartbeat),
+    async stop() {
+      const timer = setTimeout(() => void worker.terminate(), STOP_MS);
+      worker.ref();
+      worker.postMessage("stop");
+      await ended;
+      clearTimeout(timer);
+    },
+  };
+}
+
+/** Watches the heartbeats, in the keeper thread. */
+class Keeper {
+  #last: Heartbeat = { intervalMs: 0, access: undefined, holders: [] };
+  #silence: ReturnType<typeof setTimeout> | undefined = undefined;
+  #blockedAt = 0;
+  #relieved = new AbortController();
+  #standingIn: Promise<void> | undefined = undefined;
+
+  beat(heartbeat: Heartbeat): void {
+    this.#last = heartbeat;
+    if (performance.now() - this.#blockedAt > LINGER_MS + heartbeat.intervalMs) {
+      this.#relieved.abort();
+    }
+    this.#count(0);
+  }
+
+  async stop(): Promise<void> {
+    clearTimeout(this.#silence);
+    this.#relieved.abort();
+    await this.#standingIn;
+    globalThis.process.exit(0); // ends this thread only
+  }
+
+  #count(missed: number): void {
+    const { intervalMs, access } = this.#last;
+    clearTimeout(this.#silence);
+    this.#silence = setTimeout(() => this.#count(missed + 1), intervalMs);
+    if (missed < MISSED_BEATS || access === undefined) return;
+    this.#blockedAt = performance.now();
+    this.#standingIn ??= this.#standIn(access)
+      .catch((error) => parentPort?.postMessage(String(error)))
+      .finally(() => this.#standingIn = undefined);
+  }
+
+  async #standIn(access: KeeperAccess): Promise<void> {
+    const { signal } = this.#relieved = new AbortController();
+    const { standIn } = await loadOutsideCalls(() => import("../../lib/queue/workers/stand_in.ts"));
+    const transport = access.transport === "tcp"
+      ? (await loadOutsideCalls(() => import("../tcp.ts"))).tcp()
+      : (await loadOutsideCalls(() => import("../websocket.ts"))).websocket();
+    await standIn(access, transport, () => this.#last, signal);
+  }
+}
+
+if (workerData?.pulsingEntry !== undefined && workerData.pulsingEntry === import.meta.url) {
+  const keeper = new Keeper();
+  parentPort?.on("message", (message: Heartbeat | "stop") => {
+    if (message === "stop") void keeper.stop();
+    else keeper.beat(message);
+  });
+  parentPort?.postMessage("listening");
+}
