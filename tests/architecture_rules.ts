@@ -113,7 +113,15 @@ const INNER_ROOMS: Readonly<Record<string, readonly string[]>> = {
   "lib/gateway/calls": [],
   "lib/gateway/plain": ["lib/gateway/calls"],
   "lib/gateway/connections": ["lib/gateway/calls"],
-  "lib/testing/history": [],
+  "lib/testing/trace": [],
+  "lib/testing/history": ["lib/testing/trace"],
+  "lib/testing/disk": ["lib/testing/time", "lib/testing/trace"],
+  "lib/testing/machine": ["lib/testing/time", "lib/testing/trace", "lib/testing/disk"],
+  "lib/testing/report": ["lib/testing/trace", "lib/testing/history"],
+  "lib/testing/series": [
+    ...["lib/testing/time", "lib/testing/network", "lib/testing/trace", "lib/testing/history"],
+    "lib/testing/report",
+  ],
   "lib/testing/time": [],
   "lib/testing/network": ["lib/testing/time"],
   "lib/testing/processes": ["lib/testing/time"],
@@ -139,7 +147,7 @@ const PACKAGES: Readonly<Record<string, string | readonly string[]>> = {
  * the sockets, the files of a queue, and both ends of a process.
  */
 const WORLD_READERS =
-  /^(?:lib\/world\/|transports\/|lib\/(?:link\/handshake\/keys|testing\/processes\/(?:child|parent)_process|bootstrap\/ray\/(?:http2_connection|read_text)|nats\/transport|queue\/sqlite\/files)\.ts$)/;
+  /^(?:lib\/world\/|transports\/|lib\/(?:link\/handshake\/keys|testing\/(?:processes\/(?:child|parent)_process|machine\/globals|series\/test_process|time\/real_time)|bootstrap\/ray\/(?:http2_connection|read_text)|nats\/transport|queue\/sqlite\/files)\.ts$)/;
 
 /**
  * What a room loads only when it is used: whoever simulates starts no process, who has no

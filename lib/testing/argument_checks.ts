@@ -44,6 +44,12 @@ export function checkRate(rate: unknown): number {
   throw new RangeError(`Cannot set rate to ${number}: expected 0 to 1`);
 }
 
+/** @throws {TypeError} The value is not a function. */
+export function checkFunction(what: string, value: unknown): void {
+  if (typeof value === "function") return;
+  throw new TypeError(`Cannot set ${what} to ${String(value)}: expected a function`);
+}
+
 function checkNumber(what: string, value: unknown): number {
   if (typeof value === "number") return value;
   const text = typeof value === "string" ? `"${value}"` : String(value);

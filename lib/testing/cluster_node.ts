@@ -5,6 +5,7 @@
  */
 
 import type { ActorSystem } from "../system/actor_system.ts";
+import type { NodeDisk } from "./disk/node_disk.ts";
 import type { NodeState } from "./history/history.ts";
 
 /**
@@ -38,10 +39,12 @@ export interface ClusterNode {
    * The actor system of the node, or the last one if the node has ended.
    *
    * Reading it throws before the node has joined. Calling `system.shutdown()` stops the node, like
-   * {@link ClusterNode.stop}. After a {@link ClusterNode.kill}, calls to the system that need its
-   * clock or its network never settle.
+   * {@link ClusterNode.stop}. After a {@link ClusterNode.kill}, the test's calls through this
+   * system reject with kind `"node-lost"`.
    */
   readonly system: ActorSystem;
+  /** The files of the node, which survive its crashes, and the faults of its disk. */
+  readonly disk: NodeDisk;
   /**
    * Ends the node at once, as `kill -9` ends a process. Does nothing if it has ended.
    *

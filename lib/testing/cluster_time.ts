@@ -5,7 +5,9 @@
  */
 
 import { PulsingRuntimeError } from "../errors.ts";
-import type { ManualClock } from "./time/manual_clock.ts";
+import type { TimeControl } from "./clock_registry.ts";
+import type { TimeMode } from "./test_cluster_options.ts";
+import { checkSpan, type ManualClock, nextTurn } from "./time/manual_clock.ts";
 import {
   checkUntil,
   checkWithin,
@@ -13,29 +15,78 @@ import {
   type UntilOptions,
   type WithinOptions,
 } from "./time/until.ts";
-import type { TimeControl } from "./clock_registry.ts";
 
 /** The default time limit of waits, in milliseconds of simulated time. */
 export const WITHIN_MS = 60_000;
 const STEP_MS = 10;
 
-/** A call that lets time pass, and has not ended. */
-interface PendingCall {
-  promise?: Promise<unknown>;
+/** The calls that the test has made, and that have not settled. */
+export interface Demand {
+  readonly size: number;
+  /** Lists them for the end of an error message; empty if there are none. */
+  describe(): string;
+  failAll(error: unknown): void;
 }
 
-/** Moves the clock of a cluster for its test, until the cluster is disposed. */
+/** What {@link ClusterTime} works with. */
+export interface ClusterTimeOptions {
+  readonly mode: TimeMode;
+  /** How long time passes by itself. */
+  readonly hangMs: number;
+  /** Tells the current time and the seed of the run, for error messages. */
+  readonly where: () => string;
+  /** Runs the loop that fires timers, in a scope that does not depend on who waits. */
+  readonly enter: (loop: () => Promise<void>) => Promise<void>;
+}
+
+/** An explicit wait of the test. It resolves with whether its condition held in time. */
+interface Wait extends PromiseWithResolvers<boolean> {
+  readonly isDone: () => boolean;
+  readonly untilMs: number;
+}
+
+/** Moves the clock of a cluster, in one loop for all who wait, until the cluster is disposed. */
 export class ClusterTime implements TimeControl {
   readonly where: () => string;
+  readonly hangMs: number;
+  mode: TimeMode;
+  demand: Demand | undefined = undefined;
+  /** Called after each timer, once all that follows from it has run. Must not throw. */
+  onStep: (() => void) | undefined = undefined;
+  /** Called when time has passed by itself for `hangMs`. It then stands still. */
+  onHang: (error: Error) => void = (error) => this.demand?.failAll(error);
+  /** Called with the error of a timer. All explicit waits reject with it. */
+  onError: (error: unknown) => void = (error) => {
+    if (this.#waits.length === 0 && !this.demand?.size) throw error; // nobody else would see it
+    if (this.#waits.length === 0) this.demand?.failAll(error);
+  };
   readonly #clock: ManualClock;
-  /** The call that moves the clock, and others that are about to be refused because of it. */
-  readonly #pending = new Set<PendingCall>();
+  readonly #enter: ClusterTimeOptions["enter"];
+  /** The promises that the test has got for its waits. */
+  readonly #pending = new Set<Promise<unknown>>();
+  /** Replaced at each change, by which the loop notices it. */
+  #waits: readonly Wait[] = [];
+  #loop: Promise<void> | undefined = undefined;
+  #hangsAtMs: number;
+  #isStalled = false;
   #isOver = false;
 
-  /** @param where Tells the current time and the seed of the run, for error messages. */
-  constructor(clock: ManualClock, where: () => string) {
+  constructor(clock: ManualClock, { mode, hangMs, where, enter }: ClusterTimeOptions) {
     this.#clock = clock;
+    this.mode = mode;
+    this.#hangsAtMs = this.hangMs = hangMs;
     this.where = where;
+    this.#enter = enter;
+  }
+
+  /** Whether time has stopped because of a hang, and the test has done nothing since. */
+  get isStalled(): boolean {
+    return this.#isStalled;
+  }
+
+  /** Whether {@link ClusterTime.end} was called. */
+  get isOver(): boolean {
+    return this.#isOver;
   }
 
   now(): number {
@@ -78,6 +129,12 @@ export class ClusterTime implements TimeControl {
     });
   }
 
+  /** Lets time pass by itself, if the mode allows it: the test has begun something. */
+  wake(): void {
+    if (this.#isStalled || this.mode === "calls") this.#renew();
+    if (this.#passesByItself) this.#start();
+  }
+
   /**
    * Ends all calls that let time pass. They reject, but need no handler.
    *
@@ -86,7 +143,12 @@ export class ClusterTime implements TimeControl {
    */
   async end(): Promise<void> {
     this.#isOver = true;
-    await Promise.allSettled([...this.#pending].map(({ promise }) => promise));
+    await Promise.allSettled([...this.#pending, this.#loop]);
+  }
+
+  /** Lets time pass for the shutdown of the nodes, after {@link ClusterTime.end}. */
+  async finish(isDone: () => boolean): Promise<void> {
+    await this.#enter(async () => void await this.#clock.advanceUntil(isDone, WITHIN_MS));
   }
 
   async #settled<T>(promise: PromiseLike<T>, withinMs: number): Promise<T> {
@@ -94,29 +156,94 @@ export class ClusterTime implements TimeControl {
     const over = () => void (isPending = false);
     promise.then(over, over);
     if (await this.#advance(() => !isPending, withinMs)) return await promise;
-    const state = `it took more than ${withinMs} ms, ${this.where()}`;
+    const state = `it took more than ${withinMs} ms, ${this.where()}${this.demand?.describe()}`;
     throw new PulsingRuntimeError(`Cannot run promise: ${state}`, { kind: "timeout" });
   }
 
   async #advance(isDone: () => boolean, withinMs: number): Promise<boolean> {
-    const isDoneNow = await this.#clock.advanceUntil(() => isDone() || this.#isOver, withinMs);
-    if (isDone() || !this.#isOver) return isDoneNow;
+    checkSpan(withinMs);
+    const wait = { isDone, untilMs: this.now() + withinMs, ...Promise.withResolvers<boolean>() };
+    if (this.#isOver) await nextTurn();
+    else {
+      this.#waits = [...this.#waits, wait];
+      this.#renew();
+      this.#start();
+      const isInTime = await wait.promise;
+      if (!this.#isOver) return isInTime;
+    }
+    if (isDone()) return true;
     const text = `Cannot let time pass: the cluster is disposed, ${this.where()}`;
     throw new PulsingRuntimeError(text, { kind: "shutdown" });
   }
 
+  get #passesByItself(): boolean {
+    if (this.#isOver || this.#isStalled) return false;
+    return this.mode === "auto" || (this.mode === "calls" && Boolean(this.demand?.size));
+  }
+
+  #renew(): void {
+    this.#isStalled = false;
+    this.#hangsAtMs = this.now() + this.hangMs;
+  }
+
+  #start(): void {
+    this.#loop ??= this.#enter(async () => {
+      try {
+        while (this.#waits.length > 0 || this.#passesByItself) {
+          await this.#drive().catch((error) => this.#fail(error));
+        }
+      } finally {
+        this.#loop = undefined;
+      }
+    });
+  }
+
+  /** Moves the clock until a wait ends or a new one begins. */
+  async #drive(): Promise<void> {
+    const waits = this.#waits;
+    const untilMs = waits.length === 0
+      ? this.#hangsAtMs
+      : waits.reduce((first, wait) => Math.min(first, wait.untilMs), Infinity);
+    const mustStop = () => {
+      if (this.#isOver) return true;
+      this.onStep?.();
+      if (waits !== this.#waits) return true;
+      return waits.length === 0 ? !this.#passesByItself : waits.some(holds);
+    };
+    const isEarly = await this.#clock.advanceUntil(mustStop, Math.max(0, untilMs - this.now()));
+    if (waits.length === 0 && !isEarly && untilMs === this.#hangsAtMs) this.#hang();
+    this.#waits = this.#waits.filter((wait) => {
+      const isDone = wait.isDone();
+      if (!isDone && !this.#isOver && (isEarly || wait.untilMs > untilMs)) return true;
+      wait.resolve(isDone);
+      this.#renew();
+      return false;
+    });
+  }
+
+  #hang(): void {
+    this.#isStalled = true;
+    const waited = this.demand?.describe() ||
+      "; no call is pending, so it awaits a promise of its own, a long timer or real I/O";
+    const state = `the test still waits after ${this.hangMs} ms ("hangMs"), ${this.where()}`;
+    this.onHang(new PulsingRuntimeError(`Cannot go on: ${state}${waited}`, { kind: "timeout" }));
+  }
+
+  #fail(error: unknown): void {
+    this.#isStalled = true;
+    this.onError(error);
+    for (const wait of this.#waits) wait.reject(error);
+    this.#waits = [];
+  }
+
   /** Starts a call, and remembers it until it has ended. */
   #track<T>(work: () => Promise<T>): Promise<T> {
-    const call: PendingCall = {};
-    const promise = (async () => {
-      try {
-        return await work();
-      } finally {
-        this.#pending.delete(call);
-      }
-    })();
-    call.promise = promise;
-    this.#pending.add(call);
+    const promise: Promise<T> = work().finally(() => this.#pending.delete(promise));
+    this.#pending.add(promise);
     return promise;
   }
+}
+
+function holds(wait: Wait): boolean {
+  return wait.isDone();
 }

@@ -6,6 +6,17 @@
 
 import { type Random, seededRandom } from "../world/random.ts";
 
+/** The first number of each part that is not the system of a node. Those have their index. */
+export const PART = {
+  network: -1,
+  traces: -3,
+  application: -4,
+  disk: -5,
+  scenario: -6,
+  chaos: -7,
+  step: -8,
+} as const;
+
 /**
  * Creates the random numbers of one part of a cluster.
  *

@@ -4,15 +4,17 @@
  * - {@link TestCluster} runs a whole cluster in one thread, with simulated time and a simulated
  *   network. A test can stop, crash and pause nodes, cut and delay connections, and lose messages.
  *   The same seed always gives the same run.
- * - {@link simulate} runs one scenario with many seeds, and tells how to repeat a failure.
+ * - {@link simulate} runs one scenario with many seeds and random faults. It shrinks a failure,
+ *   tells what happened, and draws a timeline.
  * - {@link ProcessCluster} runs each node in a real process, on Deno or Bun, in real time.
  * - {@link TestProbe} is an actor that records its messages. It works in all systems.
  * - {@link History} records the events of a run. {@link atMostOnce}, {@link orderPerPair},
- *   {@link streamPrefix}, {@link convergence} and {@link noResurrection} look for errors in it.
+ *   {@link streamPrefix}, {@link linearizable}, {@link convergence} and {@link noResurrection} look
+ *   for errors in it.
  * - {@link ManualClock} and {@link seededRandom} test code that needs no cluster.
  *
  * Simulated time does not wait for the real clock: an hour of a cluster takes seconds. Such a test
- * should not wait for real files, sockets or timers. They take a different time in each run, so the
+ * should not wait for real files or sockets. They take a different time in each run, so the
  * same seed would give different runs.
  *
  * @example A partition, and how the cluster recovers
@@ -28,8 +30,8 @@
  *
  * cluster.heal();
  * await cluster.until(() => convergence(cluster.history.entries).length === 0);
- * const ref = await cluster.run(cluster.at(3).system.resolve("news"));
- * assert.equal(await cluster.run(ref.ask("where?")), "here");
+ * const ref = await cluster.at(3).system.resolve("news");
+ * assert.equal(await ref.ask("where?"), "here");
  * ```
  *
  * @example Stop a real process and start it again
@@ -58,7 +60,7 @@ networkCode.loaded = network;
 
 export { ManualClock, type ManualClockOptions } from "./time/manual_clock.ts";
 export { TestCluster } from "./test_cluster.ts";
-export type { TestClusterOptions } from "./test_cluster_options.ts";
+export type { TestClusterOptions, TimeMode } from "./test_cluster_options.ts";
 export type { ClusterNode } from "./cluster_node.ts";
 export type { Delay } from "./network/route.ts";
 export {
@@ -73,10 +75,17 @@ export {
   type HistoryEntry,
   type HistoryEvent,
   type NodeState,
+  type RegisterOperation,
 } from "./history/history.ts";
 export { atMostOnce, orderPerPair, streamPrefix } from "./history/checkers.ts";
 export { convergence, noResurrection } from "./history/cluster_checkers.ts";
-export { simulate, type SimulateOptions, type SimulationRun } from "./simulate.ts";
+export { linearizable, type LinearizableOptions } from "./history/linearizable.ts";
+export { simulate } from "./simulate.ts";
+export type { SimulateOptions } from "./series/simulate_options.ts";
+export type { ChaosOptions, SimulationRun, StepsOptions } from "./series/simulation_run.ts";
+export { sometimes } from "./series/sometimes.ts";
+export type { SimulationSummary } from "./series/summary.ts";
+export type { NodeDisk } from "./disk/node_disk.ts";
 export { type Random, seededRandom } from "../world/random.ts";
 export type { Clock, Timer } from "../world/clock.ts";
 export type { Runtime, RuntimeVersions } from "./processes/child_process.ts";

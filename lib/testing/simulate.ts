@@ -4,145 +4,165 @@
  * @module
  */
 
-import { type History, type HistoryEntry, lineOf } from "./history/history.ts";
-import { checkNames } from "../option_names.ts";
-import { checkCount } from "./argument_checks.ts";
-import { DISPOSED, TestCluster } from "./test_cluster.ts";
-import type { TestClusterOptions } from "./test_cluster_options.ts";
+import { systemEnvironment } from "../world/environment.ts";
+import { checkFunction } from "./argument_checks.ts";
+import { simulateGlobals } from "./machine/globals.ts";
+import { abridged, counted, section } from "./report/wording.ts";
+import { divergenceOf } from "./series/divergence.ts";
+import { explain, type Explanation, type FailedSeed } from "./series/explanation.ts";
+import { parseReplay, type Replay, REPLAY_VARIABLE } from "./series/schedule.ts";
+import { type Scenario, SeedRun } from "./series/seed_run.ts";
+import { checkSimulateOptions, type SimulateOptions } from "./series/simulate_options.ts";
+import type { SimulationRun } from "./series/simulation_run.ts";
+import { Tally } from "./series/summary.ts";
+import { isBunTest, print } from "./series/test_process.ts";
+import { realClock } from "./time/real_time.ts";
 
-/** Options of {@link simulate}. */
-export interface SimulateOptions {
-  /** The number of runs. Each one has its own seed. */
-  readonly seeds: number;
-  /**
-   * The first seed; each run adds 1.
-   *
-   * @default 1
-   */
-  readonly first?: number;
-  /** The name of the scenario, for the error message. */
-  readonly name?: string;
-  /**
-   * Returns the command that runs one seed again, for the error message.
-   *
-   * @default a call of `simulate` with that seed
-   */
-  readonly replay?: (seed: number) => string;
-}
-
-/** The run of one seed. */
-export interface SimulationRun {
-  /** The seed of this run. */
-  readonly seed: number;
-  /**
-   * Starts a cluster with the seed of this run.
-   *
-   * If the run fails, the error message contains the last events of the history.
-   *
-   * @param size The number of nodes.
-   * @param options The options of {@link TestCluster.start}, without `seed`.
-   * @returns The cluster. `simulate` disposes it after the run if you have not done so.
-   */
-  start(size: number, options?: Omit<TestClusterOptions, "seed">): Promise<TestCluster>;
-  /** Makes the error message show this history, and not that of the cluster started last. */
-  show(history: History): void;
-}
-
-const SHOWN_LINES = 40;
-const OPTION_NAMES: ReadonlySet<string> = new Set<keyof SimulateOptions>([
-  "seeds",
-  "first",
-  "name",
-  "replay",
-]);
+const SHRINK_MS = 10_000;
+/** Leaves a second of the time after which `bun test` gives a test up. */
+const BUN_TEST_MS = 4_000;
+const MAX_DIVERGENCES = 3;
 
 /**
- * Runs a scenario once for each seed, one after another, and stops at the first failure.
+ * Runs a scenario once for each seed, one after another, and explains the first failure.
  *
- * Each seed leads to other delays, losses and choices, so many seeds find errors that one run
- * does not show.
+ * Each seed leads to other faults, delays and choices, so many seeds find errors that one run does
+ * not show. A failed seed runs a second time, to see whether it is repeatable. The first one is
+ * also shrunk to the fewest faults and steps that still fail. So a scenario must not keep state
+ * from one run to the next.
  *
- * @param options The seeds, and how the error message describes the scenario.
- * @param body The scenario. It fails by throwing.
- * @throws {Error} A run has failed. The message contains the seed, the end of the history, and how
- * to run this seed again. The `cause` is the error of the run.
+ * @param options The seeds, the time budget, and how the report describes the scenario.
+ * @param body The scenario. It fails by throwing, by a broken invariant, or by hanging.
+ * @throws {Error} A run has failed. The message is the report: what happened, all failed seeds, the
+ * path of a timeline, and how to run it again. The `cause` is the error of the run. Or the
+ * condition of a {@link sometimes} was never true.
  * @throws {TypeError | RangeError} An option is unknown or malformed.
  *
- * @example Run a scenario with three seeds
+ * @example Find out that a counter forgets
  * ```ts
- * import { atMostOnce, simulate } from "@pulsing/core/testing";
+ * import * as pul from "@pulsing/core";
+ * import { type ClusterNode, simulate } from "@pulsing/core/testing";
  * import assert from "node:assert/strict";
  *
- * await simulate({ seeds: 3, name: "leave" }, async (_seed, run) => {
- *   await using cluster = await run.start(3);
- *   await cluster.stop(1);
- *   const isLeft = () => cluster.at(0).system.members().some(({ status }) => status === "left");
- *   await cluster.until(isLeft, { withinMs: 5_000 });
- *   assert.deepEqual(atMostOnce(cluster.history.entries), []);
+ * const Counter = pul.remote(class Counter {
+ *   value = 0;
+ *   add(amount: number) {
+ *     return this.value += amount;
+ *   }
  * });
+ * const onStart = ({ index }: ClusterNode) => index === 0 && Counter.spawn({ name: "counter" });
  *
- * const broken = simulate({ seeds: 3, first: 17 }, (seed) => assert.notEqual(seed, 18));
- * await assert.rejects(broken, /simulate\(\{ first: 18, seeds: 1 \}, …\)/);
+ * const series = simulate({ seeds: 1, timeline: false }, async (_seed, run) => {
+ *   const cluster = await run.start(2, { onStart });
+ *   const { system } = cluster.at(1);
+ *   const counter = await Counter.resolve("counter", { system, timeoutMs: 5_000 });
+ *   await counter.add(5);
+ *   await run.chaos({ crash: true, delay: true, spare: [1] });
+ *   assert.equal(await counter.$with({ timeoutMs: 5_000 }).add(0), 5);
+ * });
+ * await assert.rejects(series, /counter starts again with value 0/);
  * ```
  */
 export async function simulate(
   options: SimulateOptions,
   body: (seed: number, run: SimulationRun) => void | Promise<void>,
 ): Promise<void> {
-  checkNames("the simulation", options, OPTION_NAMES);
-  const { seeds, first = 1 } = options;
-  checkCount("seeds", seeds, 1);
-  checkCount("first", first, 0);
-  for (let seed = first; seed < first + seeds; seed++) {
-    let history: (() => History) | undefined;
-    const clusters: TestCluster[] = [];
-    const end = async () => {
-      for (const cluster of clusters) await cluster[Symbol.asyncDispose]();
-    };
-    const run: SimulationRun = {
-      seed,
-      start: async (size, options = {}) => {
-        const cluster = await TestCluster.start(size, { ...options, seed });
-        clusters.push(cluster);
-        history = () => cluster.history;
-        return cluster;
-      },
-      show: (shown) => void (history = () => shown),
-    };
-    try {
-      await body(seed, run);
-      await end();
-    } catch (error) {
-      const failure = failed(options, seed, error, history?.());
-      await end().catch(() => {}); // report the first error
-      throw failure;
-    }
+  checkSimulateOptions(options);
+  checkFunction("the scenario", body);
+  const { seeds, first = 1, name = "the scenario" } = options;
+  const replay = parseReplay(name, systemEnvironment.get(REPLAY_VARIABLE));
+  const series = new Series({ ...options, name, ...(replay?.only && { shrinkMs: 0 }) }, body);
+  using _globals = simulateGlobals();
+  await series.run(replay ?? { seed: first });
+  for (let seed = first + 1; !replay && seed < first + seeds && series.goesOn; seed++) {
+    await series.run({ seed });
   }
+  series.end(replay);
 }
 
-function failed(
-  { name = "the scenario", replay = replayText }: SimulateOptions,
-  seed: number,
-  cause: unknown,
-  history: History | undefined,
-): Error {
-  const why = cause instanceof Error ? cause.message : String(cause);
-  const text = [
-    `Cannot simulate ${name}: seed ${seed} failed: ${why}`,
-    ...(history === undefined ? [] : [`the last of what happened:\n${endOf(history)}`]),
-    `run it again with ${replay(seed)}`,
-  ];
-  return new Error(text.join("\n"), { cause });
-}
+/** The runs of one call of `simulate`. */
+class Series {
+  readonly #options: FailedSeed["options"];
+  readonly #scenario: Scenario;
+  readonly #startMs = realClock.now();
+  readonly #tally = new Tally();
+  /** The failed seeds, by the signature of their failure. */
+  readonly #failures = new Map<string, { readonly message: string; readonly seeds: number[] }>();
+  readonly #divergences: string[] = [];
+  #explanation: Explanation | undefined = undefined;
+  #lastRunMs = 0;
 
-/** The last lines before the cluster was disposed. What follows them cannot explain the failure. */
-function endOf({ entries }: History): string {
-  const isDisposal = (entry: HistoryEntry) => entry.kind === "note" && entry.text === DISPOSED;
-  const end = entries.findIndex(isDisposal);
-  const shown = end === -1 ? entries : entries.slice(0, end);
-  return shown.slice(-SHOWN_LINES).map((entry) => `${lineOf(entry)}\n`).join("");
-}
+  constructor(options: FailedSeed["options"], scenario: Scenario) {
+    this.#options = options;
+    this.#scenario = scenario;
+  }
 
-function replayText(seed: number): string {
-  return `simulate({ first: ${seed}, seeds: 1 }, …)`;
+  get goesOn(): boolean {
+    const { maxFailures = Infinity } = this.#options;
+    return this.#tally.failedSeeds.length < maxFailures && this.#hasTime;
+  }
+
+  async run(plan: Replay): Promise<void> {
+    const first = await this.#play(new SeedRun({ ...plan, purpose: "first" }));
+    this.#tally.add(first);
+    if (first.verdict.failure === undefined) return;
+    const { signature, message } = first.verdict.failure;
+    const alike = this.#failures.get(signature) ?? { message, seeds: [] };
+    this.#failures.set(signature, alike);
+    alike.seeds.push(plan.seed);
+    const second = await this.#play(new SeedRun({ ...plan, purpose: "recording" }));
+    const divergence = divergenceOf(first, second);
+    if (divergence !== undefined) this.#divergences.push(divergence);
+    const [options, scenario] = [this.#options, this.#scenario];
+    const endMs = realClock.now() + (options.shrinkMs ?? SHRINK_MS);
+    const hasTime = () => divergence === undefined && realClock.now() < endMs && this.#hasTime;
+    this.#explanation ??= await explain({ options, scenario, first, second, hasTime });
+  }
+
+  /** Hands out the summary, and throws the report if the series has failed. */
+  end(replay: Replay | undefined): void {
+    const { name, budgetMs, onEnd } = this.#options;
+    const tally = this.#tally;
+    const isCounted = budgetMs !== undefined ||
+      tally.steps + tally.faults.size + tally.sometimes.size > 0;
+    const summary = isCounted ? [`Simulated ${name}: ${tally}`] : [];
+    onEnd?.(tally);
+    if (this.#explanation !== undefined) throw this.#report(this.#explanation, summary);
+    const missed = [...tally.sometimes].filter(([, seeds]) => seeds === 0 && !replay)
+      .map(([what]) => `"${what}" was never true in ${counted(tally.seeds, "seed")}`);
+    if (missed.length > 0) {
+      throw new Error(`Cannot simulate ${name}: ${[...missed, ...summary].join("\n")}`);
+    }
+    if (onEnd === undefined) summary.forEach(print);
+  }
+
+  /** Whether two more runs fit into the budget: a failure needs a second one. */
+  get #hasTime(): boolean {
+    const isHurried = this.#failures.size > 0 && isBunTest();
+    const { budgetMs = isHurried ? BUN_TEST_MS : Infinity } = this.#options;
+    return realClock.now() + 2 * this.#lastRunMs < this.#startMs + budgetMs;
+  }
+
+  async #play(run: SeedRun): Promise<SeedRun> {
+    const startMs = realClock.now();
+    await run.play(this.#scenario);
+    this.#lastRunMs = realClock.now() - startMs;
+    return run;
+  }
+
+  #report({ cause, message, details, commands }: Explanation, summary: readonly string[]): Error {
+    const { seeds, failedSeeds } = this.#tally;
+    const groups = [...this.#failures.values()]
+      .map(({ message, seeds }) => `${seeds.join(", ")}: ${message.split("\n")[0]}`);
+    const heading = `Failed seeds (${failedSeeds.length} of ${seeds}), with the first message`;
+    const text = [
+      `Cannot simulate ${this.#options.name}: seed ${failedSeeds[0]} failed: ${message}`,
+      ...abridged(this.#divergences, MAX_DIVERGENCES),
+      ...details,
+      ...section(heading, failedSeeds.length > 1 ? groups : []),
+      ...summary,
+      ...commands,
+    ];
+    return new Error(text.join("\n"), { cause });
+  }
 }

@@ -4,48 +4,27 @@
  * @module
  */
 
-import type { Environment } from "../world/environment.ts";
-import { loadCryptography } from "../link/handshake/passphrase_proofs.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
-import { networkCode } from "../system/network/network_code.ts";
-import { loadServices } from "../system/services/lazy_services.ts";
-import { checkCount } from "./argument_checks.ts";
+import { ClusterParts, registerParts } from "./cluster_parts.ts";
 import type { ClusterNode } from "./cluster_node.ts";
-import { ClusterTime, WITHIN_MS } from "./cluster_time.ts";
-import { derivedRandom } from "./derived_random.ts";
-import { History } from "./history/history.ts";
-import { NetworkFaults } from "./network/network_faults.ts";
+import type { History } from "./history/history.ts";
 import type { Delay } from "./network/route.ts";
-import { VirtualNetwork } from "./network/virtual_network.ts";
-import {
-  checkDelay,
-  checkOptions,
-  checkSeeds,
-  type TestClusterOptions,
-} from "./test_cluster_options.ts";
-import { ManualClock } from "./time/manual_clock.ts";
+import { eventsOf } from "./report/events.ts";
+import { timelinePage } from "./report/timeline_page.ts";
+import type { TestClusterOptions } from "./test_cluster_options.ts";
 import type { UntilOptions, WithinOptions } from "./time/until.ts";
-import { VirtualNodes } from "./virtual_nodes.ts";
-
-/** Stands for the network when random numbers are derived; nodes have their index, from 0. */
-const NETWORK = -1;
-/** The note in the history that precedes everything caused by the disposal. */
-export const DISPOSED = "cluster disposed";
-
-/** A simulated run must not depend on the variables of the process. */
-const NO_VARIABLES: Environment = new Map();
 
 /**
  * A cluster of real actor systems in one thread, with a simulated clock and network.
  *
- * The clock stands still until the test lets time pass:
+ * Time passes while a call of the test is pending, so a plain `await` of an answer works. The test
+ * can also let it pass:
  *
  * - {@link TestCluster.run} until a promise settles, for example a call to another node;
  * - {@link TestCluster.until} until a condition holds;
  * - {@link TestCluster.advance} for a number of milliseconds.
  *
- * While the test awaits anything else, no time passes, so a plain `await` of an answer from another
- * node never ends.
+ * In the code of a node, timers, `Date`, `performance.now` and `Math.random` are simulated too.
  *
  * All random numbers come from one seed. Runs with the same seed are equal in every step, on Deno
  * and on Bun.
@@ -62,51 +41,24 @@ const NO_VARIABLES: Environment = new Map();
  * await using cluster = await TestCluster.start(3, { seed: 7 });
  * const [one, two] = cluster.systems;
  * await one!.spawn({ receive: (text: unknown) => `heard ${text}` }, { name: "ear" });
- * const ear = await cluster.run(two!.resolve("ear", { timeoutMs: 5_000 }));
- * assert.equal(await cluster.run(ear.ask("hello")), "heard hello");
+ * const ear = await two!.resolve("ear", { timeoutMs: 5_000 });
+ * assert.equal(await ear.ask("hello"), "heard hello");
  *
  * cluster.cut(1, 0);
  * const late = ear.ask("are you there?", { timeoutMs: 1_000 });
- * await assert.rejects(cluster.run(late), { name: "PulsingTimeoutError" });
+ * await assert.rejects(late, { name: "PulsingTimeoutError" });
  * ```
  */
 export class TestCluster implements AsyncDisposable {
   /** The seed of all random numbers. */
   readonly seed: number;
-  readonly #clock = new ManualClock();
-  readonly #time: ClusterTime;
-  readonly #network: VirtualNetwork;
-  readonly #history: History;
-  readonly #nodes: VirtualNodes;
-  readonly #faults: NetworkFaults;
-  #disposal: Promise<void> | undefined = undefined;
+  readonly #parts: ClusterParts;
 
   /** Creates a cluster without nodes. Use {@link TestCluster.start} instead. */
   constructor(options: TestClusterOptions = {}) {
-    checkOptions(options);
-    const { seed = 1, delay, names = {}, record = true, configure = (same) => same, ...common } =
-      options;
-    this.seed = seed;
-    this.#time = new ClusterTime(this.#clock, () => `at ${this.now()} ms of seed ${seed}`);
-    this.#history = new History(() => this.#clock.now());
-    this.#network = new VirtualNetwork(this.#clock, derivedRandom(seed, NETWORK));
-    for (const [host, hosts] of Object.entries(names)) this.#network.name(host, hosts);
-    if (delay !== undefined) this.#network.setConditions({ delay: checkDelay(delay) });
-    this.#nodes = new VirtualNodes({
-      seed,
-      common: { isolate: "clone", environment: NO_VARIABLES, ...common },
-      configure,
-      isRecorded: record,
-      clock: this.#clock,
-      time: this.#time,
-      network: this.#network,
-      history: this.#history,
-    });
-    this.#faults = new NetworkFaults({
-      network: this.#network,
-      nodeAt: (index) => this.#nodes.at(index),
-      note: (text) => this.#note(text),
-    });
+    this.#parts = new ClusterParts(options);
+    this.seed = this.#parts.seed;
+    registerParts(this, this.#parts);
   }
 
   /**
@@ -120,32 +72,18 @@ export class TestCluster implements AsyncDisposable {
    */
   static async start(size: number, options: TestClusterOptions = {}): Promise<TestCluster> {
     const cluster = new TestCluster(options);
-    if (checkCount("size", size, 0) > 0) checkSeeds(options);
-    // Loading code takes real time. During the run that would make equal seeds differ.
-    await Promise.all([
-      networkCode.load(),
-      loadServices(),
-      options.passphrase && loadCryptography(),
-    ]);
-    try {
-      const started = Array.from({ length: size }, () => cluster.#nodes.add().start());
-      await cluster.run(Promise.all(started));
-      await cluster.#nodes.untilJoined();
-    } catch (error) {
-      for (const node of cluster.nodes) node.kill();
-      throw error;
-    }
+    await cluster.#parts.start(size);
     return cluster;
   }
 
   /** All nodes in the order of their indexes, those that have ended included. */
   get nodes(): readonly ClusterNode[] {
-    return this.#nodes.all;
+    return this.#parts.nodes.all;
   }
 
   /** The systems of the running nodes. */
   get systems(): readonly ActorSystem[] {
-    return this.#nodes.all.filter(({ isUp }) => isUp).map(({ system }) => system);
+    return this.#parts.nodes.all.filter(({ isUp }) => isUp).map(({ system }) => system);
   }
 
   /**
@@ -155,8 +93,22 @@ export class TestCluster implements AsyncDisposable {
    * sees.
    */
   get history(): History {
-    this.#nodes.recordViews();
-    return this.#history;
+    this.#parts.nodes.recordViews();
+    return this.#parts.history;
+  }
+
+  /**
+   * The run so far as an HTML page, with a lane for each node. It needs no server.
+   *
+   * @throws {TypeError} The cluster was not started with `trace: true`.
+   */
+  timeline(): string {
+    const { trace } = this.#parts.stage;
+    if (trace === undefined) {
+      throw new TypeError('Cannot draw timeline: start the cluster with "trace: true"');
+    }
+    const events = eventsOf(trace, this.history);
+    return timelinePage({ title: `Seed ${this.seed}`, nodes: this.nodes.length, events });
   }
 
   /**
@@ -166,12 +118,12 @@ export class TestCluster implements AsyncDisposable {
    * @throws {RangeError} There is no such node.
    */
   at(index: number): ClusterNode {
-    return this.#nodes.at(index);
+    return this.#parts.nodes.at(index);
   }
 
   /** The simulated time in milliseconds since the cluster was created. */
   now(): number {
-    return this.#clock.now();
+    return this.#parts.time.now();
   }
 
   /**
@@ -181,12 +133,12 @@ export class TestCluster implements AsyncDisposable {
    * @throws {PulsingRuntimeError} Kind `"shutdown"`: the cluster was disposed in the meantime.
    */
   advance(ms: number): Promise<void> {
-    return this.#time.advance(ms);
+    return this.#parts.time.advance(ms);
   }
 
   /** Runs everything that can happen without time passing. */
   async settle(): Promise<void> {
-    await this.#clock.settle();
+    await this.#parts.time.advanceUntil(() => true, 0);
   }
 
   /**
@@ -199,15 +151,13 @@ export class TestCluster implements AsyncDisposable {
    * the last value or error, and the seed.
    */
   until<T>(condition: () => T | Promise<T>, options: UntilOptions = {}): Promise<T> {
-    return this.#time.until(condition, options);
+    return this.#parts.time.until(condition, options);
   }
 
   /**
    * Lets time pass until a promise settles.
    *
-   * Only one call at a time can let time pass. That includes `advance`, `until`, `add`, `stop` and
-   * `restart`. To wait for several things at once, combine them:
-   * `cluster.run(Promise.all([…]))`.
+   * Several calls can let time pass at once, also from within each other.
    *
    * @param promise For example a call to another node.
    * @param options How long to wait.
@@ -217,7 +167,7 @@ export class TestCluster implements AsyncDisposable {
    * the seed. Kind `"shutdown"`: the cluster was disposed in the meantime.
    */
   run<T>(promise: PromiseLike<T>, options: WithinOptions = {}): Promise<T> {
-    return this.#time.run(promise, options);
+    return this.#parts.time.run(promise, options);
   }
 
   /**
@@ -226,8 +176,8 @@ export class TestCluster implements AsyncDisposable {
    * @returns The node, once it has joined.
    */
   async add(): Promise<ClusterNode> {
-    const node = this.#nodes.add();
-    await this.run(node.start());
+    const node = this.#parts.nodes.add();
+    await this.run(node.start().then(() => node.launch()));
     return node;
   }
 
@@ -267,7 +217,7 @@ export class TestCluster implements AsyncDisposable {
    * @param to The index of the receiving node. The other direction keeps working.
    */
   cut(from: number, to: number): void {
-    this.#faults.cut(from, to);
+    this.#parts.faults.cut(from, to);
   }
 
   /**
@@ -278,7 +228,7 @@ export class TestCluster implements AsyncDisposable {
    * @throws {RangeError} There is no node with an index, or the same index is given twice.
    */
   partition(...groups: readonly (readonly number[])[]): void {
-    this.#faults.partition(groups);
+    this.#parts.faults.partition(groups);
   }
 
   /**
@@ -289,7 +239,7 @@ export class TestCluster implements AsyncDisposable {
    * empty list, lookups of the name fail.
    */
   name(host: string, hosts: readonly string[]): void {
-    this.#faults.name(host, hosts);
+    this.#parts.faults.name(host, hosts);
   }
 
   /**
@@ -301,7 +251,7 @@ export class TestCluster implements AsyncDisposable {
    * @param to The index of the receiving node.
    */
   heal(from?: number, to?: number): void {
-    this.#faults.heal(from, to);
+    this.#parts.faults.heal(from, to);
   }
 
   /**
@@ -313,24 +263,24 @@ export class TestCluster implements AsyncDisposable {
    * @param to The index of the receiving node.
    */
   clog(from: number, to: number): void {
-    this.#faults.clog(from, to);
+    this.#parts.faults.clog(from, to);
   }
 
   /** Delivers what {@link TestCluster.clog} has held back, in the order in which it was sent. */
   unclog(from: number, to: number): void {
-    this.#faults.unclog(from, to);
+    this.#parts.faults.unclog(from, to);
   }
 
   /**
    * Sets the latency of the network, or of the route from one node to another one.
    *
-   * @param delay The range from which each write draws its own delay. Writes never overtake each
+   * @param delay The range from which writes draw their delays. Writes never overtake each
    * other.
    * @param from The index of the sending node; without it, the delay is for all routes.
    * @param to The index of the receiving node.
    */
   delay(delay: Delay, from?: number, to?: number): void {
-    this.#faults.delay(delay, from, to);
+    this.#parts.faults.delay(delay, from, to);
   }
 
   /**
@@ -345,7 +295,7 @@ export class TestCluster implements AsyncDisposable {
    * @param to The index of the receiving node.
    */
   loss(rate: number, from?: number, to?: number): void {
-    this.#faults.loss(rate, from, to);
+    this.#parts.faults.loss(rate, from, to);
   }
 
   /**
@@ -356,7 +306,7 @@ export class TestCluster implements AsyncDisposable {
    * @param to The index of the receiving node.
    */
   duplicate(rate: number, from?: number, to?: number): void {
-    this.#faults.duplicate(rate, from, to);
+    this.#parts.faults.duplicate(rate, from, to);
   }
 
   /**
@@ -365,24 +315,6 @@ export class TestCluster implements AsyncDisposable {
    * A call that is letting time pass rejects. It needs no handler.
    */
   [Symbol.asyncDispose](): Promise<void> {
-    return this.#disposal ??= this.#dispose();
-  }
-
-  async #dispose(): Promise<void> {
-    await this.#time.end();
-    this.#nodes.recordViews(); // before the note, because the nodes saw this before the disposal
-    this.#note(DISPOSED);
-    this.#faults.clear();
-    const nodes = this.#nodes.all;
-    for (const node of nodes) node.thaw();
-    const stopped = nodes.filter(({ isUp }) => isUp).map((node) => node.shutDown());
-    let isOver = false;
-    void Promise.allSettled(stopped).then(() => isOver = true);
-    await this.#clock.advanceUntil(() => isOver, WITHIN_MS);
-    for (const node of nodes) node.kill();
-  }
-
-  #note(text: string): void {
-    this.#history.add({ kind: "note", text });
+    return this.#parts.dispose();
   }
 }

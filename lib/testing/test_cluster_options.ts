@@ -6,8 +6,18 @@
 
 import { parseHostPort } from "../address.ts";
 import type { InitOptions } from "../system/options/init_options.ts";
-import { checkCount, checkMs } from "./argument_checks.ts";
+import { checkCount, checkFunction, checkMs } from "./argument_checks.ts";
+import type { ClusterNode } from "./cluster_node.ts";
 import type { Delay } from "./network/route.ts";
+
+/**
+ * When simulated time passes, besides during `run`, `until` and `advance`.
+ *
+ * - `"auto"`: whenever the test awaits anything.
+ * - `"calls"`: while a call of the test to an actor, a system, a queue or a topic is pending.
+ * - `"manual"`: never.
+ */
+export type TimeMode = "auto" | "calls" | "manual";
 
 /** Options of {@link TestCluster.start}: those of the cluster, and those of all its systems. */
 export interface TestClusterOptions
@@ -50,6 +60,39 @@ export interface TestClusterOptions
    */
   readonly record?: boolean;
   /**
+   * Whether to record calls, messages, faults and log lines for {@link TestCluster.timeline}.
+   *
+   * That does not change the run. {@link simulate} turns it on when it repeats a failed seed.
+   *
+   * @default false
+   */
+  readonly trace?: boolean;
+  /**
+   * When time passes by itself.
+   *
+   * @default "auto" in {@link simulate}, else "calls"
+   */
+  readonly time?: TimeMode;
+  /**
+   * After so many milliseconds of time passing by itself, the test fails as hanging.
+   *
+   * @default 600_000
+   */
+  readonly hangMs?: number;
+  /**
+   * Starts your application on a node: when the cluster has formed, and after each restart.
+   *
+   * It runs as code of the node. Its timers end with the node, and `pul.getSystem()` is the system
+   * of the node. The start of the node waits for it, and fails if it throws.
+   */
+  readonly onStart?: (node: ClusterNode) => unknown;
+  /**
+   * Answers the calls of `fetch` in simulated code.
+   *
+   * @default `fetch` on a node fails with kind `"unsupported"`
+   */
+  readonly fetch?: (request: Request) => Response | Promise<Response>;
+  /**
    * Changes the options of single nodes. It is called at every start of a node.
    *
    * It may also change options that the cluster sets, for example wrap the `transport`.
@@ -61,6 +104,19 @@ export interface TestClusterOptions
    */
   readonly configure?: (options: InitOptions, index: number) => InitOptions;
 }
+
+const OWN_NAMES: ReadonlySet<string> = new Set<keyof TestClusterOptions>([
+  "seed",
+  "delay",
+  "names",
+  "record",
+  "trace",
+  "time",
+  "hangMs",
+  "onStart",
+  "fetch",
+  "configure",
+]);
 
 /** Options of a system that the cluster sets itself. */
 const SET_BY_CLUSTER = ["addr", "advertise", "transport", "clock", "random"];
@@ -77,11 +133,22 @@ export function checkOptions(options: TestClusterOptions): void {
       `Cannot set option "${name}" of the test cluster: it decides that, see "configure"`,
     );
   }
-  const { seed = 1, configure = () => {} } = options;
+  const { seed = 1, time = "calls", hangMs = 0, trace = false } = options;
   checkCount("seed", seed, Number.MIN_SAFE_INTEGER);
-  if (typeof configure !== "function") {
-    throw new TypeError(`Cannot set option "configure" to ${configure}: expected a function`);
+  checkMs("hangMs", hangMs);
+  for (const name of ["configure", "onStart", "fetch"] as const) {
+    if (options[name] !== undefined) checkFunction(`option "${name}"`, options[name]);
   }
+  if (typeof trace !== "boolean") {
+    throw new TypeError(`Cannot set option "trace" to "${trace}": expected a boolean`);
+  }
+  if (["auto", "calls", "manual"].includes(time)) return;
+  throw new TypeError(`Cannot set option "time" to "${time}": expected auto, calls or manual`);
+}
+
+/** The options that the cluster passes on to its systems. */
+export function systemOptionsOf(options: TestClusterOptions): InitOptions {
+  return Object.fromEntries(Object.entries(options).filter(([name]) => !OWN_NAMES.has(name)));
 }
 
 /**

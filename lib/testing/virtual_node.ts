@@ -9,20 +9,36 @@ import { PulsingRuntimeError } from "../errors.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
 import { checkMs } from "./argument_checks.ts";
 import type { ClusterNode } from "./cluster_node.ts";
+import { derivedRandom, PART } from "./derived_random.ts";
+import { VirtualDisk } from "./disk/virtual_disk.ts";
+import { runAs } from "./owner.ts";
+import { VirtualMachine } from "./machine/virtual_machine.ts";
+import type { Stage } from "./stage.ts";
 import type { History, NodeState } from "./history/history.ts";
 import { NodeClock } from "./time/node_clock.ts";
 import { ViewRecorder } from "./history/view_recorder.ts";
 import type { VirtualHost } from "./network/virtual_network.ts";
 
+const STATE_TEXTS: Readonly<Record<NodeState, string>> = {
+  running: "goes on after the freeze",
+  frozen: "freezes",
+  killed: "crashes, and loses all that is not on its disk",
+  stopped: "has shut down",
+};
+
 /** What a node uses of its cluster. */
 export interface NodeContext {
+  readonly seed: number;
+  readonly stage: Stage;
+  /** Starts the user's application. */
+  readonly onStart: ((node: ClusterNode) => unknown) | undefined;
   readonly history: History;
   /** Whether to record which members and names the node sees. */
   readonly isRecorded: boolean;
   /** The clock that all nodes share. */
   readonly clock: Clock;
   /** Starts a system for the node, and waits until it has joined. */
-  startSystem(node: VirtualNode): Promise<ActorSystem>;
+  startSystem(node: VirtualNode, machine: VirtualMachine): Promise<ActorSystem>;
   /** Lets time pass until a promise settles. */
   run<T>(promise: PromiseLike<T>): Promise<T>;
   /** Called before each turn of the node's event loop. */
@@ -35,7 +51,12 @@ export class VirtualNode implements ClusterNode {
   readonly address: string;
   /** The simulated machine that the node runs on. */
   readonly host: VirtualHost;
+  readonly disk: VirtualDisk;
+  /** The system that has joined last. Unlike `system`, it stays while the next one starts. */
+  lastSystem: ActorSystem | undefined = undefined;
   readonly #cluster: NodeContext;
+  #machine: VirtualMachine | undefined = undefined;
+  #killed = Promise.withResolvers<void>();
   #clock: NodeClock;
   #starts = 0;
   #state: NodeState = "stopped";
@@ -50,6 +71,8 @@ export class VirtualNode implements ClusterNode {
     this.host = host;
     this.#cluster = cluster;
     this.#clock = host.clock;
+    const random = derivedRandom(cluster.seed, PART.disk, index);
+    this.disk = new VirtualDisk(cluster.stage, host.name, random);
   }
 
   get name(): string {
@@ -75,6 +98,11 @@ export class VirtualNode implements ClusterNode {
     return this.#clock;
   }
 
+  /** The process of the node; each start makes a new one. */
+  get machine(): VirtualMachine | undefined {
+    return this.#machine;
+  }
+
   get system(): ActorSystem {
     if (this.#system === undefined) {
       throw unsupported("use", this.index, "it has not joined");
@@ -89,13 +117,16 @@ export class VirtualNode implements ClusterNode {
     }
     this.#starts++;
     this.#system = undefined;
-    this.#clock = this.host.clock = new NodeClock(
-      this.#cluster.clock,
-      () => this.#cluster.onTurn(this),
-    );
+    const machine = this.#boot();
     this.#state = "running";
     try {
-      const system = this.#system = await this.#cluster.startSystem(this);
+      const system = this.#system = await runAs(
+        machine.owner,
+        () => this.#cluster.startSystem(this, machine),
+      );
+      machine.adoptSystem(system);
+      this.lastSystem = system;
+      if (this.#starts > 1) this.#trace("is up again, as a new process");
       if (this.#cluster.isRecorded) {
         this.#recorder = new ViewRecorder(this.name, system, this.#cluster.history);
       }
@@ -107,11 +138,20 @@ export class VirtualNode implements ClusterNode {
     }
   }
 
+  /** Runs the start of an application as code of the node, until it ends or the node is killed. */
+  async launch(onStart: NodeContext["onStart"] = this.#cluster.onStart): Promise<void> {
+    if (onStart === undefined || this.#machine?.isKilled !== false) return;
+    await Promise.race([runAs(this.#machine.owner, () => onStart(this)), this.#killed.promise]);
+  }
+
   kill(): void {
     if (this.#state !== "running" && this.#state !== "frozen") return;
     this.recordView(this.#cluster.clock.now());
     this.host.crash();
     this.#become("killed");
+    this.disk.crash();
+    this.#machine?.kill();
+    this.#killed.resolve();
   }
 
   async stop(): Promise<void> {
@@ -124,7 +164,7 @@ export class VirtualNode implements ClusterNode {
 
   /** Shuts the system down; the caller must let time pass. */
   async shutDown(): Promise<void> {
-    await this.system.shutdown();
+    await runAs(() => this.#machine?.owner, () => this.system.shutdown());
     await this.#ending;
   }
 
@@ -161,7 +201,7 @@ export class VirtualNode implements ClusterNode {
 
   async restart(): Promise<void> {
     await this.stop();
-    await this.#cluster.run(this.start());
+    await this.#cluster.run(this.start().then(() => this.launch()));
   }
 
   /**
@@ -173,8 +213,24 @@ export class VirtualNode implements ClusterNode {
     this.#recorder?.record(atMs);
   }
 
+  #boot(): VirtualMachine {
+    const { seed, stage } = this.#cluster;
+    const clock = new NodeClock(this.#cluster.clock, () => this.#cluster.onTurn(this));
+    this.#clock = this.host.clock = clock;
+    this.#killed = Promise.withResolvers();
+    const random = derivedRandom(seed, PART.application, this.index, this.#starts);
+    const parts = { stage, lane: this.host.name, clock, disk: this.disk, random };
+    return this.#machine = new VirtualMachine(parts);
+  }
+
+  #trace(text: string): void {
+    const place = { lane: this.host.name, who: "" };
+    this.#cluster.stage.trace?.add(place, { kind: "fault", text, state: this.#state });
+  }
+
   #become(state: NodeState): void {
     this.#state = state;
+    this.#trace(STATE_TEXTS[state]);
     this.#thawing?.cancel();
     if (state === "killed" || state === "stopped") this.#recorder = undefined;
     this.#note();

@@ -9,12 +9,15 @@ import { ActorSystem } from "../system/actor_system.ts";
 import type { InitOptions } from "../system/options/init_options.ts";
 import { silentLogger } from "../world/logger.ts";
 import { type ClusterTime, WITHIN_MS } from "./cluster_time.ts";
-import { derivedRandom } from "./derived_random.ts";
+import { derivedRandom, PART } from "./derived_random.ts";
 import type { History } from "./history/history.ts";
 import type { VirtualNetwork } from "./network/virtual_network.ts";
 import { setTimeControl } from "./clock_registry.ts";
 import type { ManualClock } from "./time/manual_clock.ts";
-import { VirtualNode } from "./virtual_node.ts";
+import type { Owner } from "./owner.ts";
+import type { VirtualMachine } from "./machine/virtual_machine.ts";
+import type { Stage } from "./stage.ts";
+import { type NodeContext, VirtualNode } from "./virtual_node.ts";
 
 /** How often to check whether all nodes see each other, in milliseconds. */
 const STEP_MS = 10;
@@ -34,6 +37,8 @@ export interface VirtualNodesOptions {
   readonly configure: (options: InitOptions, index: number) => InitOptions;
   /** Whether to record which members and names the nodes see. */
   readonly isRecorded: boolean;
+  readonly onStart: NodeContext["onStart"];
+  readonly stage: Stage;
   readonly clock: ManualClock;
   readonly time: ClusterTime;
   readonly network: VirtualNetwork;
@@ -47,6 +52,7 @@ export class VirtualNodes {
   /** The node whose code ran last, and when. Its view is recorded before another node runs. */
   #active: VirtualNode | undefined = undefined;
   #activeAtMs = 0;
+  #inTurn: VirtualNode | undefined = undefined;
 
   constructor(options: VirtualNodesOptions) {
     this.#options = options;
@@ -57,6 +63,11 @@ export class VirtualNodes {
     return this.#nodes;
   }
 
+  /** The owner of code that a timer of the runtime, or something from the network, has started. */
+  get ownerInTurn(): Owner | undefined {
+    return this.#inTurn?.machine?.owner;
+  }
+
   /** @throws {RangeError} There is no node with this index. */
   at(index: number): VirtualNode {
     const node = this.#nodes[index];
@@ -64,16 +75,26 @@ export class VirtualNodes {
     throw new RangeError(`Cannot find node ${index}: there are ${this.#nodes.length}`);
   }
 
+  /** The system of the node that a number chooses, or of the next node that runs, if one does. */
+  systemNear(number: number): ActorSystem | undefined {
+    const first = number % this.#nodes.length;
+    const nodes = [...this.#nodes.slice(first), ...this.#nodes.slice(0, first)];
+    return nodes.find(({ isUp }) => isUp)?.system ?? nodes[0]?.lastSystem;
+  }
+
   /** Adds a node, which the caller starts. */
   add(): VirtualNode {
-    const { history, isRecorded, clock, time, network } = this.#options;
+    const { seed, stage, onStart, history, isRecorded, clock, time, network } = this.#options;
     const index = this.#nodes.length;
     const name = `node-${index}`;
     const node = new VirtualNode(index, `${name}:${PORT}`, network.host(name), {
+      seed,
+      stage,
+      onStart,
       history,
       isRecorded,
       clock,
-      startSystem: (node) => this.#startSystem(node),
+      startSystem: (node, machine) => this.#startSystem(node, machine),
       run: (promise) => time.run(promise, {}),
       onTurn: (node) => this.#beginTurn(node),
     });
@@ -108,7 +129,7 @@ export class VirtualNodes {
     }
   }
 
-  async #startSystem(node: VirtualNode): Promise<ActorSystem> {
+  async #startSystem(node: VirtualNode, machine: VirtualMachine): Promise<ActorSystem> {
     const { seed, common, configure, time, network, history } = this.#options;
     const note = (level: string) => (message: string) => {
       // Skip the warning that others can reach the port: nobody can reach a simulated network.
@@ -122,10 +143,14 @@ export class VirtualNodes {
       addr: node.address,
       seeds: this.#seedsOf(node),
       clock: node.clock,
-      random: derivedRandom(seed, node.index, node.starts),
+      random: {
+        ...derivedRandom(seed, node.index, node.starts),
+        traces: derivedRandom(seed, PART.traces, node.index, node.starts),
+      },
       transport,
     }, node.index);
-    const system = await ActorSystem.start(options, () => transport, () => node.onShutdown());
+    const traced = { ...options, logger: options.logger && machine.traced(options.logger) };
+    const system = await ActorSystem.start(traced, () => transport, () => node.onShutdown());
     setTimeControl(system, time);
     return system;
   }
@@ -146,7 +171,7 @@ export class VirtualNodes {
 
   #beginTurn(node: VirtualNode): void {
     this.#recordActive();
-    this.#active = node;
+    this.#active = this.#inTurn = node;
     this.#activeAtMs = this.#options.clock.now();
   }
 

@@ -44,6 +44,19 @@ export const OUTDATED: readonly OutdatedTests[] = [
     ],
   },
   {
+    reason: "simulate repeats a failed seed, goes on after it, and names its timeline",
+    tests: [
+      "simulate runs each seed once, in order, up to the first that fails",
+      "simulate shows what happened before the failure, not the disposal of the cluster",
+      "simulate disposes of clusters that the scenario has left",
+      "a seed that fails is told with the end of its history and the command that repeats it",
+    ],
+  },
+  {
+    reason: "several calls can let the time of a test cluster pass at once",
+    tests: ["TestCluster: its end while time passes ends that, and hides no error of the test"],
+  },
+  {
     reason: "calls wait for room on their link",
     tests: [
       "tells of large messages wait for each other, and are refused above the capacity",

@@ -60,7 +60,7 @@ export async function runScenario(
   const count = seedsOf(scenario, seeds);
   const replay = (seed: number) => replayCommand(name, seed);
   let virtualMs = 0;
-  await simulate({ seeds: count, first, name, replay }, async (seed, run) => {
+  await simulate({ seeds: count, first, name, replay, maxFailures: 1 }, async (seed, run) => {
     onSeed(seed);
     const trial = new Trial(run, name);
     await runTrial(scenario, trial);

@@ -65,7 +65,7 @@ test("a seed that fails is told with the end of its history and the command that
   const seen: number[] = [];
   const failing = runScenario(BROKEN, { first: 17, seeds: 9 }, (seed) => void seen.push(seed));
   const error: Error = await failing.then(() => assert.fail("it held"), (error) => error);
-  assert.deepEqual(seen, [17, 18]);
+  assert.deepEqual(seen, [17, 18, 18]); // a failed seed runs twice
   const lines = error.message.split("\n");
   assert.equal(lines[0], "Cannot simulate two nodes that are cut: seed 18 failed: it was seed 18");
   assert.ok(lines.some((line) => / node-0 sees node-1:7000 \w+ dead 0$/.test(line)), error.message);

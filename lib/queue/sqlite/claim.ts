@@ -19,7 +19,7 @@
  */
 
 import { BATCHES_SCHEMA, isIntact, SqliteBatches } from "./batches.ts";
-import { type Database, processId, type SqliteFiles } from "./files.ts";
+import { type BucketFiles, type Database, processId } from "./files.ts";
 import { GROUPS_SCHEMA } from "./groups.ts";
 import type { BucketOpening } from "../storage.ts";
 import { storageError } from "../storage_error.ts";
@@ -64,7 +64,7 @@ export interface ClaimedBucket {
  *
  * @throws {PulsingRuntimeError} kind `"storage-in-use"` or `"storage-corrupt"`.
  */
-export function claimBucket(files: SqliteFiles, opening: BucketOpening): ClaimedBucket {
+export function claimBucket(files: BucketFiles, opening: BucketOpening): ClaimedBucket {
   const { database } = files;
   checkFormat(files, opening);
   database.exec("PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA fullfsync = ON");
@@ -94,7 +94,7 @@ function holderOf(database: Database): Holder | undefined {
 }
 
 /** Checks that the file is new, or one of this package. Other files are not changed. */
-function checkFormat({ path, database }: SqliteFiles, opening: BucketOpening): void {
+function checkFormat({ path, database }: BucketFiles, opening: BucketOpening): void {
   const numberOf = (query: string) => Object.values(database.prepare(query).get() ?? {})[0];
   if (numberOf("SELECT count(*) FROM sqlite_schema") === 0) return;
   const isOurs = numberOf("PRAGMA application_id") === APPLICATION_ID;
@@ -108,7 +108,7 @@ function checkFormat({ path, database }: SqliteFiles, opening: BucketOpening): v
 }
 
 /** Locks the bucket for this process. The lock of a node that is gone is taken over. */
-function lock(files: SqliteFiles, opening: BucketOpening, holder?: Holder): void {
+function lock(files: BucketFiles, opening: BucketOpening, holder?: Holder): void {
   if (files.lock()) return;
   const { node = "", process } = holder ?? {};
   const mayTake = node === opening.nodeId || opening.isGone(node);
@@ -128,7 +128,7 @@ function lock(files: SqliteFiles, opening: BucketOpening, holder?: Holder): void
  * A damaged batch at the end is deleted if it was never durable. It is an error if a durable batch
  * is damaged, or missing.
  */
-function recoverEnd(files: SqliteFiles, batches: SqliteBatches, opening: BucketOpening): number {
+function recoverEnd(files: BucketFiles, batches: SqliteBatches, opening: BucketOpening): number {
   const durable = files.readMark();
   let last = batches.find(Number.MAX_SAFE_INTEGER);
   while (last !== undefined && !isIntact(last) && last.offset >= durable) {

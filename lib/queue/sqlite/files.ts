@@ -42,6 +42,14 @@ export function absolutePath(path: string): string {
   return resolve(path);
 }
 
+/** The files of a bucket, on a real disk or a simulated one. */
+export type BucketFiles = Pick<SqliteFiles, keyof SqliteFiles>;
+
+/** Makes an empty database that has no file. */
+export function memoryDatabase(): Database {
+  return new DatabaseSync(":memory:");
+}
+
 /** The open files of one bucket. All methods are synchronous. */
 export class SqliteFiles implements Disposable {
   /** The path of the log. */

@@ -20,7 +20,7 @@ import { NOT_OWNER, storageError } from "../storage_error.ts";
 import { isIntact, type SqliteBatches } from "./batches.ts";
 import type { ClaimedBucket } from "./claim.ts";
 import { isBusy, isFull, sqliteFailure } from "./errors.ts";
-import type { SqliteFiles, Statement } from "./files.ts";
+import type { BucketFiles, Statement } from "./files.ts";
 import { SqliteGroups } from "./groups.ts";
 import { SqliteTable } from "./table.ts";
 
@@ -45,7 +45,7 @@ export class SqliteStorage implements BucketStorage {
       }),
   };
   readonly #opening: BucketOpening;
-  readonly #files: SqliteFiles;
+  readonly #files: BucketFiles;
   readonly #batches: SqliteBatches;
   readonly #groups: SqliteGroups;
   readonly #countFlush: Statement;
@@ -57,7 +57,7 @@ export class SqliteStorage implements BucketStorage {
   /** Whether something was written that may not have reached the disk. */
   #isDirty = false;
 
-  constructor(opening: BucketOpening, files: SqliteFiles, { batches, epoch, end }: ClaimedBucket) {
+  constructor(opening: BucketOpening, files: BucketFiles, { batches, epoch, end }: ClaimedBucket) {
     this.#opening = opening;
     this.#files = files;
     this.#batches = batches;

@@ -12,11 +12,13 @@
  */
 
 import { isPulsingError } from "../../errors.ts";
+import { machineOf } from "../../world/clock.ts";
 import { checkNames } from "../../option_names.ts";
 import { bucketPath } from "../bucket_path.ts";
 import type { Backend, BucketOpening } from "../storage.ts";
 import { claimBucket } from "./claim.ts";
 import { absolutePath, SqliteFiles } from "./files.ts";
+import { simulatedFiles } from "./simulated_files.ts";
 import { afterOthers, explained, SqliteStorage } from "./open_storage.ts";
 
 /** The folder of queues that set none, relative to the one in which the process runs. */
@@ -57,7 +59,8 @@ export function folderOf(storagePath: string = DEFAULT_FOLDER): string {
 
 /** Tries to open a bucket once. Closes its files if that fails. */
 function open(stem: string, opening: BucketOpening, maxPages: number | undefined): SqliteStorage {
-  const files = new SqliteFiles(stem);
+  const simulated = machineOf(opening.clock)?.storage;
+  const files = simulated === undefined ? new SqliteFiles(stem) : simulatedFiles(stem, simulated);
   const { database } = files;
   try {
     const claimed = claimBucket(files, opening);

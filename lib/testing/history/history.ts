@@ -9,6 +9,20 @@
 import type { ActorId, ActorPath, NodeId } from "../../address.ts";
 import type { MemberStatus } from "../../cluster/membership/member.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
+import { describe } from "../trace/describe.ts";
+
+/**
+ * An operation on a register, or on one `key` of a map, for {@link linearizable}.
+ *
+ * A read answers with the value. A compare-and-set answers with whether it has written.
+ */
+export type RegisterOperation =
+  & { readonly key?: string }
+  & (
+    | { readonly kind: "read" }
+    | { readonly kind: "write"; readonly value: unknown }
+    | { readonly kind: "compareAndSet"; readonly expected: unknown; readonly value: unknown }
+  );
 
 /** An event of a {@link History}. */
 export type HistoryEvent =
@@ -47,9 +61,10 @@ export type HistoryEvent =
     readonly call: string;
     readonly from: string;
     readonly to: string;
+    readonly operation?: RegisterOperation;
   }
   /** The sender of a call got the answer. */
-  | { readonly kind: "answered"; readonly call: string }
+  | { readonly kind: "answered"; readonly call: string; readonly result?: unknown }
   /** The sender of a call got an error. */
   | { readonly kind: "failed"; readonly call: string; readonly error: string }
   /** The producer of a stream is about to send an item, or the consumer got one. */
@@ -99,6 +114,7 @@ const MAX_ENTRIES = 1_000_000;
 export class History {
   readonly #now: () => number;
   readonly #entries: HistoryEntry[] = [];
+  #operations = 0;
 
   /**
    * Creates an empty history.
@@ -153,6 +169,32 @@ export class History {
     try {
       const answer = await send();
       this.add({ kind: "answered", call });
+      return answer;
+    } catch (error) {
+      this.add({ kind: "failed", call, error: nameOf(error) });
+      throw error;
+    }
+  }
+
+  /**
+   * Performs an operation on a register or a map, and records it for {@link linearizable}.
+   *
+   * @param operation What `perform` does. Its values and the answer are kept as structured clones.
+   * @param perform Calls the code under test.
+   * @returns The result of `perform`.
+   * @throws The error of `perform`.
+   */
+  async operation<T>(operation: RegisterOperation, perform: () => T | PromiseLike<T>): Promise<T> {
+    const { kind, key: to = "register" } = operation;
+    if (!["read", "write", "compareAndSet"].includes(kind)) {
+      throw new TypeError(`Cannot record "${kind}": expected read, write or compareAndSet`);
+    }
+    const call = `${kind}-${++this.#operations}`;
+    this.add({ kind: "sent", call, from: "test", to, operation: structuredClone(operation) });
+    try {
+      const answer = await perform();
+      const result = kind === "write" ? {} : { result: structuredClone(answer) };
+      this.add({ kind: "answered", call, ...result });
       return answer;
     } catch (error) {
       this.add({ kind: "failed", call, error: nameOf(error) });
@@ -232,9 +274,10 @@ function eventText(event: HistoryEvent): string {
     }
     case "sent":
     case "handled":
+      if (event.operation) return `${event.kind} ${event.call} ${describe(event.operation)}`;
       return `${event.kind} ${event.call} ${event.from} -> ${event.to}`;
     case "answered":
-      return `answered ${event.call}`;
+      return `answered ${event.call}${"result" in event ? ` ${describe(event.result)}` : ""}`;
     case "failed":
       return `failed ${event.call} ${event.error}`;
     case "yielded":

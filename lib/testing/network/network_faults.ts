@@ -26,8 +26,8 @@ export interface NetworkFaultsOptions {
    * @throws {RangeError} There is none.
    */
   nodeAt(index: number): FaultyNode;
-  /** Adds a line to the history. */
-  note(text: string): void;
+  /** Adds a line to the history. `sentence` says the same for reports. */
+  note(text: string, sentence?: string): void;
 }
 
 /**
@@ -48,12 +48,15 @@ export class NetworkFaults {
 
   cut(from: number, to: number): void {
     this.#route(from, to).cut();
-    this.#note(`cut ${from} -> ${to}`);
+    this.#note(`cut ${from} -> ${to}`, `is cut ${routeText(from, to)}`);
   }
 
   partition(groups: readonly (readonly number[])[]): void {
     this.#checkGroups(groups);
-    this.#note(`partition ${groups.map((group) => group.join(",")).join(" | ")}`);
+    this.#note(
+      `partition ${groups.map((group) => group.join(",")).join(" | ")}`,
+      `is partitioned: ${groupsText(groups)}`,
+    );
     for (const group of groups) {
       for (const other of groups) {
         if (group === other) continue;
@@ -67,33 +70,39 @@ export class NetworkFaults {
     this.#network.name(host, hosts);
   }
 
-  heal(from: number | undefined, to: number | undefined): void {
-    this.#note(`heal ${directionText(from, to)}`);
+  heal(from?: number, to?: number): void {
+    this.#note(`heal ${directionText(from, to)}`, `is healed ${routeText(from, to)}`);
     for (const route of this.#routes(from, to)) route.heal();
   }
 
   clog(from: number, to: number): void {
     this.#route(from, to).clog();
-    this.#note(`clog ${from} -> ${to}`);
+    this.#note(`clog ${from} -> ${to}`, `is clogged ${routeText(from, to)}`);
   }
 
   unclog(from: number, to: number): void {
-    this.#note(`unclog ${from} -> ${to}`);
+    this.#note(`unclog ${from} -> ${to}`, `is unclogged ${routeText(from, to)}`);
     this.#route(from, to).unclog();
   }
 
-  delay(delay: Delay, from: number | undefined, to: number | undefined): void {
+  delay(delay: Delay, from?: number, to?: number): void {
     const { minMs, maxMs } = checkDelay(delay);
-    this.#note(`delay ${minMs}..${maxMs} ms ${directionText(from, to)}`);
+    this.#note(
+      `delay ${minMs}..${maxMs} ms ${directionText(from, to)}`,
+      `takes ${minMs} to ${maxMs} ms ${routeText(from, to)}`,
+    );
     this.#setConditions({ delay }, from, to);
   }
 
-  loss(rate: number, from: number | undefined, to: number | undefined): void {
-    this.#note(`loss ${checkRate(rate)} ${directionText(from, to)}`);
+  loss(rate: number, from?: number, to?: number): void {
+    this.#note(
+      `loss ${checkRate(rate)} ${directionText(from, to)}`,
+      `loses ${Math.round(rate * 100)} % of its packets ${routeText(from, to)}`,
+    );
     this.#setConditions({ lossRate: rate }, from, to);
   }
 
-  duplicate(rate: number, from: number | undefined, to: number | undefined): void {
+  duplicate(rate: number, from?: number, to?: number): void {
     this.#note(`duplicate ${checkRate(rate)} ${directionText(from, to)}`);
     this.#setConditions({ duplicateRate: rate }, from, to);
   }
@@ -142,6 +151,17 @@ export class NetworkFaults {
     }
     return this.#network.route(sender.host, receiver.host);
   }
+}
+
+/** Names the sides of a partition. Large ones are abridged. */
+export function groupsText(groups: readonly (readonly number[])[]): string {
+  const names = (group: readonly number[]) => group.slice(0, 5).map((one) => `node-${one}`);
+  const rest = ({ length }: readonly number[]) => length > 5 ? ` and ${length - 5} more` : "";
+  return groups.map((group) => names(group).join(", ") + rest(group)).join(" | ");
+}
+
+function routeText(from: number | undefined, to: number | undefined): string {
+  return from === undefined ? "everywhere" : `from node-${from} to node-${to}`;
 }
 
 /** @throws {TypeError} Only one of the two numbers is given. */

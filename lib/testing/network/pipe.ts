@@ -6,7 +6,7 @@
 
 import type { Clock } from "../../world/clock.ts";
 import { FrameFaults } from "./frame_faults.ts";
-import type { Route } from "./route.ts";
+import type { Delay, Route } from "./route.ts";
 
 /** Bytes on their way, or the end of the connection. */
 export interface Segment {
@@ -14,6 +14,8 @@ export interface Segment {
   readonly bytes?: Uint8Array;
   /** Why the connection ends; absent if one side has closed it. */
   readonly error?: Error;
+  /** When the bytes were written, in milliseconds. */
+  readonly sentAtMs?: number;
   /** When the receiver can read it, in milliseconds. */
   arrivesAtMs: number;
 }
@@ -21,7 +23,7 @@ export interface Segment {
 const ONE_COPY = (): number => 1;
 const IGNORE = (): void => {};
 
-/** Delivers bytes in order. Each write has its own delay, and waits for the writes before it. */
+/** Delivers bytes in order. Each write waits for its delay, and for the writes before it. */
 export class Pipe {
   /** Called when something has arrived; set by the receiver. */
   onArrived: () => void = IGNORE;
@@ -35,6 +37,11 @@ export class Pipe {
   #arrived = 0;
   #bytes = 0;
   #latestMs = 0;
+  /** When retransmissions were last drawn, and when a latency was. */
+  #repeatedAtMs = -1;
+  #drawnAtMs = -1;
+  #delayMs = 0;
+  #delay: Delay | undefined = undefined;
   /** Whether a timer or a blocked route will lead to the next arrival. */
   #isWaiting = false;
   #isEnded = false;
@@ -57,15 +64,16 @@ export class Pipe {
   send(bytes: Uint8Array): void {
     if (this.#isEnded || this.#isSevered) return;
     const route = this.#route;
+    const sentAtMs = this.#clock.now();
     if (!route.isLossy && !this.#frames.isHolding) {
       this.#frames.follow(bytes);
-      return this.#add({ bytes, arrivesAtMs: this.#draw(true) });
+      return this.#add({ bytes, sentAtMs, arrivesAtMs: this.#draw(true) });
     }
     const copies = route.isLossy ? () => route.drawCopies() : ONE_COPY;
     const { pieces, hasOthers } = this.#frames.split(bytes, copies);
     if (pieces.length === 0) return;
     const arrivesAtMs = this.#draw(hasOthers);
-    for (const piece of pieces) this.#add({ bytes: piece, arrivesAtMs });
+    for (const piece of pieces) this.#add({ bytes: piece, sentAtMs, arrivesAtMs });
   }
 
   /** Sends the end of the connection, behind all bytes. */
@@ -147,8 +155,27 @@ export class Pipe {
     if (next !== undefined) this.#wait(next);
   }
 
+  /**
+   * Writes of one moment share a delay. How a link batches its frames depends on the order of
+   * microtasks, so otherwise an interceptor that only looks would change the run.
+   */
   #draw(isRepeated: boolean): number {
-    const arrivesAtMs = this.#clock.now() + this.#route.drawDelayMs(isRepeated);
-    return this.#latestMs = Math.max(this.#latestMs, arrivesAtMs);
+    const now = this.#clock.now();
+    const route = this.#route;
+    if (now !== this.#drawnAtMs || this.#delay !== route.delay) {
+      this.#drawnAtMs = now;
+      this.#delay = route.delay;
+      this.#delayMs = route.drawDelayMs();
+    }
+    if (isRepeated && route.lossRate > 0 && now !== this.#repeatedAtMs) {
+      this.#repeatedAtMs = now;
+      this.#delayMs += route.drawRetransmissionMs();
+      for (let index = this.#segments.length - 1; index >= this.#arrived; index--) {
+        const segment = this.#segments[index];
+        if (segment?.sentAtMs !== now) break;
+        segment.arrivesAtMs = Math.max(segment.arrivesAtMs, now + this.#delayMs);
+      }
+    }
+    return this.#latestMs = Math.max(this.#latestMs, now + this.#delayMs);
   }
 }

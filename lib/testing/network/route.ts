@@ -5,9 +5,9 @@
  */
 
 import type { Clock } from "../../world/clock.ts";
-import { type Random, randomFraction } from "../../world/random.ts";
+import { type Random, randomFraction, seededRandom } from "../../world/random.ts";
 
-/** The latency of a simulated network. Each write gets a random delay in this range. */
+/** The latency of a simulated network. Writes get random delays in this range. */
 export interface Delay {
   /** The shortest delay, in milliseconds. */
   readonly minMs: number;
@@ -47,14 +47,19 @@ export class Route implements RouteConditions {
   lossRate: number = DEFAULT_CONDITIONS.lossRate;
   duplicateRate: number = DEFAULT_CONDITIONS.duplicateRate;
   readonly #clock: Clock;
-  readonly #random: Random;
+  readonly #seed: number;
+  // Each kind of draw has its own source, so the order between them does not matter.
+  readonly #delays: Random;
+  #retransmissions: Random | undefined = undefined;
+  #copies: Random | undefined = undefined;
   #isCut = false;
   #isClogged = false;
   #waiting: (() => void)[] = [];
 
   constructor(clock: Clock, random: Random) {
     this.#clock = clock;
-    this.#random = random;
+    this.#seed = random.next();
+    this.#delays = random;
   }
 
   /** Whether nothing arrives, because the route is cut or clogged. */
@@ -100,35 +105,30 @@ export class Route implements RouteConditions {
     this.#clock.setTimer(() => {
       if (this.isBlocked) this.whenOpen(() => this.carry(callback));
       else callback();
-    }, this.drawDelayMs(true));
+    }, this.drawDelayMs() + this.drawRetransmissionMs());
   }
 
-  /**
-   * Draws the delay of a write, in milliseconds.
-   *
-   * @param isRepeated Whether TCP sends the write again if it is lost, which adds to the delay.
-   */
-  drawDelayMs(isRepeated: boolean): number {
+  /** Draws the latency of a write, in milliseconds. */
+  drawDelayMs(): number {
     const { minMs, maxMs } = this.delay;
-    const extraMs = randomFraction(this.#random) * (maxMs - minMs);
-    let delayMs = minMs + Math.floor(extraMs * STEPS_PER_MS) / STEPS_PER_MS;
-    if (this.lossRate === 0 || !isRepeated) return delayMs;
-    let waitMs = RETRANSMISSION_MS;
-    for (let losses = 0; losses < MAX_LOSSES && this.#draws(this.lossRate); losses++) {
-      delayMs += waitMs;
-      waitMs *= 2;
-    }
-    return delayMs;
+    const extraMs = randomFraction(this.#delays) * (maxMs - minMs);
+    return minMs + Math.floor(extraMs * STEPS_PER_MS) / STEPS_PER_MS;
+  }
+
+  /** Draws how much later a write arrives because TCP has to send it again, in milliseconds. */
+  drawRetransmissionMs(): number {
+    if (this.lossRate === 0) return 0;
+    const random = this.#retransmissions ??= seededRandom(this.#seed + 1);
+    let losses = 0;
+    while (losses < MAX_LOSSES && randomFraction(random) < this.lossRate) losses++;
+    return RETRANSMISSION_MS * (2 ** losses - 1);
   }
 
   /** Draws how many times a control frame arrives: 0, 1 or 2. */
   drawCopies(): number {
-    if (this.#draws(this.lossRate)) return 0;
-    return this.#draws(this.duplicateRate) ? 2 : 1;
-  }
-
-  #draws(rate: number): boolean {
-    return rate > 0 && randomFraction(this.#random) < rate;
+    const random = this.#copies ??= seededRandom(this.#seed + 2);
+    if (randomFraction(random) < this.lossRate) return 0;
+    return randomFraction(random) < this.duplicateRate ? 2 : 1;
   }
 
   #open(): void {

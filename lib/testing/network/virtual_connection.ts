@@ -16,6 +16,8 @@ export interface ConnectionOptions {
   readonly remoteAddress: string;
   /** The event loop of the node on this side. */
   readonly clock: NodeClock;
+  /** That of the node on the other side. */
+  readonly peer: NodeClock;
   readonly incoming: Pipe;
   readonly outgoing: Pipe;
   /** Called once, when the connection has ended on this side. */
@@ -26,6 +28,7 @@ export interface ConnectionOptions {
 export class VirtualConnection implements Connection {
   readonly remoteAddress: string;
   readonly #clock: NodeClock;
+  readonly #peer: NodeClock;
   readonly #incoming: Pipe;
   readonly #outgoing: Pipe;
   readonly #onOver: (connection: VirtualConnection) => void;
@@ -39,9 +42,10 @@ export class VirtualConnection implements Connection {
   #isOver = false;
   readonly #read = (): void => this.#takeAll();
 
-  constructor({ remoteAddress, clock, incoming, outgoing, onOver }: ConnectionOptions) {
+  constructor({ remoteAddress, clock, peer, incoming, outgoing, onOver }: ConnectionOptions) {
     this.remoteAddress = remoteAddress;
     this.#clock = clock;
+    this.#peer = peer;
     this.#incoming = incoming;
     this.#outgoing = outgoing;
     this.#onOver = onOver;
@@ -118,7 +122,9 @@ export class VirtualConnection implements Connection {
       const segment = this.#incoming.take();
       if (segment === undefined) return;
       if (segment.bytes === undefined) return this.#end(segment.error);
+      this.#clock.reading = { sender: this.#peer, atMs: segment.sentAtMs ?? 0 };
       if (!this.#isClosed) this.#handler.onBytes(segment.bytes);
+      this.#clock.reading = undefined;
     }
   }
 

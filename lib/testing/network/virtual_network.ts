@@ -12,7 +12,7 @@
 import { formatHostPort, parseHostPort } from "../../address.ts";
 import type { Clock } from "../../world/clock.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
-import type { Random } from "../../world/random.ts";
+import { type Random, seededRandom } from "../../world/random.ts";
 import type {
   Connection,
   DialOptions,
@@ -31,12 +31,15 @@ const FIRST_FREE_PORT = 40_000;
 export class VirtualHost {
   /** The host name, without a port. */
   readonly name: string;
+  /** Counts the hosts of the network. */
+  readonly number: number;
   /** The event loop of the node that runs here. */
   clock: NodeClock;
   readonly connections: Set<VirtualConnection> = new Set();
   readonly listeners: Map<string, ListenOptions> = new Map();
 
-  constructor(name: string, clock: NodeClock) {
+  constructor(name: string, number: number, clock: NodeClock) {
+    this.number = number;
     this.name = name;
     this.clock = clock;
   }
@@ -53,7 +56,7 @@ export class VirtualHost {
 /** Connects hosts, and resolves their names. */
 export class VirtualNetwork {
   readonly #clock: Clock;
-  readonly #random: Random;
+  readonly #seed: number;
   readonly #hosts = new Map<string, VirtualHost>();
   readonly #names = new Map<string, readonly string[]>();
   readonly #routes = new Map<VirtualHost, Map<VirtualHost, Route>>();
@@ -66,14 +69,14 @@ export class VirtualNetwork {
    */
   constructor(clock: Clock, random: Random) {
     this.#clock = clock;
-    this.#random = random;
+    this.#seed = random.next();
   }
 
   /** The host with a name. It is created if there is none. */
   host(name: string): VirtualHost {
     const known = this.#hosts.get(name);
     if (known !== undefined) return known;
-    const host = new VirtualHost(name, new NodeClock(this.#clock));
+    const host = new VirtualHost(name, this.#hosts.size, new NodeClock(this.#clock));
     this.#hosts.set(name, host);
     return host;
   }
@@ -105,7 +108,9 @@ export class VirtualNetwork {
     if (routes === undefined) this.#routes.set(from, routes = new Map());
     let route = routes.get(to);
     if (route === undefined) {
-      route = Object.assign(new Route(this.#clock, this.#random), this.#conditions);
+      // With a source for each route, a fault that shrinking removes leaves other routes as they were.
+      const random = seededRandom(this.#seed ^ (from.number << 16) ^ to.number);
+      route = Object.assign(new Route(this.#clock, random), this.#conditions);
       routes.set(to, route);
     }
     return route;
@@ -214,7 +219,8 @@ export class VirtualNetwork {
     const end = (host: VirtualHost, remoteAddress: string, incoming: Pipe, outgoing: Pipe) => {
       const onOver = (over: VirtualConnection) => void host.connections.delete(over);
       const { clock } = host;
-      const one = new VirtualConnection({ remoteAddress, clock, incoming, outgoing, onOver });
+      const peer = (host === from ? to : from).clock;
+      const one = new VirtualConnection({ remoteAddress, clock, peer, incoming, outgoing, onOver });
       host.connections.add(one);
       return one;
     };

@@ -4,7 +4,9 @@
  * @module
  */
 
-import { type Clock, systemClock, type Timer } from "../../world/clock.ts";
+import { pendingImports } from "../../world/async_scope.ts";
+import type { Clock, Timer } from "../../world/clock.ts";
+import { realClock } from "./real_time.ts";
 import { TimerHeap } from "./timer_heap.ts";
 
 /** Options of {@link ManualClock}. */
@@ -162,9 +164,7 @@ export class ManualClock implements Clock {
   }
 
   async #drive(ms: number, isDone: () => boolean): Promise<boolean> {
-    if (typeof ms !== "number" || !(ms >= 0 && ms < Infinity)) {
-      throw new RangeError(`Cannot advance clock by ${ms} ms: expected a finite, positive number`);
-    }
+    checkSpan(ms);
     if (this.#advancing) throw new Error("Cannot advance clock: it is already advancing");
     this.#advancing = true;
     try {
@@ -205,8 +205,15 @@ export class ManualClock implements Clock {
 
 const NEVER = (): boolean => false;
 
-function nextTurn(): Promise<void> {
-  return new Promise((resolve) => systemClock.defer(resolve));
+/** @throws {RangeError} A clock cannot advance by this number of milliseconds. */
+export function checkSpan(ms: number): void {
+  if (typeof ms === "number" && ms >= 0 && ms < Infinity) return;
+  throw new RangeError(`Cannot advance clock by ${ms} ms: expected a finite, positive number`);
+}
+
+/** Waits until all promise callbacks have run, and this package has loaded what it imports late. */
+export function nextTurn(): Promise<void> {
+  return new Promise((resolve) => realClock.defer(() => resolve(pendingImports()?.then(nextTurn))));
 }
 
 function restless(why: string): Error {

@@ -5,6 +5,7 @@
  */
 
 import type { Clock, Timer } from "../../world/clock.ts";
+import type { SimulatedMachine } from "../../world/machine.ts";
 
 /** What a node does in one turn of its event loop. */
 type Work = () => void;
@@ -19,6 +20,10 @@ type Work = () => void;
  * turn, so its promise callbacks run before the next one.
  */
 export class NodeClock implements Clock {
+  /** What `machineOf` returns for this clock. */
+  machine: SimulatedMachine | undefined = undefined;
+  /** While the node reads bytes from the network: who has written them, and when. */
+  reading: { readonly sender: NodeClock; readonly atMs: number } | undefined = undefined;
   readonly #clock: Clock;
   readonly #onTurn: () => void;
   readonly #timers = new Set<NodeTimer>();
@@ -28,6 +33,7 @@ export class NodeClock implements Clock {
   #isFrozen = false;
   #isKilled = false;
   #isThawing = false;
+  #stall: { readonly untilMs: number; readonly timer: Timer } | undefined = undefined;
   readonly #goOn = (): void => this.#catchUp();
 
   /**
@@ -80,9 +86,18 @@ export class NodeClock implements Clock {
   thaw(): void {
     if (!this.#isFrozen || this.#isKilled) return;
     this.#isFrozen = false;
-    if (this.#isThawing) return;
-    this.#isThawing = true;
-    this.#clock.defer(this.#goOn);
+    this.#resume();
+  }
+
+  /** Blocks the event loop for some more time, as a synchronous call to a slow disk does. */
+  stall(ms: number): void {
+    const untilMs = (this.#stall?.untilMs ?? this.now()) + ms;
+    this.#stall?.timer.cancel();
+    const timer = this.#clock.setTimer(() => {
+      this.#stall = undefined;
+      this.#resume();
+    }, untilMs - this.now());
+    this.#stall = { untilMs, timer };
   }
 
   /** Ends the event loop: no code of the node runs after this. */
@@ -101,6 +116,12 @@ export class NodeClock implements Clock {
     this.#timers.delete(timer);
   }
 
+  #resume(): void {
+    if (this.#isThawing) return;
+    this.#isThawing = true;
+    this.#clock.defer(this.#goOn);
+  }
+
   #fired(timer: NodeTimer): void {
     if (this.#isHeld) return void this.#lateTimers.push(timer);
     this.#timers.delete(timer);
@@ -115,14 +136,14 @@ export class NodeClock implements Clock {
     work();
   }
 
-  /** Whether new work has to wait: the node is frozen, or catches up after a thaw. */
+  /** Whether new work has to wait: the node is frozen or stalled, or catches up after a thaw. */
   get #isHeld(): boolean {
-    return this.#isFrozen || this.#isThawing;
+    return this.#isFrozen || this.#isThawing || this.#stall !== undefined;
   }
 
   /** Does one piece of late work, and the rest in later turns of the shared clock. */
   #catchUp(): void {
-    const work = this.#isFrozen ? undefined : this.#nextLate();
+    const work = this.#isFrozen || this.#stall ? undefined : this.#nextLate();
     if (work === undefined) return void (this.#isThawing = false);
     this.#clock.defer(this.#goOn);
     this.#onTurn();

@@ -2,28 +2,31 @@ import assert from "node:assert/strict";
 import { History, simulate, type TestCluster } from "../../../lib/testing/mod.ts";
 import { test } from "../../harness.ts";
 
-test("simulate runs each seed once, in order, until one fails", async () => {
+test("simulate runs each seed once, in order, and a failed one twice", async () => {
   const seen: number[] = [];
   await simulate({ seeds: 3 }, (seed) => void seen.push(seed));
   await simulate({ seeds: 2, first: 40 }, (_, run) => void seen.push(run.seed));
   assert.deepEqual(seen, [1, 2, 3, 40, 41]);
-  const failing = simulate({ seeds: 9 }, (seed) => {
+  const failing = simulate({ seeds: 9, maxFailures: 2 }, (seed) => {
     seen.push(seed);
     assert.ok(seed < 2, "too high");
   });
   await assert.rejects(failing);
-  assert.deepEqual(seen.slice(5), [1, 2]);
+  assert.deepEqual(seen.slice(5), [1, 2, 2, 3, 3]);
 });
 
 test("simulate: the error has the seed, the cause, the end of the history and the command to repeat it", async () => {
   const cause = new Error("it broke");
   const replay = (seed: number) => `deno task sim --seed ${seed}`;
-  const failing = simulate({ seeds: 5, first: 3, name: "storm", replay }, async (seed, run) => {
-    await using cluster = await run.start(2, { delay: { minMs: 1, maxMs: 1 } });
-    assert.equal(cluster.seed, seed);
-    cluster.loss(0.5, 0, 1);
-    if (seed === 4) throw cause;
-  });
+  const failing = simulate(
+    { seeds: 5, first: 3, name: "storm", replay, timeline: false },
+    async (seed, run) => {
+      await using cluster = await run.start(2, { delay: { minMs: 1, maxMs: 1 } });
+      assert.equal(cluster.seed, seed);
+      cluster.loss(0.5, 0, 1);
+      if (seed === 4) throw cause;
+    },
+  );
   const error: Error = await failing.then(() => assert.fail("it did not fail"), (error) => error);
   assert.equal(error.cause, cause);
   const lines = error.message.split("\n");
@@ -48,8 +51,8 @@ test("simulate: the error contains the history given to show, or none", async ()
 });
 
 test("simulate: the error contains the events before the disposal of the cluster", async () => {
-  const failing = simulate({ seeds: 1 }, async (_, run) => {
-    await using cluster = await run.start(20);
+  const failing = simulate({ seeds: 1, timeline: false }, async (_, run) => {
+    await using cluster = await run.start(8);
     await cluster.advance(1_000);
     cluster.kill(3);
     throw new Error("deliberate");
@@ -78,10 +81,10 @@ test("simulate refuses bad numbers of seeds and unknown options", async () => {
 test("simulate disposes clusters that the scenario has not disposed", async () => {
   const left: TestCluster[] = [];
   await simulate({ seeds: 2 }, async (_, run) => void left.push(await run.start(1)));
-  const failing = simulate({ seeds: 1 }, async (_, run) => {
+  const failing = simulate({ seeds: 1, timeline: false }, async (_, run) => {
     left.push(await run.start(1));
     throw new Error("no");
   });
   await assert.rejects(failing);
-  assert.deepEqual(left.map((cluster) => cluster.at(0).state), ["stopped", "stopped", "stopped"]);
+  assert.deepEqual(left.map((cluster) => cluster.at(0).state), Array(4).fill("stopped"));
 });

@@ -342,10 +342,10 @@ test("TestCluster: disposal ends calls that let time pass, without hiding the er
   const other = await TestCluster.start(2);
   const never = other.run(new Promise(() => {}));
   const until = other.until(() => false);
-  await assert.rejects(until, /already advancing/); // only one call at a time can let time pass
   await other[Symbol.asyncDispose]();
   await other[Symbol.asyncDispose]();
   await assert.rejects(never, isPulsing("shutdown"));
+  await assert.rejects(until, isPulsing("shutdown"));
 });
 
 test("TestCluster refuses arguments with which a test would pass by mistake", async () => {

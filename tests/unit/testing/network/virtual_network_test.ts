@@ -217,7 +217,10 @@ test("VirtualNetwork: loss drops control frames, and delays all others without r
   assert.ok(Number(far.events[0]!.split("@")[1]) > 30_000, far.events[0]);
   net.setConditions({ lossRate: 0.3 });
   const [before, start] = [far.events.length, clock.now()];
-  for (let n = 0; n < 200; n++) near.connection.write(n % 2 === 0 ? tell(n) : control(n));
+  for (let n = 0; n < 200; n++) {
+    near.connection.write(n % 2 === 0 ? tell(n) : control(n));
+    await clock.advance(0.125); // writes of one moment share their fate
+  }
   await clock.advance(200_000);
   const came = far.events.length - before;
   assert.ok(came > 100 + 50 && came < 100 + 90, `${came} of 200 came`);

@@ -1,0 +1,45 @@
+/**
+ * The files of one bucket on a simulated node.
+ *
+ * @module
+ */
+
+import type { SimulatedStorage } from "../../world/machine.ts";
+import { type BucketFiles, memoryDatabase } from "./files.ts";
+
+/**
+ * Opens the files of a bucket in a simulation.
+ *
+ * The file "durable" is left out. It reveals damage to durable records, which a simulated disk
+ * never causes.
+ *
+ * @param stem The path without an extension.
+ */
+export function simulatedFiles(stem: string, storage: SimulatedStorage): BucketFiles {
+  const path = `${stem}.sqlite`;
+  const database = storage.openDatabase(path, memoryDatabase);
+  let held: Disposable | undefined;
+  const lock = () => (held = storage.lock(path)) !== undefined;
+  const close = () => {
+    database.close();
+    held?.[Symbol.dispose]();
+  };
+  return {
+    path,
+    markPath: `${stem}.durable`,
+    database,
+    lock,
+    seizeLock() {
+      storage.breakLock(path);
+      return lock();
+    },
+    readMark: () => 0,
+    writeMark() {},
+    abandon: close,
+    destroy() {
+      close();
+      storage.removeDatabase(path);
+    },
+    [Symbol.dispose]: close,
+  };
+}

@@ -1,0 +1,116 @@
+/**
+ * `SqliteVolume`: the SQLite databases of a test cluster.
+ *
+ * The backend "sqlite" needs files that all nodes reach, so the databases belong to the cluster.
+ * Each node writes to them through its own disk, with that disk's faults.
+ *
+ * @module
+ */
+
+import type { SimulatedStorage, SqliteDatabase } from "../../world/machine.ts";
+import type { NodeClock } from "../time/node_clock.ts";
+import { type Command, SharedDatabase } from "./shared_database.ts";
+import type { VirtualDisk } from "./virtual_disk.ts";
+
+const WRITE = /\b(?:INSERT|UPDATE|DELETE|REPLACE|CREATE|DROP|ALTER)\b/i;
+const SYNCHRONOUS = /\bPRAGMA\s+synchronous\s*=\s*(\w+)/i;
+
+/** The databases and locks of all nodes. */
+export class SqliteVolume {
+  readonly #databases = new Map<string, SharedDatabase>();
+  readonly #locks = new Map<string, { readonly holder: NodeClock }>();
+
+  /** The storage of one process. Its locks end with its clock. */
+  mount(disk: VirtualDisk, clock: NodeClock): SimulatedStorage {
+    return {
+      openDatabase: <D extends SqliteDatabase>(path: string, create: () => D) => {
+        const database = this.#databases.get(path) ?? new SharedDatabase(create);
+        this.#databases.set(path, database);
+        const connection: SqliteDatabase = new Connection(path, database, disk, clock);
+        return connection as D; // the contract allows only the members of `SqliteDatabase`
+      },
+      removeDatabase: (path) => {
+        this.#databases.get(path)?.close();
+        this.#databases.delete(path);
+      },
+      lock: (path) => {
+        if (this.#locks.get(path)?.holder.isKilled === false) return undefined;
+        const lock = { holder: clock };
+        this.#locks.set(path, lock);
+        const release = () => void (this.#locks.get(path) === lock && this.#locks.delete(path));
+        return { [Symbol.dispose]: release };
+      },
+      breakLock: (path) => void this.#locks.delete(path),
+    };
+  }
+
+  /** Frees all databases. */
+  close(): void {
+    for (const database of this.#databases.values()) database.close();
+    this.#databases.clear();
+  }
+}
+
+class Connection implements SqliteDatabase {
+  readonly #path: string;
+  readonly #database: SharedDatabase;
+  readonly #disk: VirtualDisk;
+  readonly #clock: NodeClock;
+  /** Whether a commit waits for the disk, as it does by default. */
+  #isSynchronous = true;
+  #hasWritten = false;
+  #isClosed = false;
+
+  constructor(path: string, database: SharedDatabase, disk: VirtualDisk, clock: NodeClock) {
+    this.#path = path;
+    this.#database = database;
+    this.#disk = disk;
+    this.#clock = clock;
+  }
+
+  get isTransaction(): boolean {
+    return this.#database.isTransaction;
+  }
+
+  exec(sql: string): void {
+    const level = SYNCHRONOUS.exec(sql)?.[1];
+    if (level !== undefined) this.#isSynchronous = /^(?:FULL|EXTRA|2|3)$/i.test(level);
+    if (/^\s*ROLLBACK\s*$/i.test(sql)) this.#hasWritten = false;
+    this.#run({ method: "exec", sql, values: [] });
+  }
+
+  prepare(sql: string): ReturnType<SqliteDatabase["prepare"]> {
+    const by = (method: Command["method"]) => (...values: unknown[]) =>
+      this.#run({ method, sql, values });
+    return { run: by("run"), get: by("get"), all: by("all") };
+  }
+
+  close(): void {
+    this.#isClosed = true;
+  }
+
+  #run(command: Command): unknown {
+    // Backends recognise the errors of SQLite by the words after the colon.
+    if (this.#isClosed || this.#clock.isKilled) {
+      throw new Error(`Cannot use "${this.#path}": database is not open`);
+    }
+    const isWrite = WRITE.test(command.sql);
+    if (isWrite && this.#disk.isFull) {
+      throw new Error(`Cannot write "${this.#path}": database or disk is full`);
+    }
+    const result = this.#database.run(command);
+    this.#hasWritten ||= isWrite;
+    if (this.#hasWritten && !this.isTransaction) this.#committed();
+    return result;
+  }
+
+  #committed(): void {
+    this.#hasWritten = false;
+    const isDurable = this.#isSynchronous;
+    const undo = this.#database.markWrite();
+    if (this.#disk.extraMs > 0) this.#clock.stall(this.#disk.extraMs);
+    this.#disk.wrote(() =>
+      !isDurable && undo() ? `"${this.#path}" loses a transaction` : undefined
+    );
+  }
+}

@@ -1,0 +1,197 @@
+/**
+ * Wraps the actors of a simulated node, and the references through which it calls actors.
+ *
+ * @module
+ */
+
+import type { ActorTarget } from "../../actor/actor_ref.ts";
+import type { Envelope } from "../../actor/calls/envelope.ts";
+import { tellPromise } from "../../actor/calls/tell_promise.ts";
+import type { ActorCell } from "../../actor/cell/actor_cell.ts";
+import { LocalStream } from "../../actor/cell/local_stream.ts";
+import { ReplyStream } from "../../actor/reply_stream.ts";
+import { SYSTEM_ACTOR_PATH } from "../../address.ts";
+import { InboundCall } from "../../link/calls/inbound_call.ts";
+import { isRuntimeActor } from "../../system/services/runtime_actors.ts";
+import { describe, describeCall, describeError, shortPath } from "../trace/describe.ts";
+import type { Outcome, Recorder } from "../trace/recorder.ts";
+import type { Place, TracedCall } from "../trace/trace.ts";
+import { currentOwner, type Owner, runAs, setOwner } from "../owner.ts";
+import type { VirtualMachine } from "./virtual_machine.ts";
+import { observe, wrap } from "./wrap.ts";
+
+interface Message {
+  readonly kind: "ask" | "tell";
+  readonly target: ActorTarget;
+  readonly method: string | undefined;
+  readonly payload: unknown;
+  /** Whether a target that follows a name passes it on, which has recorded it. */
+  readonly isPassedOn: boolean;
+}
+
+/** Set while a target sends, during which it may pass the message on to another target. */
+let sending: Message | undefined;
+
+/** The recorded calls that wait in mailboxes. */
+const arrived = new WeakMap<Envelope, TracedCall | undefined>();
+
+/** Watches what is sent through a target. */
+export function wrapTarget(machine: VirtualMachine, target: ActorTarget): void {
+  const isHidden = () =>
+    target.path === SYSTEM_ACTOR_PATH ||
+    machine.stage.runtimeActors.has(target.path ?? target.actorId);
+  wrap(target, "ask", (ask) => (method, payload, options, onRefused) => {
+    const begin = () => ask(method, payload, options, onRefused);
+    if (isHidden()) return machine.perform(() => `${nameOf(target)}.${method}`, begin);
+    const isPassedOn = onRefused !== undefined;
+    return send(machine, { kind: "ask", target, method, payload, isPassedOn }, begin);
+  });
+  wrap(target, "tell", (tell) => (method, payload, options) => {
+    const begin = () => tell(method, payload, options);
+    if (isHidden()) return begin();
+    const isPassedOn = sending !== undefined && sending.payload === payload;
+    return tellPromise(send(machine, { kind: "tell", target, method, payload, isPassedOn }, begin));
+  });
+}
+
+/** Runs the code of an actor as that of its node, and watches what it handles. */
+export function wrapCell(machine: VirtualMachine, cell: ActorCell): void {
+  const { runtimeActors, recorder } = machine.stage;
+  const owner: Owner = { ...machine.owner, who: nameOf(cell), cell };
+  setOwner(cell, owner);
+  wrap(cell, "instantiate", (instantiate) => () => {
+    runAs(owner, instantiate);
+    if (isRuntimeActor(cell)) return void runtimeActors.add(cell.label).add(cell.actorId);
+    wrap(cell.runner, "handle", (inner) => (envelope) => handle(machine, owner, envelope, inner));
+  });
+  if (recorder === undefined) return;
+  wrap(cell, "post", (post) => (envelope) => {
+    // A stopping actor refuses the message, which may then go to another one.
+    if (cell.state !== "stopping" && cell.state !== "stopped" && !isRuntimeActor(cell)) {
+      const { clock } = machine;
+      const from = envelope instanceof InboundCall
+        ? clock.reading
+        : { sender: clock, atMs: clock.now() };
+      const message = describeCall(envelope.method, envelope.payload);
+      arrived.set(envelope, recorder.arrived(owner.who, message, from));
+    }
+    return post(envelope);
+  });
+  wrap(cell, "run", (run) => () => {
+    if (cell.hooks !== undefined && !isRuntimeActor(cell)) recorder.started(owner, cell.hooks);
+    run();
+  });
+}
+
+function send<T>(machine: VirtualMachine, message: Message, begin: () => Promise<T>): Promise<T> {
+  const { kind, target, method, payload, isPassedOn } = message;
+  const { recorder } = machine.stage;
+  const owner = currentOwner();
+  const what = () => `${nameOf(target)}.${describeCall(method, payload)}`;
+  const call = isPassedOn ? undefined : recorder?.sent(machine.caller, {
+    target: nameOf(target),
+    message: describeCall(method, payload),
+    parent: owner?.call,
+    sender: machine.clock,
+  });
+  sending = message;
+  try {
+    const reply = machine.perform(what, () => {
+      const sent = begin();
+      if (owner?.side !== "node") observe(sent, (outcome) => guardStream(machine, what, outcome));
+      return sent;
+    });
+    if (call === undefined) return reply;
+    observe(reply, (outcome) => {
+      if (kind === "ask" || "error" in outcome) recorder?.settled(call, outcome);
+      if (recorder && call.sent) recordItems(recorder, call, call.sent, "reads", outcome);
+    });
+    return reply;
+  } finally {
+    sending = undefined;
+  }
+}
+
+/** Treats each read of a stream by the test like a call. */
+function guardStream(machine: VirtualMachine, what: () => string, outcome: Outcome): void {
+  const source = sourceOf(outcome);
+  if (source === undefined) return;
+  const next = () => `the stream of ${what()}`;
+  wrap(source, "pull", (pull) => () => machine.perform(next, pull));
+  wrap(source, "cancel", (cancel) => (reason) => {
+    if (machine.isKilled) return Promise.resolve();
+    const cancelled = cancel(reason);
+    machine.stage.calls.watch(machine, next(), cancelled);
+    return cancelled;
+  });
+}
+
+function handle(
+  { stage, isKilled }: VirtualMachine,
+  owner: Owner,
+  envelope: Envelope,
+  inner: (envelope: Envelope) => void,
+): void {
+  if (isKilled) return;
+  const message = describeCall(envelope.method, envelope.payload);
+  stage.count(`${owner.who} on ${owner.lane} handles ${message}`);
+  const { recorder } = stage;
+  if (recorder === undefined) return runAs(owner, () => inner(envelope));
+  const actor = owner.cell?.hooks;
+  // With other calls under way, a change is theirs, and is recorded when they finish.
+  if (owner.cell?.runner.runningCalls === 0) recorder.inspect(owner, actor);
+  const call = recorder.begun(owner, message, arrived.get(envelope));
+  wrap(envelope, "succeed", (succeed) => (value) => {
+    recorder.finished(call, actor, { value });
+    recordItems(recorder, call, owner, "yields", { value });
+    succeed(value);
+  });
+  wrap(envelope, "fail", (fail) => (error) => {
+    recorder.finished(call, actor, { error });
+    fail(error);
+  });
+  runAs({ ...owner, call }, () => inner(envelope));
+}
+
+/** Records the items at one end of a stream, if the answer to a call is one. */
+function recordItems(
+  { trace }: Recorder,
+  { number }: TracedCall,
+  place: Place,
+  verb: "yields" | "reads",
+  answer: Outcome,
+): void {
+  const source = sourceOf(answer);
+  if (source === undefined) return;
+  const add = (text: string) => trace.add(place, { kind: "stream", text });
+  const onItem = (item: unknown) => add(`${verb} ${describe(item)} in stream #${number}`);
+  const watched = (step: Promise<IteratorResult<unknown, undefined>>) => {
+    step.then(
+      ({ done, value }) => done ? add(`${verb} the end of stream #${number}`) : onItem(value),
+      (error) => {
+        const text = `sees stream #${number} fail: ${describeError(error)}`;
+        trace.add(place, { kind: "stream", text, isBad: true });
+      },
+    );
+    return step;
+  };
+  wrap(source, "pull", (pull) => () => watched(pull()));
+  if (!(source instanceof LocalStream)) return;
+  wrap(source, "pushWhile", (push) => (take) =>
+    watched(push((item) => {
+      const isTaken = take(item);
+      if (isTaken) onItem(item);
+      return isTaken;
+    })));
+}
+
+function sourceOf(outcome: Outcome): ReplyStream<unknown>["source"] | undefined {
+  const value = "value" in outcome ? outcome.value : undefined;
+  return value instanceof ReplyStream ? value.source : undefined;
+}
+
+/** Reads nothing but the path of a target that follows a name: the rest makes it choose an actor. */
+function nameOf(target: ActorTarget): string {
+  if (target.path !== undefined) return shortPath(target.path);
+  return `${target.className ?? "actor"}-${target.actorId.slice(0, 6)}`;
+}

@@ -1,0 +1,86 @@
+/**
+ * `SimulatedTimer`: what `setTimeout`, `setInterval` and `setImmediate` return in simulated code.
+ *
+ * @module
+ */
+
+import { captureScopes } from "../../world/async_scope.ts";
+import type { Clock, Timer } from "../../world/clock.ts";
+import { type Owner, runAs } from "../owner.ts";
+
+/** The runtimes take a longer delay as 1 ms, like one that is no positive number. */
+const LONGEST_MS = 2 ** 31 - 1;
+
+/** Which function has made a timer. */
+export type TimerKind = "setTimeout" | "setInterval" | "setImmediate";
+
+/** The pending timers that were converted to numbers. Those are far above the runtime's own. */
+const byNumber = new Map<unknown, SimulatedTimer>();
+let lastNumber = 2 ** 40;
+
+/** A timer on a simulated clock, with the methods of the runtimes' `Timeout`. */
+export class SimulatedTimer implements Disposable {
+  readonly #set: () => Timer;
+  #timer: Timer | undefined;
+  #number: number | undefined = undefined;
+  #hasRef = true;
+
+  constructor(owner: Owner, clock: Clock, kind: TimerKind, callback: () => void, delayMs: number) {
+    const inScopes = captureScopes();
+    const fire = () => {
+      if (kind === "setInterval") this.refresh();
+      else byNumber.delete(this.#number);
+      inScopes(() => runAs(owner, callback));
+    };
+    const usualMs = delayMs >= 1 && delayMs <= LONGEST_MS ? Math.trunc(delayMs) : 1;
+    this.#set = () => clock.setTimer(fire, kind === "setImmediate" ? 0 : usualMs);
+    this.#timer = this.#set();
+    if (owner.side === "test") owner.stage?.time.wake();
+  }
+
+  /** The timer that an argument of `clearTimeout` stands for, if it is a simulated one. */
+  static of(handle: unknown): SimulatedTimer | undefined {
+    return handle instanceof SimulatedTimer ? handle : byNumber.get(handle);
+  }
+
+  /** Forgets the timers that killed nodes have left behind. */
+  static forgetAll(): void {
+    byNumber.clear();
+  }
+
+  refresh(): this {
+    this.#timer?.cancel();
+    this.#timer &&= this.#set();
+    return this;
+  }
+
+  close(): this {
+    this.#timer?.cancel();
+    this.#timer = undefined;
+    byNumber.delete(this.#number);
+    return this;
+  }
+
+  ref(): this {
+    this.#hasRef = true;
+    return this;
+  }
+
+  unref(): this {
+    this.#hasRef = false;
+    return this;
+  }
+
+  hasRef(): boolean {
+    return this.#hasRef;
+  }
+
+  [Symbol.toPrimitive](): number {
+    byNumber.set(this.#number ??= ++lastNumber, this);
+    return this.#number;
+  }
+
+  [Symbol.dispose](): void {
+    this.close();
+  }
+}

@@ -1,0 +1,110 @@
+/**
+ * `VirtualMachine`: the process of a simulated node, from one start to the next end.
+ *
+ * @module
+ */
+
+import type { ActorTarget } from "../../actor/actor_ref.ts";
+import { ActorCell } from "../../actor/cell/actor_cell.ts";
+import type { ActorSystem } from "../../system/actor_system.ts";
+import type { Logger } from "../../world/logger.ts";
+import type { SimulatedMachine, SimulatedStorage } from "../../world/machine.ts";
+import type { Random } from "../../world/random.ts";
+import type { VirtualDisk } from "../disk/virtual_disk.ts";
+import type { Stage } from "../stage.ts";
+import type { NodeClock } from "../time/node_clock.ts";
+import { describe } from "../trace/describe.ts";
+import type { Place } from "../trace/trace.ts";
+import { wrapCell, wrapTarget } from "./actor_wrappers.ts";
+import { currentOwner, type Owner, runAs } from "../owner.ts";
+import { wrapService, wrapSystem } from "./service_wrappers.ts";
+
+/** What a {@link VirtualMachine} is made of. */
+export interface MachineParts {
+  readonly stage: Stage;
+  /** The name of the host. */
+  readonly lane: string;
+  readonly clock: NodeClock;
+  readonly disk: VirtualDisk;
+  /** For the user's code. The system has its own source. */
+  readonly random: Random;
+}
+
+/** Gives the code of a node its clock, random numbers and disk, and watches its calls. */
+export class VirtualMachine implements SimulatedMachine {
+  readonly stage: Stage;
+  readonly lane: string;
+  readonly clock: NodeClock;
+  readonly storage: SimulatedStorage;
+  /** The owner of the node's code outside of actors. */
+  readonly owner: Owner;
+  #system: ActorSystem | undefined = undefined;
+  #isKilled = false;
+
+  constructor({ stage, lane, clock, disk, random }: MachineParts) {
+    this.stage = stage;
+    this.lane = lane;
+    this.clock = clock;
+    this.storage = stage.volume.mount(disk, clock);
+    const system = () => this.#system;
+    this.owner = { side: "node", lane, who: "", stage, clock, random, system, run: stage.run };
+    clock.machine = this;
+  }
+
+  get isKilled(): boolean {
+    return this.#isKilled;
+  }
+
+  /** Who uses this node at the moment. */
+  get caller(): Place {
+    return { lane: this.lane, who: currentOwner()?.who ?? "test" };
+  }
+
+  adoptTarget(target: object): void {
+    wrapTarget(this, target as ActorTarget); // the contract lies below the room of that type
+    if (target instanceof ActorCell) wrapCell(this, target);
+  }
+
+  adoptService<S extends object>(kind: "queue" | "topic", service: S): S {
+    return wrapService(this, kind, service);
+  }
+
+  /** Takes the system once it has started. */
+  adoptSystem(system: ActorSystem): void {
+    this.#system = system;
+    wrapSystem(this, system);
+  }
+
+  /**
+   * Begins an operation of this node. If the test does so, time passes while it is pending, and a
+   * kill fails it.
+   *
+   * @param what Describes the operation, for error messages.
+   */
+  perform<R>(what: () => string, begin: () => R): R {
+    if (currentOwner()?.side === "node") return begin();
+    const result = runAs({ ...this.owner, ...this.caller }, begin);
+    // A promise is replaced with a promise of the same value.
+    return result instanceof Promise ? this.stage.calls.guard(this, what(), result) as R : result;
+  }
+
+  /** Returns a logger that also adds its entries to the trace, if there is one. */
+  traced(logger: Logger): Logger {
+    const { trace } = this.stage;
+    if (trace === undefined) return logger;
+    const at = (level: keyof Logger): Logger["info"] => (message, fields) => {
+      logger[level](message, fields);
+      if (level === "debug" || message.startsWith("listening ")) return;
+      const text = `logs ${level}: ${message}${fields ? ` ${describe(fields)}` : ""}`;
+      const isBad = level === "error";
+      trace.add(this.owner, { kind: "log", text, isBad, isDetail: !isBad && !fields?.actor });
+    };
+    return { debug: at("debug"), info: at("info"), warn: at("warn"), error: at("error") };
+  }
+
+  /** Ends the process. Its actors handle nothing more, and the calls of the test fail. */
+  kill(): void {
+    this.#isKilled = true;
+    this.stage.calls.failOf(this);
+  }
+}

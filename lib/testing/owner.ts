@@ -1,0 +1,66 @@
+/**
+ * Whose code is running: that of a simulated node, of a scenario, or of neither.
+ *
+ * @module
+ */
+
+import type { ActorCell } from "../actor/cell/actor_cell.ts";
+import { currentEnvelope } from "../actor/context.ts";
+import type { ActorSystem } from "../system/actor_system.ts";
+import { AsyncScope } from "../world/async_scope.ts";
+import type { Clock } from "../world/clock.ts";
+import type { Random } from "../world/random.ts";
+import type { Stage } from "./stage.ts";
+import type { Place, TracedCall } from "./trace/trace.ts";
+
+/** What simulated code needs of the run that it is part of. */
+export interface RunHooks {
+  /** Whether the console discards what the code prints. */
+  readonly isMuted: boolean;
+  /** Fails the run, even if the code under test catches the error. */
+  readonly fail: (error: unknown) => void;
+  readonly sometimes: (name: string, condition: unknown) => void;
+}
+
+/** What the globals of the runtime stand for in some code. */
+export interface Owner extends Place {
+  /** Code of a node ends with the node. Code of the test goes on. */
+  readonly side: "node" | "test";
+  /** `undefined` in a scenario that has no cluster at the moment; so is `clock`. */
+  readonly stage: Stage | undefined;
+  readonly clock: Clock | undefined;
+  readonly random: Random;
+  /** The system that stands in for the global one. */
+  readonly system: () => ActorSystem | undefined;
+  /** `undefined` outside of `simulate`. */
+  readonly run: RunHooks | undefined;
+  /** The actor that the code belongs to. */
+  readonly cell?: ActorCell;
+  /** The recorded call that the code handles. */
+  readonly call?: TracedCall | undefined;
+}
+
+/** An owner, or a function for one that changes over time. */
+export type OwnerSource = Owner | (() => Owner | undefined);
+
+const scope = new AsyncScope<OwnerSource>();
+const actors = new WeakMap<ActorCell, Owner>();
+
+/** The owner of the running code; `undefined` if the code is not simulated. */
+export function currentOwner(): Owner | undefined {
+  const source = scope.get();
+  const owner = typeof source === "function" ? source() : source;
+  // Hooks and generators of an actor run in the scope of whoever has caused them.
+  const cell = currentEnvelope()?.cell;
+  return cell === undefined || cell === owner?.cell ? owner : actors.get(cell);
+}
+
+/** Runs code, and all that it starts, for an owner. */
+export function runAs<R>(owner: OwnerSource, body: () => R): R {
+  return scope.run(owner, body);
+}
+
+/** Sets the owner of an actor's code. */
+export function setOwner(cell: ActorCell, owner: Owner): void {
+  actors.set(cell, owner);
+}

@@ -1,0 +1,119 @@
+/**
+ * Tells the events of a run in a page of lines.
+ *
+ * A call that went well takes one line, and repetitions that changed nothing are folded. If that is
+ * still too long, the lines are kept that changed something, or lie close to a fault or to the end.
+ *
+ * @module
+ */
+
+import { effectOf } from "../trace/recorder.ts";
+import type { TracedCall, TraceEvent } from "../trace/trace.ts";
+import { counted, seconds } from "./wording.ts";
+
+const MAX_LINES = 60;
+/** The last lines are never folded: they show what the failed check has seen. */
+const LAST_LINES = 6;
+/** A stage of a call that follows within this time needs no line of its own. */
+const PROMPT_MS = 50;
+
+interface Line {
+  readonly event: TraceEvent;
+  readonly text: string;
+  /** Later events that say the same. */
+  readonly repeats: TraceEvent[];
+}
+
+/** @param evidence Events that must not be left out. */
+export function storyOf(events: readonly TraceEvent[], evidence: ReadonlySet<unknown>): string[] {
+  const parents = new Set(events.map(({ call }) => call?.parent));
+  const lines = folded(
+    events.flatMap((event) => {
+      const text = event.call ? callText(event, event.call, parents) : event.text;
+      return text === undefined || event.isDetail ? [] : [{ event, text, repeats: [] }];
+    }),
+    evidence,
+  );
+  const kept = mostTelling(lines, evidence);
+  let skipped = 0;
+  return lines.flatMap((line) => {
+    if (!kept.has(line)) {
+      skipped++;
+      return [];
+    }
+    const gap = skipped === 0 ? [] : [`${"…".padStart(9)}  ${counted(skipped, "line")} left out`];
+    skipped = 0;
+    return [...gap, format(line)];
+  });
+}
+
+/** The text for one stage of a call; `undefined` if the line of another stage covers it. */
+function callText(
+  event: TraceEvent,
+  call: TracedCall,
+  parents: ReadonlySet<TracedCall | undefined>,
+): string | undefined {
+  const { sent, begun, finished, settled } = call;
+  const isBrief = isPrompt(sent, finished) && !parents.has(call) &&
+    (settled === undefined || (settled.source !== undefined && isPrompt(sent, settled)));
+  if (event === sent) {
+    if (begun !== undefined) return `${sent.text} on ${begun.lane}${isBrief ? effectOf(call) : ""}`;
+    if (settled?.isBad === false) return sent.text; // an interceptor has answered, for example
+    const failure = settled?.text.replace(/^sees \S+ fail/, "; it fails") ?? "";
+    return `${sent.text}, which no actor handles${failure}`;
+  }
+  if (isBrief || begun === undefined) return undefined;
+  if (event === begun && (isPrompt(sent, begun) || isPrompt(begun, finished))) return undefined;
+  if (event === settled && !event.isBad && isPrompt(finished, settled)) return undefined;
+  return event.text;
+}
+
+function isPrompt(from: TraceEvent | undefined, to: TraceEvent | undefined): boolean {
+  return from !== undefined && to !== undefined && to.atMs - from.atMs <= PROMPT_MS;
+}
+
+function folded(lines: readonly Line[], evidence: ReadonlySet<unknown>): Line[] {
+  const firsts = new Map<string, Line>();
+  return lines.filter((line, index) => {
+    const { event, text } = line;
+    if (event.kind === "fault") firsts.clear();
+    const isPlain = ["call", "log", "member"].includes(event.kind) && !event.call?.changes;
+    if (!isPlain || evidence.has(event) || index >= lines.length - LAST_LINES) return true;
+    const gist = text.replaceAll(/#\d+|; it fails.*/g, "");
+    const key = event.kind === "member" ? gist : `${event.lane} ${event.who} ${gist}`;
+    const first = firsts.get(key);
+    if (first === undefined) firsts.set(key, line);
+    else first.repeats.push(event);
+    return first === undefined;
+  });
+}
+
+function mostTelling(lines: readonly Line[], evidence: ReadonlySet<unknown>): Set<Line> {
+  const isAnchor = ({ event }: Line) => event.kind === "fault" || evidence.has(event);
+  const distances = lines.map(() => Infinity);
+  for (const order of [[...lines.entries()], [...lines.entries()].reverse()]) {
+    let anchor = lines.length;
+    for (const [index, line] of order) {
+      if (isAnchor(line)) anchor = index;
+      distances[index] = Math.min(distances[index] ?? 0, Math.abs(index - anchor));
+    }
+  }
+  const ranked = lines.map((line, index) => {
+    const { call, isBad, kind, who } = line.event;
+    const isWeighty = isBad || call?.changes || kind === "state" || who.startsWith("step ");
+    const isLast = index >= lines.length - LAST_LINES;
+    return { line, rank: isLast ? -1 : (distances[index] ?? 0) / (isWeighty ? 8 : 1) };
+  });
+  const best = ranked.reverse().sort((one, other) => one.rank - other.rank).slice(0, MAX_LINES);
+  return new Set(best.map(({ line }) => line));
+}
+
+function format({ event: { atMs, lane, who, kind }, text, repeats }: Line): string {
+  const noun = kind === "member" ? "more node" : "more time";
+  const last = repeats.at(-1);
+  const more = last ? `  [${counted(repeats.length, noun)} by ${seconds(last.atMs)}]` : "";
+  const mark = kind === "fault" ? "!" : " ";
+  return `${seconds(atMs).padStart(9)} ${mark} ${lane.padEnd(7)}  ${
+    who && `${who} `
+  }${text}${more}`;
+}

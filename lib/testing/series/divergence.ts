@@ -1,0 +1,33 @@
+/**
+ * Compares two runs of one seed.
+ *
+ * @module
+ */
+
+import { lineOf } from "../history/history.ts";
+import { seconds } from "../report/wording.ts";
+import type { TrailEntry } from "../stage.ts";
+import type { SeedRun } from "./seed_run.ts";
+
+/** Says where two runs begin to differ; `undefined` if they are equal. */
+export function divergenceOf(one: SeedRun, other: SeedRun): string | undefined {
+  const [first, second] = [linesOf(one), linesOf(other)];
+  const index = first.findIndex((line, at) => line !== second[at]);
+  if (index === -1) return undefined; // both end with their outcome, so neither is a mere beginning
+  return [
+    `Seed ${one.plan.seed} is not repeatable: two runs differ at event ${index + 1}.`,
+    `  first run:  ${first[index]}`,
+    `  second run: ${second[index]}`,
+    "  Look for state that outlives a run, real I/O, or a clock or random source that is not simulated.",
+  ].join("\n");
+}
+
+function linesOf({ clusters, verdict: { failure } }: SeedRun): string[] {
+  const entries = clusters.flatMap(({ stage, history }): TrailEntry[] => {
+    const seen = history.entries
+      .map((entry) => ({ atMs: entry.atMs, text: lineOf(entry).replace(/^\S+ /, "") }));
+    return [...stage.trail, ...seen].sort((one, other) => one.atMs - other.atMs);
+  });
+  const outcome = failure === undefined ? "it passes" : `it fails: ${failure.message}`;
+  return [...entries.map(({ atMs, text }) => `${seconds(atMs)} ${text}`), outcome];
+}

@@ -1,0 +1,138 @@
+/**
+ * Explains a failed seed: shrinks it, records it, and puts its report together.
+ *
+ * @module
+ */
+
+import { DISPOSED } from "../cluster_parts.ts";
+import { type History, lineOf } from "../history/history.ts";
+import { cluesOf } from "../report/clues.ts";
+import { eventsOf, nodeNames } from "../report/events.ts";
+import { storyOf } from "../report/story.ts";
+import { type Timeline, timelinePage } from "../report/timeline_page.ts";
+import { abridged, counted, seconds, section } from "../report/wording.ts";
+import { messageOf } from "../trace/describe.ts";
+import type { TraceEvent } from "../trace/trace.ts";
+import { faultText } from "./fault_plan.ts";
+import { formatReplay, type Replay, REPLAY_VARIABLE, type Schedule, slugOf } from "./schedule.ts";
+import { type Scenario, SeedRun } from "./seed_run.ts";
+import { shrink, type Shrunk } from "./shrink.ts";
+import type { SimulateOptions } from "./simulate_options.ts";
+import { ownCommand, saveFile } from "./test_process.ts";
+
+const HISTORY_LINES = 40;
+const MAX_LISTED = 12;
+
+/** A failed seed, and what is needed to run it again. */
+export interface FailedSeed {
+  readonly options: SimulateOptions & { readonly name: string };
+  readonly scenario: Scenario;
+  readonly first: SeedRun;
+  /** The second run, which was recorded. */
+  readonly second: SeedRun;
+  /** Whether there is time for another run to shrink it. */
+  readonly hasTime: () => boolean;
+}
+
+/** The report of a seed, in parts. */
+export interface Explanation {
+  readonly cause: unknown;
+  readonly message: string;
+  readonly details: readonly string[];
+  /** How to run it again. */
+  readonly commands: readonly string[];
+}
+
+/** Makes the report of a failed seed, and writes its timeline. */
+export async function explain(failed: FailedSeed): Promise<Explanation> {
+  const { options, first } = failed;
+  const { run, shrunk } = await smallestRun(failed);
+  const parts = run.clusters.at(-1);
+  const trace = parts?.stage.trace;
+  const named = nodeNames(parts?.history);
+  const message = named(run.verdict.failure?.message ?? "");
+  const events = parts && trace ? eventsOf(trace, parts.history) : [];
+  const schedule = scheduleLines(run, events);
+  const found = cluesOf(events, trace?.endMs ?? 0);
+  const clues = found.map(({ text }) => named(text));
+  const evidence = new Set(found.flatMap((clue) => clue.events));
+  const isTold = schedule.length > 0 || events.some(({ call, post }) => call ?? post);
+  const history = run.shown ?? (isTold ? undefined : parts?.history);
+  const story = isTold ? storyOf(events, evidence).map(named) : [];
+  const title = `${options.name}, seed ${run.plan.seed}`;
+  const nodes = parts?.nodes.all.length ?? 0;
+  const details = [
+    ...section(scheduleHeading(first, run, shrunk), schedule),
+    ...section("Worth a look", clues.map((clue) => `- ${clue}`)),
+    ...section(`What happened up to the failure at ${seconds(trace?.endMs ?? 0)}`, story),
+    ...(history === undefined ? [] : [`the last of what happened:\n${endOf(history)}`]),
+    ...(trace ? saved(options, { title, nodes, events, failure: message, clues, schedule }) : []),
+  ];
+  return { cause: run.verdict.failure?.error, message, details, commands: commands(failed, run) };
+}
+
+async function smallestRun(failed: FailedSeed): Promise<{ run: SeedRun; shrunk?: Shrunk }> {
+  const { scenario, first, second, hasTime } = failed;
+  const play = (only: Schedule, purpose: "shrinking" | "recording") =>
+    new SeedRun({ seed: first.plan.seed, only, purpose }).play(scenario);
+  const failsAlike = ({ verdict }: SeedRun) =>
+    verdict.failure?.signature === first.verdict.failure?.signature;
+  if (!failsAlike(second)) return { run: first };
+  const [faults = [], steps = []] = [first.faults, first.steps]
+    .map((list) => list.map(({ number }) => number));
+  const fails = async (only: Schedule) => failsAlike(await play(only, "shrinking"));
+  const shrunk = await shrink({ faults, steps }, fails, hasTime);
+  if (shrunk.runs === 0) return { run: second };
+  const run = await play(shrunk.schedule, "recording");
+  return failsAlike(run) ? { run, shrunk } : { run: second };
+}
+
+function scheduleHeading(first: SeedRun, run: SeedRun, shrunk: Shrunk | undefined): string {
+  if (shrunk === undefined) return "Schedule, not shrunk";
+  const faults = `${run.faults.length} of ${counted(first.faults.length, "fault")}`;
+  const steps = `${run.steps.length} of ${counted(first.steps.length, "step")}`;
+  const how = shrunk.isMinimal ? "each of them needed" : "when the time for shrinking ran out";
+  return `Smallest failing schedule (${faults} and ${steps}, ${how})`;
+}
+
+function scheduleLines({ faults, steps }: SeedRun, events: readonly TraceEvent[]): string[] {
+  const byWho = Map.groupBy(events, ({ who }) => who);
+  const faultLines = faults.map((fault) =>
+    `fault ${fault.number} at ${seconds(fault.atMs)}: ${faultText(fault)} for ${
+      seconds(fault.forMs)
+    }`
+  );
+  const stepLines = steps.map(({ number, atMs }) => {
+    const [event] = byWho.get(`step ${number}`) ?? [];
+    return `step ${number} at ${seconds(atMs)}${event ? `: ${event.text}` : ""}`;
+  });
+  return [...abridged(faultLines, MAX_LISTED), ...abridged(stepLines, MAX_LISTED)];
+}
+
+/** The last lines before the cluster was disposed. What follows them cannot explain the failure. */
+function endOf({ entries }: History): string {
+  const end = entries.findIndex((entry) => entry.kind === "note" && entry.text === DISPOSED);
+  const shown = end === -1 ? entries : entries.slice(0, end);
+  return shown.slice(-HISTORY_LINES).map((entry) => `${lineOf(entry)}\n`).join("");
+}
+
+function saved({ timeline: folder }: SimulateOptions, timeline: Timeline): string[] {
+  if (folder === false) return [];
+  const page = timelinePage(timeline);
+  try {
+    return [`\nTimeline: ${saveFile(folder, `${slugOf(timeline.title)}.html`, page)}`];
+  } catch (error) {
+    return [`\nThe timeline could not be written: ${messageOf(error)}`];
+  }
+}
+
+function commands({ options: { name, replay }, first }: FailedSeed, run: SeedRun): string[] {
+  const { seed, only } = run.plan;
+  if (only === undefined && first.faults.length + first.steps.length === 0) {
+    return [`run it again with ${replay?.(seed) ?? `simulate({ first: ${seed}, seeds: 1 }, …)`}`];
+  }
+  const command = (plan: Replay) =>
+    `${REPLAY_VARIABLE}=${formatReplay(name, plan)} ${replay?.(seed) ?? ownCommand()}`;
+  const whole = only === undefined ? [] : [`or the whole seed with ${command({ seed })}`];
+  return [`run it again with ${command(run.plan)}`, ...whole];
+}

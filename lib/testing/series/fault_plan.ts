@@ -1,0 +1,118 @@
+/**
+ * Draws the faults of `chaos`, all before the first one begins, so that any can be left out.
+ *
+ * @module
+ */
+
+import { checkNames } from "../../option_names.ts";
+import { type Random, randomInteger, shuffled } from "../../world/random.ts";
+import { checkCount, checkFunction, checkMs } from "../argument_checks.ts";
+import { groupsText } from "../network/network_faults.ts";
+import type { ChaosOptions } from "./simulation_run.ts";
+
+/** How long chaos and steps last by default, in milliseconds. */
+export const FOR_MS = 20_000;
+const LONGEST_MS = 10_000;
+const SLOWEST_MS = 2_000;
+const HIGHEST_LOSS_PERCENT = 50;
+
+const KINDS: readonly Fault["kind"][] = [
+  "crash",
+  "partition",
+  "freeze",
+  "delay",
+  "loss",
+  "slowDisk",
+  "fullDisk",
+  "tornWrite",
+];
+const OPTION_NAMES: ReadonlySet<string> = new Set([...KINDS, "forMs", "spare", "onStart"]);
+
+/** Something that goes wrong. */
+export type Fault =
+  | { readonly kind: "crash" | "freeze" | "fullDisk" | "tornWrite"; readonly node: number }
+  | { readonly kind: "slowDisk"; readonly node: number; readonly ms: number }
+  | { readonly kind: "partition"; readonly groups: readonly (readonly number[])[] }
+  | { readonly kind: "delay"; readonly ms: number }
+  | { readonly kind: "loss"; readonly percent: number };
+
+/** A fault with its time, counted from the call of `chaos`. */
+export type PlannedFault = Fault & { readonly afterMs: number; readonly forMs: number };
+
+/**
+ * Draws faults, sorted by their times. Those of one kind do not overlap.
+ *
+ * @param size The number of nodes.
+ * @throws {TypeError | RangeError} An option is malformed, or a fault is impossible.
+ */
+export function planFaults(options: ChaosOptions, size: number, random: Random): PlannedFault[] {
+  checkChaos(options, size);
+  const { forMs: totalMs = FOR_MS, spare = [] } = options;
+  const nodes = Array.from({ length: size }, (_, index) => index);
+  return KINDS.flatMap((kind) => {
+    const wanted = options[kind] ?? false;
+    const count = wanted === true ? 1 + randomInteger(random, 2) : wanted === false ? 0 : wanted;
+    const slotMs = Math.floor(totalMs / checkCount(kind, count, 0));
+    return Array.from({ length: count }, (_, slot) => {
+      const forMs = randomInteger(random, Math.min(slotMs, LONGEST_MS));
+      const afterMs = slot * slotMs + randomInteger(random, slotMs - forMs);
+      return { ...drawFault(kind, shuffled(random, nodes), spare, random), afterMs, forMs };
+    });
+  }).sort((one, other) => one.afterMs - other.afterMs);
+}
+
+/** Describes a fault for a report. */
+export function faultText(fault: Fault): string {
+  switch (fault.kind) {
+    case "crash":
+      return `node-${fault.node} crashes and stays down`;
+    case "freeze":
+      return `node-${fault.node} freezes`;
+    case "fullDisk":
+      return `the disk of node-${fault.node} is full`;
+    case "slowDisk":
+      return `the disk of node-${fault.node} takes ${fault.ms} ms longer`;
+    case "tornWrite":
+      return `node-${fault.node} is set to crash at its next write to disk,`;
+    case "partition":
+      return `the network is partitioned (${groupsText(fault.groups)})`;
+    case "delay":
+      return `the network takes up to ${fault.ms} ms`;
+    case "loss":
+      return `the network loses ${fault.percent} % of its packets`;
+    default:
+      return fault satisfies never;
+  }
+}
+
+function drawFault(
+  kind: Fault["kind"],
+  nodes: readonly number[],
+  spare: readonly number[],
+  random: Random,
+): Fault {
+  const upTo = (most: number) => 1 + randomInteger(random, most);
+  if (kind === "delay") return { kind, ms: upTo(SLOWEST_MS) };
+  if (kind === "loss") return { kind, percent: upTo(HIGHEST_LOSS_PERCENT) };
+  if (kind === "partition") {
+    if (nodes.length < 2) throw new RangeError("Cannot plan a partition: it needs two nodes");
+    const cut = upTo(Math.floor(nodes.length / 2));
+    const groups = [nodes.slice(0, cut), nodes.slice(cut)];
+    return { kind, groups: groups.map((group) => group.sort((a, b) => a - b)) };
+  }
+  const node = nodes.find((one) => !spare.includes(one));
+  if (node === undefined) throw new RangeError(`Cannot plan "${kind}": all nodes are spared`);
+  return kind === "slowDisk" ? { kind, node, ms: upTo(SLOWEST_MS) } : { kind, node };
+}
+
+function checkChaos(options: ChaosOptions, size: number): void {
+  checkNames("chaos", options, OPTION_NAMES);
+  if (KINDS.every((kind) => options?.[kind] === undefined)) {
+    throw new TypeError(`Cannot cause chaos: name at least one of ${KINDS.join(", ")}`);
+  }
+  const { forMs = FOR_MS, spare = [], onStart } = options;
+  checkMs("forMs", forMs);
+  if (onStart !== undefined) checkFunction('option "onStart"', onStart);
+  if (Array.isArray(spare) && spare.every((node) => checkCount("spare", node, 0) < size)) return;
+  throw new RangeError(`Cannot spare ${spare}: expected a list of indexes below ${size}`);
+}

@@ -1,0 +1,192 @@
+/**
+ * `SeedRun`: runs a scenario once, with one seed and one schedule.
+ *
+ * @module
+ */
+
+import { checkNames } from "../../option_names.ts";
+import { sleep, type Timer } from "../../world/clock.ts";
+import { type Random, randomInteger } from "../../world/random.ts";
+import { checkCount, checkFunction, checkMs } from "../argument_checks.ts";
+import { type ClusterParts, partsOf } from "../cluster_parts.ts";
+import { derivedRandom, PART } from "../derived_random.ts";
+import type { History } from "../history/history.ts";
+import { type Owner, runAs, type RunHooks } from "../owner.ts";
+import { TestCluster } from "../test_cluster.ts";
+import type { TestClusterOptions } from "../test_cluster_options.ts";
+import { NodeClock } from "../time/node_clock.ts";
+import { realClock } from "../time/real_time.ts";
+import { causeFault, type FaultScene } from "./fault_effects.ts";
+import { FOR_MS, planFaults, type PlannedFault } from "./fault_plan.ts";
+import type { Replay } from "./schedule.ts";
+import type { ChaosOptions, SimulationRun, StepsOptions } from "./simulation_run.ts";
+import { Verdict } from "./verdict.ts";
+
+/** The real time that a scenario gets to finish real I/O, before it counts as hanging. */
+const GRACE_MS = 1_000;
+const STEPS_NAMES: ReadonlySet<string> = new Set<keyof StepsOptions>(["forMs"]);
+
+/** The function that `simulate` runs for each seed. */
+export type Scenario = (seed: number, run: SimulationRun) => void | Promise<void>;
+
+/** Which run it is. All but the first run of a seed print nothing. */
+export interface RunPlan extends Replay {
+  readonly purpose: "first" | "shrinking" | "recording";
+}
+
+/** A step or a fault that has begun. */
+export interface Begun {
+  readonly number: number;
+  readonly atMs: number;
+}
+
+/** One run, and afterwards what has happened in it. */
+export class SeedRun {
+  readonly plan: RunPlan;
+  readonly verdict: Verdict = new Verdict();
+  readonly faults: (Begun & PlannedFault)[] = [];
+  readonly steps: Begun[] = [];
+  /** The kinds of the faults that have taken place. */
+  readonly caused: string[] = [];
+  /** The history that the scenario wants to have shown. */
+  shown: History | undefined = undefined;
+  readonly #scenes: (FaultScene & { readonly clock: NodeClock })[] = [];
+  readonly #work: Promise<unknown>[] = [];
+  readonly #planned = { faults: 0, steps: 0 };
+  readonly #hooks: RunHooks;
+  #grace: Timer | undefined = undefined;
+  #isOver = false;
+
+  constructor(plan: RunPlan) {
+    this.plan = plan;
+    this.#hooks = {
+      isMuted: plan.purpose !== "first",
+      fail: (error) => this.verdict.fail(error),
+      sometimes: (name, condition) => this.verdict.sometimes(name, condition),
+    };
+  }
+
+  /** The clusters of the run, in the order of their starts. */
+  get clusters(): readonly ClusterParts[] {
+    return this.#scenes.map(({ parts }) => parts);
+  }
+
+  /** Runs a scenario to its end or its first failure, and disposes its clusters. Never rejects. */
+  async play(scenario: Scenario): Promise<this> {
+    const owner = this.#owner("test", derivedRandom(this.plan.seed, PART.scenario));
+    const played = runAs(owner, async () => {
+      await scenario(this.plan.seed, this.#api());
+      for (const work of this.#work) await work; // what the scenario has not awaited counts too
+      if (this.verdict.stage?.isDisposed !== true) this.verdict.inspect();
+    });
+    await Promise.race([played.catch(this.#hooks.fail), this.verdict.failed]);
+    this.#isOver = true;
+    this.#grace?.cancel();
+    for (const { parts, clock } of this.#scenes) {
+      clock.kill();
+      parts.stage.calls.abandon();
+      await parts.dispose().catch(this.#hooks.fail);
+    }
+    return this;
+  }
+
+  #api(): SimulationRun {
+    const { verdict } = this;
+    return {
+      seed: this.plan.seed,
+      start: (size, options = {}) => this.#start(size, options),
+      chaos: (options) => this.#keep(this.#chaos(options)),
+      steps: (count, step, options = {}) => this.#keep(this.#steps(count, step, options)),
+      always: (name, holds) => verdict.always(name, holds),
+      check: (name, holds) => this.#keep(verdict.check(name, holds)),
+      sometimes: this.#hooks.sometimes,
+      show: (history) => void (this.shown = history),
+    };
+  }
+
+  async #start(size: number, options: Omit<TestClusterOptions, "seed">): Promise<TestCluster> {
+    if (this.#isOver) throw new TypeError("Cannot start cluster: the run is over");
+    const { seed, purpose } = this.plan;
+    const trace = options.trace || purpose === "recording";
+    const cluster = new TestCluster({ ...options, time: options.time ?? "auto", seed, trace });
+    const parts = partsOf(cluster);
+    const { stage, time } = parts;
+    for (const { time } of this.clusters) if (time.mode === "auto") time.mode = "calls";
+    this.#scenes.push({ parts, clock: new NodeClock(stage.clock) });
+    this.verdict.stage = stage;
+    stage.run = this.#hooks;
+    time.onStep = () => this.verdict.inspect();
+    time.onError = this.#hooks.fail;
+    time.onHang = (error) => {
+      if (stage.calls.size > 0) return this.verdict.fail(error);
+      this.#grace?.cancel();
+      this.#grace = realClock.setTimer(() => time.isStalled && this.verdict.fail(error), GRACE_MS);
+    };
+    await parts.start(size);
+    return cluster;
+  }
+
+  async #chaos(options: ChaosOptions): Promise<void> {
+    const { parts, clock } = this.#scene;
+    const random = derivedRandom(this.plan.seed, PART.chaos, this.#planned.faults);
+    const ends = planFaults(options, parts.nodes.all.length, random).map(async (fault) => {
+      const number = ++this.#planned.faults;
+      if (this.plan.only?.faults.includes(number) === false) return;
+      await sleep(clock, fault.afterMs);
+      this.faults.push({ ...fault, number, atMs: clock.now() });
+      const scene = { parts, clock, onStart: options.onStart };
+      if (await causeFault(fault, scene)) this.caused.push(fault.kind);
+    });
+    await this.#finish(ends, options.forMs ?? FOR_MS);
+  }
+
+  async #steps(
+    count: number,
+    step: (number: number) => unknown,
+    options: StepsOptions,
+  ): Promise<void> {
+    const { clock } = this.#scene;
+    checkNames("steps", options, STEPS_NAMES);
+    checkFunction("step", step);
+    const forMs = checkMs("forMs", options.forMs ?? FOR_MS);
+    const slotMs = forMs / checkCount("count", count, 1);
+    const ends = Array.from({ length: count }, async (_, slot) => {
+      const number = ++this.#planned.steps;
+      if (this.plan.only?.steps.includes(number) === false) return;
+      const random = derivedRandom(this.plan.seed, PART.step, number);
+      await sleep(clock, Math.floor(slot * slotMs) + randomInteger(random, slotMs));
+      this.steps.push({ number, atMs: clock.now() });
+      await runAs(this.#owner(`step ${number}`, random), () => step(number));
+    });
+    await this.#finish(ends, forMs);
+  }
+
+  /** Takes the whole time even if parts are left out, so that what follows keeps its time. */
+  async #finish(ends: readonly Promise<void>[], forMs: number): Promise<void> {
+    const { parts: { time }, clock } = this.#scene;
+    await time.run(Promise.all([...ends, sleep(clock, forMs)]), { withinMs: forMs + time.hangMs });
+  }
+
+  #keep(work: Promise<void>): Promise<void> {
+    this.#work.push(work.catch(this.#hooks.fail));
+    return work;
+  }
+
+  get #scene(): FaultScene {
+    const scene = this.#scenes.at(-1);
+    if (scene !== undefined) return scene;
+    throw new TypeError("Cannot run chaos or steps: there is no cluster, await run.start() first");
+  }
+
+  /** The owner of the scenario's own code, or of one step. */
+  #owner(who: string, random: Random): () => Owner {
+    const preferred = random.next();
+    return () => {
+      const last = this.#scenes.at(-1);
+      const scene = last?.parts.stage.isDisposed && !this.#isOver ? undefined : last;
+      const system = () => scene?.parts.nodes.systemNear(preferred);
+      const [stage, clock] = [scene?.parts.stage, scene?.clock];
+      return { side: "test", lane: "test", who, stage, clock, random, system, run: this.#hooks };
+    };
+  }
+}

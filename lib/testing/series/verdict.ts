@@ -1,0 +1,106 @@
+/**
+ * `Verdict`: whether one run has failed, and the checks that decide it.
+ *
+ * @module
+ */
+
+import { checkFunction } from "../argument_checks.ts";
+import type { Stage } from "../stage.ts";
+import { messageOf } from "../trace/describe.ts";
+
+/** Why a run has failed. */
+export interface Failure {
+  readonly error: unknown;
+  readonly message: string;
+  /** Equal for failures of the same kind: the name of the check, or the message without numbers. */
+  readonly signature: string;
+}
+
+/** Keeps the first failure of a run. */
+export class Verdict {
+  /** For each name of `sometimes`, whether it was true. */
+  readonly reached: Map<string, boolean> = new Map();
+  /** That of the cluster which was started last. */
+  stage: Stage | undefined = undefined;
+  readonly #failed = Promise.withResolvers<void>();
+  readonly #invariants: (readonly [name: string, holds: () => unknown])[] = [];
+  #failure: Failure | undefined = undefined;
+
+  get failure(): Failure | undefined {
+    return this.#failure;
+  }
+
+  /** Resolves at the first failure. */
+  get failed(): Promise<void> {
+    return this.#failed.promise;
+  }
+
+  /** @param check The name of the check or invariant that has failed, if one has. */
+  fail(error: unknown, check?: string): void {
+    if (this.#failure !== undefined) return;
+    const why = messageOf(error).trim().replaceAll("\n\n", "\n");
+    const message = check === undefined ? why : `"${check}" does not hold: ${why}`;
+    const signature = check ??
+      why.replace(/[;\n][^]*/, "").replaceAll(/-?[\da-f]*\d[\da-f.]*/g, "");
+    this.#failure = { error, message, signature };
+    if (check !== undefined) this.#note(check, "broken");
+    this.stage?.trace?.close();
+    this.#failed.resolve();
+  }
+
+  always(name: string, holds: () => unknown): void {
+    checkFunction(`invariant "${name}"`, holds);
+    this.#invariants.push([name, holds]);
+    this.#note(name, "watched");
+  }
+
+  /** Checks all invariants. */
+  inspect(): void {
+    for (const [name, holds] of this.#invariants) {
+      try {
+        judge(holds());
+      } catch (error) {
+        this.fail(error, name);
+      }
+    }
+  }
+
+  async check(name: string, holds: () => unknown): Promise<void> {
+    checkFunction(`check "${name}"`, holds);
+    try {
+      judge(await holds());
+    } catch (error) {
+      this.fail(error, name);
+      throw error;
+    }
+    this.#note(name, "passed");
+  }
+
+  sometimes(name: string, condition: unknown): void {
+    if (typeof condition === "function" || condition instanceof Promise) {
+      throw new TypeError(`Cannot check "${name}": expected a value, not a function or a promise`);
+    }
+    if (this.reached.get(name)) return;
+    this.reached.set(name, Boolean(condition));
+    if (condition) this.#note(name, "reached");
+  }
+
+  #note(name: string, state: "watched" | "passed" | "broken" | "reached"): void {
+    const isBad = state === "broken";
+    const event = {
+      text: `"${name}" is ${state}`,
+      check: { name, state },
+      isBad,
+      isDetail: !isBad,
+    };
+    this.stage?.trace?.add({ lane: "test", who: "" }, { kind: "check", ...event });
+  }
+}
+
+function judge(result: unknown): void {
+  if (result === undefined || result === true) return;
+  if (result === false) throw new Error("Cannot pass: the condition is false");
+  if (result instanceof Promise) result.catch(() => {});
+  // A promise, or the list of a checker, is truthy whatever it contains.
+  throw new TypeError(`Cannot judge ${String(result)}: expected true, false or nothing, at once`);
+}

@@ -1,0 +1,59 @@
+/**
+ * `Stage`: what all machines of one test cluster share.
+ *
+ * @module
+ */
+
+import type { ClusterTime } from "./cluster_time.ts";
+import { SqliteVolume } from "./disk/sqlite_volume.ts";
+import type { RunHooks } from "./owner.ts";
+import { TestCalls } from "./machine/test_calls.ts";
+import type { TestClusterOptions } from "./test_cluster_options.ts";
+import type { ManualClock } from "./time/manual_clock.ts";
+import { Recorder } from "./trace/recorder.ts";
+import { Trace } from "./trace/trace.ts";
+
+/** Two runs are compared by their first so many messages. */
+const MAX_TRAIL = 100_000;
+
+/** A message that an actor has handled. */
+export interface TrailEntry {
+  readonly atMs: number;
+  readonly text: string;
+}
+
+/** The parts of a cluster that tests do not see. */
+export class Stage {
+  readonly clock: ManualClock;
+  readonly time: ClusterTime;
+  readonly calls: TestCalls;
+  readonly volume: SqliteVolume = new SqliteVolume();
+  /** `undefined` unless the run is recorded; so is `recorder`. */
+  readonly trace: Trace | undefined;
+  readonly recorder: Recorder | undefined;
+  readonly fetch: TestClusterOptions["fetch"];
+  /** The ids and paths of the actors behind queues and topics. Their calls are not shown. */
+  readonly runtimeActors: Set<string> = new Set();
+  /** Kept without recording too, to compare two runs of a seed. */
+  readonly trail: TrailEntry[] = [];
+  /** How many messages the user's actors have handled. */
+  handled = 0;
+  isDisposed = false;
+  /** `undefined` outside of `simulate`. */
+  run: RunHooks | undefined = undefined;
+
+  constructor(clock: ManualClock, time: ClusterTime, options: TestClusterOptions) {
+    this.clock = clock;
+    this.time = time;
+    this.calls = new TestCalls(clock, time);
+    time.demand = this.calls;
+    this.trace = options.trace ? new Trace(() => clock.now()) : undefined;
+    this.recorder = this.trace && new Recorder(this.trace);
+    this.fetch = options.fetch;
+  }
+
+  /** Counts a message that an actor handles. */
+  count(text: string): void {
+    if (++this.handled <= MAX_TRAIL) this.trail.push({ atMs: this.clock.now(), text });
+  }
+}

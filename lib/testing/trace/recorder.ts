@@ -1,0 +1,164 @@
+/**
+ * `Recorder`: turns calls and messages into events, and pairs each arrival with its departure.
+ *
+ * Nothing is added to a message, because that would change the run. So an arrival is paired by
+ * its addressee and text, by the process that has written it, and by the time of that write.
+ *
+ * @module
+ */
+
+import { changesOf, describe, describeError, type Fields, fieldsOf } from "./describe.ts";
+import type { Place, Trace, TracedCall, TraceEvent } from "./trace.ts";
+
+/** How many different messages are remembered for pairing. With more, the oldest is forgotten. */
+const MAX_REMEMBERED = 50_000;
+
+/** How a call has ended. */
+export type Outcome = { readonly value: unknown } | { readonly error: unknown };
+
+/** Which process has handed a message to the network or to a local mailbox, and when. */
+export interface Departure {
+  readonly sender: object;
+  readonly atMs: number;
+}
+
+/** A topic or a queue. */
+export interface Channel {
+  readonly kind: "topic" | "queue";
+  readonly name: string;
+}
+
+/** Records what the actors, topics and queues of one cluster do. */
+export class Recorder {
+  readonly trace: Trace;
+  readonly #underWay = new Map<string, TracedCall[]>();
+  readonly #posted = new Map<string, TraceEvent | undefined>();
+  /** The fields that each actor was last seen with, by its lane and name. */
+  readonly #fields = new Map<string, Fields>();
+  #calls = 0;
+
+  constructor(trace: Trace) {
+    this.trace = trace;
+  }
+
+  /** Records that a call is sent. */
+  sent(
+    place: Place,
+    what: Pick<TracedCall, "target" | "message" | "parent" | "sender">,
+  ): TracedCall {
+    const call: TracedCall = { number: ++this.#calls, ...what };
+    const key = `${what.target}.${what.message}`;
+    call.sent = this.trace.add(place, { kind: "call", call, text: `calls #${call.number} ${key}` });
+    if (!this.#underWay.get(key)?.push(call)) remember(this.#underWay, key, [call]);
+    return call;
+  }
+
+  /**
+   * Finds the call that has reached a mailbox.
+   *
+   * @param departure Unknown for a message that is delivered later than it was read.
+   */
+  arrived(target: string, message: string, departure?: Departure): TracedCall | undefined {
+    const key = `${target}.${message}`;
+    const calls = this.#underWay.get(key) ?? [];
+    const { sender, atMs = this.trace.endMs } = departure ?? {};
+    const wasPending = (call: TracedCall) =>
+      (sender ?? call.sender) === call.sender && (call.sent?.atMs ?? 0) <= atMs &&
+      (call.settled?.atMs ?? atMs) >= atMs;
+    const call = calls.find((one) => one.sent?.atMs === atMs && wasPending(one)) ??
+      calls.find(wasPending);
+    if (call !== undefined) calls.splice(calls.indexOf(call), 1);
+    if (calls.length === 0) this.#underWay.delete(key);
+    return call;
+  }
+
+  /** Records that an actor begins to handle a message. */
+  begun(place: Place, message: string, sent: TracedCall | undefined): TracedCall {
+    const call = sent ??
+      { number: ++this.#calls, target: place.who, message, parent: undefined };
+    const text = `begins #${call.number} ${message}`;
+    call.begun = this.trace.add(place, { kind: "call", call, text, source: call.sent });
+    return call;
+  }
+
+  /** Records that an actor has handled a call. */
+  finished(call: TracedCall, actor: object | undefined, outcome: Outcome): void {
+    if (call.begun === undefined || call.finished !== undefined) return;
+    const isBad = "error" in outcome;
+    if (isBad) call.result = `throws ${describeError(outcome.error)}`;
+    else call.result = outcome.value === undefined ? "" : `returns ${describe(outcome.value)}`;
+    call.changes = this.#changes(call.begun, actor);
+    const text = `finishes #${call.number} ${call.message}${effectOf(call)}`;
+    call.finished = this.trace.add(call.begun, { kind: "call", call, text, isBad });
+  }
+
+  /** Records what the caller has got. */
+  settled(call: TracedCall, outcome: Outcome): void {
+    if (call.sent === undefined || call.settled !== undefined) return;
+    const isBad = "error" in outcome;
+    const text = isBad
+      ? `sees #${call.number} fail: ${describeError(outcome.error)}`
+      : `gets the answer to #${call.number}`;
+    const source = call.finished?.isBad === isBad ? call.finished : undefined;
+    call.settled = this.trace.add(call.sent, { kind: "call", call, text, isBad, source });
+  }
+
+  /** Records that an actor is ready for messages, after a spawn or a restart. */
+  started(place: Place, actor: object): void {
+    const start = { fields: fieldsOf(actor), before: this.#fields.get(keyOf(place)) };
+    remember(this.#fields, keyOf(place), start.fields);
+    const fields = [...start.fields].map((field) => field.join(" ")).join(", ");
+    const text = `starts${start.before ? " again" : ""}${fields && ` with ${fields}`}`;
+    this.trace.add(place, { kind: "state", text, start, isDetail: fields === "" });
+  }
+
+  /** Records how an actor has changed outside of calls, if it has. */
+  inspect(place: Place, actor: object | undefined): void {
+    const changes = this.#changes(place, actor);
+    if (changes !== "") this.trace.add(place, { kind: "state", text: `has changed ${changes}` });
+  }
+
+  /** Records that a message is published, or a record is put. */
+  posted(place: Place, { kind, name }: Channel, value: unknown): void {
+    const post = { channel: `${kind} "${name}"`, role: "send", message: describe(value) } as const;
+    const text = `sends ${post.message} to ${post.channel}`;
+    const event = this.trace.add(place, { kind, text, post });
+    remember(this.#posted, post.channel + post.message, event);
+  }
+
+  /** Records that a reader gets a message or a record. */
+  received(place: Place, { kind, name }: Channel, value: unknown): void {
+    const [channel, message] = [`${kind} "${name}"`, describe(value)];
+    const source = this.#posted.get(channel + message);
+    const text = `receives ${message} from ${channel}`;
+    this.trace.add(place, { kind, text, source, post: { channel, role: "receive", message } });
+  }
+
+  /** Records that a reader is opened. */
+  subscribed(place: Place, { kind, name }: Channel): void {
+    const post = { channel: `${kind} "${name}"`, role: "subscribe", message: "" } as const;
+    this.trace.add(place, { kind, text: `opens a reader of ${post.channel}`, post });
+  }
+
+  #changes(place: Place, actor: object | undefined): string {
+    const before = this.#fields.get(keyOf(place));
+    if (actor === undefined || before === undefined) return "";
+    const after = fieldsOf(actor);
+    this.#fields.set(keyOf(place), after);
+    return changesOf(before, after);
+  }
+}
+
+/** What a call has changed and returned, after a colon; empty if there is nothing to say. */
+export function effectOf({ changes, result }: TracedCall): string {
+  const effect = [changes, result].filter(Boolean).join(", ");
+  return effect && `: ${effect}`;
+}
+
+function keyOf({ lane, who }: Place): string {
+  return `${lane} ${who}`;
+}
+
+function remember<V>(map: Map<string, V>, key: string, value: V): void {
+  if (map.set(key, value).size > MAX_REMEMBERED) map.delete(map.keys().next().value ?? key);
+}

@@ -1,0 +1,74 @@
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { mkdtemp, rm } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import type { Interceptor } from "../../../../mod.ts";
+import { TestCluster } from "../../../../lib/testing/mod.ts";
+import { test } from "../../../harness.ts";
+import { counterFrom, onStart, reportOf } from "../counter.ts";
+
+test("an interceptor that only looked changed the run", async () => {
+  const endOf = async (interceptor?: Interceptor) => {
+    await using cluster = await TestCluster.start(3, { onStart });
+    if (interceptor) { for (const system of cluster.systems) system.use(interceptor); }
+    const counters = await Promise.all(cluster.nodes.map(counterFrom));
+    cluster.loss(0.2);
+    for (let round = 0; round < 15; round++) {
+      await Promise.all(counters.map((counter) => counter.add(1)));
+      await cluster.at(round % 3).system.spawn({ receive() {} }, { name: `a${round}` });
+    }
+    return `${cluster.now()}\n${cluster.history.text()}`;
+  };
+  assert.equal(await endOf(async (call, next) => call.traceparent && await next()), await endOf());
+});
+
+test("the report named no call, stream, message or log line", async () => {
+  const timeline = await mkdtemp(join(tmpdir(), "pulsing-test-"));
+  await using _ = { [Symbol.asyncDispose]: () => rm(timeline, { recursive: true }) };
+  const report = await reportOf(async (run) => {
+    const cluster = await run.start(2, { onStart });
+    const counter = await counterFrom(cluster.at(1));
+    await counter.add(5);
+    await Array.fromAsync(counter.ticks(1));
+    await (await cluster.at(0).system.queue.write("orders")).put({ id: "</script><b>" });
+    await (await cluster.at(1).system.queue.read("orders")).get();
+    await (await cluster.at(1).system.spawn({ receive: () => assert.fail("deaf") })).tell(1);
+    await cluster.advance(1);
+    throw new Error("<b>");
+  }, { timeline });
+  const lines = [
+    /node-1 +test calls #1 counter\.add\(5\) on node-0: value 0 → 5, returns 5/,
+    /node-0 +counter yields 1 in stream #2[^]*node-1 +test reads 1 in stream #2/,
+    /node-0 +test sends .* to queue "orders"[^]*node-1 +test receives .* from queue "orders"/,
+    /node-1 +logs error: a told message failed/,
+  ];
+  for (const line of lines) assert.match(report, line);
+  assert.doesNotMatch(report, /not repeatable/);
+  assert.doesNotMatch(readFileSync(/Timeline: (.*)/.exec(report)![1]!, "utf8"), /<b>/);
+});
+
+test("of two equal calls, the one that was cut off was shown as handled", async () => {
+  const report = await reportOf(async (run) => {
+    const cluster = await run.start(3, { onStart });
+    const [, cutOff, other] = await Promise.all(cluster.nodes.map(counterFrom));
+    cluster.cut(1, 0);
+    void cutOff!.add(1);
+    assert.equal(await other!.add(1), 2);
+  });
+  assert.match(report, /node-1 +test calls #1 counter\.add\(1\), which no actor handles/);
+  assert.match(report, /node-2 +test calls #2 counter\.add\(1\) on node-0: value 0 → 1/);
+});
+
+test("a long report keeps the faults and the end", async () => {
+  const report = await reportOf(async (run) => {
+    const cluster = await run.start(2, { onStart });
+    const counter = await counterFrom(cluster.at(0));
+    while (await counter.add(1) < 100);
+    cluster.kill(1);
+    while (await counter.add(1) < 200);
+    throw new Error("enough");
+  });
+  assert.match(report, /left out[^]*node-1 +crashes[^]*left out[^]*199 → 200/);
+  assert.ok(report.split("\n").length < 80);
+});
