@@ -66,7 +66,8 @@ export class Decoder {
       return value;
     } finally {
       this.#objects = this.#seen.length;
-      if (this.#objects > 0) this.#seen = [];
+      if (this.#objects > 1) this.#seen = [];
+      else this.#seen.pop(); // most calls have one object, their arguments, and need no new array
       this.#depth = 0;
       this.#buffers = NO_BUFFERS;
       this.#claimed = 0;

@@ -119,6 +119,7 @@ export class Encoder {
       if (isPulsingError(error)) throw error;
       throw this.#refuse("something that cannot be read", "see the cause", error);
     } finally {
+      this.#seen.pop(); // most calls have one object, their arguments, and need no new array
       if (this.#seen.length > 0) this.#seen = [];
       this.#numbers = undefined;
       this.#writer = NO_WRITER;
