@@ -13,11 +13,15 @@ import { ObservedPromise } from "./lifecycle_wait.ts";
 export class LocalAsk extends Envelope {
   #resolve: ((value: unknown) => void) | undefined = undefined;
   #reject: ((error: unknown) => void) | undefined = undefined;
+  /** Not in a subclass: V8 slows down code that sees more than four classes of envelopes. */
+  readonly #onRefused: OnRefused | undefined;
   /** Settles with the answer. */
   reply: Promise<unknown>;
 
-  constructor(method: string | undefined, payload: unknown) {
+  /** @param onRefused The fallback for the case that no actor handles the message. */
+  constructor(method: string | undefined, payload: unknown, onRefused?: OnRefused) {
     super(method, payload);
+    this.#onRefused = onRefused;
     this.reply = new Promise((resolve, reject) => {
       this.#resolve = resolve;
       this.#reject = reject;
@@ -44,27 +48,13 @@ export class LocalAsk extends Envelope {
     this.#reject?.(error);
   }
 
+  override get hasFallback(): boolean {
+    return this.#onRefused !== undefined && !this.isCancelled;
+  }
+
   /** The sender may not have the promise yet; see `rejectSoon` for why that matters. */
   override refuse(error: Error): void {
-    inMicrotask(() => this.fail(error));
-  }
-}
-
-/** A {@link LocalAsk} whose sender has a fallback for the case that no actor handles it. */
-export class AskWithFallback extends LocalAsk {
-  readonly #onRefused: OnRefused;
-
-  constructor(method: string | undefined, payload: unknown, onRefused: OnRefused) {
-    super(method, payload);
-    this.#onRefused = onRefused;
-  }
-
-  override get hasFallback(): boolean {
-    return !this.isCancelled;
-  }
-
-  override refuse(error: Error): void {
-    if (this.hasFallback) this.succeed(this.#onRefused(error));
-    else this.fail(error);
+    if (this.hasFallback) this.succeed(this.#onRefused?.(error));
+    else inMicrotask(() => this.fail(error));
   }
 }

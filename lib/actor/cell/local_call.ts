@@ -17,7 +17,7 @@ import { currentEnvelope } from "../context.ts";
 import { Envelope } from "../calls/envelope.ts";
 import { askThrough, type InterceptedMessage, tellThrough } from "../calls/intercepted_send.ts";
 import type { Interceptors } from "../calls/interceptors.ts";
-import { AskWithFallback, LocalAsk } from "../calls/local_ask.ts";
+import { LocalAsk } from "../calls/local_ask.ts";
 import type { OnRefused } from "../calls/refusal.ts";
 import { failedTell, WaitingTell } from "../calls/tell_promise.ts";
 
@@ -49,9 +49,7 @@ export function askLocally(
   const { clone } = inbox.node;
   const copy = clone === undefined ? payload : copyOf(clone, payload);
   if (clone !== undefined && copy instanceof CopyFailure) return Promise.reject(copy.error);
-  const envelope = onRefused === undefined
-    ? new LocalAsk(method, copy)
-    : new AskWithFallback(method, copy, onRefused);
+  const envelope = new LocalAsk(method, copy, onRefused);
   const from = currentEnvelope();
   envelope.sentDuring(from);
   if (options !== undefined || from?.isCancellable === true) {
