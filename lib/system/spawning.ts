@@ -51,7 +51,7 @@ export class Spawning {
     const cellOptions = cellOptionsOf(options, undefined);
     if (cellOptions.supervision !== undefined) checkRestartable(actor, cellOptions, parent);
     const withParent = this.#evenLate(actor, { ...cellOptions, parent });
-    return this.#node.spawn(() => new ReceiverBody(make()), withParent);
+    return this.#paced(this.#node.spawn(() => new ReceiverBody(make()), withParent));
   }
 
   /**
@@ -72,11 +72,18 @@ export class Spawning {
       return new ClassBody(instance, definition.methods, concurrency === "sequential");
     };
     const cellOptions = this.#evenLate(definition.cls, cellOptionsOf(options, definition));
-    return this.#node.spawn(
+    const started = this.#node.spawn(
       makeBody,
       parent === undefined ? cellOptions : { ...cellOptions, parent },
       actorId,
     );
+    return actorId === undefined ? this.#paced(started) : started; // a link paces its requests
+  }
+
+  /** Keeps a loop that awaits one spawn after the other from holding up timers and sockets. */
+  #paced(started: ActorCell | Promise<ActorCell>): ActorCell | Promise<ActorCell> {
+    const pause = this.#node.dispatcher.countStep();
+    return pause === undefined ? started : Promise.all([started, pause]).then(([cell]) => cell);
   }
 
   /**

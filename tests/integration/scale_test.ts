@@ -134,3 +134,25 @@ test("a signal cancels a spawn even if onStart has returned already", async () =
   await assert.rejects(spawned, { name: "AbortError" });
   await system.spawnClass(Numbers, { name: "numbers" });
 });
+
+test("a loop of spawns lets the event loop turn", async () => {
+  await using system = await pul.actorSystem({ clock: hastyClock() });
+  let made = 0;
+  const atTurn = new Promise<number>((resolve) => systemClock.defer(() => resolve(made)));
+  for (; made < 2_000; made++) await system.spawnClass(Numbers);
+  assert.ok(await atTurn < 1_000);
+});
+
+test("a loop over the records of a local queue lets the event loop turn", async () => {
+  await using system = await pul.actorSystem({ clock: hastyClock() });
+  const writer = await system.queue.write("numbers", { numBuckets: 1 });
+  await writer.put(Array.from({ length: 2_000 }, (_, id) => ({ id })));
+  let read = 0;
+  let atTurn: Promise<number> | undefined;
+  for await (const { id } of await system.queue.read("numbers")) {
+    atTurn ??= new Promise((resolve) => systemClock.defer(() => resolve(read)));
+    assert.equal(id, read);
+    if (++read === 2_000) break;
+  }
+  assert.ok(await atTurn! < 1_000);
+});

@@ -11,9 +11,6 @@ import { inMicrotask } from "../../world/microtask.ts";
 import { TimeSlice } from "../../world/time_slice.ts";
 import { outsideCalls } from "../context.ts";
 
-/** Items of streams between two looks at the clock, each of which costs as much as an item. */
-const ITEMS_PER_LOOK = 64;
-
 /** Something that handles messages in turns. */
 export interface Runnable {
   /**
@@ -43,7 +40,6 @@ export class Dispatcher {
   #current: Runnable | undefined = undefined;
   #isScheduled = false;
   #handled = 0;
-  #items = 0;
   readonly #slice: TimeSlice;
   readonly #run = (): void => this.#runAll();
   readonly #runDue = (): void => this.#runReady();
@@ -86,15 +82,12 @@ export class Dispatcher {
   }
 
   /**
-   * Counts an item of a stream within this thread. All such streams share one time slice.
+   * Counts a spawn, or an item of a stream within this thread. They all share one time slice.
    *
-   * @returns Resolves when the item may be produced; `undefined` if it need not wait.
+   * @returns Resolves when the work may go on; `undefined` if it need not wait.
    */
-  countItem(): Promise<void> | undefined {
-    if (++this.#items < ITEMS_PER_LOOK) return undefined;
-    const pause = this.#slice.pause();
-    if (pause === undefined) this.#items = 0;
-    return pause;
+  countStep(): Promise<void> | undefined {
+    return this.#slice.step();
   }
 
   #scheduleRun(): void {

@@ -53,7 +53,7 @@ export class LocalStream implements StreamSource<unknown> {
 
   pull(): Promise<Step> {
     // A link pauses its producers by itself.
-    const pause = this.#isReadHere ? this.#cell.node.dispatcher.countItem() : undefined;
+    const pause = this.#isReadHere ? this.#cell.node.dispatcher.countStep() : undefined;
     return pause === undefined ? this.#pull() : pause.then(() => this.#pull());
   }
 

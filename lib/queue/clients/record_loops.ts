@@ -8,13 +8,14 @@
  */
 
 import type { ActorSystem } from "../../system/actor_system.ts";
-import { addWork } from "../../system/services/system_resources.ts";
+import { addWork, resourcesOf } from "../../system/services/system_resources.ts";
 import {
   enterWork,
   isWithinWork,
   leaveWork,
   type ScopedWork,
 } from "../../system/services/work_scope.ts";
+import { TimeSlice } from "../../world/time_slice.ts";
 
 /** Gives a loop its next record; `undefined` ends the loop. */
 type Next<T> = () => T | undefined | Promise<T | undefined>;
@@ -23,6 +24,8 @@ type Next<T> = () => T | undefined | Promise<T | undefined>;
 export class RecordLoops<T> {
   /** Loops that wait for a record, or run their body. */
   readonly running: Set<ScopedWork> = new Set();
+  /** Records of this node come without I/O, so a long loop would hold up timers and sockets. */
+  readonly slice: TimeSlice;
   readonly #system: ActorSystem;
   readonly #next: Next<T>;
   #ended: PromiseWithResolvers<void> | undefined = undefined;
@@ -30,6 +33,7 @@ export class RecordLoops<T> {
   #work: Disposable | undefined = undefined;
 
   constructor(system: ActorSystem, next: Next<T>) {
+    this.slice = new TimeSlice(resourcesOf(system).clock);
     this.#system = system;
     this.#next = next;
   }
@@ -98,6 +102,8 @@ class RecordLoop<T> implements AsyncIterableIterator<T, void>, ScopedWork {
     else if (this.#callers++ === 0) this.#loops.add(this);
     let record: T | undefined;
     try {
+      const pause = this.#loops.slice.step();
+      if (pause !== undefined) await pause;
       const next = this.#isOver ? undefined : this.#next();
       record = next instanceof Promise ? await next : next;
     } finally {
