@@ -97,7 +97,7 @@ async function read<T extends object>(
 ): Promise<QueueReader<T>> {
   const terms = leaseTermsOf(queue, options);
   const handle = await open(system, queue, options);
-  const resources = resourcesOf(system);
+  const resources = resourcesOf(system, "queue");
   const waiting = new Waiting(resources.clock);
   const { group } = options;
   const buckets = group === undefined

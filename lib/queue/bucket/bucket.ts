@@ -279,7 +279,7 @@ class Bucket {
     const find = (name: BucketName) =>
       actorOn(system, bucketsOf(system).ownerOf(name), bucketActor(name));
     const { definition } = attachmentOf(this.#ownership.owned);
-    await removeIfIdle(this.#name, definition, find, resourcesOf(system).logger);
+    await removeIfIdle(this.#name, definition, find, resourcesOf(system, "queue").logger);
   }
 
   get #served(): ServedBucket {
@@ -313,7 +313,9 @@ class Bucket {
     if (step === "end") this.#runtime.actor.stop();
     else if (step === "offer") {
       this.#offering ??= runInBackground(() => this.#offer()).catch((error) => {
-        resourcesOf(this.#system).logger.error("a bucket cannot be given to its owner", { error });
+        resourcesOf(this.#system, "queue").logger.error("a bucket cannot be given to its owner", {
+          error,
+        });
       }).finally(() => this.#offering = undefined);
     }
   }

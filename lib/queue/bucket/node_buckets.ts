@@ -99,7 +99,7 @@ export class NodeBuckets {
    */
   async handOverAll(timeoutMs: number): Promise<void> {
     if (this.#system.addr === undefined) return; // no other node could take them
-    const { clock, logger } = resourcesOf(this.#system);
+    const { clock, logger } = resourcesOf(this.#system, "queue");
     this.markLeaving(this.#system.nodeId);
     const given = Promise.all([...this.#buckets].map((bucket) => bucket.handOver()));
     await endsWithin(clock, given, timeoutMs);

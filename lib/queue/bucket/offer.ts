@@ -29,7 +29,7 @@ export interface Offer {
 
 /** Offers the bucket to whichever node owns it. */
 export async function offer({ system, name, ownership, signal, attachOn }: Offer): Promise<void> {
-  const { clock, logger } = resourcesOf(system);
+  const { clock, logger } = resourcesOf(system, "queue");
   const buckets = bucketsOf(system);
   while (!signal.aborted && ownership.nextStep() === "offer") {
     const owner = buckets.ownerOf(name);

@@ -36,7 +36,10 @@ export async function openLog(
   definition: FullDefinition,
   former?: BucketPart,
 ): Promise<OpenBucket> {
-  const { clock, random, logger, ended, limits: { maxMessageBytes } } = resourcesOf(system);
+  const { clock, random, logger, ended, limits: { maxMessageBytes } } = resourcesOf(
+    system,
+    "queue",
+  );
   const open = await backendNamed(definition.backend);
   const opening: BucketOpening = {
     ...name,

@@ -213,7 +213,7 @@ export class Ownership {
   /** The next part of the state of jobs, if that ends with this node. */
   #statePart({ log, definition }: OpenBucket, fromKey: string | undefined): BucketPart | undefined {
     const { memory } = log.state;
-    const { limits, logger } = resourcesOf(this.#system);
+    const { limits, logger } = resourcesOf(this.#system, "queue");
     if (log.volatile === undefined || memory.bytes === 0) return undefined;
     if (fromKey === undefined) {
       logger.warn(

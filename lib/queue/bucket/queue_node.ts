@@ -158,7 +158,7 @@ export function keepAtOwners(system: ActorSystem, holder: LeaseHolder, onKept?: 
   };
   for (const nodeId of new Set(owners)) {
     keep(nodeId).catch((error) =>
-      resourcesOf(system).logger.debug("leases were not kept", { queue, nodeId, error })
+      resourcesOf(system, "queue").logger.debug("leases were not kept", { queue, nodeId, error })
     );
   }
 }
@@ -174,7 +174,7 @@ async function definitionOn(
     };
     return await retryWhileMember(system, nodeId, ask) ?? {};
   } catch (error) {
-    resourcesOf(system).logger.debug("a node does not say what a queue is", {
+    resourcesOf(system, "queue").logger.debug("a node does not say what a queue is", {
       queue,
       nodeId,
       error,

@@ -49,7 +49,7 @@ export class ServedBucket {
     log: BucketLog,
     onIdle: ServedBucket["onIdle"],
   ) {
-    const resources = this.resources = resourcesOf(system);
+    const resources = this.resources = resourcesOf(system, "queue");
     this.name = name;
     this.log = log;
     this.onIdle = onIdle;

@@ -34,7 +34,7 @@ export class ReaderEnd {
   #ending: Promise<void> | undefined = undefined;
 
   constructor(system: ActorSystem, buckets: ReaderBuckets, loops: RecordLoops<unknown>) {
-    this.#resources = resourcesOf(system);
+    this.#resources = resourcesOf(system, "queue");
     this.#buckets = buckets;
     this.#loops = loops;
     if (buckets.areShared) this.#work = addWork(system, () => this.#end());

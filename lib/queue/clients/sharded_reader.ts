@@ -69,7 +69,7 @@ export class ShardedReader<T extends object> implements QueueReader<T> {
     this.#openTaker = openTaker;
     this.#handle = handle;
     this.#buckets = buckets;
-    this.#resources = resourcesOf(system);
+    this.#resources = resourcesOf(system, "queue");
     this.#loops = new RecordLoops(system, () => this.#next());
     this.#end = new ReaderEnd(system, buckets, this.#loops);
     const { clock, draining, ended } = this.#resources;

@@ -82,10 +82,10 @@ export class ShardedWriter<T extends object> implements QueueWriter<T> {
     });
     const traceparent = work?.traceparent;
     const label = jobId || delayMs || traceparent ? { jobId, delayMs, traceparent } : undefined;
-    const put: Promise<RecordPlace | RecordPlace[]> = isList(what)
+    const stored: Promise<RecordPlace | RecordPlace[]> = isList(what)
       ? this.#putAll(what, timeoutMs, label)
       : this.#putOne(what, timeoutMs, label);
-    if (work !== undefined) put.then(() => work.end(), (error) => work.end(error));
+    const put = work?.endWith(stored) ?? stored;
     if (options.timeoutMs === undefined && options.signal === undefined) return await put;
     return await this.#options.waiting.within(put, `put into queue "${this.queue}"`, options);
   }

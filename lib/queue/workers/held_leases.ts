@@ -175,7 +175,7 @@ export class HeldLeases {
     const graceMs = now - dueAt > intervalMs / 2 ? Math.min(GRACE_MS, holder.leaseMs) : 0;
     const leftMs = Math.max(graceMs, holder.leaseMs - holder.keptMsAgo());
     for (const job of [...this.#held]) {
-      job.validUntil = Math.max(job.validUntil, now + leftMs);
+      if (job.hasBegun) job.validUntil = Math.max(job.validUntil, now + leftMs);
       if (job.validUntil <= now) this.#lose(job, LEASE_LOST);
     }
     this.#renew();

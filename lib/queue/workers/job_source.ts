@@ -45,7 +45,7 @@ export class JobSource {
   #hasWarnedOfVersion = false;
 
   constructor(system: ActorSystem, handle: QueueHandle, terms: LeaseTerms) {
-    const resources = resourcesOf(system);
+    const resources = resourcesOf(system, "queue");
     this.#handle = handle;
     this.#holder = {
       ...{ ...terms, resources, id: randomId(resources.random) },

@@ -47,7 +47,7 @@ export class JobWorker<T> implements QueueWorker {
   constructor(options: JobWorkerOptions<T>) {
     this.queue = options.queue;
     this.#options = options;
-    const { limits, draining } = this.#resources = resourcesOf(options.system);
+    const { limits, draining } = this.#resources = resourcesOf(options.system, "queue");
     const work = addWork(
       options.system,
       () => this.#end({ timeoutMs: limits.shutdownTimeoutMs * SHUTDOWN_SHARE }),

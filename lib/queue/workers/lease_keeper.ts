@@ -37,7 +37,7 @@ export async function keepLeases(
   system: ActorSystem,
   holder: LeaseHolder,
 ): Promise<KeptLeases | undefined> {
-  const { nodeOptions, clock, logger } = resourcesOf(system);
+  const { nodeOptions, clock, logger } = resourcesOf(system, "queue");
   if (clock !== systemClock) return undefined; // simulated time does not pass while a job blocks
   if (nodeOptions !== undefined) {
     const keeper = keepers.get(system) ?? new LeaseKeeper(system, nodeOptions);
@@ -97,7 +97,8 @@ class LeaseKeeper {
   }
 
   async #launch(): Promise<KeeperThread | undefined> {
-    const onError = (error: unknown) => void this.#options.logger.warn(NOT_KEPT, { error });
+    const onError = (error: unknown) =>
+      void resourcesOf(this.#system, "queue").logger.warn(NOT_KEPT, { error });
     return await workerLauncher().then((launcher) => launcher.launchKeeper?.(onError)).catch(
       onError,
     );

@@ -108,7 +108,7 @@ export class ReaderJobs<T> implements RecordTaker<T> {
       };
     } catch (error) {
       const fields = { queue: this.#handle.queue, jobId: job.jobId, error };
-      resourcesOf(this.#system).logger.warn(
+      resourcesOf(this.#system, "queue").logger.warn(
         "a job cannot be decoded, and is a dead letter",
         fields,
       );
