@@ -4,6 +4,7 @@
  * @module
  */
 
+import { checkJobs, type JobRule } from "./job_checker.ts";
 import { lineOf, type QueueEntry, type RecordName, recordName } from "./queue_history.ts";
 
 /** What a queue promises. That depends on its backend, and on the faults of the run. */
@@ -30,6 +31,7 @@ export interface Violation {
 
 /** The promises that are checked. */
 export type Rule =
+  | JobRule
   /** A record is not in the log, although it must not be lost. */
   | "lost"
   /** A record is in the logs more than once. */
@@ -68,7 +70,12 @@ export function checkQueue(
   { keeps, isOneLog }: QueuePromise,
 ): readonly Violation[] {
   const { places, doubled } = placesOf(history);
-  const always = [...doubled, ...lost(history, places, keeps), ...missed(history, places)];
+  const always = [
+    ...doubled,
+    ...lost(history, places, keeps),
+    ...missed(history, places),
+    ...checkJobs(history, { keeps, isOneLog }),
+  ];
   if (!isOneLog) return always;
   return [
     ...always,
@@ -96,6 +103,7 @@ export function evidence(history: readonly QueueEntry[], { records }: Violation)
 const MAX_FAULTS = 12;
 
 function isAbout(entry: QueueEntry, which: ReadonlySet<RecordName>): boolean {
+  if (entry.kind === "job") return which.has(entry.jobId);
   if (entry.kind === "put") return which.has(recordName(entry.writer, entry.n));
   return (entry.kind === "read" || entry.kind === "log") &&
     entry.records.some((name) => which.has(name));

@@ -18,6 +18,7 @@ import { NatsCluster } from "../nats_cluster.ts";
 import { NatsProcess } from "../nats_server.ts";
 import { temporaryFolder } from "../temporary_folder.ts";
 import { checkQueue, type QueuePromise, unreadBy, type Violation } from "./checker.ts";
+import { finishJobs } from "./job_users.ts";
 import { Journals } from "./journal.ts";
 import type { NodeSettings } from "./node_settings.ts";
 import { hostName, QueueHost, type Role } from "./queue_host.ts";
@@ -64,6 +65,8 @@ const PROMISES: Readonly<Record<QueueCheckOptions["backend"], QueuePromise>> = {
 
 const NUM_BUCKETS = 6;
 const PAUSE_MS = 20;
+/** Shorter than the longer freezes and partitions. */
+const LEASE_MS = 3_000;
 const PROGRESS_MS = 5_000;
 const START_TIMEOUT_MS = 60_000;
 /** Longer than any timeout of a writer or reader. */
@@ -128,6 +131,7 @@ class CheckRun implements AsyncDisposable {
       name: "checked",
       options: { ...stored, numBuckets: NUM_BUCKETS },
       pauseMs: PAUSE_MS,
+      leaseMs: Math.min(LEASE_MS, options.durationMs / 5), // a short run should also end soon
     };
     const settings: NodeSettings = { folder, beganAt: systemClock.wallTime(), queue };
     const cluster = await ProcessCluster.start({
@@ -177,6 +181,7 @@ class CheckRun implements AsyncDisposable {
     };
     await takeLogs(parts);
     await this.#finishAll("readers");
+    await finishJobs(parts);
     this.#journals.read();
     const all = this.#journals.entries.flatMap((entry) =>
       entry.kind === "log" ? entry.records : []

@@ -15,7 +15,7 @@ mixedTest(
     const result = await checkProcesses({ durationMs: 3_000, seed: SEED, nodes: 2, ...stored });
     assert.deepEqual(result.violations, [], violationsText(result));
     const kinds = new Set(result.history.map(({ kind }) => kind));
-    for (const kind of ["put", "flushed", "read", "committed", "log"] as const) {
+    for (const kind of ["put", "flushed", "read", "committed", "log", "job"] as const) {
       assert.ok(kinds.has(kind), `nothing was ${kind}: ${summary(result)}`);
     }
     assert.ok(result.faults.has("kill"), summary(result));

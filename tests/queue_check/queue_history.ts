@@ -7,11 +7,14 @@
  * @module
  */
 
+import type { JobEvent } from "./job_history.ts";
+
 /** Names a record by its writer and its number, see {@link recordName}. */
 export type RecordName = string;
 
 /** Something that a writer or reader has seen. */
 export type QueueEvent =
+  | JobEvent
   /** A `put` has resolved. */
   | {
     readonly kind: "put";
@@ -49,7 +52,7 @@ export type QueueEvent =
   };
 
 /** The calls that can fail. */
-export type FailedWork = "put" | "flush" | "read" | "commit";
+export type FailedWork = "put" | "flush" | "read" | "commit" | "job";
 
 /** An event with its time in milliseconds, which is only shown to people. */
 export type QueueEntry = QueueEvent & { readonly atMs: number };
@@ -81,6 +84,10 @@ function textOf(entry: QueueEntry, which: ReadonlySet<RecordName>): string {
       return `${entry.reader} has committed`;
     case "failed":
       return `${entry.who}: ${entry.what} failed: ${entry.error}`;
+    case "job":
+      return `${entry.who}: job ${entry.jobId} ${entry.step} (${
+        entry.place ?? `attempt ${entry.attempt}`
+      })`;
     case "fault":
       return entry.text;
     case "log":

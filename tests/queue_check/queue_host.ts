@@ -5,6 +5,7 @@
  */
 
 import type { SoakTransport } from "../soak/soak_transport.ts";
+import { putJobs, takeJobs, workOnJobs } from "./job_users.ts";
 import { readAlone, readInGroup, type UserParts, write } from "./queue_users.ts";
 
 type User = (parts: UserParts, signal: AbortSignal) => Promise<void>;
@@ -13,8 +14,8 @@ type User = (parts: UserParts, signal: AbortSignal) => Promise<void>;
 export type Role = "writers" | "readers";
 
 const USERS: Readonly<Record<Role, readonly User[]>> = {
-  writers: [write, write],
-  readers: [readInGroup, readAlone],
+  writers: [write, write, putJobs],
+  readers: [readInGroup, readAlone, workOnJobs, takeJobs],
 };
 
 /** The name of the actor on a node. */

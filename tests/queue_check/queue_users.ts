@@ -33,6 +33,8 @@ export interface CheckedQueue {
   readonly options: pul.QueueStorageOptions & { readonly numBuckets: number };
   /** The longest pause between two calls, in milliseconds. */
   readonly pauseMs: number;
+  /** The lease of jobs. Some jobs run for longer. */
+  readonly leaseMs: number;
 }
 
 /** The group of all readers that commit. */
@@ -174,7 +176,7 @@ interface Work<H> {
 }
 
 /** Repeats rounds with a pause between them. */
-async function rounds<H extends { close(): Promise<void> }>(
+export async function rounds<H extends { close(): Promise<void> }>(
   parts: UserParts,
   signal: AbortSignal,
   open: () => Promise<H>,

@@ -32,6 +32,10 @@ stand in their order; readers get each bucket without a gap; a group commits no 
 misses none. In memory a partition makes two logs of a bucket: then only that no record is lost,
 there twice, or missed.
 
+Jobs run beside them: each one that was put is done or a dead letter, none begins before its delay or
+more often than its attempts, an id is taken once, and a worker that loses a lease is aborted and
+cannot acknowledge. In memory, ids, attempts and leases hold for each of the two logs only.
+
 Ends with code 1 when something does not hold, and shows the part of the history that tells so; with
 code 2 when it is called wrongly.`;
 

@@ -21,13 +21,15 @@ export function progressLine(history: readonly QueueEntry[]): string {
 
 /** A table with the counts of a run. */
 export function summary({ history, faults, violations }: QueueCheckResult): string {
-  const { puts, flushes, deliveries, commits, failures, stored } = countsOf(history);
+  const { puts, flushes, deliveries, commits, failures, stored, jobs } = countsOf(history);
   const rows: readonly (readonly [string, number])[] = [
     ["records put", puts],
     ["flushes", flushes],
     ["records in the queue", stored],
     ["deliveries", deliveries],
     ["commits", commits],
+    ["steps of jobs", sum(jobs)],
+    ...indented(jobs),
     ["failures", sum(failures)],
     ...indented(failures),
     ["faults", sum(faults)],
@@ -52,6 +54,7 @@ export function violationsText({ history, violations }: QueueCheckResult): strin
 function countsOf(history: readonly QueueEntry[]) {
   const counts = { puts: 0, flushes: 0, deliveries: 0, commits: 0, faults: 0, stored: 0 };
   const failures = new Map<string, number>();
+  const jobs = new Map<string, number>();
   for (const entry of history) {
     if (entry.kind === "put") counts.puts++;
     else if (entry.kind === "flushed") counts.flushes++;
@@ -59,12 +62,13 @@ function countsOf(history: readonly QueueEntry[]) {
     else if (entry.kind === "committed") counts.commits++;
     else if (entry.kind === "fault") counts.faults++;
     else if (entry.kind === "log") counts.stored += entry.records.length;
+    else if (entry.kind === "job") jobs.set(entry.step, (jobs.get(entry.step) ?? 0) + 1);
     else {
       const what = `${entry.what}: ${entry.error}`;
       failures.set(what, (failures.get(what) ?? 0) + 1);
     }
   }
-  return { ...counts, failures };
+  return { ...counts, failures, jobs };
 }
 
 function sum(counts: ReadonlyMap<string, number>): number {

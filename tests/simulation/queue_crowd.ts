@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { seededRandom } from "../../lib/world/random.ts";
 import type { QueueStorageOptions } from "../../mod.ts";
 import { checkQueue, evidence, type QueuePromise, unreadBy } from "../queue_check/checker.ts";
+import { finishJobs, putJobs, takeJobs, workOnJobs } from "../queue_check/job_users.ts";
 import type { QueueEntry, QueueEvent } from "../queue_check/queue_history.ts";
 import {
   type CheckedQueue,
@@ -25,6 +26,15 @@ interface User {
   hasEnded: boolean;
 }
 
+/** Whether the crowd reads and commits records, or runs jobs. */
+export type Workload = "queue" | "jobs";
+
+const USERS: Readonly<Record<Workload, readonly [writer: Run, member: Run, reader: Run]>> = {
+  queue: [write, readInGroup, readAlone],
+  jobs: [putJobs, workOnJobs, takeJobs],
+};
+
+const LEASE_MS = 6_000;
 const NUM_BUCKETS = 6;
 const PAUSE_MS = 1_000;
 /** Longer than a bucket that nobody has takes to be opened, and a reader that is lost to be given up. */
@@ -34,26 +44,30 @@ const PATIENCE_MS = 120_000;
 export class QueueCrowd {
   readonly history: QueueEntry[] = [];
   readonly #trial: Trial;
+  readonly #workload: Workload;
   readonly #queue: CheckedQueue;
   readonly #writers: User[] = [];
   readonly #readers: User[] = [];
   readonly #writing = new AbortController();
   readonly #reading = new AbortController();
 
-  constructor(trial: Trial, options: QueueStorageOptions) {
+  constructor(trial: Trial, options: QueueStorageOptions, workload: Workload = "queue") {
+    this.#workload = workload;
     this.#trial = trial;
     this.#queue = {
       name: "q",
       options: { numBuckets: NUM_BUCKETS, ...options },
       pauseMs: PAUSE_MS,
+      leaseMs: LEASE_MS,
     };
   }
 
   /** Begins to write and to read on a node, one of each kind. */
   start(index: number): void {
-    this.#start(index, this.#writers, "writer", write, this.#writing.signal);
-    this.#start(index, this.#readers, "member", readInGroup, this.#reading.signal);
-    this.#start(index, this.#readers, "reader", readAlone, this.#reading.signal);
+    const [writer, member, reader] = USERS[this.#workload];
+    this.#start(index, this.#writers, "writer", writer, this.#writing.signal);
+    this.#start(index, this.#readers, "member", member, this.#reading.signal);
+    this.#start(index, this.#readers, "reader", reader, this.#reading.signal);
   }
 
   /** Lets everybody end, once each writer that lives has put something again, and checks it all. */
@@ -62,6 +76,7 @@ export class QueueCrowd {
     const from = this.history.length;
     await this.#until("everybody who lives puts", () => {
       const puts = this.history.slice(from).flatMap((entry) => {
+        if (entry.kind === "job" && entry.step === "put") return [entry.who];
         return entry.kind === "put" ? [entry.writer] : [];
       });
       return this.#living(this.#writers).every(({ name }) => puts.includes(name));
@@ -70,12 +85,13 @@ export class QueueCrowd {
     await this.#until("the writers end", () => this.#haveEnded(this.#writers));
     await this.#trial.wait(5_000); // those that gave a bucket way hand over what they have
     const auditor = this.#parts(this.#trial.pick(running), "auditor");
-    await cluster.run(takeLogs(auditor), { withinMs: PATIENCE_MS });
+    if (this.#workload === "queue") await cluster.run(takeLogs(auditor), { withinMs: PATIENCE_MS });
     this.#reading.abort();
     await this.#until("the readers end", () => this.#haveEnded(this.#readers));
     const all = this.history.flatMap((entry) => entry.kind === "log" ? entry.records : []);
     const isRead = () => [...unreadBy(this.history, all).values()].every(({ length }) => !length);
-    await cluster.run(readRest(auditor, isRead), { withinMs: PATIENCE_MS });
+    const rest = this.#workload === "queue" ? readRest(auditor, isRead) : finishJobs(auditor);
+    await cluster.run(rest, { withinMs: PATIENCE_MS });
     const [first, ...others] = checkQueue(this.history, promise);
     if (first === undefined) return;
     const text = `${first.rule}: ${first.what}, and ${others.length} more`;

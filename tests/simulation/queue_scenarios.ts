@@ -1,6 +1,6 @@
 /** Queues whose nodes come, go, stand still and lose sight of each other. */
 
-import { QueueCrowd } from "./queue_crowd.ts";
+import { QueueCrowd, type Workload } from "./queue_crowd.ts";
 import type { Scenario } from "./scenario.ts";
 import { Shelf } from "./shelf.ts";
 import type { Trial } from "./trial.ts";
@@ -10,69 +10,86 @@ const MAX_USED = 3;
 
 /** What happens to queues. */
 export const QUEUE_SCENARIOS: readonly Scenario[] = [
-  {
-    name: "queue on shared storage under kills, freezes and partitions",
+  ...scenariosOf("queue", 0.5, {
     promise: "what was put is there once, in order, and read without a gap",
-    share: 0.5,
-    run: async (trial) => {
-      const cluster = await trial.start(trial.size(3));
-      const isRunning = (nodeId: string) =>
-        trial.indexes.some((index) => {
-          return trial.system(index).nodeId === nodeId && cluster.at(index).state !== "killed";
-        });
-      cluster.delay({ minMs: 1, maxMs: trial.int(2, 200) });
-      using shelf = new Shelf(`queue ${trial.seed}`, isRunning);
-      const crowd = new QueueCrowd(trial, shelf.options);
-      for (const index of trial.some(trial.indexes, MAX_USED)) crowd.start(index);
-      await trial.wait(1_000, 3_000);
-      for (let faults = trial.int(1, 5); faults > 0; faults--) {
-        await strike(trial, crowd);
-        await trial.wait(1_000, 40_000);
-      }
-      await mend(trial);
-      await crowd.end({ keeps: "put", isOneLog: true });
-    },
-  },
-  {
-    name: "queue in memory while nodes join and leave",
-    promise: "what was put is there once, in order, and read without a gap",
-    share: 0.5,
-    run: async (trial) => {
-      await trial.start(trial.size(2));
-      const crowd = new QueueCrowd(trial, {});
-      for (const index of trial.some(trial.indexes, MAX_USED)) crowd.start(index);
-      await trial.wait(1_000, 3_000);
-      for (let changes = trial.int(1, 6); changes > 0; changes--) {
-        const { running } = trial;
-        if (running.length > 1 && trial.int(0, 1) === 0) {
-          await trial.cluster.stop(trial.pick(running));
-        } else crowd.start(await trial.add());
-        await trial.wait(0, 3_000);
-      }
-      await trial.converge();
-      await crowd.end({ keeps: "put", isOneLog: true });
-    },
-  },
-  {
-    name: "queue in memory under freezes and partitions",
-    promise: "what was put on whatever side is there once when they have healed",
-    share: 0.5,
-    run: async (trial) => {
-      const cluster = await trial.start(trial.size(2));
-      cluster.delay({ minMs: 1, maxMs: trial.int(2, 200) });
-      const crowd = new QueueCrowd(trial, {});
-      for (const index of trial.some(trial.indexes, MAX_USED)) crowd.start(index);
-      await trial.wait(1_000, 3_000);
-      for (let faults = trial.int(1, 3); faults > 0; faults--) {
-        part(trial);
-        await trial.wait(1_000, 60_000);
-        if (trial.int(0, 1) === 0) cluster.heal();
-      }
-      await mend(trial);
-      await crowd.end({ keeps: "put", isOneLog: false });
-    },
-  },
+    afterPartition: "what was put on whatever side is there once when they have healed",
+  }),
+  ...scenariosOf("jobs", 0.1, {
+    promise: "each job is done or dead, with one lease at a time and no more than its attempts",
+    afterPartition: "each job that was put on whatever side is done or dead",
+  }),
 ];
+
+function scenariosOf(
+  workload: Workload,
+  share: number,
+  { promise, afterPartition }: Readonly<Record<"promise" | "afterPartition", string>>,
+): Scenario[] {
+  return [
+    {
+      name: `${workload} on shared storage under kills, freezes and partitions`,
+      promise,
+      share,
+      run: async (trial) => {
+        const cluster = await trial.start(trial.size(3));
+        const isRunning = (nodeId: string) =>
+          trial.indexes.some((index) => {
+            return trial.system(index).nodeId === nodeId && cluster.at(index).state !== "killed";
+          });
+        cluster.delay({ minMs: 1, maxMs: trial.int(2, 200) });
+        using shelf = new Shelf(`queue ${trial.seed}`, isRunning);
+        const crowd = new QueueCrowd(trial, shelf.options, workload);
+        for (const index of trial.some(trial.indexes, MAX_USED)) crowd.start(index);
+        await trial.wait(1_000, 3_000);
+        for (let faults = trial.int(1, 5); faults > 0; faults--) {
+          await strike(trial, crowd);
+          await trial.wait(1_000, 40_000);
+        }
+        await mend(trial);
+        await crowd.end({ keeps: "put", isOneLog: true });
+      },
+    },
+    {
+      name: `${workload} in memory while nodes join and leave`,
+      promise,
+      share,
+      run: async (trial) => {
+        await trial.start(trial.size(2));
+        const crowd = new QueueCrowd(trial, {}, workload);
+        for (const index of trial.some(trial.indexes, MAX_USED)) crowd.start(index);
+        await trial.wait(1_000, 3_000);
+        for (let changes = trial.int(1, 6); changes > 0; changes--) {
+          const { running } = trial;
+          if (running.length > 1 && trial.int(0, 1) === 0) {
+            await trial.cluster.stop(trial.pick(running));
+          } else crowd.start(await trial.add());
+          await trial.wait(0, 3_000);
+        }
+        await trial.converge();
+        await crowd.end({ keeps: "put", isOneLog: true });
+      },
+    },
+    {
+      name: `${workload} in memory under freezes and partitions`,
+      promise: afterPartition,
+      share,
+      run: async (trial) => {
+        const cluster = await trial.start(trial.size(2));
+        cluster.delay({ minMs: 1, maxMs: trial.int(2, 200) });
+        const crowd = new QueueCrowd(trial, {}, workload);
+        for (const index of trial.some(trial.indexes, MAX_USED)) crowd.start(index);
+        await trial.wait(1_000, 3_000);
+        for (let faults = trial.int(1, 3); faults > 0; faults--) {
+          part(trial);
+          await trial.wait(1_000, 60_000);
+          if (trial.int(0, 1) === 0) cluster.heal();
+        }
+        await mend(trial);
+        await crowd.end({ keeps: "put", isOneLog: false });
+      },
+    },
+  ];
+}
 
 /** All nodes that were not killed are there again, and see each other. */
 async function mend(trial: Trial): Promise<void> {
