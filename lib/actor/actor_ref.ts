@@ -61,6 +61,8 @@ export interface ActorTarget extends ActorOperations {
   readonly instance?: ActorTarget;
   /** By what references are equal, if not by `actorId`; set on targets that follow a name. */
   readonly identity?: string;
+  /** The key as JSON; set on targets that follow the key of an entity. */
+  readonly entityKey?: string;
 }
 
 const UNCLONEABLE = Symbol("a reference to an actor, which only messages to actors can carry");
@@ -174,6 +176,8 @@ export class ActorRef {
    * `actor:///path` for a reference that follows the name.
    */
   toString(): string {
+    const { className, entityKey } = this.#target;
+    if (entityKey !== undefined) return `${className}(${entityKey})`;
     if ("instance" in this.#target) return `actor:///${this.path}`;
     return this.path === undefined
       ? `actor://${this.actorId}`

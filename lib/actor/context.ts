@@ -16,13 +16,21 @@ import { type DelayedCalls, delayedCalls } from "./delayed_calls.ts";
 import type { CallHeaders, Envelope } from "./calls/envelope.ts";
 import { type ActorClass, type ActorProxy, refOfProxy } from "./classes/proxy.ts";
 import type { ClassSpawnOptions, SpawnOptions } from "./spawn_options.ts";
+import type {
+  EntityContext,
+  EntityKey,
+  EntityScope,
+  OutputGate,
+  ScheduledCalls,
+  ScheduleOptions,
+} from "./entity_context.ts";
 
 /**
  * What an actor knows about itself and about the message that it handles.
  *
  * @typeParam System The type of `system`.
  */
-export interface CellContext<System = unknown> {
+export interface CellContext<System = unknown> extends EntityContext {
   /** A reference to the actor itself, which it can send to others. */
   readonly self: ActorRef;
   /** The actor's id. */
@@ -117,6 +125,8 @@ export interface CellContext<System = unknown> {
 
 const scope = new AsyncScope<Envelope>();
 let current: Envelope | undefined;
+/** False until an entity has run, so that other programs pay only for this test. */
+let hasGates = false;
 
 /**
  * Returns the context of the running code.
@@ -198,6 +208,27 @@ export function runAcrossTurns<R>(envelope: Envelope, body: () => R): R {
 /** Runs code without a current message, so that callbacks which it registers have none either. */
 export function outsideCalls<R>(body: () => R): R {
   return scope.runOutside(body);
+}
+
+/** The gate that a message must pass if the running code is that of an entity. */
+export function currentGate(): OutputGate | undefined {
+  return hasGates ? currentEnvelope()?.cell?.entity?.gate : undefined;
+}
+
+/** Lets {@link currentGate} look for gates from now on. */
+export function enableGates(): void {
+  hasGates = true;
+}
+
+/** Sends a message that has passed its gate already. */
+export function withoutGate<R>(send: () => R): R {
+  const hadGates = hasGates;
+  hasGates = false;
+  try {
+    return send();
+  } finally {
+    hasGates ||= hadGates;
+  }
 }
 
 /** Returns the context for the code that handles a message. */
@@ -291,6 +322,31 @@ class MessageContext implements CellContext {
 
   stop(): void {
     if (!this.#envelope.isAbandoned) this.#cell.stopItself();
+  }
+
+  get key(): EntityKey {
+    return this.#entity.key;
+  }
+
+  schedule<T>(name: string, when: ScheduleOptions): ScheduledCalls<T> {
+    return this.#entity.schedule<T>(name, when);
+  }
+
+  unschedule(name: string): boolean {
+    return this.#entity.unschedule(name);
+  }
+
+  save(): Promise<void> {
+    return this.#entity.save();
+  }
+
+  get #entity(): EntityScope {
+    const { entity } = this.#cell;
+    if (entity !== undefined) return entity;
+    throw new PulsingRuntimeError(
+      `Cannot use a key or stored state in actor "${this.#cell.label}": it is not an entity`,
+      { kind: "unsupported" },
+    );
   }
 
   /**

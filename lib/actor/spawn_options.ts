@@ -4,7 +4,7 @@
  * @module
  */
 
-import { type ActorPath, isId, type NodeId, pathOfName } from "../address.ts";
+import { type ActorId, type ActorPath, isId, type NodeId, pathOfName } from "../address.ts";
 import { checkNames } from "../option_names.ts";
 import { checkTimeout } from "./calls/call_options.ts";
 import type { CellOptions } from "./cell/cell_node.ts";
@@ -18,6 +18,7 @@ import {
   type RemoteClassDefinition,
 } from "./classes/remote_class.ts";
 import { resolveSupervision, SUPERVISION_NAMES, type SupervisionOptions } from "./supervision.ts";
+import type { ActorCell } from "./cell/actor_cell.ts";
 
 /** The options for an actor with `receive`. */
 export interface SpawnOptions extends SupervisionOptions {
@@ -94,6 +95,8 @@ export interface SpawnCellOptions extends CellOptions {
   readonly isPublic: boolean;
   /** Set for an actor of the runtime that is needed while all others stop. */
   readonly isNeededToStop?: true;
+  /** Makes the cell, for an actor that needs a subclass. */
+  readonly makeCell?: (actorId: ActorId) => ActorCell;
   /** Milliseconds that the start may take; absent without a limit. */
   readonly timeoutMs?: number | undefined;
 }

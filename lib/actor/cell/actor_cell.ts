@@ -38,6 +38,8 @@ import {
   tellLocally,
 } from "./local_call.ts";
 import { actorStopped } from "./stopped_target.ts";
+import { currentGate } from "../context.ts";
+import type { EntityScope } from "../entity_context.ts";
 
 /** One actor of this node. */
 export class ActorCell implements ActorTarget, Inbox, Runnable, Watcher {
@@ -93,6 +95,11 @@ export class ActorCell implements ActorTarget, Inbox, Runnable, Watcher {
   /** A reference to this actor. */
   get ref(): ActorRef {
     return this.#ref ??= new ActorRef(this);
+  }
+
+  /** `undefined` unless the actor is an entity. */
+  get entity(): EntityScope | undefined {
+    return undefined;
   }
 
   get state(): CellState {
@@ -178,6 +185,8 @@ export class ActorCell implements ActorTarget, Inbox, Runnable, Watcher {
     given?: CallOptions,
     onRefused?: OnRefused,
   ): Promise<unknown> {
+    const gate = currentGate();
+    if (gate !== undefined) return gate.ask(this, method, payload, given, onRefused);
     const { interceptors, withTimeout } = this.node;
     const options = withTimeout === undefined ? given : withTimeout(this, given);
     if (interceptors === undefined) {
@@ -187,6 +196,8 @@ export class ActorCell implements ActorTarget, Inbox, Runnable, Watcher {
   }
 
   tell(method: string | undefined, payload: unknown, options?: CallOptions): Promise<void> {
+    const gate = currentGate();
+    if (gate !== undefined) return gate.tell(this, method, payload, options);
     const { interceptors } = this.node;
     if (interceptors === undefined) return tellLocally(this, method, payload, options);
     return tellIntercepted(this, interceptors, { method, payload, options });
@@ -237,6 +248,11 @@ export class ActorCell implements ActorTarget, Inbox, Runnable, Watcher {
     }
     if (!this.#isScheduled && this.#state === "running") this.#schedule();
     return undefined;
+  }
+
+  /** Empties the mailbox. The caller answers for the messages from now on. */
+  takeQueued(): readonly Envelope[] {
+    return this.#mailbox.drain();
   }
 
   get hasWork(): boolean {

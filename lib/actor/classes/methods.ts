@@ -33,6 +33,9 @@ export type MethodTable = ReadonlyMap<string, Method>;
 /** The method name that reads an attribute. Methods of users cannot have it. */
 export const READ_ATTRIBUTE = "$get";
 
+/** The method name that streams the state of an entity. */
+export const CHANGES = "$changes";
+
 /** Names that methods must not have: a proxy with a method `then` would look like a promise. */
 const FORBIDDEN_NAMES: ReadonlySet<string> = new Set(["then"]);
 

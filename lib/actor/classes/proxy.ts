@@ -12,7 +12,13 @@ import type { ActorRef, ActorTarget } from "../actor_ref.ts";
 import type { ActorHooks } from "../actor.ts";
 import { inspectAsString, showAs } from "../inspection.ts";
 import { type CallOptions, checkCallOptions } from "../calls/call_options.ts";
-import { type MethodForm, methodsOf, type MethodTable, READ_ATTRIBUTE } from "./methods.ts";
+import {
+  CHANGES,
+  type MethodForm,
+  methodsOf,
+  type MethodTable,
+  READ_ATTRIBUTE,
+} from "./methods.ts";
 import type { ReplyStream } from "../reply_stream.ts";
 import { type AnyCall, makeIterable, StreamCall } from "./stream_call.ts";
 import { TEXT_METHODS, TextCall } from "./to_string_call.ts";
@@ -218,6 +224,9 @@ export function typedProxy<C extends ActorClass>(
 export function anyProxy(ref: ActorRef, options?: CallOptions): AnyProxy {
   const base = new AnyProxyBase(ref, options);
   const get = (target: ProxyBase, name: string | symbol): unknown => {
+    if (ref.target.entityKey !== undefined && name === CHANGES) {
+      return () => new StreamCall(ref.target, name, [], options);
+    }
     if (typeof name === "symbol" || name[0] === "$" || BUILT_IN_NAMES.has(name)) {
       const operation: unknown = Reflect.get(target, name, target);
       const isMethod = typeof operation === "function" && name !== "constructor";

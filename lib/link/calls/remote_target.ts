@@ -10,7 +10,7 @@ import {
   NO_CALL_OPTIONS,
   withCallOptions,
 } from "../../actor/calls/call_options.ts";
-import { bindTurn, currentEnvelope } from "../../actor/context.ts";
+import { bindTurn, currentEnvelope, currentGate } from "../../actor/context.ts";
 import type { Watcher } from "../../actor/death_watch.ts";
 import type { WithTimeout } from "../../actor/cell/cell_node.ts";
 import type { Envelope } from "../../actor/calls/envelope.ts";
@@ -98,6 +98,8 @@ export class RemoteTarget implements ActorTarget, Addressee {
     given?: CallOptions,
     onRefused?: OnRefused,
   ): Promise<unknown> {
+    const gate = currentGate();
+    if (gate !== undefined) return gate.ask(this, method, payload, given, onRefused);
     const { interceptors, withTimeout } = this.#node;
     const options = withTimeout === undefined ? given : withTimeout(this, given);
     if (interceptors === undefined) return this.#ask(method, payload, options, onRefused);
@@ -109,6 +111,8 @@ export class RemoteTarget implements ActorTarget, Addressee {
   }
 
   tell(method: string | undefined, payload: unknown, options?: CallOptions): Promise<void> {
+    const gate = currentGate();
+    if (gate !== undefined) return gate.tell(this, method, payload, options);
     const { interceptors } = this.#node;
     if (interceptors === undefined) return this.#tell(method, payload, options);
     return tellThrough(

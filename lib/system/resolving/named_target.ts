@@ -7,7 +7,7 @@
 import type { ActorTarget } from "../../actor/actor_ref.ts";
 import { type CallOptions, checkCallOptions } from "../../actor/calls/call_options.ts";
 import { discardPromise } from "../../actor/classes/discarded_promise.ts";
-import { currentEnvelope, runAcrossTurns } from "../../actor/context.ts";
+import { currentEnvelope, currentGate, runAcrossTurns, withoutGate } from "../../actor/context.ts";
 import type { Watcher } from "../../actor/death_watch.ts";
 import { Envelope } from "../../actor/calls/envelope.ts";
 import { type OnRefused, refused } from "../../actor/calls/refusal.ts";
@@ -128,6 +128,8 @@ export class NamedTarget implements ActorTarget {
     given?: CallOptions,
     onRefused?: OnRefused,
   ): Promise<unknown> {
+    const gate = currentGate();
+    if (gate !== undefined) return gate.ask(this, method, payload, given, onRefused);
     const options = this.#resolver.withTimeout(this.#query.path, given);
     const timeoutMs = options?.timeoutMs ?? Infinity;
     const deadline = timeoutMs === Infinity ? 0 : this.#clock.now() + timeoutMs;
@@ -135,6 +137,8 @@ export class NamedTarget implements ActorTarget {
   }
 
   tell(method: string | undefined, payload: unknown, options?: CallOptions): Promise<void> {
+    const gate = currentGate();
+    if (gate !== undefined) return gate.tell(this, method, payload, options);
     return tellPromise(this.#tell(firstAttempt(method, payload, options, 0, undefined)));
   }
 
@@ -331,7 +335,7 @@ function firstAttempt(
  * sender and not to that message; an empty envelope stands for "no sender".
  */
 function forSender<R>({ from }: Attempt, send: () => R): R {
-  return runAcrossTurns(from ?? new Envelope(undefined, undefined), send);
+  return runAcrossTurns(from ?? new Envelope(undefined, undefined), () => withoutGate(send));
 }
 
 /**

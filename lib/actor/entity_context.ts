@@ -1,0 +1,76 @@
+/**
+ * What the code of an entity has in its context, and how its messages wait for its state.
+ *
+ * @module
+ */
+
+import type { ActorOperations } from "./actor_ref.ts";
+import type { MethodName } from "./classes/proxy.ts";
+
+/** Identifies an entity within its class. `"a/b"`, `["a/b"]` and `["a", "b"]` are three keys. */
+export type EntityKey = string | readonly string[];
+
+/** When a timer runs. Give `afterMs` or `at` for the first run, `everyMs` to repeat, or both. */
+export interface ScheduleOptions {
+  /** Milliseconds from now. */
+  readonly afterMs?: number;
+  /** A date, or milliseconds since 1970. A time in the past means as soon as possible. */
+  readonly at?: Date | number;
+  /** Milliseconds between two runs. Runs that were missed are replaced by a single one. */
+  readonly everyMs?: number;
+}
+
+/**
+ * The methods of an entity. Calling one sets a timer that calls it with these arguments.
+ *
+ * @typeParam T The class of the entity. Without it every method name is accepted.
+ */
+// deno-lint-ignore no-explicit-any -- without a class any name is a method
+export type ScheduledCalls<T = any> = 0 extends 1 & T ? Readonly<Record<string, any>>
+  : {
+    readonly [K in MethodName<T>]: T[K] extends (...args: infer A) => unknown
+      ? (...args: A) => Promise<void>
+      : never;
+  };
+
+/** The part of the context that is about entities. In other actors it throws `"unsupported"`. */
+export interface EntityContext {
+  /** The key of the entity. Field initializers can read it already. */
+  readonly key: EntityKey;
+  /**
+   * Sets a timer that is stored with the state, and that wakes the entity on any node.
+   *
+   * It replaces the timer of the same name. A repeating timer that is set again with the same
+   * `everyMs` keeps its next run, so `onStart` can set it. A run that fails is repeated with backoff.
+   *
+   * @param name Identifies the timer within this entity.
+   * @param when The time of the first run, and the period.
+   * @returns The methods of the entity: call the one that the timer is to call.
+   * @throws {PulsingRuntimeError} Kind `"limit-exceeded"`: the entity has 1 024 other timers.
+   */
+  // deno-lint-ignore no-explicit-any -- without a class any name is a method
+  schedule<T = any>(name: string, when: ScheduleOptions): ScheduledCalls<T>;
+  /** Removes a timer, and tells whether there was one of this name. */
+  unschedule(name: string): boolean;
+  /**
+   * Stores what the call has changed so far; a later error does not undo that.
+   *
+   * Await it before an effect that the runtime cannot hold back, such as a `fetch`.
+   *
+   * @throws {PulsingRuntimeError} Kind `"not-owner"`: another instance has replaced this one.
+   */
+  save(): Promise<void>;
+}
+
+/** Holds back the messages of an entity until the changes before them are stored. */
+export interface OutputGate {
+  /** Calls `send` with a copy of the message, after all earlier messages. */
+  pass<M, R>(message: M, send: (message: M) => Promise<R>): Promise<R>;
+  ask(target: ActorOperations, ...call: Parameters<ActorOperations["ask"]>): Promise<unknown>;
+  tell(target: ActorOperations, ...call: Parameters<ActorOperations["tell"]>): Promise<void>;
+}
+
+/** What the cell of an entity has beyond other cells. */
+export interface EntityScope extends EntityContext {
+  readonly gate: OutputGate;
+}
