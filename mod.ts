@@ -46,6 +46,7 @@ import { tcp } from "./transports/tcp.ts";
 import { websocket } from "./transports/websocket.ts";
 
 setNamedTransports({ tcp, websocket });
+setEntityRefs(attachEntity);
 setServiceLoaders(
   async () => (await loadOutsideCalls(() => import("./lib/queue/open_queues.ts"))).queuesOf,
   async () => (await loadOutsideCalls(() => import("./lib/topic/open_topics.ts"))).topicsOf,
@@ -62,6 +63,32 @@ export { context } from "./lib/system/global.ts";
 
 // Queues, and publish and subscribe.
 export { queue, topic } from "./lib/system/global_services.ts";
+
+// One actor per key, with stored state.
+export { entity } from "./lib/entity/entity.ts";
+export type {
+  Entities,
+  Entity,
+  EntityAtOptions,
+  EntityClass,
+  EntityOptions,
+  EntityProxy,
+  StateOf,
+} from "./lib/entity/declaration.ts";
+export type {
+  EntityContext,
+  EntityKey,
+  ScheduledCalls,
+  ScheduleOptions,
+} from "./lib/actor/entity_context.ts";
+export type {
+  DueEntity,
+  EntityBackend,
+  EntityOpening,
+  EntityRecord,
+  EntityStorage,
+  StoredEntity,
+} from "./lib/entity/storage.ts";
 
 // Errors.
 export {
@@ -216,10 +243,9 @@ export {
   type BootstrapReport,
 } from "./lib/bootstrap/bootstrap.ts";
 export type { FailedTry, Launcher } from "./lib/bootstrap/bootstrap_run.ts";
-export { cleanupRay, initInsideRay } from "./lib/bootstrap/ray/inside_ray.ts";
+export { cleanupRay, initInsideRay, initInsideTorchrun } from "./lib/bootstrap/inside_launcher.ts";
 export type { RayOptions } from "./lib/bootstrap/ray/ray.ts";
 export type { RayHeadOptions } from "./lib/bootstrap/ray/head.ts";
-export { initInsideTorchrun } from "./lib/bootstrap/torchrun/inside_torchrun.ts";
 export type { MeetingPoint, Newcomer } from "./lib/system/meeting_point.ts";
 
 // Monitoring and interceptors.
@@ -327,3 +353,5 @@ export type {
   Trust,
   TrustFault,
 } from "./lib/credentials.ts";
+import { attachEntity } from "./lib/entity/entity.ts";
+import { setEntityRefs } from "./lib/system/node/ref_table.ts";

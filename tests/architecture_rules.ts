@@ -33,6 +33,10 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
   ],
   "lib/queue": ["lib", "lib/world", "lib/system", "lib/nats"],
   "lib/topic": ["lib", "lib/world", "lib/system", "lib/actor/call_observer.ts"],
+  "lib/entity": [
+    ...["lib", "lib/world", "lib/actor", "lib/wire", "lib/system", "lib/nats"],
+    "lib/queue/sqlite/errors.ts",
+  ],
   "lib/bootstrap": ["lib", "lib/world", "lib/system"],
   "lib/client": [
     "lib",
@@ -43,7 +47,7 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
   ],
   "lib/gateway": [
     ...["lib", "lib/world", "lib/actor", "lib/system", "lib/http", "lib/client"],
-    ...["lib/wire/codec_hooks.ts", "lib/wire/decoder.ts"],
+    ...["lib/wire/codec_hooks.ts", "lib/wire/decoder.ts", "lib/entity/entity.ts"],
   ],
   "lib/http": ["lib", "lib/world", "lib/actor", "lib/system"],
   "lib/openai": [
@@ -53,6 +57,7 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
   "lib/testing": [
     ...["lib", "lib/world", "lib/actor", "lib/wire", "lib/link", "lib/cluster", "lib/worker"],
     ...["lib/system", "transports/memory.ts", "transports/tcp.ts", "mod.ts"],
+    "lib/entity/storage.ts",
   ],
   "transports": [
     ...["lib", "lib/world", "lib/wire/frame.ts", "lib/wire/integers.ts"],
@@ -104,6 +109,11 @@ const INNER_ROOMS: Readonly<Record<string, readonly string[]>> = {
   "lib/queue/bucket": ["lib/queue/groups", "lib/queue/state", "lib/queue/upkeep", "lib/queue/jobs"],
   "lib/queue/clients": ["lib/queue/groups", "lib/queue/upkeep", "lib/queue/bucket"],
   "lib/queue/workers": ["lib/queue/bucket", "lib/queue/clients"],
+  "lib/entity/calls": [],
+  "lib/entity/instance": [],
+  "lib/entity/host": ["lib/entity/instance"],
+  "lib/entity/sqlite": [],
+  "lib/entity/nats": [],
   "lib/topic/broker": [],
   "lib/topic/session": ["lib/topic/broker"],
   "lib/bootstrap/election": [],
@@ -133,8 +143,8 @@ const INNER_ROOMS: Readonly<Record<string, readonly string[]>> = {
 
 /** The npm packages of the published code, and the folders that hide each. */
 const PACKAGES: Readonly<Record<string, string | readonly string[]>> = {
-  "@nats-io/jetstream": ["lib/nats", "lib/queue/nats"],
-  "@nats-io/transport-node": ["lib/nats", "lib/queue/nats"],
+  "@nats-io/jetstream": ["lib/nats", "lib/queue/nats", "lib/entity/nats"],
+  "@nats-io/transport-node": ["lib/nats", "lib/queue/nats", "lib/entity/nats"],
   "@opentelemetry/api": "lib/system/telemetry",
   "asn1js": "transports/sockets",
   "hono": "lib/http",
@@ -147,7 +157,7 @@ const PACKAGES: Readonly<Record<string, string | readonly string[]>> = {
  * the sockets, the files of a queue, and both ends of a process.
  */
 const WORLD_READERS =
-  /^(?:lib\/world\/|transports\/|lib\/(?:link\/handshake\/keys|testing\/(?:processes\/(?:child|parent)_process|machine\/globals|series\/test_process|time\/real_time)|bootstrap\/ray\/(?:http2_connection|read_text)|nats\/transport|queue\/sqlite\/files)\.ts$)/;
+  /^(?:lib\/world\/|transports\/|lib\/(?:link\/handshake\/keys|testing\/(?:processes\/(?:child|parent)_process|machine\/globals|series\/test_process|time\/real_time)|bootstrap\/ray\/(?:http2_connection|read_text)|nats\/transport|queue\/sqlite\/files|entity\/sqlite\/file)\.ts$)/;
 
 /**
  * What a room loads only when it is used: whoever simulates starts no process, who has no
@@ -156,6 +166,7 @@ const WORLD_READERS =
  */
 const LOADED_LATE: Readonly<Record<string, RegExp>> = {
   "mod.ts": /^lib\/(?:queue|topic)\/open_\w+\.ts$/,
+  "lib/entity": /^lib\/(?:entity\/)?(?:(?:sqlite|nats)\/\w+|node_entities)\.ts$/,
   "lib/link": /^lib\/link\/handshake\/passphrase\.ts$/,
   "lib/queue": /^lib\/(?:queue\/)?(?:sqlite|nats)\/\w+\.ts$/,
   "lib/system":

@@ -33,7 +33,7 @@ import { defaultTransport, namedTransport } from "./options/default_transport.ts
 import { Placement } from "./placement.ts";
 import { Resolver } from "./resolving/resolver.ts";
 import { lazyQueues, lazyTopics } from "./services/lazy_services.ts";
-import { setResources } from "./services/system_resources.ts";
+import { addNode, setParts, setResources } from "./services/system_resources.ts";
 import { Workers } from "./workers/workers.ts";
 import type { OtherThreads } from "./workers/other_threads.ts";
 import { checkResolveOptions, type ResolveOptions } from "./resolving/resolve_options.ts";
@@ -108,6 +108,7 @@ export class ActorSystem implements AsyncDisposable {
     setResources(this, { nodeOptions, clock, random, logger, limits, nodeEvents, observer });
     const parts = this.#parts = new NodeParts({ options, network, threads, log, system: this });
     const { node, refs, cluster } = parts;
+    setParts(this, parts);
     this.nodeId = log.nodeId = node.nodeId;
     this.#node = node;
     this.#cluster = cluster;
@@ -148,6 +149,7 @@ export class ActorSystem implements AsyncDisposable {
       await system.shutdown();
       throw error;
     }
+    if (system.addr !== undefined || !system.#lifecycle.hasNodesToJoin) addNode(system);
     return system;
   }
 

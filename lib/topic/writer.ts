@@ -16,6 +16,7 @@ import type {
 import { checkWait, type Waiting } from "../system/services/waiting.ts";
 import type { TopicSession } from "./session/topic_session.ts";
 import type { SystemResources } from "../system/services/system_resources.ts";
+import { currentGate } from "../system/services/background_work.ts";
 
 const OPTION_NAMES: ReadonlySet<string> = new Set<keyof PublishOptions>([
   "mode",
@@ -58,7 +59,8 @@ export class Writer<T> implements TopicWriter<T> {
       service: "topic",
       name: this.topic,
     });
-    const sent = this.#publish(message, options);
+    const sent = currentGate()?.pass(message, (copy) => this.#publish(copy, options)) ??
+      this.#publish(message, options);
     const published = work === undefined ? sent : work.endWith(sent);
     const isTold = (options?.mode ?? "fire-and-forget") === "fire-and-forget";
     if (isTold) published.catch(() => {}); // nobody needs to handle the rejection, as with a tell

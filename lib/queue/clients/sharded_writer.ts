@@ -21,6 +21,7 @@ import { checkDelay, checkJobId } from "../job_options.ts";
 import { BucketWriter, type BucketWriterOptions } from "./bucket_writer.ts";
 import { DEFAULT_TIMEOUT_MS } from "./default_timeout.ts";
 import type { QueueHandle } from "./queue_handle.ts";
+import { currentGate } from "../../system/services/background_work.ts";
 
 /** What a writer needs. */
 export interface ShardedWriterOptions extends BucketWriterOptions {
@@ -58,9 +59,13 @@ export class ShardedWriter<T extends object> implements QueueWriter<T> {
 
   put(record: T, options?: QueuePutOptions): Promise<RecordPlace>;
   put(records: readonly T[], options?: Omit<QueuePutOptions, "jobId">): Promise<RecordPlace[]>;
-  async put(
+  put(what: T | readonly T[], options: QueuePutOptions = NO_OPTIONS): Promise<RecordPlace | RecordPlace[]> {
+    return currentGate()?.pass(what, (copy) => this.#put(copy, options)) ?? this.#put(what, options);
+  }
+
+  async #put(
     what: T | readonly T[],
-    options: QueuePutOptions = NO_OPTIONS,
+    options: QueuePutOptions,
   ): Promise<RecordPlace | RecordPlace[]> {
     checkWait("put", options, PUT_NAMES);
     options.signal?.throwIfAborted();

@@ -272,7 +272,7 @@ export class LocalNode implements CellNode {
     makeBody: () => ActorBody,
     options: SpawnCellOptions,
   ): ActorCell | Promise<ActorCell> {
-    const cell = new ActorCell(this, actorId, makeBody, options);
+    const cell = options.makeCell?.(actorId) ?? new ActorCell(this, actorId, makeBody, options);
     this.counters.spawned++;
     this.#actors.add(cell, options.isPublic);
     options.parent?.lifecycle.children.add(cell);

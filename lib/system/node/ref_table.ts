@@ -20,6 +20,16 @@ import type { RefRecord } from "../../wire/codec.ts";
 import type { LocalNode } from "./local_node.ts";
 import { MessageCopier } from "./message_copier.ts";
 
+/** Both ids of a reference to an entity. Its record has the key in place of the class name. */
+export const ENTITY_ID = "00000000000000000000000000000000";
+
+let attachEntity: ((record: RefRecord, system: unknown) => unknown) | undefined;
+
+/** Sets how references to entities are made; called once by `mod.ts`. */
+export function setEntityRefs(attach: typeof attachEntity): void {
+  attachEntity = attach;
+}
+
 /** Makes the references that actors of one node get. */
 export class RefTable {
   readonly #node: LocalNode;
@@ -69,6 +79,7 @@ export class RefTable {
     const fault = faultOf(record);
     if (fault !== undefined) throw malformed(fault);
     const { form, path, actorId, nodeId, className } = record;
+    if (actorId === ENTITY_ID && attachEntity) return attachEntity(record, this.#node.system);
     const address = record.address && fromWireAddress(record.address);
     const ref = this.refTo({ path, actorId, nodeId, address, className });
     if (form === "ref") return ref;
@@ -103,7 +114,8 @@ function malformed(fault: string): PulsingRuntimeError {
 }
 
 function recordOf(target: ActorTarget, form: RefRecord["form"]): RefRecord {
-  const { path, actorId, nodeId, address, className } = target;
+  const { path, actorId, nodeId, address } = target;
+  const className = target.entityKey ?? target.className;
   return {
     form,
     actorId,

@@ -30,3 +30,6 @@ export function startInBackground(body: () => unknown): void {
 export function runInBackground<R>(work: () => Promise<R>): Promise<R> {
   return new Promise((resolve) => startInBackground(() => resolve(work())));
 }
+
+/** A put or a publication is sent in the background, so it passes the gate of an entity before. */
+export { currentGate } from "../../actor/context.ts";

@@ -7,7 +7,7 @@
  * @module
  */
 
-import type { Clock } from "../../world/clock.ts";
+import { type Clock, machineOf } from "../../world/clock.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import type { Limits } from "../../limits.ts";
 import { inRoom, type Logger, type LogRoom } from "../../world/logger.ts";
@@ -16,6 +16,7 @@ import type { ActorSystem } from "../actor_system.ts";
 import type { CallObserver } from "../../actor/call_observer.ts";
 import type { ServiceFigures } from "../node_report.ts";
 import type { SystemOptions } from "../options/system_options.ts";
+import type { NodeParts } from "../node_parts.ts";
 
 /**
  * What a system was made with; in a simulation its clock and random numbers are not the machine's.
@@ -62,6 +63,10 @@ export type FinishWork = () => Promise<unknown> | undefined;
 export type ReadFigures = () => Partial<ServiceFigures>;
 
 const resources = new WeakMap<ActorSystem, SystemResources>();
+const parts = new WeakMap<ActorSystem, NodeParts>();
+/** Weak, because a simulated node that is killed never shuts down. */
+const nodes = new Set<WeakRef<ActorSystem>>();
+const nodeListeners = new Set<(system: ActorSystem) => unknown>();
 const signals = new WeakMap<ActorSystem, ShutdownSignals>();
 const work = new WeakMap<ActorSystem, Set<FinishWork>>();
 const figures = new WeakMap<ActorSystem, Set<ReadFigures>>();
@@ -163,4 +168,47 @@ export function addFigures(system: ActorSystem, read: ReadFigures): Disposable {
 /** The sources that {@link addFigures} has added. */
 export function figureSources(system: ActorSystem): Iterable<ReadFigures> {
   return figures.get(system) ?? [];
+}
+
+/** Registers the parts of a new system. */
+export function setParts(system: ActorSystem, given: NodeParts): void {
+  parts.set(system, given);
+}
+
+/**
+ * The parts of a system, for entities, which make cells of their own.
+ *
+ * @throws {TypeError} Another copy of this library made the system.
+ */
+export function partsOf(system: ActorSystem): NodeParts {
+  resourcesOf(system);
+  return parts.get(system) as NodeParts; // set together with the resources
+}
+
+/** Announces a system that has started and can own keys: it listens, or is alone. */
+export function addNode(system: ActorSystem): void {
+  runningNodes(); // forgets those that have ended
+  nodes.add(new WeakRef(system));
+  for (const listener of nodeListeners) listener(system);
+}
+
+/** The systems of {@link addNode} that have not begun to shut down. */
+export function runningNodes(): ActorSystem[] {
+  return [...nodes].flatMap((node) => {
+    const system = node.deref();
+    if (system !== undefined && isRunning(resourcesOf(system))) return system;
+    nodes.delete(node);
+    return [];
+  });
+}
+
+/** Calls a listener for each of {@link runningNodes}, and for later ones until it is disposed. */
+export function onEachNode(listener: (system: ActorSystem) => unknown): Disposable {
+  nodeListeners.add(listener);
+  for (const system of runningNodes()) listener(system);
+  return { [Symbol.dispose]: () => void nodeListeners.delete(listener) };
+}
+
+function isRunning({ draining, clock }: SystemResources): boolean {
+  return !draining.aborted && !Reflect.get(machineOf(clock) ?? {}, "isKilled");
 }

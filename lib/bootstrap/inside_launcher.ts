@@ -1,13 +1,13 @@
 /**
- * `initInsideRay` and `cleanupRay`. The code behind them is loaded only when they are called.
+ * Starts the global system inside Ray or torchrun. The code of each is loaded on its first use.
  *
  * @module
  */
 
-import { loadOutsideCalls } from "../../world/async_scope.ts";
-import type { ActorSystem } from "../../system/actor_system.ts";
-import type { RayOptions } from "./ray.ts";
-import type { RayHeadOptions } from "./head.ts";
+import { loadOutsideCalls } from "../world/async_scope.ts";
+import type { ActorSystem } from "../system/actor_system.ts";
+import type { RayOptions } from "./ray/ray.ts";
+import type { RayHeadOptions } from "./ray/head.ts";
 
 /**
  * Starts the global system, and joins all other nodes inside the same Ray cluster.
@@ -39,7 +39,7 @@ import type { RayHeadOptions } from "./head.ts";
  * ```
  */
 export async function initInsideRay(options: RayOptions = {}): Promise<ActorSystem> {
-  const { startInsideRay } = await loadOutsideCalls(() => import("./ray.ts"));
+  const { startInsideRay } = await loadOutsideCalls(() => import("./ray/ray.ts"));
   return await startInsideRay(options);
 }
 
@@ -53,6 +53,33 @@ export async function initInsideRay(options: RayOptions = {}): Promise<ActorSyst
  * @throws {PulsingRuntimeError} The same errors as {@link initInsideRay}.
  */
 export async function cleanupRay(options: RayHeadOptions = {}): Promise<void> {
-  const { deleteSeeds } = await loadOutsideCalls(() => import("./ray.ts"));
+  const { deleteSeeds } = await loadOutsideCalls(() => import("./ray/ray.ts"));
   await deleteSeeds(options);
+}
+
+/**
+ * Starts the global system, and joins all other processes of this torchrun run.
+ *
+ * Rank 0 is the first node of the cluster. For all other ranks the call resolves when they are
+ * linked to it. The processes can start in any order, also after torchrun has restarted them.
+ *
+ * When torchrun ends the process with a SIGTERM, the node leaves the cluster first. The environment
+ * variables `PULSING_PASSPHRASE`, `PULSING_ADDR` and `PULSING_ADVERTISE` work as for `init`.
+ *
+ * @returns The global system. If this function has started it before, it is the same system.
+ * @throws {PulsingRuntimeError} Kind `"unsupported"`: torchrun has not started this process. Kind
+ * `"join-failed"`, retryable: rank 0 did not answer within ten seconds. Kind
+ * `"already-initialized"`: the global system was started in another way.
+ *
+ * @example The error outside of torchrun
+ * ```ts
+ * import * as pul from "@pulsing/core";
+ * import assert from "node:assert/strict";
+ *
+ * await assert.rejects(pul.initInsideTorchrun(), /RANK is not set/);
+ * ```
+ */
+export async function initInsideTorchrun(): Promise<ActorSystem> {
+  const { startInsideTorchrun } = await loadOutsideCalls(() => import("./torchrun/torchrun.ts"));
+  return await startInsideTorchrun();
 }

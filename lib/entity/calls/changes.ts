@@ -1,0 +1,140 @@
+/**
+ * The stream of `$changes`.
+ *
+ * Each read asks the owner of the key for a revision that the reader has not seen. So nothing is
+ * buffered for a slow reader, and a new owner needs to know nothing of the readers.
+ *
+ * @module
+ */
+
+import { type CallOptions, withCallOptions } from "../../actor/calls/call_options.ts";
+import { Envelope } from "../../actor/calls/envelope.ts";
+import { type OnRefused, refused } from "../../actor/calls/refusal.ts";
+import { CHANGES } from "../../actor/classes/methods.ts";
+import { currentEnvelope, runAcrossTurns } from "../../actor/context.ts";
+import { ReplyStream, type StreamSource } from "../../actor/reply_stream.ts";
+import { isPulsingError } from "../../errors.ts";
+import { resourcesOf } from "../../system/services/system_resources.ts";
+import type { ActorSystem } from "../../system/actor_system.ts";
+import { sleep } from "../../world/clock.ts";
+import { labelOf } from "../errors.ts";
+import { WATCH_MS, type Watched } from "../protocol.ts";
+import { isSameBytes, type RecordCodec } from "../record_codec.ts";
+import { isElsewhere, type LaneHost, LAST_PAUSE_MS, reasonToGiveUp } from "./lane.ts";
+
+type Step = IteratorResult<unknown, undefined>;
+
+const DONE: Step = { done: true, value: undefined };
+
+/** Resolves with the stream when it has the current state. The deadline applies until then. */
+export function openChanges(
+  host: LaneHost,
+  codec: RecordCodec,
+  key: string,
+  options: CallOptions | undefined,
+  onRefused: OnRefused | undefined,
+): Promise<unknown> {
+  const { clock, nodeId } = host.parts.node;
+  const target = { path: undefined, actorId: labelOf(host.owners.name, key), nodeId };
+  const wait = {
+    clock,
+    options: options ?? {},
+    operation: CHANGES,
+    target,
+    from: currentEnvelope(),
+  };
+  return withCallOptions(wait, (deadline) => {
+    const changes = new Changes(host, codec, key, options);
+    const reply = changes.open(deadline).then(() => new ReplyStream(changes), (error) => {
+      return refused(error, isPulsingError(error) && error.retryable ? onRefused : undefined);
+    });
+    return { reply, cancel: () => void changes.cancel() };
+  });
+}
+
+class Changes implements StreamSource<unknown> {
+  readonly #host: LaneHost;
+  readonly #codec: RecordCodec;
+  readonly #key: string;
+  readonly #cancelled = new AbortController();
+  readonly #options: CallOptions & { readonly signal: AbortSignal };
+  /** Has the user of the call that opened the stream, but not its deadline. */
+  readonly #sender = new Envelope(undefined, undefined);
+  #revision = -1;
+  #state: Uint8Array | undefined = undefined;
+  #first: Step | undefined = undefined;
+  #lastPull: Promise<unknown> = Promise.resolve();
+
+  constructor(host: LaneHost, codec: RecordCodec, key: string, options: CallOptions | undefined) {
+    this.#host = host;
+    this.#codec = codec;
+    this.#key = key;
+    this.#sender.sentDuring(currentEnvelope());
+    const { draining } = resourcesOf(host.parts.node.system as ActorSystem); // the node's system
+    const signal = AbortSignal.any([this.#cancelled.signal, draining]);
+    this.#options = { ...options, timeoutMs: 2 * WATCH_MS, signal };
+  }
+
+  async open(deadline: number): Promise<void> {
+    const { clock } = this.#host.parts.node;
+    const began = clock.now();
+    this.#first = await this.#next((error) => {
+      const isMoving = isElsewhere(error) || isPulsingError(error, "node-lost");
+      if (error !== undefined && !isMoving) return error;
+      return reasonToGiveUp(this.#host, deadline === 0 ? clock.now() - began : 0, error);
+    });
+  }
+
+  pull(): Promise<Step> {
+    const first = this.#first;
+    this.#first = undefined;
+    const step = this.#lastPull.then(async () => {
+      if (this.#cancelled.signal.aborted) return DONE;
+      try {
+        return first ?? await this.#next(lasting);
+      } catch (error) {
+        if (this.#cancelled.signal.aborted) return DONE;
+        this.#cancelled.abort();
+        throw error;
+      }
+    });
+    this.#lastPull = step.catch(() => {}); // its reader gets the error
+    return step;
+  }
+
+  cancel(): Promise<void> {
+    this.#cancelled.abort();
+    return Promise.resolve();
+  }
+
+  /** @param failureAfter Decides after a failed try, which has no error if there was no host. */
+  async #next(failureAfter: (error: Error | undefined) => Error | undefined): Promise<Step> {
+    for (let pauseMs = 5;;) {
+      const answer = await this.#watch()?.catch((error: Error) => error);
+      this.#options.signal.throwIfAborted();
+      if (answer === undefined || answer instanceof Error) {
+        const failure = failureAfter(answer);
+        if (failure !== undefined) throw failure;
+        this.#revision = -1; // in memory, the next owner may count its revisions anew
+        await sleep(this.#host.parts.node.clock, pauseMs, this.#options.signal);
+        pauseMs = Math.min(2 * pauseMs, LAST_PAUSE_MS);
+        continue;
+      }
+      const { revision, state } = answer;
+      this.#revision = revision;
+      if (state === undefined || (this.#state && isSameBytes(this.#state, state))) continue;
+      return { done: false, value: this.#codec.decode(this.#state = state) };
+    }
+  }
+
+  #watch(): Promise<Watched> | undefined {
+    const target = this.#host.owners.of(this.#key)?.target;
+    const ask = () => target?.ask("watch", [this.#key, this.#revision], this.#options);
+    return runAcrossTurns(this.#sender, ask) as Promise<Watched> | undefined; // see `HostActor`
+  }
+}
+
+/** An open stream outlasts everything that may pass. */
+function lasting(error: Error | undefined): Error | undefined {
+  return isElsewhere(error) || (isPulsingError(error) && error.retryable) ? undefined : error;
+}

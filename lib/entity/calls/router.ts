@@ -1,0 +1,125 @@
+/**
+ * Sends the calls of one node to the entities of one class.
+ *
+ * @module
+ */
+
+import { type CallOptions, checkCallOptions } from "../../actor/calls/call_options.ts";
+import type { OnRefused } from "../../actor/calls/refusal.ts";
+import { Envelope } from "../../actor/calls/envelope.ts";
+import { CHANGES } from "../../actor/classes/methods.ts";
+import { currentEnvelope, runAcrossTurns } from "../../actor/context.ts";
+import { PulsingRuntimeError } from "../../errors.ts";
+import type { ActorSystem } from "../../system/actor_system.ts";
+import type { NodeParts } from "../../system/node_parts.ts";
+import { partsOf, resourcesOf } from "../../system/services/system_resources.ts";
+import { labelOf } from "../errors.ts";
+import { Owners } from "../owners.ts";
+import { RecordCodec } from "../record_codec.ts";
+import { openChanges } from "./changes.ts";
+import { Lane, type LaneHost } from "./lane.ts";
+import { machineOf } from "../../world/clock.ts";
+
+/** Lanes without calls that are kept, which saves a busy key from making one for each call. */
+const KEPT_LANES = 256;
+
+/** Has a lane for each key with calls under way. */
+export class Router implements LaneHost {
+  readonly parts: NodeParts;
+  readonly owners: Owners;
+  readonly ended: AbortSignal;
+  heldCalls = 0;
+  readonly #lanes = new Map<string, Lane>();
+  readonly #idle: Lane[] = [];
+  #codec: RecordCodec | undefined = undefined;
+  #tells = 0;
+  #ticket = "";
+
+  constructor(system: ActorSystem, name: string) {
+    this.parts = partsOf(system);
+    this.owners = new Owners(this.parts, name);
+    this.ended = resourcesOf(system).ended;
+    this.renewTicket();
+  }
+
+  get ticket(): string {
+    return this.#ticket;
+  }
+
+  renewTicket(): void {
+    this.#ticket = this.parts.node.random.next().toString(36);
+  }
+
+  ask(
+    key: string,
+    method: string | undefined,
+    payload: unknown,
+    options?: CallOptions,
+    onRefused?: OnRefused,
+  ): Promise<unknown> {
+    const machine = machineOf(this.parts.node.clock);
+    if (machine === undefined) return this.#ask(key, method, payload, options, onRefused);
+    // A proxy has no system before its call, so the simulator gets a target for this one call.
+    const [ask, tell] = [this.#ask.bind(this, key), this.tell.bind(this, key)];
+    const target = { path: labelOf(this.owners.name, key), ask, tell };
+    machine.adoptTarget(target);
+    return target.ask(method, payload, options, onRefused);
+  }
+
+  #ask(
+    key: string,
+    method: string | undefined,
+    payload: unknown,
+    given?: CallOptions,
+    onRefused?: OnRefused,
+  ): Promise<unknown> {
+    const { node, refs } = this.parts;
+    const options = node.withTimeout?.({ path: undefined, className: undefined }, given) ?? given;
+    if (method === CHANGES) {
+      return openChanges(this, this.#codec ??= new RecordCodec(refs), key, options, onRefused);
+    }
+    if (options !== undefined) checkCallOptions(options);
+    let lane = this.#lanes.get(key);
+    if (lane === undefined) this.#lanes.set(key, lane = new Lane(this, key));
+    return lane.ask(method, payload, options, onRefused);
+  }
+
+  /** A tell travels as an ask, because only a refusal shows that the key has moved. */
+  async tell(
+    key: string,
+    method: string | undefined,
+    payload: unknown,
+    options?: CallOptions,
+  ): Promise<void> {
+    const { logger, limits } = this.parts.node;
+    const detached = new Envelope(undefined, undefined); // has the trace, but not the deadline
+    detached.sentDuring(currentEnvelope());
+    const endless = { ...options, timeoutMs: Infinity };
+    const reply = runAcrossTurns(detached, () => this.ask(key, method, payload, endless));
+    const actor = labelOf(this.owners.name, key);
+    const handled = reply
+      .catch((error) => logger.error("a told message failed", { actor, method, error }))
+      .finally(() => this.#tells--);
+    // An entity that waited here for a tell to itself would wait forever.
+    const mayWait = detached.from?.cell?.entity === undefined;
+    if (++this.#tells > limits.mailboxCapacity && mayWait) await handled;
+  }
+
+  onIdle(lane: Lane): void {
+    if (lane.isKept) return;
+    lane.isKept = true;
+    if (this.#idle.push(lane) <= KEPT_LANES) return;
+    for (const old of this.#idle.splice(0, KEPT_LANES / 2)) {
+      old.isKept = false;
+      if (old.isIdle) this.#lanes.delete(old.key);
+    }
+  }
+
+  noHost(): Error {
+    const { name, path, failure } = this.owners;
+    return failure ?? new PulsingRuntimeError(
+      `Cannot reach the entities of "${name}": no node has declared the class with entity()`,
+      { kind: "no-instance", retryable: true, actor: path },
+    );
+  }
+}

@@ -1,0 +1,153 @@
+/**
+ * What `entity` takes and returns.
+ *
+ * @module
+ */
+
+import type { CallOptions } from "../actor/calls/call_options.ts";
+import type { ActorRef } from "../actor/actor_ref.ts";
+import type { MethodTable } from "../actor/classes/methods.ts";
+import type { AnyProxy, MethodName, ProxyMethod } from "../actor/classes/proxy.ts";
+import type { StreamCall } from "../actor/classes/stream_call.ts";
+import type { EntityKey } from "../actor/entity_context.ts";
+import type { ActorSystem } from "../system/actor_system.ts";
+import type { EntityBackend } from "./storage.ts";
+
+/** A class whose instances can be entities. Its field `state` is stored. */
+export type EntityClass = new () => object;
+
+/** The type of the field `state` of `T`. */
+export type StateOf<T> = T extends { readonly state: infer S } ? S : undefined;
+
+/**
+ * The options of all entities of a class. Give every node the same ones.
+ *
+ * @typeParam State The type of the field `state`.
+ */
+export interface EntityOptions<State = unknown> {
+  /**
+   * The name of the class in the cluster and in the storage: up to 64 of `A-Z a-z 0-9 _ -`.
+   *
+   * @default the name of the class. Set it if the class may be renamed or minified
+   */
+  readonly name?: string;
+  /**
+   * Where the state is kept: `"sqlite"` for one machine, `"nats"` for several, or your own.
+   *
+   * @default "memory": the state moves with its key, and is lost when its node crashes
+   */
+  readonly backend?: "memory" | "sqlite" | "nats" | EntityBackend;
+  /**
+   * The folder of `"sqlite"`.
+   *
+   * @default "entity_storage"
+   */
+  readonly storagePath?: string;
+  /** Options of the backend. `"nats"` takes the same ones as for queues, such as `servers`. */
+  readonly backendOptions?: Readonly<Record<string, unknown>>;
+  /**
+   * Milliseconds without a call or an open stream after which an entity sleeps.
+   *
+   * @default 60_000
+   */
+  readonly idleMs?: number;
+  /**
+   * Entities of this class that are awake on one node. Above it, the longest unused ones sleep.
+   *
+   * @default 10_000
+   */
+  readonly maxAwake?: number;
+  /**
+   * The same bound for the encoded size of their states together.
+   *
+   * @default 67_108_864
+   */
+  readonly maxAwakeBytes?: number;
+  /**
+   * Milliseconds for which an instance trusts that it was not replaced, without asking the storage.
+   *
+   * This saves a round trip for each call on `"nats"`. In return, a call that changes nothing may
+   * miss what the other side of a partition has stored within this time. Writes are always checked.
+   *
+   * @default 0
+   */
+  readonly staleReadMs?: number;
+  /**
+   * The version of the state's shape. Only the nodes with the highest version get keys.
+   *
+   * @default 1
+   */
+  readonly version?: number;
+  /** Converts a state that was stored with a lower `version`, when its entity wakes. */
+  // deno-lint-ignore no-explicit-any -- the old shape has no type in the current code
+  readonly migrate?: (old: any, version: number) => State | Promise<State>;
+  /**
+   * The only system that runs these entities, and the default of `at`.
+   *
+   * @default every system of this process, including those that start later
+   */
+  readonly system?: ActorSystem;
+}
+
+/** Options of `Entity.at`. */
+export interface EntityAtOptions {
+  /**
+   * The system that sends the calls.
+   *
+   * @default that of the calling actor, else the option `system` of the class, else the global one
+   */
+  readonly system?: ActorSystem;
+}
+
+/** The public methods of an entity. The proxy stays valid while the entity sleeps and moves. */
+export type EntityProxy<T> =
+  & {
+    readonly [K in keyof T as K extends Exclude<MethodName<T>, "onIdle"> ? K : never]: ProxyMethod<
+      T[K]
+    >;
+  }
+  & {
+    /** The reference to the entity. */
+    readonly $ref: ActorRef;
+    /** Returns the same proxy with options for its calls, such as a deadline or a signal. */
+    $with(options: CallOptions): EntityProxy<T>;
+    /** Returns a proxy of the same entity that accepts any method name. */
+    $any(): AnyProxy;
+    /**
+     * Streams the stored state: the current one first, then the latest one after each change.
+     *
+     * A slow reader skips states. The stream follows the entity, and does not keep it awake.
+     */
+    $changes(): StreamCall<StateOf<T>>;
+  };
+
+/**
+ * The entities of one class.
+ *
+ * @typeParam P The type of their proxies.
+ */
+export interface Entities<P> {
+  /**
+   * Returns the proxy of a key. Nothing is sent or made before its first call.
+   *
+   * @throws {TypeError} The key is neither a text nor a non-empty list of texts.
+   * @throws {RangeError} The key has more than 1 024 bytes as JSON.
+   */
+  at(key: EntityKey, options?: EntityAtOptions): P;
+}
+
+/** A class with `at`. Disposing it hands its keys to other nodes; a shutdown does that as well. */
+export type Entity<C extends EntityClass> =
+  & C
+  & Entities<EntityProxy<InstanceType<C>>>
+  & AsyncDisposable;
+
+type WithoutDefault = "storagePath" | "migrate" | "system";
+
+/** A class with its checked options. */
+export interface EntityDefinition
+  extends Required<Omit<EntityOptions, WithoutDefault>>, Pick<EntityOptions, WithoutDefault> {
+  readonly cls: EntityClass;
+  /** The methods of its proxies. */
+  readonly methods: MethodTable;
+}

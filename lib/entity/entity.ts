@@ -1,0 +1,271 @@
+/**
+ * `entity`, which declares a class with one actor per key.
+ *
+ * This is the only file of the folder that every program loads. It has all that must answer at once:
+ * the checks of options and keys, and proxies. The rest is loaded through `node_entities.ts`.
+ *
+ * @module
+ */
+
+import { ActorRef, type ActorTarget } from "../actor/actor_ref.ts";
+import type { CallOptions } from "../actor/calls/call_options.ts";
+import type { OnRefused } from "../actor/calls/refusal.ts";
+import { tellPromise } from "../actor/calls/tell_promise.ts";
+import { CHANGES, type Method, methodsOf } from "../actor/classes/methods.ts";
+import { type AnyProxy, typedProxy } from "../actor/classes/proxy.ts";
+import { bindTurn, currentEnvelope, currentGate } from "../actor/context.ts";
+import type { EntityKey } from "../actor/entity_context.ts";
+import { PulsingRuntimeError } from "../errors.ts";
+import { checkNames } from "../option_names.ts";
+import type { ActorSystem } from "../system/actor_system.ts";
+import { getSystem } from "../system/global.ts";
+import { ENTITY_ID } from "../system/node/ref_table.ts";
+import { onEachNode, partsOf, resourcesOf } from "../system/services/system_resources.ts";
+import type { RefRecord } from "../wire/codec_hooks.ts";
+import { LateModule } from "../world/late_module.ts";
+import type {
+  Entities,
+  Entity,
+  EntityAtOptions,
+  EntityClass,
+  EntityDefinition,
+  EntityOptions,
+  EntityProxy,
+  StateOf,
+} from "./declaration.ts";
+import type { Router } from "./calls/router.ts";
+
+/** With the name of a class, the path of the actor that hosts its entities on each node. */
+export const HOST_PREFIX = "system/entities/";
+
+const MAX_KEY_BYTES = 1_024;
+const DEFAULTS = {
+  backend: "memory",
+  backendOptions: {},
+  idleMs: 60_000,
+  maxAwake: 10_000,
+  maxAwakeBytes: 67_108_864,
+  staleReadMs: 0,
+  version: 1,
+} as const;
+const NAMES = new Set(["name", ...Object.keys(DEFAULTS), "storagePath", "migrate", "system"]);
+const AT_NAMES = new Set(["system"]);
+
+const code = new LateModule(() => import("./node_entities.ts"));
+/** Calls that wait for the code. Later ones must not overtake them. */
+let waitingCalls = 0;
+
+/**
+ * Declares a class with one actor per key, whose field `state` is stored.
+ *
+ * The nodes that have declared a class share its keys. Calls of one entity run one at a time. What a
+ * call has changed is stored before its answer, or any message that it sends, leaves. A call that
+ * throws undoes what it has changed since its last message. `.github/ENTITIES.md` has the details.
+ *
+ * @param cls The class. It may have the hooks `onStart`, `onIdle` and `onStop`.
+ * @param options The storage, when entities sleep, and how old states are converted.
+ * @throws {TypeError | RangeError} An option is unknown or has a wrong value.
+ *
+ * @example One cart for each user
+ * ```ts
+ * import * as pul from "@pulsing/core";
+ * import assert from "node:assert/strict";
+ *
+ * const Cart = pul.entity(class Cart {
+ *   state = { items: [] as string[] };
+ *   add(item: string) {
+ *     return this.state.items.push(item);
+ *   }
+ * });
+ * await pul.init();
+ * await Cart.at("ann").add("tea");
+ * assert.equal(await Cart.at("ann").add("milk"), 2);
+ * assert.equal(await Cart.at("bob").add("rice"), 1);
+ * await pul.shutdown();
+ * ```
+ */
+export function entity<C extends EntityClass>(
+  cls: C,
+  options?: EntityOptions<StateOf<InstanceType<NoInfer<C>>>>,
+): Entity<C>;
+/** Reaches the entities that other nodes run, through proxies that accept any method name. */
+export function entity(name: string): Entities<AnyProxy>;
+/** Reaches the entities that other nodes run: `pul.entity<typeof Room>("Room")`. */
+export function entity<C extends EntityClass>(name: string): Entities<EntityProxy<InstanceType<C>>>;
+export function entity(cls: EntityClass | string, options: EntityOptions = {}): Entities<unknown> {
+  if (typeof cls === "string") {
+    checkClassName(cls);
+    return { at: (key, options) => refAt(cls, key, options).asAny() };
+  }
+  const definition = define(cls, options);
+  const { name, methods, system } = definition;
+  const host = async (node: ActorSystem) => (await code.load()).host(node, definition);
+  const hosting = onEachNode((node) => (system ?? node) === node && host(node));
+  if (system !== undefined) hosting[Symbol.dispose](); // no later system is meant
+  // A subclass, so that one class can be declared several times with different options.
+  return Object.assign(Object.defineProperty(class extends cls {}, "name", { value: cls.name }), {
+    at: (key: EntityKey, options?: EntityAtOptions) =>
+      typedProxy(refAt(name, key, options, system), cls, methods),
+    async [Symbol.asyncDispose]() {
+      hosting[Symbol.dispose]();
+      await (await code.load()).unhost(definition);
+    },
+  });
+}
+
+/** Makes the reference or proxy of an entity that has arrived in a message or a stored state. */
+export function attachEntity({ form, path = "", className }: RefRecord, system: unknown): unknown {
+  try {
+    const name = checkClassName(path.slice(HOST_PREFIX.length));
+    const options = { system: system as ActorSystem }; // that of the receiving node
+    const ref = refAt(name, JSON.parse(`${className}`), options);
+    return form === "ref" ? ref : ref.asAny();
+  } catch (cause) {
+    throw new PulsingRuntimeError("Cannot decode reference: its class or key is malformed", {
+      kind: "not-decodable",
+      cause,
+    });
+  }
+}
+
+/** The form of a key in messages and storages. JSON gives different keys different texts. */
+export function keyText(key: unknown): string {
+  const isList = Array.isArray(key) && key.length > 0 &&
+    key.findIndex((part) => typeof part !== "string") < 0;
+  if (typeof key !== "string" && !isList) {
+    throw new TypeError("Cannot use the key: expected a text or a non-empty list of texts");
+  }
+  const text = JSON.stringify(key);
+  const isShort = 3 * text.length <= MAX_KEY_BYTES;
+  if (isShort || new TextEncoder().encode(text).length <= MAX_KEY_BYTES) return text;
+  throw new RangeError(`Cannot use the key: it is longer than ${MAX_KEY_BYTES} bytes`);
+}
+
+/** @throws {TypeError} The name does not fit into paths, file names and NATS subjects. */
+export function checkClassName(name: unknown): string {
+  if (typeof name === "string" && /^[\w-]{1,64}$/.test(name)) return name;
+  throw new TypeError(
+    `Cannot name entities "${String(name)}": expected 1 to 64 ASCII letters, digits, "_" and "-"`,
+  );
+}
+
+/** What a reference to an entity points to: a key, wherever its actor is. */
+export class EntityTarget implements ActorTarget {
+  readonly actorId: string = ENTITY_ID;
+  readonly nodeId: string = ENTITY_ID;
+  readonly address: undefined = undefined;
+  readonly path: string;
+  readonly className: string;
+  readonly entityKey: string;
+  readonly identity: string;
+  readonly #system: () => ActorSystem;
+
+  /** @param system Asked at each call, so that a proxy can be made before its system. */
+  constructor(name: string, key: string, system: () => ActorSystem) {
+    this.path = HOST_PREFIX + name;
+    this.className = name;
+    this.entityKey = key;
+    this.identity = name + key;
+    this.#system = system;
+  }
+
+  ask(
+    method: string | undefined,
+    payload: unknown,
+    options?: CallOptions,
+    onRefused?: OnRefused,
+  ): Promise<unknown> {
+    return currentGate()?.ask(this, method, payload, options, onRefused) ??
+      this.#route(payload, (to, copy) => to.ask(this.entityKey, method, copy, options, onRefused));
+  }
+
+  tell(method: string | undefined, payload: unknown, options?: CallOptions): Promise<void> {
+    return currentGate()?.tell(this, method, payload, options) ??
+      tellPromise(
+        this.#route(payload, (to, copy) => to.tell(this.entityKey, method, copy, options)),
+      );
+  }
+
+  watch(): never {
+    throw new PulsingRuntimeError("Cannot watch an entity: it never ends", { kind: "unsupported" });
+  }
+
+  unwatch(): void {}
+
+  #route<R>(payload: unknown, send: (router: Router, payload: unknown) => Promise<R>): Promise<R> {
+    try {
+      const system = this.#system();
+      if (code.loaded !== undefined && waitingCalls === 0) {
+        return send(code.loaded.routerOf(system, this.className), payload);
+      }
+      const [copy, sendForCaller] = [partsOf(system).refs.copy(payload), bindTurn(send)];
+      waitingCalls++;
+      return code.load().then(({ routerOf }) => {
+        waitingCalls--;
+        return sendForCaller(routerOf(system, this.className), copy);
+      });
+    } catch (error) {
+      return Promise.reject(error);
+    }
+  }
+}
+
+function refAt(
+  name: string,
+  key: unknown,
+  options: EntityAtOptions = {},
+  fallback?: ActorSystem,
+): ActorRef {
+  checkNames("at", options, AT_NAMES);
+  const { system } = options;
+  const ofCaller = () => currentEnvelope()?.cell?.node.system as ActorSystem | undefined; // a node's
+  const chosen = () => system ?? ofCaller() ?? fallback ?? getSystem();
+  return new ActorRef(new EntityTarget(name, keyText(key), chosen));
+}
+
+function define(cls: EntityClass, options: EntityOptions): EntityDefinition {
+  if (typeof cls !== "function" || cls.prototype === undefined) {
+    throw new TypeError(`Cannot make entities of "${String(cls)}": expected a class or its name`);
+  }
+  checkNames(`entity "${cls.name}"`, options, NAMES);
+  const methods = new Map<string, Method>();
+  for (const [name, method] of methodsOf(cls)) {
+    if (name !== "onIdle") methods.set(name, { ...method });
+  }
+  methods.set(CHANGES, { name: CHANGES, body: () => {}, form: "stream" });
+  const given = Object.fromEntries(Object.entries(options).filter(([, one]) => one !== undefined));
+  const definition = { ...DEFAULTS, name: cls.name, ...given, cls, methods };
+  checkTypes(definition);
+  checkNumbers(definition);
+  return definition;
+}
+
+function checkTypes(definition: EntityDefinition): void {
+  const { name, backend, storagePath, backendOptions, migrate, system } = definition;
+  const expect = (option: string, what: string, holds: boolean) => {
+    if (!holds) throw new TypeError(`Cannot set option "${option}" of "${name}": expected ${what}`);
+  };
+  checkClassName(name);
+  if (system !== undefined) resourcesOf(system);
+  const isOwn = typeof backend === "function";
+  const isKnown = isOwn || ["memory", "sqlite", "nats"].includes(backend);
+  expect("backend", '"memory", "sqlite", "nats" or a function', isKnown);
+  expect("migrate", "a function", migrate === undefined || typeof migrate === "function");
+  expect("backendOptions", "an object", Object(backendOptions) === backendOptions);
+  // Ignoring these would leave the state in memory although the user has named a place for it.
+  const hasOptions = Object.keys(backendOptions).length > 0;
+  expect("backendOptions", 'the backend "nats"', !hasOptions || isOwn || backend === "nats");
+  if (storagePath === undefined) return;
+  expect("storagePath", "a path", typeof storagePath === "string" && storagePath !== "");
+  expect("storagePath", 'the backend "sqlite"', isOwn || backend === "sqlite");
+}
+
+function checkNumbers(definition: EntityDefinition): void {
+  for (const name of ["idleMs", "maxAwake", "maxAwakeBytes", "staleReadMs", "version"] as const) {
+    const value = definition[name];
+    const isNumber = name === "version" ? Number.isSafeInteger(value) : typeof value === "number";
+    if (isNumber && value >= 0) continue;
+    const expected = name === "version" ? "an integer" : "a number";
+    throw new RangeError(`Cannot set option "${name}" to ${value}: expected ${expected} from 0 on`);
+  }
+}

@@ -1,0 +1,41 @@
+/**
+ * The errors that several parts of entities throw.
+ *
+ * @module
+ */
+
+import { asError, isPulsingError, PulsingRuntimeError } from "../errors.ts";
+
+const SHOWN_KEY_LENGTH = 64;
+
+/** The name of an entity in errors and logs, such as `Room("lobby")`. */
+export function labelOf(name: string, key: string): string {
+  const isLong = key.length > SHOWN_KEY_LENGTH;
+  return `${name}(${isLong ? `${key.slice(0, SHOWN_KEY_LENGTH)}…` : key})`;
+}
+
+/** Refuses a call that has come to the wrong node. Its sender looks for the owner again. */
+export function notHere(name: string, nodeId: string): PulsingRuntimeError {
+  return new PulsingRuntimeError(
+    `Cannot reach the entity of "${name}": its key does not belong to node ${nodeId}`,
+    { kind: "not-owner", retryable: true, nodeId },
+  );
+}
+
+/** Fails the running call of an instance whose record another instance has changed. */
+export function replaced(actor: string): PulsingRuntimeError {
+  return new PulsingRuntimeError(
+    `Cannot finish the call to ${actor}: another instance has replaced this one`,
+    { kind: "not-owner", retryable: true, actor },
+  );
+}
+
+/** The error for a caller when a storage has thrown. */
+export function storageFailed(verb: string, actor: string, cause: unknown): Error {
+  if (isPulsingError(cause)) return cause;
+  const isMisuse = verb === "open" && (cause instanceof TypeError || cause instanceof RangeError);
+  return new PulsingRuntimeError(
+    `Cannot ${verb} the state of ${actor}: its storage fails with "${asError(cause).message}"`,
+    { kind: "storage-failed", retryable: !isMisuse, actor, cause },
+  );
+}

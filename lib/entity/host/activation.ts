@@ -1,0 +1,72 @@
+/**
+ * Wakes an entity: loads its record, and starts an instance with it.
+ *
+ * @module
+ */
+
+import type { SpawnCellOptions } from "../../actor/spawn_options.ts";
+import { PulsingRuntimeError } from "../../errors.ts";
+import { labelOf, storageFailed } from "../errors.ts";
+import { type CellSlot, EntityCell, type EntityHome } from "../instance/entity_cell.ts";
+import type { RecordContent } from "../record_codec.ts";
+
+/** A record after it was read. A key that was never stored has revision 0 and no content. */
+export interface Loaded {
+  readonly revision: number;
+  readonly content: RecordContent | undefined;
+}
+
+/** @throws {PulsingRuntimeError} The storage fails, or the record is damaged. */
+export async function load(
+  { storage, codec, definition }: EntityHome,
+  key: string,
+): Promise<Loaded> {
+  const label = labelOf(definition.name, key);
+  try {
+    const stored = await storage.load(key);
+    return {
+      revision: stored?.revision ?? 0,
+      content: stored && codec.fromRecord(stored.bytes, label),
+    };
+  } catch (error) {
+    throw storageFailed("load", label, error);
+  }
+}
+
+/**
+ * Runs the constructor, `migrate` and `onStart`. The slot has the cell from the beginning.
+ *
+ * @throws Their errors. Kind `"not-decodable"`: the class cannot use the stored version.
+ */
+export async function start(
+  slot: CellSlot & { cell: EntityCell | undefined },
+  { revision, content }: Loaded,
+): Promise<EntityCell> {
+  const { definition, parts: { node } } = slot.home;
+  if (content !== undefined) checkVersion(slot, content.version);
+  let cell: EntityCell;
+  const makeBody = () => cell.construct(content);
+  const options: SpawnCellOptions = {
+    path: undefined,
+    className: definition.name,
+    mailboxCapacity: Infinity, // the slot has the bound
+    mailboxOverflow: "wait",
+    supervision: undefined,
+    isPublic: false,
+    isNeededToStop: true, // the `onStop` of another actor may call it
+    makeCell: (actorId) =>
+      slot.cell = cell = new EntityCell(slot, { actorId, makeBody, options, revision }),
+  };
+  return await node.spawn(makeBody, options) as EntityCell; // `makeCell` has made it
+}
+
+function checkVersion({ home: { definition }, key }: CellSlot, stored: number): void {
+  const { name, version, migrate } = definition;
+  if (stored === version || (stored < version && migrate !== undefined)) return;
+  const advice = stored < version ? 'add the option "migrate"' : "run the newer code";
+  const actor = labelOf(name, key);
+  throw new PulsingRuntimeError(
+    `Cannot load the state of ${actor}: it has version ${stored} and the class ${version}, ${advice}`,
+    { kind: "not-decodable", actor },
+  );
+}

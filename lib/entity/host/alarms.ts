@@ -1,0 +1,101 @@
+/**
+ * Wakes entities for their timers.
+ *
+ * The storage is the only list of timers. Each host reads from it what is due soon, and sets an alarm
+ * for its own keys. So a timer needs no handover, and one that is far away takes no memory.
+ *
+ * @module
+ */
+
+import { outsideCalls } from "../../actor/context.ts";
+import type { Timer } from "../../world/clock.ts";
+import { TimerCall } from "../instance/entity_body.ts";
+import { backoffMs, earliest } from "../timers.ts";
+import type { EntityHost } from "./entity_host.ts";
+
+/** How far ahead alarms are set. It is longer than the time between two scans. */
+const HORIZON_MS = 2_000;
+/** Alarms that are set or ringing. Other timers wait in the storage. */
+const MAX_ALARMS = 1_024;
+/** Keys whose backoff is remembered, because their entities could not store it. */
+const MAX_BACKOFFS = 16_384;
+
+/** The alarms of one host, at most one for each key. */
+export class Alarms {
+  readonly #host: EntityHost;
+  readonly #set = new Map<string, Timer>();
+  readonly #ringing = new Set<string>();
+  readonly #backoffs = new Map<string, { readonly failures: number; readonly until: number }>();
+  #isScanning = false;
+  /** Whether a timer has found no room, so that the next scan should not wait. */
+  #isBehind = false;
+  #isClosed = false;
+
+  constructor(host: EntityHost) {
+    this.#host = host;
+  }
+
+  /** Reads what is due soon. Never rejects. */
+  async scan(): Promise<void> {
+    if (this.#isScanning || this.#isClosed) return;
+    const { storage, parts: { node } } = this.#host;
+    this.#isScanning = true;
+    this.#isBehind = false;
+    try {
+      for await (const { key, dueAt } of storage.due(node.clock.wallTime() + HORIZON_MS)) {
+        if (!this.#set.has(key)) this.#arm(key, dueAt);
+        if (this.#isBehind || this.#isClosed) break;
+      }
+    } catch (error) {
+      if (!this.#isClosed) this.#host.warn("the timers of entities cannot be read", { error });
+    }
+    this.#isScanning = false;
+  }
+
+  /** Notes what an instance on this node has stored. */
+  update(key: string, dueAt: number | undefined): void {
+    this.#backoffs.delete(key);
+    this.#arm(key, dueAt);
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    for (const timer of this.#set.values()) timer.cancel();
+    this.#set.clear();
+  }
+
+  #arm(key: string, dueAt: number | undefined): void {
+    const { owners, parts: { node: { clock } } } = this.#host;
+    this.#set.get(key)?.cancel();
+    this.#set.delete(key);
+    if (dueAt === undefined || this.#isClosed || this.#ringing.has(key)) return;
+    const delayMs = Math.max(dueAt, this.#backoffs.get(key)?.until ?? 0) - clock.wallTime();
+    if (delayMs > HORIZON_MS || !owners.isOwn(key)) return;
+    if (this.#set.size + this.#ringing.size >= MAX_ALARMS) return void (this.#isBehind = true);
+    // One more millisecond, because a timer of the runtime may fire before the wall clock agrees.
+    const set = () => clock.setTimer(() => void this.#ring(key), Math.max(0, delayMs + 1));
+    this.#set.set(key, outsideCalls(set));
+  }
+
+  async #ring(key: string): Promise<void> {
+    this.#set.delete(key);
+    if (!this.#host.owners.isOwn(key)) return;
+    const [slot, call] = [this.#host.slotOf(key), new TimerCall()];
+    this.#ringing.add(key);
+    slot.post(call);
+    await call.reply.then(() => this.#backoffs.delete(key), () => this.#backOff(key));
+    this.#ringing.delete(key);
+    const next = earliest(slot.cell?.body?.state.stored.timers ?? []);
+    // An entity that has stored the failure has its own backoff, which delays no other timer.
+    if (call.timer && next && next !== call.timer) this.#backoffs.delete(key);
+    this.#arm(key, next?.dueAt);
+    if (this.#isBehind && this.#set.size + this.#ringing.size < MAX_ALARMS / 2) void this.scan();
+  }
+
+  #backOff(key: string): void {
+    const failures = this.#backoffs.get(key)?.failures ?? 0;
+    const until = this.#host.parts.node.clock.wallTime() + backoffMs(failures);
+    if (this.#backoffs.size >= MAX_BACKOFFS) this.#backoffs.clear();
+    this.#backoffs.set(key, { failures: failures + 1, until });
+  }
+}

@@ -1,0 +1,108 @@
+/**
+ * Decides which entities sleep: those that were idle for long, and the longest unused when too many
+ * are awake. An entity with a call or a stream never does, so the bounds can be exceeded meanwhile.
+ *
+ * @module
+ */
+
+import { outsideCalls } from "../../actor/context.ts";
+import type { Clock, Timer } from "../../world/clock.ts";
+import type { EntityDefinition } from "../declaration.ts";
+
+/** The shortest time between two looks for idle entities. */
+const MIN_PAUSE_MS = 10;
+
+/** An entity that is awake. */
+export interface Sleeper {
+  readonly isIdle: boolean;
+  sleep(): void;
+}
+
+type Bounds = Pick<EntityDefinition, "idleMs" | "maxAwake" | "maxAwakeBytes">;
+
+/** The awake entities of one class, in the order of their last use. One timer serves them all. */
+export class AwakeEntities {
+  readonly #bounds: Bounds;
+  readonly #clock: Clock;
+  readonly #entries = new Map<Sleeper, { usedAt: number; bytes: number }>();
+  #newest: Sleeper | undefined = undefined;
+  #bytes = 0;
+  #timer: Timer | undefined = undefined;
+  #isSweepDue = false;
+
+  constructor(bounds: Bounds, clock: Clock) {
+    this.#bounds = bounds;
+    this.#clock = clock;
+  }
+
+  get size(): number {
+    return this.#entries.size;
+  }
+
+  /** The encoded size of all states. */
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  add(entity: Sleeper, bytes: number): void {
+    this.#entries.set(this.#newest = entity, { usedAt: this.#clock.now(), bytes: 0 });
+    this.resize(entity, bytes);
+    if (this.#timer === undefined) this.#sweepAfter(this.#bounds.idleMs);
+  }
+
+  resize(entity: Sleeper, bytes: number): void {
+    const entry = this.#entries.get(entity);
+    if (entry === undefined) return;
+    this.#bytes += bytes - entry.bytes;
+    entry.bytes = bytes;
+    if (this.#isShort) this.#sweepSoon();
+  }
+
+  /** Notes a use. */
+  touch(entity: Sleeper): void {
+    const entry = this.#entries.get(entity);
+    if (entry === undefined) return;
+    entry.usedAt = this.#clock.now();
+    if (this.#isShort) this.#sweepSoon();
+    if (entity === this.#newest) return;
+    this.#entries.delete(entity);
+    this.#entries.set(this.#newest = entity, entry);
+  }
+
+  delete(entity: Sleeper): void {
+    this.#bytes -= this.#entries.get(entity)?.bytes ?? 0;
+    this.#entries.delete(entity);
+    if (entity === this.#newest) this.#newest = undefined;
+    if (this.#entries.size === 0) this.#sweepAfter(Infinity);
+  }
+
+  get #isShort(): boolean {
+    return this.#entries.size > this.#bounds.maxAwake || this.#bytes > this.#bounds.maxAwakeBytes;
+  }
+
+  #sweepSoon(): void {
+    if (this.#isSweepDue) return;
+    this.#isSweepDue = true;
+    outsideCalls(() => this.#clock.defer(() => this.#sweep()));
+  }
+
+  #sweepAfter(delayMs: number): void {
+    this.#timer?.cancel();
+    const set = () => this.#clock.setTimer(() => this.#sweep(), Math.max(delayMs, MIN_PAUSE_MS));
+    this.#timer = delayMs === Infinity ? undefined : outsideCalls(set);
+  }
+
+  #sweep(): void {
+    const { idleMs } = this.#bounds;
+    const now = this.#clock.now();
+    this.#isSweepDue = false;
+    for (const [entity, { usedAt }] of this.#entries) {
+      const leftMs = usedAt + idleMs - now;
+      if (leftMs > 0 && !this.#isShort) return this.#sweepAfter(leftMs);
+      if (!entity.isIdle) continue;
+      this.delete(entity);
+      entity.sleep();
+    }
+    if (this.#entries.size > 0) this.#sweepAfter(idleMs);
+  }
+}

@@ -1,0 +1,217 @@
+/**
+ * The entities of one class on one node.
+ *
+ * @module
+ */
+
+import type { Envelope } from "../../actor/calls/envelope.ts";
+import { deadLetterOf } from "../../actor/dead_letters.ts";
+import { PulsingRuntimeError } from "../../errors.ts";
+import type { ActorSystem } from "../../system/actor_system.ts";
+import type { NodeParts } from "../../system/node_parts.ts";
+import { partsOf } from "../../system/services/system_resources.ts";
+import type { Timer } from "../../world/clock.ts";
+import type { LogFields } from "../../world/logger.ts";
+import { RateLimitedWarnings } from "../../world/rate_limited_warnings.ts";
+import type { EntityDefinition } from "../declaration.ts";
+import { keyText } from "../entity.ts";
+import { notHere } from "../errors.ts";
+import type { EntityHome } from "../instance/entity_cell.ts";
+import { MemoryStorage } from "../memory_storage.ts";
+import type { KnownHost, Owners } from "../owners.ts";
+import { KEY_HEADER } from "../protocol.ts";
+import { RecordCodec, type RecordContent } from "../record_codec.ts";
+import type { EntityStorage } from "../storage.ts";
+import { earliest } from "../timers.ts";
+import { Alarms } from "./alarms.ts";
+import { AwakeEntities } from "./awake_entities.ts";
+import { Handover } from "./handover.ts";
+import { RecordMover } from "./record_mover.ts";
+import { Slot } from "./slot.ts";
+import { Watchers } from "./watchers.ts";
+
+/** The time between two looks for due timers. */
+const TICK_MS = 1_000;
+/** Refused tickets are remembered in two generations of this size. */
+const MAX_TICKETS = 8_192;
+
+/** Puts the parts of a host together, and leads each call to the slot of its key. */
+export class EntityHost implements EntityHome {
+  readonly system: ActorSystem;
+  readonly parts: NodeParts;
+  readonly definition: EntityDefinition;
+  readonly storage: EntityStorage;
+  readonly codec: RecordCodec;
+  readonly owners: Owners;
+  readonly slots: Map<string, Slot> = new Map();
+  readonly awake: AwakeEntities;
+  readonly handover: Handover;
+  readonly watchers: Watchers = new Watchers(this);
+  /** Set for the backend `"memory"`. */
+  readonly mover: RecordMover | undefined;
+  readonly counts = { wakes: 0, writes: 0, conflicts: 0 };
+  isLeaving = false;
+  readonly #alarms = new Alarms(this);
+  readonly #closed = new AbortController();
+  readonly #warnings: RateLimitedWarnings;
+  #refused = new Set<string>();
+  #refusedBefore = new Set<string>();
+  #seenOwners: readonly KnownHost[] = [];
+  #tick: Timer | undefined = undefined;
+
+  constructor(
+    system: ActorSystem,
+    definition: EntityDefinition,
+    owners: Owners,
+    storage: EntityStorage,
+  ) {
+    const { node, refs } = this.parts = partsOf(system);
+    this.system = system;
+    this.definition = definition;
+    this.owners = owners;
+    this.storage = storage;
+    this.codec = new RecordCodec(refs);
+    this.awake = new AwakeEntities(definition, node.clock);
+    const isInMemory = definition.backend === "memory" && storage instanceof MemoryStorage;
+    this.mover = isInMemory ? new RecordMover(this, storage) : undefined;
+    this.handover = new Handover(this.parts, owners, isInMemory ? "in-memory" : "shared");
+    this.#warnings = new RateLimitedWarnings(node.clock, node.logger);
+  }
+
+  get closed(): AbortSignal {
+    return this.#closed.signal;
+  }
+
+  /** Begins to take keys. */
+  open(): void {
+    this.closed.addEventListener("abort", this.parts.cluster.onChange(() => this.followOwners()));
+    this.followOwners();
+    void this.handover.open();
+    this.#onTick();
+  }
+
+  /** @param address The value of {@link KEY_HEADER}. */
+  route(envelope: Envelope, address: string): void {
+    const key = address.slice(address.indexOf(" ") + 1);
+    const wasRefused = this.#refused.size > 0 &&
+      (this.#refused.has(address) || this.#refusedBefore.has(address));
+    if (wasRefused || !this.owners.isOwn(key)) return this.turnAway([envelope]);
+    const slot = this.slots.get(key) ?? (isKeyText(key) ? this.slotOf(key) : undefined);
+    if (slot === undefined) this.refuse(envelope, malformedKey());
+    else slot.post(envelope);
+  }
+
+  /** The slot of a key. A new one must be given a message. */
+  slotOf(key: string): Slot {
+    let slot = this.slots.get(key);
+    if (slot === undefined) this.slots.set(key, slot = new Slot(this, key));
+    return slot;
+  }
+
+  remove(slot: Slot): void {
+    if (this.slots.get(slot.key) !== slot) return;
+    this.slots.delete(slot.key);
+    this.mover?.move([slot.key]);
+  }
+
+  /** Refuses calls so that their senders look for the owner again. */
+  turnAway(envelopes: readonly Envelope[]): void {
+    let error: PulsingRuntimeError | undefined;
+    for (const envelope of envelopes) {
+      if (this.#refused.size >= MAX_TICKETS) {
+        [this.#refusedBefore, this.#refused] = [this.#refused, new Set()];
+      }
+      this.#refused.add(envelope.headers?.[KEY_HEADER] ?? "");
+      this.refuse(envelope, error ??= notHere(this.definition.name, this.system.nodeId));
+    }
+  }
+
+  refuse(envelope: Envelope, error: PulsingRuntimeError): void {
+    const { deadLetters, nodeId } = this.parts.node;
+    const target = { label: this.owners.path, actorId: nodeId };
+    if (!envelope.wantsReply) deadLetters.add(() => deadLetterOf(envelope, target, error));
+    envelope.refuse(error);
+    envelope.done();
+  }
+
+  onAwake(slot: Slot): void {
+    this.counts.wakes++;
+    this.awake.add(slot, slot.cell?.body?.state.stored.state.length ?? 0);
+  }
+
+  onStored(slot: Slot, { state, timers }: RecordContent, revision: number): void {
+    this.counts.writes++;
+    this.awake.resize(slot, state.length);
+    this.#alarms.update(slot.key, earliest(timers)?.dueAt);
+    this.watchers.onStored(slot.key, { revision, state });
+  }
+
+  warn(message: string, fields: LogFields): void {
+    this.#warnings.warn(message, message, { entity: this.definition.name, ...fields });
+  }
+
+  /** Lets go of the keys that belong to others, if the owners have changed. */
+  followOwners(): void {
+    const { owners } = this;
+    // Once records have left this node, it must not serve their keys again.
+    if (this.isLeaving && this.mover !== undefined && owners.others.length > 0) owners.exit();
+    if (owners.current === this.#seenOwners) return;
+    this.#seenOwners = owners.current;
+    this.handover.restart();
+    for (const slot of this.slots.values()) if (!owners.isOwn(slot.key)) slot.retire();
+    this.watchers.sweep();
+    this.mover?.move();
+  }
+
+  /** Hands all keys to other hosts. Without any, it serves them until it is closed. */
+  async leave(): Promise<void> {
+    this.isLeaving = true;
+    this.#alarms.close();
+    this.owners.leave();
+    this.followOwners();
+    await Promise.all(this.slots.values().map((slot) => slot.settled()));
+    await this.mover?.moving;
+  }
+
+  /** Takes no more calls, and resolves when all instances have ended. */
+  async close(): Promise<void> {
+    if (!this.closed.aborted) {
+      this.#closed.abort();
+      this.#tick?.cancel();
+      this.#alarms.close();
+      this.handover.close();
+      this.owners.exit();
+      this.followOwners();
+    }
+    await Promise.all(this.slots.values().map((slot) => slot.settled()));
+  }
+
+  #onTick(): void {
+    const { clock, nodeId } = this.parts.node;
+    this.#tick = clock.setTimer(() => this.#onTick(), TICK_MS);
+    void this.#alarms.scan();
+    this.watchers.sweep();
+    for (const slot of this.slots.values()) slot.check();
+    const { current } = this.owners;
+    if (this.isLeaving || current.some((owner) => owner.nodeId === nodeId)) return;
+    const { storage, version } = current[0] ?? {};
+    const message = "this node gets no keys: the others have another storage or a higher version";
+    this.warn(message, { storage, version });
+  }
+}
+
+/** Whether a text of another node is a key in its only form. */
+export function isKeyText(text: string): boolean {
+  try {
+    return keyText(JSON.parse(text)) === text;
+  } catch {
+    return false;
+  }
+}
+
+/** The error for a text that is none. */
+export function malformedKey(): PulsingRuntimeError {
+  return new PulsingRuntimeError("Cannot reach the entity: its key is malformed", {
+    kind: "invalid-message",
+  });
+}

@@ -1,0 +1,237 @@
+/**
+ * One key on its owner: the calls that wait for it, and its instance while it is awake.
+ *
+ * A call reaches the instance only after a read of the storage that began after its arrival has shown
+ * the instance's own revision. One read covers all calls that wait. An instance that was replaced
+ * therefore ends before it runs them, and they go to a new one with the stored state.
+ *
+ * @module
+ */
+
+import { breakCycle } from "../../actor/calls/ask_cycle.ts";
+import type { Envelope } from "../../actor/calls/envelope.ts";
+import type { Runnable } from "../../actor/cell/dispatcher.ts";
+import { mailboxFull } from "../../actor/mailbox.ts";
+import { asError, isPulsingError, type PulsingRuntimeError } from "../../errors.ts";
+import type { Timer } from "../../world/clock.ts";
+import { labelOf } from "../errors.ts";
+import type { CellSlot, EntityCell } from "../instance/entity_cell.ts";
+import type { RecordContent } from "../record_codec.ts";
+import { load, start } from "./activation.ts";
+import type { EntityHost } from "./entity_host.ts";
+
+/** How long the open streams of an entity go on after its key has moved. */
+const STREAM_GRACE_MS = 30_000;
+
+/** Exists while its key has calls or an instance. A sleeping entity has none. */
+export class Slot implements CellSlot, Runnable {
+  readonly home: EntityHost;
+  readonly key: string;
+  readonly hasWork = false;
+  cell: EntityCell | undefined = undefined;
+  #waiting: Envelope[] = [];
+  #isScheduled = false;
+  /** Whether it waits for the storage or for a start. */
+  #isPending = false;
+  /** Whether the instance is to end as soon as its call has. */
+  #isRetiring = false;
+  /** The instances that have only their streams left. */
+  #graces: Map<EntityCell, Timer> | undefined = undefined;
+  #settled: PromiseWithResolvers<void> | undefined = undefined;
+
+  constructor(home: EntityHost, key: string) {
+    this.home = home;
+    this.key = key;
+  }
+
+  /** Whether it is awake with nothing to do. */
+  get isIdle(): boolean {
+    return this.cell?.state === "running" && this.cell.inFlight === 0 && this.#waiting.length === 0;
+  }
+
+  post(envelope: Envelope): PulsingRuntimeError | undefined {
+    const { cell } = this;
+    const { limits, nodeId } = this.home.parts.node;
+    const length = this.#waiting.length + (cell?.mailboxLength ?? 0);
+    if (length >= limits.mailboxCapacity + limits.mailboxWaiters) {
+      const error = mailboxFull({ label: this.#label, nodeId }, "wait");
+      this.home.refuse(envelope, error);
+      return error;
+    }
+    if (envelope.wantsReply && cell?.isSequential) breakCycle(envelope, cell);
+    this.#waiting.push(envelope);
+    this.#schedule();
+    return undefined;
+  }
+
+  runTurn(): number {
+    const { cell, home } = this;
+    this.#isScheduled = false;
+    if (this.#isPending) return 0;
+    if (cell === undefined) {
+      if (this.#waiting.length === 0) home.remove(this);
+      else this.#await(this.#wake());
+    } else if (this.#isRetiring) this.#endWhenDone(cell);
+    else if (cell.state === "running" && this.#waiting.length > 0) this.#confirm(cell);
+    if (this.#settled !== undefined && !this.#isPending && !this.#isRetiring) {
+      this.#settled.resolve();
+      this.#settled = undefined;
+    }
+    return 1;
+  }
+
+  /** Resolves when a wake or a retirement that is under way has ended. */
+  settled(): Promise<void> {
+    this.#schedule();
+    return (this.#settled ??= Promise.withResolvers()).promise;
+  }
+
+  /** Gives up the key. Waiting calls are refused, and the running one may finish. */
+  retire(): void {
+    this.requeue(this.cell?.takeQueued() ?? []);
+    this.home.turnAway(this.#takeAll());
+    this.#isRetiring = this.cell !== undefined;
+    this.#schedule();
+  }
+
+  /** Ends an idle instance. */
+  sleep(): void {
+    if (this.cell === undefined) return;
+    this.cell.isIdling = true;
+    void this.cell.stop("stopped");
+  }
+
+  /** Ends an instance that was replaced and has only streams, for which no call would do that. */
+  check(): void {
+    const { cell } = this;
+    if (this.#isRetiring) return this.#schedule();
+    if (cell?.state !== "running" || cell.runner.openStreams === 0 || this.#isPending) return;
+    this.#confirm(cell);
+  }
+
+  requeue(envelopes: readonly Envelope[]): void {
+    if (envelopes.length > 0) this.#waiting = [...envelopes, ...this.#waiting];
+  }
+
+  onStored(content: RecordContent, revision: number): void {
+    this.home.onStored(this, content, revision);
+  }
+
+  onFailure(error: Error): void {
+    if (isPulsingError(error, "not-owner")) this.home.counts.conflicts++;
+    this.home.warn("an entity has ended because it cannot store", { actor: this.#label, error });
+  }
+
+  onProgress(cell: EntityCell): void {
+    if (cell !== this.cell) {
+      if (cell.inFlight === 0) void cell.stop(this.#stopReason);
+    } else if (this.#isRetiring) this.#schedule();
+    else this.home.awake.touch(this);
+  }
+
+  onEnd(cell: EntityCell): void {
+    this.#graces?.get(cell)?.cancel();
+    if (cell !== this.cell) return;
+    this.cell = undefined;
+    this.#isRetiring = false;
+    this.home.awake.delete(this);
+    this.#schedule();
+  }
+
+  #schedule(): void {
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
+    this.home.parts.node.dispatcher.schedule(this);
+  }
+
+  /** @param work Does not reject. */
+  #await(work: Promise<void>): void {
+    this.#isPending = true;
+    void work.then(() => {
+      this.#isPending = false;
+      this.#schedule();
+    });
+  }
+
+  async #wake(): Promise<void> {
+    const { home, key } = this;
+    try {
+      if (!await home.handover.untilFree(key)) return home.turnAway(this.#takeAll());
+      const last = this.#waiting.at(-1);
+      const loaded = await load(home, key);
+      if (!home.owners.isOwn(key) || !home.handover.isFree(key)) return;
+      const cell = await start(this, loaded);
+      if (cell !== this.cell || cell.state !== "running") throw cell.stoppedError();
+      home.onAwake(this);
+      this.#deliver(cell, last);
+    } catch (thrown) {
+      const error = asError(thrown);
+      const mayRetry = isOwnConflict(error, this.#label) || home.parts.node.isClosed;
+      if (mayRetry) return home.turnAway(this.#takeAll());
+      home.warn("an entity cannot wake", { actor: this.#label, error });
+      this.#failAll(error);
+    }
+  }
+
+  #confirm(cell: EntityCell): void {
+    const last = this.#waiting.at(-1);
+    const failed = (error: unknown) => {
+      if (cell.writer.isOpen) this.#failAll(asError(error)); // else the next instance gets them
+    };
+    try {
+      const confirmed = cell.writer.confirm();
+      if (confirmed === undefined) this.#deliver(cell, last);
+      else this.#await(confirmed.then(() => this.#deliver(cell, last), failed));
+    } catch (error) {
+      failed(error);
+    }
+  }
+
+  #deliver(cell: EntityCell, last: Envelope | undefined): void {
+    if (last === undefined || cell.state !== "running" || this.#isRetiring) return;
+    const covered = last === this.#waiting.at(-1)
+      ? this.#takeAll()
+      : this.#waiting.splice(0, this.#waiting.indexOf(last) + 1);
+    for (const envelope of covered) cell.deliver(envelope);
+    this.home.awake.touch(this);
+  }
+
+  /** Streams only read, so they need not keep the next owner waiting. */
+  #endWhenDone(cell: EntityCell): void {
+    const { runningCalls, openStreams } = cell.runner;
+    if (cell.state !== "running" || runningCalls > openStreams) return;
+    const stop = () => void cell.stop(this.#stopReason);
+    if (openStreams === 0) return stop();
+    cell.writer.close();
+    this.onEnd(cell);
+    (this.#graces ??= new Map()).set(cell, cell.node.clock.setTimer(stop, STREAM_GRACE_MS));
+  }
+
+  /** Only an error of the storage says that nothing ran. Others come from the user's code. */
+  #failAll(error: Error): void {
+    const isOfStorage = isPulsingError(error) && error.retryable && /^storage-/.test(error.kind);
+    for (const envelope of this.#takeAll()) {
+      if (isOfStorage) this.home.refuse(envelope, error);
+      else envelope.fail(error);
+      envelope.done();
+    }
+  }
+
+  #takeAll(): readonly Envelope[] {
+    const all = this.#waiting;
+    this.#waiting = [];
+    return all;
+  }
+
+  get #stopReason(): "shutdown" | "stopped" {
+    return this.home.parts.node.isDraining ? "shutdown" : "stopped";
+  }
+
+  get #label(): string {
+    return labelOf(this.home.definition.name, this.key);
+  }
+}
+
+function isOwnConflict(error: Error, label: string): boolean {
+  return isPulsingError(error, "not-owner") && error.actor === label;
+}

@@ -1,0 +1,155 @@
+/**
+ * An entity while it is awake: an anonymous actor whose messages come through the slot of its key.
+ *
+ * @module
+ */
+
+import { ActorRef } from "../../actor/actor_ref.ts";
+import type { Envelope } from "../../actor/calls/envelope.ts";
+import { ActorCell } from "../../actor/cell/actor_cell.ts";
+import type { CellOptions } from "../../actor/cell/cell_node.ts";
+import { enableGates, runAcrossTurns } from "../../actor/context.ts";
+import type { ActorId } from "../../address.ts";
+import type { PulsingRuntimeError } from "../../errors.ts";
+import type { ActorSystem } from "../../system/actor_system.ts";
+import type { NodeParts } from "../../system/node_parts.ts";
+import type { EntityDefinition } from "../declaration.ts";
+import { EntityTarget } from "../entity.ts";
+import { labelOf } from "../errors.ts";
+import type { RecordCodec, RecordContent } from "../record_codec.ts";
+import type { EntityStorage } from "../storage.ts";
+import { EntityBody } from "./entity_body.ts";
+import { RecordWriter } from "./record_writer.ts";
+import { Scope } from "./scope.ts";
+import { WorkingState } from "./working_state.ts";
+
+/** What the entities of one class on one node share. */
+export interface EntityHome {
+  readonly system: ActorSystem;
+  readonly parts: NodeParts;
+  readonly definition: EntityDefinition;
+  readonly storage: EntityStorage;
+  readonly codec: RecordCodec;
+}
+
+/** What a cell tells the slot of its key. */
+export interface CellSlot {
+  readonly home: EntityHome;
+  readonly key: string;
+  post(envelope: Envelope): PulsingRuntimeError | undefined;
+  /** Takes back messages that the cell will not handle. They go to the next instance. */
+  requeue(envelopes: readonly Envelope[]): void;
+  onStored(content: RecordContent, revision: number): void;
+  onFailure(error: Error): void;
+  /** A call or a stream may have ended. */
+  onProgress(cell: EntityCell): void;
+  onEnd(cell: EntityCell): void;
+}
+
+/** The cell of one instance. */
+export class EntityCell extends ActorCell {
+  readonly home: EntityHome;
+  readonly key: string;
+  readonly writer: RecordWriter;
+  /** `undefined` until the user's constructor has returned. */
+  body: EntityBody | undefined = undefined;
+  /** Whether it stops because it was not used. */
+  isIdling = false;
+  readonly #slot: CellSlot;
+  #scope: Scope | undefined = undefined;
+
+  constructor(
+    slot: CellSlot,
+    { actorId, makeBody, options, revision }: {
+      actorId: ActorId;
+      makeBody: () => EntityBody;
+      options: CellOptions;
+      revision: number;
+    },
+  ) {
+    const { home, key } = slot;
+    const { storage, parts: { node }, definition: { name, staleReadMs } } = home;
+    super(node, actorId, makeBody, options);
+    enableGates();
+    this.#slot = slot;
+    this.home = home;
+    this.key = key;
+    const access = { storage, clock: node.clock, staleReadMs, key, label: labelOf(name, key) };
+    this.writer = new RecordWriter({
+      ...access,
+      revision,
+      onFailure: (error) => this.#fail(error),
+    });
+  }
+
+  /** Runs the user's constructor, which has the context already, and puts the loaded state in. */
+  construct(loaded: RecordContent | undefined): EntityBody {
+    const { codec, definition: { cls, version } } = this.home;
+    const instance = runAcrossTurns(this.runner.hookEnvelope, () => new cls());
+    const onStored = this.#slot.onStored.bind(this.#slot);
+    const store = { codec, version, writer: this.writer, onStored };
+    return this.body = new EntityBody(this, instance, new WorkingState(instance, store, loaded));
+  }
+
+  override get entity(): Scope {
+    return this.#scope ??= new Scope(this);
+  }
+
+  override get label(): string {
+    return labelOf(`${this.className}`, this.key ?? ""); // the base constructor runs without a key
+  }
+
+  /** Leads to the key, so it outlives this instance. */
+  override get ref(): ActorRef {
+    const { system, definition } = this.home;
+    return new ActorRef(new EntityTarget(definition.name, this.key, () => system));
+  }
+
+  override get canInterleave(): boolean {
+    return false;
+  }
+
+  /** A stream, or a method that has returned, can call its own entity without a cycle. */
+  override isHandling(serial: number): boolean {
+    return this.body?.turns.running?.serial === serial;
+  }
+
+  override post(envelope: Envelope): PulsingRuntimeError | undefined {
+    return this.writer.isOpen ? this.#slot.post(envelope) : this.#refuse(envelope);
+  }
+
+  /** Takes a message that arrived before the storage last confirmed this instance. */
+  deliver(envelope: Envelope): void {
+    super.post(envelope);
+  }
+
+  override wake(): void {
+    super.wake();
+    this.#slot.onProgress(this);
+  }
+
+  override enter(state: "restarting" | "stopping"): void {
+    this.#slot.requeue(this.takeQueued());
+    super.enter(state);
+  }
+
+  override end(cause?: Error): void {
+    this.writer.close();
+    this.#slot.requeue(this.takeQueued());
+    super.end(cause);
+    this.#slot.onEnd(this);
+  }
+
+  #refuse(envelope: Envelope): PulsingRuntimeError {
+    const error = this.stoppedError();
+    envelope.refuse(error);
+    return error;
+  }
+
+  #fail(error: Error): void {
+    this.#slot.onFailure(error);
+    if (this.state !== "running") return; // the hook that waits for the write gets the error
+    this.runner.failCalls(error);
+    void this.stop("failed");
+  }
+}

@@ -1,0 +1,58 @@
+/**
+ * Holds back the messages of an entity until the changes before them are stored.
+ *
+ * @module
+ */
+
+import type { ActorOperations } from "../../actor/actor_ref.ts";
+import { tellPromise } from "../../actor/calls/tell_promise.ts";
+import { bindTurn, withoutGate } from "../../actor/context.ts";
+import type { OutputGate } from "../../actor/entity_context.ts";
+import type { RefTable } from "../../system/node/ref_table.ts";
+import type { RecordWriter } from "./record_writer.ts";
+
+/** The gate of one instance. After a failed write it lets nothing through. */
+export class Gate implements OutputGate {
+  readonly #writer: RecordWriter;
+  readonly #refs: RefTable;
+  readonly #commit: () => void;
+
+  /** @param commit Commits the changes of the running code, if that may make any. */
+  constructor(writer: RecordWriter, refs: RefTable, commit: () => void) {
+    this.#writer = writer;
+    this.#refs = refs;
+    this.#commit = commit;
+  }
+
+  pass<M, R>(message: M, send: (message: M) => Promise<R>): Promise<R> {
+    try {
+      // The message may hold parts of the state, which change and may be undone.
+      const copy = this.#refs.copy(message) as M; // a copy has the type of its original
+      this.#commit();
+      const release = () => withoutGate(() => send(copy));
+      if (this.#writer.isSettled) return release();
+      const { promise, resolve, reject } = Promise.withResolvers<R>();
+      this.#writer.after(bindTurn(() => resolve(release()))).catch((error) => {
+        promise.catch(() => {}); // the call fails with the same error, also if it ignores this one
+        reject(error);
+      });
+      return promise;
+    } catch (error) {
+      return Promise.reject(error);
+    }
+  }
+
+  ask(
+    target: ActorOperations,
+    ...[method, payload, options, onRefused]: Parameters<ActorOperations["ask"]>
+  ): Promise<unknown> {
+    return this.pass(payload, (copy) => target.ask(method, copy, options, onRefused));
+  }
+
+  tell(
+    target: ActorOperations,
+    ...[method, payload, options]: Parameters<ActorOperations["tell"]>
+  ): Promise<void> {
+    return tellPromise(this.pass(payload, (copy) => target.tell(method, copy, options)));
+  }
+}

@@ -1,0 +1,145 @@
+/**
+ * Finds out whether a state has changed, without encoding it.
+ *
+ * A snapshot lists every object of the state with its direct contents. The check after each call
+ * compares these by identity, so it costs nothing for the length of texts, and allocates nothing for
+ * objects and lists. The state stays plain data: there are no proxies in it.
+ *
+ * @module
+ */
+
+import { ActorRef } from "../../actor/actor_ref.ts";
+import { refOfProxy } from "../../actor/classes/proxy.ts";
+import { isSameBytes } from "../record_codec.ts";
+
+type Fields = Record<string, unknown>;
+
+/** The contents of a value at one moment. */
+export class Snapshot {
+  readonly #root: unknown;
+  /** For each plain object: itself, the length of what follows, then each name and value. */
+  readonly #objects: unknown[] = [];
+  /** For each list: itself, its length, then its items. */
+  readonly #lists: unknown[] = [];
+  /** For each other object: whether it is as it was. */
+  readonly #others: (() => boolean)[] = [];
+
+  constructor(root: unknown) {
+    this.#root = root;
+    for (const [value, contents] of objectsIn(root)) {
+      const flat = Array.isArray(value) ? this.#lists : isPlain(value) ? this.#objects : undefined;
+      if (flat === undefined) this.#others.push(checkOf(value, contents));
+      else {
+        flat.push(value, contents.length);
+        for (const item of contents) flat.push(item);
+      }
+    }
+  }
+
+  /** False if anything differs, or was replaced by an equal copy. */
+  matches(root: unknown): boolean {
+    if (!Object.is(root, this.#root) || !this.#objectsMatch() || !this.#listsMatch()) return false;
+    for (const matches of this.#others) if (!matches()) return false;
+    return true;
+  }
+
+  #objectsMatch(): boolean {
+    const flat = this.#objects;
+    for (let at = 0; at < flat.length;) {
+      const object = flat[at++] as Fields; // as the constructor has laid them out
+      const end = (flat[at++] as number) + at;
+      for (const name in object) {
+        if (name !== flat[at++] || !isSame(object[name], flat[at++])) return false;
+      }
+      if (at !== end) return false;
+    }
+    return true;
+  }
+
+  #listsMatch(): boolean {
+    const flat = this.#lists;
+    for (let at = 0; at < flat.length;) {
+      const list = flat[at++] as unknown[]; // as the constructor has laid them out
+      if (list.length !== flat[at++]) return false;
+      for (let index = 0; index < list.length; index++) {
+        if (!isSame(list[index], flat[at++])) return false;
+      }
+    }
+    return true;
+  }
+}
+
+/** Makes changes to a value throw a `TypeError`. Dates and bytes cannot be protected. */
+export function frozen(root: unknown): unknown {
+  for (const [value] of objectsIn(root)) {
+    if (value instanceof Map || value instanceof Set) {
+      for (const name of ["add", "set", "delete", "clear"]) {
+        if (name in value) Object.defineProperty(value, name, { value: refuseChange });
+      }
+    } else if (Array.isArray(value) || isPlain(value)) Object.freeze(value);
+  }
+  return root;
+}
+
+/** @throws {TypeError} Always. */
+export function refuseChange(): never {
+  throw new TypeError("Cannot change the state in a stream: call a method of the entity for that");
+}
+
+/** `Object.is`, which is slower where the engine does not know the types. */
+function isSame(one: unknown, other: unknown): boolean {
+  return (one === other && one !== 0) || Object.is(one, other);
+}
+
+/** Each object once, with its direct contents. */
+function* objectsIn(root: unknown): Generator<readonly [object, readonly unknown[]]> {
+  const found = new Set<object>(isObject(root) ? [root] : []);
+  for (const value of found) {
+    if (value instanceof ActorRef || refOfProxy(value) !== undefined) continue;
+    const contents = contentsOf(value);
+    for (const item of contents) if (isObject(item)) found.add(item);
+    yield [value, contents];
+  }
+}
+
+function contentsOf(value: object): readonly unknown[] {
+  if (Array.isArray(value)) return value;
+  if (value instanceof Set) return [...value];
+  if (value instanceof Date) return [value.getTime()];
+  const contents: unknown[] = value instanceof Error ? [value.message, value.cause] : [];
+  if (value instanceof Map) value.forEach((item, key) => contents.push(key, item));
+  else if (!isBuffer(value)) {
+    for (const name in value) contents.push(name, Reflect.get(value, name));
+  }
+  return contents;
+}
+
+function checkOf(value: object, contents: readonly unknown[]): () => boolean {
+  if (value instanceof Date) return () => Object.is(value.getTime(), contents[0]);
+  if (isBuffer(value)) {
+    const copy = bytesOf(value).slice();
+    return () => value.byteLength === copy.length && isSameBytes(bytesOf(value), copy);
+  }
+  return () => {
+    const now = contentsOf(value);
+    return now.length === contents.length && now.every((item, at) => isSame(item, contents[at]));
+  };
+}
+
+function bytesOf(value: ArrayBuffer | ArrayBufferView): Uint8Array {
+  if (value instanceof ArrayBuffer) return new Uint8Array(value);
+  return new Uint8Array(value.buffer, value.byteOffset, value.byteLength);
+}
+
+function isBuffer(value: object): value is ArrayBuffer | ArrayBufferView {
+  return ArrayBuffer.isView(value) || value instanceof ArrayBuffer;
+}
+
+function isObject(value: unknown): value is object {
+  return typeof value === "object" && value !== null;
+}
+
+function isPlain(value: object): boolean {
+  const prototype: unknown = Object.getPrototypeOf(value);
+  return prototype === Object.prototype || prototype === null;
+}

@@ -1,0 +1,83 @@
+/**
+ * Runs a call or a hook of an entity as one transaction: it is stored or undone before it ends.
+ *
+ * @module
+ */
+
+import type { Envelope } from "../../actor/calls/envelope.ts";
+import { isThenable } from "../../actor/classes/methods.ts";
+import type { RecordWriter } from "./record_writer.ts";
+import type { WorkingState } from "./working_state.ts";
+
+/** What happens at the end of a turn, before its commit. */
+export interface TurnEnd {
+  /** Converts the result. If this throws, the turn has failed. */
+  succeeded(result: unknown, envelope: Envelope): unknown;
+  /** Called after the undo. */
+  failed?(error: unknown): void;
+}
+
+/** The turns of one instance. Its cell makes sure that they do not overlap. */
+export class Turns {
+  /** The message whose code may change the state. Cleared when that code has returned. */
+  running: Envelope | undefined = undefined;
+  readonly #state: WorkingState;
+  readonly #writer: RecordWriter;
+
+  constructor(state: WorkingState, writer: RecordWriter) {
+    this.#state = state;
+    this.#writer = writer;
+  }
+
+  /** Returns or throws as `body` does. That is synchronous if `body` is, and has changed nothing. */
+  run(envelope: Envelope, body: () => unknown, end: TurnEnd): unknown {
+    this.running = envelope;
+    let result: unknown;
+    try {
+      result = body();
+      if (typeof result === "object" && result !== null && isThenable(result)) {
+        return this.#finishLater(envelope, result, end);
+      }
+      result = end.succeeded(result, envelope);
+      this.#commit(envelope);
+    } catch (error) {
+      this.#undo(envelope, error, end);
+      if (this.#writer.isSettled) throw error;
+      return this.#writer.after(() => Promise.reject(error));
+    }
+    return this.#writer.isSettled ? result : this.#writer.after(() => result);
+  }
+
+  async #finishLater(
+    envelope: Envelope,
+    pending: PromiseLike<unknown>,
+    end: TurnEnd,
+  ): Promise<unknown> {
+    let isWriting = false;
+    try {
+      const result = end.succeeded(await pending, envelope);
+      isWriting = this.#commit(envelope);
+      return result;
+    } catch (error) {
+      isWriting = this.#undo(envelope, error, end);
+      throw error;
+    } finally {
+      // The instance may have been replaced while it waited. A write finds that out by itself.
+      await (isWriting ? this.#writer.after(() => {}) : this.#writer.confirm());
+    }
+  }
+
+  #commit(envelope: Envelope): boolean {
+    if (envelope.isAbandoned) throw envelope.reason;
+    this.running = undefined;
+    return this.#state.commit();
+  }
+
+  #undo(envelope: Envelope, error: unknown, end: TurnEnd): boolean {
+    this.running = undefined;
+    this.#state.undo();
+    if (end.failed === undefined) return false;
+    end.failed(error);
+    return this.#commit(envelope);
+  }
+}

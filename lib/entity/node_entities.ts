@@ -1,0 +1,48 @@
+/**
+ * The entities of each system: a router for every class that it calls, a host for those it runs.
+ *
+ * ```text
+ * proxy ─► Router ─► Lane ══ link ══► EntityHost ─► Slot ─► EntityCell ─► the method
+ *            │                          │   │                   │
+ *            └──────── Owners ──────────┘   Handover, Alarms    RecordWriter ─► EntityStorage
+ * ```
+ *
+ * @module
+ */
+
+import type { ActorSystem } from "../system/actor_system.ts";
+import { resourcesOf, runningNodes } from "../system/services/system_resources.ts";
+import { Router } from "./calls/router.ts";
+import type { EntityDefinition } from "./declaration.ts";
+import { Hosting } from "./host/hosting.ts";
+
+const routers = new WeakMap<ActorSystem, Map<string, Router>>();
+const hostings = new WeakMap<Router, Hosting>();
+
+/** The router of a system for one class. */
+export function routerOf(system: ActorSystem, name: string): Router {
+  let byName = routers.get(system);
+  if (byName === undefined) routers.set(system, byName = new Map());
+  let router = byName.get(name);
+  if (router === undefined) byName.set(name, router = new Router(system, name));
+  return router;
+}
+
+/** Runs the entities of a class on a system, in place of an earlier class of the same name. */
+export function host(system: ActorSystem, definition: EntityDefinition): void {
+  if (resourcesOf(system).draining.aborted) return;
+  const router = routerOf(system, definition.name);
+  const hosting = new Hosting(system, definition, router.owners, hostings.get(router)?.close());
+  hostings.set(router, hosting);
+}
+
+/** Undoes {@link host} on all systems. */
+export async function unhost(definition: EntityDefinition): Promise<void> {
+  await Promise.all(
+    runningNodes().map((system) => {
+      const router = routers.get(system)?.get(definition.name);
+      const hosting = router && hostings.get(router);
+      return hosting?.definition === definition ? hosting.close() : undefined;
+    }),
+  );
+}

@@ -1,0 +1,117 @@
+/**
+ * The bytes that are stored for an entity, the same in every backend.
+ *
+ * ```text
+ * 1 byte    the format, 1
+ * 4 bytes   CRC-32 of the rest, big-endian
+ * the rest  { version, state, timers } in the codec of the wire; the state is encoded by itself
+ * ```
+ *
+ * @module
+ */
+
+import { isPulsingError, PulsingRuntimeError } from "../errors.ts";
+import { DEFAULT_LIMITS } from "../limits.ts";
+import { ENTITY_ID, type RefTable } from "../system/node/ref_table.ts";
+import { ByteWriter } from "../wire/byte_writer.ts";
+import { type CodecHooks, Decoder, Encoder } from "../wire/codec.ts";
+import { checksumOf } from "../world/checksum.ts";
+import type { EntityRecord } from "./storage.ts";
+import { earliest, type Timers } from "./timers.ts";
+
+const FORMAT = 1;
+const HEAD_BYTES = 5;
+
+/** What a record holds. */
+export interface RecordContent {
+  /** The `version` of the class that wrote it. */
+  readonly version: number;
+  /** The encoded state. */
+  readonly state: Uint8Array;
+  readonly timers: Timers;
+}
+
+/** Encodes and decodes states and records for one node. */
+export class RecordCodec {
+  readonly #writer = new ByteWriter();
+  readonly #encoder: Encoder;
+  readonly #decoder: Decoder;
+
+  constructor(refs: Pick<RefTable, "attach" | "detach">) {
+    const hooks: CodecHooks = {
+      detach(value) {
+        const record = refs.detach(value);
+        if (record?.actorId === ENTITY_ID) return { kind: "ref", record };
+        // The wire would make it a plain object, whose methods are missed only after a sleep.
+        throw notStorable(`it holds an instance of ${value.constructor?.name}, use plain data`);
+      },
+      attachRef: (record) => refs.attach(record),
+      attachStream: () => undefined, // `detach` lets no stream in
+    };
+    // Not the limits of the node: every node must be able to read what another one has stored.
+    this.#encoder = new Encoder(DEFAULT_LIMITS, hooks);
+    this.#decoder = new Decoder(DEFAULT_LIMITS, hooks);
+  }
+
+  /** @throws {PulsingRuntimeError} Kind `"not-encodable"`. */
+  encode(value: unknown, headBytes = 0): Uint8Array {
+    if (this.#encoder.isBusy) throw notStorable("a getter in it sends a message");
+    const writer = this.#writer;
+    try {
+      for (let left = headBytes; left > 0; left--) writer.byte(0);
+      this.#encoder.encode(value, writer);
+      return writer.bytes.slice(writer.indexOf(0), writer.position);
+    } catch (error) {
+      if (!isPulsingError(error, "not-encodable")) throw error;
+      throw notStorable(error.message.replace(/^.*?: /, ""), error.cause);
+    } finally {
+      writer.rewind(0);
+      writer.trim();
+    }
+  }
+
+  decode(bytes: Uint8Array): unknown {
+    return this.#decoder.decode(bytes, 0, bytes.length);
+  }
+
+  toRecord({ version, state, timers }: RecordContent): EntityRecord {
+    const bytes = this.encode({ version, state, timers }, HEAD_BYTES);
+    bytes[0] = FORMAT;
+    new DataView(bytes.buffer).setUint32(1, checksumOf([bytes.subarray(HEAD_BYTES)]));
+    return { bytes, dueAt: earliest(timers)?.dueAt };
+  }
+
+  /** @throws {PulsingRuntimeError} Kind `"storage-corrupt"`; `"not-decodable"` for a later format. */
+  fromRecord(stored: Uint8Array, actor: string): RecordContent {
+    const { buffer, byteOffset, length } = stored;
+    const body = new Uint8Array(buffer, byteOffset, length).subarray(HEAD_BYTES); // not a `Buffer`
+    if (
+      body.length === 0 || new DataView(buffer).getUint32(byteOffset + 1) !== checksumOf([body])
+    ) {
+      throw new PulsingRuntimeError(
+        `Cannot load the state of ${actor}: its record is damaged, restore or delete it`,
+        { kind: "storage-corrupt", actor },
+      );
+    }
+    if (stored[0] === FORMAT) return this.decode(body) as RecordContent; // `toRecord` wrote it
+    throw new PulsingRuntimeError(
+      `Cannot load the state of ${actor}: it has format ${stored[0]}, update this package`,
+      { kind: "not-decodable", actor },
+    );
+  }
+}
+
+/** Whether two arrays have the same bytes. */
+export function isSameBytes(one: Uint8Array, other: Uint8Array): boolean {
+  if (one === other) return true;
+  if (one.length !== other.length) return false;
+  for (let at = 0; at < one.length; at++) if (one[at] !== other[at]) return false;
+  return true;
+}
+
+function notStorable(why: string, cause?: unknown): PulsingRuntimeError {
+  return new PulsingRuntimeError(`Cannot store the state: ${why}`, {
+    kind: "not-encodable",
+    ...(cause !== undefined && { cause }),
+  });
+}

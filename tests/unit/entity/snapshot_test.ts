@@ -1,0 +1,45 @@
+import assert from "node:assert/strict";
+import { frozen, Snapshot } from "../../../lib/entity/instance/snapshot.ts";
+import { test } from "../../harness.ts";
+
+function sample() {
+  const fields: Record<string, unknown> = { zero: 0, nan: NaN, last: undefined };
+  const [inKey, inValue, inSet] = [[1], [2], [3]];
+  const containers = { map: new Map([[inKey, inValue]]), set: new Set([inSet]), list: [fields] };
+  const state = { ...containers, date: new Date(0), bytes: Int16Array.of(1), error: new Error("a") };
+  return { ...state, fields, inKey, inValue, inSet, state: Object.assign(state, { self: state }) };
+}
+
+const CHANGES: readonly ((parts: ReturnType<typeof sample>) => unknown)[] = [
+  ({ fields }) => fields.zero = -0,
+  ({ fields }) => fields.added = undefined,
+  ({ fields }) => delete fields.last,
+  ({ list }) => list.pop(),
+  ({ list }) => list[0] = {},
+  ({ map, inKey }) => map.set(inKey, []),
+  ({ set }) => set.clear(),
+  ({ inKey }) => inKey.push(0),
+  ({ inValue }) => inValue.push(0),
+  ({ inSet }) => inSet.push(0),
+];
+
+test("Snapshot notices every kind of change, at any depth", () => {
+  const others: typeof CHANGES = [
+    ({ date }) => date.setTime(1),
+    ({ bytes }) => bytes[0] = 257,
+    ({ error }) => error.message = "b",
+  ];
+  for (const change of [...CHANGES, ...others]) {
+    const parts = sample();
+    const snapshot = new Snapshot(parts.state);
+    assert.ok(snapshot.matches(parts.state));
+    change(parts);
+    assert.ok(!snapshot.matches(parts.state), `${change}`);
+  }
+});
+
+test("frozen refuses changes to objects, lists, maps and sets", () => {
+  const parts = sample();
+  frozen(parts.state);
+  for (const change of CHANGES) assert.throws(() => change(parts), TypeError);
+});
