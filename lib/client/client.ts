@@ -17,7 +17,13 @@ import {
   type ConnectOptions,
   urlsOf,
 } from "./client_options.ts";
-import { type AnyClientProxy, type ClientProxy, clientProxy } from "./client_proxy.ts";
+import {
+  type AnyClientProxy,
+  type ClientEntities,
+  type ClientEntityProxy,
+  type ClientProxy,
+  clientProxy,
+} from "./client_proxy.ts";
 import { Dialler } from "./dialler.ts";
 import { Dispatcher } from "./dispatcher.ts";
 
@@ -37,6 +43,16 @@ export interface Client extends AsyncDisposable {
     name: string,
     options?: ClientCallOptions,
   ): Promise<ClientProxy<T extends abstract new (...args: never) => infer I ? I : T>>;
+  /** Returns the entities of a class, with untyped proxies. */
+  entity(name: string): ClientEntities<AnyClientProxy>;
+  /**
+   * Returns the entities of a class: `cluster.entity<typeof Room>("Room").at("lobby")`.
+   *
+   * @typeParam T The class, or an interface with its methods and its `state`.
+   */
+  entity<T>(
+    name: string,
+  ): ClientEntities<ClientEntityProxy<T extends abstract new () => infer I ? I : T>>;
   /**
    * Reads a topic. The stream has all messages from the time at which the promise resolves.
    *
@@ -126,6 +142,16 @@ function clientOf(dispatcher: Dispatcher): Client {
       await call(["resolve", name, "resolve"], [], options);
       return clientProxy(dispatcher, name, {});
     },
+    entity: (name: string) => ({
+      at(key) {
+        const parts: unknown[] = [key].flat();
+        if (parts.length === 0 || parts.some((part) => typeof part !== "string")) {
+          throw new TypeError("Cannot use the key: expected a text or a non-empty list of texts");
+        }
+        // The proxy has every method, so it fits any class.
+        return clientProxy(dispatcher, `${name}/${JSON.stringify(key)}`, {}, "entity") as never;
+      },
+    } satisfies ClientEntities<never>),
     read: (topic, options) => call(["topic", topic, "read"], [], options),
     publish: (topic, message, options) => call(["topic", topic, "write"], [message], options),
     put: (queue, records, options) => call(["queue", queue, "write"], [records], options),

@@ -9,6 +9,7 @@ import { ReplyStream } from "../actor/reply_stream.ts";
 import { PulsingRuntimeError } from "../errors.ts";
 import { Call, type CallHost } from "./call.ts";
 import { checkCallOptions, type ClientCallOptions } from "./client_options.ts";
+import { changesOf } from "./changes.ts";
 
 /**
  * A proxy with the public methods of `T`, with the same types as on a node.
@@ -21,6 +22,26 @@ export type ClientProxy<T> =
     /** Returns the same proxy with options for its calls, such as a deadline or a signal. */
     $with(options: ClientCallOptions): ClientProxy<T>;
   };
+
+/** The proxy of an entity of the class `T`. */
+export type ClientEntityProxy<T> =
+  & Omit<ClientProxy<T>, "$with" | "onIdle">
+  & {
+    /** Returns the same proxy with options for its calls, such as a deadline or a signal. */
+    $with(options: ClientCallOptions): ClientEntityProxy<T>;
+    /**
+     * Streams the stored state: the current one first, then the latest one after each change.
+     *
+     * After a lost connection it goes on with the current state, which may repeat the last item.
+     */
+    $changes(): ReplyStream<T extends { readonly state: infer S } ? S : undefined>;
+  };
+
+/** The entities of one class, with proxies of the type `P`. */
+export interface ClientEntities<P> {
+  /** Returns the proxy of a key. Nothing is sent before its first call. */
+  at(key: string | readonly string[]): P;
+}
 
 /** A proxy that accepts any method name. The result of a call can be awaited or iterated. */
 export interface AnyClientProxy {
@@ -63,10 +84,13 @@ export function clientProxy(
   host: CallHost,
   name: string,
   options: ClientCallOptions,
+  kind: "actor" | "entity" = "actor",
 ): AnyClientProxy {
+  const open = () => streamOf(new Call(host, [kind, name, "$changes"], [], options));
   const base = {
+    ...(kind === "entity" && { $changes: () => changesOf(open, host.clock) }),
     $with: (more: ClientCallOptions) =>
-      clientProxy(host, name, { ...options, ...checkCallOptions(more) }),
+      clientProxy(host, name, { ...options, ...checkCallOptions(more) }, kind),
     toString: () => `ClientProxy(${name})`,
   };
   return new Proxy(base, {
@@ -75,7 +99,7 @@ export function clientProxy(
         return Reflect.get(target, method);
       }
       return (...args: unknown[]) => {
-        const call = new Call(host, ["actor", name, method], args, options);
+        const call = new Call(host, [kind, name, method], args, options);
         return Object.assign(call.reply, STREAM_METHODS, { [CALL]: call });
       };
     },

@@ -10,7 +10,12 @@
 
 export { type Client, connect } from "./client.ts";
 export type { ClientCallOptions, ConnectOptions } from "./client_options.ts";
-export type { AnyClientProxy, ClientProxy } from "./client_proxy.ts";
+export type {
+  AnyClientProxy,
+  ClientEntities,
+  ClientEntityProxy,
+  ClientProxy,
+} from "./client_proxy.ts";
 export type { ReplyStream } from "../actor/reply_stream.ts";
 export {
   type ErrorKind,

@@ -7,9 +7,11 @@
  * @module
  */
 
-import { isPublicName } from "../actor/classes/methods.ts";
+import { CHANGES, isPublicName } from "../actor/classes/methods.ts";
 import { DEFAULT_NAMESPACE, lookupPath } from "../address.ts";
 import { isSchema, type Schema } from "./schema.ts";
+import { checkClassName, keyText } from "../entity/entity.ts";
+import type { EntityKey } from "../actor/entity_context.ts";
 
 /**
  * What clients may do, by name: a list, or an object that has a schema or `true` for each entry.
@@ -21,7 +23,7 @@ export type Exposed<Method extends string = string> = Readonly<
 >;
 
 /** What a name belongs to. */
-export type TargetKind = "actor" | "topic" | "queue";
+export type TargetKind = "actor" | "entity" | "topic" | "queue";
 
 /** How one method is exposed. */
 export interface Rule {
@@ -32,7 +34,9 @@ export interface Rule {
 /** Something that a client may call. */
 export interface Target {
   readonly kind: TargetKind;
+  /** For an entity, the name of its class. */
   readonly name: string;
+  readonly key?: EntityKey;
   readonly method: string;
   readonly rule: Rule;
 }
@@ -58,19 +62,25 @@ export class Exposure {
 
   /** @throws {TypeError} Something is named that cannot be exposed. */
   constructor(
-    options: { actors?: Exposed; topics?: Exposed; queues?: Exposed; resumable?: Resumable },
+    options: Partial<Record<"actors" | "entities" | "topics" | "queues", Exposed>> & {
+      resumable?: Resumable;
+    },
   ) {
-    const { actors = {}, topics = {}, queues = {}, resumable = {} } = options;
+    const { actors = {}, entities = {}, topics = {}, queues = {}, resumable = {} } = options;
     this.#entries = {
       actor: entriesOf("actor", actors, resumable),
+      entity: entriesOf("entity", entities, resumable),
       topic: entriesOf("topic", topics, {}),
       queue: entriesOf("queue", queues, {}),
     };
     for (const [name, methods] of Object.entries(resumable)) {
-      const entry = this.#entries.actor.find(({ key }) => key === name);
-      if (Array.isArray(methods) && methods.every((method) => entry?.rules.has(method))) continue;
+      const named = [...this.#entries.actor, ...this.#entries.entity].filter(({ key }) =>
+        key === name
+      );
+      const isExposed = (method: string) => named.some(({ rules }) => rules.has(method));
+      if (Array.isArray(methods) && methods.every(isExposed)) continue;
       throw new TypeError(
-        `Cannot make "${name}" resumable: expected a list of its methods in "actors"`,
+        `Cannot make "${name}" resumable: expected a list of its methods in "actors" or "entities"`,
       );
     }
   }
@@ -85,6 +95,17 @@ export class Exposure {
     return undefined;
   }
 
+  /** @param readKey May throw. A key that no entity can have is not exposed. */
+  findEntity(name: string, readKey: () => unknown, method: string): Target | undefined {
+    const target = this.find("entity", name, method);
+    try {
+      // Frozen, so that the entity is the one that `allow` has seen.
+      return target && { ...target, key: Object.freeze(JSON.parse(keyText(readKey()))) };
+    } catch {
+      return undefined;
+    }
+  }
+
   /** Whether any method of an actor is exposed. */
   hasActor(name: string): boolean {
     return this.#entries.actor.some(({ pattern, rules }) =>
@@ -93,18 +114,25 @@ export class Exposure {
   }
 }
 
+/** Whether a call of this kind has a method and a list of arguments. */
+export function hasMethods(kind: string): kind is "actor" | "entity" {
+  return kind === "actor" || kind === "entity";
+}
+
 function shortName(name: string): string {
   return name.replace(DEFAULT_PREFIX, "");
 }
 
 function entriesOf(kind: TargetKind, exposed: Exposed, resumable: Resumable): Entry[] {
   if (typeof exposed !== "object" || exposed === null || Array.isArray(exposed)) {
+    const option = kind === "entity" ? "entities" : `${kind}s`;
     throw new TypeError(
-      `Cannot set option "${kind}s": expected an object with a list for each name`,
+      `Cannot set option "${option}": expected an object with a list for each name`,
     );
   }
   return Object.entries(exposed).map(([key, methods]): Entry => {
     if (kind === "actor") checkActorName(key);
+    if (kind === "entity") checkClassName(key);
     const segments = (kind === "actor" ? shortName(key) : key).split("/");
     const source = segments.map((segment) => sourceOf(segment, key)).join("/");
     const rules = rulesOf(kind, key, methods, Object.hasOwn(resumable, key) ? resumable[key] : []);
@@ -160,11 +188,13 @@ function rulesOf(
 }
 
 function checkMethod(kind: TargetKind, key: string, method: unknown): void {
+  if (kind === "entity" && method === CHANGES) return;
+  const hooks = kind === "entity" ? [...HOOKS, "onIdle"] : HOOKS;
   const isValid = typeof method === "string" &&
-    (kind === "actor"
-      ? isPublicName(method) && !HOOKS.includes(method) && !/[*/]/.test(method)
+    (hasMethods(kind)
+      ? isPublicName(method) && !hooks.includes(method) && !/[*/]/.test(method)
       : OPERATIONS[kind].includes(method));
   if (isValid) return;
-  const expected = kind === "actor" ? "the name of a public method" : OPERATIONS[kind].join(" or ");
+  const expected = hasMethods(kind) ? "the name of a public method" : OPERATIONS[kind].join(" or ");
   throw new TypeError(`Cannot expose "${String(method)}" of "${key}": expected ${expected}`);
 }

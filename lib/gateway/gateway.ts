@@ -15,6 +15,7 @@ import { type GatewayOptions, resolveGatewayOptions } from "./gateway_options.ts
 import { errorJson } from "./plain/json.ts";
 import { answerCall } from "./plain/plain_call.ts";
 import { type BunWebSocketHandler, bunWebSocketHandler, remoteAddressOf } from "./server.ts";
+import { CHANGES } from "../actor/classes/methods.ts";
 
 /** @internal `deno doc` would otherwise ask for the class of Hono to be exported. */
 type HonoApp = Hono;
@@ -28,7 +29,9 @@ interface Served {
   readonly connections: Connections;
 }
 
-type FindTarget = (exposure: Exposure, path: string) => Target | undefined;
+type FindTarget = (exposure: Exposure, path: string, request: Request) => Target | undefined;
+
+const ENTITY_PATH = /\/entities\/([^/]+)\/(.*)\/([^/]+)$/;
 
 const CALL_ROUTES: readonly (readonly ["GET" | "POST", string, FindTarget])[] = [
   ["POST", "/actors", (exposure, path) => {
@@ -37,13 +40,15 @@ const CALL_ROUTES: readonly (readonly ["GET" | "POST", string, FindTarget])[] = 
       ? undefined
       : exposure.find("actor", path.slice(0, slash), path.slice(slash + 1));
   }],
+  ["GET", "/entities", findEntity],
+  ["POST", "/entities", findEntity],
   ["GET", "/topics", (exposure, name) => exposure.find("topic", name, "read")],
   ["POST", "/topics", (exposure, name) => exposure.find("topic", name, "write")],
   ["POST", "/queues", (exposure, name) => exposure.find("queue", name, "write")],
 ];
 
 /**
- * Makes an HTTP app through which clients reach the actors, topics and queues that it names.
+ * Makes an HTTP app through which clients reach the actors, entities, topics and queues it names.
  *
  * It needs no closing: its calls and connections finish when the system shuts down.
  *
@@ -94,7 +99,7 @@ function addRoutes(app: HttpApp, servedOf: (system: ActorSystem) => Served): voi
       const caller = await identify(service, context);
       keepOpen(caller.request, context.env);
       const path = context.req.param("path") ?? "";
-      const target = find(service.settings.exposure, path);
+      const target = find(service.settings.exposure, path, caller.request);
       // Hono answers HEAD with the handler of GET, and would drop the stream without closing it.
       if (target === undefined || caller.request.method === "HEAD") throw notFound(path);
       return await answerCall(service, caller, target);
@@ -121,4 +126,16 @@ function addRoutes(app: HttpApp, servedOf: (system: ActorSystem) => Served): voi
 
 function identify(service: Service, { req, env }: Context): Promise<Caller> {
   return service.identify(req.raw, () => remoteAddressOf(req.raw, env));
+}
+
+/** Splits the URL before it is decoded, so that a `%2F` stays within its part of the key. */
+function findEntity(exposure: Exposure, _path: string, request: Request): Target | undefined {
+  const [, name = "", key = "", last = ""] = ENTITY_PATH.exec(new URL(request.url).pathname) ?? [];
+  try {
+    const [parts, method] = [key.split("/").map(decodeURIComponent), decodeURIComponent(last)];
+    if (request.method !== "POST" && method !== CHANGES) return undefined;
+    return exposure.findEntity(name, () => parts.length === 1 ? parts[0] : parts, method);
+  } catch {
+    return undefined; // a malformed escape
+  }
 }

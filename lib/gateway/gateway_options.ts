@@ -10,6 +10,7 @@ import { checkNames } from "../option_names.ts";
 import type { QueueWriteOptions } from "../queues.ts";
 import { type Exposed, Exposure } from "./exposure.ts";
 import { GATEWAY_LIMITS, type GatewayLimits } from "./gateway_limits.ts";
+import type { EntityKey } from "../actor/entity_context.ts";
 
 /**
  * A call that `allow` decides on.
@@ -22,9 +23,11 @@ export interface GatewayCall<User = unknown> {
   /** What `identify` has returned. */
   readonly user: User;
   /** What `actor` is the name of. */
-  readonly kind: "actor" | "topic" | "queue";
-  /** The name of the actor, topic or queue. It is always `"chat"` and never `"actors/chat"`. */
+  readonly kind: "actor" | "entity" | "topic" | "queue";
+  /** The actor, class of entities, topic or queue. It is always `"chat"` and never `"actors/chat"`. */
   readonly actor: string;
+  /** The key of an entity. The client chooses it, and whether it is a text or a list. */
+  readonly key?: EntityKey;
   /** The method; `"read"` or `"write"` for topics and queues. */
   readonly method: string;
   /** The arguments, the message or the records, as their schema has returned them. */
@@ -39,13 +42,15 @@ export interface GatewayCall<User = unknown> {
 export interface GatewayOptions<User = unknown> extends AppOptions<User> {
   /** The methods that can be called. A schema validates the list of arguments. */
   readonly actors?: Exposed;
+  /** The methods of entities, by class. `"$changes"` lets clients follow the whole state. */
+  readonly entities?: Exposed;
   /** The topics to read and to publish to. A schema validates the message. */
   readonly topics?: Exposed<"read" | "write">;
   /** The queues to put records into. A schema validates each record. */
   readonly queues?: Exposed<"write">;
   /** The options with which a queue is opened. A client may be the first to open, and so create, it. */
   readonly queueOptions?: (queue: string) => QueueWriteOptions;
-  /** The methods of `actors` whose streams survive a lost connection, with the same keys. */
+  /** The methods of `actors` and `entities` whose streams survive a lost connection, by name. */
   readonly resumable?: Readonly<Record<string, readonly string[]>>;
   /**
    * Milliseconds for which a resumable stream waits for its client.
@@ -75,7 +80,7 @@ export interface GatewaySettings
 
 const FUNCTION_NAMES = ["allow", "clientKey", "queueOptions"] as const;
 const NAMES = new Set([
-  ...["actors", "topics", "queues", "resumable", "resumeMs", "limits"],
+  ...["actors", "entities", "topics", "queues", "resumable", "resumeMs", "limits"],
   ...FUNCTION_NAMES,
   ...APP_OPTION_NAMES,
 ]);

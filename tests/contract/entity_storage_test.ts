@@ -11,7 +11,13 @@ const NODE = { nodeId: "", clock: systemClock, random: systemRandom, logger: sil
 async function checkAll(name: "sqlite" | "nats", place: Partial<EntityOpening>): Promise<void> {
   const backend = await backendOf(name);
   for (const [index, [title, check]] of Object.entries(entityStorageChecks).entries()) {
-    const opening = { ...NODE, name: `C${index}`, storagePath: undefined, backendOptions: {}, ...place };
+    const opening = {
+      ...NODE,
+      name: `C${index}`,
+      storagePath: undefined,
+      backendOptions: {},
+      ...place,
+    };
     const [one, other] = [await backend(opening), await backend(opening)];
     try {
       await check(one, other);

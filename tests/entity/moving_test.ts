@@ -15,7 +15,9 @@ test("entity: two nodes that declare a class and call a key at the same moment g
   assert.deepEqual((await rig.run(Promise.all(counts))).sort(), [1, 2]);
 });
 
-for (const [name, options] of [["shared storage", {}], ["memory", { backend: "memory" }]] as const) {
+for (
+  const [name, options] of [["shared storage", {}], ["memory", { backend: "memory" }]] as const
+) {
   test(`entity in ${name}: a running call finishes before its key moves, and later ones wait`, async () => {
     await using rig = await Rig.start(1, options);
     const slow = code(async (self) => (await pause(8_000), self.add("slow")));
@@ -23,7 +25,9 @@ for (const [name, options] of [["shared storage", {}], ["memory", { backend: "me
     rig.host((await rig.cluster.add()).index);
     await rig.cluster.advance(1_000);
     const key = rig.keyOn(1);
-    await assert.rejects(rig.run(rig.at(key, 1).$with({ timeoutMs: 100 }).add("late")), { kind: "timeout" });
+    await assert.rejects(rig.run(rig.at(key, 1).$with({ timeoutMs: 100 }).add("late")), {
+      kind: "timeout",
+    });
     await rig.run(Promise.all([...running, rig.at(key, 1).add("later")]));
     assert.equal(await rig.run(rig.at(key).run(WHERE)), rig.cluster.at(1).system.nodeId);
     await rig.cluster.stop(1);
@@ -33,7 +37,13 @@ for (const [name, options] of [["shared storage", {}], ["memory", { backend: "me
 
 test("entity: a replaced instance cannot store, its answers do not leave, and it ends", async () => {
   const ends: string[] = [];
-  await using rig = await Rig.start(2, {}, class extends Box { onStop = (why: string) => ends.push(why); });
+  await using rig = await Rig.start(
+    2,
+    {},
+    class extends Box {
+      onStop = (why: string) => ends.push(why);
+    },
+  );
   const key = rig.keyOn(0);
   rig.cluster.partition([0], [1]);
   await rig.cluster.advance(20_000);
@@ -109,7 +119,10 @@ test("entity: a class is hosted by systems that start later, also while their ac
   await using Late = pul.entity(Box, { name: "Late" });
   await using system = await pul.actorSystem();
   let count = await Late.at("a", { system }).add(1);
-  await system.spawn({ receive() {}, onStop: async () => void (count = await Late.at("a").add(2)) });
+  await system.spawn({
+    receive() {},
+    onStop: async () => void (count = await Late.at("a").add(2)),
+  });
   await system.shutdown();
   assert.equal(count, 2);
 });

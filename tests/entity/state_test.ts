@@ -22,7 +22,9 @@ test("entity: wrong keys and options are refused at once", () => {
     assert.throws(() => boxes.at(key as never), TypeError);
   }
   assert.throws(() => boxes.at("é".repeat(600)), RangeError);
-  const wrong = [{ idle: 1 }, { backend: "disk" }, { storagePath: "x" }, { name: "a/b" }, { migrate: 1 }];
+  const wrong = [{ idle: 1 }, { backend: "disk" }, { storagePath: "x" }, { name: "a/b" }, {
+    migrate: 1,
+  }];
   for (const options of wrong) assert.throws(() => pul.entity(Box, options as never), TypeError);
   for (const options of [{ idleMs: -1 }, { maxAwake: NaN }, { version: 1.5 }]) {
     assert.throws(() => pul.entity(Box, options), RangeError);
@@ -54,7 +56,11 @@ test("entity: async calls run one at a time, in order", async () => {
   await using rig = await Rig.start(1);
   const slow = code(async (self) => (self.add("begin"), await pause(50), self.add("end")));
   const box = rig.at("a");
-  assert.deepEqual(await rig.run(Promise.all([box.run(slow), box.add(0), box.run(slow)])), [2, 3, 5]);
+  assert.deepEqual(await rig.run(Promise.all([box.run(slow), box.add(0), box.run(slow)])), [
+    2,
+    3,
+    5,
+  ]);
 });
 
 test("entity: no answer and no kind of message leaves before the write", async () => {
@@ -69,7 +75,10 @@ test("entity: no answer and no kind of message leaves before the write", async (
   const reader = await rig.run(here.topic.read("news"));
   reader.onMessage((message) => heard.push(message));
   await rig.run(reader.start());
-  const [queue, records] = [await rig.run(here.queue.write("q")), await rig.run(here.queue.read("q"))];
+  const [queue, records] = [
+    await rig.run(here.queue.write("q")),
+    await rig.run(here.queue.read("q")),
+  ];
   const disk = Promise.withResolvers<void>();
   rig.beforeStore = () => disk.promise;
   const answer = rig.at(rig.keyOn(0)).run(code((self) => {
@@ -88,7 +97,11 @@ test("entity: no answer and no kind of message leaves before the write", async (
 
 test("entity: a call that throws undoes what it changed since its last message or save", async () => {
   await using rig = await Rig.start(1);
-  const steps = { none: () => {}, message: () => rig.at("b").items(), save: () => pul.context().save() };
+  const steps = {
+    none: () => {},
+    message: () => rig.at("b").items(),
+    save: () => pul.context().save(),
+  };
   for (const [key, step] of Object.entries(steps)) {
     const failing = rig.at(key).run(code(async (self) => {
       self.add("before");
@@ -126,7 +139,13 @@ test("entity: a failed write fails only its own call, and its messages never lea
 
 test("entity: the reason why it cannot wake reaches the caller, and the next call tries again", async () => {
   let start = (): void => assert.fail("no model");
-  await using rig = await Rig.start(1, {}, class extends Box { onStart = start; });
+  await using rig = await Rig.start(
+    1,
+    {},
+    class extends Box {
+      onStart = start;
+    },
+  );
   await assert.rejects(rig.run(rig.at("a").add(1)), /no model/);
   [start, rig.beforeLoad] = [() => {}, () => assert.fail("no disk")];
   await assert.rejects(rig.run(rig.at("a").add(1)), { kind: "storage-failed", retryable: true });
@@ -154,7 +173,9 @@ test("entity: a stream runs beside calls, sees only what is stored, and cannot c
   for (const _ of [1, 2]) assert.deepEqual((await rig.run(stream.next())).value, []);
   await rig.run(slow);
   assert.deepEqual((await rig.run(stream.next())).value, [1]);
-  await assert.rejects(rig.run(box.stream(code((self) => self.add(2))).next()), { errorName: "TypeError" });
+  await assert.rejects(rig.run(box.stream(code((self) => self.add(2))).next()), {
+    errorName: "TypeError",
+  });
   assert.equal((await rig.run(box.stream(code(() => box.add(2))).next())).value, 2);
 });
 
@@ -167,7 +188,9 @@ test("entity: a method that returns a stream stores first, and then holds no cal
 test("entity: a cycle of calls fails instead of hanging, and a call that is not awaited is none", async () => {
   await using rig = await Rig.start(2);
   const [a, b] = [rig.keyOn(0), rig.keyOn(1)];
-  for (const call of [() => rig.at(a).add(1), () => rig.at(b).run(code(() => rig.at(a, 1).add(1)))]) {
+  for (
+    const call of [() => rig.at(a).add(1), () => rig.at(b).run(code(() => rig.at(a, 1).add(1)))]
+  ) {
     await assert.rejects(rig.run(rig.at(a).run(code(call))), { kind: "call-cycle" });
   }
   await rig.run(rig.at(a).run(code((self) => (self.add(1), void rig.at(a).add(2)))));
@@ -190,7 +213,13 @@ test("entity: hooks run around each sleep, their changes are stored, and none ca
 });
 
 test("entity: a call that a stop gives up is not stored by onStop", async () => {
-  await using rig = await Rig.start(1, {}, class extends Box { onStop() {} });
+  await using rig = await Rig.start(
+    1,
+    {},
+    class extends Box {
+      onStop() {}
+    },
+  );
   const half = code(async (self) => (self.add("half"), pul.context().stop(), await pause(6_000)));
   const [cut, next] = [rig.at("a").run(half), rig.at("a").items()];
   await assert.rejects(rig.run(cut), { kind: "call-interrupted" });
@@ -206,7 +235,9 @@ test("entity: when memory is short the longest unused sleep, but none that works
     const busy = rig.at("busy").run(code(() => pause(1_000)));
     await add("a"), await add("b"), await rig.run(rig.at("a").items()), await add("c");
     await rig.cluster.advance(10);
-    for (const key of ["busy", "a", "b", "c"]) assert.equal((await rig.inspect(key))?.isAwake, key !== "b");
+    for (const key of ["busy", "a", "b", "c"]) {
+      assert.equal((await rig.inspect(key))?.isAwake, key !== "b");
+    }
     await rig.run(busy);
   }
 });
@@ -227,7 +258,9 @@ test("entity: migrate converts an old state once, and no other version is ever u
 });
 
 test("entity: interceptors see its class, method and arguments, and its mailbox has a bound", async () => {
-  await using rig = await Rig.start(1, {}, Box, { limits: { mailboxCapacity: 1, mailboxWaiters: 1 } });
+  await using rig = await Rig.start(1, {}, Box, {
+    limits: { mailboxCapacity: 1, mailboxWaiters: 1 },
+  });
   const seen = new Set<string>();
   using _ = rig.cluster.at(0).system.use((call, next) => {
     seen.add(`${call.direction} ${call.className}.${call.method}(${call.payload})`);

@@ -11,13 +11,18 @@ function schedule(name: string, when: pul.ScheduleOptions): pul.ScheduledCalls<B
 
 test("entity timer: wakes its entity on time, once for each name, unless it was removed", async () => {
   await using rig = await Rig.start(1, { idleMs: 100 });
-  await rig.run(rig.at("a").run(code(async () => {
-    await schedule("twice", { afterMs: 1_000 }).add("first");
-    await schedule("twice", { afterMs: 5_500 }).add("second");
-    await schedule("past", { at: new Date(0) }).add("past");
-    await schedule("removed", { afterMs: 0 }).add("removed");
-    assert.deepEqual(["removed", "other"].map((name) => pul.context().unschedule(name)), [true, false]);
-  })));
+  await rig.run(
+    rig.at("a").run(code(async () => {
+      await schedule("twice", { afterMs: 1_000 }).add("first");
+      await schedule("twice", { afterMs: 5_500 }).add("second");
+      await schedule("past", { at: new Date(0) }).add("past");
+      await schedule("removed", { afterMs: 0 }).add("removed");
+      assert.deepEqual(["removed", "other"].map((name) => pul.context().unschedule(name)), [
+        true,
+        false,
+      ]);
+    })),
+  );
   await rig.cluster.advance(5_490);
   assert.deepEqual([rig.writes, (await rig.stats()).awake], [2, 0]);
   await rig.cluster.advance(20);
@@ -50,19 +55,26 @@ test("entity timer: a failing one is undone and retried with backoff, and delays
     self.add("flaky");
     assert.ok(seconds.push(Math.round((rig.cluster.now() - began) / 1_000)) > 3);
   });
-  await rig.run(rig.at("a").run(code(async () => {
-    await schedule("flaky", { afterMs: 0 }).run(flaky);
-    await schedule("other", { afterMs: 10 }).add("other");
-  })));
+  await rig.run(
+    rig.at("a").run(code(async () => {
+      await schedule("flaky", { afterMs: 0 }).run(flaky);
+      await schedule("other", { afterMs: 10 }).add("other");
+    })),
+  );
   await rig.cluster.advance(20);
   assert.deepEqual((await rig.inspect("a"))?.state, { items: ["other"] });
   await rig.cluster.advance(20_000);
-  assert.deepEqual([seconds, await rig.run(rig.at("a").items())], [[0, 1, 3, 7], ["other", "flaky"]]);
+  assert.deepEqual([seconds, await rig.run(rig.at("a").items())], [[0, 1, 3, 7], [
+    "other",
+    "flaky",
+  ]]);
 });
 
 test("entity timer: can set itself again, and backs off while its entity cannot wake", async () => {
   await using rig = await Rig.start(1, { idleMs: 100 });
-  const again: number = code((self) => self.add(0) < 3 && schedule("t", { afterMs: 500 }).run(again));
+  const again: number = code((self) =>
+    self.add(0) < 3 && schedule("t", { afterMs: 500 }).run(again)
+  );
   await rig.run(rig.at("a").run(again));
   let tries = 0;
   rig.beforeLoad = () => assert.ok(++tries > 4);
@@ -82,14 +94,20 @@ test("entity timer: more than a node has alarms for all run without a pause", as
 
 test("entity timer: mistakes are reported when it is set", async () => {
   await using rig = await Rig.start(1);
-  await rig.run(rig.at("a").run(code(async () => {
-    for (const when of [{}, { afterMs: 1, at: 1 }, { inMs: 1 }]) assert.throws(() => schedule("t", when), TypeError);
-    for (const when of [{ everyMs: 0 }, { at: new Date(NaN) }]) assert.throws(() => schedule("t", when), RangeError);
-    assert.throws(() => pul.context().schedule("t", { afterMs: 1 }).missing(), /public method/);
-    await assert.rejects(async () => await schedule("t", { afterMs: 1 }), /call a method/);
-    for (let n = 0; n < 1_024; n++) await schedule(`${n}`, { afterMs: 1e9 }).items();
-    assert.throws(() => schedule("t", { afterMs: 1 }).items(), { kind: "limit-exceeded" });
-  })));
+  await rig.run(
+    rig.at("a").run(code(async () => {
+      for (const when of [{}, { afterMs: 1, at: 1 }, { inMs: 1 }]) {
+        assert.throws(() => schedule("t", when), TypeError);
+      }
+      for (const when of [{ everyMs: 0 }, { at: new Date(NaN) }]) {
+        assert.throws(() => schedule("t", when), RangeError);
+      }
+      assert.throws(() => pul.context().schedule("t", { afterMs: 1 }).missing(), /public method/);
+      await assert.rejects(async () => await schedule("t", { afterMs: 1 }), /call a method/);
+      for (let n = 0; n < 1_024; n++) await schedule(`${n}`, { afterMs: 1e9 }).items();
+      assert.throws(() => schedule("t", { afterMs: 1 }).items(), { kind: "limit-exceeded" });
+    })),
+  );
   const set = code(() => schedule("t", { afterMs: 1 }).items());
   await assert.rejects(rig.run(rig.at("b").stream(set).next()), { kind: "unsupported" });
   const plain = await rig.cluster.at(0).system.spawnClass(Box);

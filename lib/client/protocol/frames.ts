@@ -54,8 +54,8 @@ export interface Welcome {
   readonly heartbeatMs: number;
 }
 
-/** What a call is for. `"resolve"` only asks whether the name of an actor is exposed. */
-export type CallKind = "actor" | "topic" | "queue" | "resolve";
+/** What a call is for. `"resolve"` only asks whether the name of an actor is exposed. The name of an entity is `<class>/<key as JSON>`. */
+export type CallKind = "actor" | "entity" | "topic" | "queue" | "resolve";
 
 /** The body of a `call`. The arguments are encoded apart, so that bad ones fail only their call. */
 export type CallBody = readonly [

@@ -1,5 +1,5 @@
 /**
- * Passes a call that is allowed to its actor, topic or queue.
+ * Passes a call that is allowed to its actor, entity, topic or queue.
  *
  * @module
  */
@@ -15,6 +15,7 @@ import { resourcesOf } from "../../system/services/system_resources.ts";
 import type { TopicWriter } from "../../topics.ts";
 import type { Rule, Target } from "../exposure.ts";
 import type { GatewaySettings } from "../gateway_options.ts";
+import { entity } from "../../entity/entity.ts";
 
 /** References and writers of each kind that are kept. Clients choose the names that match a `*`. */
 const MAX_KEPT = 1_024;
@@ -39,12 +40,14 @@ export class Destinations {
    * @param timeoutMs The client's own. Only a call that has one waits for an actor to get the name.
    */
   send(target: Target, args: unknown[], call: ClientCall, timeoutMs?: number): Promise<unknown> {
-    const { kind, name, method } = target;
+    const { kind, name, key, method } = target;
     if (kind === "queue") return this.#put(name, args, call);
     if (kind === "topic") {
       return method === "read" ? this.#read(name, call) : this.#publish(name, args[0], call);
     }
-    return call.ask(this.#actor(name), method, args, { timeoutMs }).catch((error) => {
+    const system = this.#system;
+    const actor = key === undefined ? this.#actor(name) : entity(name).at(key, { system }).$ref;
+    return call.ask(actor, method, args, { timeoutMs }).catch((error) => {
       if (!isPulsingError(error, "method-not-found") || error.method !== method) throw error;
       this.#logMissing(target);
       throw notFound(`${name}/${method}`);

@@ -11,11 +11,12 @@ import { PulsingTimeoutError } from "../../errors.ts";
 import { ClientCall } from "../../http/client_call.ts";
 import { badRequest, HttpError } from "../../http/http_error.ts";
 import type { Timer } from "../../world/clock.ts";
-import type { Target } from "../exposure.ts";
+import { hasMethods, type Target } from "../exposure.ts";
 import { validate } from "../schema.ts";
 import { type Encoded, expired, type Items } from "./resumable_stream.ts";
 import type { Caller, Service, Work } from "./service.ts";
 import type { ObservedWork } from "../../actor/call_observer.ts";
+import { CHANGES } from "../../actor/classes/methods.ts";
 
 /** Far more would overflow the stack, which would count as a failure of the actor. */
 const MAX_ARGUMENTS = 256;
@@ -143,7 +144,7 @@ export class Operation<T extends Encoded> implements Work {
     this.#service.begin(this);
     this.#service.abandoned.admit(clientKey);
     this.#callPlace = quotas.calls.take(clientKey);
-    const willStream = rule.isResumable || streaming.has(rule) ||
+    const willStream = rule.isResumable || streaming.has(rule) || method === CHANGES ||
       (kind === "topic" && method === "read");
     if (willStream && lastItemId === undefined) {
       this.#streamPlaces.push(quotas.streams.take(clientKey));
@@ -167,10 +168,10 @@ export class Operation<T extends Encoded> implements Work {
 
   async #authorize(args: unknown[]): Promise<void> {
     const { allow } = this.#service.settings;
-    const { caller: { request, user }, target: { kind, name: actor, method } } = this.#request;
-    if (allow === undefined || await allow({ request, user, kind, actor, method, args }) === true) {
-      return;
-    }
+    const { caller: { request, user }, target: { kind, name: actor, key, method } } = this.#request;
+    if (allow === undefined) return;
+    const call = { request, user, kind, actor, method, args };
+    if (await allow(key === undefined ? call : { ...call, key }) === true) return;
     throw new HttpError(
       403,
       "forbidden",
@@ -258,7 +259,7 @@ async function argumentsFor(
   { kind, method, rule: { schema } }: Target,
   given: unknown[],
 ): Promise<unknown[]> {
-  if (kind !== "actor") {
+  if (!hasMethods(kind)) {
     const values = method === "read" ? [] : kind === "queue" ? [given[0]].flat() : [given[0]];
     if (schema === undefined) return values;
     for (const [index, value] of values.entries()) values[index] = await validate(schema, value);

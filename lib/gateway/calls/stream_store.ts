@@ -62,6 +62,7 @@ export class StreamStore {
       throw expired();
     }
     if (stored.target.name !== target.name || stored.target.rule !== target.rule) throw expired();
+    if (JSON.stringify(stored.target.key) !== JSON.stringify(target.key)) throw expired();
     return stored as StoredStream<T>; // the same function has encoded its items
   }
 

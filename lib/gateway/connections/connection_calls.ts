@@ -14,6 +14,7 @@ import type { Caller, Service } from "../calls/service.ts";
 import { checkShape } from "../calls/value_shape.ts";
 import { type AttachUpload, decode } from "./client_values.ts";
 import { Turns } from "./turns.ts";
+import { type Exposure, hasMethods, type Target } from "../exposure.ts";
 
 /** Streams in the arguments of one call. Each can hold a window of items. */
 const MAX_UPLOADS = 16;
@@ -85,9 +86,9 @@ export class ConnectionCalls {
     const [kind, name, method, args, timeoutMs, traceparent, lastItemId] = body;
     const { exposure, limits: { maxCalls, maxStreams } } = this.#service.settings;
     if (kind === "resolve" && exposure.hasActor(name)) return this.#host.send(Frame.reply, id);
-    const target = kind === "resolve" ? undefined : exposure.find(kind, name, method);
+    const target = targetOf(exposure, body);
     if (target === undefined) {
-      const missing = notFound(kind === "actor" ? `${name}/${method}` : name);
+      const missing = notFound(hasMethods(kind) ? `${name}/${method}` : name);
       return this.#host.send(Frame.failure, id, encodeFailure(missing));
     }
     // A stream that has ended or was taken over holds no quota, but stays here until it gets credit.
@@ -98,7 +99,7 @@ export class ConnectionCalls {
     }
     const { turn, leave: onSent } = this.#turns.join();
     const attach: AttachUpload = (uploadId, form) => this.#attach(call, uploadId, form);
-    const readArgs = () => readValue(args, kind === "actor" ? attach : undefined);
+    const readArgs = () => readValue(args, hasMethods(kind) ? attach : undefined);
     const request = {
       caller,
       target,
@@ -191,6 +192,12 @@ export function encodeFailure({ status, body }: HttpError): Uint8Array {
   }
 }
 
+function targetOf(exposure: Exposure, [kind, name, method]: CallBody): Target | undefined {
+  if (kind !== "entity") return kind === "resolve" ? undefined : exposure.find(kind, name, method);
+  const [, className = "", key = ""] = /^([^/]*)\/(.{1,2048})$/s.exec(name) ?? [];
+  return exposure.findEntity(className, () => JSON.parse(key), method);
+}
+
 function readValue(bytes: Uint8Array, attach?: AttachUpload): unknown {
   try {
     return checkShape(decode(bytes, attach), bytes.length);
@@ -202,7 +209,8 @@ function readValue(bytes: Uint8Array, attach?: AttachUpload): unknown {
 function isCallBody(body: unknown): body is CallBody {
   if (!Array.isArray(body)) return false;
   const [kind, name, method, args, timeoutMs = 0, traceparent = "", lastItemId = ""] = body;
-  return ["actor", "topic", "queue", "resolve"].includes(kind) && args instanceof Uint8Array &&
+  return ["actor", "entity", "topic", "queue", "resolve"].includes(kind) &&
+    args instanceof Uint8Array &&
     [name, method, traceparent, lastItemId].every((text) => typeof text === "string") &&
     typeof timeoutMs === "number" && timeoutMs >= 0;
 }

@@ -10,7 +10,7 @@ import { parseJson, readJson } from "../../http/request_body.ts";
 import { Operation } from "../calls/operation.ts";
 import type { Caller, Service } from "../calls/service.ts";
 import { checkShape } from "../calls/value_shape.ts";
-import type { Target } from "../exposure.ts";
+import { hasMethods, type Target } from "../exposure.ts";
 import { toJson } from "./json.ts";
 import { EVENTS, LINES, streamResponse } from "./stream_response.ts";
 import { uploadOf } from "./upload_body.ts";
@@ -67,12 +67,12 @@ async function readArgs(
   abort: (reason: unknown) => unknown,
 ): Promise<unknown> {
   if (request.method === "GET") return [];
-  const form = kind === "actor" ? uploadForm(request.headers.get("content-type")) : undefined;
+  const form = hasMethods(kind) ? uploadForm(request.headers.get("content-type")) : undefined;
   if (form !== undefined) {
     const others = checkShape(parseJson(new URL(request.url).searchParams.get("args") ?? "[]"));
     return Array.isArray(others) ? [...others, uploadOf(request, form, service, abort)] : others;
   }
-  if (kind === "actor" && looksLikeUpload(request)) {
+  if (hasMethods(kind) && looksLikeUpload(request)) {
     throw badRequest(
       `an upload and "?args" need the type application/octet-stream or ${LINES.contentType}`,
     );
@@ -80,7 +80,7 @@ async function readArgs(
   const value = checkShape(
     await readJson(request, service.settings.limits, service.resources.clock),
   );
-  if (kind === "actor") return value === undefined ? [] : value;
+  if (hasMethods(kind)) return value === undefined ? [] : value;
   if (value === undefined) throw badRequest("it has no body");
   return [value];
 }

@@ -59,8 +59,12 @@ export class ShardedWriter<T extends object> implements QueueWriter<T> {
 
   put(record: T, options?: QueuePutOptions): Promise<RecordPlace>;
   put(records: readonly T[], options?: Omit<QueuePutOptions, "jobId">): Promise<RecordPlace[]>;
-  put(what: T | readonly T[], options: QueuePutOptions = NO_OPTIONS): Promise<RecordPlace | RecordPlace[]> {
-    return currentGate()?.pass(what, (copy) => this.#put(copy, options)) ?? this.#put(what, options);
+  put(
+    what: T | readonly T[],
+    options: QueuePutOptions = NO_OPTIONS,
+  ): Promise<RecordPlace | RecordPlace[]> {
+    return currentGate()?.pass(what, (copy) => this.#put(copy, options)) ??
+      this.#put(what, options);
   }
 
   async #put(

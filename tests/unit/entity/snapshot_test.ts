@@ -6,7 +6,12 @@ function sample() {
   const fields: Record<string, unknown> = { zero: 0, nan: NaN, last: undefined };
   const [inKey, inValue, inSet] = [[1], [2], [3]];
   const containers = { map: new Map([[inKey, inValue]]), set: new Set([inSet]), list: [fields] };
-  const state = { ...containers, date: new Date(0), bytes: Int16Array.of(1), error: new Error("a") };
+  const state = {
+    ...containers,
+    date: new Date(0),
+    bytes: Int16Array.of(1),
+    error: new Error("a"),
+  };
   return { ...state, fields, inKey, inValue, inSet, state: Object.assign(state, { self: state }) };
 }
 

@@ -1,0 +1,108 @@
+/** Entities behind a gateway. */
+
+import assert from "node:assert/strict";
+import * as pul from "../../mod.ts";
+import { connect } from "../../lib/client/mod.ts";
+import { gateway } from "../../lib/gateway/mod.ts";
+import { eventually, test } from "../harness.ts";
+import { startRelay } from "./relay.ts";
+import { brief, by, byToken, startSite } from "./site.ts";
+
+let sleeps = 0;
+
+class Room {
+  state = { lines: [] as string[] };
+  say(text: string): number {
+    return this.state.lines.push(text);
+  }
+  about(): unknown {
+    return [pul.context().key, pul.context().user];
+  }
+  *lines(): Generator<string> {
+    yield* this.state.lines;
+  }
+  onIdle(): void {
+    sleeps++;
+  }
+}
+
+test("gateway: the key of an entity comes from the URL, and allow sees the same one", async () => {
+  await using site = await startSite({
+    entities: { Room: ["about", "state"] },
+    identify: byToken,
+    allow: ({ kind, actor, key }) => kind === "entity" && actor === "Room" && key !== "secret",
+  });
+  pul.entity(Room, { system: site.system });
+  const post = (path: string) => brief(site.post(`/entities/${path}`, [], by("ann")));
+  const keys = {
+    "a": "a",
+    "a%2Fb": "a/b",
+    "a/b%20c": ["a", "b c"],
+    "%2541": "%41",
+    "entities/x/y": ["entities", "x", "y"],
+  };
+  for (const [path, key] of Object.entries(keys)) {
+    assert.equal(await post(`Room/${path}/about`), `200 ${JSON.stringify([key, { id: "ann" }])}`);
+  }
+  assert.equal(await post("Room/%73ecret/about"), "403 forbidden");
+  const hidden = [
+    "a/say",
+    "a/state",
+    "a/$changes",
+    "about",
+    "%ff/about",
+    `${"x".repeat(1_100)}/about`,
+  ];
+  for (const path of hidden) assert.equal(await post(`Room/${path}`), "404 actor-not-found");
+  assert.match(await brief(fetch(`${site.url}/entities/Room/a/about`, by("ann"))), /^404/);
+  for (const [name, method] of [["Room", "onIdle"], ["*", "say"]] as const) {
+    assert.throws(() => gateway({ entities: { [name]: [method] } }), TypeError);
+  }
+});
+
+test("gateway: streams of entities are events, and resume only for the same key", async () => {
+  const entities = { Room: ["lines", "$changes"] };
+  await using site = await startSite({ entities, resumable: { Room: ["lines"] } });
+  await pul.entity(Room, { system: site.system }).at("a").say("hi");
+  const [, id] = /id: (\w+):/.exec(await (await site.post("/entities/Room/a/lines")).text())!;
+  const resume = (key: string) =>
+    brief(
+      site.post(`/entities/Room/${key}/lines`, [], { headers: { "last-event-id": `${id}:0` } }),
+    );
+  assert.match(await resume("b"), /stream-expired/);
+  assert.match(await resume("a"), /"hi"/);
+  let text = "";
+  for await (const bytes of (await fetch(`${site.url}/entities/Room/a/$changes`)).body!) {
+    if ((text += new TextDecoder().decode(bytes)).includes("}")) break;
+  }
+  assert.match(text, /data: {"lines":\["hi"\]}/);
+});
+
+for (const transport of ["websocket", "http"] as const) {
+  test(`client by ${transport}: follows an entity through sleep, a cut and a change of gateway`, async () => {
+    const entities = { Room: ["say", "$changes"] };
+    await using first = await startSite({ entities });
+    await using second = await startSite({ entities }, "node port", { seeds: [first.addr] });
+    const Rooms = pul.entity(Room, { system: second.system, idleMs: 10 });
+    await using relay = await startRelay(first.addr);
+    await using cluster = await connect([relay.url, second.url], { transport });
+    const room = cluster.entity<typeof Rooms>("Room").at(["a", "b/c"]);
+    sleeps = 0;
+    assert.equal(await room.say("first"), 1);
+    const changes = room.$changes();
+    assert.deepEqual((await changes.next()).value?.lines, ["first"]);
+    for (
+      const event of [
+        () => eventually(() => sleeps),
+        () => relay.cut(),
+        () => first.system.shutdown(),
+      ]
+    ) {
+      await event();
+      const count = await Rooms.at(["a", "b/c"]).say("more");
+      await eventually(async () => (await changes.next()).value?.lines.length === count);
+    }
+    await cluster.close();
+    await assert.rejects(changes.next(), { kind: "shutdown" });
+  });
+}
