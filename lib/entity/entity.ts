@@ -95,7 +95,7 @@ export function entity<C extends EntityClass>(name: string): Entities<EntityProx
 export function entity(cls: EntityClass | string, options: EntityOptions = {}): Entities<unknown> {
   if (typeof cls === "string") {
     checkClassName(cls);
-    return { at: (key, options) => refAt(cls, key, options).asAny() };
+    return { at: (key, options = {}) => refAt(cls, key, options).asAny() };
   }
   const definition = define(cls, options);
   const { name, methods, system } = definition;
@@ -104,7 +104,7 @@ export function entity(cls: EntityClass | string, options: EntityOptions = {}): 
   if (system !== undefined) hosting[Symbol.dispose](); // no later system is meant
   // A subclass, so that one class can be declared several times with different options.
   return Object.assign(Object.defineProperty(class extends cls {}, "name", { value: cls.name }), {
-    at: (key: EntityKey, options?: EntityAtOptions) =>
+    at: (key: EntityKey, options: EntityAtOptions = {}) =>
       typedProxy(refAt(name, key, options, system), cls, methods),
     async [Symbol.asyncDispose]() {
       hosting[Symbol.dispose]();
@@ -213,7 +213,7 @@ export class EntityTarget implements ActorTarget {
 function refAt(
   name: string,
   key: unknown,
-  options: EntityAtOptions = {},
+  options: EntityAtOptions,
   fallback?: ActorSystem,
 ): ActorRef {
   checkNames("at", options, AT_NAMES);

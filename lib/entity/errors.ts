@@ -34,8 +34,13 @@ export function replaced(actor: string): PulsingRuntimeError {
 export function storageFailed(verb: string, actor: string, cause: unknown): Error {
   if (isPulsingError(cause)) return cause;
   const isMisuse = verb === "open" && (cause instanceof TypeError || cause instanceof RangeError);
-  return new PulsingRuntimeError(
-    `Cannot ${verb} the state of ${actor}: its storage fails with "${asError(cause).message}"`,
-    { kind: "storage-failed", retryable: !isMisuse, actor, cause },
-  );
+  const message = `Cannot ${verb} the state of ${actor}: its storage fails with "${
+    asError(cause).message
+  }"`;
+  return new PulsingRuntimeError(message, {
+    kind: "storage-failed",
+    retryable: !isMisuse,
+    actor,
+    cause,
+  });
 }

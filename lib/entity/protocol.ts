@@ -16,6 +16,9 @@ import type { EntityRecord, StoredEntity } from "./storage.ts";
  */
 export const KEY_HEADER = ":key";
 
+/** A method of every entity that does nothing. Like any call, it is refused if it closes a cycle. */
+export const PROBE = "$probe";
+
 /** The longest time for which `watch` waits for a change. */
 export const WATCH_MS = 5_000;
 

@@ -94,3 +94,6 @@ export type { ProcessNode, ProcessState } from "./processes/node_process.ts";
 export { ProcessCluster } from "./processes/process_cluster.ts";
 export type { ProcessClusterOptions } from "./processes/process_launch.ts";
 export type { UntilOptions, WithinOptions } from "./time/until.ts";
+
+// The test suite for storages of entities.
+export { type EntityStorageCheck, entityStorageChecks } from "./entity_storage_checks.ts";

@@ -9,6 +9,8 @@
 
 /** The simulated machine of a node, from its start to its end. */
 export interface SimulatedMachine {
+  /** Whether the node has crashed. Its timers never fire again. */
+  readonly isKilled: boolean;
   /** Takes the place of the file system. */
   readonly storage: SimulatedStorage;
   /** Takes a new `ActorTarget`. Calls through it are recorded, and fail if the node is killed. */

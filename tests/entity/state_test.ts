@@ -193,7 +193,7 @@ test("entity: a cycle of calls fails instead of hanging, and a call that is not 
   ) {
     await assert.rejects(rig.run(rig.at(a).run(code(call))), { kind: "call-cycle" });
   }
-  await rig.run(rig.at(a).run(code((self) => (self.add(1), void rig.at(a).add(2)))));
+  await rig.run(rig.at(a).run(code((self) => (self.add(1), void rig.at(a).add(2), pause(50)))));
   await rig.run(rig.at(a).$ref.tell({ __call__: "add", args: [3] }));
   assert.deepEqual(await rig.run(rig.at(a).items()), [1, 2, 3]);
 });

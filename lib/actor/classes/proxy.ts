@@ -20,7 +20,7 @@ import {
   READ_ATTRIBUTE,
 } from "./methods.ts";
 import type { ReplyStream } from "../reply_stream.ts";
-import { type AnyCall, makeIterable, StreamCall } from "./stream_call.ts";
+import { type AnyCall, makeIterable, makeStreamLike, StreamCall } from "./stream_call.ts";
 import { TEXT_METHODS, TextCall } from "./to_string_call.ts";
 
 /** A class whose instances can be actors. */
@@ -302,7 +302,8 @@ function mergedOptions(proxy: ProxyBase, options: CallOptions): CallOptions {
 }
 
 function anyMethod(target: ActorTarget, name: string, options?: CallOptions): unknown {
-  const call = (...args: unknown[]) => makeIterable(target.ask(name, args, options));
+  const adapt = target.entityKey === undefined ? makeIterable : makeStreamLike;
+  const call = (...args: unknown[]) => adapt(target.ask(name, args, options));
   // Called only when the method itself is awaited without a call, which reads the attribute.
   const then: PromiseLike<unknown>["then"] = (onValue, onError) =>
     target.ask(READ_ATTRIBUTE, [name], options).then(onValue, onError);

@@ -57,6 +57,37 @@ export function makeIterable(reply: Promise<unknown>): AnyCall {
   return call;
 }
 
+/**
+ * Gives the promise of a call all methods of a stream.
+ *
+ * The proxy of an entity can have the types of a class that is not loaded, so any call may be one.
+ */
+export function makeStreamLike(reply: Promise<unknown>): AnyCall {
+  return Object.assign(makeIterable(reply), STREAM_METHODS);
+}
+
+const streams = new WeakMap<Promise<unknown>, ReplyStream<unknown>>();
+
+const STREAM_METHODS = Object.fromEntries(
+  (["next", "return", "throw", "cancel", "toReadableStream", Symbol.asyncDispose] as const).map((
+    name,
+  ) => [
+    name,
+    function (this: Promise<unknown>, argument: unknown) {
+      const stream = streams.get(this) ?? streamOf(this);
+      return Reflect.apply(stream[name], stream, [argument]);
+    },
+  ]),
+);
+
+function streamOf(reply: Promise<unknown>): ReplyStream<unknown> {
+  const source = new LazySource<unknown>(undefined, () => reply);
+  const stream = new ReplyStream(source);
+  source.open().catch(() => {}); // the call is under way, so a cancel must reach its stream
+  streams.set(reply, stream);
+  return stream;
+}
+
 function iterateReply(this: Promise<unknown>): AsyncIterator<unknown, undefined> {
   const source = new LazySource<unknown>(undefined, () => this);
   return new ReplyStream(source)[Symbol.asyncIterator]();

@@ -9,9 +9,9 @@ import { deadLetterOf } from "../../actor/dead_letters.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
 import type { NodeParts } from "../../system/node_parts.ts";
-import { partsOf } from "../../system/services/system_resources.ts";
+import { partsOf, resourcesOf } from "../../system/services/system_resources.ts";
 import type { Timer } from "../../world/clock.ts";
-import type { LogFields } from "../../world/logger.ts";
+import type { LogFields, Logger } from "../../world/logger.ts";
 import { RateLimitedWarnings } from "../../world/rate_limited_warnings.ts";
 import type { EntityDefinition } from "../declaration.ts";
 import { keyText } from "../entity.ts";
@@ -42,6 +42,7 @@ export class EntityHost implements EntityHome {
   readonly definition: EntityDefinition;
   readonly storage: EntityStorage;
   readonly codec: RecordCodec;
+  readonly logger: Logger;
   readonly owners: Owners;
   readonly slots: Map<string, Slot> = new Map();
   readonly awake: AwakeEntities;
@@ -75,7 +76,8 @@ export class EntityHost implements EntityHome {
     const isInMemory = definition.backend === "memory" && storage instanceof MemoryStorage;
     this.mover = isInMemory ? new RecordMover(this, storage) : undefined;
     this.handover = new Handover(this.parts, owners, isInMemory ? "in-memory" : "shared");
-    this.#warnings = new RateLimitedWarnings(node.clock, node.logger);
+    this.logger = resourcesOf(system, "entity").logger;
+    this.#warnings = new RateLimitedWarnings(node.clock, this.logger);
   }
 
   get closed(): AbortSignal {

@@ -75,7 +75,7 @@ export class Hosting {
     await earlier;
     const storage = await this.#openStorage();
     if (storage === undefined || this.#leaving.signal.aborted) return await this.#end(storage);
-    const { ended, logger } = resourcesOf(this.#system);
+    const { ended, logger } = resourcesOf(this.#system, "entity");
     const host = this.#host = new EntityHost(this.#system, this.definition, this.#owners, storage);
     ended.addEventListener("abort", () => void host.close(), { signal: host.closed });
     this.#registrations.push(addFigures(this.#system, () => ({ entities: [figuresOf(host)] })));
@@ -90,7 +90,7 @@ export class Hosting {
 
   async #openStorage(): Promise<EntityStorage | undefined> {
     const { name, backend, storagePath, backendOptions } = this.definition;
-    const { clock, random, logger } = resourcesOf(this.#system);
+    const { clock, random, logger } = resourcesOf(this.#system, "entity");
     const { nodeId } = this.#system;
     const opening = { name, storagePath, backendOptions, nodeId, clock, random, logger };
     const warnings = new RateLimitedWarnings(clock, logger);

@@ -17,6 +17,7 @@ import { afterFailure, afterRun, earliest, type StoredTimer } from "../timers.ts
 import type { EntityCell } from "./entity_cell.ts";
 import { type TurnEnd, Turns } from "./turns.ts";
 import type { WorkingState } from "./working_state.ts";
+import { PROBE } from "../protocol.ts";
 
 /** Asks an entity to run its earliest timer, if that is due. */
 export class TimerCall extends LocalAsk {
@@ -29,6 +30,7 @@ export class TimerCall extends LocalAsk {
 }
 
 const TIMER: Method = { name: "$timer", body: () => {}, form: "async" };
+const NOTHING: Method = { name: PROBE, body: () => {}, form: "sync" };
 const HOOK_END: TurnEnd = { succeeded: () => {} };
 
 /** One instance of the user's class. */
@@ -65,6 +67,7 @@ export class EntityBody implements ActorBody, TurnEnd {
 
   lookup(envelope: Envelope): Method {
     if (envelope instanceof TimerCall) return this.#prepareTimer(envelope);
+    if (envelope.method === PROBE) return NOTHING;
     const method = this.#methods.lookup(envelope);
     if (method.name !== "onIdle") return method;
     throw new PulsingRuntimeError(
@@ -119,7 +122,7 @@ export class EntityBody implements ActorBody, TurnEnd {
   #runTimer(call: TimerCall): unknown {
     const [{ timer }, { state }] = [call, this];
     if (timer === undefined) return undefined;
-    const { node: { clock, logger }, label: actor } = this.#cell;
+    const { node: { clock }, home: { logger }, label: actor } = this.#cell;
     return this.turns.run(call, () => this.#methods.run(this.#methods.lookup(call), call), {
       succeeded: () => void (state.timers = afterRun(state.timers, timer, clock.wallTime())),
       failed: (error) => {

@@ -22,6 +22,8 @@ import { EntityBody } from "./entity_body.ts";
 import { RecordWriter } from "./record_writer.ts";
 import { Scope } from "./scope.ts";
 import { WorkingState } from "./working_state.ts";
+import { LocalAsk } from "../../actor/calls/local_ask.ts";
+import type { Logger } from "../../world/logger.ts";
 
 /** What the entities of one class on one node share. */
 export interface EntityHome {
@@ -30,6 +32,7 @@ export interface EntityHome {
   readonly definition: EntityDefinition;
   readonly storage: EntityStorage;
   readonly codec: RecordCodec;
+  readonly logger: Logger;
 }
 
 /** What a cell tells the slot of its key. */
@@ -120,7 +123,10 @@ export class EntityCell extends ActorCell {
 
   /** Takes a message that arrived before the storage last confirmed this instance. */
   deliver(envelope: Envelope): void {
+    const reply = envelope instanceof LocalAsk ? envelope.reply : undefined;
     super.post(envelope);
+    // The check for a cycle may derive a promise for the sender, who got one at the slot already.
+    if (envelope instanceof LocalAsk && envelope.reply !== reply) envelope.reply.catch(() => {});
   }
 
   override wake(): void {

@@ -6,10 +6,11 @@
 
 import type { ActorOperations } from "../../actor/actor_ref.ts";
 import { tellPromise } from "../../actor/calls/tell_promise.ts";
-import { bindTurn, withoutGate } from "../../actor/context.ts";
+import { bindTurn, currentEnvelope, withoutGate } from "../../actor/context.ts";
 import type { OutputGate } from "../../actor/entity_context.ts";
 import type { RefTable } from "../../system/node/ref_table.ts";
 import type { RecordWriter } from "./record_writer.ts";
+import { CallBack, waitsFor } from "./call_back.ts";
 
 /** The gate of one instance. After a failed write it lets nothing through. */
 export class Gate implements OutputGate {
@@ -46,7 +47,16 @@ export class Gate implements OutputGate {
     target: ActorOperations,
     ...[method, payload, options, onRefused]: Parameters<ActorOperations["ask"]>
   ): Promise<unknown> {
-    return this.pass(payload, (copy) => target.ask(method, copy, options, onRefused));
+    const from = currentEnvelope();
+    const back = from && waitsFor(target, from) ? new CallBack(target, from) : undefined;
+    const reply = this.pass(
+      payload,
+      (copy) => (back ?? target).ask(method, copy, options, onRefused),
+    );
+    if (back === undefined) return reply;
+    const observed = back.observe(reply);
+    reply.catch(() => this.#writer.isOpen || void observed.catch(() => {})); // as in `pass`
+    return observed;
   }
 
   tell(

@@ -36,7 +36,7 @@ export class Scope implements EntityScope {
     const { home: { definition, codec }, node: { clock } } = this.#cell;
     const dueAt = firstRun(when, clock.wallTime());
     const set = (method: string, args: unknown[]) => {
-      const state = this.#stateTo("set a timer");
+      const state = this.#stateFor("schedule");
       if ((definition.methods.get(method)?.form ?? "stream") === "stream") {
         throw new TypeError(`Cannot schedule "${method}": expected a public method, no generator`);
       }
@@ -53,7 +53,7 @@ export class Scope implements EntityScope {
   }
 
   unschedule(name: string): boolean {
-    const state = this.#stateTo("remove a timer");
+    const state = this.#stateFor("unschedule");
     const { length } = state.timers;
     state.timers = state.timers.filter((timer) => timer.name !== name);
     return state.timers.length < length;
@@ -61,7 +61,7 @@ export class Scope implements EntityScope {
 
   async save(): Promise<void> {
     const { writer } = this.#cell;
-    await (this.#stateTo("save the state").commit() ? writer.after(() => {}) : writer.confirm());
+    await (this.#stateFor("save").commit() ? writer.after(() => {}) : writer.confirm());
   }
 
   /** The state, if the running code belongs to the turn that may change it. */
@@ -73,11 +73,11 @@ export class Scope implements EntityScope {
     return body?.state;
   }
 
-  #stateTo(verb: string): WorkingState {
+  #stateFor(method: string): WorkingState {
     const state = this.#ownState;
     if (state !== undefined) return state;
     throw new PulsingRuntimeError(
-      `Cannot ${verb} here: only a running method or hook can, not a constructor or a stream`,
+      `Cannot call ${method}() here: only a running method or hook can, not a constructor or a stream`,
       { kind: "unsupported", actor: this.#cell.label },
     );
   }

@@ -146,7 +146,8 @@ function explained(
   cause?: unknown,
 ): Error {
   if (isPulsingError(cause)) return cause;
-  return new PulsingRuntimeError(`Cannot ${verb} the state of "${name}": ${state}`, {
+  const message = `Cannot ${verb} the state of "${name}": ${state}`;
+  return new PulsingRuntimeError(message, {
     ...failure,
     cause,
   });

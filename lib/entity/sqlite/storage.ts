@@ -147,7 +147,8 @@ function patiently<R>(
     if (isPulsingError(cause)) throw cause;
     const { state, ...failure } = sqliteFailure(pathOf(opening), cause);
     const why = state.replace(' or raise "maxBytes"', ""); // an option that only queues have
-    throw new PulsingRuntimeError(`Cannot ${verb} the state of "${name}": ${why}`, {
+    const message = `Cannot ${verb} the state of "${name}": ${why}`;
+    throw new PulsingRuntimeError(message, {
       ...failure,
       cause,
     });

@@ -210,5 +210,5 @@ export function onEachNode(listener: (system: ActorSystem) => unknown): Disposab
 }
 
 function isRunning({ draining, clock }: SystemResources): boolean {
-  return !draining.aborted && !Reflect.get(machineOf(clock) ?? {}, "isKilled");
+  return !draining.aborted && machineOf(clock)?.isKilled !== true;
 }
