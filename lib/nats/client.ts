@@ -6,6 +6,7 @@
 
 import {
   jetstream,
+  JetStreamApiError,
   type JetStreamClient,
   type JetStreamManager,
   jetstreamManager,
@@ -136,8 +137,9 @@ async function expectJetStream(manager: JetStreamManager): Promise<void> {
   try {
     await manager.getAccountInfo();
   } catch (error) {
-    // Only here does a request without responders mean what the client says: no JetStream.
-    if (error instanceof Error && hasNoResponders(error)) error.cause = undefined;
-    throw error;
+    if (!hasNoResponders(error)) throw error;
+    // Anywhere else, a request without responders means that there is no leader.
+    const description = "JetStream not enabled";
+    throw new JetStreamApiError({ code: 503, err_code: 10_076, description });
   }
 }

@@ -40,7 +40,6 @@ const CLIENT_OPTIONS: Readonly<Record<string, OptionType>> = {
   noAsyncTraces: "boolean",
   pedantic: "boolean",
   verbose: "boolean",
-  debug: "boolean",
 };
 
 const OWN_OPTIONS = {

@@ -1,8 +1,8 @@
 /**
- * Connects the NATS client through {@link GuardedTransport}.
+ * Connects the NATS client through `transport.ts`.
  *
- * The client has no option for its transport. This file and `transport.ts` therefore extend its
- * internal classes, and the packages are pinned to one version.
+ * `connect` has no option for the transport, so this file puts a connection together from the
+ * classes that the client exports. Run the tests in `tests/nats/` after upgrading it.
  *
  * @module
  */
@@ -15,11 +15,8 @@ import {
   ProtocolHandler,
   setTransportFactory,
 } from "@nats-io/transport-node";
-import { nodeResolveHost } from "@nats-io/transport-node/lib/node_transport.js";
 import { asError } from "../errors.ts";
-import { GuardedTransport } from "./transport.ts";
-
-const TRANSPORT = { factory: () => new GuardedTransport(), dnsResolveFn: nodeResolveHost };
+import { GUARDED_TRANSPORTS } from "./transport.ts";
 
 /** A connection that reconnects by itself. */
 export interface GuardedConnection {
@@ -34,7 +31,7 @@ export interface GuardedConnection {
  * @throws The client's error for the last server.
  */
 export async function connectGuarded(options: NodeConnectionOptions): Promise<GuardedConnection> {
-  setTransportFactory(TRANSPORT);
+  setTransportFactory(GUARDED_TRANSPORTS);
   const connection: NatsConnectionImpl = Reflect.construct(NatsConnectionImpl, [options]);
   const protocol = connection.protocol = new GuardedProtocol(connection.options, connection);
   try {
@@ -56,7 +53,7 @@ class GuardedProtocol extends ProtocolHandler {
   override async dial(server: Parameters<ProtocolHandler["dial"]>[0]): Promise<void> {
     if (this.isClosed()) throw new ConnectionError("connection closed");
     // The factory is global, and each `connect` of the program itself replaces it.
-    setTransportFactory(TRANSPORT);
+    setTransportFactory(GUARDED_TRANSPORTS);
     try {
       await super.dial(server);
       this.#dialError = undefined;

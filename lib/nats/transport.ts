@@ -1,75 +1,168 @@
 /**
- * The socket of the NATS client, made safe against servers that reset it or stop reading.
+ * The socket of the NATS client, safe against servers that reset it or stop reading.
  *
  * The client's own transport removes all listeners from a socket several times during its life. An
  * error that arrives then is uncaught and ends the process; on Deno, a server that refuses
- * credentials can cause one. It also waits for pending writes before it leaves a silent server, and
- * cannot cancel a dial.
+ * credentials causes one every few dozen tries. It also waits for pending writes before it leaves a
+ * silent server, and cannot cancel a dial.
  *
  * @module
  */
 
+import { lookup } from "node:dns/promises";
+import { readFile } from "node:fs/promises";
 import { createConnection, type Socket } from "node:net";
-import { checkServerIdentity, type PeerCertificate, type TLSSocket } from "node:tls";
-import { ConnectionError } from "@nats-io/transport-node";
-import { NodeTransport } from "@nats-io/transport-node/lib/node_transport.js";
+import * as tls from "node:tls";
+import {
+  checkOptions,
+  ConnectionError,
+  type ConnectionOptions,
+  DataBuffer,
+  extractProtocolMessage,
+  INFO,
+  type Server,
+  type ServerInfo,
+  type TlsOptions,
+  type Transport,
+  type TransportFactory,
+} from "@nats-io/transport-node";
 
-interface Endpoint {
-  readonly hostname: string;
-  readonly port: number;
-}
+/** A longer first line does not come from a NATS server. */
+const MAX_GREETING_BYTES = 1_048_576;
 
-/** A transport whose sockets always have a listener for errors, and close without waiting. */
-export class GuardedTransport extends NodeTransport {
-  /** The TCP socket, and the TLS socket on top of it if there is one. */
+/** What the client needs in order to use {@link GuardedTransport}. */
+export const GUARDED_TRANSPORTS: TransportFactory = {
+  factory: () => new GuardedTransport(),
+  dnsResolveFn: async (host) => (await lookup(host, { all: true })).map(({ address }) => address),
+};
+
+/** One connection. Its sockets always have a listener for errors, and close without waiting. */
+export class GuardedTransport implements Transport {
+  /** How the server's monitoring names this client. */
+  readonly lang = "nats.js";
+  readonly version = "pulsing";
+  isClosed = false;
+  closeError: Error | undefined;
+  /** The socket in use comes first: with TLS, the TCP socket under it follows. */
   readonly #sockets: Socket[] = [];
+  /** The client parses these before the next ones arrive. */
+  readonly #received: Uint8Array[] = [];
+  readonly #closed = Promise.withResolvers<Error | void>();
+  #isConnected = false;
+  #wake: () => void = () => {};
 
-  override dial({ hostname, port }: Endpoint): Promise<Socket> {
-    const socket = this.#guard(createConnection(port, hostname).setNoDelay(true));
-    return new Promise((resolve, reject) => {
-      socket.once("connect", () => resolve(socket));
-      socket.once("error", reject);
-      socket.once("close", () => reject(new ConnectionError("connection closed")));
-    });
+  /** Dials, reads the server's greeting, and starts TLS if either side wants it. */
+  async connect(server: Server, options: ConnectionOptions): Promise<void> {
+    await this.#use(createConnection(server.port, server.hostname).setNoDelay(true), "connect");
+    if (options.tls?.handshakeFirst) await this.#encrypt(server, options.tls);
+    const info = await this.#greeting();
+    checkOptions(info, options);
+    const wantsTls = info.tls_required || (info.tls_available && options.tls !== null);
+    if (wantsTls && !this.isEncrypted()) await this.#encrypt(server, options.tls ?? {});
+    this.#isConnected = true;
   }
 
-  override async startTLS(): Promise<TLSSocket> {
-    if (!this.tlsName) this.#acceptAddress(this.socket.remoteAddress ?? "");
-    return this.#guard(await super.startTLS());
+  /** All received bytes, beginning with the greeting. */
+  async *[Symbol.asyncIterator](): AsyncIterableIterator<Uint8Array> {
+    while (!this.isClosed || this.#received.length > 0) {
+      const bytes = this.#received.shift();
+      if (bytes !== undefined) yield bytes;
+      else await new Promise<void>((resolve) => this.#wake = resolve);
+    }
   }
 
-  override async tlsFirst(endpoint: Endpoint): Promise<TLSSocket> {
-    this.socket = await this.dial(endpoint);
-    return this.#guard(await super.tlsFirst(endpoint));
+  isEncrypted(): boolean {
+    return this.#sockets.length > 1;
   }
 
-  override disconnect(): void {
+  send(frame: Uint8Array): void {
+    if (!this.isClosed) this.#sockets[0]?.write(frame);
+  }
+
+  /** Resolves when an established connection has ended. The client then reconnects. */
+  closed(): Promise<Error | void> {
+    return this.#closed.promise;
+  }
+
+  close(error?: Error): Promise<void> {
+    if (this.isClosed) return Promise.resolve();
+    this.closeError = error;
+    this.discard();
+    if (this.#isConnected) this.#closed.resolve(error);
+    return Promise.resolve();
+  }
+
+  disconnect(): void {
     void this.close();
   }
 
-  override close(error?: Error): Promise<void> {
-    const closed = super.close(error);
-    for (const socket of this.#sockets.splice(0).reverse()) socket.destroy();
-    return closed;
+  /** Closes without telling the client. */
+  discard(): void {
+    this.isClosed = true;
+    for (const socket of this.#sockets) socket.destroy();
+    this.#wake();
   }
 
-  /** For a server that is given by its IP address, the client expects the name "localhost". */
-  #acceptAddress(address: string): void {
-    const check = (name: string, certificate: PeerCertificate) =>
-      checkServerIdentity(name, certificate) && checkServerIdentity(address, certificate);
-    const tls = { checkServerIdentity: check, ...this.options.tls };
-    this.options = { ...this.options, tls };
+  async #use(socket: Socket, ready: "connect" | "secureConnect"): Promise<void> {
+    let isReady = false;
+    let failure: Error | undefined;
+    this.#sockets.unshift(socket);
+    socket.on("error", (error) => failure = error);
+    socket.on("close", () => socket === this.#sockets[0] && void this.close(failure));
+    socket.on("data", (bytes: Uint8Array) => {
+      this.#received.push(bytes);
+      this.#wake();
+    });
+    socket.once(ready, () => {
+      isReady = true;
+      this.#wake();
+    });
+    await this.#until(() => isReady);
   }
 
-  /** The client learns of a broken socket from its `close` event, so the error can be dropped. */
-  #guard<S extends Socket>(socket: S): S {
-    const removeAll = socket.removeAllListeners.bind(socket);
-    const listen = () => socket.on("error", () => {});
-    socket.removeAllListeners = (...event: [(string | symbol)?]) => {
-      removeAll(...event);
-      return listen();
-    };
-    this.#sockets.push(socket);
-    return listen();
+  async #greeting(): Promise<ServerInfo> {
+    const all = () => DataBuffer.concat(...this.#received);
+    const line = () => extractProtocolMessage(all());
+    await this.#until(() => line() !== "" || all().length > MAX_GREETING_BYTES);
+    const json = INFO.exec(line())?.[1];
+    if (json !== undefined) return JSON.parse(json);
+    throw new TypeError("Cannot read the greeting: it is not from a NATS server");
   }
+
+  async #encrypt(server: Server, options: TlsOptions): Promise<void> {
+    const settings = await tlsSettings(server, options);
+    this.#expectOpen();
+    const socket = this.#sockets[0]?.removeAllListeners("data");
+    await this.#use(tls.connect({ ...settings, socket }), "secureConnect");
+  }
+
+  async #until(condition: () => boolean): Promise<void> {
+    while (!this.isClosed && !condition()) {
+      await new Promise<void>((resolve) => this.#wake = resolve);
+    }
+    this.#expectOpen();
+  }
+
+  #expectOpen(): void {
+    if (this.isClosed) throw this.closeError ?? new ConnectionError("connection closed");
+  }
+}
+
+async function tlsSettings(
+  { hostname, tlsName }: Server,
+  { caFile, certFile, keyFile, ...options }: TlsOptions,
+): Promise<tls.ConnectionOptions> {
+  // The client's own transport expects "localhost" from a server that is given by its IP address.
+  // Certificates that were made for that keep working.
+  const checkServerIdentity = (name: string, certificate: tls.PeerCertificate) =>
+    tls.checkServerIdentity(name, certificate) && tls.checkServerIdentity("localhost", certificate);
+  const byAddress = { host: hostname, ...(!("servername" in options) && { checkServerIdentity }) };
+  return {
+    rejectUnauthorized: true,
+    ...(tlsName ? { servername: tlsName } : byAddress),
+    ...options,
+    ...(caFile && { ca: await readFile(caFile) }),
+    ...(certFile && { cert: await readFile(certFile) }),
+    ...(keyFile && { key: await readFile(keyFile) }),
+  };
 }

@@ -9,6 +9,7 @@ import { eventually } from "../harness.ts";
 import { batchAt, expectWhole } from "../integration/storage_batches.ts";
 import { temporaryFolder } from "../temporary_folder.ts";
 import { TEST_CREDENTIALS } from "../test_certificates.ts";
+import { repetitions } from "../test_length.ts";
 import { ALL, fill, refusal, test } from "./buckets.ts";
 
 const onlyUser = (user: string) => `authorization { users: [{ user: ${user}, pass: p }] }`;
@@ -24,16 +25,19 @@ test("a bucket stayed broken after its server had refused the user", async ({ op
   await expectWhole(storage);
 }, onlyUser("app"));
 
-test("a late error of a closed socket ended the process", async ({ connect }, server) => {
+test("the reset after a refusal ended the process", async ({ connect }) => {
+  for (let round = 0; round < repetitions({ short: 10, long: 100 }); round++) {
+    await Promise.all(Array.from({ length: 10 }, () => assert.rejects(connect({ user: "x" }))));
+  }
+}, onlyUser("app"));
+
+test("a connection of the program does not replace the transport", async ({ connect }, server) => {
   const client = await connect();
-  await (await plainConnect({ servers: server.address })).close(); // sets the default transport
+  await (await plainConnect({ servers: server.address })).close();
   await server.restart();
   await client.run(() => client.connection.flush());
   const { transport } = (client.connection as NatsConnectionImpl).protocol;
   assert.ok(transport instanceof GuardedTransport);
-  const { socket } = transport;
-  await client.close();
-  assert.ok(socket.emit("error", new Error("read ECONNRESET")));
 });
 
 /** The permissions that the documentation lists. */
@@ -103,18 +107,23 @@ test("streams of an administrator work, or their flaw is named", async (buckets)
   await refusal("storage-failed", ['"no_ack"'], () => made("c", { no_ack: true }));
 });
 
-test("a bucket reconnects over TLS, with an nkey and a domain", async ({ open }, server) => {
+test("a bucket reconnects over mutual TLS, with an nkey and a domain", async ({ open }, server) => {
   await using folder = await temporaryFolder();
   const pem = join(folder.path, "server.pem");
   await writeFile(pem, `${TEST_CREDENTIALS.cert}\n${TEST_CREDENTIALS.key}\n`);
+  const caFile = join(folder.path, "ca.pem");
+  await writeFile(caFile, TEST_CREDENTIALS.ca);
   const user = nkeys.createUser();
   const nkey = new TextDecoder().decode(user.getSeed());
-  const options = { nkey, domain: "hub", tls: { ca: TEST_CREDENTIALS.ca } };
+  const options = { nkey, domain: "hub", tls: { caFile, certFile: pem, keyFile: pem } };
   await refusal("storage-failed", ["does not support 'tls'"], () => open(options));
   await server.restart(`jetstream { domain: hub }
-    tls { cert_file: ${JSON.stringify(pem)}, key_file: ${JSON.stringify(pem)} }
+    tls { cert_file: ${JSON.stringify(pem)}, key_file: ${JSON.stringify(pem)}
+      ca_file: ${JSON.stringify(caFile)}, verify: true, timeout: 30 }
     authorization { users: [{ nkey: ${user.getPublicKey()} }] }`);
   await refusal("storage-failed", ["certificate"], () => open({ nkey }));
+  const misnamed = { ...options, tls: { ...options.tls, servername: "other" } };
+  await refusal("storage-failed", ["certificate"], () => open(misnamed));
   const storage = await open({ ...options, reconnectJitterTLS: 0 });
   await server.restart();
   await storage.append(batchAt(0));
