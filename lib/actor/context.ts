@@ -246,7 +246,7 @@ class MessageContext implements CellContext {
   }
 
   get self(): ActorRef {
-    return this.#cell.ref;
+    return this.#cell.entity?.self ?? this.#cell.ref;
   }
 
   get id(): ActorId {

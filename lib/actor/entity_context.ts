@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { ActorOperations } from "./actor_ref.ts";
+import type { ActorOperations, ActorRef } from "./actor_ref.ts";
 import type { MethodName } from "./classes/proxy.ts";
 
 /** Identifies an entity within its class. `"a/b"`, `["a/b"]` and `["a", "b"]` are three keys. */
@@ -72,5 +72,7 @@ export interface OutputGate {
 
 /** What the cell of an entity has beyond other cells. */
 export interface EntityScope extends EntityContext {
+  /** Leads to the key, so it outlives the instance. */
+  readonly self: ActorRef;
   readonly gate: OutputGate;
 }

@@ -149,3 +149,24 @@ test("entity: $changes gives the current state first, and follows through sleep 
   await changes.cancel();
   assert.equal((await rig.run(pending)).done, true);
 });
+
+test("entity: another node can answer it as its caller, and its self outlives a sleep", async () => {
+  await using rig = await Rig.start(2, { idleMs: 100 });
+  const [box, other] = [rig.at(rig.keyOn(0)), rig.at(rig.keyOn(1))];
+  const answer = code(() => pul.context().caller?.tell({ __call__: "add", args: [1] }));
+  const self = await box.run(code(async () => (await other.run(answer), pul.context().self)));
+  await rig.cluster.advance(500);
+  assert.deepEqual(await (self as pul.ActorRef).asAny().items(), [1]);
+});
+
+test("entity: $changes goes on after a crash has lost the state in memory", async () => {
+  await using rig = await Rig.start(2, { backend: "memory" });
+  const box = rig.at(rig.keyOn(1));
+  await box.add(1), await box.add(2);
+  const changes = box.$changes();
+  await changes.next();
+  rig.cluster.kill(1);
+  await rig.cluster.advance(20_000);
+  await box.add(3);
+  assert.deepEqual((await changes.next()).value, { items: [3] });
+});

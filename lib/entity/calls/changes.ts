@@ -21,6 +21,7 @@ import { labelOf } from "../errors.ts";
 import { WATCH_MS, type Watched } from "../protocol.ts";
 import { isSameBytes, type RecordCodec } from "../record_codec.ts";
 import { isElsewhere, type LaneHost, LAST_PAUSE_MS, reasonToGiveUp } from "./lane.ts";
+import type { ActorTarget } from "../../actor/actor_ref.ts";
 
 type Step = IteratorResult<unknown, undefined>;
 
@@ -60,6 +61,7 @@ class Changes implements StreamSource<unknown> {
   readonly #options: CallOptions & { readonly signal: AbortSignal };
   /** Has the user of the call that opened the stream, but not its deadline. */
   readonly #sender = new Envelope(undefined, undefined);
+  #target: ActorTarget | undefined = undefined;
   #revision = -1;
   #state: Uint8Array | undefined = undefined;
   #first: Step | undefined = undefined;
@@ -115,7 +117,6 @@ class Changes implements StreamSource<unknown> {
       if (answer === undefined || answer instanceof Error) {
         const failure = failureAfter(answer);
         if (failure !== undefined) throw failure;
-        this.#revision = -1; // in memory, the next owner may count its revisions anew
         await sleep(this.#host.parts.node.clock, pauseMs, this.#options.signal);
         pauseMs = Math.min(2 * pauseMs, LAST_PAUSE_MS);
         continue;
@@ -129,6 +130,8 @@ class Changes implements StreamSource<unknown> {
 
   #watch(): Promise<Watched> | undefined {
     const target = this.#host.owners.of(this.#key)?.target;
+    if (target !== this.#target) this.#revision = -1; // in memory, an owner may count anew
+    this.#target = target;
     const ask = () => target?.ask("watch", [this.#key, this.#revision], this.#options);
     return runAcrossTurns(this.#sender, ask) as Promise<Watched> | undefined; // see `HostActor`
   }

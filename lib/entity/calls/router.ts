@@ -19,6 +19,7 @@ import { RecordCodec } from "../record_codec.ts";
 import { openChanges } from "./changes.ts";
 import { Lane, type LaneHost } from "./lane.ts";
 import { machineOf } from "../../world/clock.ts";
+import { ReplyStream } from "../../actor/reply_stream.ts";
 
 /** Lanes without calls that are kept, which saves a busy key from making one for each call. */
 const KEPT_LANES = 256;
@@ -98,6 +99,7 @@ export class Router implements LaneHost {
     const reply = runAcrossTurns(detached, () => this.ask(key, method, payload, endless));
     const actor = labelOf(this.owners.name, key);
     const handled = reply
+      .then((answer) => answer instanceof ReplyStream ? answer.cancel() : undefined)
       .catch((error) => logger.error("a told message failed", { actor, method, error }))
       .finally(() => this.#tells--);
     // An entity that waited here for a tell to itself would wait forever.

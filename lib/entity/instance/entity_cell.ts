@@ -4,7 +4,6 @@
  * @module
  */
 
-import { ActorRef } from "../../actor/actor_ref.ts";
 import type { Envelope } from "../../actor/calls/envelope.ts";
 import { ActorCell } from "../../actor/cell/actor_cell.ts";
 import type { CellOptions } from "../../actor/cell/cell_node.ts";
@@ -14,7 +13,6 @@ import type { PulsingRuntimeError } from "../../errors.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
 import type { NodeParts } from "../../system/node_parts.ts";
 import type { EntityDefinition } from "../declaration.ts";
-import { EntityTarget } from "../entity.ts";
 import { labelOf } from "../errors.ts";
 import type { RecordCodec, RecordContent } from "../record_codec.ts";
 import type { EntityStorage } from "../storage.ts";
@@ -100,12 +98,6 @@ export class EntityCell extends ActorCell {
 
   override get label(): string {
     return labelOf(`${this.className}`, this.key ?? ""); // the base constructor runs without a key
-  }
-
-  /** Leads to the key, so it outlives this instance. */
-  override get ref(): ActorRef {
-    const { system, definition } = this.home;
-    return new ActorRef(new EntityTarget(definition.name, this.key, () => system));
   }
 
   override get canInterleave(): boolean {

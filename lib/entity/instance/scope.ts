@@ -16,6 +16,8 @@ import { firstRun, withTimer } from "../timers.ts";
 import type { EntityCell } from "./entity_cell.ts";
 import { Gate } from "./gate.ts";
 import type { WorkingState } from "./working_state.ts";
+import { ActorRef } from "../../actor/actor_ref.ts";
+import { EntityTarget } from "../entity.ts";
 
 /** The key, the timers and the gate of one instance. */
 export class Scope implements EntityScope {
@@ -25,6 +27,11 @@ export class Scope implements EntityScope {
   constructor(cell: EntityCell) {
     this.#cell = cell;
     this.gate = new Gate(cell.writer, cell.home.parts.refs, () => this.#ownState?.commit());
+  }
+
+  get self(): ActorRef {
+    const { home: { system, definition }, key } = this.#cell;
+    return new ActorRef(new EntityTarget(definition.name, key, () => system));
   }
 
   get key(): EntityKey {

@@ -79,7 +79,9 @@ export class RefTable {
     const fault = faultOf(record);
     if (fault !== undefined) throw malformed(fault);
     const { form, path, actorId, nodeId, className } = record;
-    if (actorId === ENTITY_ID && attachEntity) return attachEntity(record, this.#node.system);
+    if (actorId === ENTITY_ID && className !== undefined && attachEntity) {
+      return attachEntity(record, this.#node.system);
+    }
     const address = record.address && fromWireAddress(record.address);
     const ref = this.refTo({ path, actorId, nodeId, address, className });
     if (form === "ref") return ref;
