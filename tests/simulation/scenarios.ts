@@ -1,6 +1,7 @@
 /** All scenarios of the simulation, by theme. */
 
 import { CALL_SCENARIOS } from "./call_scenarios.ts";
+import { ENTITY_SCENARIOS } from "./entity_scenarios.ts";
 import { JOIN_SCENARIOS } from "./join_scenarios.ts";
 import { LARGE_SCENARIOS } from "./large_scenarios.ts";
 import { NAME_SCENARIOS } from "./name_scenarios.ts";
@@ -20,5 +21,6 @@ export const SCENARIOS: readonly Scenario[] = [
   ...CALL_SCENARIOS,
   ...QUEUE_SCENARIOS,
   ...TOPIC_SCENARIOS,
+  ...ENTITY_SCENARIOS,
   ...LARGE_SCENARIOS,
 ];

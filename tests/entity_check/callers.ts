@@ -1,0 +1,77 @@
+/** Load on ledgers, with a record of every call. The same for simulated and real nodes. */
+
+import * as pul from "../../mod.ts";
+import type { InspectedEntity } from "../../lib/entity/protocol.ts";
+import { type Clock, sleep } from "../../lib/world/clock.ts";
+import type { Draws } from "../simulation/draws.ts";
+import type { Call } from "./checker.ts";
+import { type Ledger, WITNESS } from "./ledger.ts";
+
+/** The deadline of every call. */
+export const DEADLINE_MS = 10_000;
+
+const METHODS = ["append", "append", "read", "read", "refuse", "remind", "forward"] as const;
+
+export class Callers {
+  readonly calls: Call[] = [];
+  readonly #draws: Draws;
+  readonly #keys: readonly string[];
+  readonly #running = new Map<pul.ActorSystem, { isOver: boolean; ended: Promise<unknown> }>();
+  #position = 0;
+
+  constructor(draws: Draws, keys: number) {
+    this.#draws = draws;
+    this.#keys = Array.from({ length: keys }, (_, index) => `k${index}`);
+  }
+
+  /** The calls that have failed although their method did not throw. */
+  get failures(): readonly Call[] {
+    return this.calls.filter(({ error }) => error && !pul.isPulsingError(error, "business"));
+  }
+
+  /** Sends bursts of calls from a system, without waiting for their answers. */
+  start(system: pul.ActorSystem, clock: Clock, maxPauseMs: number): void {
+    const [caller, draws] = [this.#running.size, this.#draws];
+    const load = { isOver: false, ended: Promise.resolve() };
+    this.#running.set(system, load);
+    load.ended = (async () => {
+      const answers: Promise<void>[] = [];
+      while (!load.isOver) {
+        const key = draws.pick(this.#keys);
+        for (let n = draws.int(1, 3); n > 0; n--) answers.push(this.#call(system, caller, key));
+        await sleep(clock, draws.int(1, maxPauseMs));
+      }
+      await Promise.all(answers);
+    })();
+  }
+
+  /** Resolves when the last call of a system has ended. */
+  async stop(system: pul.ActorSystem): Promise<void> {
+    const load = this.#running.get(system);
+    if (load !== undefined) await Object.assign(load, { isOver: true }).ended;
+  }
+
+  /** Reads the storage. No entity wakes, so this cannot make up for a timer that was missed. */
+  async stored(system: pul.ActorSystem): Promise<Map<string, readonly string[]>> {
+    const host = (await system.resolve("system/entities/Ledger")).asAny();
+    return new Map(
+      await Promise.all([...this.#keys, WITNESS].map(async (key) => {
+        const found: InspectedEntity | undefined = await host.inspect(key);
+        return [key, (found?.state as Ledger["state"] | undefined)?.entries ?? []] as const;
+      })),
+    );
+  }
+
+  async #call(system: pul.ActorSystem, caller: number, key: string): Promise<void> {
+    const [id, method] = [`c${this.calls.length}`, this.#draws.pick(METHODS)];
+    const call: Call = { id, caller, key, method, began: this.#position++ };
+    const ledger = pul.entity<typeof Ledger>("Ledger").at(key, { system });
+    this.calls.push(call);
+    try {
+      call.answer = await ledger.$with({ timeoutMs: DEADLINE_MS })[method](id);
+    } catch (error) {
+      call.error = error;
+    }
+    call.ended = this.#position++;
+  }
+}

@@ -1,0 +1,113 @@
+/** Entities whose nodes crash, freeze, join, leave and lose sight of each other. */
+
+import assert from "node:assert/strict";
+import * as pul from "../../mod.ts";
+import { Callers } from "../entity_check/callers.ts";
+import { violationsOf } from "../entity_check/checker.ts";
+import { Ledger } from "../entity_check/ledger.ts";
+import { SimulatedStorage, type Tamper } from "../entity_check/simulated_storage.ts";
+import type { Scenario } from "./scenario.ts";
+import type { Trial } from "./trial.ts";
+
+/** What happens to entities. */
+export const ENTITY_SCENARIOS: readonly Scenario[] = [
+  {
+    name: "entities under crashes, freezes, partitions and joins",
+    promise: "the stored state shows every answer, each key has one writer, and every timer runs",
+    share: 0.5,
+    run: async (trial) => assert.deepEqual((await underFaults(trial)).slice(0, 5), []),
+  },
+  {
+    name: "entities in a rolling restart",
+    promise: "no call with a deadline of 10 s fails, on shared storage and in memory",
+    share: 0.25,
+    run: async (trial) => {
+      const cluster = await trial.start(trial.int(2, 4));
+      cluster.delay({ minMs: 1, maxMs: trial.int(2, 50) });
+      const storage = new SimulatedStorage(trial, 10);
+      const run = new LedgerRun(trial, trial.pick([storage.backend, "memory"] as const), 400);
+      for (const index of trial.indexes) {
+        await trial.wait(1_000, 2_000);
+        await cluster.run(run.callers.stop(trial.system(index)));
+        await cluster.stop(index);
+        await trial.wait(0, 1_000);
+        await cluster.restart(index);
+        run.join(index);
+        await trial.converge();
+      }
+      assert.deepEqual((await run.end(storage)).slice(0, 5), []);
+      assert.deepEqual(run.callers.failures.slice(0, 2), []);
+    },
+  },
+];
+
+/** Runs one seed, and returns the promises that it has broken. */
+export async function underFaults(trial: Trial, tamper?: Tamper): Promise<string[]> {
+  const cluster = await trial.start(trial.int(2, 4));
+  cluster.delay({ minMs: 1, maxMs: trial.int(2, 200) });
+  const storage = new SimulatedStorage(trial, trial.int(1, 150), tamper);
+  const run = new LedgerRun(trial, storage.backend, 3_000);
+  for (let faults = trial.int(2, 4); faults > 0; faults--) {
+    await trial.wait(500, 2_000);
+    if (trial.running.length > 0) await strike(trial, run, storage);
+    await trial.wait(0, 20_000);
+  }
+  storage.isFlaky = false;
+  for (const node of cluster.nodes) node.thaw();
+  cluster.heal();
+  return await run.end(storage);
+}
+
+async function strike(trial: Trial, run: LedgerRun, storage: SimulatedStorage): Promise<void> {
+  const { cluster, running } = trial;
+  const victim = trial.pick(running);
+  const partition = () => cluster.partition(...trial.halves());
+  await trial.pick<() => unknown>([
+    partition,
+    partition,
+    () => cluster.heal(),
+    () => running.forEach((other) => other !== victim && cluster.cut(victim, other)),
+    () => cluster.freeze(victim, trial.int(1_000, 30_000)),
+    () => running.length > 1 && cluster.kill(victim),
+    () => running.length > 1 && cluster.stop(victim),
+    async () => run.join(await trial.add()),
+    () => storage.isFlaky = true,
+  ])();
+}
+
+/** Every node hosts ledgers and calls them. */
+class LedgerRun {
+  readonly callers: Callers;
+  readonly #trial: Trial;
+  readonly #options: pul.EntityOptions<Ledger["state"]>;
+  readonly #maxPauseMs: number;
+
+  constructor(trial: Trial, backend: pul.EntityBackend | "memory", maxPauseMs: number) {
+    this.callers = new Callers(trial, trial.int(1, 5));
+    this.#trial = trial;
+    this.#options = { backend, idleMs: trial.pick([200, 60_000]), maxAwake: trial.pick([1, 100]) };
+    this.#maxPauseMs = maxPauseMs;
+    for (const index of trial.indexes) this.join(index);
+  }
+
+  join(index: number): void {
+    const system = this.#trial.system(index);
+    pul.entity(Ledger, { ...this.#options, system });
+    this.callers.start(system, this.#trial.clock(index), this.#maxPauseMs);
+  }
+
+  async end({ writes }: SimulatedStorage): Promise<string[]> {
+    const [trial, { callers }] = [this.#trial, this];
+    const { cluster } = trial;
+    await trial.converge();
+    await cluster.run(Promise.all(cluster.systems.map((system) => callers.stop(system))));
+    assert.ok(callers.calls.some(({ answer }) => answer), "no call was answered");
+    // Timers that met a failing storage wait for their backoff.
+    for (let looks = 1;; looks++) {
+      await trial.wait(5_000);
+      const stored = await cluster.run(callers.stored(trial.pick(cluster.systems)));
+      const violations = violationsOf({ calls: callers.calls, stored, writes });
+      if (violations.length === 0 || looks === 8) return violations;
+    }
+  }
+}
