@@ -21,7 +21,7 @@ const HELP = `deno task bench [--runtime deno|bun] [--rounds N] [--help] [topic 
   --runtime  only this runtime; both when absent
   --rounds   rounds of each comparison, the warm-up not counted; 5 when absent
   topic      local, costs, codec, wire, bulk, websocket, tls, worker, queue, queue_sqlite, topic,
-             gateway; all when absent
+             gateway, entity; all when absent
 
 A row is compared with the control above it in the same process. "ratio" is the median over the
 rounds of rate / rate of the control, for rows about latency of p99 / p99 of the control; "spread"
@@ -40,6 +40,7 @@ const TOPICS: readonly string[] = [
   "queue_sqlite",
   "topic",
   "gateway",
+  "entity",
 ];
 const OPTIONS = {
   runtime: { type: "string" },

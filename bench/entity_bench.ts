@@ -1,0 +1,75 @@
+/**
+ * What does a call to an entity in another process cost, compared with one to a plain actor?
+ *
+ * @module
+ */
+
+import * as pul from "../mod.ts";
+import { NatsProcess, whyNoNats } from "../tests/nats_server.ts";
+import { temporaryFolder } from "../tests/temporary_folder.ts";
+import { Chat } from "./entity_server.ts";
+import { compare, inFlight, oneAtATime, report, type Row } from "./harness.ts";
+import { Peer } from "./processes.ts";
+
+type Call = (value: number) => Promise<number>;
+
+/** At most 1.5 times the time of a plain call. */
+const target = 0.67;
+const SLEEPERS = 2_000;
+
+await using folder = await temporaryFolder();
+await using nats = whyNoNats === undefined ? await NatsProcess.start() : undefined;
+const onSqlite = { backend: "sqlite", storagePath: folder.path };
+const onNats = { backend: "nats", backendOptions: { servers: nats?.address } };
+const classes = [
+  { name: "sqlite", ...onSqlite },
+  { name: "sleepy", ...onSqlite, maxAwake: 10 },
+  ...nats ? [{ name: "nats", ...onNats }, { name: "trusting", ...onNats, staleReadMs: 100 }] : [],
+];
+const started = await Peer.start<string>("entity_server.ts", [JSON.stringify(classes)]);
+await using _ = started.peer;
+await using system = await pul.actorSystem({ addr: "127.0.0.1:0", seeds: [started.ready] });
+
+const chatAt = (name: string, key = "chat") => pul.entity(name).at(key, { system }).$as(Chat);
+const plain = await reader((await system.resolve("plain")).asType(Chat));
+const sqlite = await reader(chatAt("sqlite"));
+await inFlight(SLEEPERS, 256, (value) => chatAt("sleepy", `${value}`).fill(value));
+let woken = 0;
+const wake: Call = (value) => chatAt("sleepy", `${woken++ % SLEEPERS}`).read(value);
+
+const control = single("plain actor", plain);
+report(
+  "entity",
+  await compare([
+    { control, measured: single("sqlite, nothing changed", sqlite), target },
+    { control: many("plain actor", plain), measured: many("sqlite, nothing changed", sqlite) },
+    { control, measured: single("sqlite, waking", wake), atMostMs: 5 },
+    { control, measured: single("sqlite, changed", (value) => chatAt("sqlite").write(value)) },
+    ...nats
+      ? [
+        { control, measured: single("nats, nothing changed", await reader(chatAt("nats"))) },
+        {
+          control,
+          measured: single("nats, staleReadMs 100", await reader(chatAt("trusting"))),
+          target,
+        },
+      ]
+      : [],
+  ]),
+);
+
+/** Fills the state, and warms the call up. */
+async function reader(chat: pul.ActorProxy<Chat>): Promise<Call> {
+  const read: Call = (value) => chat.read(value);
+  await chat.fill(0);
+  await inFlight(30_000, 256, read);
+  return read;
+}
+
+function single(name: string, call: Call): Row {
+  return { name, run: (record) => oneAtATime(200, call, record) };
+}
+
+function many(name: string, call: Call): Row {
+  return { name: `${name}, 256 in flight`, run: () => inFlight(10_000, 256, call) };
+}
