@@ -195,6 +195,29 @@ export class Membership {
     return known && isReachable(known) ? this.#setStatus(known, "dead", now) : undefined;
   }
 
+  /**
+   * Replaces all other members by those of another node, for a node that does not judge itself.
+   *
+   * @returns The members that were reachable and no longer are.
+   */
+  adopt(members: readonly MemberRecord[], now: number): readonly MemberRecord[] {
+    const before = this.all.filter((member) => member !== this.#self);
+    const told = new Map(members.slice(0, this.#maxMembers).map((one) => [one.nodeId, one]));
+    told.delete(this.#self.nodeId);
+    for (const member of told.values()) {
+      const known = this.#members.get(member.nodeId);
+      if (!known || supersedes(member, known) || supersedes(known, member)) this.#set(member, now);
+    }
+    for (const member of before.filter(({ nodeId }) => !told.has(nodeId))) {
+      this.#setStatus(member, "dead", now);
+      this.#goneSince.delete(member.nodeId);
+      this.#members.delete(member.nodeId);
+    }
+    return before
+      .filter((member) => isReachable(member) && !isReachable(told.get(member.nodeId)))
+      .map((member) => told.get(member.nodeId) ?? { ...member, status: "dead" });
+  }
+
   /** Marks this node as one that has left. */
   leave(): MemberRecord {
     return this.#setSelf({ ...this.#self, status: "left" });

@@ -6,7 +6,7 @@
 
 import { isLoopbackHost, parseHostPort } from "../../address.ts";
 import { isNodeUrl } from "../../node_url.ts";
-import { Cluster } from "../../cluster/cluster.ts";
+import { Cluster, type ClusterOptions } from "../../cluster/cluster.ts";
 import { Links, type LinksHost } from "../../link/links.ts";
 import type { Listener } from "../../transport.ts";
 import type { ActorSystem } from "../actor_system.ts";
@@ -40,8 +40,13 @@ export class ClusterNetwork implements Network {
   #listener: Listener | undefined = undefined;
   #meetingPoint: MeetingPointClient | undefined = undefined;
 
-  constructor(parts: NetworkParts, access: NetworkAccess) {
-    const { options, node, watches, threads } = parts;
+  /** @param view Makes the view of a worker or a visitor, which copies that of a member. */
+  constructor(
+    parts: NetworkParts,
+    access: NetworkAccess,
+    view: ClusterOptions["view"] = parts.threads.view,
+  ) {
+    const { options, node, watches } = parts;
     this.node = node;
     this.#options = options;
     const isPrivate = options.passphrase !== undefined;
@@ -56,7 +61,7 @@ export class ClusterNetwork implements Network {
       actors: () => node.size,
       onGone: (nodeId) => watches.nodeGone(nodeId),
       ...(options.role !== undefined && { role: options.role }),
-      ...(threads.view !== undefined && { view: threads.view }),
+      ...(view !== undefined && { view }),
     });
   }
 

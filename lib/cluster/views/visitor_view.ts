@@ -1,0 +1,116 @@
+/**
+ * The view of a visitor: a node that uses a cluster without being a member of it.
+ *
+ * A visitor has no address, so members neither list it nor send it news. It asks one of them with
+ * the messages of a comparison, which every version answers, and copies what that member believes.
+ * It never says anything about a member: a laptop on a bad network must not make a node suspect.
+ *
+ * @module
+ */
+
+import type { NodeId } from "../../address.ts";
+import { bucketOf, BUCKETS } from "../gossip/anti_entropy.ts";
+import { isReachable, type MemberRecord } from "../membership/member.ts";
+import { type ClusterMessage, readMessage, type SummaryRow } from "../messages.ts";
+import type { ClusterView } from "./cluster_view.ts";
+import { ViewTables } from "./view_tables.ts";
+
+/** What a member has answered to one question so far. */
+interface Answer {
+  readonly summaries: Map<number, readonly SummaryRow[]>;
+  missingNames: number;
+}
+
+/** A copy of the view of whichever member has answered last. */
+export class VisitorView extends ViewTables implements ClusterView {
+  readonly #answers = new Map<NodeId, Answer>();
+  #answered = 0;
+
+  /** Without the visitor itself. */
+  override get members(): readonly MemberRecord[] {
+    return super.members.filter((member) => member !== this.self);
+  }
+
+  override get revision(): number {
+    return super.revision + this.#answered;
+  }
+
+  /** A member that is slow is not asked again before its summaries have arrived. */
+  askAll(nodeId: NodeId): void {
+    if ((this.#answers.get(nodeId)?.summaries.size ?? BUCKETS) < BUCKETS) return;
+    this.#answers.set(nodeId, { summaries: new Map(), missingNames: 0 });
+    // Without hashes: they do not show that a member has become suspect.
+    this.send({ to: nodeId, addr: undefined, message: { kind: "sync", digest: [] } });
+  }
+
+  override hasToldAll(nodeId: NodeId): boolean {
+    const answer = this.#answers.get(nodeId);
+    return answer?.summaries.size === BUCKETS && answer.missingNames === 0;
+  }
+
+  receive(from: NodeId, value: unknown, now: number): void {
+    const [message, answer] = [readMessage(value), this.#answers.get(from)];
+    if (message === undefined || answer === undefined) return;
+    for (const entry of message.entries ?? []) {
+      if (isReachable(this.member(entry.nodeId))) this.registry.merge(entry);
+    }
+    if (message.kind === "summary" && message.bucket < BUCKETS) {
+      answer.summaries.set(message.bucket, message.rows);
+      if (answer.summaries.size < BUCKETS) return;
+      const rows = [...answer.summaries.values()].flat();
+      this.#adopt(rows, now);
+      answer.missingNames = this.#askForNames(from, rows);
+    } else if (message.kind === "names") {
+      this.antiEntropy.answerNames(message.lists, false); // removes the names that have stopped
+      answer.missingNames--;
+    }
+    if (this.hasToldAll(from)) this.#answered++;
+  }
+
+  linkLost(nodeId: NodeId): void {
+    this.#answers.delete(nodeId);
+  }
+
+  override leave(): ClusterMessage {
+    return { kind: "gossip" };
+  }
+
+  nextTickAt(): number {
+    return Infinity;
+  }
+
+  // A visitor has no news, and draws no conclusions from its own links.
+
+  override broadcast(): void {}
+
+  linkUp(): void {}
+
+  unreachable(): void {}
+
+  refute(): void {}
+
+  tick(): void {}
+
+  #adopt(rows: readonly SummaryRow[], now: number): void {
+    for (const gone of this.membership.adopt(rows.map(({ member }) => member), now)) {
+      this.registry.purge(gone.nodeId);
+      this.memberGone(gone);
+    }
+  }
+
+  /** Returns the number of answers to expect. */
+  #askForNames(to: NodeId, rows: readonly SummaryRow[]): number {
+    const { registry } = this;
+    const differing = rows
+      .filter(({ member }) => isReachable(this.member(member.nodeId)))
+      .filter(({ member, floor, hash }) => !registry.compareHash(member.nodeId, floor, hash))
+      .map(({ member: { nodeId: owner } }) =>
+        registry.of(owner)?.list() ?? { owner, floor: 0, versions: [] }
+      );
+    const buckets = Map.groupBy(differing, ({ owner }) => bucketOf(owner));
+    for (const lists of buckets.values()) {
+      this.send({ to, addr: undefined, message: { kind: "names", lists, answer: true } });
+    }
+    return buckets.size;
+  }
+}
