@@ -54,6 +54,19 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
     ...["lib", "lib/world", "lib/actor", "lib/system", "lib/http"],
     ...["lib/cluster/policies/cache_aware.ts", "lib/cluster/policies/policies.ts"],
   ],
+  "lib/survey": [
+    ...["lib", "lib/world", "lib/actor", "lib/system"],
+    ...["lib/cluster/membership/member.ts", "lib/entity", "lib/gateway/plain/json.ts"],
+  ],
+  "lib/dashboard": [
+    ...["lib", "lib/world", "lib/actor", "lib/system", "lib/http", "lib/survey"],
+    ...["lib/gateway/plain/json.ts", "lib/gateway/calls/value_shape.ts", "lib/entity/protocol.ts"],
+    "transports/port/listener.ts",
+  ],
+  "lib/cli": [
+    ...["lib", "lib/world", "lib/actor", "lib/system", "lib/survey"],
+    ...["lib/cluster/membership/member.ts", "lib/dashboard/own_port.ts", "mod.ts"],
+  ],
   "lib/testing": [
     ...["lib", "lib/world", "lib/actor", "lib/wire", "lib/link", "lib/cluster", "lib/worker"],
     ...["lib/system", "transports/memory.ts", "transports/tcp.ts", "mod.ts"],
@@ -119,6 +132,11 @@ const INNER_ROOMS: Readonly<Record<string, readonly string[]>> = {
   "lib/bootstrap/election": [],
   "lib/bootstrap/ray": ["lib/bootstrap/election"],
   "lib/bootstrap/torchrun": ["lib/bootstrap/election"],
+  "lib/cli/machine": [],
+  "lib/cli/text": [],
+  "lib/cli/commands": ["lib/cli/machine", "lib/cli/text"],
+  "lib/dashboard/page": [],
+  "lib/dashboard/views": ["lib/dashboard/page"],
   "lib/client/protocol": [],
   "lib/gateway/calls": [],
   "lib/gateway/plain": ["lib/gateway/calls"],
@@ -157,7 +175,7 @@ const PACKAGES: Readonly<Record<string, string | readonly string[]>> = {
  * the sockets, the files of a queue, and both ends of a process.
  */
 const WORLD_READERS =
-  /^(?:lib\/world\/|transports\/|lib\/(?:link\/handshake\/keys|testing\/(?:processes\/(?:child|parent)_process|machine\/globals|series\/test_process|time\/real_time)|bootstrap\/ray\/(?:http2_connection|read_text)|nats\/transport|queue\/sqlite\/files|entity\/sqlite\/file)\.ts$)/;
+  /^(?:lib\/world\/|transports\/|lib\/(?:cli\/(?:arguments|machine\/\w+)|link\/handshake\/keys|testing\/(?:processes\/(?:child|parent)_process|machine\/globals|series\/test_process|time\/real_time)|bootstrap\/ray\/(?:http2_connection|read_text)|nats\/transport|queue\/sqlite\/files|entity\/sqlite\/file)\.ts$)/;
 
 /**
  * What a room loads only when it is used: whoever simulates starts no process, who has no
@@ -198,6 +216,7 @@ const EVALUATION: readonly RegExp[] = [
 
 /** Where a module is imported whose name is not written there, and who names it. */
 const NAMED_ELSEWHERE: readonly string[] = [
+  "lib/cli/machine/user_module.ts", // the user, on the command line
   "lib/system/workers/parent_node.ts", // the code of this process, with `remote(cls, { module })`
 ];
 
@@ -217,7 +236,9 @@ const VAGUE_NAMES = ["src", "util", "utils", "helper", "helpers", "common", "cor
 const BANNED_FILES = ["types.ts", "constants.ts", "index.ts"];
 const BARRELS = [
   "mod.ts",
+  "lib/cli/mod.ts",
   "lib/client/mod.ts",
+  "lib/dashboard/mod.ts",
   "lib/gateway/mod.ts",
   "lib/openai/mod.ts",
   "lib/testing/mod.ts",

@@ -1,5 +1,5 @@
 /**
- * Tests the client in headless Chromium, from a page on another origin than its gateway.
+ * Tests in headless Chromium: the client, on another origin than its gateway, and the live page.
  *
  * @module
  */
@@ -16,15 +16,18 @@ import { endsWithin, systemClock } from "../../lib/world/clock.ts";
 import { readCommandLine, runTool } from "../command_line.ts";
 import { startScript } from "../other_runtime.ts";
 import { bundle } from "./bundle.ts";
-import { CHECKS, type OpenTab, type Stage } from "./checks.ts";
+import { CHECKS, type OpenTab } from "./checks.ts";
+import { DASHBOARD_CHECKS, openShop, saveScreenshots } from "./dashboard_checks.ts";
 import type { Tab, TabOptions } from "./tab.ts";
 
-const HELP = `deno task browser [--short]
+const HELP = `deno task browser [--short] [--dashboard] [--screenshots FOLDER]
 
 Runs each check with gateways on Deno, Bun and Node, over a WebSocket and over plain HTTP. Chromium
 is taken from the PATH, or from the variable PULSING_TEST_CHROMIUM.
 
---short  only a gateway on Deno`;
+--short        only a gateway on Deno; with --dashboard, only the killed node
+--dashboard    only the live page, served by the command on Deno and on Bun
+--screenshots  saves pictures of the live page instead of testing`;
 
 const CHECK_TIMEOUT_MS = 60_000;
 const SERVER = new URL("./server_script.ts", import.meta.url);
@@ -39,6 +42,8 @@ onmessage = async ({ data, source }) => source.postMessage(await (await openTab(
 await runTool(async (args) => {
   const { values } = readCommandLine(args, {
     short: { type: "boolean" },
+    dashboard: { type: "boolean" },
+    screenshots: { type: "string" },
     help: { type: "boolean" },
   });
   const executablePath = findChromium();
@@ -60,9 +65,19 @@ await runTool(async (args) => {
     "/worker.js": WORKER,
   });
   await using browser = await chromium.launch({ executablePath, args: FLAGS });
+  if (values.screenshots !== undefined) {
+    await using shop = await openShop(browser, "deno");
+    await saveScreenshots(shop, values.screenshots);
+    return 0;
+  }
   const results: boolean[] = [];
   for (const runtime of values.short ? ["deno"] as const : ["deno", "bun", "node"] as const) {
-    results.push(...await runOn(runtime, browser, `http://127.0.0.1:${pages.addr.port}`));
+    if (!values.dashboard) {
+      results.push(...await runOn(runtime, browser, `http://127.0.0.1:${pages.addr.port}`));
+    }
+    if (runtime === "node" || values.short && !values.dashboard) continue;
+    const names = Object.keys(DASHBOARD_CHECKS).slice(values.short ? -1 : 0);
+    results.push(...await runDashboard(runtime, browser, names));
   }
   const failed = results.filter((isOk) => !isOk).length;
   console.log(`${results.length - failed} passed, ${failed} failed`);
@@ -91,8 +106,21 @@ async function runOn(runtime: Runtime, browser: Browser, origin: string): Promis
       return { page, tab: await page.evaluateHandle(inTab, { ...options, user }) };
     };
     const stage = { ...await openTab("ann"), options, openTab, killServer, startServer };
-    for (const name in CHECKS) results.push(await check(name, stage));
+    for (const name in CHECKS) results.push(await check(name, CHECKS[name]!(stage)));
   }
+  return results;
+}
+
+async function runDashboard(
+  runtime: Runtime,
+  browser: Browser,
+  names: string[],
+): Promise<boolean[]> {
+  console.log(`== Chromium ${browser.version()} with the live page of the command on ${runtime}`);
+  await using shop = await openShop(browser, runtime);
+  const results: boolean[] = [];
+  shop.page.on("pageerror", (error) => results.push(fail("an uncaught error in the page", error)));
+  for (const name of names) results.push(await check(name, DASHBOARD_CHECKS[name]!(shop)));
   return results;
 }
 
@@ -100,8 +128,8 @@ async function inTab(options: TabOptions): Promise<Tab> {
   return await (await import(`${location.origin}/tab.js`)).openTab(options);
 }
 
-async function check(name: string, stage: Stage): Promise<boolean> {
-  const result = CHECKS[name]!(stage).then((figures) => {
+async function check(name: string, running: Promise<string | void>): Promise<boolean> {
+  const result = running.then((figures) => {
     console.log(`OK    ${name}${figures ? `: ${figures}` : ""}`);
     return true;
   }, (error) => fail(name, error));

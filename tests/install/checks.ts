@@ -6,6 +6,9 @@
 
 // deno-lint-ignore-file no-console -- for a command-line tool
 
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import process from "node:process";
 import { whyNoNats } from "../nats_server.ts";
 import type { Command, Project } from "./project.ts";
 
@@ -43,6 +46,41 @@ export class Checks {
     for (const part of parts) this.note(lines.includes(`OK    ${part}`) ? "OK" : "FAIL", part);
     const others = lines.filter((line) => !line.startsWith("OK ")).join("\n");
     if (!isOk) this.note("FAIL", `the probe ends with an error\n${others}${stderr}`);
+  }
+
+  /** Hosts a module with the command line, watched, and calls its actor with the command line. */
+  async commandLine(project: Project, pulsing: Command, specifier: string): Promise<void> {
+    project.write({
+      "hosted/greeter.mjs": `import { remote } from "${specifier}";
+        export const Greeter = remote(class Greeter { greet(name) { return "hello " + name; } });`,
+    });
+    const [program, ...args] = [
+      ...pulsing,
+      "run",
+      "hosted/greeter.mjs",
+      "-w",
+      "--addr=127.0.0.1:0",
+    ];
+    const options = {
+      cwd: project.path,
+      env: { ...process.env, ...project.env },
+      timeout: 120_000,
+    };
+    const node = spawn(program, args, { ...options, stdio: ["ignore", "pipe", "inherit"] });
+    const ended = once(node, "close");
+    const [line] = await Promise.race([once(node.stdout, "data"), ended]);
+    const seed = `--seed=${/"addr":"(.*?)"/.exec(`${line}`)?.[1] ?? ""}`;
+    const { stdout, stderr } = await project.attempt(
+      ...pulsing,
+      "call",
+      "greeter",
+      "greet",
+      "you",
+      seed,
+    );
+    node.kill();
+    const isOk = (await ended)[0] === 0 && stdout === '"hello you"\n';
+    this.note(isOk ? "OK" : "FAIL", isOk ? "command line" : `command line\n${stdout}${stderr}`);
   }
 
   /** Checks that a command ends with 0. */

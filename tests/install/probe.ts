@@ -142,6 +142,14 @@ export const parts: Readonly<Record<string, () => Promise<void>>> = {
     for await (const n of counter.countTo(3)) items.push(n);
     assert.deepEqual(items, [1, 2, 3]);
   },
+  async dashboard() {
+    const { serveDashboard } = await import("@pulsing/core/dashboard");
+    await using system = await pul.actorSystem();
+    await Counter.spawn({ name: "counter", system });
+    await using page = await serveDashboard({ system, port: 0 });
+    assert.match(await (await fetch(page.url)).text(), /function morph/);
+    assert.match(await (await fetch(`${page.url}?known`)).text(), /counter/);
+  },
   async openai() {
     const { openai } = await import("@pulsing/core/openai");
     const app = openai({ models: { llm: "llm" } });

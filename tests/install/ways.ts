@@ -7,7 +7,7 @@
  */
 
 import { renameSync } from "node:fs";
-import { join } from "node:path";
+import { delimiter, dirname, join } from "node:path";
 import process from "node:process";
 import config from "../../deno.json" with { type: "json" };
 import type { Checks } from "./checks.ts";
@@ -63,6 +63,7 @@ const OF_DENO: readonly Way[] = [{
     const project = sources.project({ "deno.json": {}, "probe_test.ts": PROBE_TEST });
     await project.run(DENO, "add", `jsr:${config.name}`);
     await checks.probe(project, [DENO, "test", "-A", "--no-check", "--"]);
+    await checks.commandLine(project, [...RUN.Deno, `jsr:${config.name}/cli`], config.name);
   },
 }, {
   name: "jsr, deno add with node_modules and vendor",
@@ -121,7 +122,16 @@ function installed(source: Source, runtime: keyof typeof RUN, short: Way["short"
     name: `${source}, ${manager} install, on ${runtime}`,
     short,
     async check(sources, checks) {
-      await checks.probe(await sources.installed(manager, source), [...RUN[runtime], "probe.ts"]);
+      const project = await sources.installed(manager, source);
+      await checks.probe(project, [...RUN[runtime], "probe.ts"]);
+      if (runtime === "Deno") return; // it runs the command from JSR
+      const module = `node_modules/${config.name}/lib/cli/mod.${source === "jsr" ? "js" : "ts"}`;
+      const hasBin = source !== "jsr" && runtime === "Node";
+      const pulsing: Command = hasBin
+        ? [join(project.path, "node_modules/.bin/pulsing")]
+        : [...RUN[runtime], module];
+      const PATH = `${dirname(NODE)}${delimiter}${process.env.PATH}`;
+      await checks.commandLine(project.with({ PATH }), pulsing, config.name);
     },
   };
 }

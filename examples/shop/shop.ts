@@ -1,0 +1,91 @@
+/**
+ * A small shop with made-up customers, to have something to look at.
+ *
+ * ```sh
+ * deno task pulsing run examples/shop/shop.ts
+ * deno task pulsing dashboard --allow-calls
+ * ```
+ *
+ * @module
+ */
+
+import * as pul from "@pulsing/core";
+import { setTimeout as sleep } from "node:timers/promises";
+
+const service = (name: string) => pul.resolve(name, { timeoutMs: 5_000 });
+
+const Account = pul.entity(
+  class Account {
+    state = { orders: 0, lastItem: "" };
+    note(item: string) {
+      this.state = { orders: this.state.orders + 1, lastItem: item };
+    }
+  },
+  { backend: "memory", idleMs: 2_000 },
+);
+
+class StockActor {
+  async reserve(item: string): Promise<void> {
+    await sleep(2 + 4 * Math.random());
+    if (item === "saffron") throw new pul.PulsingBusinessError("sold-out", `${item} is sold out`);
+  }
+}
+
+class PaymentsActor {
+  async charge(_customer: string): Promise<void> {
+    await sleep(5 + 20 * Math.random());
+  }
+}
+
+class CheckoutActor {
+  readonly #receipts = pul.queue.write("receipts");
+  readonly #orders = pul.topic.write("orders");
+
+  async order(customer: string, item: string): Promise<string> {
+    await (await service("stock")).reserve(item);
+    await (await service("payments")).charge(customer);
+    await Account.at(customer).note(item);
+    await (await this.#receipts).put({ id: customer, item });
+    await (await this.#orders).publish({ customer, item });
+    return `${item} is on its way to ${customer}`;
+  }
+}
+
+class MailerActor {
+  async onStart(): Promise<void> {
+    await pul.queue.work<{ id: string }>("receipts", async ({ id }) => {
+      await sleep(250);
+      if (id === "customer-13") throw new Error("the address does not exist");
+    }, { group: "mailers", concurrency: 8, attempts: 1 });
+  }
+}
+
+class CustomersActor {
+  #visits = 0;
+
+  onStart(): void {
+    pul.context().delayed(100).visit();
+  }
+
+  async visit(): Promise<void> {
+    const visit = this.#visits++;
+    pul.context().delayed(35 + 15 * Math.sin(visit / 100)).visit();
+    const order = [`customer-${visit % 300}`, visit % 40 === 0 ? "saffron" : "tea"];
+    await service("checkout").then((checkout) => checkout.order(...order)).catch(() => {}); // gives up
+  }
+}
+
+export const Stock: pul.RemoteClass<typeof StockActor> = pul.remote(StockActor, { name: "Stock" });
+export const Payments: pul.RemoteClass<typeof PaymentsActor> = pul.remote(PaymentsActor, {
+  name: "Payments",
+  concurrency: "sequential",
+});
+export const Checkout: pul.RemoteClass<typeof CheckoutActor> = pul.remote(CheckoutActor, {
+  name: "Checkout",
+});
+export const Mailer: pul.RemoteClass<typeof MailerActor> = pul.remote(MailerActor, {
+  name: "Mailer",
+});
+export const Customers: pul.RemoteClass<typeof CustomersActor> = pul.remote(CustomersActor, {
+  name: "Customers",
+});

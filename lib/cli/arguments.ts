@@ -1,0 +1,118 @@
+/**
+ * The arguments of a command, checked against its flags.
+ *
+ * @module
+ */
+
+import { parseArgs } from "node:util";
+import { CommandError } from "./exit_codes.ts";
+
+/** One flag, such as `--limit <n>`. */
+export interface Flag {
+  /** What the help calls its value; absent for a flag without one. */
+  readonly value?: string;
+  readonly short?: string;
+  readonly help: string;
+}
+
+/** Flags by their names. */
+export type Flags = Readonly<Record<string, Flag>>;
+
+const UNITS_MS: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000 };
+
+/** Parsed arguments. The constructor and all methods throw a {@link CommandError} for misuse. */
+export class Arguments {
+  readonly words: string[] = [];
+  readonly #values = new Map<string, string[]>();
+
+  constructor(args: readonly string[], flags: Flags) {
+    for (const { name, value } of tokensOf(args, flags)) {
+      if (name === undefined) this.words.push(value ?? "");
+      else {
+        checkFlag(name, value, flags);
+        this.#values.set(name, [...this.all(name), value ?? ""]);
+      }
+    }
+  }
+
+  has(name: string): boolean {
+    return this.#values.has(name);
+  }
+
+  /** The values of a flag that may be repeated. */
+  all(name: string): readonly string[] {
+    return this.#values.get(name) ?? [];
+  }
+
+  text(name: string): string | undefined {
+    return this.all(name).at(-1);
+  }
+
+  integer(name: string, fallback: number, min = 1, max = 1_000_000_000): number {
+    const text = this.text(name);
+    if (text === undefined) return fallback;
+    if (/^\d+$/.test(text) && Number(text) >= min && Number(text) <= max) return Number(text);
+    throw misused(name, `expected a whole number from ${min} to ${max}, not "${text}"`);
+  }
+
+  durationMs(name: string, fallback: number): number {
+    const text = this.text(name);
+    if (text === undefined) return fallback;
+    const [, amount, unit = ""] = /^([\d.]+)(ms|s|m|h)$/.exec(text) ?? [];
+    const ms = Number(amount) * (UNITS_MS[unit] ?? NaN);
+    if (ms > 0) return Math.ceil(ms);
+    throw misused(name, `expected a time such as 500ms, 10s or 2m, not "${text}"`);
+  }
+
+  choice<T extends string>(name: string, choices: readonly T[]): T | undefined {
+    const text = this.text(name);
+    const choice = choices.find((one) => one === text);
+    if (choice === text) return choice;
+    throw misused(name, `expected one of ${choices.join(", ")}, not "${text}"`);
+  }
+}
+
+/** Splits arguments into flags and words, which have no name. Nothing is checked. */
+export function tokensOf(
+  args: readonly string[],
+  flags: Flags,
+): readonly { readonly name?: string; readonly value: string | undefined }[] {
+  const options = Object.fromEntries(
+    Object.entries(flags).map(([name, { value, short }]) =>
+      [name, { type: value ? "string" : "boolean", ...(short && { short }) }] as const
+    ),
+  );
+  // A negative number is a value. No real argument can contain the character that hides its sign.
+  const marked = args.map((arg) => arg.replace(/^(?=-\d)/, "\0"));
+  return parseArgs({ args: marked, options, strict: false, tokens: true }).tokens
+    .filter((token) => token.kind !== "option-terminator")
+    .map((token) => ({ ...token, value: token.value?.replace("\0", "") }));
+}
+
+/** Reads a value as JSON. Plain words are strings, so that they need no second pair of quotes. */
+export function parseValue(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch {
+    if (!/^\s*["[{]/.test(text)) return text;
+    throw new CommandError("usage", `Cannot read ${text.slice(0, 200)}: it is not valid JSON`);
+  }
+}
+
+function checkFlag(name: string, value: string | undefined, flags: Flags): void {
+  if (name === "passphrase") {
+    throw misused(
+      name,
+      "other users can read a command line, use --passphrase-file or PULSING_PASSPHRASE",
+    );
+  }
+  const flag = Object.hasOwn(flags, name) ? flags[name] : undefined;
+  if (flag === undefined) throw misused(name, "the command has no such option");
+  if (flag.value === undefined && value !== undefined) throw misused(name, "it takes no value");
+  const isMissing = value === undefined || value.startsWith("--");
+  if (flag.value !== undefined && isMissing) throw misused(name, `expected <${flag.value}>`);
+}
+
+function misused(name: string, why: string): CommandError {
+  return new CommandError("usage", `Cannot use ${name.length > 1 ? "--" : "-"}${name}: ${why}`);
+}

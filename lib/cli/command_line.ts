@@ -1,0 +1,82 @@
+/**
+ * Finds the command that the arguments name, runs it, and turns its end into an exit code.
+ *
+ * @module
+ */
+
+import "../../mod.ts"; // installs the transports, queues and topics
+import { Arguments, tokensOf } from "./arguments.ts";
+import type { Command } from "./command.ts";
+import { COMMANDS } from "./commands/all_commands.ts";
+import { COMMON_FLAGS, DEFAULT_TIMEOUT_MS, visitorOptions } from "./connection.ts";
+import { CommandError, EXIT, type Outcome, outcomeOf, OUTPUT_CLOSED } from "./exit_codes.ts";
+import { helpOf, overview } from "./help.ts";
+import { Output } from "./output.ts";
+import type { Terminal } from "./terminal.ts";
+import { dialFailures, visit } from "../system/visitor.ts";
+
+const MAX_HELP_WIDTH = 100;
+
+/** Runs a command line and returns its exit code. Failures are printed, not thrown. */
+export async function runCommandLine(
+  given: readonly string[],
+  terminal: Terminal,
+): Promise<number> {
+  const tokens = tokensOf(given, COMMON_FLAGS);
+  const has = (flag: string) => tokens.some(({ name }) => name === flag);
+  const [first = "help", second] = tokens.filter(({ name }) => !name).map(({ value }) => value);
+  const name = first === "help" ? second : first;
+  const command = COMMANDS.find((one) => one.name === name);
+  const output = new Output(terminal, has("json") ? "json" : has("text") ? "text" : undefined);
+  try {
+    const args = new Arguments(given, { ...COMMON_FLAGS, ...command?.flags });
+    if (name !== undefined && command === undefined) throw unknownCommand(name);
+    if (command && first !== "help" && !has("help")) {
+      return EXIT[await run(command, args, terminal, output)];
+    }
+    const width = Math.min(output.width, MAX_HELP_WIDTH);
+    await output.lines(command ? helpOf(command, width) : overview(COMMANDS, width));
+    return EXIT.ok;
+  } catch (error) {
+    const { aborted, reason } = terminal.signal;
+    if (aborted) return reason === OUTPUT_CLOSED ? EXIT.ok : EXIT.interrupted;
+    output.error(error, hintFor(error, command));
+    return EXIT[outcomeOf(error)];
+  }
+}
+
+async function run(
+  command: Command,
+  args: Arguments,
+  terminal: Terminal,
+  output: Output,
+): Promise<Outcome> {
+  const words = args.words.slice(1);
+  checkWords(command, words.length);
+  return await command.run({
+    ...{ args, words, terminal, output },
+    timeoutMs: args.durationMs("timeout", DEFAULT_TIMEOUT_MS),
+    visit: async () => await visit(await visitorOptions(args, terminal), terminal.signal),
+  }) ?? "ok";
+}
+
+function checkWords({ name, usage }: Command, count: number): void {
+  const min = usage.split("<").length - 1;
+  const max = usage.includes("…") ? Infinity : usage.split(/[<[]/).length - 1;
+  if (count >= min && count <= max) return;
+  throw new CommandError("usage", `Cannot run "${name}": expected ${usage || "no arguments"}`);
+}
+
+function unknownCommand(name: string): CommandError {
+  const names = COMMANDS.map((command) => command.name).join(", ");
+  return new CommandError("usage", `Cannot run "${name}": the commands are ${names}`);
+}
+
+function hintFor(error: unknown, command: Command | undefined): string | undefined {
+  const outcome = outcomeOf(error);
+  if (outcome === "usage") return `See "pulsing ${command ? `${command.name} ` : ""}--help".`;
+  if (outcome === "refused") return "Check --cluster, and --passphrase-file or PULSING_PASSPHRASE.";
+  return dialFailures(error).length > 0
+    ? "Name a running node with --seed or PULSING_SEEDS."
+    : undefined;
+}

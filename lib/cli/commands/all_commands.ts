@@ -1,0 +1,28 @@
+/**
+ * The commands, in the order of the help.
+ *
+ * @module
+ */
+
+import type { Command } from "../command.ts";
+import { actors } from "./actors.ts";
+import { bench } from "./bench.ts";
+import { call } from "./call.ts";
+import { dashboard } from "./dashboard.ts";
+import { queue } from "./queue.ts";
+import { run } from "./run.ts";
+import { status } from "./status.ts";
+import { top } from "./top.ts";
+import { topic } from "./topic.ts";
+
+export const COMMANDS: readonly Command[] = [
+  status,
+  actors,
+  call,
+  topic,
+  queue,
+  top,
+  dashboard,
+  run,
+  bench,
+];

@@ -1,0 +1,65 @@
+/**
+ * `pulsing call`
+ *
+ * @module
+ */
+
+import { findEntity } from "../../survey/entities.ts";
+import { findActor } from "../../survey/nodes.ts";
+import { isStream } from "../../survey/plain_value.ts";
+import { parseValue } from "../arguments.ts";
+import type { Command, Invocation } from "../command.ts";
+
+export const call: Command = {
+  name: "call",
+  usage: "<name> <method> [json…]",
+  summary: "Call a method and print its result",
+  details:
+    'Each argument is JSON; a plain word is a string, and "-" is the standard input. The items of ' +
+    "a stream are printed as they arrive. Ctrl+C cancels the call. It has a deadline only with --timeout.",
+  flags: {
+    node: { value: "node", help: "The instance on this node; finds private names too" },
+    key: { value: "key", help: "Call the entity with this key; the name is that of its class" },
+    wait: { value: "time", help: "Wait for the name to appear" },
+    raw: { help: "Print strings without quotes and line breaks" },
+  },
+  examples: {
+    "Call a method": "call counter add 5",
+    "Pass an object": `call orders place '{"item": "tea", "amount": 2}'`,
+    "Call an entity": "call Room say hello --key lobby",
+    "Print the tokens of a model as running text": 'call chat reply "Why is the sky blue?" --raw',
+  },
+  async run(invocation) {
+    const { args, words: [name = "", method = "", ...texts], terminal, timeoutMs, visit } =
+      invocation;
+    const { signal } = terminal;
+    const search = {
+      node: args.text("node"),
+      waitMs: args.durationMs("wait", 0),
+      timeoutMs,
+      signal,
+    };
+    const input = texts.includes("-") ? (await Array.fromAsync(terminal.lines())).join("\n") : "";
+    const values = texts.map((text) => parseValue(text === "-" ? input : text));
+    await using visitor = await visit();
+    const key = args.text("key");
+    const actor = key === undefined
+      ? await findActor(visitor.system, name, search)
+      : await findEntity(visitor.system, name, { ...search, key });
+    const options = { signal, ...(args.has("timeout") && { timeoutMs }) };
+    await print(await actor.target.ask(method, values, options), invocation);
+  },
+};
+
+async function print(answer: unknown, { args, output, terminal }: Invocation): Promise<void> {
+  if (answer === undefined && !output.isJson) return;
+  const isRaw = args.has("raw");
+  try {
+    for await (const item of isStream(answer) ? answer : [answer]) {
+      await (isRaw ? output.raw(item) : output.value(item));
+      terminal.signal.throwIfAborted();
+    }
+  } finally {
+    if (isRaw && terminal.size() !== undefined) await terminal.write("\n");
+  }
+}

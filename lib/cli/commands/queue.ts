@@ -1,0 +1,184 @@
+/**
+ * `pulsing queue`
+ *
+ * @module
+ */
+
+import type { QueueDeadLetters } from "../../jobs.ts";
+import type { QueueRecord, QueueStats } from "../../queues.ts";
+import { counted, sum } from "../../survey/figures.ts";
+import { gapIn, type Snapshot } from "../../survey/snapshot.ts";
+import { Survey } from "../../survey/survey.ts";
+import type { ActorSystem } from "../../system/actor_system.ts";
+import { Waiting } from "../../system/services/waiting.ts";
+import type { Command, Invocation } from "../command.ts";
+import { CommandError } from "../exit_codes.ts";
+import { figure, queueTable } from "../text/cluster_tables.ts";
+import { type Column, table } from "../text/table.ts";
+import { valuesOf } from "./_values.ts";
+
+const BATCH = 500;
+
+/** A queue that exists, and the command that has found it. */
+interface Found extends Invocation {
+  readonly system: ActorSystem;
+  readonly stats: QueueStats;
+  readonly snapshot: Snapshot;
+}
+
+/** By their flags. */
+const ACTIONS: Readonly<Record<string, (found: Found) => Promise<void>>> = {
+  read,
+  follow: read,
+  put,
+  failed,
+  retry,
+};
+
+export const queue: Command = {
+  name: "queue",
+  usage: "[name]",
+  summary: "Show the lag of a queue, or read and put records",
+  details:
+    "Without a name, lists the queues. Reading takes nothing away from any group. The command never creates a queue.",
+  flags: {
+    read: { help: "Print the stored records" },
+    follow: { short: "f", help: "Print new records as they are put" },
+    limit: { value: "n", help: "Stop after n records or failed jobs; of jobs, 1000 by default" },
+    put: { value: "json", help: 'Put a record; "-" puts each input line' },
+    failed: { help: "List the jobs that have used up their attempts" },
+    retry: { value: "job", help: "Run a failed job again" },
+    group: { value: "name", help: "The group of workers, for --failed and --retry" },
+  },
+  examples: {
+    "See how far behind the workers are": "queue emails",
+    "Look at ten records": "queue emails --read --limit 10",
+    "Put a record": `queue emails --put '{"id": "ann"}'`,
+    "See why jobs have failed": "queue emails --failed",
+  },
+  async run(invocation) {
+    const { args, words: [name], output, terminal: { signal }, timeoutMs, visit } = invocation;
+    const flags = Object.keys(ACTIONS).filter((flag) => args.has(flag));
+    const [action, other] = new Set(flags.map((flag) => ACTIONS[flag]));
+    if (other !== undefined || action !== undefined && name === undefined) {
+      throw new CommandError(
+        "usage",
+        `Cannot use --${flags.join(" and --")}: ${other ? "choose one" : "name a queue"}`,
+      );
+    }
+    await using visitor = await visit();
+    const { system } = visitor;
+    const snapshot = await new Survey(system, { timeoutMs, signal }).complete();
+    if (action === undefined) output.note(gapIn(snapshot));
+    if (name === undefined) {
+      const { queues } = snapshot;
+      return await output.result(
+        queues,
+        (width) => queues.length > 0 ? queueTable(queues, width) : [["No queues."]],
+      );
+    }
+    const stats = await statsOf(name, { ...invocation, system, snapshot });
+    await (action ?? describe)({ ...invocation, system, snapshot, stats });
+  },
+};
+
+async function statsOf(
+  name: string,
+  { system, snapshot, timeoutMs, terminal: { signal } }: Omit<Found, "stats">,
+): Promise<QueueStats> {
+  // A reader of a mistyped name would leave an empty bucket behind.
+  if (snapshot.queues.some((queue) => queue.name === name) || gapIn(snapshot) !== undefined) {
+    await using reader = await system.queue.read(name, { signal });
+    const stats = await reader.stats({ timeoutMs, signal });
+    if (stats.numBuckets > 0) return stats;
+  }
+  throw new CommandError("not-found", `Cannot find queue "${name}": no node has opened it`);
+}
+
+async function describe({ stats, snapshot: { nodes, queues }, output }: Found): Promise<void> {
+  const { queue: name, backend, bucketColumn } = stats;
+  const buckets = Object.values(stats.buckets).map(({ nodeId, end }, bucketId) => {
+    return { bucketId, end, nodeId, addr: nodes.find((node) => node.nodeId === nodeId)?.addr };
+  });
+  const { groups = [], records = sum(buckets, ({ end }) => end) } =
+    queues.find((one) => one.name === name) ?? {};
+  const columns: Column<typeof buckets[number]>[] = [
+    { title: "BUCKET", rank: 0, cell: ({ bucketId }) => String(bucketId) },
+    figure("NEXT OFFSET", 0, ({ end }) => end, String),
+    { title: "OWNER", rank: 1, cell: ({ addr, nodeId }) => addr ?? nodeId },
+    { title: "BACKEND", rank: 2, cell: () => backend },
+  ];
+  await output.result({ name, backend, bucketColumn, records, groups, buckets }, (width) => [
+    ...queueTable([{ name, records, groups, buckets: buckets.length }], width),
+    [],
+    ...table(columns, buckets, width),
+  ]);
+}
+
+async function read({ system, stats, args, output, terminal: { signal } }: Found): Promise<void> {
+  const wait = args.has("follow");
+  await using reader = await system.queue.read(stats.queue, { signal });
+  if (!args.has("read")) {
+    Object.values(stats.buckets).forEach(({ end }, id) => reader.setOffset(end, id));
+  }
+  if (wait) output.note(`Following "${stats.queue}". Ctrl+C stops.`);
+  try {
+    for (let left = args.integer("limit", Infinity); left > 0;) {
+      const records = await reader.get({ limit: Math.min(left, BATCH), wait, signal });
+      if (records.length === 0 && !wait) return;
+      for (const record of records) await output.value(record);
+      left -= records.length;
+    }
+  } catch (error) {
+    if (!wait || !signal.aborted) throw error;
+  }
+}
+
+async function put({ system, stats, args, output, terminal, timeoutMs }: Found): Promise<void> {
+  const { signal } = terminal;
+  await using writer = await system.queue.write(stats.queue, { signal });
+  let stored = 0;
+  try {
+    for await (const value of valuesOf(args.all("put"), terminal)) {
+      const records = [value].flat() as QueueRecord[]; // the writer checks them
+      stored += (await writer.put(records, { timeoutMs, signal })).length;
+    }
+  } finally { // after a bad line, the user has to know where to go on
+    await writer.flush({ timeoutMs });
+    await output.result({ stored }, () => [[`Stored ${counted(stored, "record")}.`]]);
+  }
+}
+
+async function failed(found: Found): Promise<void> {
+  const limit = found.args.integer("limit", 1_000);
+  const jobs = await withDeadLetters(found, (dead) => dead.list({ limit }));
+  const columns: Column<typeof jobs[number]>[] = [
+    { title: "JOB", rank: 0, cell: ({ jobId }) => jobId },
+    figure("ATTEMPTS", 1, ({ attempts }) => attempts),
+    { title: "ERROR", rank: 0, cell: ({ error }) => error.message },
+  ];
+  await found.output.result(
+    jobs,
+    (width) => jobs.length > 0 ? table(columns, jobs, width) : [["No failed jobs."]],
+  );
+}
+
+async function retry(found: Found): Promise<void> {
+  for (const jobId of found.args.all("retry")) {
+    if (!await withDeadLetters(found, (dead) => dead.retry(jobId))) {
+      throw new CommandError("not-found", `Cannot retry "${jobId}": no failed job has this id`);
+    }
+    await found.output.result({ retried: jobId }, () => [[`Job "${jobId}" runs again.`]]);
+  }
+}
+
+function withDeadLetters<R>(
+  { system, stats, args, timeoutMs, terminal: { clock, signal } }: Found,
+  use: (dead: QueueDeadLetters) => Promise<R>,
+): Promise<R> {
+  const group = args.text("group");
+  const work = system.queue.deadLetters(stats.queue, group === undefined ? {} : { group }).then(
+    use,
+  );
+  return new Waiting(clock).within(work, "reach the failed jobs", { timeoutMs, signal });
+}

@@ -1,0 +1,103 @@
+/**
+ * `pulsing run`
+ *
+ * @module
+ */
+
+import { actorName } from "../../survey/actor_rows.ts";
+import { init, shutdown } from "../../system/global.ts";
+import type { InitOptions } from "../../system/options/init_options.ts";
+import { untilAborted } from "../../system/services/waiting.ts";
+import { resourcesOf } from "../../system/services/system_resources.ts";
+import { sleep } from "../../world/clock.ts";
+import type { Command, Invocation } from "../command.ts";
+import { clusterOptions, DEFAULT_ADDRESS } from "../connection.ts";
+import { hostedPaths, parseSpawn, spawnExports } from "../hosted_actors.ts";
+import { checkModule, importModule } from "../machine/user_module.ts";
+import { isWatched, startWatched, watchSources } from "../machine/watched_process.ts";
+
+/** An editor saves a file in several steps. */
+const SETTLE_MS = 100;
+const MAX_SHOWN_NAMES = 20;
+
+export const run: Command = {
+  name: "run",
+  usage: "<module…>",
+  summary: "Start a node with the actors of your modules",
+  details:
+    "Each exported remote() class gets one actor: Counter is called counter. A module can also " +
+    "spawn actors itself, and must not call init() with options. Unlike the other commands, this one is a " +
+    "member. Without seeds it starts a new cluster. Ctrl+C and SIGTERM drain the node.",
+  flags: {
+    addr: {
+      value: "address",
+      help: `Default PULSING_ADDR, else ${DEFAULT_ADDRESS}, or a free local port with seeds`,
+    },
+    advertise: { value: "address", help: "Where the other nodes reach this one" },
+    spawn: {
+      value: "name=Class",
+      help: "Spawn only these actors; a JSON list of arguments may follow",
+    },
+    "no-spawn": { help: "Only register the classes, for other nodes to place actors here" },
+    watch: { short: "w", help: "Restart when a source file beside or below a module changes" },
+  },
+  examples: {
+    "Develop an actor": "run counter.ts --watch",
+    "Choose names and arguments":
+      "run counter.ts --spawn visits=Counter --spawn 'stock=Counter[100]'",
+    "Add a node to a cluster":
+      "run model.ts --addr 0.0.0.0:7700 --seed 10.0.0.1:7700 --passphrase-file secret",
+  },
+  async run(invocation) {
+    const { args, words, terminal } = invocation;
+    words.forEach(checkModule);
+    try {
+      await (args.has("watch") && !isWatched() ? watch : host)(invocation);
+    } catch (error) {
+      if (!terminal.signal.aborted) throw error;
+    }
+  },
+};
+
+async function host(invocation: Invocation): Promise<void> {
+  const { args, words, output, terminal: { clock, signal } } = invocation;
+  const wanted = args.all("spawn").map(parseSpawn);
+  await using _node = { [Symbol.asyncDispose]: shutdown };
+  const system = await untilAborted(init(await nodeOptions(invocation)), signal);
+  const exports: [string, unknown][] = [];
+  for (const path of words) {
+    exports.push(...Object.entries(await untilAborted(importModule(path), signal)));
+  }
+  const spawns = args.has("spawn") || args.has("no-spawn") ? wanted : undefined;
+  await untilAborted(spawnExports(system, exports, spawns, (text) => output.note(text)), signal);
+  const [{ nodeId, addr = "" }, actors] = [system, hostedPaths(system)];
+  const names = actors.length > MAX_SHOWN_NAMES
+    ? `${actors.length}`
+    : actors.map(actorName).join(", ");
+  await output.result({ nodeId, addr, actors }, () => [
+    ["Listening on ", { text: addr, tone: "accent" }],
+    [`Actors: ${names || "none"}`],
+  ]);
+  const end = AbortSignal.any([signal, resourcesOf(system).ended]);
+  await sleep(clock, Infinity, end).catch(() => {}); // both are normal ends
+}
+
+async function nodeOptions({ args, terminal }: Invocation): Promise<InitOptions> {
+  const options = await clusterOptions(args, terminal);
+  const usual = options.seeds || options.headAddr ? "127.0.0.1:0" : DEFAULT_ADDRESS;
+  const addr = args.text("addr") ?? (terminal.environment.get("PULSING_ADDR")?.trim() || usual);
+  const advertise = args.text("advertise");
+  return { ...options, addr, ...(advertise !== undefined && { advertise }) };
+}
+
+async function watch({ words, output, terminal: { clock, signal } }: Invocation): Promise<void> {
+  const onExit = () =>
+    signal.aborted || output.note("The node has ended. It starts again at the next change.");
+  while (!signal.aborted) {
+    const change = Promise.withResolvers<string>();
+    using _sources = watchSources(words, change.resolve);
+    await using _node = startWatched(onExit);
+    output.note(`Restarting: ${await untilAborted(change.promise, signal)} has changed.`);
+    await sleep(clock, SETTLE_MS, signal);
+  }
+}

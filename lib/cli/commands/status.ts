@@ -1,0 +1,67 @@
+/**
+ * `pulsing status`
+ *
+ * @module
+ */
+
+import type { NodeRow } from "../../survey/snapshot.ts";
+import { Survey } from "../../survey/survey.ts";
+import type { Command } from "../command.ts";
+import { alarm, headline, NODE_COLUMNS } from "../text/cluster_tables.ts";
+import { cut, toned, wrap } from "../text/style.ts";
+import { type Column, table } from "../text/table.ts";
+
+const COLUMNS: readonly Column<NodeRow>[] = [
+  ...NODE_COLUMNS,
+  alarm("RESTARTS", 4, ({ findings }) => findings?.metrics?.restarts, "warn"),
+  alarm("DEAD LETTERS", 7, ({ findings }) => findings?.metrics?.deadLetters, "warn"),
+];
+
+export const status: Command = {
+  name: "status",
+  usage: "",
+  summary: "List the members and their health",
+  details:
+    "Exits with 1 if a member is suspect, does not answer, or is dead and has no successor at its address.",
+  flags: { expect: { value: "n", help: "Instead, exit with 1 if fewer than n members are alive" } },
+  examples: {
+    "Look at a cluster": "status --seed 10.0.0.1:7700",
+    "Stop a deployment unless three nodes are alive": "status --expect 3 || exit",
+    "Print all addresses": "status | jq -r '.nodes[].addr'",
+  },
+  async run({ args, output, terminal: { signal }, timeoutMs, visit }) {
+    const expected = args.integer("expect", 0);
+    await using visitor = await visit();
+    const snapshot = await new Survey(visitor.system, { timeoutMs, signal }).complete();
+    const { nodes } = snapshot;
+    const problems = problemsOf(nodes, expected);
+    const isHealthy = problems.length === 0;
+    await output.result({ isHealthy, problems, nodes: nodes.map(nodeJson) }, (width) => [
+      cut(headline(snapshot), width),
+      [],
+      ...table(COLUMNS, nodes, width),
+      ...isHealthy ? [] : [[]],
+      ...problems.flatMap((text) => wrap(text, Math.min(width, text.length))).map((
+        line,
+      ) => [toned("bad", line)]),
+    ]);
+    return isHealthy ? "ok" : "failed";
+  },
+};
+
+/** A node as programs get it. */
+export function nodeJson({ findings, ...node }: NodeRow): object {
+  return { ...node, ...findings?.metrics, ...findings?.process, actors: findings?.matched };
+}
+
+function problemsOf(nodes: readonly NodeRow[], expected: number): readonly string[] {
+  const alive = nodes.filter(({ state }) => state === "alive").map(({ addr }) => addr);
+  if (expected > 0) {
+    return alive.length < expected ? [`expected ${expected} alive, found ${alive.length}`] : [];
+  }
+  return nodes
+    .filter(({ state, addr }) =>
+      state === "suspect" || state === "silent" || state === "dead" && !alive.includes(addr)
+    )
+    .map(({ addr, state, problem }) => `${addr} is ${state}${problem ? `: ${problem}` : ""}`);
+}

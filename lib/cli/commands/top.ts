@@ -1,0 +1,109 @@
+/**
+ * `pulsing top`
+ *
+ * @module
+ */
+
+import { ACTOR_SORTS, type ActorSort } from "../../survey/actor_rows.ts";
+import { gapIn } from "../../survey/snapshot.ts";
+import { Survey } from "../../survey/survey.ts";
+import { sleep } from "../../world/clock.ts";
+import type { Command, Invocation } from "../command.ts";
+import { Screen } from "../screen.ts";
+import { topScreen } from "../text/top_screen.ts";
+import type { Visitor } from "../../system/visitor.ts";
+import { nodeJson } from "./status.ts";
+
+/** How often the screen looks for changes of the members, and the shortest time to measure rates. */
+const FRAME_MS = 1_000;
+
+export const top: Command = {
+  name: "top",
+  usage: "[name]",
+  summary: "Watch the busiest actors, live",
+  details:
+    "With a name, shows the actors whose name, class or id contains it. In a pipe, prints one sample after another.",
+  flags: {
+    sort: { value: "by", help: ACTOR_SORTS.join(", ") },
+    limit: { value: "n", help: "How many actors; default 50" },
+    interval: { value: "time", help: "Between two samples; default 2s, more in large clusters" },
+    count: { value: "n", short: "n", help: "Print n samples without redrawing, then exit" },
+    all: { help: "Include the runtime's own actors" },
+  },
+  examples: {
+    "See which actors fail": "top --sort errors",
+    "Take one sample": "top -n 1 | jq .totals",
+  },
+  async run(invocation) {
+    const { args, output, terminal, visit } = invocation;
+    const sort = args.choice("sort", ACTOR_SORTS) ?? "load";
+    const canRedraw = terminal.size() !== undefined && terminal.environment.get("TERM") !== "dumb";
+    await using visitor = await visit();
+    try {
+      await (canRedraw && !output.isJson && !args.has("count") ? redraw : sample)(
+        visitor,
+        sort,
+        invocation,
+      );
+    } catch (error) {
+      if (!terminal.signal.aborted) throw error;
+    }
+  },
+};
+
+async function redraw(visitor: Visitor, sort: ActorSort, invocation: Invocation): Promise<void> {
+  const { terminal, output } = invocation;
+  let survey = surveyOf(visitor, sort, invocation);
+  await using screen = new Screen(terminal, output);
+  for (
+    let key: string | undefined;
+    key !== "q";
+    key = await screen.nextInput(Math.min(FRAME_MS, survey.intervalMs))
+  ) {
+    if (key === "s") {
+      sort = ACTOR_SORTS[ACTOR_SORTS.indexOf(sort) + 1] ?? "load";
+      survey = surveyOf(visitor, sort, invocation);
+    }
+    const snapshot = await survey.latest(key === "r" ? 0 : undefined);
+    const alert = visitor.failure()?.message ?? gapIn(snapshot);
+    await screen.draw((size) => topScreen({ snapshot, sort, alert }, size));
+  }
+}
+
+async function sample(visitor: Visitor, sort: ActorSort, invocation: Invocation): Promise<void> {
+  const { args, output, terminal: { clock, signal } } = invocation;
+  const survey = surveyOf(visitor, sort, invocation);
+  await survey.complete(); // the nodes start to measure
+  for (let taken = 0; taken < args.integer("count", Infinity); taken++) {
+    await sleep(
+      clock,
+      taken === 0 ? args.durationMs("interval", FRAME_MS) : survey.intervalMs,
+      signal,
+    );
+    const snapshot = await survey.complete();
+    const { totals, actors, queues } = snapshot;
+    const alert = visitor.failure()?.message ?? gapIn(snapshot);
+    const nodes = snapshot.nodes.map((node) => ({
+      ...nodeJson(node),
+      ...node.findings?.total,
+      cpu: node.findings?.cpu,
+    }));
+    await output.result(
+      { at: clock.wallTime(), alert, totals, nodes, actors, queues },
+      (columns) => topScreen({ snapshot, sort, alert }, { columns, rows: Infinity }),
+    );
+  }
+}
+
+function surveyOf(
+  { system }: Visitor,
+  sort: ActorSort,
+  { args, words: [match = ""], terminal, timeoutMs }: Invocation,
+): Survey {
+  return new Survey(system, {
+    query: { sort, match, actors: args.integer("limit", 50, 1, 1_000), runtime: args.has("all") },
+    intervalMs: args.durationMs("interval", 0) || undefined,
+    timeoutMs,
+    signal: terminal.signal,
+  });
+}

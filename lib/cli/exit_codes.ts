@@ -1,0 +1,58 @@
+/**
+ * How a command ends.
+ *
+ * @module
+ */
+
+import { type ErrorKind, isPulsingError } from "../errors.ts";
+
+/** The exit codes. Scripts rely on them, so a number never changes its meaning. */
+export const EXIT = {
+  ok: 0,
+  failed: 1,
+  usage: 2,
+  unreachable: 3,
+  "not-found": 4,
+  timeout: 5,
+  refused: 6,
+  interrupted: 130,
+} as const;
+
+/** The name of an exit code. */
+export type Outcome = keyof typeof EXIT;
+
+/** The reason of the terminal's signal when a reader such as `head` has had enough. */
+export const OUTPUT_CLOSED: Error = new Error("Cannot write the output: its reader has gone");
+
+const OUTCOMES: ReadonlyMap<ErrorKind, Outcome> = new Map<ErrorKind, Outcome>([
+  ["join-failed", "unreachable"],
+  ["node-unreachable", "unreachable"],
+  ["node-lost", "unreachable"],
+  ["actor-not-found", "not-found"],
+  ["method-not-found", "not-found"],
+  ["node-not-found", "not-found"],
+  ["no-instance", "not-found"],
+  ["timeout", "timeout"],
+  ["handshake-failed", "refused"],
+]);
+
+/** A failure that the command itself has found. */
+export class CommandError extends Error {
+  readonly kind: Outcome;
+
+  constructor(kind: Outcome, message: string) {
+    super(message);
+    this.kind = kind;
+  }
+}
+
+/** The outcome of a command that has thrown. */
+export function outcomeOf(error: unknown): Outcome {
+  if (error instanceof CommandError) return error.kind;
+  // The library throws these for a malformed name or option. Those of actors arrive wrapped.
+  if (error instanceof TypeError || error instanceof RangeError) return "usage";
+  if (!isPulsingError(error)) return "failed";
+  const isRefused = error.kind === "join-failed" && error.cause instanceof AggregateError &&
+    error.cause.errors.some((one) => isPulsingError(one, "handshake-failed") && !one.retryable);
+  return isRefused ? "refused" : OUTCOMES.get(error.kind) ?? "failed";
+}

@@ -1,0 +1,77 @@
+/**
+ * The terminal of this process.
+ *
+ * @module
+ */
+
+import { readFile } from "node:fs/promises";
+import process from "node:process";
+import { createInterface } from "node:readline";
+import { systemClock } from "../../world/clock.ts";
+import { systemEnvironment } from "../../world/environment.ts";
+import { EXIT, OUTPUT_CLOSED } from "../exit_codes.ts";
+import type { Terminal } from "../terminal.ts";
+import { onWatcherRequest } from "./watched_process.ts";
+
+/** `npx` and `deno task` pass on a signal that the process has already got from its terminal. */
+const SAME_SIGNAL_MS = 100;
+
+/** Runs a program with the arguments and the terminal of this process, then exits with its code. */
+export async function runAsProcess(
+  program: (args: readonly string[], terminal: Terminal) => Promise<number>,
+): Promise<never> {
+  const { stdout, stderr } = process;
+  const signal = endSignal();
+  const code = await program(process.argv.slice(2), {
+    clock: systemClock,
+    environment: systemEnvironment,
+    signal,
+    size: () =>
+      stdout.isTTY ? { columns: stdout.columns || 80, rows: stdout.rows || 24 } : undefined,
+    write: (text) => new Promise((resolve) => stdout.write(text, () => resolve())),
+    writeError: (text) => void stderr.write(text),
+    lines: () => createInterface({ input: process.stdin, crlfDelay: Infinity, signal }),
+    readFile: (path) => readFile(path, "utf8"),
+    onInput,
+  });
+  await new Promise((resolve) => stderr.write("", resolve));
+  return process.exit(code); // the modules of `run` may have left timers behind
+}
+
+/** The first signal asks the command to end. A second one ends the process at once. */
+function endSignal(): AbortSignal {
+  const end = new AbortController();
+  let firstAt: number | undefined;
+  for (const name of ["SIGINT", "SIGTERM"] as const) {
+    process.on(name, () => {
+      firstAt ??= systemClock.now();
+      if (systemClock.now() - firstAt > SAME_SIGNAL_MS) process.exit(EXIT.interrupted);
+      end.abort();
+    });
+  }
+  process.stdout.on("error", (error: Error & { readonly code?: string }) => {
+    if (error.code === "EPIPE") return end.abort(OUTPUT_CLOSED);
+    process.stderr.write(`pulsing: Cannot write the output: ${error.message}\n`);
+    process.exit(EXIT.failed);
+  });
+  process.stderr.on("error", () => {}); // there is no other place to report it
+  onWatcherRequest(() => end.abort());
+  return end.signal;
+}
+
+function onInput(listener: (input: string) => void): Disposable {
+  const { stdin, stdout } = process;
+  const onData = (data: unknown) => {
+    const keys = String(data);
+    if (!keys.startsWith("\x1b")) { for (const key of keys) listener(key); }
+  };
+  const onResize = () => listener("resize");
+  stdout.on("resize", onResize);
+  if (stdin.isTTY) stdin.setRawMode(true).on("data", onData);
+  return {
+    [Symbol.dispose]() {
+      stdout.off("resize", onResize);
+      if (stdin.isTTY) stdin.off("data", onData).setRawMode(false).pause();
+    },
+  };
+}

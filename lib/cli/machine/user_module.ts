@@ -1,0 +1,30 @@
+/**
+ * Loads the modules that the user has named on the command line.
+ *
+ * @module
+ */
+
+import { existsSync } from "node:fs";
+import { pathToFileURL } from "node:url";
+import { asError } from "../../errors.ts";
+import { placeOf } from "../../world/thrown_place.ts";
+import { CommandError } from "../exit_codes.ts";
+
+/** @throws {CommandError} There is no such file. */
+export function checkModule(path: string): void {
+  if (!existsSync(path)) throw new CommandError("usage", `Cannot run "${path}": no such file`);
+}
+
+/** Returns the exports of a file. */
+export async function importModule(path: string): Promise<Readonly<Record<string, unknown>>> {
+  try {
+    return await import(pathToFileURL(path).href);
+  } catch (thrown) {
+    const error = asError(thrown);
+    const place = placeOf(error);
+    throw new CommandError(
+      "failed",
+      `Cannot run "${path}": ${error}${place ? `, at ${place}` : ""}`,
+    );
+  }
+}

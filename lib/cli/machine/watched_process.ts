@@ -1,0 +1,76 @@
+/**
+ * The two processes of `run --watch`: one watches the source files, the other one is the node.
+ *
+ * The watch modes of the runtimes would end the node without a drain, and the other members would
+ * have to detect its death after each change.
+ *
+ * @module
+ */
+
+import { spawn } from "node:child_process";
+import { type FSWatcher, readdirSync, watch } from "node:fs";
+import { dirname, join, resolve } from "node:path";
+import process from "node:process";
+import { endsWithin, systemClock } from "../../world/clock.ts";
+import { systemEnvironment } from "../../world/environment.ts";
+
+/** Holds the pid of the watcher, so that processes which the node starts do not feel addressed. */
+const WATCHER = "PULSING_WATCHER";
+const SOURCE = /^[^.].*\.[cm]?[jt]sx?$/;
+/** Further folders are not watched. The nearest ones come first. */
+const MAX_FOLDERS = 1_000;
+/** A node that has not drained after this time is killed. */
+const STOP_TIMEOUT_MS = 10_000;
+
+/** Whether a watcher has started this process. */
+export function isWatched(): boolean {
+  return systemEnvironment.get(WATCHER) === String(process.ppid);
+}
+
+/** Calls `stop` when the watcher closes this process's input, which also happens if it is killed. */
+export function onWatcherRequest(stop: () => void): void {
+  if (isWatched()) process.stdin.on("end", stop).resume();
+}
+
+/** Starts this command once more. `onExit` is called only if it ends before it is disposed. */
+export function startWatched(onExit: () => void): AsyncDisposable {
+  const { Deno: deno } = globalThis as { readonly Deno?: { readonly mainModule: string } }; // if any
+  const args = deno === undefined
+    ? [...process.execArgv, ...process.argv.slice(1)]
+    : ["run", "-A", deno.mainModule, ...process.argv.slice(2)];
+  const env = { ...process.env, [WATCHER]: String(process.pid) };
+  const child = spawn(process.execPath, args, { env, stdio: ["pipe", "inherit", "inherit"] });
+  const ended = new Promise((resolve) => child.once("exit", resolve).once("error", resolve));
+  child.once("exit", onExit).stdin.on("error", () => {}); // it has ended already
+  return {
+    async [Symbol.asyncDispose]() {
+      child.off("exit", onExit).stdin.end();
+      if (!await endsWithin(systemClock, ended, STOP_TIMEOUT_MS)) child.kill("SIGKILL");
+      await ended;
+    },
+  };
+}
+
+/** Reports changes of source files in and below the folders of some modules. */
+export function watchSources(
+  modules: readonly string[],
+  onChange: (file: string) => void,
+): Disposable {
+  const roots = modules.map((module) => dirname(resolve(module)));
+  const folders = new Set(roots);
+  const watchers: FSWatcher[] = [];
+  const onEvent = (_: string, file: string | null) => file && SOURCE.test(file) && onChange(file);
+  for (const folder of folders) {
+    if (watchers.length === MAX_FOLDERS) break;
+    try {
+      for (const entry of readdirSync(folder, { withFileTypes: true })) {
+        const isSkipped = entry.name.startsWith(".") || entry.name === "node_modules";
+        if (entry.isDirectory() && !isSkipped) folders.add(join(folder, entry.name));
+      }
+      watchers.push(watch(folder, onEvent).on("error", () => {})); // the folder was removed
+    } catch (error) {
+      if (roots.includes(folder)) throw error; // others may be unreadable, or gone by now
+    }
+  }
+  return { [Symbol.dispose]: () => watchers.forEach((watcher) => watcher.close()) };
+}

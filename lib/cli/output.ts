@@ -1,0 +1,79 @@
+/**
+ * Prints for people on a terminal, and JSON everywhere else.
+ *
+ * @module
+ */
+
+import { isPulsingError } from "../errors.ts";
+import { errorOf, plainValue } from "../survey/plain_value.ts";
+import { outcomeOf } from "./exit_codes.ts";
+import type { Terminal } from "./terminal.ts";
+import { type Line, paint, safeText, textOf } from "./text/style.ts";
+
+/** The output of one command. Text that comes from the cluster cannot control the terminal. */
+export class Output {
+  readonly isJson: boolean;
+  readonly #terminal: Terminal;
+  readonly #hasColours: boolean;
+
+  constructor(terminal: Terminal, format: "json" | "text" | undefined) {
+    const { environment } = terminal;
+    const isWindow = terminal.size() !== undefined;
+    const forced = environment.get("FORCE_COLOR");
+    this.#terminal = terminal;
+    this.isJson = format === undefined ? !isWindow : format === "json";
+    this.#hasColours = !environment.get("NO_COLOR") &&
+      (forced ? forced !== "0" : isWindow && environment.get("TERM") !== "dumb");
+  }
+
+  /** The columns of the window; `Infinity` in a pipe. */
+  get width(): number {
+    return this.#terminal.size()?.columns ?? Infinity;
+  }
+
+  render(line: Line): string {
+    return line.map(this.#hasColours ? paint : textOf).join("");
+  }
+
+  lines(lines: readonly Line[]): Promise<void> {
+    return this.#terminal.write(lines.map((line) => `${this.render(line)}\n`).join(""));
+  }
+
+  /** Prints a result as one line of JSON, or as the lines that `describe` makes for a width. */
+  result(value: unknown, describe: (width: number) => readonly Line[]): Promise<void> {
+    return this.isJson ? this.value(value) : this.lines(describe(this.width));
+  }
+
+  /** Prints a user's value. For people, a string has no quotes and a long value is indented. */
+  value(value: unknown): Promise<void> {
+    const plain = plainValue(value);
+    const json = JSON.stringify(plain);
+    if (this.isJson) return this.lines([[json]]);
+    const long = json.length > this.width ? JSON.stringify(plain, null, 2) : json;
+    return this.#terminal.write(`${safeText(typeof plain === "string" ? plain : long)}\n`);
+  }
+
+  /** Prints a string without quotes and line break, and anything else as a value. */
+  raw(value: unknown): Promise<void> {
+    if (typeof value !== "string") return this.value(value);
+    return this.#terminal.write(this.width === Infinity ? value : safeText(value));
+  }
+
+  /** Prints a remark that is not part of the result to the standard error. */
+  note(text: string | undefined): void {
+    if (text === undefined) return;
+    this.#terminal.writeError(`${this.isJson ? JSON.stringify({ note: text }) : safeText(text)}\n`);
+  }
+
+  /** Prints why the command has failed to the standard error. */
+  error(thrown: unknown, hint: string | undefined): void {
+    const error = {
+      ...errorOf(thrown),
+      ...(!isPulsingError(thrown) && { kind: outcomeOf(thrown) }),
+    };
+    const code = error.code === undefined ? "" : ` (code ${error.code})`;
+    const lines = [`pulsing: ${error.message}${code}`, JSON.stringify(error.details), hint];
+    const text = this.isJson ? JSON.stringify({ error }) : lines.filter(Boolean).join("\n");
+    this.#terminal.writeError(`${safeText(text)}\n`);
+  }
+}

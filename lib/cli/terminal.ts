@@ -1,0 +1,33 @@
+/**
+ * What a command needs of the process that runs it.
+ *
+ * @module
+ */
+
+import type { Clock } from "../world/clock.ts";
+import type { Environment } from "../world/environment.ts";
+
+/** The size of a window, in characters. */
+export interface WindowSize {
+  readonly columns: number;
+  readonly rows: number;
+}
+
+/** Input, output and signals of a command. */
+export interface Terminal {
+  readonly clock: Clock;
+  readonly environment: Environment;
+  /** Aborts at Ctrl+C, at SIGTERM, and when the reader of the output has gone. */
+  readonly signal: AbortSignal;
+  /** The current size of the window; `undefined` if the output goes to a pipe or a file. */
+  size(): WindowSize | undefined;
+  /** Writes to the standard output. It waits for a slow reader, and never rejects. */
+  write(text: string): Promise<void>;
+  /** Writes to the standard error. */
+  writeError(text: string): void;
+  /** The lines of the standard input. They end when the signal aborts. */
+  lines(): AsyncIterable<string>;
+  readFile(path: string): Promise<string>;
+  /** Reports each key at once and without echo, and `"resize"`, until it is disposed. */
+  onInput(listener: (input: string) => void): Disposable;
+}

@@ -1,0 +1,114 @@
+/**
+ * The tables that several commands print.
+ *
+ * @module
+ */
+
+import { actorName, type ActorRow } from "../../survey/actor_rows.ts";
+import { age, bytes, count, counted, duration, percent, shortId } from "../../survey/figures.ts";
+import {
+  type GroupRow,
+  groupRows,
+  type NodeRow,
+  type Snapshot,
+  STATE_TONES,
+  stateCounts,
+} from "../../survey/snapshot.ts";
+import type { QueueFigures } from "../../system/node_report.ts";
+import { type Line, type Tone, toned } from "./style.ts";
+import { type Column, table } from "./table.ts";
+
+export const NODE_COLUMNS: readonly Column<NodeRow>[] = [
+  { title: "NODE", rank: 0, cell: ({ addr }) => addr },
+  { title: "STATE", rank: 0, cell: ({ state }) => toned(STATE_TONES[state], state) },
+  { title: "ID", rank: 5, cell: ({ nodeId }) => toned("dim", shortId(nodeId)) },
+  { title: "RUNTIME", rank: 6, cell: ({ findings }) => findings?.process?.runtime ?? "–" },
+  figure("UP", 4, ({ findings }) => findings?.metrics?.uptimeMs, age),
+  figure("ACTORS", 1, ({ findings }) => findings?.matched),
+  figure("MEMORY", 3, ({ findings }) => findings?.process?.residentBytes, bytes),
+];
+
+export const NODE_RATES: readonly Column<NodeRow>[] = [
+  figure("CPU", 2, ({ findings }) => findings?.cpu, percent),
+  figure("CALLS/S", 1, ({ findings }) => findings?.total?.callsPerSecond),
+  alarm("ERRORS/S", 2, ({ findings }) => findings?.total?.errorsPerSecond, "bad"),
+];
+
+export const ACTOR_COLUMNS: readonly Column<ActorRow>[] = [
+  {
+    title: "ACTOR",
+    rank: 0,
+    cell: ({ path, actorId, state }) =>
+      toned(state === "running" ? "accent" : "warn", actorName(path ?? actorId)),
+  },
+  { title: "CLASS", rank: 5, cell: ({ className }) => className ?? "–" },
+  { title: "NODE", rank: 3, cell: ({ addr }) => toned("dim", addr) },
+  alarm("MAILBOX", 1, ({ mailboxDepth }) => mailboxDepth, "warn"),
+  figure("IN FLIGHT", 2, ({ inFlight }) => inFlight),
+  alarm("RESTARTS", 4, ({ restarts }) => restarts, "warn"),
+];
+
+export const ACTOR_RATES: readonly Column<ActorRow>[] = [
+  figure("CALLS/S", 1, ({ callsPerSecond }) => callsPerSecond),
+  alarm("ERRORS/S", 1, ({ errorsPerSecond }) => errorsPerSecond, "bad"),
+  figure("WAITS", 6, ({ waitMs }) => waitMs || undefined, duration),
+  figure("TAKES", 4, ({ handleMs }) => handleMs || undefined, duration),
+];
+
+/** A column of numbers, in which zeros step back. */
+export function figure<Row>(
+  title: string,
+  rank: number,
+  value: (row: Row) => number | undefined,
+  format: (value: number | undefined) => string = count,
+): Column<Row> {
+  return {
+    title,
+    rank,
+    isNumber: true,
+    cell: (row) => toned(value(row) ? undefined : "dim", format(value(row))),
+  };
+}
+
+/** A column of numbers that should be zero. */
+export function alarm<Row>(
+  title: string,
+  rank: number,
+  value: (row: Row) => number | undefined,
+  tone: Tone,
+): Column<Row> {
+  return {
+    title,
+    rank,
+    isNumber: true,
+    cell: (row) => toned(value(row) ? tone : "dim", count(value(row))),
+  };
+}
+
+/** `3 nodes: 2 alive, 1 dead · 14 actors` */
+export function headline({ nodes, totals }: Snapshot): Line {
+  const states = stateCounts(nodes)
+    .flatMap((
+      [state, number],
+      at,
+    ) => [at === 0 ? ": " : ", ", toned(STATE_TONES[state], `${number} ${state}`)]);
+  return [
+    toned("bold", counted(nodes.length, "node")),
+    ...states,
+    ` · ${counted(totals.actors, "actor")}`,
+  ];
+}
+
+/** One row for each group of each queue. */
+export function queueTable(queues: readonly QueueFigures[], width: number): Line[] {
+  const columns: Column<GroupRow>[] = [
+    { title: "QUEUE", rank: 0, cell: ({ queue }) => toned("accent", queue.name) },
+    figure("RECORDS", 2, ({ queue }) => queue.records),
+    { title: "GROUP", rank: 0, cell: ({ group }) => group?.name ?? "–" },
+    figure("LAG", 0, ({ group }) => group?.lag),
+    figure("RUNNING", 3, ({ group }) => group?.running),
+    figure("DELAYED", 3, ({ group }) => group?.delayed),
+    alarm("FAILED", 1, ({ group }) => group?.failed, "bad"),
+  ];
+  return table(columns, groupRows(queues), width);
+}

@@ -1,0 +1,65 @@
+/**
+ * Colours and widths of text on a terminal.
+ *
+ * @module
+ */
+
+const CODES = { bold: 1, dim: 2, bad: 31, good: 32, warn: 33, accent: 36 } as const;
+
+/** Control characters, and those that change the direction of the text after them. */
+const UNSAFE = /[\p{Cc}\u202a-\u202e\u2066-\u2069]/gu;
+const WIDE =
+  /\p{Emoji_Presentation}|[\u1100-\u115f\u2e80-\ua4cf\uac00-\ud7a3\uf900-\ufaff\uff01-\uff60]/u;
+
+/** What a piece of text means. */
+export type Tone = keyof typeof CODES;
+
+/** Text of one tone. */
+export type Span = string | { readonly text: string; readonly tone: Tone | undefined };
+
+/** One line of output. */
+export type Line = readonly Span[];
+
+export function toned(tone: Tone | undefined, text: string): Span {
+  return { text, tone };
+}
+
+/** The text of a span, without anything that a terminal would take for a command. */
+export function textOf(span: Span): string {
+  return (typeof span === "string" ? span : span.text)
+    .replace(UNSAFE, (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`);
+}
+
+/** Like {@link textOf}, but keeps line breaks and tabs. */
+export function safeText(text: string): string {
+  return text.replaceAll("\r\n", "\n").replace(/[^\n\t]+/g, textOf);
+}
+
+/** The text of a span in its colour. */
+export function paint(span: Span): string {
+  if (typeof span === "string" || span.tone === undefined) return textOf(span);
+  return `\x1b[${CODES[span.tone]}m${textOf(span)}\x1b[0m`;
+}
+
+/** The number of columns that a span takes. */
+export function widthOf(span: Span): number {
+  const text = textOf(span);
+  if (/^[ -~]*$/.test(text)) return text.length;
+  return [...text].reduce((sum, one) => sum + (WIDE.test(one) ? 2 : /\p{M}/u.test(one) ? 0 : 1), 0);
+}
+
+/** Shortens a line to a number of columns, with an ellipsis. */
+export function cut(line: Line, columns: number): Line {
+  if (line.reduce((sum, span) => sum + widthOf(span), 0) <= columns) return line;
+  let room = columns - 1;
+  const spans = line.map((span) => {
+    const text = [...textOf(span)].filter((one) => (room -= widthOf(one)) >= 0).join("");
+    return typeof span === "string" ? text : { ...span, text };
+  });
+  return [...spans, "…"];
+}
+
+/** Breaks a text at spaces. A word that is too long gets a line of its own. */
+export function wrap(text: string, columns: number): readonly string[] {
+  return text.match(new RegExp(`\\S.{0,${Math.max(0, columns - 1)}}(?= |$)|\\S+`, "g")) ?? [];
+}

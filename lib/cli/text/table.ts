@@ -1,0 +1,69 @@
+/**
+ * Tables that fit their window.
+ *
+ * @module
+ */
+
+import { cut, type Line, type Span, toned, widthOf } from "./style.ts";
+
+const GAP = 2;
+
+/** Columns are left out before a text is cut shorter than this. */
+const READABLE_WIDTH = 22;
+
+/** One column of a table. */
+export interface Column<Row> {
+  readonly title: string;
+  /** Numbers are aligned right, and never cut. */
+  readonly isNumber?: true;
+  /** In a narrow window, the columns with the highest rank are left out first; 0 never is. */
+  readonly rank: number;
+  cell(row: Row): Span;
+}
+
+/** The lines of a table, titles first, each at most `width` columns wide. */
+export function table<Row>(
+  columns: readonly Column<Row>[],
+  rows: readonly Row[],
+  width: number,
+): Line[] {
+  const filled = columns.map((column) => {
+    const cells = [toned("dim", column.title), ...rows.map(column.cell)];
+    return {
+      ...column,
+      cells,
+      width: cells.reduce((max, cell) => Math.max(max, widthOf(cell)), 0),
+    };
+  });
+  const shown = fit(filled, width);
+  return Array.from({ length: rows.length + 1 }, (_, row) => {
+    const line = shown.flatMap(({ cells, width, isNumber }, index) => {
+      const text = cut([cells[row] ?? ""], width);
+      const padding = " ".repeat(text.reduce((rest, span) => rest - widthOf(span), width));
+      const gap = " ".repeat(index === 0 ? 0 : GAP);
+      return isNumber
+        ? [gap, padding, ...text]
+        : [gap, ...text, index === shown.length - 1 ? "" : padding];
+    });
+    return cut(line, width);
+  });
+}
+
+function fit<C extends Pick<Column<never>, "rank" | "isNumber"> & { readonly width: number }>(
+  columns: readonly C[],
+  width: number,
+): readonly C[] {
+  const capped = (max: number) =>
+    columns.map((column) =>
+      column.isNumber ? column : { ...column, width: Math.min(column.width, max) }
+    );
+  const fits = (max: number) =>
+    capped(max).reduce((sum, one) => sum + one.width + GAP, -GAP) <= width;
+  const least = columns.reduce((one, other) => other.rank >= one.rank ? other : one);
+  if (!fits(READABLE_WIDTH) && least.rank > 0) {
+    return fit(columns.filter((one) => one !== least), width);
+  }
+  let max = Math.min(width, Math.max(...columns.map((column) => column.width)));
+  while (max > 4 && !fits(max)) max--;
+  return capped(max);
+}

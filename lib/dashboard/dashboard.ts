@@ -1,0 +1,100 @@
+/**
+ * The live page as a Hono app.
+ *
+ * It has one path, so it works wherever it is mounted. `GET` answers with an empty shell. Its script
+ * asks for the content each second, with `?known=<version>`, and gets HTML or 204. `POST` calls.
+ *
+ * @module
+ */
+
+import { errorJson } from "../gateway/plain/json.ts";
+import { type Hono, HttpApp } from "../http/http_app.ts";
+import { keepOpen } from "../http/long_response.ts";
+import { checkNames } from "../option_names.ts";
+import type { ActorSystem } from "../system/actor_system.ts";
+import { randomId, systemRandom } from "../world/random.ts";
+import { Contents } from "./contents.ts";
+import type { DashboardOptions } from "./dashboard_options.ts";
+import { answerCall } from "./manual_call.ts";
+import { shell } from "./page/shell.ts";
+import { placeOf } from "./place.ts";
+
+const HEADERS = { "cache-control": "no-store", "x-content-type-options": "nosniff" };
+
+/** @internal */
+type HonoApp = Hono;
+
+/** A Hono app for `route`. Its `fetch` fits `init({ http })`, `Deno.serve` and `Bun.serve`. */
+export type Dashboard = HonoApp;
+
+/**
+ * Makes the live page for a server of yours, behind your `identify`.
+ *
+ * @example On the port of a node
+ * ```ts
+ * import * as pul from "@pulsing/core";
+ * import { dashboard } from "@pulsing/core/dashboard";
+ * import assert from "node:assert/strict";
+ *
+ * const operators = new Map([["Bearer 7f3a9c", "ann"]]);
+ * const page = dashboard({
+ *   identify: ({ headers }) => operators.get(headers.get("authorization") ?? ""),
+ * });
+ * await using system = await pul.actorSystem({ addr: "127.0.0.1:0", http: page.fetch });
+ * assert.match(await (await fetch(`http://${system.addr}`)).text(), /<title>Pulsing/);
+ * ```
+ *
+ * @throws {TypeError} `identify` is missing, or an option is malformed.
+ */
+export function dashboard<User>(options: DashboardOptions<User>): Dashboard {
+  if (options?.identify === undefined) {
+    throw new TypeError(
+      'Cannot make the dashboard without "identify": everybody could see the cluster, use serveDashboard() for this machine only',
+    );
+  }
+  return pageApp(options as DashboardOptions); // `allow` only gets users of `identify`
+}
+
+/** @param failure Why the system has no contact with the cluster, if it is only a visitor. */
+export function pageApp(
+  options: Partial<DashboardOptions>,
+  failure?: () => Error | undefined,
+): Hono {
+  checkNames("the dashboard", options, new Set(["identify", "allow", "system"]));
+  const { allow } = options;
+  if (allow !== undefined && typeof allow !== "function") {
+    throw new TypeError('Cannot set option "allow": expected a function');
+  }
+  const app = new HttpApp(options, errorJson);
+  const systems = new WeakMap<ActorSystem, Contents>();
+  app.route("GET", "/", async ({ req }, system) => {
+    const query = new URL(req.url).searchParams;
+    if (!query.has("known")) return shellResponse();
+    await app.identify(req.raw);
+    const contents = systems.get(system) ??
+      new Contents(system, { canCall: allow !== undefined, failure });
+    systems.set(system, contents);
+    const { version, text } = await contents.of(
+      placeOf(query),
+      query.has("fresh") ? "fresh" : "paced",
+    );
+    if (version === query.get("known")) {
+      return new Response(null, { status: 204, headers: HEADERS });
+    }
+    return Response.json({ version, html: await text }, { headers: HEADERS });
+  });
+  app.route("POST", "/", async ({ req, env }, system) => {
+    const identity = await app.identify(req.raw);
+    keepOpen(req.raw, env);
+    return await answerCall(req.raw, { system, identity, allow });
+  });
+  return app.hono;
+}
+
+function shellResponse(): Response {
+  const nonce = randomId(systemRandom);
+  const policy = `default-src 'none'; script-src 'nonce-${nonce}'; style-src 'nonce-${nonce}'; ` +
+    "connect-src 'self'; img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
+  const headers = { "content-type": "text/html; charset=utf-8", "content-security-policy": policy };
+  return new Response(shell(nonce), { headers: { ...HEADERS, ...headers } });
+}

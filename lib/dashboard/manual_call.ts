@@ -1,0 +1,94 @@
+/**
+ * A call that a viewer makes by hand. The answer has one JSON line for each value, or for the error.
+ *
+ * @module
+ */
+
+import { isPublicName } from "../actor/classes/methods.ts";
+import { pathOfName } from "../address.ts";
+import { asError } from "../errors.ts";
+import { checkShape } from "../gateway/calls/value_shape.ts";
+import { ClientCall } from "../http/client_call.ts";
+import type { Identity } from "../http/http_app.ts";
+import { badRequest, HttpError } from "../http/http_error.ts";
+import { STREAM_HEADERS } from "../http/long_response.ts";
+import { BODY_LIMITS, readJson } from "../http/request_body.ts";
+import { actorName } from "../survey/actor_rows.ts";
+import { findActor } from "../survey/nodes.ts";
+import { errorOf, isStream, plainValue } from "../survey/plain_value.ts";
+import type { ActorSystem } from "../system/actor_system.ts";
+import { resourcesOf } from "../system/services/system_resources.ts";
+import type { DashboardCall, DashboardOptions } from "./dashboard_options.ts";
+
+/** Ends a call or a stream that was forgotten in a tab. */
+const TIMEOUT_MS = 300_000;
+
+const encoder = new TextEncoder();
+
+type Wanted = Omit<DashboardCall, "user"> & { readonly node: string | undefined };
+
+/** Who calls, and who decides about it. */
+export interface Caller {
+  readonly system: ActorSystem;
+  readonly identity: Identity;
+  readonly allow: DashboardOptions["allow"];
+}
+
+/** @throws {HttpError} 400 or 403. A viewer who leaves cancels the call. */
+export async function answerCall(request: Request, caller: Caller): Promise<Response> {
+  const { system, identity: { user }, allow } = caller;
+  const wanted = readCall(await readJson(request, BODY_LIMITS, resourcesOf(system).clock));
+  const { actor, method, args } = wanted;
+  if (await allow?.({ user, actor, method, args }) !== true) {
+    throw new HttpError(
+      403,
+      "forbidden",
+      `Cannot call "${method}" of "${actor}": it is not allowed`,
+    );
+  }
+  const left = new AbortController();
+  const lines = outcomes(wanted, caller, AbortSignal.any([left.signal, request.signal]));
+  const body = new ReadableStream<Uint8Array>({
+    async pull(controller) {
+      const { done, value } = await lines.next();
+      if (left.signal.aborted) return;
+      if (done) controller.close();
+      else controller.enqueue(encoder.encode(`${JSON.stringify(value)}\n`));
+    },
+    cancel: async () => void (left.abort(), await lines.return()),
+  });
+  return new Response(body, {
+    headers: { ...STREAM_HEADERS, "content-type": "application/x-ndjson" },
+  });
+}
+
+function readCall(body: unknown): Wanted {
+  const { actor, method, args, node = "" } = Object(checkShape(body));
+  if (![actor, method, node].every((text) => typeof text === "string") || !Array.isArray(args)) {
+    throw badRequest("expected { actor, method, args }");
+  }
+  if (!isPublicName(method)) throw badRequest("that is not the name of a public method");
+  try {
+    // `allow` sees one spelling of each name. `pathOfName` refuses the actors below `system/`.
+    return { actor: actorName(pathOfName(actor)), method, args, node: node || undefined };
+  } catch (error) {
+    throw badRequest(asError(error).message);
+  }
+}
+
+async function* outcomes(
+  { actor, method, args, node }: Wanted,
+  { system, identity }: Caller,
+  signal: AbortSignal,
+): AsyncGenerator<object, void> {
+  const options = { timeoutMs: TIMEOUT_MS, signal };
+  try {
+    const ref = await findActor(system, actor, { node, ...options });
+    const answer = await new ClientCall(identity.userJson).ask(ref, method, args, options);
+    for await (const value of isStream(answer) ? answer : [answer]) {
+      yield { value: plainValue(value) };
+    }
+  } catch (error) {
+    yield { error: errorOf(error instanceof HttpError ? error.cause : error) };
+  }
+}

@@ -1,0 +1,93 @@
+/**
+ * The live page on a port of its own, for the browsers of this machine.
+ *
+ * @module
+ */
+
+import { listenOnSharedPort } from "../../transports/port/listener.ts";
+import { parseHostPort } from "../address.ts";
+import { getSystem } from "../system/global.ts";
+import { resourcesOf } from "../system/services/system_resources.ts";
+import { pageApp } from "./dashboard.ts";
+import type { ServeDashboardOptions } from "./dashboard_options.ts";
+
+/** The default of {@link ServeDashboardOptions.port}. */
+export const DEFAULT_PORT = 7790;
+
+/** A page that is being served. It closes with its system. */
+export interface DashboardServer extends AsyncDisposable {
+  /** Where to open it, for example `http://127.0.0.1:7790/`. */
+  readonly url: string;
+  /** Closes the port and its connections. */
+  close(): Promise<void>;
+}
+
+/**
+ * Serves the live page on 127.0.0.1.
+ *
+ * Requests whose `Host` or `Origin` is not the page's own get 403. So other web sites cannot use it
+ * through the browser, even if their name resolves to 127.0.0.1.
+ *
+ * @example Look into a program while it runs
+ * ```ts
+ * import * as pul from "@pulsing/core";
+ * import { serveDashboard } from "@pulsing/core/dashboard";
+ * import assert from "node:assert/strict";
+ *
+ * await using system = await pul.actorSystem();
+ * await using page = await serveDashboard({ system, port: 0 });
+ * assert.match(await (await fetch(page.url)).text(), /<title>Pulsing/);
+ * ```
+ *
+ * @throws {PulsingRuntimeError} Kind `"listen-failed"`: the port is taken.
+ */
+export function serveDashboard<User = undefined>(
+  options: ServeDashboardOptions<User> = {},
+): Promise<DashboardServer> {
+  return servePage(options as ServeDashboardOptions); // `allow` only gets users of `identify`
+}
+
+/** @param failure Why the system has no contact with the cluster, if it is only a visitor. */
+export async function servePage(
+  { port = DEFAULT_PORT, system = getSystem(), ...options }: ServeDashboardOptions,
+  failure?: () => Error | undefined,
+): Promise<DashboardServer> {
+  const app = pageApp({ ...options, system }, failure);
+  const { limits, logger, ended } = resourcesOf(system);
+  const listener = await listenOnSharedPort({
+    address: `127.0.0.1:${checkPort(port)}`,
+    accept: (connection) => connection.abort(),
+    handshakeTimeoutMs: limits.handshakeTimeoutMs,
+    maxPending: limits.maxHandshakes,
+    application: {
+      serves: () => true,
+      fetch: (request) => refusalOf(request, hosts) ?? app.fetch(request),
+      onError: (error) => logger.error("the dashboard failed", { error }),
+      maxConnections: limits.maxHttpConnections,
+      idleTimeoutMs: limits.httpIdleTimeoutMs,
+    },
+  });
+  const hosts: readonly string[] = ["127.0.0.1", "localhost"]
+    .map((name) => new URL(`http://${name}:${parseHostPort(listener.address).port}`).host);
+  const close = () => (ended.removeEventListener("abort", close), listener.close());
+  ended.addEventListener("abort", close);
+  if (ended.aborted) await close().then(() => ended.throwIfAborted());
+  return { url: `http://${listener.address}/`, close, [Symbol.asyncDispose]: close };
+}
+
+function checkPort(port: number): number {
+  if (Number.isInteger(port) && port >= 0 && port <= 65_535) return port;
+  throw new RangeError(`Cannot set option "port" to ${port}: expected a number from 0 to 65535`);
+}
+
+function refusalOf({ headers }: Request, hosts: readonly string[]): Response | undefined {
+  const [host, origin] = [headers.get("host") ?? "", headers.get("origin")];
+  // An image or a script of another site has no `Origin`. A link to the page is fine.
+  const isEmbedded = headers.get("sec-fetch-site")?.endsWith("-site") &&
+    headers.get("sec-fetch-dest") !== "document";
+  if (hosts.includes(host) && [null, `http://${host}`].includes(origin) && !isEmbedded) {
+    return undefined;
+  }
+  const message = `Cannot serve the request: its Host or Origin is not ${hosts.join(" or ")}`;
+  return Response.json({ error: { kind: "forbidden", message } }, { status: 403 });
+}

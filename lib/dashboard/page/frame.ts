@@ -1,0 +1,38 @@
+/**
+ * What surrounds every view: the tabs, the health of the members, and the age of the figures.
+ *
+ * @module
+ */
+
+import { count } from "../../survey/figures.ts";
+import { gapIn, STATE_TONES, stateCounts } from "../../survey/snapshot.ts";
+import { linkTo, TABS } from "../place.ts";
+import type { Scene } from "../view.ts";
+import { type Html, markup } from "./html.ts";
+import { toned } from "./parts.ts";
+
+export function frame({ place, snapshot, survey, failure }: Scene, content: Html): Html {
+  const current = place.view === "actor" ? "actors" : place.view;
+  const { failedJobs } = snapshot.totals;
+  const tabs = TABS.map((view) => {
+    const badge = view === "queues" && failedJobs > 0 && toned("badge bad", count(failedJobs));
+    return markup`<a href="${linkTo({ view })}" aria-current="${
+      view === current ? "page" : "false"
+    }">
+      ${view}${badge}</a>`;
+  });
+  const states = failure !== undefined
+    ? toned("pill bad", "no contact")
+    : stateCounts(snapshot.nodes).map(([state, nodes]) =>
+      toned(`pill ${STATE_TONES[state]}`, `${nodes} ${state}`)
+    );
+  return markup`
+    <div class="bar"><nav>${tabs}</nav><div class="states" role="status">${states}</div></div>
+    <p class="alert ${failure === undefined ? "warn" : "bad"}">${failure ?? gapIn(snapshot)}</p>
+    <main>${content}</main>
+    <footer>Members are updated every second, figures every ${
+    Math.ceil(survey.intervalMs / 1_000)
+  } s.
+      <button data-action="refresh">Refresh</button>
+    </footer>`;
+}

@@ -1,0 +1,42 @@
+/**
+ * HTML in which users' text stays text.
+ *
+ * @module
+ */
+
+/** Markup that {@link markup} has made. It is a class, so no value of a node can pass for one. */
+export class Html {
+  readonly text: string;
+
+  constructor(text: string) {
+    this.text = text;
+  }
+}
+
+/** What a template takes. `false` and `undefined` leave nothing. */
+export type Part = Html | string | number | false | undefined | readonly Part[];
+
+/**
+ * Escapes all parts that are not {@link Html}. Values of attributes have to be in quotes.
+ *
+ * Line breaks next to a tag are dropped, with their indentation.
+ */
+export function markup(template: TemplateStringsArray, ...parts: readonly Part[]): Html {
+  let pieces = compact.get(template);
+  if (pieces === undefined) {
+    compact.set(
+      template,
+      pieces = template.map((piece) => piece.replace(/(?<=>)\n\s*|\n\s*(?=<)/g, "")),
+    );
+  }
+  return new Html(pieces.reduce((text, piece, at) => text + textOf(parts[at - 1]) + piece));
+}
+
+const compact = new WeakMap<TemplateStringsArray, readonly string[]>();
+
+function textOf(part: Part): string {
+  if (part instanceof Html) return part.text;
+  if (Array.isArray(part)) return part.map(textOf).join("");
+  if (part === false || part === undefined) return "";
+  return String(part).replace(/[&<>"']/g, (character) => `&#${character.charCodeAt(0)};`);
+}

@@ -1,0 +1,78 @@
+/**
+ * The building blocks of all views.
+ *
+ * @module
+ */
+
+import { count } from "../../survey/figures.ts";
+import { linkTo, type Place } from "../place.ts";
+import { type Html, markup, type Part } from "./html.ts";
+
+const MAX_ROWS = 300;
+
+/** One column of a table. */
+export interface Column<Row> {
+  readonly title: Part;
+  /** Its classes: `number` aligns right, `minor` is hidden on phones, `extra` on tablets too. */
+  readonly kind?: string;
+  cell(row: Row): Part;
+}
+
+/** @param none Shown instead of a table without rows. */
+export function table<Row>(
+  columns: readonly Column<Row>[],
+  rows: readonly Row[],
+  none: string,
+): Html {
+  if (rows.length === 0) return empty(none);
+  const titles = columns.map(({ title, kind }) => markup`<th class="${kind}">${title}</th>`);
+  const cells = (row: Row) =>
+    columns.map(({ cell, kind }) => markup`<td class="${kind}">${cell(row)}</td>`);
+  return markup`<div class="scroll"><table>
+    <thead><tr>${titles}</tr></thead>
+    <tbody>${rows.slice(0, MAX_ROWS).map((row) => markup`<tr>${cells(row)}</tr>`)}</tbody>
+  </table>${rows.length > MAX_ROWS && empty(`and ${rows.length - MAX_ROWS} more`)}</div>`;
+}
+
+/** A column of numbers. Zeros step back, and other values get the tone. */
+export function figure<Row>(
+  title: Part,
+  value: (row: Row) => number | undefined,
+  { format = count, tone = "", kind = "" }: {
+    format?: typeof count;
+    tone?: string;
+    kind?: string;
+  } = {},
+): Column<Row> {
+  const cell = (row: Row) => toned(value(row) ? tone : "dim", format(value(row)));
+  return { title, kind: `number ${kind}`, cell };
+}
+
+export function toned(tone: string, text: Part): Part {
+  return tone === "" ? text : markup`<span class="${tone}">${text}</span>`;
+}
+
+export function card(title: Part, body: Part, aside?: Part): Html {
+  return markup`<section class="card">
+    <header><h2>${title}</h2><div class="aside">${aside}</div></header>${body}
+  </section>`;
+}
+
+export function empty(text: Part): Html {
+  return markup`<p class="empty">${text}</p>`;
+}
+
+export function link(place: Partial<Place>, text: Part): Html {
+  return markup`<a href="${linkTo(place)}">${text}</a>`;
+}
+
+/** The script fills it in, in the time zone of the viewer. */
+export function time(at: number): Html {
+  return markup`<time data-at="${at}"></time>`;
+}
+
+/** An input that changes one field of the place while the viewer types. */
+export function search(place: Place, field: "name" | "key", label: string): Html {
+  return markup`<input type="search" name="${field}" value="${place[field]}" placeholder="${label}"
+    aria-label="${label}" autocomplete="off" autocapitalize="off" spellcheck="false">`;
+}

@@ -1,0 +1,182 @@
+/**
+ * The script of the page. It is a string, because the package has no build step and no assets.
+ *
+ * The server renders all views. The script only fetches them, and changes the nodes that differ, so
+ * that focus, selection and scroll positions stay.
+ *
+ * @module
+ */
+
+export const SCRIPT: string = String.raw`
+const POLL_MS = 1000, TYPING_MS = 250, TIMEOUT_MS = 15000, MAX_ITEMS = 500, MAX_ITEM_LENGTH = 100000;
+const [content, offline, login] = ["content", "offline", "login"]
+  .map((id) => document.getElementById(id));
+const root = document.documentElement;
+const clock = new Intl.DateTimeFormat([], { timeStyle: "medium", hourCycle: "h23" });
+const calendar = new Intl.DateTimeFormat([], { dateStyle: "short", timeStyle: "short" });
+let version = "", isPaused = false, timer, loading, calling;
+
+function headers() {
+  const token = sessionStorage.pulsingToken;
+  return token ? { authorization: "Bearer " + token } : {};
+}
+
+async function failureOf(response) {
+  const body = await response.json().catch(() => undefined);
+  return new Error(body?.error?.message ?? "status " + response.status);
+}
+
+function schedule(delayMs, extra) {
+  loading?.abort();
+  clearTimeout(timer);
+  timer = setTimeout(load, delayMs, extra);
+}
+
+async function load(extra) {
+  const { signal } = loading = new AbortController();
+  const place = Object.fromEntries(new URLSearchParams(location.search));
+  try {
+    const response = await fetch("?" + new URLSearchParams({ ...place, ...extra, known: version }), {
+      headers: headers(),
+      signal: AbortSignal.any([signal, AbortSignal.timeout(TIMEOUT_MS)]),
+    });
+    login.hidden = response.status !== 401;
+    if (!login.hidden) return askForToken();
+    if (!response.ok) throw await failureOf(response);
+    if (response.status === 200) show(await response.json());
+    offline.textContent = "";
+  } catch (error) {
+    if (signal.aborted) return;
+    offline.textContent = "The server of this page does not answer: " + error.message;
+  }
+  if (!isPaused && !document.hidden) timer = setTimeout(load, POLL_MS);
+}
+
+function askForToken() {
+  show({ version: "", html: "" });
+  offline.textContent = "";
+  if (sessionStorage.pulsingToken) login.querySelector("p").textContent = "The token was refused.";
+  login.elements.token.select();
+}
+
+function show(answer) {
+  const template = Object.assign(document.createElement("template"), { innerHTML: answer.html });
+  for (const time of template.content.querySelectorAll("time")) {
+    const at = new Date(Number(time.dataset.at));
+    time.textContent = isNaN(at) ? "" : (Math.abs(at - Date.now()) < 43e6 ? clock : calendar).format(at);
+  }
+  morph(content, template.content);
+  version = answer.version;
+  const trouble = content.querySelector(".states .bad") ?? content.querySelector(".states .warn");
+  document.title = trouble ? trouble.textContent + " | Pulsing" : "Pulsing";
+}
+
+/** An element with an id is reused only for the same id. An output belongs to this script. */
+function morph(parent, wanted) {
+  const children = [...wanted.childNodes];
+  for (const [at, next] of children.entries()) {
+    const old = parent.childNodes[at];
+    if (!old) parent.append(next);
+    else if (old.nodeName !== next.nodeName || old.id !== next.id) old.replaceWith(next);
+    else if (old.nodeName === "OUTPUT" || old.isEqualNode(next)) continue;
+    else if (old.nodeType === Node.TEXT_NODE) old.data = next.data;
+    else {
+      for (const name of old.getAttributeNames()) if (!next.hasAttribute(name)) old.removeAttribute(name);
+      for (const { name, value } of next.attributes) {
+        if (old.getAttribute(name) !== value) old.setAttribute(name, value);
+      }
+      morph(old, next);
+    }
+  }
+  while (parent.childNodes.length > children.length) parent.lastChild.remove();
+}
+
+function arrive() {
+  calling?.abort();
+  const place = new URLSearchParams(location.search);
+  for (const input of content.querySelectorAll("[type=search]")) input.value = place.get(input.name);
+  schedule(0);
+}
+
+async function* linesOf(response) {
+  const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
+  for (let rest = "", next; !(next = await reader.read()).done;) {
+    const lines = (rest + next.value).split("\n");
+    rest = lines.pop();
+    yield* lines.map((line) => JSON.parse(line));
+  }
+}
+
+function print(output, className, text) {
+  const textContent = text.length > MAX_ITEM_LENGTH ? text.slice(0, MAX_ITEM_LENGTH) + "..." : text;
+  output.append(Object.assign(document.createElement("pre"), { className, textContent }));
+}
+
+async function call(form) {
+  calling?.abort();
+  const own = calling = new AbortController();
+  const output = Object.assign(document.createElement("output"), { ariaBusy: "true" });
+  form.querySelector("output").replaceWith(output);
+  const [fields, begunAt] = [Object.fromEntries(new FormData(form)), performance.now()];
+  try {
+    const body = JSON.stringify({ ...fields, args: JSON.parse("[" + fields.args + "]") });
+    const response = await fetch("?", { method: "POST", body, headers: headers(), signal: own.signal });
+    if (!response.ok) throw await failureOf(response);
+    for await (const { value, error } of linesOf(response)) {
+      if (error) throw new Error(error.message + " (" + (error.code ?? error.kind) + ")");
+      if (output.childElementCount === MAX_ITEMS) throw new Error("Stopped after " + MAX_ITEMS + " items");
+      print(output, "", JSON.stringify(value, null, 2));
+    }
+    print(output, "dim", "Done in " + Math.round(performance.now() - begunAt) + " ms");
+  } catch (error) {
+    if (own.signal.aborted) print(output, "dim", "Cancelled");
+    else print(output, "bad", error.message);
+  }
+  own.abort();
+  output.ariaBusy = "false";
+}
+
+const actions = {
+  refresh: () => schedule(0, { fresh: "" }),
+  cancel: () => calling?.abort(),
+  pause(button) {
+    isPaused = button.classList.toggle("primary");
+    button.textContent = isPaused ? "Resume" : "Pause";
+    schedule(0);
+    if (isPaused) clearTimeout(timer);
+  },
+  theme() {
+    const usual = matchMedia("(prefers-color-scheme: dark)").matches ? "dark" : "light";
+    const other = (root.dataset.theme || usual) === "dark" ? "light" : "dark";
+    root.dataset.theme = localStorage.pulsingTheme = other === usual ? "" : other;
+  },
+};
+
+addEventListener("click", (event) => {
+  actions[event.target.dataset?.action]?.(event.target);
+  const href = event.target.closest("a")?.getAttribute("href");
+  if (!href || event.ctrlKey || event.metaKey || event.shiftKey) return;
+  event.preventDefault();
+  const [from, to] = [location.search, href].map((query) => new URLSearchParams(query).get("view"));
+  history.pushState(null, "", href);
+  if (from !== to) scrollTo(0, 0);
+  arrive();
+});
+addEventListener("input", ({ target }) => {
+  if (target.type !== "search") return;
+  const place = new URLSearchParams(location.search);
+  place.set(target.name, target.value);
+  history.replaceState(null, "", "?" + place);
+  schedule(TYPING_MS);
+});
+addEventListener("submit", (event) => {
+  event.preventDefault();
+  if (event.target !== login) return call(event.target);
+  sessionStorage.pulsingToken = login.elements.token.value.trim();
+  schedule(0);
+});
+addEventListener("popstate", arrive);
+addEventListener("visibilitychange", () => document.hidden || isPaused || schedule(0));
+root.dataset.theme = localStorage.pulsingTheme ?? "";
+schedule(0);
+`;

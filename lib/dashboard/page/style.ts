@@ -1,0 +1,142 @@
+/**
+ * The layout of the page. Its colours and fonts are those of `LOOK`.
+ *
+ * @module
+ */
+
+export const STYLE = `
+:root {
+  --card: light-dark(var(--page), var(--panel));
+  --ground: light-dark(var(--panel), var(--page));
+  --tint: color-mix(in srgb, currentColor 11%, transparent);
+  --pad: 18px;
+  scrollbar-gutter: stable both-edges;
+}
+body { max-width: 1360px; margin: auto; padding: 0 16px; background: var(--ground); }
+[hidden], .alert:empty, output:empty { display: none !important; }
+a { color: var(--accent); text-decoration: none; }
+a:hover { text-decoration: underline; }
+h2 { font-size: 14px; font-weight: 600; overflow-wrap: anywhere; }
+pre { white-space: pre-wrap; overflow-wrap: anywhere; }
+button { background: var(--card); }
+button.primary { background: var(--accent); border-color: var(--accent); color: var(--page); }
+time, .number { font-variant-numeric: tabular-nums; white-space: nowrap; }
+time, .dim { color: var(--muted); }
+::placeholder { color: var(--muted); }
+.good { color: var(--good); }
+.warn { color: var(--warn); }
+.bad { color: var(--bad); }
+.info { color: var(--info); }
+.accent { color: var(--accent); }
+
+.top { display: flex; align-items: center; gap: 8px; padding: 18px 0 8px; font-size: 13px; }
+h1 { margin-right: auto; font-size: 18px; font-weight: 650; letter-spacing: -.02em; }
+h1 a { display: flex; align-items: center; gap: 10px; color: inherit; }
+h1 svg { width: 28px; }
+.bar { display: flex; flex-wrap: wrap; align-items: center; justify-content: space-between;
+  margin-bottom: 20px; border-bottom: 1px solid var(--line); }
+nav { display: flex; gap: 26px; }
+nav a { margin-bottom: -1px; padding: 10px 0; border-bottom: 2px solid transparent;
+  color: var(--muted); font-weight: 500; text-transform: capitalize; white-space: nowrap; }
+nav a:hover, h1 a:hover { color: var(--text); text-decoration: none; }
+nav a[aria-current=page] { border-color: var(--accent); color: var(--text); }
+.states { display: flex; flex-wrap: wrap; gap: 6px; }
+.pill, .badge { padding: 2px 9px; border-radius: 99px; background: var(--tint); font-size: 12px;
+  font-weight: 550; white-space: nowrap; }
+.pill::before { content: ""; display: inline-block; width: 6px; height: 6px; margin: 0 6px 1px 0;
+  border-radius: 50%; background: currentColor; }
+.badge { margin-left: 6px; padding: 1px 6px; font-size: 11px; }
+.alert { margin: 8px 0 16px; padding: 10px var(--pad); border-radius: var(--radius);
+  background: var(--tint); overflow-wrap: anywhere; }
+#offline:not(:empty) ~ #content, .alert.bad + main { opacity: .55; filter: grayscale(1); }
+#login { display: grid; gap: 12px; max-width: 340px; margin: 14vh auto; padding: 24px; }
+footer { padding: 20px 0 28px; color: var(--muted); font-size: 12px; text-align: center; }
+footer button { border: 0; background: none; color: var(--accent); }
+
+main, .split, .tiles { display: grid; grid-template-columns: minmax(0, 1fr); gap: 16px; }
+.split { grid-template-columns: 340px minmax(0, 1fr); }
+.split .scroll { max-height: 300px; }
+.card { overflow: hidden; border: 1px solid var(--line); border-radius: 12px; background: var(--card); }
+.card > header { display: flex; flex-wrap: wrap; align-items: center; gap: 8px 16px;
+  justify-content: space-between; padding: 14px var(--pad) 10px; }
+.aside { display: flex; flex-wrap: wrap; align-items: center; gap: 12px; color: var(--muted); font-size: 13px; }
+.aside input { width: 250px; color: var(--text); }
+.empty { padding: 22px var(--pad) 32px; color: var(--muted); text-align: center; overflow-wrap: anywhere; }
+
+.tiles { grid-template-columns: repeat(4, minmax(0, 1fr)); }
+.tile { padding-top: 14px; }
+.tile h2, .tile p { padding: 0 var(--pad); color: var(--muted); font-size: 13px; font-weight: 450; }
+.tile p { display: flex; align-items: baseline; justify-content: space-between; }
+.tile b { margin-right: 8px; color: var(--text); font-size: 28px; font-weight: 600; letter-spacing: -.03em; }
+.tile svg { display: block; width: 100%; height: 38px; }
+.tile path { fill: var(--tint); stroke: currentColor; stroke-width: 1.5; stroke-linejoin: round;
+  vector-effect: non-scaling-stroke; }
+
+.scroll { overflow: auto; }
+table { width: 100%; border-spacing: 0; font-size: 13px; }
+th, td { padding: 8px 10px; text-align: left; white-space: nowrap; }
+th { position: sticky; top: 0; background: var(--card); color: var(--muted); font-size: 12px; font-weight: 500; }
+th a { color: inherit; }
+td { max-width: 320px; overflow: hidden; border-top: 1px solid var(--line); text-overflow: ellipsis; }
+td:first-child, td .bad, td .warn { font-weight: 550; }
+tr > :first-child { padding-left: var(--pad); }
+tr > :last-child { padding-right: var(--pad); }
+tbody tr:hover { background: color-mix(in srgb, var(--accent) 5%, transparent); }
+.number { text-align: right; }
+th.number { width: 9%; } /* so that columns stay in place when their figures change */
+td.prose { white-space: normal; overflow-wrap: anywhere; }
+
+.map { display: block; width: 100%; max-height: 290px; }
+.map path { fill: none; stroke: var(--accent); stroke-width: 1.3; opacity: .35; }
+.map.crowded .idle { stroke-width: .4; }
+.map .busy { opacity: .8; }
+.map .congested { stroke: var(--warn); stroke-width: 2.5; opacity: 1; }
+.map a:hover { text-decoration: none; }
+.map circle { fill: color-mix(in srgb, currentColor 14%, var(--card)); stroke: currentColor; stroke-width: 1.5; }
+.map:not(.crowded) :is(.bad, .dim) circle { stroke-dasharray: 3 3; }
+.map.crowded circle { fill: currentColor; stroke: var(--card); stroke-width: .5; }
+.map text { fill: currentColor; font-size: 11px; font-weight: 600; text-anchor: middle; dominant-baseline: central; }
+.map .label { fill: var(--muted); font-weight: 450; stroke: var(--card); stroke-width: 4; paint-order: stroke; }
+
+.entry { display: grid; grid-template-columns: auto minmax(0, 1fr) auto; gap: 0 16px;
+  padding: 9px var(--pad); border-top: 1px solid var(--line); font-size: 13px; overflow-wrap: anywhere; }
+.entries { max-height: 60vh; }
+.entry code { display: block; color: var(--muted); }
+.tree { padding: 8px var(--pad); border-top: 1px solid var(--line); font-size: 13px; }
+.step { display: grid; grid-template-columns: 64px minmax(0, 5fr) 130px minmax(0, 6fr) 60px;
+  align-items: center; gap: 0 14px; padding: 2px 0; }
+.step > span { overflow: hidden; text-overflow: ellipsis; white-space: pre; }
+.step svg { width: 100%; height: 10px; border-radius: 3px; background: var(--ground); fill: currentColor; }
+.call { display: flex; flex-wrap: wrap; gap: 8px; padding: 0 var(--pad) var(--pad); }
+.call [name=args] { flex: 1 1 220px; min-width: 0; }
+.call:not(:has([aria-busy=true])) [data-action=cancel] { display: none; }
+output, .state { max-height: 420px; overflow: auto; padding: 12px 14px; border-radius: var(--radius);
+  background: var(--ground); }
+output { flex-basis: 100%; }
+.state, .keys { margin: 0 var(--pad) var(--pad); }
+.keys { display: flex; flex-wrap: wrap; gap: 6px; max-height: 132px; overflow: auto; }
+.keys a { padding: 2px 10px; border-radius: 6px; background: var(--tint); font-size: 13px; overflow-wrap: anywhere; }
+
+@media (max-width: 1180px) { .extra { display: none; } }
+@media (max-width: 940px) {
+  .split { grid-template-columns: minmax(0, 1fr); }
+  .tiles { grid-template-columns: repeat(2, minmax(0, 1fr)); }
+}
+@media (max-width: 640px) {
+  :root { --pad: 12px; scrollbar-gutter: auto; }
+  body { padding: 0 12px; }
+  main, .split, .tiles { gap: 10px; }
+  input, select { max-width: 100%; font-size: 16px; }
+  .minor { display: none; }
+  .bar { gap: 12px; margin-bottom: 12px; border: 0; }
+  nav { flex: 100%; justify-content: space-between; gap: 8px; border-bottom: 1px solid var(--line); }
+  td { max-width: 38vw; }
+  th, td { padding: 10px 12px 10px 0; }
+  .tile p { flex-direction: column; min-height: 54px; }
+  .tile b { line-height: 1.2; }
+  .aside:has(input), .aside input, .call input { flex: 100%; }
+  .entry { grid-template-columns: auto minmax(0, 1fr); }
+  .entry > :last-child { grid-column: 2; }
+  .step { grid-template-columns: minmax(0, 1fr) 20% 54px; gap: 8px; }
+}
+`;

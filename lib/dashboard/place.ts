@@ -1,0 +1,42 @@
+/**
+ * What a viewer looks at. It is all in the URL, so links, bookmarks and the back button work.
+ *
+ * @module
+ */
+
+import { ACTOR_SORTS, type ActorSort } from "../survey/actor_rows.ts";
+
+const MAX_TEXT = 1_024;
+
+/** The views that have a tab. */
+export const TABS = ["overview", "actors", "queues", "entities", "log"] as const;
+
+/** A view and what is chosen in it. A text is empty if nothing is. */
+export interface Place {
+  readonly view: typeof TABS[number] | "actor";
+  /** The path or id of an actor, the name of a queue or of a class of entities, or a search text. */
+  readonly name: string;
+  /** The key of an entity, or the group of a queue. */
+  readonly key: string;
+  /** The id of a node. */
+  readonly node: string;
+  readonly sort: ActorSort | undefined;
+}
+
+/** Reads a query. What is unknown in it is ignored. */
+export function placeOf(query: URLSearchParams): Place {
+  const text = (name: string) => query.get(name)?.slice(0, MAX_TEXT) ?? "";
+  return {
+    view: ([...TABS, "actor"] as const).find((view) => view === text("view")) ?? "overview",
+    name: text("name"),
+    key: text("key"),
+    node: text("node"),
+    sort: ACTOR_SORTS.find((sort) => sort === text("sort")),
+  };
+}
+
+/** The relative URL of a place. */
+export function linkTo(place: Partial<Place>): string {
+  const chosen = Object.entries(place).flatMap(([name, value]) => value ? [[name, value]] : []);
+  return `?${new URLSearchParams(chosen)}`;
+}

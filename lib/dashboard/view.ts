@@ -1,0 +1,33 @@
+/**
+ * The contract of a view: one screen of the page.
+ *
+ * @module
+ */
+
+import type { Snapshot } from "../survey/snapshot.ts";
+import type { Survey, SurveyOptions } from "../survey/survey.ts";
+import type { ActorSystem } from "../system/actor_system.ts";
+import type { Html } from "./page/html.ts";
+import type { Place } from "./place.ts";
+
+/** What a view is rendered from. */
+export interface Scene {
+  readonly place: Place;
+  readonly snapshot: Snapshot;
+  readonly survey: Pick<Survey, "history" | "intervalMs">;
+  /** Why there is no contact with the cluster. */
+  readonly failure: string | undefined;
+  /** Whether the page has the option `allow`. */
+  readonly canCall: boolean;
+  /** For what reports do not contain, such as the state of an entity. */
+  readonly system: ActorSystem;
+  /** The deadline of such a question. */
+  readonly timeoutMs: number;
+}
+
+/** One screen. The nodes are asked only for what an open view shows. */
+export interface View {
+  survey(place: Place): SurveyOptions;
+  /** What it throws is shown in its place. */
+  render(scene: Scene): Html | Promise<Html>;
+}

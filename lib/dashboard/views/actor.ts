@@ -1,0 +1,103 @@
+/**
+ * One actor: its instances, a form to call it, and its calls followed over the nodes.
+ *
+ * @module
+ */
+
+import { actorName, type ActorRow } from "../../survey/actor_rows.ts";
+import { callTrees, type TreeCall } from "../../survey/call_trees.ts";
+import { counted, duration } from "../../survey/figures.ts";
+import { type Html, markup } from "../page/html.ts";
+import { card, empty, link, table, time, toned } from "../page/parts.ts";
+import type { Scene, View } from "../view.ts";
+import { actorColumns } from "./actors.ts";
+
+export const actor: View = {
+  survey: ({ name }) => ({
+    query: { actors: 100, match: name, sort: "name", follow: name, runtime: true },
+  }),
+  render(scene) {
+    const { place: { name }, snapshot } = scene;
+    const instances = snapshot.actors.filter(({ path, actorId }) =>
+      path === name || actorId === name
+    );
+    const trees = callTrees(snapshot.followed, name);
+    const calls = trees.length > 0
+      ? trees.map(waterfall)
+      : empty("Calls are recorded while this page is open. None has ended yet.");
+    const cards = [
+      card(
+        actorName(name),
+        table(actorColumns(), instances, "No node has this actor."),
+        counted(instances.length, "instance"),
+      ),
+      name.includes("/") && card("Call a method", callForm(scene, instances)),
+      card("Latest calls", calls, [
+        toned("pill warn", "waiting"),
+        toned("pill accent", "handling"),
+      ]),
+    ];
+    return markup`${cards}`;
+  },
+};
+
+function callForm(
+  { place: { name }, snapshot, canCall }: Scene,
+  instances: readonly ActorRow[],
+): Html {
+  if (!canCall) {
+    return empty('Calls are off. Turn them on with --allow-calls, or with the option "allow".');
+  }
+  const seen = new Set(snapshot.followed.filter(({ actor }) => actor === name).map(methodOf));
+  const methods = [...seen].sort().map((method) => markup`<option value="${method}"></option>`);
+  const nodes = instances.map(({ nodeId, addr }) =>
+    markup`<option id="${nodeId}" value="${nodeId}">${addr}</option>`
+  );
+  return markup`<form class="call" id="call ${name}" autocapitalize="off" spellcheck="false">
+    <input type="hidden" name="actor" value="${name}">
+    <input name="method" aria-label="Method" placeholder="Method" list="methods" required>
+    <input name="args" aria-label="Arguments" placeholder='Arguments as JSON: "tea", 2'>
+    <select name="node" aria-label="Node">${nodes}</select>
+    <button class="primary">Call</button>
+    <button type="button" data-action="cancel">Cancel</button>
+    <datalist id="methods">${methods}</datalist>
+    <output></output>
+  </form>`;
+}
+
+function methodOf({ method }: { readonly method: string }): string {
+  return method.slice(method.lastIndexOf("/") + 1);
+}
+
+function waterfall(tree: readonly TreeCall[]): Html {
+  const endMs = Math.max(
+    ...tree.map(({ startMs, waitMs, handleMs }) => startMs + waitMs + handleMs),
+  );
+  const steps = tree.map((call) => step(call, endMs || 1));
+  return markup`<div class="tree" title="Trace ${tree[0]?.traceId}">${steps}</div>`;
+}
+
+function step(call: TreeCall, endMs: number): Html {
+  const { depth, actor, addr, startMs, waitMs, handleMs, error } = call;
+  const share = (ms: number, least = 0) => `${(least + 99 * ms / endMs).toFixed(1)}%`;
+  const name = [
+    depth > 0 && toned("dim", `${"    ".repeat(depth - 1)}↳ `),
+    link(
+      { view: "actor", name: actor },
+      actor.includes("/") ? actorName(actor) : call.method.split("/")[0],
+    ),
+    `.${methodOf(call)}`,
+    error && toned("badge bad", error),
+  ];
+  return markup`<div class="step">
+    <span class="minor">${depth === 0 && time(call.at)}</span>
+    <span>${name}</span>
+    <span class="dim minor">${addr}</span>
+    <svg role="img"><title>waited ${duration(waitMs)}, handled in ${duration(handleMs)}</title>
+      <rect class="warn" height="10" x="${share(startMs)}" width="${share(waitMs)}"/>
+      <rect class="${error ? "bad" : "accent"}" height="10" rx="2"
+        x="${share(startMs + waitMs)}" width="${share(handleMs, 1)}"/>
+    </svg>
+    <span class="number">${duration(waitMs + handleMs)}</span>
+  </div>`;
+}

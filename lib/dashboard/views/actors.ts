@@ -1,0 +1,66 @@
+/**
+ * The list of actors. The nodes search and sort, so its cost hardly depends on their number.
+ *
+ * @module
+ */
+
+import { actorName, type ActorRow, type ActorSort } from "../../survey/actor_rows.ts";
+import { count, duration, shortId } from "../../survey/figures.ts";
+import { card, type Column, figure, link, search, table, toned } from "../page/parts.ts";
+import type { Place } from "../place.ts";
+import type { View } from "../view.ts";
+
+export const actors: View = {
+  survey: ({ name, node, sort = "load" }) => ({
+    query: { actors: 50, match: name, sort },
+    nodeId: node || undefined,
+  }),
+  render({ place, snapshot }) {
+    const node = snapshot.nodes.find(({ nodeId }) => nodeId === place.node);
+    const matched = place.node ? node?.findings?.matched ?? 0 : snapshot.totals.actors;
+    const shown = snapshot.actors.length;
+    const title = [
+      place.node ? `Actors on ${node?.addr ?? shortId(place.node)}` : "Actors",
+      toned("badge dim", shown < matched ? `first ${shown} of ${count(matched)}` : shown),
+    ];
+    const list = table(
+      actorColumns(place),
+      snapshot.actors,
+      place.name ? "No actor matches." : "No actors.",
+    );
+    return card(title, list, [
+      place.node && link({ ...place, node: "" }, "All nodes"),
+      search(place, "name", "Search by name, class or id"),
+    ]);
+  },
+};
+
+/** @param place If it is given, the titles are links that sort. */
+export function actorColumns(place?: Place): readonly Column<ActorRow>[] {
+  const title = (text: string, sort: ActorSort) =>
+    place
+      ? link({ ...place, sort }, place.sort === sort ? toned("accent", `${text} ↓`) : text)
+      : text;
+  return [
+    {
+      title: title("Actor", "name"),
+      cell: ({ actorId, path = actorId, className, state, isInWorker }) => [
+        link({ view: "actor", name: path }, [path === actorId && className, " ", actorName(path)]),
+        state !== "running" && toned("badge warn", state),
+        isInWorker && toned("badge dim", "worker"),
+      ],
+    },
+    { title: "Class", kind: "extra", cell: ({ className }) => className },
+    { title: "Node", kind: "minor", cell: ({ addr }) => toned("dim", addr) },
+    figure(title("Mailbox", "mailbox"), (actor) => actor.mailboxDepth, { tone: "warn" }),
+    figure(title("In flight", "inFlight"), (actor) => actor.inFlight, { kind: "minor" }),
+    figure(title("Calls/s", "calls"), (actor) => actor.callsPerSecond),
+    figure(title("Errors/s", "errors"), (actor) => actor.errorsPerSecond, { tone: "bad" }),
+    figure(title("Restarts", "restarts"), (actor) => actor.restarts, {
+      tone: "warn",
+      kind: "minor",
+    }),
+    figure("Waits", (actor) => actor.waitMs || undefined, { format: duration, kind: "extra" }),
+    figure("Takes", (actor) => actor.handleMs || undefined, { format: duration, kind: "minor" }),
+  ];
+}

@@ -1,0 +1,23 @@
+/**
+ * The views, by their names in the URL.
+ *
+ * @module
+ */
+
+import type { Place } from "../place.ts";
+import type { View } from "../view.ts";
+import { actor } from "./actor.ts";
+import { actors } from "./actors.ts";
+import { entities } from "./entities.ts";
+import { log } from "./log.ts";
+import { overview } from "./overview.ts";
+import { queues } from "./queues.ts";
+
+export const VIEWS: Readonly<Record<Place["view"], View>> = {
+  overview,
+  actors,
+  actor,
+  queues,
+  entities,
+  log,
+};

@@ -1,0 +1,86 @@
+/**
+ * Entities by class, and the state of one.
+ *
+ * @module
+ */
+
+import type { InspectedEntity } from "../../entity/protocol.ts";
+import { asError } from "../../errors.ts";
+import { awakeKeys, type EntityClass, entityClasses, storedEntity } from "../../survey/entities.ts";
+import { bytes } from "../../survey/figures.ts";
+import { plainValue } from "../../survey/plain_value.ts";
+import { type Html, markup } from "../page/html.ts";
+import {
+  card,
+  type Column,
+  empty,
+  figure,
+  link,
+  search,
+  table,
+  time,
+  toned,
+} from "../page/parts.ts";
+import type { Scene, View } from "../view.ts";
+
+const MAX_STATE_LENGTH = 50_000;
+
+const CLASS_COLUMNS: readonly Column<EntityClass>[] = [
+  { title: "Class", cell: ({ name }) => link({ view: "entities", name }, name) },
+  { title: "Backend", cell: ({ backend }) => toned("dim", backend) },
+  figure("Nodes", ({ hosts }) => hosts, { kind: "minor" }),
+  figure("Awake", ({ awake }) => awake),
+  figure("Asleep", ({ asleep }) => asleep),
+  figure("State in memory", ({ awakeBytes }) => awakeBytes, { format: bytes, kind: "minor" }),
+  figure("Writes", ({ writes }) => writes, { kind: "minor" }),
+];
+
+const TIMER_COLUMNS: readonly Column<InspectedEntity["timers"][number]>[] = [
+  { title: "Timer", cell: ({ name }) => name },
+  { title: "Method", cell: ({ method }) => method },
+  { title: "Due", kind: "number", cell: ({ dueAt }) => time(dueAt) },
+];
+
+export const entities: View = {
+  survey: () => ({ minIntervalMs: 10_000 }), // each node counts the keys in its storage
+  async render(scene) {
+    const { system, place, timeoutMs } = scene;
+    const classes = await entityClasses(system, { timeoutMs });
+    const list = card("Entities", table(CLASS_COLUMNS, classes, "No node hosts entities."));
+    const name = (place.name ? classes.find((one) => one.name === place.name) : classes[0])?.name;
+    if (name === undefined) return list;
+    const details = await Promise.all([
+      keyCard(scene, name),
+      place.key &&
+      stateCard(scene, name).catch((error) => card(place.key, empty(asError(error).message))),
+    ]);
+    return markup`${list}${details}`;
+  },
+};
+
+async function keyCard({ system, place, timeoutMs }: Scene, name: string): Promise<Html> {
+  const keys = (await awakeKeys(system, name, { timeoutMs })).map((key) =>
+    link({ view: "entities", name, key }, key)
+  );
+  const body = keys.length > 0 ? markup`<p class="keys">${keys}</p>` : empty("All are asleep.");
+  return card(`Awake in ${name}`, body, search(place, "key", "Look up any key"));
+}
+
+async function stateCard(
+  { system, place: { key }, snapshot, timeoutMs }: Scene,
+  name: string,
+): Promise<Html> {
+  const entity = await storedEntity(system, name, key, { timeoutMs });
+  if (entity === undefined) return card(key, empty("Nothing is stored for this key."));
+  const json = JSON.stringify(plainValue(entity.state), null, 2);
+  const body = [
+    markup`<pre class="state">${json.slice(0, MAX_STATE_LENGTH)}${
+      json.length > MAX_STATE_LENGTH && "…"
+    }</pre>`,
+    entity.timers.length > 0 && table(TIMER_COLUMNS, entity.timers, ""),
+  ];
+  return card(key, body, [
+    snapshot.nodes.find(({ nodeId }) => nodeId === entity.nodeId)?.addr,
+    entity.isAwake ? toned("pill good", "awake") : toned("pill dim", "asleep"),
+  ]);
+}

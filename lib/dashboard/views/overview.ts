@@ -1,0 +1,112 @@
+/**
+ * The first screen: totals, members, the busiest actors and the last warnings.
+ *
+ * @module
+ */
+
+import { age, bytes, count, counted, duration, percent, sum } from "../../survey/figures.ts";
+import { type NodeRow, STATE_TONES, type Totals, troubledFirst } from "../../survey/snapshot.ts";
+import { type Html, markup } from "../page/html.ts";
+import { card, type Column, figure, link, table, toned } from "../page/parts.ts";
+import type { Scene, View } from "../view.ts";
+import { actorColumns } from "./actors.ts";
+import { linkMap } from "./link_map.ts";
+import { warningList } from "./log.ts";
+
+const NODE_COLUMNS: readonly Column<NodeRow>[] = [
+  { title: "Node", cell: ({ nodeId, addr }) => link({ view: "actors", node: nodeId }, addr) },
+  {
+    title: "State",
+    cell: ({ state, problem, nodeId }) =>
+      markup`<span class="pill ${STATE_TONES[state]}" title="${problem ?? nodeId}">${state}</span>`,
+  },
+  {
+    title: "Runtime",
+    kind: "extra",
+    cell: ({ findings }) => toned("dim", findings?.process?.runtime),
+  },
+  figure("Actors", ({ findings }) => findings?.matched, { kind: "minor" }),
+  figure("Calls/s", ({ findings }) => findings?.total?.callsPerSecond),
+  figure("CPU", ({ findings }) => findings?.cpu, { format: percent }),
+  figure("Memory", ({ findings }) => findings?.process?.residentBytes, {
+    format: bytes,
+    kind: "minor",
+  }),
+  figure("Loop delay", ({ findings }) => findings?.process?.loopDelayMs, {
+    format: duration,
+    kind: "extra",
+  }),
+  figure("Up", ({ findings }) => findings?.metrics?.uptimeMs, { format: age, kind: "minor" }),
+];
+
+export const overview: View = {
+  survey: () => ({ query: { actors: 6, links: true } }),
+  render(scene) {
+    const { nodes, actors, warnings } = scene.snapshot;
+    const members = [
+      linkMap(nodes),
+      card(
+        "Members",
+        table(NODE_COLUMNS, troubledFirst(nodes), "No members."),
+        counted(nodes.length, "node"),
+      ),
+    ];
+    const lists = [
+      card(
+        "Busiest actors",
+        table(actorColumns(), actors, "No actors yet."),
+        link({ view: "actors" }, "All actors"),
+      ),
+      card("Last warnings", warningList(warnings.slice(0, 3)), link({ view: "log" }, "Log")),
+    ];
+    return markup`<div class="tiles">${
+      tiles(scene)
+    }</div><div class="split">${members}</div>${lists}`;
+  },
+};
+
+function tiles({ snapshot: { totals, nodes }, survey: { history } }: Scene): readonly Html[] {
+  const { callsPerSecond, errorsPerSecond, failedJobs } = totals;
+  const measured = nodes.flatMap(({ findings }) => findings?.total ?? []);
+  const busyMs = sum(measured, (total) => total.callsPerSecond * total.handleMs);
+  const shown = (name: keyof Totals) =>
+    count(measured.length > 0 || name === "actors" ? totals[name] : undefined);
+  const tile = (title: string, name: keyof Totals, tone: string, note: string) =>
+    markup`<section class="card tile ${tone}"><h2>${title}</h2>
+      <p><b>${shown(name)}</b>${note}</p>
+      ${sparkline([...history, totals].map((one) => one[name]))}
+    </section>`;
+  const share = count(callsPerSecond && 100 * errorsPerSecond / callsPerSecond);
+  return [
+    tile(
+      "Calls a second",
+      "callsPerSecond",
+      "accent",
+      busyMs > 0 ? `${duration(busyMs / callsPerSecond)} each` : "",
+    ),
+    tile(
+      "Errors a second",
+      "errorsPerSecond",
+      errorsPerSecond > 0 ? "bad" : "good",
+      `${share}% of calls`,
+    ),
+    tile(
+      "Actors",
+      "actors",
+      "info",
+      `on ${counted(nodes.filter((node) => node.findings).length, "node")}`,
+    ),
+    tile("Queue lag", "lag", failedJobs > 0 ? "warn" : "good", counted(failedJobs, "failed job")),
+  ];
+}
+
+/** Its scale starts at zero. The outline closes outside of the picture, so only its top shows. */
+function sparkline(values: readonly number[]): Html {
+  const max = Math.max(...values) || 1;
+  const heights = values.map((value) => (27 - 23 * value / max).toFixed(1));
+  const points = heights.map((y, at) =>
+    `L${(100 * at / (values.length - 1 || 1)).toFixed(1)} ${y}`
+  );
+  return markup`<svg viewBox="0 0 100 30" preserveAspectRatio="none" aria-hidden="true">
+    <path d="M-5 35V${heights[0]}${points}H105V35Z"/></svg>`;
+}

@@ -1,0 +1,69 @@
+/**
+ * Actors of several nodes in one list.
+ *
+ * @module
+ */
+
+import { DEFAULT_NAMESPACE, type NodeId, SYSTEM_NAMESPACE } from "../address.ts";
+import type { ActorReport, ReportQuery } from "../system/node_report.ts";
+import type { ActorStatus } from "../system/system_actor.ts";
+
+/** An actor and its node. Nodes of version 0.1 measure no calls. */
+export type ActorRow = ActorStatus & Partial<ActorReport> & {
+  readonly nodeId: NodeId;
+  readonly addr: string;
+};
+
+/** What actors can be sorted by. */
+export type ActorSort = NonNullable<ReportQuery["sort"]>;
+
+/** All of them, the default first. */
+export const ACTOR_SORTS: readonly ActorSort[] = [
+  "load",
+  "name",
+  "mailbox",
+  "inFlight",
+  "calls",
+  "errors",
+  "restarts",
+];
+
+const FIGURES: Readonly<Record<ActorSort, (actor: ActorRow) => number | undefined>> = {
+  load: ({ inFlight = 0, callsPerSecond = 0 }) => inFlight + callsPerSecond,
+  name: ({ path }) => Number(path !== undefined),
+  mailbox: (actor) => actor.mailboxDepth,
+  inFlight: (actor) => actor.inFlight,
+  calls: (actor) => actor.callsPerSecond,
+  errors: (actor) => actor.errorsPerSecond,
+  restarts: (actor) => actor.restarts,
+};
+
+/** Sorts by a figure, the highest first, and then by name. */
+export function sortActors(actors: readonly ActorRow[], sort: ActorSort = "load"): ActorRow[] {
+  const figure = FIGURES[sort];
+  return actors.toSorted((one, other) =>
+    (figure(other) ?? 0) - (figure(one) ?? 0) ||
+    compareText(one.path ?? `~${one.actorId}`, other.path ?? `~${other.actorId}`) ||
+    compareText(one.addr, other.addr)
+  );
+}
+
+/** Filters a full list of actors as a node filters those of its report. */
+export function isMatch(actor: ActorStatus, { match = "", runtime }: ReportQuery): boolean {
+  const { path = "", className = "", actorId } = actor;
+  const isOfRuntime = path.startsWith(`${SYSTEM_NAMESPACE}/`) || className.startsWith("pulsing-");
+  return (runtime || !isOfRuntime) &&
+    [path, className, actorId].some((text) => text.includes(match));
+}
+
+/** The name that an actor was spawned with, given its path. An id is shortened to its end. */
+export function actorName(pathOrId: string): string {
+  const [first, name, deeper] = pathOrId.split("/");
+  if (name === undefined) return `#${pathOrId.slice(-8)}`;
+  return first === DEFAULT_NAMESPACE && deeper === undefined ? name : pathOrId;
+}
+
+/** Orders by code units, which is the same in every locale. */
+export function compareText(one: string, other: string): number {
+  return one < other ? -1 : Number(one > other);
+}

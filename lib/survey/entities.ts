@@ -1,0 +1,111 @@
+/**
+ * Asks the nodes that host entities about them. No entity is woken.
+ *
+ * @module
+ */
+
+import type { ActorRef } from "../actor/actor_ref.ts";
+import type { CallOptions } from "../actor/calls/call_options.ts";
+import { entity } from "../entity/entity.ts";
+import type { HostStats, InspectedEntity } from "../entity/protocol.ts";
+import { isPulsingError, PulsingRuntimeError } from "../errors.ts";
+import type { ActorSystem } from "../system/actor_system.ts";
+import { sum } from "./figures.ts";
+import { type ActorSearch, findActor } from "./nodes.ts";
+
+const HOSTS = "system/entities/";
+const MAX_KEYS = 30;
+
+/** The entities of one class, on all nodes that answer. */
+export interface EntityClass {
+  readonly name: string;
+  readonly backend: string;
+  readonly hosts: number;
+  readonly awake: number;
+  readonly asleep: number;
+  readonly awakeBytes: number;
+  readonly writes: number;
+}
+
+/** All classes, by name. */
+export function entityClasses(system: ActorSystem, options: CallOptions): Promise<EntityClass[]> {
+  const paths = system.allNamedActors().map(({ path }) => path).filter((path) =>
+    path.startsWith(HOSTS)
+  );
+  return Promise.all(
+    paths.sort().map(async (path) => {
+      const hosts = await system.resolving().list(path);
+      const all = await answers<HostStats>(
+        hosts.map((host) => host.asAny().$with(options).stats()),
+      );
+      const awake = sum(all, ({ awake }) => awake);
+      const stored = all[0]?.isShared ? all[0].stored : sum(all, ({ stored }) => stored);
+      return {
+        name: path.slice(HOSTS.length),
+        backend: all[0]?.backend ?? "",
+        hosts: all.length,
+        awake,
+        asleep: Math.max(0, stored - awake),
+        awakeBytes: sum(all, ({ awakeBytes }) => awakeBytes),
+        writes: sum(all, ({ writes }) => writes),
+      };
+    }),
+  );
+}
+
+/** The keys of some entities that are awake, as {@link parseKey} reads them. */
+export async function awakeKeys(
+  system: ActorSystem,
+  name: string,
+  options: CallOptions,
+): Promise<string[]> {
+  const hosts = await system.resolving().list(HOSTS + name);
+  const limit = Math.ceil(MAX_KEYS / hosts.length);
+  const keys = await answers<unknown[]>(
+    hosts.map((host) => host.asAny().$with(options).awakeKeys(limit)),
+  );
+  return keys.flat().map((key) =>
+    typeof key === "string" && parseKey(key) === key ? key : JSON.stringify(key)
+  ).sort();
+}
+
+/** Returns `undefined` if nothing is stored for the key. */
+export async function storedEntity(
+  system: ActorSystem,
+  name: string,
+  key: string,
+  options: CallOptions,
+): Promise<InspectedEntity | undefined> {
+  return await (await system.resolve(HOSTS + name)).asAny().$with(options).inspect(parseKey(key));
+}
+
+/** @throws {PulsingRuntimeError} kind `"actor-not-found"`: no node hosts the class. */
+export async function findEntity(
+  system: ActorSystem,
+  name: string,
+  { key, ...search }: ActorSearch & { readonly key: string },
+): Promise<ActorRef> {
+  await findActor(system, HOSTS + name, search).catch((error) => {
+    if (!isPulsingError(error, "actor-not-found")) throw error;
+    throw new PulsingRuntimeError(`Cannot find entities of "${name}": no node hosts this class`, {
+      kind: error.kind,
+    });
+  });
+  return entity(name).at(parseKey(key), { system }).$ref;
+}
+
+/** Reads a key that a person has typed: plain text, or JSON for a list of texts. */
+function parseKey(text: string): string | string[] {
+  try {
+    const key = JSON.parse(text);
+    return [key].flat().every((part) => typeof part === "string") ? key : text;
+  } catch {
+    return text;
+  }
+}
+
+async function answers<T>(calls: readonly Promise<T>[]): Promise<T[]> {
+  return (await Promise.allSettled(calls)).flatMap((call) =>
+    call.status === "fulfilled" ? [call.value] : []
+  );
+}

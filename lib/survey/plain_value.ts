@@ -1,0 +1,76 @@
+/**
+ * Turns whatever an actor can return into data that JSON can hold.
+ *
+ * @module
+ */
+
+import { ActorRef } from "../actor/actor_ref.ts";
+import { refOfProxy } from "../actor/classes/proxy.ts";
+import { asError, isPulsingError, PulsingBusinessError, PulsingRuntimeError } from "../errors.ts";
+import { toJson } from "../gateway/plain/json.ts";
+
+/** Shared objects are small on the wire, but JSON repeats them each time. */
+const MAX_OBJECTS = 5_000_000;
+
+/** An error in the form that the gateway uses too. */
+export interface PlainError {
+  readonly kind: string;
+  readonly message: string;
+  readonly code?: number | string;
+  readonly details?: unknown;
+}
+
+/**
+ * As in the gateway, bytes become base64, big integers strings, and maps and sets lists. What the
+ * gateway refuses is described: a reference by its address, a cycle or an inner stream by a word.
+ */
+export function plainValue(root: unknown): unknown {
+  const ancestors = new Set<object>();
+  let objects = 0;
+  const convert = (value: unknown): unknown => {
+    if (typeof value === "number") return Number.isFinite(value) ? value : String(value);
+    if (typeof value === "bigint") return String(value);
+    if (typeof value !== "object" || value === null) return value ?? null;
+    if (ancestors.has(value)) return "[cycle]";
+    if (++objects > MAX_OBJECTS) throw tooLarge();
+    ancestors.add(value);
+    const plain = plainObject(value, convert);
+    ancestors.delete(value);
+    return plain;
+  };
+  return convert(root);
+}
+
+/** What is shown of an error. */
+export function errorOf(thrown: unknown): PlainError {
+  const { message } = asError(thrown);
+  const kind = isPulsingError(thrown) ? thrown.kind : "system";
+  if (!(thrown instanceof PulsingBusinessError)) return { kind, message };
+  const { code, details } = thrown;
+  return { kind, message, code, ...(details !== undefined && { details: plainValue(details) }) };
+}
+
+/** Whether the answer to a call is a stream. */
+export function isStream(answer: unknown): answer is AsyncIterable<unknown> {
+  return typeof Object(answer)[Symbol.asyncIterator] === "function";
+}
+
+function plainObject(value: object, convert: (part: unknown) => unknown): unknown {
+  const ref = value instanceof ActorRef ? value : refOfProxy(value);
+  if (ref !== undefined || value instanceof RegExp || value instanceof URL) {
+    return String(ref ?? value);
+  }
+  if (isStream(value)) return "[stream]";
+  if (value instanceof Error) return { name: value.name, message: value.message };
+  if (value instanceof Date) return value.toJSON();
+  if (ArrayBuffer.isView(value) || value instanceof ArrayBuffer) return JSON.parse(toJson(value));
+  if (Symbol.iterator in value) return Array.from(value as Iterable<unknown>, convert); // just checked
+  const fields = Object.entries(value).filter(([, part]) => part !== undefined);
+  return Object.fromEntries(fields.map(([name, part]) => [name, convert(part)]));
+}
+
+function tooLarge(): PulsingRuntimeError {
+  return new PulsingRuntimeError(`Cannot show the value: it has more than ${MAX_OBJECTS} objects`, {
+    kind: "limit-exceeded",
+  });
+}

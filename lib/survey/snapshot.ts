@@ -1,0 +1,195 @@
+/**
+ * The state of a cluster, added up from the reports of its nodes.
+ *
+ * @module
+ */
+
+import { isReachable, type MemberRecord, type MemberStatus } from "../cluster/membership/member.ts";
+import type {
+  DeadLetterReport,
+  FollowedCall,
+  QueueFigures,
+  ReportQuery,
+  TopicFigures,
+  WarningReport,
+} from "../system/node_report.ts";
+import { type ActorRow, compareText, sortActors } from "./actor_rows.ts";
+import { sum } from "./figures.ts";
+import type { Findings, NodeWatch } from "./node_watch.ts";
+
+const MAX_LOGGED = 100;
+
+/** A `"silent"` node is alive for the members, but does not answer whoever makes the survey. */
+export type NodeState = MemberStatus | "draining" | "silent";
+
+/** How worrying each state is. */
+export const STATE_TONES: Readonly<Record<NodeState, "good" | "warn" | "bad" | "dim">> = {
+  alive: "good",
+  draining: "warn",
+  silent: "warn",
+  suspect: "warn",
+  dead: "bad",
+  left: "dim",
+};
+
+/** One member. */
+export interface NodeRow {
+  readonly nodeId: string;
+  readonly addr: string;
+  readonly state: NodeState;
+  /** Why it does not answer. */
+  readonly problem: string | undefined;
+  /** Absent unless it answers. */
+  readonly findings: Findings | undefined;
+}
+
+/** Something that a node has reported, with the address of that node. */
+export type Located<T> = T & { readonly addr: string };
+
+/** Sums over the nodes that answer. `actors` counts those that match the query. */
+export type Totals = Readonly<
+  Record<
+    "actors" | "callsPerSecond" | "errorsPerSecond" | "lag" | "failedJobs",
+    number
+  >
+>;
+
+/** What `status`, `top` and the live page show. */
+export interface Snapshot {
+  /** By address; those that have left come last. */
+  readonly nodes: readonly NodeRow[];
+  readonly totals: Totals;
+  /** The first of the actors that match the query. */
+  readonly actors: readonly ActorRow[];
+  readonly queues: readonly QueueFigures[];
+  readonly topics: readonly Located<TopicFigures>[];
+  /** The newest first. */
+  readonly warnings: readonly Located<WarningReport>[];
+  /** The newest first. */
+  readonly deadLetters: readonly Located<DeadLetterReport>[];
+  readonly followed: readonly Located<FollowedCall>[];
+}
+
+/** A queue and one of its groups. */
+export interface GroupRow {
+  readonly queue: QueueFigures;
+  readonly group: QueueFigures["groups"][number] | undefined;
+}
+
+type Watch = Pick<NodeWatch, "findings" | "problem">;
+
+export function snapshotOf(
+  members: readonly MemberRecord[],
+  watches: ReadonlyMap<string, Watch>,
+  query: ReportQuery,
+): Snapshot {
+  const nodes = members.map((member) => rowOf(member, watches.get(member.nodeId))).sort(byAddress);
+  const current = nodes.flatMap(({ findings }) => findings ?? []);
+  const ever = nodes.map((node) => ({ ...node, findings: watches.get(node.nodeId)?.findings }));
+  const queues = addQueues(current.flatMap(({ queues = [] }) => queues));
+  return {
+    nodes,
+    totals: totalsOf(current, queues.flatMap(({ groups }) => groups)),
+    actors: sortActors(current.flatMap(({ actors }) => actors), query.sort).slice(0, query.actors),
+    queues,
+    topics: located(nodes, ({ topics }) => topics).sort((one, other) =>
+      compareText(one.name, other.name)
+    ),
+    warnings: newest(located(ever, ({ warnings }) => warnings)),
+    deadLetters: newest(located(ever, ({ deadLetters }) => deadLetters)),
+    followed: located(ever, ({ followed }) => followed),
+  };
+}
+
+/** How many nodes are in each state that occurs. */
+export function stateCounts(nodes: readonly NodeRow[]): readonly (readonly [NodeState, number])[] {
+  const order = Object.keys(STATE_TONES);
+  return [...Map.groupBy(nodes, ({ state }) => state)]
+    .map(([state, all]) => [state, all.length] as const)
+    .sort(([one], [other]) => order.indexOf(one) - order.indexOf(other));
+}
+
+/** Moves the nodes that need attention to the front, where a long list does not hide them. */
+export function troubledFirst(nodes: readonly NodeRow[]): readonly NodeRow[] {
+  const isFine = ({ state }: NodeRow) => state === "alive" || state === "left";
+  return nodes.toSorted((one, other) => Number(isFine(one)) - Number(isFine(other)));
+}
+
+/** One row for each group, and one for each queue that has none. */
+export function groupRows(queues: readonly QueueFigures[]): readonly GroupRow[] {
+  return queues.flatMap((queue) =>
+    (queue.groups.length > 0 ? queue.groups : [undefined]).map((group) => ({ queue, group }))
+  );
+}
+
+/** Says why sums may be too low; `undefined` if all living nodes have reported everything. */
+export function gapIn({ nodes }: Snapshot): string | undefined {
+  const silent = nodes.filter(({ problem }) => problem !== undefined).length;
+  const old = nodes.filter(({ findings }) => findings && findings.total === undefined).length;
+  if (silent > 0) return `The figures are incomplete: ${silent} of the nodes did not answer.`;
+  if (old === 0) return undefined;
+  return `Rates, queues, topics and warnings are missing for ${old} of the nodes, whose version is too old.`;
+}
+
+function rowOf(member: MemberRecord, watch: Watch | undefined): NodeRow {
+  const { nodeId, addr, status, isDraining } = member;
+  const { problem, findings } = isReachable(member) && watch || {};
+  const living = isDraining ? "draining" : problem === undefined ? "alive" : "silent";
+  return {
+    nodeId,
+    addr: addr || "this process",
+    state: status === "alive" ? living : status,
+    problem,
+    findings: problem === undefined ? findings : undefined,
+  };
+}
+
+/** Shorter addresses first, so that host 9 comes before host 10. */
+function byAddress(one: NodeRow, other: NodeRow): number {
+  return Number(one.state === "left") - Number(other.state === "left") ||
+    one.addr.length - other.addr.length || compareText(one.addr, other.addr);
+}
+
+function totalsOf(all: readonly Findings[], groups: QueueFigures["groups"]): Totals {
+  return {
+    actors: sum(all, ({ matched }) => matched),
+    callsPerSecond: sum(all, ({ total }) => total?.callsPerSecond),
+    errorsPerSecond: sum(all, ({ total }) => total?.errorsPerSecond),
+    lag: sum(groups, ({ lag }) => lag),
+    failedJobs: sum(groups, ({ failed }) => failed),
+  };
+}
+
+function addQueues(shares: readonly QueueFigures[]): readonly QueueFigures[] {
+  return byName(shares).map(([name, parts]) => ({
+    name,
+    buckets: sum(parts, ({ buckets }) => buckets),
+    records: sum(parts, ({ records }) => records),
+    groups: byName(parts.flatMap(({ groups }) => groups)).map(([name, groups]) => ({
+      name,
+      lag: sum(groups, ({ lag }) => lag),
+      running: sum(groups, ({ running }) => running),
+      delayed: sum(groups, ({ delayed }) => delayed),
+      failed: sum(groups, ({ failed }) => failed),
+    })),
+  }));
+}
+
+function byName<T extends { readonly name: string }>(items: readonly T[]): [string, T[]][] {
+  return [...Map.groupBy(items, ({ name }) => name)].sort(([one], [other]) =>
+    compareText(one, other)
+  );
+}
+
+function located<T>(
+  nodes: readonly NodeRow[],
+  list: (findings: Findings) => readonly T[] | undefined,
+): Located<T>[] {
+  return nodes.flatMap(({ addr, findings }) =>
+    (findings && list(findings) || []).map((item) => ({ ...item, addr }))
+  );
+}
+
+function newest<T extends { readonly at: number }>(items: T[]): T[] {
+  return items.sort((one, other) => other.at - one.at).slice(0, MAX_LOGGED);
+}

@@ -1,0 +1,152 @@
+/**
+ * Asks all nodes the same question again and again, at a pace that the cluster does not notice.
+ *
+ * A survey has no timer of its own: when nobody looks, nothing is asked.
+ *
+ * @module
+ */
+
+import type { CallOptions } from "../actor/calls/call_options.ts";
+import type { NodeId } from "../address.ts";
+import { isReachable, type Member } from "../cluster/membership/member.ts";
+import type { ActorSystem } from "../system/actor_system.ts";
+import type { ReportQuery } from "../system/node_report.ts";
+import { resourcesOf } from "../system/services/system_resources.ts";
+import { type Clock, endsWithin } from "../world/clock.ts";
+import { sum } from "./figures.ts";
+import { NodeWatch } from "./node_watch.ts";
+import { type Snapshot, snapshotOf, type Totals } from "./snapshot.ts";
+
+/** The time between two rounds grows with their cost; see `bench/dashboard_bench.ts`. */
+const PACE = { minMs: 2_000, perNodeMs: 250, perActorMs: 0.5, maxMs: 30_000 };
+
+/** Nodes follow an actor for ten seconds after they were asked. */
+const FOLLOWING_INTERVAL_MS = 5_000;
+
+/** A node starts to measure at its first report, so the second one comes early. */
+const SECOND_ROUND_MS = 900;
+
+/** A snapshot does not wait longer for slow nodes. Their answers go into the next one. */
+const PATIENCE_MS = 400;
+
+/** The nodes that list their links in one round: all together would be the square of the nodes. */
+const LINK_REPORTS = 10;
+
+const HISTORY_LENGTH = 60;
+
+/** What to ask, and how. */
+export interface SurveyOptions extends Pick<CallOptions, "timeoutMs" | "signal"> {
+  /** `actors` is the length of the list for the whole cluster. */
+  readonly query?: ReportQuery;
+  /** Lists only the actors of this node. */
+  readonly nodeId?: NodeId | undefined;
+  /** The time between two rounds; by default it grows with the cluster. */
+  readonly intervalMs?: number | undefined;
+  /** The least that this default can be. */
+  readonly minIntervalMs?: number;
+}
+
+/** The reports of all nodes for one query. */
+export class Survey {
+  /** The totals of the earlier rounds, the oldest first. */
+  readonly history: Totals[] = [];
+  readonly #system: ActorSystem;
+  readonly #clock: Clock;
+  readonly #options: SurveyOptions;
+  readonly #watches = new Map<NodeId, NodeWatch>();
+  #members: readonly Member[] = [];
+  #snapshot: Snapshot | undefined = undefined;
+  #rounds = 0;
+  #roundAt = -Infinity;
+  #waiting: Promise<unknown> | undefined = undefined;
+
+  constructor(system: ActorSystem, options: SurveyOptions) {
+    this.#system = system;
+    this.#clock = resourcesOf(system).clock;
+    this.#options = options;
+  }
+
+  /** The time between two rounds. */
+  get intervalMs(): number {
+    const { query, intervalMs, minIntervalMs = PACE.minMs } = this.#options;
+    const { nodes } = this.#current();
+    const actors = sum(nodes, ({ findings }) => findings?.metrics?.actors);
+    const pacedMs = nodes.length * PACE.perNodeMs + actors * PACE.perActorMs;
+    const maxMs = query?.follow === undefined ? PACE.maxMs : FOLLOWING_INTERVAL_MS;
+    return intervalMs ?? Math.min(maxMs, Math.max(minIntervalMs, pacedMs));
+  }
+
+  /** Asks all nodes, and waits until each has answered or timed out. */
+  async complete(): Promise<Snapshot> {
+    await this.#round();
+    this.#options.signal?.throwIfAborted();
+    return this.#current();
+  }
+
+  /**
+   * Returns the current members with their last reports, and asks again if those are too old.
+   *
+   * The result is the same object for as long as nothing has changed.
+   */
+  async latest(maxAgeMs: number = this.intervalMs): Promise<Snapshot> {
+    const dueMs = this.#rounds === 1 ? Math.min(maxAgeMs, SECOND_ROUND_MS) : maxAgeMs;
+    const asking = this.#clock.now() - this.#roundAt >= dueMs ? this.#round() : this.#askMissing();
+    if (asking !== undefined) this.#waiting = endsWithin(this.#clock, asking, PATIENCE_MS);
+    await this.#waiting;
+    return this.#current();
+  }
+
+  #current(): Snapshot {
+    const members = this.#system.members();
+    if (
+      members.length !== this.#members.length ||
+      members.some((one, at) => one !== this.#members[at])
+    ) {
+      this.#members = members;
+      this.#snapshot = undefined;
+      const known = new Set(members.map(({ nodeId }) => nodeId));
+      for (const nodeId of this.#watches.keys()) {
+        if (!known.has(nodeId)) this.#watches.delete(nodeId);
+      }
+    }
+    return this.#snapshot ??= snapshotOf(members, this.#watches, this.#options.query ?? {});
+  }
+
+  #round(): Promise<unknown> {
+    const { totals, actors } = this.#current();
+    const round = this.#rounds++;
+    if (round > 1 && this.history.push(totals) > HISTORY_LENGTH) this.history.shift();
+    this.#roundAt = this.#clock.now();
+    const members = this.#members.filter(isReachable);
+    const { actors: wanted = 0, links = false } = this.#options.query ?? {};
+    const shown = Map.groupBy(actors, ({ nodeId }) => nodeId);
+    const turns = Math.ceil(members.length / LINK_REPORTS);
+    return Promise.all(members.map((member, at) => {
+      // Most nodes have few actors in the list. The share of one that has more doubles each round.
+      const share = 2 * (shown.get(member.nodeId)?.length ?? 0) +
+        Math.ceil(3 * wanted / members.length);
+      return this.#ask(member, {
+        actors: round < 2 ? wanted : Math.min(wanted, share),
+        links: links && (round === 0 || (at + round) % turns === 0),
+      });
+    }));
+  }
+
+  /** Members that have joined since the last round do not have to wait for the next one. */
+  #askMissing(): Promise<unknown> | undefined {
+    const missing = this.#system.members().filter((one) =>
+      isReachable(one) && !this.#watches.has(one.nodeId)
+    );
+    return missing.length === 0 ? undefined : Promise.all(missing.map((one) => this.#ask(one, {})));
+  }
+
+  async #ask(member: Member, changes: ReportQuery): Promise<void> {
+    const { query, nodeId = member.nodeId, timeoutMs, signal } = this.#options;
+    const watch = this.#watches.get(member.nodeId) ?? new NodeWatch(this.#system);
+    this.#watches.set(member.nodeId, watch);
+    if (watch.isAsking) return;
+    const own = { ...query, ...changes, ...(nodeId !== member.nodeId && { actors: 0 }) };
+    await watch.ask(member, own, { timeoutMs, signal });
+    this.#snapshot = undefined;
+  }
+}

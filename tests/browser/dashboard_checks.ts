@@ -1,0 +1,187 @@
+/**
+ * The live page in Chromium, served by the command, for the shop example on Deno and Bun processes.
+ *
+ * @module
+ */
+
+import assert from "node:assert/strict";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import type { Browser, Page } from "playwright-core";
+import { serveDashboard } from "../../lib/dashboard/mod.ts";
+import { TABS } from "../../lib/dashboard/place.ts";
+import { resourcesOf } from "../../lib/system/services/system_resources.ts";
+import type { Runtime } from "../../lib/testing/processes/child_process.ts";
+import * as pul from "../../mod.ts";
+import { Desk } from "../cli/desk.ts";
+import { asProcess, type RunningCommand } from "../cli/running_command.ts";
+import { eventually } from "../harness.ts";
+
+const MARKUP = '"><img src=x>';
+const SCREENS = { desktop: { width: 1280, height: 860 }, phone: { width: 375, height: 760 } };
+const PLACES = [...TABS, "actor&name=actors/checkout"];
+const NODES: readonly (readonly [Runtime, string])[] = [
+  ["bun", "--spawn stock=Stock --spawn mailer=Mailer"],
+  ["deno", "--spawn payments=Payments --spawn stock=Stock"],
+  ["bun", "--spawn checkout=Checkout --spawn customers=Customers"],
+];
+
+/** What a check works with. */
+export interface Shop extends AsyncDisposable {
+  readonly page: Page;
+  readonly url: string;
+  /** A member in this process, with a `desk`. */
+  readonly system: pul.ActorSystem;
+  /** The seed of the command. The shop does not need it. */
+  readonly spare: RunningCommand;
+  readonly command: RunningCommand;
+}
+
+export async function openShop(browser: Browser, runtime: Runtime): Promise<Shop> {
+  await using stack = new AsyncDisposableStack();
+  const system = stack.use(
+    await pul.actorSystem({ addr: "127.0.0.1:0", logger: pul.silentLogger }),
+  );
+  await Desk.spawn({ name: "desk", system });
+  const start = async (runtime: Runtime, args: string) => {
+    const running = stack.use((await asProcess(runtime, { PULSING_SEEDS: system.addr! }))(args));
+    await running.value();
+    return running;
+  };
+  const spare = await start("bun", "run tests/cli/desk.ts --no-spawn");
+  for (const [runtime, actors] of NODES) {
+    await start(runtime, `run examples/shop/shop.ts ${actors}`);
+  }
+  const command = await start(
+    runtime,
+    `dashboard -p 0 --allow-calls -s ${(await spare.value()).addr}`,
+  );
+  const page = stack.use(await browser.newPage({ viewport: SCREENS.desktop }));
+  const [{ url }, owned] = [await command.value(), stack.move()];
+  return { page, url, system, spare, command, [Symbol.asyncDispose]: () => owned.disposeAsync() };
+}
+
+/** Saves each view in both themes, for a desktop and a phone. */
+export async function saveScreenshots({ page, url }: Shop, folder: string): Promise<void> {
+  const details: Record<string, string> = {
+    queues: "&name=receipts&key=mailers",
+    entities: "&key=customer-7",
+  };
+  for (const place of PLACES) {
+    await page.goto(`${url}?view=${place}${details[place] ?? ""}`);
+    await sleep(place === "overview" ? 50_000 : 4_000); // the charts fill
+    for (const [screen, size] of Object.entries(SCREENS).reverse()) {
+      await page.setViewportSize(size);
+      for (const colorScheme of ["dark", "light"] as const) {
+        await page.emulateMedia({ colorScheme });
+        await page.screenshot({
+          path: join(folder, `${place.split("&")[0]}-${screen}-${colorScheme}.png`),
+          fullPage: true,
+        });
+      }
+    }
+  }
+}
+
+function shows(page: Page, selector: string, hasText: string | RegExp): Promise<void> {
+  return page.locator(selector, { hasText }).first().waitFor();
+}
+
+/** In this order: the last one ends processes. */
+export const DASHBOARD_CHECKS: Readonly<Record<string, (shop: Shop) => Promise<string | void>>> = {
+  async "searching keeps the focus, and an actor's calls are followed over the nodes"(
+    { page, url },
+  ) {
+    await page.goto(url);
+    await page.click("nav >> text=actors");
+    await page.getByRole("searchbox").fill("check");
+    await shows(page, "h2 .badge", /^1$/);
+    assert.equal(await page.inputValue(":focus"), "check");
+    await page.click("td >> text=checkout");
+    await shows(page, ".tree", /checkout\.order.*stock\.reserve.*payments\.charge/s);
+    await page.goBack();
+    assert.equal(await page.getByRole("searchbox").inputValue(), "check");
+  },
+
+  async "a stream that is called by hand shows its items as they arrive"({ page, url, system }) {
+    const desk = await Desk.resolve("desk", { system });
+    await page.goto(`${url}?view=actor&name=actors/desk`);
+    await page.fill("[name=method]", "ticks");
+    await page.keyboard.press("Enter");
+    await shows(page, "output", /^0$/);
+    await desk.release();
+    await shows(page, ".tree", "desk.release"); // an update must not clear the output
+    await shows(page, "output", /^01$/);
+    await page.click("text=Cancel");
+    await eventually(() => desk.cancelled());
+    await page.fill("[name=method]", "refuse");
+    await page.fill("[name=args]", JSON.stringify(MARKUP));
+    await page.keyboard.press("Enter");
+    await shows(page, "output .bad", `${MARKUP} (409)`);
+  },
+
+  async "users' text stays text in warnings, failed jobs and the state of an entity"(
+    { page, url, system },
+  ) {
+    resourcesOf(system).logger.warn(MARKUP, { [MARKUP]: MARKUP });
+    await (await Desk.resolve("desk", { system })).fill(MARKUP, MARKUP);
+    await (await system.resolve("checkout")).asAny().order(MARKUP, MARKUP);
+    await page.goto(`${url}?view=log`);
+    await shows(page, ".entry code", MARKUP);
+    await page.click("nav >> text=queues");
+    await page.locator("tr", { hasText: MARKUP }).getByText("1 failed").click();
+    await shows(page, ".prose", MARKUP);
+    await page.click("nav >> text=entities");
+    await page.getByRole("searchbox").fill(MARKUP);
+    await shows(page, ".state", MARKUP);
+    assert.equal(await page.locator("img").count(), 0);
+  },
+
+  async "every view fits a phone, and the chosen theme stays"({ page, url }) {
+    await page.goto(url);
+    await page.click("text=Theme");
+    await page.setViewportSize(SCREENS.phone);
+    for (const place of PLACES) {
+      await page.goto(`${url}?view=${place}`);
+      await page.waitForSelector("[data-theme=dark] main .card");
+      assert.equal(
+        await page.evaluate("document.documentElement.scrollWidth"),
+        SCREENS.phone.width,
+        place,
+      );
+    }
+    await page.setViewportSize(SCREENS.desktop);
+  },
+
+  async "the page of a node with identify asks for a token"({ page, system }) {
+    const identify = ({ headers }: Request) => headers.get("authorization") === "Bearer right";
+    await using server = await serveDashboard({ system, port: 0, identify });
+    await page.goto(server.url);
+    for (const [token, answer] of [["wrong", "token was refused"], ["right", "5 alive"]] as const) {
+      await page.fill("[name=token]", token);
+      await page.keyboard.press("Enter");
+      await shows(page, "[role=status]", answer);
+    }
+  },
+
+  async "a killed node is shown within the detection time"({ page, url, system, spare, command }) {
+    await page.goto(url);
+    await shows(page, ".states", "5 alive");
+    spare.signal("SIGKILL");
+    const killedAt = performance.now();
+    const [markedMs, detectedMs, deadMs] = await Promise.all([
+      shows(page, ".states", /1 (silent|suspect|dead)/),
+      eventually(() => system.members().some(({ status }) => status === "dead"), {
+        timeoutMs: 50_000,
+      }),
+      shows(page, "tr", `${(await spare.value()).addr}dead`),
+    ].map((event) => event.then(() => Math.round(performance.now() - killedAt))));
+    const times =
+      `marked after ${markedMs} ms, dead for a member after ${detectedMs} ms and on the page after ${deadMs} ms`;
+    assert.ok(markedMs! <= detectedMs!, times);
+    assert.equal(await page.title(), "1 dead | Pulsing");
+    command.signal("SIGTERM");
+    await shows(page, "#offline", "does not answer");
+    return times;
+  },
+};

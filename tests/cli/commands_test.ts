@@ -1,0 +1,119 @@
+import assert from "node:assert/strict";
+import { Arguments } from "../../lib/cli/arguments.ts";
+import { COMMANDS } from "../../lib/cli/commands/all_commands.ts";
+import { COMMON_FLAGS } from "../../lib/cli/connection.ts";
+import { hostedPaths, parseSpawn, spawnExports } from "../../lib/cli/hosted_actors.ts";
+import * as pul from "../../mod.ts";
+import { eventually, test } from "../harness.ts";
+import { Desk } from "./desk.ts";
+import { PIPE_CHECKS } from "./pipe_checks.ts";
+import { inThisProcess } from "./running_command.ts";
+
+const NODE = { addr: "127.0.0.1:0", logger: pul.silentLogger };
+
+for (const [name, check] of Object.entries(PIPE_CHECKS)) {
+  test(`pulsing ${name}`, async () => {
+    await using one = await pul.actorSystem(NODE);
+    await using two = await pul.actorSystem({ ...NODE, seeds: [one.addr!] });
+    for (const system of [one, two]) await Desk.spawn({ name: "desk", system });
+    await eventually(() => one.allNamedActors()[0]?.instances.length === 2);
+    await check(inThisProcess({ PULSING_SEEDS: one.addr! }), [one.addr!, two.addr!]);
+    assert.equal(one.members().length, 2);
+  });
+}
+
+test("pulsing finds the node of PULSING_ADDR, a WebSocket seed, and private names", async () => {
+  await using system = await pul.actorSystem(NODE);
+  await Desk.spawn({ name: "desk", public: false, system });
+  const pulsing = inThisProcess({ PULSING_ADDR: system.addr! });
+  const call = `call desk node --node ${system.nodeId.slice(0, 4)}`;
+  assert.deepEqual(await pulsing(call).values(), [system.addr]);
+  assert.deepEqual(await pulsing(`-s ws://${system.addr}/pulsing ${call}`).values(), [system.addr]);
+  await system.shutdown();
+  assert.match((await pulsing("status").error(3)).message, /^Cannot reach the cluster: 127/);
+});
+
+test("pulsing call reaches an entity by its key", async () => {
+  await using Tally = pul.entity(
+    class Tally {
+      state = { sum: 0 };
+      add(amount: number) {
+        return this.state.sum += amount;
+      }
+    },
+    { backend: "memory" },
+  );
+  await using system = await pul.actorSystem(NODE);
+  await Tally.at(["eu", "7"], { system }).add(1);
+  const pulsing = inThisProcess({ PULSING_SEEDS: system.addr! });
+  assert.deepEqual(await pulsing('call Tally add 2 --key ["eu","7"]').values(), [3]);
+  await pulsing("call Nothing add --key a").error(4);
+});
+
+test("pulsing says what is wrong with its arguments, and never repeats a passphrase", async () => {
+  await using system = await pul.actorSystem(NODE);
+  const cases = {
+    "stats": /the commands are status/,
+    "status more": /expected no arguments/,
+    "call desk": /expected <name> <method>/,
+    "call desk echo {a:1}": /not valid JSON/,
+    "status --passphrase hunter2": /--passphrase-file/,
+    "--passphrase hunter2 status": /--passphrase-file/,
+    "status --passphrase-file=": /Cannot read the passphrase/,
+    "status --constructor": /no such option/,
+    "status --seed --json": /expected <address>/,
+    "status --seed nowhere": /nowhere/,
+    "status --timeout 5": /such as 500ms/,
+    "top --sort size": /one of load/,
+    "bench -c -1": /whole number/,
+    "queue q --read --put 1": /choose one/,
+    "run missing.ts": /no such file/,
+  };
+  for (const [line, expected] of Object.entries(cases)) {
+    const { message } = await inThisProcess({ PULSING_SEEDS: system.addr! })(line).error(2);
+    assert.match(message, expected);
+    assert.doesNotMatch(message, /hunter2/);
+  }
+});
+
+test("pulsing --help has examples for each command, whose flags exist", async () => {
+  for (const { name, flags, examples } of COMMANDS) {
+    const help = inThisProcess()(`${name} --help`);
+    assert.equal(await help.code, 0);
+    assert.match(help.stdout, new RegExp(`Examples\n.*\n  pulsing ${name}`));
+    for (const line of Object.values(examples)) {
+      const { words } = new Arguments(line.split("|")[0]!.split(" "), {
+        ...COMMON_FLAGS,
+        ...flags,
+      });
+      assert.equal(words[0], name);
+    }
+  }
+});
+
+test("pulsing run spawns each exported class once, unless it needs arguments", async () => {
+  await using system = await pul.actorSystem();
+  const Needy = pul.remote(
+    class Needy {
+      constructor(amount: number) {
+        assert.equal(amount, 7);
+      }
+    },
+  );
+  const exports = Object.entries({
+    LLMDesk: Desk,
+    default: Desk,
+    Needy,
+    Plain: class {},
+    limit: 3,
+  });
+  const notes: string[] = [];
+  await spawnExports(system, exports, undefined, (text) => notes.push(text));
+  assert.match(notes.join(), /^Needy is not spawned/);
+  await spawnExports(system, exports, [parseSpawn("shop/needy=Needy[7]")], assert.fail);
+  assert.deepEqual(hostedPaths(system), ["actors/llmDesk", "shop/needy"]);
+  await assert.rejects(
+    spawnExports(system, exports, [parseSpawn("a=Plain")], assert.fail),
+    /are LLMDesk/,
+  );
+});

@@ -1,0 +1,127 @@
+/**
+ * What each command does in a pipe, against two nodes that each have a `desk`.
+ *
+ * @module
+ */
+
+import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
+import { eventually } from "../harness.ts";
+import type { Pulsing } from "./running_command.ts";
+
+type Row = Readonly<Record<string, unknown>>;
+
+export const PIPE_CHECKS: Readonly<
+  Record<string, (pulsing: Pulsing, addrs: readonly string[]) => Promise<void>>
+> = {
+  async "status lists the members, and fails below the expected number"(pulsing, addrs) {
+    const [{ isHealthy, nodes }] = await pulsing("status").values();
+    assert.equal(isHealthy, true);
+    assert.deepEqual(nodes.map(({ addr }: Row) => addr).sort(), addrs.toSorted());
+    assert.match(nodes[0].runtime, /^(deno|bun) /);
+    const [{ problems }] = await pulsing("status --expect 3").values(1);
+    assert.deepEqual(problems, ["expected 3 alive, found 2"]);
+  },
+
+  async "actors lists the instances of a name"(pulsing, [, second]) {
+    const [all] = await pulsing("actors").values();
+    assert.deepEqual(all.map(({ path }: Row) => path), ["actors/desk", "actors/desk"]);
+    const [one] = await pulsing(`actors Desk --node ${second}`).values();
+    assert.deepEqual(one.map(({ addr }: Row) => addr), [second]);
+    assert.equal((await pulsing("actors nobody").error(4)).kind, "not-found");
+  },
+
+  async "call passes JSON, words, negative numbers and its input"(pulsing, [, second]) {
+    const echo = pulsing('call desk echo -5.5 word "7" {"a":[null]} -', { input: "[1,\n2]" });
+    assert.deepEqual(await echo.values(), [[-5.5, "word", "7", { a: [null] }, [1, 2]]]);
+    assert.deepEqual(await pulsing(`call desk node --node ${second}`).values(), [second]);
+    const raw = pulsing("call desk items to ken --raw");
+    assert.deepEqual([await raw.code, raw.stdout], [0, "token"]);
+  },
+
+  async "call tells failures apart by its exit code"(pulsing) {
+    const refusal = { kind: "business", message: "no", code: 409, details: { left: 0 } };
+    assert.deepEqual(await pulsing("call desk refuse no").error(1), refusal);
+    assert.equal((await pulsing("call nobody echo").error(4)).kind, "actor-not-found");
+    assert.equal((await pulsing("call desk nothing").error(4)).kind, "method-not-found");
+    assert.equal((await pulsing("call desk echo --cluster other").error(6)).kind, "join-failed");
+  },
+
+  async "call prints a stream as it arrives, and Ctrl+C cancels it"(pulsing, [first]) {
+    const call = (method: string) => pulsing(`call desk ${method} --node ${first}`);
+    const [before] = await call("cancelled").values();
+    await using ticks = call("ticks");
+    assert.equal(await ticks.value(0), 0);
+    await call("release").values();
+    assert.equal(await ticks.value(1), 1);
+    ticks.signal("SIGINT");
+    assert.deepEqual(await ticks.values(130), [0, 1]);
+    await eventually(async () => (await call("cancelled").values())[0] > before);
+  },
+
+  async "topic reads what another command publishes, and leaves no reader behind"(pulsing, addrs) {
+    const name = randomUUID();
+    await using reader = pulsing(`topic ${name}`);
+    await reader.noted("Reading");
+    const writer = pulsing(`topic ${name} --publish 1 --publish -`, {
+      input: '{"a":2}\n\nthree\n',
+    });
+    assert.deepEqual(await writer.values(), [{ published: 3, delivered: 3, failed: 0 }]);
+    const listed = (await pulsing("topic").values())[0].find((one: Row) => one.name === name);
+    assert.ok(listed.readers === 1 && addrs.includes(listed.addr));
+    reader.signal("SIGINT");
+    assert.deepEqual(await reader.values(), [1, { a: 2 }, "three"]);
+    assert.deepEqual(await pulsing(`topic ${name} --publish 4`).values(), [{
+      published: 1,
+      delivered: 0,
+      failed: 0,
+    }]);
+  },
+
+  async "queue reads without consuming, puts, and retries a failed job"(pulsing) {
+    const name = randomUUID();
+    const queue = (flags: string) => pulsing(`queue ${name} ${flags}`);
+    assert.equal((await queue('--put {"id":1}').error(4)).kind, "not-found");
+    await pulsing(`call desk fill ${name} bounced`).values();
+    await using follower = queue("--follow --limit 1");
+    await follower.noted("Following");
+    assert.deepEqual(await queue('--put {"to":"di"}').values(), [{ stored: 1 }]);
+    assert.deepEqual(await follower.values(), [{ to: "di" }]);
+    assert.deepEqual((await queue("--read").values()).map(({ to }) => to).sort(), [
+      "ann",
+      "bob",
+      "cy",
+      "di",
+    ]);
+    const [{ groups: [group], buckets }] = await queue("--json").values();
+    assert.deepEqual([group.lag, group.failed, buckets.length], [3, 1, 2]);
+    const [[job]] = await queue("--failed").values();
+    assert.deepEqual([job.jobId, job.error.message], ["welcome", "bounced"]);
+    assert.deepEqual(await queue("--retry welcome --retry nothing").values(4), [{
+      retried: "welcome",
+    }]);
+  },
+
+  async "top prints one sample per line"(pulsing) {
+    const samples = await pulsing("top desk -n 2 --interval 10ms").values();
+    assert.deepEqual(samples.map(({ nodes, actors }) => [nodes.length, actors.length]), [[2, 2], [
+      2,
+      2,
+    ]]);
+  },
+
+  async "bench makes as many calls as it reports"(pulsing) {
+    const [{ calls, items, p50Ms, maxMs }] = await pulsing("bench desk items 1 2 -n 20").values();
+    assert.deepEqual([calls, items], [20, 40]);
+    assert.ok(p50Ms > 0 && p50Ms <= maxMs);
+    assert.equal((await pulsing("bench -n 5").values())[0].calls, 5);
+  },
+
+  async "dashboard serves the members until SIGTERM"(pulsing, addrs) {
+    await using dashboard = pulsing("dashboard --port 0");
+    const { html } = await (await fetch(`${(await dashboard.value()).url}?known`)).json();
+    assert.ok(addrs.every((addr) => html.includes(addr)) && html.includes("2 alive"));
+    dashboard.signal("SIGTERM");
+    await dashboard.values();
+  },
+};

@@ -1,0 +1,146 @@
+import { Hono } from "hono";
+import assert from "node:assert/strict";
+import { get } from "node:http";
+import { dashboard, type DashboardCall, serveDashboard } from "../../lib/dashboard/mod.ts";
+import { TABS } from "../../lib/dashboard/place.ts";
+import { TestCluster } from "../../lib/testing/mod.ts";
+import * as pul from "../../mod.ts";
+import { Desk } from "../cli/desk.ts";
+import { eventually, test } from "../harness.ts";
+
+const identify = ({ headers }: Request) => headers.get("authorization") === "Bearer ann" && "ann";
+const headers = { authorization: "Bearer ann" };
+
+function post(actor: string, method: string, args: unknown = []): RequestInit {
+  return { method: "POST", headers, body: JSON.stringify({ actor, method, args }) };
+}
+
+/** Returns the text that the page of the first node shows for a query. */
+function viewerOf(cluster: TestCluster): (query: string) => Promise<string> {
+  const app = dashboard({ system: cluster.at(0).system, identify });
+  return async (query) => {
+    const response = await cluster.run(
+      Promise.resolve(app.request(`/?known&${query}`, { headers })),
+    );
+    return (await response.json()).html.replace(/(?:<[^>]*>|\s)+/g, " ");
+  };
+}
+
+test("dashboard on its own port refuses other hosts and origins, and closes with its system", async () => {
+  await using system = await pul.actorSystem();
+  await using page = await serveDashboard({ system, port: 0 });
+  const { port, origin } = new URL(page.url);
+  const statusWith = (headers: Record<string, string>) =>
+    new Promise((resolve, reject) => {
+      get(`${page.url}?known`, { headers, agent: false }, (response) => {
+        response.resume().on("end", () => resolve(response.statusCode));
+      }).on("error", reject);
+    });
+  for (const own of [{ origin }, { host: `localhost:${port}` }]) {
+    assert.equal(await statusWith(Object(own)), 200);
+  }
+  const foreign: Record<string, string>[] = [
+    { host: `other.test:${port}`, origin: `http://other.test:${port}` },
+    { host: "127.0.0.1" },
+    { origin: "http://127.0.0.1" },
+    { origin: "null" },
+    { "sec-fetch-site": "cross-site", "sec-fetch-dest": "image" },
+  ];
+  for (const headers of foreign) assert.equal(await statusWith(headers), 403);
+  await assert.rejects(serveDashboard({ system, port: Number(port) }), { kind: "listen-failed" });
+  await system.shutdown();
+  await assert.rejects(statusWith({}));
+});
+
+test("dashboard shows nothing without a user, wherever it is mounted", async () => {
+  assert.throws(() => dashboard({} as never), /without "identify"/);
+  await using system = await pul.actorSystem();
+  await Desk.spawn({ name: "desk", system });
+  const app = new Hono().route("/ops", dashboard({ system, identify }));
+  assert.doesNotMatch(await (await app.request("/ops")).text(), /desk/);
+  assert.equal((await app.request("/ops?known")).status, 401);
+  assert.equal((await app.request("/ops", { ...post("desk", "echo"), headers: {} })).status, 401);
+  assert.match(await (await app.request("/ops?known", { headers })).text(), /desk/);
+  assert.equal((await app.request("/ops", post("desk", "echo"))).status, 403);
+});
+
+test("dashboard calls only what is allowed, as its user, and cancels when the viewer leaves", async () => {
+  await using system = await pul.actorSystem();
+  const desk = await Desk.spawn({ name: "desk", system });
+  const asked: DashboardCall[] = [];
+  const app = dashboard({
+    system,
+    identify,
+    allow: (call) => (asked.push(call), call.method !== "echo"),
+  });
+  assert.deepEqual(await (await app.request("/", post("actors/desk", "user"))).json(), {
+    value: "ann",
+  });
+  assert.deepEqual(asked, [{ user: "ann", actor: "desk", method: "user", args: [] }]);
+  const refused = [
+    [403, post("desk", "echo")],
+    [403, { ...post("desk", "user"), headers: { ...headers, origin: "http://other.test" } }],
+    [400, post("system/core", "spawn")],
+    [400, post(`actor://${desk.$ref.actorId}`, "user")],
+    [400, post("desk", "$get")],
+    [400, post("desk", "user", "no list")],
+  ] as const;
+  for (const [status, init] of refused) assert.equal((await app.request("/", init)).status, status);
+  const ticks = (await app.request("/", post("desk", "ticks"))).body!.getReader();
+  await ticks.read();
+  await ticks.cancel();
+  await eventually(() => desk.cancelled());
+});
+
+test("dashboard keeps the text of a URL as text in every view", async () => {
+  await using system = await pul.actorSystem();
+  const app = dashboard({ system, identify, allow: () => true });
+  const text = '"><img/>';
+  for (const view of [...TABS, "actor", "constructor"]) {
+    const query = new URLSearchParams({ view, name: text, key: text, node: text, sort: text });
+    const { html } = await (await app.request(`/?known&${query}`, { headers })).json();
+    assert.ok(html.includes("<main>") && !html.includes("<img"), view);
+  }
+});
+
+test("dashboard asks a node once for all viewers, and not at all without one", async () => {
+  await using cluster = await TestCluster.start(2);
+  const core = (await cluster.at(1).system.resolve("system/core")).asType(pul.SystemActor);
+  const handled = async () => (await cluster.run(core.metrics())).messagesTotal;
+  const [look, before] = [viewerOf(cluster), await handled()];
+  for (let viewer = 0; viewer < 5; viewer++) await look("");
+  await cluster.advance(10_000);
+  assert.equal(await handled() - before, 2); // one report, and this question
+});
+
+test("dashboard does not wait for a frozen node, and says that its figures are missing", async () => {
+  await using cluster = await TestCluster.start(3, { gossip: { preset: "wan" } });
+  const [look, begunAt] = [viewerOf(cluster), cluster.now()];
+  cluster.freeze(2);
+  await look("");
+  assert.ok(cluster.now() - begunAt < 1_000);
+  await cluster.advance(3_000);
+  assert.match(await look(""), /2 alive 1 (silent|suspect) The figures are incomplete/);
+  cluster.thaw(2);
+  await cluster.advance(3_000);
+  assert.match(await look(""), /3 alive Calls/);
+});
+
+test("dashboard follows a call to another node, and lists each dead letter once", async () => {
+  await using cluster = await TestCluster.start(3);
+  const [look, { system }] = [viewerOf(cluster), cluster.at(2)];
+  const front = await Desk.spawn({ name: "front", system: cluster.at(1).system });
+  const back = await Desk.spawn({ name: "back", system });
+  await look("view=actor&name=actors/front");
+  await cluster.run(front.forward("back"));
+  await cluster.advance(2_000);
+  assert.match(
+    await look("view=actor&name=actors/front"),
+    new RegExp(`front .forward .* ↳ back .node ${system.addr}`),
+  );
+  await system.stop("back");
+  await cluster.run(back.$ref.tell("late").catch(() => {}));
+  await look("view=log");
+  await cluster.advance(2_000);
+  assert.equal((await look("view=log")).match(/ back actor-stopped/g)?.length, 1);
+});
