@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
+import { eventually } from "../harness.ts";
 import { ALL, fill, OTHER_NODE, refusal, test } from "./buckets.ts";
 
 const LOG = "pulsing_orders_log";
@@ -130,4 +131,25 @@ test("limits of an account are met, or named", async ({ open }, server) => {
   await full.append(BATCH);
   await full.commit("g", 4);
   await refusal("not-owner", [], () => first.append(BATCH));
+}, ACCOUNTS);
+
+test("workers finish the jobs of a full queue, which makes room again", async (_, server) => {
+  await using system = await pul.actorSystem();
+  const writer = await system.queue.write("q", {
+    backend: "nats",
+    backendOptions: { servers: server.address, user: "strict", pass: "p", maxBytes: 20_000 },
+    numBuckets: 2,
+    retention: { deleteConsumed: true },
+  });
+  const put = (id: number) => writer.put({ id, text: "x".repeat(1_000) }, { jobId: `${id}` });
+  let count = 0;
+  await refusal("storage-failed", ["no room"], async () => {
+    for (; count < 100; count++) await put(count);
+  });
+  const done: unknown[] = [];
+  await using _worker = await system.queue.work("q", ({ id }) => void done.push(id));
+  await eventually(() => done.length === count);
+  await eventually(() => put(count), { timeoutMs: 60_000 });
+  await eventually(() => done.includes(count));
+  assert.equal(done.length, count + 1);
 }, ACCOUNTS);

@@ -19,6 +19,7 @@
  */
 
 import { DiscardPolicy, JetStreamApiError, type StreamConfig } from "@nats-io/jetstream";
+import { MAX_BUCKETS } from "../../fixed_limits.ts";
 import type { Clock } from "../../world/clock.ts";
 import type { NatsStream } from "./stream.ts";
 
@@ -34,7 +35,7 @@ export type MessageKind = "content" | "marker";
 export interface Usage {
   readonly maxBytes: number;
   readonly usedBytes: number;
-  /** How many buckets write to it; `Infinity` if that is not known. */
+  /** How many buckets write to it, at most. */
   readonly numBuckets: number;
 }
 
@@ -56,7 +57,7 @@ export function admit(usage: Usage, size: number, kind: MessageKind): Admission 
 /** The allowance of one bucket in one stream. */
 export class Room {
   /** See {@link Usage.numBuckets}. */
-  numBuckets: number = Infinity;
+  numBuckets: number = MAX_BUCKETS;
   readonly #stream: NatsStream;
   readonly #clock: Clock;
   #bytesLeft = 0;

@@ -17,6 +17,7 @@
  */
 
 import { isPulsingError } from "../../errors.ts";
+import { MAX_BUCKETS } from "../../fixed_limits.ts";
 import { NatsClient } from "../../nats/client.ts";
 import { natsFailure } from "../../nats/failure.ts";
 import { natsOptions } from "../../nats/options.ts";
@@ -155,7 +156,7 @@ class NatsStorage implements BucketStorage {
   #setCommitted(committed: ReadonlyMap<string, number>): void {
     const { log, groups } = this.#claim;
     this.#committed = committed;
-    log.room.numBuckets = groups.room.numBuckets = committed.get("$numBuckets") ?? Infinity;
+    log.room.numBuckets = groups.room.numBuckets = committed.get("$numBuckets") ?? MAX_BUCKETS;
   }
 
   /** The last message always stays, because it says where the log ends. */

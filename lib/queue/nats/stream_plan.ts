@@ -11,7 +11,7 @@ import type { BucketOpening } from "../storage.ts";
 
 /** The smallest limits for streams without records, in accounts that require a limit. */
 const [MIN_GROUPS_BYTES, MIN_STATE_BYTES] = [1_048_576, 8_388_608];
-/** The limit for the commits of a large queue, as a share of the limit for its records. */
+/** What the commits get in addition, as a share of the limit for records. */
 const GROUPS_SHARE = 1 / 64;
 
 /** One stream, as one bucket uses it. */
@@ -43,8 +43,8 @@ export function planStream(
     replicas,
     maxBytes: maxBytes && {
       records: maxBytes,
-      state: Math.max(MIN_STATE_BYTES, maxBytes),
-      commits: Math.max(MIN_GROUPS_BYTES, Math.ceil(maxBytes * GROUPS_SHARE)),
+      state: MIN_STATE_BYTES + maxBytes,
+      commits: MIN_GROUPS_BYTES + Math.ceil(maxBytes * GROUPS_SHARE),
     }[holds],
   };
 }

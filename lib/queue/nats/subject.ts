@@ -14,6 +14,9 @@ import { type Message, type NatsStream, notCurrent } from "./stream.ts";
 /** More than the headers and the server's framing add to a message, apart from names. */
 const OVERHEAD_BYTES = 280;
 
+/** The size limit of a batch stays positive, however small the limits of the server are. */
+const MIN_BATCH_BYTES = 64;
+
 /** How long a new leader may lack a stored message, before the stream counts as replaced. */
 const CATCH_UP_MS = 15_000;
 
@@ -66,7 +69,8 @@ export class NatsSubject {
   get maxBytes(): number {
     const { client, config } = this.stream;
     const limits = [client.maxPayload, config.max_msg_size, Math.floor(config.max_bytes / 4)];
-    return Math.min(...limits.filter((limit) => limit > 0)) - this.#overheadBytes;
+    const smallest = Math.min(...limits.filter((limit) => limit > 0));
+    return Math.max(MIN_BATCH_BYTES, smallest - this.#overheadBytes);
   }
 
   /** Asks the server for the last message. The next one is added after it. */
