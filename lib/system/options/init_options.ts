@@ -316,6 +316,7 @@ export const INIT_OPTION_NAMES: ReadonlySet<keyof InitOptions> = new Set<keyof I
   "environment",
   "gossip",
   "http",
+  "telemetry",
   "metricsToken",
 ]);
 

@@ -37,7 +37,7 @@ import { checkQuery } from "./report_query.ts";
 import type { MeasurementSink } from "./served_call.ts";
 import { readFigures } from "./service_figures.ts";
 import { classStates, readState, STATE_METRICS } from "./state_metrics.ts";
-import { ThreadObserver } from "./thread_observer.ts";
+import { openTelemetry, ThreadObserver } from "./thread_observer.ts";
 import type { Tracing } from "./tracing.ts";
 import { WorkMetrics } from "./work_metrics.ts";
 
@@ -63,8 +63,10 @@ export interface MonitorParts {
 }
 
 /** Makes the monitor of a node, which does not measure yet. */
-export function openMonitor(parts: MonitorParts): NodeMonitor {
-  return new NodeMonitor(parts);
+export async function openMonitor(parts: MonitorParts): Promise<NodeMonitor> {
+  if (!parts.telemetry) return new NodeMonitor(parts);
+  const { ApiTracing, ApiInstruments } = await openTelemetry.load();
+  return new NodeMonitor(parts, new ApiTracing(), new ApiInstruments());
 }
 
 /** Switches the measuring of a node on and off, and keeps its results. */

@@ -29,6 +29,7 @@ import { ReplyStream, whenStreamEnds } from "../../actor/reply_stream.ts";
 import { SYSTEM_ACTOR_PATH } from "../../address.ts";
 import { InboundCall } from "../../link/calls/inbound_call.ts";
 import type { Clock } from "../../world/clock.ts";
+import { LateModule } from "../../world/late_module.ts";
 import { isRuntimeActor, isRuntimeClass } from "../services/runtime_actors.ts";
 import { type FollowMark, takeNotes, withNotes } from "./call_notes.ts";
 import {
@@ -41,6 +42,11 @@ import {
 } from "./measurement.ts";
 import { type MeasurementSink, ServedCall } from "./served_call.ts";
 import type { OpenSpan, Tracing } from "./tracing.ts";
+
+/** Loads `@opentelemetry/api`. */
+export const openTelemetry: LateModule<typeof import("./open_telemetry.ts")> = new LateModule(() =>
+  import("./open_telemetry.ts")
+);
 
 const FIRST_MARK: FollowMark = { depth: 0, parentId: undefined };
 

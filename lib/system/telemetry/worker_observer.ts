@@ -9,7 +9,7 @@
 import type { Clock, Timer } from "../../world/clock.ts";
 import type { Measurement } from "./measurement.ts";
 import type { MeasurementSink } from "./served_call.ts";
-import { ThreadObserver } from "./thread_observer.ts";
+import { openTelemetry, ThreadObserver } from "./thread_observer.ts";
 
 const BATCH_SIZE = 256;
 const BATCH_MS = 100;
@@ -22,8 +22,8 @@ export interface WorkerObserverOptions {
 }
 
 /** Makes the observer, with spans if the node has the option `telemetry`. */
-export function workerObserver(options: WorkerObserverOptions): ThreadObserver {
-  const tracing = undefined;
+export async function workerObserver(options: WorkerObserverOptions): Promise<ThreadObserver> {
+  const tracing = options.telemetry ? new (await openTelemetry.load()).ApiTracing() : undefined;
   return new ThreadObserver(options.clock, new Batches(options), tracing);
 }
 
