@@ -16,10 +16,21 @@ import type { ActorCell } from "./cell/actor_cell.ts";
 /** What produces the items of a stream. */
 export type Producer = AsyncIterator<unknown> | Iterator<unknown>;
 
+/** Runs code in the trace of the moment at which the scope was taken. */
+export type TraceScope = <R>(body: () => R) => R;
+
 /** Sees the calls of one thread. */
 export interface CallObserver {
   /** A message arrives at a mailbox. The observer may set `envelope.observed`. */
   arrived(cell: ActorCell, envelope: Envelope): void;
+  /**
+   * A message has reached the node, and may have to wait before it arrives at a mailbox.
+   *
+   * @param trace `"new"` if nobody has sent it, whichever span is active.
+   */
+  held(envelope: Envelope, trace?: "new"): void;
+  /** For code that sends a message later, from the callback of another. `undefined` without traces. */
+  scope(): TraceScope | undefined;
   /** Runs `send`, which sends a message to another node or thread. */
   send<R>(
     call: SentCall,

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { formatTraceparent } from "../actor/calls/call_chain.ts";
+import { formatTraceparent, type TracePoint } from "../actor/calls/call_chain.ts";
 import { currentEnvelope } from "../actor/context.ts";
 import type { DeadLetter } from "../actor/dead_letters.ts";
 import type { NodeId } from "../address.ts";
@@ -28,6 +28,8 @@ import type { DeadLetterReport, WarningReport } from "./node_report.ts";
 /** How many warnings a node remembers, and how many dead letters. */
 const REMEMBERED = 50;
 const MAX_TEXT_LENGTH = 300;
+
+let activeSpan: (() => TracePoint | undefined) | undefined;
 
 /**
  * Creates a logger that writes one JSON object per line to the standard error stream.
@@ -69,10 +71,15 @@ export function variableLogger(environment: Environment): Logger {
 /** The call that the running code belongs to. */
 export function currentOrigin(): LogOrigin {
   const envelope = currentEnvelope();
-  if (envelope?.cell === undefined) return {};
-  const { nodeId, label: actor, node } = envelope.cell;
-  const [, traceId, spanId] = formatTraceparent(envelope.tracePoint(node.random)).split("-");
-  return { nodeId, actor, traceId, spanId };
+  const cell = envelope?.cell;
+  const point = cell ? envelope.tracePoint(cell.node.random) : activeSpan?.();
+  const [, traceId, spanId] = point === undefined ? [] : formatTraceparent(point).split("-");
+  return { nodeId: cell?.nodeId, actor: cell?.label, traceId, spanId };
+}
+
+/** Sets where code outside of actors finds its trace, such as the handler of a job. */
+export function logActiveSpan(read: () => TracePoint | undefined): void {
+  activeSpan = read;
 }
 
 /** The last items of a series, each with a number that rises. */

@@ -27,7 +27,7 @@ import type { NodeLog } from "./node_log.ts";
 import type { NodeMonitor } from "./telemetry/node_monitor.ts";
 
 /** The code of reports, metrics and traces. */
-export const monitorCode: LateModule<typeof import("./telemetry/node_monitor.ts")> = new LateModule(
+const monitorCode = new LateModule(
   () => import("./telemetry/node_monitor.ts"),
 );
 

@@ -9,6 +9,7 @@ import {
   SimpleSpanProcessor,
 } from "@opentelemetry/sdk-trace-node";
 import * as pul from "../../mod.ts";
+import { currentOrigin } from "../../lib/system/node_log.ts";
 import { eventually, test } from "../harness.ts";
 import { spanTree } from "../telemetry/span_tree.ts";
 
@@ -91,6 +92,24 @@ test("traces: calls that are handled in one turn keep their own parents", async 
   const call = () => stage.near.asType(Step).here();
   await Promise.all([inSpan("a", call), call(), inSpan("b", call)]);
   await stage.expect("SERVER Step/here", "a", " SERVER Step/here", "b", " SERVER Step/here");
+});
+
+test("traces: a call that waits for a name keeps its parent", async () => {
+  await using stage = await start();
+  await stage.one.stop("near");
+  const call = () => stage.near.target.ask("here", [], { timeoutMs: 20_000 });
+  const calls = Promise.all([inSpan("a", call), call()]);
+  await new Promise((resolve) => setImmediate(resolve));
+  await inSpan("spawn", () => stage.one.spawnClass(Step, { name: "near" }));
+  await calls;
+  await stage.expect("SERVER Step/here", "a", " SERVER Step/here", "spawn");
+});
+
+test("traces: a log entry outside of actors has the active span", async () => {
+  await using stage = await start();
+  const origin = await inSpan("job", () => Promise.resolve(currentOrigin()));
+  const [span] = await stage.expect("job");
+  assert.deepEqual([origin.traceId, origin.spanId], [span?.traceId, span?.spanId]);
 });
 
 test("traces: the span of a stream covers its items and its error", async () => {

@@ -19,6 +19,7 @@ import { type ErrorKind, isPulsingError, PulsingRuntimeError } from "../../error
 import type { RemoteActor } from "../../link/calls/remote_target.ts";
 import type { ResolveSteps } from "../builders/resolve_builder.ts";
 import type { Resolver } from "./resolver.ts";
+import type { TraceScope } from "../../actor/call_observer.ts";
 
 /** Which actors a reference can lead to, and how it chooses one of them. */
 export interface NameQuery {
@@ -39,6 +40,8 @@ interface Attempt {
   readonly options: CallOptions | undefined;
   /** The message that its sender was handling, if the sender is an actor. */
   readonly from: Envelope | undefined;
+  /** The trace of the sender, while traces are on. */
+  readonly scope: TraceScope | undefined;
   /** When the sender stops waiting, in monotonic milliseconds; 0 for never. */
   readonly deadline: number;
   readonly onRefused: OnRefused | undefined;
@@ -133,13 +136,15 @@ export class NamedTarget implements ActorTarget {
     const options = this.#resolver.withTimeout(this.#query.path, given);
     const timeoutMs = options?.timeoutMs ?? Infinity;
     const deadline = timeoutMs === Infinity ? 0 : this.#clock.now() + timeoutMs;
-    return this.#ask(firstAttempt(method, payload, options, deadline, onRefused));
+    return this.#ask(firstAttempt(this.#resolver, method, payload, options, deadline, onRefused));
   }
 
   tell(method: string | undefined, payload: unknown, options?: CallOptions): Promise<void> {
     const gate = currentGate();
     if (gate !== undefined) return gate.tell(this, method, payload, options);
-    return tellPromise(this.#tell(firstAttempt(method, payload, options, 0, undefined)));
+    return tellPromise(
+      this.#tell(firstAttempt(this.#resolver, method, payload, options, 0, undefined)),
+    );
   }
 
   watch(watcher: Watcher): void {
@@ -307,6 +312,7 @@ export class NamedTarget implements ActorTarget {
 }
 
 function firstAttempt(
+  resolver: Resolver,
   method: string | undefined,
   payload: unknown,
   options: CallOptions | undefined,
@@ -319,6 +325,7 @@ function firstAttempt(
     copy: undefined,
     options,
     from: currentEnvelope(),
+    scope: resolver.traceScope(),
     deadline,
     onRefused,
     tried: NOBODY,
@@ -334,8 +341,10 @@ function firstAttempt(
  * Its reason can arrive while an unrelated message is being handled. The attempt belongs to its own
  * sender and not to that message; an empty envelope stands for "no sender".
  */
-function forSender<R>({ from }: Attempt, send: () => R): R {
-  return runAcrossTurns(from ?? new Envelope(undefined, undefined), () => withoutGate(send));
+function forSender<R>({ from, scope }: Attempt, send: () => R): R {
+  const run = () =>
+    runAcrossTurns(from ?? new Envelope(undefined, undefined), () => withoutGate(send));
+  return scope === undefined ? run() : scope(run);
 }
 
 /**

@@ -82,7 +82,7 @@ export class ActorList {
 
 function isMatch(cell: ActorCell, { match, runtime }: ReportQuery): boolean {
   if (runtime !== true && isRuntimeActor(cell)) return false;
-  return !match || [cell.path, cell.className, cell.actorId].some((text) => text?.includes(match));
+  return !match || [cell.label, cell.className, cell.actorId].some((text) => text?.includes(match));
 }
 
 /** Keeps the items with the lowest ranks; of equal ones, the earliest. */

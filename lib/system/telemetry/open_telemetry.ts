@@ -17,8 +17,12 @@ import { asError } from "../../errors.ts";
 import type { Instruments, Metric, Reading, Recorder } from "./metric.ts";
 import { errorType } from "./measurement.ts";
 import type { OpenSpan, SpanStart, Tracing } from "./tracing.ts";
+import type { TraceScope } from "../../actor/call_observer.ts";
+import { logActiveSpan } from "../node_log.ts";
 
 const SCOPE = "@pulsing/core";
+
+logActiveSpan(() => pointOf(api.trace.getActiveSpan()));
 
 /** Sends spans to the tracer provider that the program has registered. */
 export class ApiTracing implements Tracing {
@@ -31,6 +35,11 @@ export class ApiTracing implements Tracing {
 
   recording(): TracePoint | undefined {
     return api.trace.getActiveSpan()?.isRecording() ? this.active() : undefined;
+  }
+
+  scope(): TraceScope {
+    const context = api.context.active();
+    return (body) => api.context.with(context, body);
   }
 
   start({ name, kind, parent, attributes }: SpanStart): OpenSpan {

@@ -14,6 +14,7 @@ import type {
   ObservedWork,
   RequestWork,
   SentCall,
+  TraceScope,
 } from "../../actor/call_observer.ts";
 import {
   formatTraceparent,
@@ -52,11 +53,19 @@ const FIRST_MARK: FollowMark = { depth: 0, parentId: undefined };
 
 type Send<R> = (options: CallOptions | undefined, onRefused: OnRefused | undefined) => Promise<R>;
 
+/** What was true when a message reached the node. */
+interface HeldCall {
+  readonly at: number;
+  readonly parent: TracePoint | undefined;
+}
+
 /** The observer of a node's own thread, or of a worker. */
 export class ThreadObserver implements CallObserver {
   readonly #clock: Clock;
   readonly #sink: MeasurementSink;
   readonly #tracing: Tracing | undefined;
+  /** Made on first use, so that nodes without entities look nothing up. */
+  #held: WeakMap<Envelope, HeldCall> | undefined = undefined;
 
   /** @param tracing `undefined` for measurements only. */
   constructor(clock: Clock, sink: MeasurementSink, tracing: Tracing | undefined) {
@@ -70,16 +79,26 @@ export class ThreadObserver implements CallObserver {
     return point && formatTraceparent(point);
   }
 
+  scope(): TraceScope | undefined {
+    return this.#tracing?.scope();
+  }
+
+  held(envelope: Envelope, trace?: "new"): void {
+    const parent = trace === "new" ? undefined : this.#tracing && parentOf(this.#tracing, envelope);
+    (this.#held ??= new WeakMap()).set(envelope, { at: this.#clock.now(), parent });
+  }
+
   arrived(cell: ActorCell, envelope: Envelope): void {
+    const held = this.#held?.get(envelope);
     const notes = takeNotes(envelope);
     const sink = isRuntimeActor(cell) ? undefined : this.#sink;
     const first = sink?.onArrival(cell) ? FIRST_MARK : undefined;
     const mark = notes?.mark ?? ServedCall.markAfter(envelope.from) ?? first;
-    const span = this.#tracing && serverSpan(this.#tracing, cell, envelope);
+    const span = this.#tracing && serverSpan(this.#tracing, cell, envelope, held);
     if (sink === undefined && mark === undefined && span === undefined) return;
     if (span?.point !== undefined) envelope.setTracePoint(span.point);
     const lateMs = notes?.arrivedAt === undefined ? 0 : this.#clock.wallTime() - notes.arrivedAt;
-    const arrivedAt = this.#clock.now() - Math.max(0, lateMs);
+    const arrivedAt = held?.at ?? this.#clock.now() - Math.max(0, lateMs);
     envelope.observed = new ServedCall(cell, envelope, { sink, span, mark, arrivedAt });
   }
 
@@ -179,14 +198,22 @@ function observedOptions(
   };
 }
 
-function serverSpan(tracing: Tracing, cell: ActorCell, envelope: Envelope): OpenSpan {
-  const { chain, from, method } = envelope;
+function serverSpan(
+  tracing: Tracing,
+  cell: ActorCell,
+  envelope: Envelope,
+  held: HeldCall | undefined,
+): OpenSpan {
+  const parent = held === undefined ? parentOf(tracing, envelope) : held.parent;
+  if (isRuntimeActor(cell)) return tracing.pass(parent);
+  return callSpan(tracing, "SERVER", cell, envelope.method, parent);
+}
+
+function parentOf(tracing: Tracing, envelope: Envelope): TracePoint | undefined {
+  const { chain, from } = envelope;
   // The code that reads a link runs in the context of whoever has opened it.
   const isGiven = envelope instanceof InboundCall || (chain.origin && chain !== from?.chain);
-  const parent = isGiven ? chain.origin : tracing.active() ?? chain.origin;
-  return isRuntimeActor(cell)
-    ? tracing.pass(parent)
-    : callSpan(tracing, "SERVER", cell, method, parent);
+  return isGiven ? chain.origin : tracing.active() ?? chain.origin;
 }
 
 function clientSpan(tracing: Tracing, { target, method, options }: SentCall): OpenSpan {

@@ -5,6 +5,7 @@
  */
 
 import type { TracePoint } from "../../actor/calls/call_chain.ts";
+import type { TraceScope } from "../../actor/call_observer.ts";
 
 /** How a span begins. */
 export interface SpanStart {
@@ -31,6 +32,7 @@ export interface Tracing {
   active(): TracePoint | undefined;
   /** The same, unless it has ended. */
   recording(): TracePoint | undefined;
+  scope(): TraceScope;
   start(start: SpanStart): OpenSpan;
   /** Records nothing, and hands its parent on to its children. */
   pass(parent: TracePoint | undefined): OpenSpan;

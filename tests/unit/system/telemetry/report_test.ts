@@ -4,7 +4,6 @@ import { addFigures, resourcesOf } from "../../../../lib/system/services/system_
 import { TestCluster } from "../../../../lib/testing/mod.ts";
 import { sleep } from "../../../../lib/world/clock.ts";
 import { test } from "../../../harness.ts";
-import { monitorCode } from "../../../../lib/system/node_parts.ts";
 
 class Clerk {
   async work(ms: number): Promise<void> {
@@ -27,7 +26,6 @@ class Clerk {
 }
 
 async function start(size = 1) {
-  await monitorCode.load();
   const cluster = await TestCluster.start(size, { seed: 1 });
   const { system } = cluster.at(0);
   const report = (query: pul.ReportQuery = {}, index = 0) => {
