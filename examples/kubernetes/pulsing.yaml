@@ -1,8 +1,10 @@
 # Three nodes that find each other through the name of a headless service. You need not build an image:
 #
-#   kubectl create secret generic pulsing --from-literal=passphrase="$(openssl rand -hex 32)"
+#   kubectl create secret generic pulsing --from-literal=passphrase="$(openssl rand -hex 32)" \
+#     --from-literal=metrics-token="$(openssl rand -hex 16)"
 #   kubectl apply -f pulsing.yaml
 #   kubectl scale deployment pulsing --replicas=5
+#   kubectl rollout restart deployment pulsing
 #
 # Your own program only has to call `await pul.init()`. The environment variables set the options.
 apiVersion: v1
@@ -26,11 +28,17 @@ metadata:
 data:
   main.ts: |
     import * as pul from "jsr:@pulsing/core@0.1";
+    import { gateway } from "jsr:@pulsing/core@0.1/gateway";
 
     const Greeter = pul.remote(
       class Greeter {
         greet(name: string) {
           return `hello ${name}`;
+        }
+        async *count(seconds: number) {
+          for (let second = 1; second <= Math.min(seconds, 20); second++) {
+            yield await new Promise((resolve) => setTimeout(resolve, 1_000, second));
+          }
         }
       },
     );
@@ -41,6 +49,7 @@ data:
       // A pod that is told to end finishes its calls and streams first.
       shutdownOnSignal: true,
       limits: { shutdownTimeoutMs: 25_000 },
+      http: gateway({ actors: { greeter: ["greet", "count"] } }).fetch,
     });
     await Greeter.spawn({ name: "greeter" });
     console.log(`node ${system.nodeId} at ${system.addr}, one of ${system.members().length}`);
@@ -52,13 +61,16 @@ metadata:
   labels: { app: pulsing }
 spec:
   replicas: 3
+  minReadySeconds: 5 # lets queue buckets move before the next pod is replaced
+  strategy:
+    rollingUpdate: { maxSurge: 1, maxUnavailable: 0 }
   selector:
     matchLabels: { app: pulsing }
   template:
     metadata:
       labels: { app: pulsing }
     spec:
-      terminationGracePeriodSeconds: 30 # more than shutdownTimeoutMs
+      terminationGracePeriodSeconds: 35 # more than preStop and shutdownTimeoutMs together
       automountServiceAccountToken: false
       containers:
         - name: pulsing
@@ -77,12 +89,21 @@ spec:
             - name: PULSING_PASSPHRASE
               valueFrom:
                 secretKeyRef: { name: pulsing, key: passphrase }
+            - name: PULSING_METRICS_TOKEN
+              valueFrom:
+                secretKeyRef: { name: pulsing, key: metrics-token, optional: true }
+            - name: PULSING_LOG_FORMAT
+              value: json
           ports:
             - name: pulsing
               containerPort: 7000
+          lifecycle:
+            preStop: # requests still arrive until every proxy has dropped the pod
+              sleep: { seconds: 5 }
           readinessProbe:
             httpGet: { path: /ready, port: pulsing }
             periodSeconds: 5
+            timeoutSeconds: 3
           livenessProbe:
             httpGet: { path: /health, port: pulsing }
             initialDelaySeconds: 30
@@ -97,3 +118,23 @@ spec:
       volumes:
         - name: program
           configMap: { name: pulsing-program }
+---
+# For HTTP clients. Unlike the headless service it leads only to pods that are ready.
+apiVersion: v1
+kind: Service
+metadata:
+  name: pulsing-http
+spec:
+  selector: { app: pulsing }
+  ports:
+    - { port: 80, targetPort: pulsing }
+---
+# Machines that are drained give up one pod at a time.
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: pulsing
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: { app: pulsing }

@@ -1,45 +1,24 @@
 /** The manifest for Kubernetes: what the API server would refuse, and whether its program runs. */
 
 import assert from "node:assert/strict";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { fileURLToPath, pathToFileURL } from "node:url";
 import { Deployment } from "kubernetes-models/apps/v1/Deployment";
 import { ConfigMap } from "kubernetes-models/v1/ConfigMap";
+import { PodDisruptionBudget } from "kubernetes-models/policy/v1/PodDisruptionBudget";
 import { Service } from "kubernetes-models/v1/Service";
-import { parseAllDocuments } from "yaml";
-import {
-  ChildProcess,
-  type Runtime,
-  runtimeCommand,
-} from "../../lib/testing/processes/child_process.ts";
 import { eventually, test } from "../harness.ts";
-import { FakeTcpStore } from "./fake_tcp_store.ts";
+import { freePort, MANIFEST, read, startPod, writeProgram } from "./kubernetes_pod.ts";
 
-const MANIFEST = new URL("../../examples/kubernetes/pulsing.yaml", import.meta.url);
-const CONFIG = `--config=${fileURLToPath(new URL("../../deno.json", import.meta.url))}`;
-const MODELS = { ConfigMap, Deployment, Service };
-
-interface Manifest {
-  readonly service: Service;
-  readonly program: ConfigMap;
-  readonly deployment: Deployment;
-}
-
-function read(text = readFileSync(MANIFEST, "utf8")): Manifest {
-  const documents = parseAllDocuments(text, { strict: true, uniqueKeys: true });
-  for (const { errors, warnings } of documents) assert.deepEqual([...errors, ...warnings], []);
-  const [service, program, deployment] = documents.map((document) => document.toJS());
-  return { service, program, deployment };
-}
+const MODELS = { ConfigMap, Deployment, PodDisruptionBudget, Service };
 
 /**
  * The fields that Kubernetes does not know, which `kubectl` refuses: its schema never reads them.
  *
  * @throws What is missing, or of a wrong type.
  */
-function unknownFields(resource: Service | ConfigMap | Deployment): string[] {
+function unknownFields(resource: Service | ConfigMap | Deployment | PodDisruptionBudget): string[] {
   const unread = new Set<string>();
   const watched = (value: unknown, path: string): unknown => {
     if (typeof value !== "object" || value === null) return value;
@@ -60,8 +39,7 @@ function unknownFields(resource: Service | ConfigMap | Deployment): string[] {
 }
 
 test("kubernetes: every part of the manifest has the fields of its kind, and no others", () => {
-  const { service, program, deployment } = read();
-  for (const part of [service, program, deployment]) assert.deepEqual(unknownFields(part), []);
+  for (const part of Object.values(read())) assert.deepEqual(unknownFields(part), []);
 });
 
 const WRONG = [
@@ -105,30 +83,14 @@ test("kubernetes: what the manifest refers to is there", () => {
   );
 });
 
-/** Starts the program as a pod does, but for the addresses: all pods of a test have one. */
-async function startPod(
-  runtime: Runtime,
-  script: URL,
-  port: number,
-  seedPort: number,
-): Promise<ChildProcess> {
-  const { deployment } = read();
-  const { args = [], env = [] } = deployment.spec!.template.spec!.containers[0]!;
-  const { command, args: usual } = await runtimeCommand(runtime);
-  const variables = env.map(({ name, value = "127.0.0.1" }) => [
-    name,
-    value.replace("$(POD_IP)", "127.0.0.1").replace("pulsing:7000", `127.0.0.1:${seedPort}`)
-      .replace("7000", String(port)),
-  ]);
-  return new ChildProcess({
-    // The packages of the library are those of this project, as long as it comes from here.
-    command: { command, args: runtime === "deno" ? [...args.slice(0, -1), CONFIG] : usual },
-    script,
-    env: Object.fromEntries(variables),
-    // deno-lint-ignore no-console -- what went wrong in the program
-    onLine: (line, stream) => stream === "stderr" && console.error(line),
-  });
-}
+test("kubernetes: a pod is not killed before its sleep and its shutdown are over", () => {
+  const { program, deployment } = read();
+  const { containers, terminationGracePeriodSeconds } = deployment.spec!.template.spec!;
+  const shutdown = Number(/shutdownTimeoutMs: (\d+)_000/.exec(program.data!["main.ts"]!)![1]);
+  assert.ok(
+    containers[0]!.lifecycle!.preStop!.sleep!.seconds + shutdown < terminationGracePeriodSeconds!,
+  );
+});
 
 async function membersAt(port: number): Promise<number> {
   const response = await fetch(`http://127.0.0.1:${port}/health`);
@@ -138,10 +100,7 @@ async function membersAt(port: number): Promise<number> {
 for (const runtime of ["deno", "bun"] as const) {
   test(`kubernetes: on ${runtime} two pods join, and leave when they are told to end`, async () => {
     const folder = mkdtempSync(join(tmpdir(), "pod-"));
-    const script = pathToFileURL(join(folder, "main.ts"));
-    const source = read().program.data!["main.ts"]!;
-    const library = new URL("../../mod.ts", import.meta.url).href;
-    writeFileSync(script, source.replace(/jsr:@pulsing\/core@[\d.]+/, library));
+    const script = writeProgram(folder);
     const [port, otherPort] = [await freePort(), await freePort()];
     try {
       await using first = await startPod(runtime, script, port, port);
@@ -157,9 +116,4 @@ for (const runtime of ["deno", "bun"] as const) {
       rmSync(folder, { recursive: true });
     }
   });
-}
-
-async function freePort(): Promise<number> {
-  await using store = await FakeTcpStore.start();
-  return store.port;
 }
