@@ -306,3 +306,32 @@ test("a group goes on when the owner of its buckets was frozen and has them agai
   assert.ok((await owners(cluster, writer)).includes(cluster.at(1).system.nodeId));
   assert.deepEqual(sorted(read), upTo(150));
 });
+
+for (const end of ["kill", "stop"] as const) {
+  test(`buckets were not found for as long as nodes joined every 2 s and ended by ${end}`, async () => {
+    await using cluster = await TestCluster.start(2, { logger: silentLogger, record: false });
+    const { system } = cluster.at(0);
+    const isOnLivingNodes = (queue: string) =>
+      [0, 1].every((bucketId) => {
+        return cluster.systems.some(({ nodeId }) =>
+          nodeId === ownerOf(system, bucketKey({ queue, bucketId }))
+        );
+      });
+    const sought = new Map<string, number>();
+    let found = 0;
+    for (let round = 0; round < 5; round++) {
+      const { index } = await cluster.add();
+      await cluster.advance(600);
+      await cluster[end](index);
+      const queue = upTo(200).map((n) => `q${round}-${n}`).find(isOnLivingNodes)!;
+      sought.set(queue, cluster.now());
+      system.queue.write(queue, { numBuckets: 2 }).then((writer) => writer.flush())
+        .then(() => sought.delete(queue) && found++, () => {}); // a failed one stays sought
+      // A bucket whose own node has crashed must wait until that node is declared dead.
+      for (const name of sought.keys()) if (!isOnLivingNodes(name)) sought.delete(name);
+      await cluster.advance(1_400);
+      for (const [name, since] of sought) assert.ok(cluster.now() - since < 5_000, name);
+    }
+    assert.ok(found >= 3, `${found} of 5 were found`);
+  });
+}

@@ -35,6 +35,7 @@ import { Mutex } from "../mutex.ts";
 import { notOwner } from "../ownership_error.ts";
 import { resourcesOf } from "../../system/services/system_resources.ts";
 import { keyAfter } from "../state/rows.ts";
+import { likelyFormerOwner } from "./asking.ts";
 import { MergedLog } from "./merged_log.ts";
 import { ServedBucket } from "./served_bucket.ts";
 import { bucketsOf } from "./node_buckets.ts";
@@ -160,7 +161,7 @@ export class Ownership {
     const { log, definition } = this.owned;
     const merged = new MergedLog(log, new KnownBatches());
     let isShared = false;
-    for await (const [, part] of this.#partsOf([from])) {
+    for await (const [, part] of takeOver(this.#system, this.#find, [from], from)) {
       if (log.volatile === undefined) isShared = true;
       else await merged.add(part);
     }
@@ -285,10 +286,13 @@ export class Ownership {
   }
 
   async *#partsOfOthers(): AsyncGenerator<readonly [NodeId, BucketPart], void> {
-    for (const others of otherOwners(this.#system)) yield* this.#partsOf(others);
-  }
-
-  #partsOf(nodeIds: readonly NodeId[]): AsyncIterable<readonly [NodeId, BucketPart]> {
-    return takeOver(this.#system, this.#find, nodeIds);
+    for (const others of otherOwners(this.#system)) {
+      yield* takeOver(
+        this.#system,
+        this.#find,
+        others,
+        likelyFormerOwner(this.#system, this.#name),
+      );
+    }
   }
 }

@@ -27,7 +27,7 @@ import { runtimeActor } from "../../system/services/runtime_actors.ts";
 import { resourcesOf } from "../../system/services/system_resources.ts";
 import { isComplete, type QueueDefinition, withMissing } from "../definition.ts";
 import { bucketsOf } from "./node_buckets.ts";
-import { retryWhileMember } from "./takeover.ts";
+import { askUnlessSuspect } from "./asking.ts";
 
 /** Answers for all buckets of one node. */
 class Node {
@@ -127,7 +127,7 @@ export async function listQueues(system: ActorSystem): Promise<string[]> {
   const lists = await Promise.all(
     possibleOwners(system).map(async (nodeId) => {
       const ask = async () => await (await findOn(system, nodeId, NODE.name, QueueNode))?.queues();
-      return await retryWhileMember(system, nodeId, ask).catch((error) => {
+      return await askUnlessSuspect(system, nodeId, ask).catch((error) => {
         if (!isPulsingError(error, "method-not-found")) throw error; // older nodes cannot list theirs
       }) ?? [];
     }),
@@ -172,7 +172,7 @@ async function definitionOn(
     const ask = async () => {
       return await (await findOn(system, nodeId, NODE.name, QueueNode))?.definitionOf(queue);
     };
-    return await retryWhileMember(system, nodeId, ask) ?? {};
+    return await askUnlessSuspect(system, nodeId, ask) ?? {};
   } catch (error) {
     resourcesOf(system, "queue").logger.debug("a node does not say what a queue is", {
       queue,

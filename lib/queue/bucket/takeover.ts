@@ -24,14 +24,10 @@
  */
 
 import type { NodeId } from "../../address.ts";
-import { sleep } from "../../world/clock.ts";
-import { isPulsingError } from "../../errors.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
-import { possibleOwners } from "../../system/services/key_owners.ts";
-import { resourcesOf } from "../../system/services/system_resources.ts";
 import type { LogPart } from "../bucket_log.ts";
 import type { FullDefinition } from "../definition.ts";
-import { effectOfFailedCall } from "../failed_call.ts";
+import { askUnlessSuspect, retryWhileMember } from "./asking.ts";
 import { keyAfter } from "../state/rows.ts";
 import type { TableRow } from "../storage.ts";
 
@@ -67,20 +63,13 @@ export interface FormerOwner {
 }
 
 /**
- * How long to try to reach the bucket of a node that does not answer and still counts as a member.
- *
- * Such a node seldom has the bucket. If it has, its records are merged when it is back.
- */
-const UNREACHABLE_MS = 3_000;
-const RETRY_MS = 100;
-
-/**
  * Makes other nodes give up a bucket, and yields what they had of it.
  *
  * Every node is asked for its first part before any part is yielded. Several nodes may have had the
  * same shared storage open, and it can only be opened after all of them have closed it.
  *
  * @param find Finds the actor of the bucket on a node; `undefined` if that node has none.
+ * @param likely The node that probably has the bucket.
  * @returns Parts with the node they come from. The next part of a node is asked for when the caller
  * asks for the next value: it must have stored the last one by then.
  * @throws {PulsingRuntimeError} kind `"not-owner"`: a node keeps the bucket. The parts of all other
@@ -90,9 +79,10 @@ export async function* takeOver(
   system: ActorSystem,
   find: (nodeId: NodeId) => Promise<FormerOwner | undefined>,
   nodeIds: readonly NodeId[],
+  likely: NodeId | undefined,
 ): AsyncGenerator<readonly [NodeId, BucketPart], void> {
   const found = await Promise.all(nodeIds.map(async (nodeId) => {
-    return [nodeId, await retryWhileMember(system, nodeId, () => find(nodeId))] as const;
+    return [nodeId, await askUnlessSuspect(system, nodeId, () => find(nodeId), likely)] as const;
   }));
   const next = (nodeId: NodeId, owner: FormerOwner | undefined, from: number, fromKey = "") => {
     const ask = async () => await owner?.leave(system.nodeId, from, fromKey);
@@ -117,34 +107,4 @@ export async function* takeOver(
 function endOf({ start, batches }: BucketPart): number {
   const last = batches.at(-1);
   return last === undefined ? start : last.offset + last.count;
-}
-
-/**
- * Repeats a call to a node until it is answered.
- *
- * @param timeoutMs How long to repeat it while the node still counts as a member.
- * @returns `undefined` when the actor or the node is gone, or the time is over.
- * @throws Errors that have nothing to do with reaching the node, and kind `"not-owner"`.
- */
-export async function retryWhileMember<R>(
-  system: ActorSystem,
-  nodeId: NodeId,
-  ask: () => Promise<R | undefined>,
-  timeoutMs: number = UNREACHABLE_MS,
-): Promise<R | undefined> {
-  const { clock, ended } = resourcesOf(system);
-  const end = clock.now() + timeoutMs;
-  for (;;) {
-    try {
-      return await ask();
-    } catch (error) {
-      if (isPulsingError(error, "not-owner") || effectOfFailedCall(error) === undefined) {
-        throw error;
-      }
-      const isGone = isPulsingError(error, "actor-stopped") ||
-        isPulsingError(error, "actor-not-found") || !possibleOwners(system).includes(nodeId);
-      if (isGone || clock.now() >= end) return undefined;
-    }
-    await sleep(clock, RETRY_MS, ended);
-  }
 }

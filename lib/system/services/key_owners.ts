@@ -17,6 +17,9 @@ import type { ActorSystem } from "../actor_system.ts";
 import { SystemActor } from "../system_actor.ts";
 import { resourcesOf } from "./system_resources.ts";
 
+/** See {@link otherOwners}. */
+const LAST_GROUP_MS = 2_000;
+
 /** An actor that belongs to a key. */
 export interface KeyedActor<C extends ActorClass> {
   /** The key. It decides, together with the living members, which node has the actor. */
@@ -42,10 +45,14 @@ export function possibleOwners(system: ActorSystem): readonly NodeId[] {
  *
  * They come in groups. A node that has just joined knows few others, and learns of the rest while
  * it asks the first ones. Each group has the nodes that have become known since the group before.
+ * A group that begins late is the last one: nodes that keep joining must not keep this one asking.
  */
 export function* otherOwners(system: ActorSystem): Generator<readonly NodeId[], void> {
   const asked = new Set([system.nodeId]);
-  for (;;) {
+  const { clock } = resourcesOf(system);
+  const lateAt = clock.now() + LAST_GROUP_MS;
+  for (let isLast = false; !isLast;) {
+    isLast = clock.now() >= lateAt;
     const others = possibleOwners(system).filter((nodeId) => !asked.has(nodeId));
     if (others.length === 0) return;
     for (const nodeId of others) asked.add(nodeId);
