@@ -12,7 +12,7 @@ export interface LeaseHolder {
   readonly leaseMs: number;
 }
 
-/** The options with which the keeper joins the cluster. */
+/** The options with which the keeper reaches the cluster. */
 export interface KeeperAccess {
   readonly cluster: string;
   readonly transport: "tcp" | "websocket";
@@ -26,7 +26,7 @@ export interface KeeperAccess {
 export interface Heartbeat {
   /** The time until the next heartbeat, in milliseconds. */
   readonly intervalMs: number;
-  /** `undefined` while there is no other node to join through. */
+  /** `undefined` while there is no other node to connect to. */
   readonly access: KeeperAccess | undefined;
   /** Each holder, with shared memory for the wall time at which its leases were last kept. */
   readonly holders: readonly (readonly [holder: LeaseHolder, keptAt: SharedArrayBuffer])[];
@@ -35,6 +35,6 @@ export interface Heartbeat {
 /** A running keeper. It does not keep the process alive. */
 export interface KeeperThread {
   beat(heartbeat: Heartbeat): void;
-  /** Lets it leave the cluster, and waits for its end. */
+  /** Lets it close its links, and waits for its end. */
   stop(): Promise<void>;
 }

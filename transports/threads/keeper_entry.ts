@@ -19,13 +19,13 @@ const MISSED_BEATS = 2;
 /** How long to go on after that. The node may have been declared dead, and must join again. */
 const LINGER_MS = 10_000;
 
-/** How long the keeper has to leave the cluster. */
+/** How long the keeper has to close its links. */
 const STOP_MS = 1_000;
 
 /**
  * Starts the thread, and waits until it listens.
  *
- * @param onError Called when it fails later, or cannot join the cluster.
+ * @param onError Called when it fails later, or the first time that it cannot reach the cluster.
  */
 export async function launchKeeper(onError: (error: unknown) => void): Promise<KeeperThread> {
   const { url } = import.meta;
@@ -35,7 +35,7 @@ export async function launchKeeper(onError: (error: unknown) => void): Promise<K
   });
   const ended = new Promise((resolve) => worker.once("exit", resolve));
   await once(worker, "message");
-  worker.on("error", onError).on("message", onError).unref();
+  worker.on("error", onError).once("message", onError).unref();
   return {
     beat: (heartbeat) => worker.postMessage(heartbeat),
     async stop() {
@@ -78,7 +78,9 @@ class Keeper {
     if (missed < MISSED_BEATS || access === undefined) return;
     this.#blockedAt = performance.now();
     this.#standingIn ??= this.#standIn(access)
-      .catch((error) => parentPort?.postMessage(String(error)))
+      .catch((error) =>
+        void (this.#relieved.signal.aborted || parentPort?.postMessage(String(error)))
+      )
       .finally(() => this.#standingIn = undefined);
   }
 

@@ -1,13 +1,13 @@
 /**
  * What the keeper thread does while the thread of its node is blocked.
  *
- * It joins the cluster as a node without an address, so it never owns a bucket.
+ * It visits the cluster without being a member, so it never owns a bucket.
  *
  * @module
  */
 
 import type { Heartbeat, KeeperAccess } from "../../keeper_thread.ts";
-import { actorSystem } from "../../system/global.ts";
+import { visit } from "../../system/visitor.ts";
 import { resourcesOf } from "../../system/services/system_resources.ts";
 import type { Transport } from "../../transport.ts";
 import { sleep } from "../../world/clock.ts";
@@ -17,7 +17,7 @@ import { keepAtOwners } from "../bucket/queue_node.ts";
 /**
  * Renews the leases of the holders in the last heartbeat, until the signal aborts.
  *
- * @throws {PulsingRuntimeError} It cannot join the cluster.
+ * @throws {PulsingRuntimeError} It cannot reach the cluster.
  */
 export async function standIn(
   access: KeeperAccess,
@@ -25,12 +25,9 @@ export async function standIn(
   last: () => Heartbeat,
   signal: AbortSignal,
 ): Promise<void> {
-  await using system = await actorSystem({
-    ...access,
-    transport,
-    logger: silentLogger,
-    environment: new Map(),
-  });
+  const options = { ...access, transport, logger: silentLogger, environment: new Map() };
+  await using visitor = await visit(options, signal);
+  const { system } = visitor;
   const { clock } = resourcesOf(system);
   while (!signal.aborted) {
     const { holders, intervalMs } = last();
