@@ -61,3 +61,8 @@ export function isSameBatch(one: Uint8Array, other: Uint8Array): boolean {
 export function headerOf(bytes: Uint8Array): string {
   return toHex(bytes.subarray(0, HEADER_BYTES));
 }
+
+/** The id of the writer as text, as far as the header has it. */
+export function writerOf(bytes: Uint8Array): string {
+  return toHex(bytes.subarray(0, TIME_AT));
+}

@@ -252,3 +252,16 @@ test("wrong options of jobs are refused by their names", async () => {
   await assert.rejects(at.writer.put({ id: 1 }, { delayMs: NaN }), RangeError);
   await assert.rejects((await at.reader({ group: undefined })).take(), /no group/);
 });
+
+test("a worker that waited for the first writer was late when bucket 0 had moved", async () => {
+  await using at = await jobCluster("memory");
+  const names = [..."abcdef"];
+  let done = 0;
+  for (const name of names) await at.run(at.queue.work(name, () => done++));
+  await at.cluster.add();
+  await at.cluster.advance(200);
+  for (const name of names) {
+    await at.run((await at.run(at.queue.write(name, { numBuckets: 1 }))).put({ id: 1 }));
+  }
+  await at.cluster.until(() => done === names.length, { withinMs: 1_000 });
+});

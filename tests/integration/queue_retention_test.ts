@@ -1,6 +1,8 @@
 /** The end of records, groups and queues. */
 
 import assert from "node:assert/strict";
+import { bucketActor } from "../../lib/queue/bucket/bucket.ts";
+import { actorOn } from "../../lib/system/services/key_owners.ts";
 import { test } from "../harness.ts";
 import { jobCluster, numbered } from "./job_cluster.ts";
 
@@ -87,4 +89,19 @@ test("a backend without upkeep says what it lacks", async () => {
   const lack = { kind: "unsupported", message: /"upkeep"/ };
   await assert.rejects(at.run(at.queue.write("q", { retention: { maxAgeMs: 1 } })), lack);
   await assert.rejects(at.run(at.queue.remove("q")), lack);
+});
+
+test("a put whose answer was lost was stored again after retention had deleted it", async () => {
+  await using at = await jobCluster("memory");
+  const { cluster, run } = at;
+  const first = await run(at.queue.write("short", { numBuckets: 1, retention: { maxAgeMs: 400 } }));
+  const { nodeId } = (await run(first.stats())).buckets[0]!;
+  const bucket = await run(
+    actorOn(cluster.at(0).system, nodeId, bucketActor({ queue: "short", bucketId: 0 })),
+  );
+  await run(first.put({ id: 1 }));
+  const [batch] = await run(bucket.read(0, { records: 1, bytes: 1 }, false));
+  await cluster.advance(1_000);
+  assert.equal(await run(bucket.put({ ...batch!, patienceMs: 100, from: 0 })), 0);
+  assert.equal((await run(first.stats())).records, 0);
 });

@@ -28,6 +28,13 @@ export async function takeTurn(storage: QueueStorageOptions, turn: number): Prom
   await group.commit();
   await writer.put(recordsOf(turn * RECORDS, (turn + 1) * RECORDS));
   await writer.flush();
+  if (system.queue.work === undefined) return; // the release has no jobs
+  // The state of jobs survives the turns of the release, and does not disturb them.
+  await using jobs = await system.queue.read("orders", { group: "jobs" });
+  assert.equal((await jobs.stats()).groups.jobs?.dead, Math.floor(turn / 2));
+  const [job] = await jobs.take({ limit: 1, wait: true });
+  assert.equal(job!.putAt, undefined, "the release has put it");
+  await job!.fail("for the next turn");
 }
 
 function recordsOf(start: number, end: number): Record<string, unknown>[] {

@@ -236,14 +236,14 @@ class Bucket {
   /** Removes a group, or the bucket; `false` if it is in use. */
   async remove(removal: Removal): Promise<boolean> {
     const isRemoved = await this.#served.remove(removal);
-    if (this.#ownership.open === undefined) this.#runtime.actor.stop();
+    if (this.#ownership.open === undefined) this.#stop();
     return isRemoved;
   }
 
   /** Hands the bucket over to its new owner, one part per call; see `takeover.ts`. */
   async leave(to: NodeId, from: number, fromKey?: string): Promise<BucketPart | undefined> {
     const part = await this.#ownership.handOver(to, from, fromKey);
-    if (part === undefined) this.#runtime.actor.stop();
+    if (part === undefined) this.#stop();
     return part;
   }
 
@@ -304,13 +304,19 @@ class Bucket {
     return AbortSignal.any([context().signal, this.#ended.signal]);
   }
 
+  /** Ends the waiting calls first: an actor stops only after its calls. */
+  #stop(): void {
+    this.#ended.abort();
+    this.#runtime.actor.stop();
+  }
+
   #ownersChanged(change: OwnersChange): void {
     if (change === "shutdown") {
       this.#ended.abort();
       return;
     }
     const step = this.#ownership.nextStep();
-    if (step === "end") this.#runtime.actor.stop();
+    if (step === "end") this.#stop();
     else if (step === "offer") {
       this.#offering ??= runInBackground(() => this.#offer()).catch((error) => {
         resourcesOf(this.#system, "queue").logger.error("a bucket cannot be given to its owner", {

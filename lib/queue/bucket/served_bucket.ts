@@ -94,6 +94,7 @@ export class ServedBucket {
 
   /** Deletes the records before an offset. */
   async trim(offset: number): Promise<void> {
+    await this.jobs.beforeTrim(offset);
     await this.log.use(() => this.log.upkeep("trim").trim(offset));
     this.log.newCommits.notify();
     this.jobs.tidySoon();

@@ -17,6 +17,7 @@ import { type Changes, textKey } from "../state/rows.ts";
 import type { BucketStorage, RecordBatch } from "../storage.ts";
 import { storageError, type StorageFailure } from "../storage_error.ts";
 import { deadPage } from "./dead_page.ts";
+import { deletedOffsetOf, notesBefore, withNotes } from "./deleted_batches.ts";
 import { backlogOf, type GroupBacklog } from "./group_backlog.ts";
 import { GroupJobs } from "./group_jobs.ts";
 import { GroupRows, progressRows } from "./group_rows.ts";
@@ -71,6 +72,10 @@ export class BucketJobs implements Disposable {
     from?: number,
   ): number | Promise<number | number[]> {
     const { bytes, count } = batch;
+    if (from !== undefined && this.#store !== undefined && labels?.[0]?.jobId === undefined) {
+      const offset = deletedOffsetOf(this.#store.table, bytes);
+      if (offset !== undefined) return offset;
+    }
     const used = this.#log.state.memory.bytes;
     if (used > MAX_JOB_STATE_BYTES) {
       this.tidySoon();
@@ -81,6 +86,15 @@ export class BucketJobs implements Disposable {
     );
     if (!kept?.length) return this.#log.append(bytes, count, from);
     return this.#use((store) => putLabelled(store, { bytes, count }, kept, from));
+  }
+
+  /** Call it before the records up to an offset are deleted; see `deleted_batches.ts`. */
+  async beforeTrim(offset: number): Promise<void> {
+    const now = this.#resources.clock.wallTime();
+    const notes = await notesBefore(this.#log, offset, now);
+    if (notes.size > 0) {
+      await this.#use((store) => writeState(store, withNotes(store.table, notes, now)));
+    }
   }
 
   /** Runs a step of a group, which counts as a group of the bucket from then on. */

@@ -33,7 +33,7 @@ export interface Label {
 export class Labels {
   readonly #labels: Rows<Label>;
   readonly #ids: Rows<{ readonly offset: number; readonly freeAt?: number }>;
-  readonly #expiries: Rows<string>;
+  readonly #expiries: Rows<readonly [id: string, offset: number]>;
   readonly #tidied: Rows<number>;
 
   constructor(table: StateTable) {
@@ -78,7 +78,7 @@ export class Labels {
     const [key, freeAt] = [textKey(jobId), now + ID_MS];
     if (this.#ids.get(key)?.offset !== offset) return;
     this.#ids.set(changes, key, { offset, freeAt });
-    this.#expiries.set(changes, `${numberKey(freeAt)}/${key}`, key);
+    this.#expiries.set(changes, `${numberKey(freeAt)}/${key}`, [key, offset]);
   }
 
   /**
@@ -90,16 +90,18 @@ export class Labels {
    */
   tidy(changes: Changes, start: number, done: number, now: number, limit: number): boolean {
     const expired = this.#expiries.entries(limit, "", numberKey(now + 1));
-    for (const [key, id] of expired) {
+    for (const [key, [id, offset]] of expired) {
       this.#expiries.delete(changes, key);
+      if (offset < done) this.#labels.delete(changes, numberKey(offset));
       if ((this.#ids.get(id)?.freeAt ?? Infinity) <= now) this.#ids.delete(changes, id);
     }
     const deleted = this.between(0, start, limit);
     const committed = this.between(Math.max(start, this.#tidied.get("") ?? 0), done, limit);
     for (const label of [...deleted, ...committed]) {
       const { jobId, offset, count, dueAt = 0 } = label;
+      const hasId = jobId !== undefined && this.offsetOf(jobId, now) === offset;
       // A group that joins later still needs the id and the due time.
-      const isNeeded = offset + count > start && (jobId !== undefined || dueAt > now);
+      const isNeeded = offset + count > start && (hasId || dueAt > now);
       if (!isNeeded) this.#labels.delete(changes, keyOf(label));
       if (jobId === undefined || this.#ids.get(textKey(jobId))?.freeAt !== undefined) continue;
       this.release(changes, jobId, offset, now); // it has ended without a worker

@@ -39,11 +39,14 @@ export function startSweeper(
   if (Object.keys(retention).length === 0) return;
   const { name, log, resources: { clock, logger } } = bucket;
   const expired = new ExpiredRecords(log, retention);
+  let trimmed = 0; // may be within a batch, which then stays
   const sweep = async () => {
     const now = Math.floor(clock.wallTime());
     await removeIdle(bucket, retention, now);
     const end = await expired.end(now);
-    if (end > log.start && !signal.aborted) await bucket.trim(end);
+    if (end <= Math.max(log.start, trimmed) || signal.aborted) return;
+    await bucket.trim(end);
+    trimmed = end;
   };
   startInBackground(async () => {
     for (let isFailing = false; !signal.aborted;) {

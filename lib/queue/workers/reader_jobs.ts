@@ -53,6 +53,7 @@ export class ReaderJobs<T> implements RecordTaker<T> {
     const { clock, draining } = resourcesOf(this.#system);
     const source = this.#source;
     const isOneLook = !wait || timeoutMs === 0;
+    if (isOneLook) await this.#handle.countBuckets(); // the first writer may have come since
     const late = new AbortController();
     const timer = clock.setTimer(
       () => late.abort(),

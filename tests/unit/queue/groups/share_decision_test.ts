@@ -1,0 +1,36 @@
+import assert from "node:assert/strict";
+import fc from "fast-check";
+import {
+  type Shares,
+  withoutReader,
+  withReader,
+} from "../../../../lib/queue/groups/share_decision.ts";
+import { test } from "../../../harness.ts";
+
+test("a reader that joined or left moved more buckets than it had to", () => {
+  const toggles = fc.array(fc.constantFrom(..."abcdef"), { maxLength: 20 });
+  fc.assert(fc.property(fc.integer({ min: 1, max: 13 }), toggles, (count, readers) => {
+    let shares: Shares = new Map();
+    for (const reader of readers) {
+      const before = shares;
+      shares = before.has(reader)
+        ? withoutReader(before, count, reader)
+        : withReader(before, count, reader, []);
+      if (shares.size === 0) continue;
+      const moved = [...shares].flatMap(([one, share]) =>
+        share.filter((id) => !before.get(one)?.includes(id))
+      );
+      assert.equal(moved.length, before.get(reader)?.length ?? Math.floor(count / shares.size));
+      assert.deepEqual([...shares.values()].flat().sort(), [...Array(count).keys()].sort());
+      for (const { length } of shares.values()) {
+        assert.ok(Math.abs(length - count / shares.size) < 1);
+      }
+    }
+    // All of them join a new owner, in another order.
+    const again = [...shares].sort().reduce<Shares>(
+      (so, [reader, had]) => withReader(so, count, reader, had),
+      new Map(),
+    );
+    assert.deepEqual(again, shares);
+  }));
+});
