@@ -387,13 +387,17 @@ export class ActorSystem implements AsyncDisposable {
     return observeWait(() => this.#stop(name));
   }
 
-  async #stop(name: string): Promise<void> {
-    const cell = this.#cellOf(name);
-    if (cell === undefined) return await this.#threads.stop(name);
-    const stopped = cell.stop("stopped", currentEnvelope());
-    if (cell.state !== "stopped") await stopped; // an idle actor has stopped synchronously
-    const forgotten = this.#threads.onStopped(cell);
-    if (forgotten !== undefined) await forgotten;
+  /** Not an async function, whose frame would take a third of the memory of a stop that waits. */
+  #stop(name: string): Promise<void> {
+    try {
+      const cell = this.#cellOf(name);
+      if (cell === undefined) return Promise.resolve(this.#threads.stop(name));
+      const stopped = cell.stop("stopped", currentEnvelope());
+      if (cell.state !== "stopped") return stopped.then(() => this.#threads.onStopped(cell));
+      return Promise.resolve(this.#threads.onStopped(cell)); // an idle actor stops synchronously
+    } catch (error) {
+      return Promise.reject(error);
+    }
   }
 
   /**
