@@ -10,7 +10,7 @@
 
 import type { ActorTarget } from "../../actor/actor_ref.ts";
 import { type CallOptions, withCallOptions } from "../../actor/calls/call_options.ts";
-import { type CallHeaders, Envelope } from "../../actor/calls/envelope.ts";
+import { Envelope } from "../../actor/calls/envelope.ts";
 import { type OnRefused, refused } from "../../actor/calls/refusal.ts";
 import { currentEnvelope, runAcrossTurns, withoutGate } from "../../actor/context.ts";
 import { isPulsingError, PulsingRuntimeError } from "../../errors.ts";
@@ -18,7 +18,7 @@ import type { NodeParts } from "../../system/node_parts.ts";
 import { isActorGone } from "../../system/resolving/named_target.ts";
 import { labelOf } from "../errors.ts";
 import type { Owners } from "../owners.ts";
-import { KEY_HEADER } from "../protocol.ts";
+import { KEY_HEADER, KEY_MARK, remembering } from "../protocol.ts";
 
 const FIRST_PAUSE_MS = 5;
 /** The longest pause between two tries. */
@@ -62,7 +62,8 @@ export class Lane {
   isKept = false;
   readonly #host: LaneHost;
   readonly #held = new Map<Call, (sent: Sent) => void>();
-  #options: { readonly headers: CallHeaders };
+  /** The ticket and the key. */
+  #address: string;
   /** Where the calls under way went; `undefined` after a refusal. */
   #target: ActorTarget | undefined = undefined;
   #refusal: Error | undefined = undefined;
@@ -74,7 +75,7 @@ export class Lane {
   constructor(host: LaneHost, key: string) {
     this.#host = host;
     this.key = key;
-    this.#options = this.#withTicket();
+    this.#address = `${this.#host.ticket} ${this.key}`;
   }
 
   get isIdle(): boolean {
@@ -90,14 +91,13 @@ export class Lane {
     const { parts: { node }, owners } = this.#host;
     const timeoutMs = options?.timeoutMs;
     const deadline = timeoutMs === undefined ? Infinity : node.clock.now() + timeoutMs;
-    const [serial, from] = [this.#serial++, currentEnvelope()];
     const call = {
-      serial,
+      serial: this.#serial++,
       method,
       payload,
       options,
       onRefused,
-      from,
+      from: currentEnvelope(),
       deadline,
       retriedAt: undefined,
     };
@@ -134,15 +134,16 @@ export class Lane {
     onRefused: OnRefused,
   ): Promise<unknown> {
     const { node, refs } = this.#host.parts;
-    const own = this.#options;
-    const headers = given?.headers === undefined
-      ? own.headers
-      : { ...given.headers, ...own.headers };
     try {
       // An argument may become part of the state, so a local entity gets a copy as well.
       const isShared = target.nodeId === node.nodeId && node.clone === undefined;
-      const options = given === undefined ? own : { ...given, headers };
-      return target.ask(method, isShared ? refs.copy(payload) : payload, options, onRefused);
+      const args = isShared ? refs.copy(payload) : payload;
+      const isWatched = node.interceptors !== undefined || node.observer !== undefined;
+      if (method !== undefined && Array.isArray(args) && (!isWatched || method[0] === KEY_MARK)) {
+        return target.ask(marked(method), [...args, this.#address], given, onRefused);
+      }
+      const headers = { ...given?.headers, [KEY_HEADER]: this.#address };
+      return target.ask(method, args, { ...given, headers }, onRefused);
     } catch (error) {
       return Promise.reject(error);
     }
@@ -164,11 +165,7 @@ export class Lane {
   #renewTicket(): void {
     this.#target = undefined;
     this.#host.renewTicket();
-    this.#options = this.#withTicket();
-  }
-
-  #withTicket(): { readonly headers: CallHeaders } {
-    return { headers: { [KEY_HEADER]: `${this.#host.ticket} ${this.key}` } };
+    this.#address = `${this.#host.ticket} ${this.key}`;
   }
 
   async #hold(call: Call): Promise<unknown> {
@@ -251,6 +248,8 @@ export class Lane {
     return labelOf(this.#host.owners.name, this.key);
   }
 }
+
+const marked = remembering((method) => KEY_MARK + method);
 
 /** How long a call without a deadline waits for any host, and for one that accepts it. */
 const [NO_HOST_MS, NO_OWNER_MS] = [5_000, 60_000];

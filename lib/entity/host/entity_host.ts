@@ -93,8 +93,7 @@ export class EntityHost implements EntityHome {
   }
 
   /** @param address The value of {@link KEY_HEADER}. */
-  route(envelope: Envelope, address: string): void {
-    const key = address.slice(address.indexOf(" ") + 1);
+  route(envelope: Envelope, key: string, address: string): void {
     const wasRefused = this.#refused.size > 0 &&
       (this.#refused.has(address) || this.#refusedBefore.has(address));
     if (wasRefused || !this.owners.isOwn(key)) return this.turnAway([envelope]);

@@ -21,7 +21,9 @@ import {
   type HostStats,
   type InspectedEntity,
   KEY_HEADER,
+  KEY_MARK,
   type MovedRecord,
+  remembering,
   type Watched,
 } from "../protocol.ts";
 import { load } from "./activation.ts";
@@ -64,10 +66,26 @@ class HostCell extends ActorCell {
   }
 
   override post(envelope: Envelope): PulsingRuntimeError | undefined {
-    const address = envelope.headers?.[KEY_HEADER];
-    return address === undefined ? super.post(envelope) : void this.#host.route(envelope, address);
+    const { method, payload, headers } = envelope;
+    const isMarked = method?.[0] === KEY_MARK && Array.isArray(payload);
+    const text: unknown = isMarked ? payload.pop() : headers?.[KEY_HEADER];
+    if (typeof text !== "string") return super.post(envelope);
+    const address = addressOf(text);
+    if (isMarked) {
+      envelope.method = unmarked(method);
+      envelope.headers = headers === undefined
+        ? address.headers
+        : { ...headers, ...address.headers };
+    }
+    return void this.#host.route(envelope, address.key, text);
   }
 }
+
+const unmarked = remembering((method) => method.slice(KEY_MARK.length));
+const addressOf = remembering((text) => ({
+  key: text.slice(text.indexOf(" ") + 1),
+  headers: Object.freeze({ [KEY_HEADER]: text }),
+}));
 
 class HostActor {
   readonly onStop: () => Promise<void>;
