@@ -19,7 +19,7 @@ export const KEY_HEADER = ":key";
 /**
  * Begins the method of a call whose last argument is the value of {@link KEY_HEADER}.
  *
- * A header makes a call half as expensive again (`bench/entity_bench.ts`). So it is used only where
+ * A header makes a call about a quarter slower (`bench/entity_bench.ts`). So it is used only where
  * an interceptor or a trace of the sender would see the changed method and arguments.
  */
 export const KEY_MARK = "@";

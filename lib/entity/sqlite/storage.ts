@@ -8,7 +8,7 @@
 
 import { isPulsingError, PulsingRuntimeError } from "../../errors.ts";
 import { isBusy, sqliteFailure } from "../../queue/sqlite/errors.ts";
-import { sleep } from "../../world/clock.ts";
+import { machineOf, sleep } from "../../world/clock.ts";
 import type {
   DueEntity,
   EntityBackend,
@@ -18,6 +18,7 @@ import type {
   StoredEntity,
 } from "../storage.ts";
 import { type Database, inTransaction, openFile, pathOf, type Statement } from "./file.ts";
+import { Revisions } from "./revisions.ts";
 
 /** How long to wait while other processes write. */
 const BUSY_MS = 10_000;
@@ -41,8 +42,9 @@ class SqliteStorage implements EntityStorage {
   readonly #opening: EntityOpening;
   readonly #database: Database;
   readonly #sql: Readonly<
-    Record<"load" | "revision" | "insert" | "update" | "due" | "count", Statement>
+    Record<"load" | "insert" | "update" | "due" | "count", Statement>
   >;
+  readonly #revisions: Revisions;
   #writes: Write[] = [];
   #isClosed = false;
 
@@ -50,9 +52,9 @@ class SqliteStorage implements EntityStorage {
     this.id = id;
     this.#opening = opening;
     this.#database = database;
+    this.#revisions = new Revisions(database, machineOf(opening.clock) ? "shared" : "own");
     this.#sql = {
       load: database.prepare("SELECT revision, record AS bytes FROM entities WHERE key = ?"),
-      revision: database.prepare("SELECT revision FROM entities WHERE key = ?"),
       insert: database.prepare("INSERT INTO entities VALUES (?, 1, ?, ?) ON CONFLICT DO NOTHING"),
       update: database.prepare(
         "UPDATE entities SET revision = revision + 1, due_at = ?, record = ? " +
@@ -71,7 +73,7 @@ class SqliteStorage implements EntityStorage {
   }
 
   revision(key: string): number | Promise<number> {
-    return this.#read(() => Number(this.#sql.revision.get(key)?.revision ?? 0));
+    return this.#read(() => this.#revisions.of(key));
   }
 
   store(key: string, record: EntityRecord, expected: number): Promise<number | undefined> {
@@ -122,6 +124,7 @@ class SqliteStorage implements EntityStorage {
   }
 
   #write({ key, record: { bytes, dueAt }, expected }: Write): number | undefined {
+    this.#revisions.forget(key);
     const { changes } = expected === 0
       ? this.#sql.insert.run(key, dueAt ?? null, bytes)
       : this.#sql.update.run(dueAt ?? null, bytes, key, expected);
