@@ -47,10 +47,9 @@ async function host(size: number): Promise<void> {
       await system.spawnClass(Meter, { name: `meter-${actor}`, public: actor < 100 });
     }
     const others = await system.resolving().list("system/core");
-    await Promise.all(others.map((core) => core.asAny().ping()));
+    await Promise.allSettled(others.map((core) => core.asAny().ping())); // opens the links
     seeds[0] ??= `${system.addr}`;
   }
-  await sleep(20_000); // gossip and the garbage collector come to rest
   console.log(seeds[0]);
 }
 
@@ -74,10 +73,10 @@ async function measure(): Promise<void> {
     );
     console.log(`${name}: all nodes ${all} % of a core, command and HTTP client ${own} %`);
   };
-  await row("no viewer", () => {});
   await using visitor = await enter();
   await using page = await serveDashboard({ system: visitor.system, port: 0 });
   console.log(`${nodes} nodes at ${page.url}`);
+  await sleep(90_000); // gossip and the garbage collector come to rest
   for (
     const view of views.length > 0 ? views : ["overview", "actors", "actor&name=actors/meter-9999"]
   ) {
@@ -96,4 +95,6 @@ async function measure(): Promise<void> {
     );
     assert.ok(content.html.includes(`${nodes} alive`));
   }
+  await visitor.system.shutdown();
+  await row("no viewer", () => {});
 }

@@ -78,7 +78,7 @@ export class Checks {
       "you",
       seed,
     );
-    node.kill();
+    if (node.exitCode === null) process.kill(node.pid!); // on Deno, `node.kill` hides the exit code
     const isOk = (await ended)[0] === 0 && stdout === '"hello you"\n';
     this.note(isOk ? "OK" : "FAIL", isOk ? "command line" : `command line\n${stdout}${stderr}`);
   }
