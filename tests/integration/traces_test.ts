@@ -105,6 +105,49 @@ test("traces: a call that waits for a name keeps its parent", async () => {
   await stage.expect("SERVER Step/here", "a", " SERVER Step/here", "spawn");
 });
 
+test("traces: calls that wait for an entity to wake or to store keep their parents", async () => {
+  await using stage = await start();
+  const Tab = pul.entity(
+    class Tab {
+      state = { count: 0 };
+      add(): void {
+        this.state.count++;
+        void stage.near.target.tell("here", []);
+      }
+    },
+    { system: stage.one },
+  );
+  const call = () => Tab.at("key", { system: stage.one }).add();
+  await Promise.all([inSpan("a", call), inSpan("b", call)]);
+  await inSpan("c", () => pul.entity<typeof Tab>("Tab").at("key", { system: stage.two }).add());
+  const local = [" SERVER Tab/add", "  SERVER Step/here"];
+  await stage.expect(
+    "a",
+    ...local,
+    "b",
+    ...local,
+    "c",
+    " CLIENT Tab/add",
+    ...local.map((line) => ` ${line}`),
+  );
+});
+
+test("traces: the timer of an entity begins a trace of its own", async () => {
+  await using stage = await start();
+  const Bell = pul.entity(
+    class Bell {
+      state = {};
+      async set(): Promise<void> {
+        await pul.context().schedule<Bell>("soon", { afterMs: 1 }).ring();
+      }
+      ring(): void {}
+    },
+    { system: stage.one },
+  );
+  await Bell.at("key", { system: stage.one }).set();
+  await stage.expect("SERVER Bell/$timer", "SERVER Bell/set");
+});
+
 test("traces: a log entry outside of actors has the active span", async () => {
   await using stage = await start();
   const origin = await inSpan("job", () => Promise.resolve(currentOrigin()));

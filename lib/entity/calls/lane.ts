@@ -19,6 +19,7 @@ import { isActorGone } from "../../system/resolving/named_target.ts";
 import { labelOf } from "../errors.ts";
 import type { Owners } from "../owners.ts";
 import { KEY_HEADER, KEY_MARK, remembering } from "../protocol.ts";
+import type { TraceScope } from "../../actor/call_observer.ts";
 
 const FIRST_PAUSE_MS = 5;
 /** The longest pause between two tries. */
@@ -46,6 +47,7 @@ interface Call {
   readonly options: CallOptions | undefined;
   readonly onRefused: OnRefused | undefined;
   readonly from: Envelope | undefined;
+  readonly scope: TraceScope | undefined;
   readonly deadline: number;
   payload: unknown;
   /** When it was first tried again. */
@@ -98,6 +100,7 @@ export class Lane {
       options,
       onRefused,
       from: currentEnvelope(),
+      scope: node.observer?.scope(),
       deadline,
       retriedAt: undefined,
     };
@@ -229,7 +232,9 @@ export class Lane {
 
   #resend(call: Call, target: ActorTarget): Promise<unknown> {
     const send = () => this.#send(call, target, this.#withTimeLeft(call));
-    return runAcrossTurns(call.from ?? new Envelope(undefined, undefined), () => withoutGate(send));
+    const run = () =>
+      runAcrossTurns(call.from ?? new Envelope(undefined, undefined), () => withoutGate(send));
+    return call.scope?.(run) ?? run();
   }
 
   #failureOf(call: Call): Error | undefined {

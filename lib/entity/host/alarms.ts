@@ -82,6 +82,7 @@ export class Alarms {
     if (!this.#host.owners.isOwn(key)) return;
     const [slot, call] = [this.#host.slotOf(key), new TimerCall()];
     this.#ringing.add(key);
+    this.#host.parts.node.observer?.held(call, "new"); // else a periodic timer is one endless trace
     slot.post(call);
     await call.reply.then(() => this.#backoffs.delete(key), () => this.#backOff(key));
     this.#ringing.delete(key);

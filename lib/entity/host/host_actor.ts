@@ -77,6 +77,7 @@ class HostCell extends ActorCell {
         ? address.headers
         : { ...headers, ...address.headers };
     }
+    this.node.observer?.held(envelope);
     return void this.#host.route(envelope, address.key, text);
   }
 }

@@ -33,7 +33,8 @@ export class Gate implements OutputGate {
       const release = () => withoutGate(() => send(copy));
       if (this.#writer.isSettled) return release();
       const { promise, resolve, reject } = Promise.withResolvers<R>();
-      this.#writer.after(bindTurn(() => resolve(release()))).catch((error) => {
+      const scope = currentEnvelope()?.cell?.node.observer?.scope();
+      this.#writer.after(bindTurn(() => resolve(scope?.(release) ?? release()))).catch((error) => {
         promise.catch(() => {}); // the call fails with the same error, also if it ignores this one
         reject(error);
       });
