@@ -11,7 +11,7 @@ import {
   type JetStreamManager,
   jetstreamManager,
 } from "@nats-io/jetstream";
-import type { NatsConnection } from "@nats-io/transport-node";
+import { type NatsConnection, parseSemVer } from "@nats-io/transport-node";
 import { isPulsingError } from "../errors.ts";
 import { type Clock, endsWithin, sleep } from "../world/clock.ts";
 import { hasNoResponders, type NatsFailure, natsFailure, problemOf } from "./failure.ts";
@@ -73,6 +73,18 @@ export class NatsClient {
   /** Whether a server is connected at the moment. */
   get isConnected(): boolean {
     return this.#guarded.whyDisconnected() === undefined;
+  }
+
+  /**
+   * Whether streams may be replicated by servers with the flaws of 2.9.10, where neither an expected
+   * sequence number nor a partial purge is safe. 2.10.3 is known to have both fixes.
+   */
+  get mayBeOldCluster(): boolean {
+    const { info } = this.connection;
+    if (info === undefined) return true;
+    if (info.jetstream && info.cluster === undefined) return false;
+    const { major, minor, micro } = parseSemVer(info.version);
+    return major === 2 && (minor < 10 || (minor === 10 && micro < 3));
   }
 
   /** The largest message that the most recent server takes, in bytes, headers included. */

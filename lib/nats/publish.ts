@@ -11,7 +11,7 @@
  * @module
  */
 
-import { type MsgHdrs, parseSemVer } from "@nats-io/transport-node";
+import type { MsgHdrs } from "@nats-io/transport-node";
 import type { NatsClient } from "./client.ts";
 import { problemOf } from "./failure.ts";
 
@@ -37,7 +37,7 @@ export async function publishAfter(
   { subject, bytes, headers, after, afterInStream }: ConditionalMessage,
 ): Promise<number | undefined> {
   // 0 is checked on storing by all servers, and comes again after a subject is purged.
-  const needsId = Boolean(after) && mayCheckTooEarly(client);
+  const needsId = Boolean(after) && client.mayBeOldCluster;
   try {
     const { seq, duplicate } = await client.jetstream.publish(subject, bytes, {
       expect: { lastSubjectSequence: after, lastSequence: afterInStream },
@@ -49,12 +49,4 @@ export async function publishAfter(
     if (problemOf(error) === "overtaken") return undefined;
     throw error;
   }
-}
-
-/** 2.10.3 is the oldest version that is known to check on storing. */
-function mayCheckTooEarly({ connection: { info } }: NatsClient): boolean {
-  if (info === undefined) return true;
-  if (info.jetstream && info.cluster === undefined) return false;
-  const { major, minor, micro } = parseSemVer(info.version);
-  return major === 2 && (minor < 10 || (minor === 10 && micro < 3));
 }

@@ -81,7 +81,7 @@ test("a batch of maxBatchBytes fits the server and the stream", async ({ open, c
   }
 }, "max_payload: 4096");
 
-test("a read goes on behind what the server has let go", async ({ open, connect }) => {
+test("a read goes on behind what the server has let go", async ({ open, connect, warnings }) => {
   const storage = await open();
   for (let batch = 0; batch < 5; batch++) await storage.append(BATCH);
   const { streams } = (await connect()).manager;
@@ -89,6 +89,7 @@ test("a read goes on behind what the server has let go", async ({ open, connect 
   assert.deepEqual((await storage.read(0, ALL)).map(({ offset }) => offset), [30, 40]);
   await streams.purge(LOG);
   assert.deepEqual(await storage.read(0, ALL), []);
+  assert.equal(warnings.filter((warning) => warning.includes("missing")).length, 1);
   await refusal("not-owner", [], () => storage.append(BATCH)); // the bucket is then reopened
 });
 

@@ -56,6 +56,24 @@ const fullStream: Scenario = async (_, { open }, queue) => {
   return "filled, read, committed and made larger";
 };
 
+/** Servers replay their recent deletions when they start. */
+const trimAndRestart: Scenario = async (cluster, { open }, queue) => {
+  const openAll = () => Promise.all([0, 1, 2].map((bucketId) => open({}, { queue, bucketId })));
+  const storages = await openAll();
+  await Promise.all(storages.map(longestAppend));
+  const { end } = storages[0]!;
+  await storages[1]!.upkeep!.trim(1);
+  await storages[2]!.upkeep!.destroy();
+  await sleep(systemClock, 1_500); // until a heartbeat has told all followers
+  await Promise.all(cluster.servers.map((server) => server.restart()));
+  await cluster.healthy();
+  const reopened = await openAll();
+  const ranges = reopened.map((storage) => [storage.upkeep!.start(), storage.end]);
+  assert.deepEqual(ranges, [[0, end], [1, end], [0, 0]]);
+  for (const storage of reopened) await expectWhole(storage, storage.upkeep!.start());
+  return "only what was trimmed is gone";
+};
+
 const leaderFails =
   (signal: "SIGKILL" | "SIGSTOP"): Scenario => async (cluster, { open }, queue) => {
     const storage = await open({}, { queue });
@@ -117,6 +135,7 @@ export const SHORT_SCENARIOS: Readonly<Record<string, Scenario>> = {
 /** All scenarios, by name. */
 export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   ...SHORT_SCENARIOS,
+  "trim-and-restart": trimAndRestart,
   "leader-killed": leaderFails("SIGKILL"),
   "leader-frozen": leaderFails("SIGSTOP"),
   "silent-server": silentServer,

@@ -35,6 +35,7 @@ import { type Claim, claimSubjects, unlessFull } from "./claim.ts";
 import { encodeCommits } from "./commits.ts";
 import { LogReader } from "./log_reader.ts";
 import { endOf } from "./message_header.ts";
+import { purge } from "./purge.ts";
 import type { NatsSubject, Outcome } from "./subject.ts";
 
 const NO_BYTES = new Uint8Array();
@@ -94,6 +95,7 @@ class NatsStorage implements BucketStorage {
   #committed: ReadonlyMap<string, number> = new Map();
   #start: number;
   #isDestroyed = false;
+  #hasWarned = false;
   #closing: Promise<void> | undefined;
 
   constructor(opening: BucketOpening, client: NatsClient, claim: Claim, start: number) {
@@ -124,7 +126,11 @@ class NatsStorage implements BucketStorage {
 
   read(offset: number, limits: ReadLimits): Promise<readonly StoredBatch[]> {
     const from = Math.max(offset, this.#start);
-    return this.#try(`read offset ${offset} of`, () => this.#reader.read(from, limits));
+    return this.#try(`read offset ${offset} of`, async () => {
+      const batches = await this.#reader.read(from, limits);
+      this.#noteGap(from, batches[0]?.offset ?? this.end);
+      return batches;
+    });
   }
 
   /** Does nothing: a batch is on the server as soon as `append` resolves. */
@@ -141,6 +147,14 @@ class NatsStorage implements BucketStorage {
   close(): Promise<void> {
     const commits = this.#isDestroyed ? undefined : encodeCommits(this.#committed);
     return this.#closing ??= this.#claim.release(commits).then(() => this.#client.close());
+  }
+
+  /** Reads skip what a limit of the stream or an administrator has deleted, with one warning. */
+  #noteGap(from: number, to: number): void {
+    if (to <= from || this.#hasWarned) return;
+    this.#hasWarned = true;
+    const { queue, bucketId, logger } = this.#opening;
+    logger.warn("records are missing on the NATS server", { queue, bucketId, from, to });
   }
 
   async #commit(name: string, value: number | undefined): Promise<void> {
@@ -166,12 +180,12 @@ class NatsStorage implements BucketStorage {
     if (offset <= this.#start) return;
     const kept = (await this.#reader.find(offset, "leader"))?.entry ?? log.last;
     if (kept.sequence === log.last.sequence && !await this.#indexLast()) return;
-    await purge(log, kept.sequence);
-    this.#start = kept.offset;
-    if (kept.count === 0 || endOf(kept) > offset) return;
+    const left = await purge(log.stream, kept.sequence);
+    this.#start = (left ?? kept).offset;
+    if (left !== undefined || kept.count === 0 || endOf(kept) > offset) return;
     // A marker takes the place of the last batch. The purge above has made room for it.
     if (!await this.#addMarker()) return;
-    await purge(log, kept.sequence + 1);
+    await purge(log.stream, kept.sequence + 1);
     this.#start = endOf(kept);
   }
 
@@ -201,9 +215,10 @@ class NatsStorage implements BucketStorage {
   async #destroy(): Promise<void> {
     const { log, groups } = this.#claim;
     await this.#trim(this.end);
+    await purgeAll(log, log.last.sequence);
     await unlessFull(this.#write("delete", groups, NO_BYTES));
     this.#isDestroyed = true;
-    for (const subject of [groups, log]) await purge(subject, subject.last.sequence + 1);
+    for (const subject of [groups, log]) await purgeAll(subject, subject.last.sequence + 1);
   }
 
   /** Adds a message without records. */
@@ -228,6 +243,6 @@ class NatsStorage implements BucketStorage {
   }
 }
 
-function purge({ stream }: NatsSubject, before: number): Promise<void> {
-  return stream.run(() => stream.purge(before));
+async function purgeAll({ stream }: NatsSubject, before: number): Promise<void> {
+  while (await purge(stream, before) !== undefined) continue;
 }

@@ -105,13 +105,6 @@ export class NatsStream {
     return messageOf(found ?? await this.client.manager.streams.getMessage(this.plan.name, query));
   }
 
-  /** Deletes the bucket's messages before a sequence number. */
-  async purge(sequence: number): Promise<void> {
-    if (sequence <= 1) return; // the server would take that for "everything"
-    const { name, subject } = this.plan;
-    await this.client.manager.streams.purge(name, { filter: subject, seq: sequence });
-  }
-
   async #direct(query: { seq: number; next_by_subj: string }): Promise<StoredMsg | null> {
     const { clock } = this.#opening;
     if (!this.#config.allow_direct || clock.now() < this.#noDirectUntil) return null;
