@@ -7,7 +7,8 @@
 import { PulsingRuntimeError } from "../errors.ts";
 import type { TimeControl } from "./clock_registry.ts";
 import type { TimeMode } from "./test_cluster_options.ts";
-import { checkSpan, type ManualClock, nextTurn } from "./time/manual_clock.ts";
+import { checkSpan, type ManualClock } from "./time/manual_clock.ts";
+import { nextTurn } from "./time/next_turn.ts";
 import {
   checkUntil,
   checkWithin,

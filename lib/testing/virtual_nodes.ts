@@ -180,12 +180,13 @@ export class VirtualNodes {
     this.#active = undefined;
   }
 
-  /** Lists the pairs of nodes of which one does not see the other alive. */
+  /** Lists the first pairs of nodes of which one does not see the other alive. */
   #missing(): readonly string[] {
     const missing: string[] = [];
     for (const { name, system } of this.#nodes) {
       const seen = new Set<string>();
       for (const { nodeId, status } of system.members()) if (status === "alive") seen.add(nodeId);
+      if (missing.length >= MAX_LISTED) break;
       if (seen.size === this.#nodes.length) continue;
       for (const other of this.#nodes) {
         if (!seen.has(other.system.nodeId)) missing.push(`${name} does not see ${other.name}`);

@@ -155,5 +155,11 @@ export function bucketOf(nodeId: NodeId): number {
 
 /** The first digits of an id as a number. */
 function wordOf(nodeId: NodeId, digits: number): number {
-  return parseInt(nodeId.slice(0, digits), 16) | 0;
+  // `parseInt` took 3 % of the time of a cluster of 100 nodes (`bench/simulation.ts`).
+  let word = 0;
+  for (let at = 0; at < digits; at++) {
+    const code = nodeId.charCodeAt(at);
+    word = word << 4 | (code & 15) + (code > 0x39 ? 9 : 0);
+  }
+  return word;
 }

@@ -58,6 +58,7 @@ export class VirtualNetwork {
   readonly #clock: Clock;
   readonly #seed: number;
   readonly #hosts = new Map<string, VirtualHost>();
+  readonly #byAddress = new Map<string, VirtualHost>();
   readonly #names = new Map<string, readonly string[]>();
   readonly #routes = new Map<VirtualHost, Map<VirtualHost, Route>>();
   #conditions = DEFAULT_CONDITIONS;
@@ -199,7 +200,9 @@ export class VirtualNetwork {
   }
 
   #hostAt(address: string): VirtualHost {
-    return this.host(parseHostPort(address).host);
+    const host = this.#byAddress.get(address) ?? this.host(parseHostPort(address).host);
+    this.#byAddress.set(address, host);
+    return host;
   }
 
   /**

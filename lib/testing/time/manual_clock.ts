@@ -4,9 +4,8 @@
  * @module
  */
 
-import { pendingImports } from "../../world/async_scope.ts";
 import type { Clock, Timer } from "../../world/clock.ts";
-import { realClock } from "./real_time.ts";
+import { nextTurn } from "./next_turn.ts";
 import { TimerHeap } from "./timer_heap.ts";
 
 /** Options of {@link ManualClock}. */
@@ -209,11 +208,6 @@ const NEVER = (): boolean => false;
 export function checkSpan(ms: number): void {
   if (typeof ms === "number" && ms >= 0 && ms < Infinity) return;
   throw new RangeError(`Cannot advance clock by ${ms} ms: expected a finite, positive number`);
-}
-
-/** Waits until all promise callbacks have run, and this package has loaded what it imports late. */
-export function nextTurn(): Promise<void> {
-  return new Promise((resolve) => realClock.defer(() => resolve(pendingImports()?.then(nextTurn))));
 }
 
 function restless(why: string): Error {
