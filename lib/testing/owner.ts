@@ -11,6 +11,7 @@ import { AsyncScope } from "../world/async_scope.ts";
 import type { Clock } from "../world/clock.ts";
 import type { Random } from "../world/random.ts";
 import type { Stage } from "./stage.ts";
+import type { ShownActor } from "./trace/recorder.ts";
 import type { Place, TracedCall } from "./trace/trace.ts";
 
 /** What simulated code needs of the run that it is part of. */
@@ -36,6 +37,7 @@ export interface Owner extends Place {
   readonly run: RunHooks | undefined;
   /** The actor that the code belongs to. */
   readonly cell?: ActorCell;
+  readonly actor?: ShownActor;
   /** The recorded call that the code handles. */
   readonly call?: TracedCall | undefined;
 }

@@ -15,19 +15,22 @@ import type { Runtime } from "../../lib/testing/processes/child_process.ts";
 import { endsWithin, systemClock } from "../../lib/world/clock.ts";
 import { readCommandLine, runTool } from "../command_line.ts";
 import { startScript } from "../other_runtime.ts";
+import { temporaryFolder } from "../temporary_folder.ts";
 import { bundle } from "./bundle.ts";
 import { CHECKS, type OpenTab } from "./checks.ts";
 import { DASHBOARD_CHECKS, openShop, saveScreenshots } from "./dashboard_checks.ts";
 import type { Tab, TabOptions } from "./tab.ts";
+import { checkTimeline } from "./timeline.ts";
 
-const HELP = `deno task browser [--short] [--dashboard] [--screenshots FOLDER]
+const HELP = `deno task browser [--short] [--dashboard] [--timeline] [--screenshots FOLDER]
 
 Runs each check with gateways on Deno, Bun and Node, over a WebSocket and over plain HTTP. Chromium
 is taken from the PATH, or from the variable PULSING_TEST_CHROMIUM.
 
 --short        only a gateway on Deno; with --dashboard, only the killed node
 --dashboard    only the live page, served by the command on Deno and on Bun
---screenshots  saves pictures of the live page instead of testing`;
+--timeline     only the timeline of a simulation, with 3 and 50 nodes; with --short, 3
+--screenshots  saves pictures of the live page instead of testing, or those of --timeline`;
 
 const CHECK_TIMEOUT_MS = 60_000;
 const SERVER = new URL("./server_script.ts", import.meta.url);
@@ -43,6 +46,7 @@ await runTool(async (args) => {
   const { values } = readCommandLine(args, {
     short: { type: "boolean" },
     dashboard: { type: "boolean" },
+    timeline: { type: "boolean" },
     screenshots: { type: "string" },
     help: { type: "boolean" },
   });
@@ -65,6 +69,10 @@ await runTool(async (args) => {
     "/worker.js": WORKER,
   });
   await using browser = await chromium.launch({ executablePath, args: FLAGS });
+  if (values.timeline) {
+    const results = await runTimelines(browser, values.short ? [3] : [3, 50], values.screenshots);
+    return results.every(Boolean) ? 0 : 1;
+  }
   if (values.screenshots !== undefined) {
     await using shop = await openShop(browser, "deno");
     await saveScreenshots(shop, values.screenshots);
@@ -79,6 +87,7 @@ await runTool(async (args) => {
     const names = Object.keys(DASHBOARD_CHECKS).slice(values.short ? -1 : 0);
     results.push(...await runDashboard(runtime, browser, names));
   }
+  if (!values.short && !values.dashboard) results.push(...await runTimelines(browser, [3, 50]));
   const failed = results.filter((isOk) => !isOk).length;
   console.log(`${results.length - failed} passed, ${failed} failed`);
   return failed === 0 ? 0 : 1;
@@ -107,6 +116,20 @@ async function runOn(runtime: Runtime, browser: Browser, origin: string): Promis
     };
     const stage = { ...await openTab("ann"), options, openTab, killServer, startServer };
     for (const name in CHECKS) results.push(await check(name, CHECKS[name]!(stage)));
+  }
+  return results;
+}
+
+async function runTimelines(
+  browser: Browser,
+  sizes: number[],
+  folder?: string,
+): Promise<boolean[]> {
+  await using temporary = await temporaryFolder();
+  const results: boolean[] = [];
+  for (const nodes of sizes) {
+    const checking = checkTimeline(browser, nodes, folder ?? temporary.path);
+    results.push(await check(`the timeline of ${nodes} simulated nodes`, checking));
   }
   return results;
 }

@@ -29,6 +29,8 @@ import { hasHook } from "../hooks.ts";
 export interface ActorBody {
   /** The hooks. They are called with the user's object as `this`. */
   readonly hooks: ActorHooks;
+  /** The user's object, if that is not `hooks`. Reports of simulations show its fields. */
+  readonly shown?: object;
   /** Whether a message waits until the previous one is answered, including its stream. */
   readonly isSequential: boolean;
   /** Set when the user's object lives in a worker: `onStop` also waits there for running calls. */

@@ -60,6 +60,10 @@ export class EntityBody implements ActorBody, TurnEnd {
     };
   }
 
+  get shown(): object {
+    return this.#instance;
+  }
+
   /** True only during a call, so open streams hold nothing up. */
   get isSequential(): boolean {
     return this.#exclusive !== undefined && !this.#exclusive.isDone;

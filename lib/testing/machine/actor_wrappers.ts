@@ -14,7 +14,7 @@ import { SYSTEM_ACTOR_PATH } from "../../address.ts";
 import { InboundCall } from "../../link/calls/inbound_call.ts";
 import { isRuntimeActor } from "../../system/services/runtime_actors.ts";
 import { describe, describeCall, describeError, shortPath } from "../trace/describe.ts";
-import type { Outcome, Recorder } from "../trace/recorder.ts";
+import type { Departure, Outcome, Recorder, ShownActor } from "../trace/recorder.ts";
 import type { Place, TracedCall } from "../trace/trace.ts";
 import { currentOwner, type Owner, runAs, setOwner } from "../owner.ts";
 import type { VirtualMachine } from "./virtual_machine.ts";
@@ -32,8 +32,8 @@ interface Message {
 /** Set while a target sends, during which it may pass the message on to another target. */
 let sending: Message | undefined;
 
-/** The recorded calls that wait in mailboxes. */
-const arrived = new WeakMap<Envelope, TracedCall | undefined>();
+/** Where the messages in mailboxes come from. */
+const departures = new WeakMap<Envelope, Departure | undefined>();
 
 /** Watches what is sent through a target. */
 export function wrapTarget(machine: VirtualMachine, target: ActorTarget): void {
@@ -57,30 +57,35 @@ export function wrapTarget(machine: VirtualMachine, target: ActorTarget): void {
 /** Runs the code of an actor as that of its node, and watches what it handles. */
 export function wrapCell(machine: VirtualMachine, cell: ActorCell): void {
   const { runtimeActors, recorder } = machine.stage;
-  const owner: Owner = { ...machine.owner, who: nameOf(cell), cell };
+  const actor: ShownActor = { key: "", object: undefined };
+  const owner = { ...machine.owner, cell, actor };
   setOwner(cell, owner);
   wrap(cell, "instantiate", (instantiate) => () => {
+    // Only here, because the constructor of an entity's cell has not ended when it is adopted.
+    const isEntity = cell.entity !== undefined;
+    owner.who = isEntity ? cell.label : nameOf(cell);
+    actor.key = isEntity ? owner.who : `${owner.lane} ${owner.who}`;
+    wrap(cell.runner, "begin", (begin) => (body) => {
+      actor.object = body.shown ?? body.hooks;
+      begin(body);
+    });
     runAs(owner, instantiate);
     if (isRuntimeActor(cell)) return void runtimeActors.add(cell.label).add(cell.actorId);
     wrap(cell.runner, "handle", (inner) => (envelope) => handle(machine, owner, envelope, inner));
   });
   if (recorder === undefined) return;
   wrap(cell, "post", (post) => (envelope) => {
-    // A stopping actor refuses the message, which may then go to another one.
-    if (cell.state !== "stopping" && cell.state !== "stopped" && !isRuntimeActor(cell)) {
-      const { clock } = machine;
-      const from = envelope instanceof InboundCall
-        ? clock.reading
-        : { sender: clock, atMs: clock.now() };
-      const message = describeCall(envelope.method, envelope.payload);
-      arrived.set(envelope, recorder.arrived(owner.who, message, from));
-    }
+    if (!departures.has(envelope)) departures.set(envelope, departureOf(machine, envelope));
     return post(envelope);
   });
   wrap(cell, "run", (run) => () => {
-    if (cell.hooks !== undefined && !isRuntimeActor(cell)) recorder.started(owner, cell.hooks);
+    if (!isRuntimeActor(cell)) recorder.started(owner, actor);
     run();
   });
+}
+
+function departureOf({ clock }: VirtualMachine, envelope: Envelope): Departure | undefined {
+  return envelope instanceof InboundCall ? clock.reading : { sender: clock, atMs: clock.now() };
 }
 
 function send<T>(machine: VirtualMachine, message: Message, begin: () => Promise<T>): Promise<T> {
@@ -137,10 +142,10 @@ function handle(
   stage.count(`${owner.who} on ${owner.lane} handles ${message}`);
   const { recorder } = stage;
   if (recorder === undefined) return runAs(owner, () => inner(envelope));
-  const actor = owner.cell?.hooks;
+  const { actor } = owner;
   // With other calls under way, a change is theirs, and is recorded when they finish.
   if (owner.cell?.runner.runningCalls === 0) recorder.inspect(owner, actor);
-  const call = recorder.begun(owner, message, arrived.get(envelope));
+  const call = recorder.begun(owner, message, departures.get(envelope));
   wrap(envelope, "succeed", (succeed) => (value) => {
     recorder.finished(call, actor, { value });
     recordItems(recorder, call, owner, "yields", { value });

@@ -9,6 +9,7 @@
 
 import { syncBuiltinESMExports } from "node:module";
 import net from "node:net";
+import timers from "node:timers";
 import timerPromises from "node:timers/promises";
 import { PulsingRuntimeError } from "../../errors.ts";
 import { setSimulatedSystem } from "../../system/global.ts";
@@ -29,7 +30,9 @@ const undos: (() => void)[] = [];
 /** Replaces the globals, until all who have asked for that have disposed the result. */
 export function simulateGlobals(): Disposable {
   if (users++ === 0) {
-    replaceTimers();
+    replaceTimers(globalThis);
+    replaceTimers(timers);
+    replaceSleeps();
     replaceClocks();
     replaceChance();
     replaceConsole();
@@ -48,18 +51,21 @@ function release(): void {
   SimulatedTimer.forgetAll();
 }
 
-function replaceTimers(): void {
+function replaceTimers(holder: object): void {
   for (const kind of ["setTimeout", "setInterval", "setImmediate"] as const) {
-    replace(globalThis, kind, (owner, [callback, ...args], real) => {
+    replace(holder, kind, (owner, [callback, ...args], real) => {
       if (owner.clock === undefined || typeof callback !== "function") return real();
       const delayMs = kind === "setImmediate" ? 0 : Number(args.shift());
       return new SimulatedTimer(owner, owner.clock, kind, () => callback(...args), delayMs);
     });
-    intercept(globalThis, kind.replace("set", "clear"), {
+    intercept(holder, kind.replace("set", "clear"), {
       apply: (real, self, args) =>
         void (SimulatedTimer.of(args[0])?.close() ?? Reflect.apply(real, self, args)),
     });
   }
+}
+
+function replaceSleeps(): void {
   replaceTimed(timerPromises, "setTimeout", async (clock, [ms, value, options]) => {
     await sleep(clock, Number(ms) || 1, Object(options).signal);
     return value;
@@ -83,6 +89,9 @@ function replaceClocks(): void {
       Reflect.construct(real, args.length === 0 ? [Date.now()] : args, target),
     apply: () => new Date().toString(),
   });
+  const { constructor } = Date.prototype;
+  Date.prototype.constructor = Date; // libraries compare the two
+  undos.push(() => Date.prototype.constructor = constructor);
 }
 
 function replaceChance(): void {

@@ -53,6 +53,9 @@ export function wrapService<S extends object>(
       return handle;
     });
   });
+  wrapEach(service, ["list", "stats", "remove", "removeGroup"], (method, inner, args) => {
+    return machine.perform(() => `${kind}.${method}()`, () => inner(...args));
+  });
   return service;
 }
 
@@ -133,11 +136,12 @@ function wrapEnds(machine: VirtualMachine, object: object, names: readonly Prope
 function asReceiver(machine: VirtualMachine, channel: Channel, callback: unknown): unknown {
   if (typeof callback !== "function") return callback;
   const { recorder } = machine.stage;
-  const owner: Owner = { ...machine.owner, ...machine.caller, cell: currentOwner()?.cell };
+  const { cell, actor } = currentOwner() ?? {};
+  const owner: Owner = { ...machine.owner, ...machine.caller, cell, actor };
   return (...args: unknown[]) => {
     recorder?.received(owner, channel, args[0]);
     const result: unknown = runAs(owner, () => callback(...args));
-    recorder?.inspect(owner, owner.cell?.hooks);
+    recorder?.inspect(owner, actor);
     return result;
   };
 }

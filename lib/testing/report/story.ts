@@ -112,8 +112,7 @@ function format({ event: { atMs, lane, who, kind }, text, repeats }: Line): stri
   const noun = kind === "member" ? "more node" : "more time";
   const last = repeats.at(-1);
   const more = last ? `  [${counted(repeats.length, noun)} by ${seconds(last.atMs)}]` : "";
+  const subject = who === "" || who === lane ? "" : `${who} `;
   const mark = kind === "fault" ? "!" : " ";
-  return `${seconds(atMs).padStart(9)} ${mark} ${lane.padEnd(7)}  ${
-    who && `${who} `
-  }${text}${more}`;
+  return `${seconds(atMs).padStart(9)} ${mark} ${lane.padEnd(7)}  ${subject}${text}${more}`;
 }

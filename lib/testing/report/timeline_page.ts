@@ -46,7 +46,9 @@ export function timelinePage(timeline: Timeline): string {
   <label>Zoom <input id="zoom" type="range" min="0" max="6" step="0.25" value="0"></label>
   <button id="theme">Light / dark</button>
 </nav>
-<div id="chart"><div id="names"></div><div><svg id="axis"></svg><svg id="lanes"></svg></div></div>
+<div id="chart"><div>
+  <div id="names"></div><div><svg id="axis"></svg><svg id="lanes"></svg></div>
+</div></div>
 <p id="pages"><span id="count"></span>
   <button id="earlier">Earlier</button> <button id="later">Later</button></p>
 <ol id="list"></ol>
@@ -62,6 +64,7 @@ function dataOf({ nodes, events }: Timeline): string {
     ...{ id, atMs, lane, who, kind, text, isBad: isBad || undefined, state, check },
     source: links.source && ids.get(links.source),
     call: links.call?.number,
+    method: links.call?.sent === events[id] ? links.call?.message.split("(")[0] : undefined,
   }));
   return JSON.stringify({ nodes, events: rows }).replaceAll("<", "\\u003c");
 }

@@ -21,7 +21,7 @@ const textOf = (event) => (event.who + " " + event.text).trim();
 const seconds = (ms) => (ms / 1000).toFixed(3) + " s";
 const others = events.map(laneOf).filter((lane) => !hosts.includes(lane)).sort();
 const lanes = [...new Set([...others, ...hosts])];
-const heightOf = (lane) => hosts.includes(lane) ? Math.max(15, Math.min(58, 400 / nodes)) : 24;
+const heightOf = (lane) => hosts.includes(lane) ? Math.max(12, Math.min(58, 400 / nodes)) : 24;
 const middles = new Map();
 let height = 0;
 for (const lane of lanes) {
@@ -56,9 +56,18 @@ function scaleOf(shown, width) {
   const place = (share) => 16 + Math.max(0, Math.min(1, share || 0)) * (width - 40);
   const [first, last] = [shown[0].atMs, shown.at(-1).atMs];
   if ($("scale").value === "time") return ({ atMs }) => place((atMs - first) / (last - first));
-  const ranks = new Map(shown.map(({ id }, rank) => [id, rank]));
-  const rankOf = (id) => ranks.get(id) ?? shown.findLastIndex((event) => event.id < id);
-  return ({ id }) => place(rankOf(id) / (shown.length - 1));
+  // Events of one moment share a column if they are in different lanes.
+  const columns = new Map();
+  let [start, end, moment, used] = [0, -1];
+  for (const event of shown) {
+    if (event.atMs !== moment) [start, moment, used] = [end + 1, event.atMs, new Map()];
+    const column = used.get(laneOf(event)) ?? start;
+    used.set(laneOf(event), column + 1);
+    columns.set(event.id, column);
+    end = Math.max(end, column);
+  }
+  const nearest = (id) => columns.has(id) ? id : shown.findLast((event) => event.id < id)?.id;
+  return ({ id }) => place(columns.get(nearest(id)) / end);
 }
 
 function drawGrid(shown, x, width) {
@@ -123,6 +132,17 @@ function drawLabels(shown, x, width) {
   }
 }
 
+// Writes the method below the start of a call, where there is room.
+function drawMethods(shown, x, width) {
+  const free = new Map();
+  for (const event of shown.filter((one) => one.method && heightOf(one.lane) > 40)) {
+    const [left, right] = [x(event) - 4, x(event) + event.method.length * 6];
+    if (left < (free.get(event.lane) ?? 0) || right > width) continue;
+    free.set(event.lane, right);
+    add($("lanes"), "text", { class: "call", x: left, y: middles.get(event.lane) + 17 }, event.method);
+  }
+}
+
 function drawChart(shown) {
   const width = ($("chart").clientWidth - $("names").offsetWidth - 1) * 2 ** $("zoom").value;
   for (const [id, size] of [["axis", 24], ["lanes", height]]) {
@@ -136,6 +156,7 @@ function drawChart(shown) {
   for (const event of shown) if (event.source !== undefined) drawArrow(event, x);
   for (const event of shown) drawMark(event, x);
   drawLabels(shown, x, width);
+  drawMethods(shown, x, width);
 }
 
 function draw() {

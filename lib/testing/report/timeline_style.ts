@@ -22,10 +22,11 @@ label { gap: 4px; }
 label input { padding: 0; accent-color: currentColor; }
 #kinds { margin-right: auto; }
 #chart, #list { overflow: auto; border: 1px solid var(--line); border-radius: var(--radius); }
-#chart { display: grid; grid-template-columns: max-content 1fr; flex: none; max-height: 60dvh; }
+#chart { flex: 0 1 auto; min-height: 200px; scrollbar-gutter: stable; }
+#chart > div { display: flex; width: max-content; }
 #names { position: sticky; left: 0; z-index: 2; padding-top: 24px; background: var(--panel); }
 #names div {
-  max-width: min(210px, 30vw); padding: 0 12px; overflow: hidden; font-size: 12px;
+  max-width: min(210px, 30vw); padding: 0 12px; overflow: hidden; font-size: 11px;
   text-overflow: ellipsis; white-space: nowrap;
 }
 svg { display: block; }

@@ -22,6 +22,9 @@ import { ownCommand, saveFile } from "./test_process.ts";
 
 const HISTORY_LINES = 40;
 const MAX_LISTED = 12;
+const REAL_WAITS =
+  "Simulated time does not wait for real files, nor for timers that are imported " +
+  "by name from node:timers or made with promisify. Use node.disk and the global setTimeout.";
 
 /** A failed seed, and what is needed to run it again. */
 export interface FailedSeed {
@@ -55,6 +58,7 @@ export async function explain(failed: FailedSeed): Promise<Explanation> {
   const schedule = scheduleLines(run, events);
   const found = cluesOf(events, trace?.endMs ?? 0);
   const clues = found.map(({ text }) => named(text));
+  if (/Cannot (?:go on: the test|run promise)/.test(message)) clues.push(REAL_WAITS);
   const evidence = new Set(found.flatMap((clue) => clue.events));
   const isTold = schedule.length > 0 || events.some(({ call, post }) => call ?? post);
   const history = run.shown ?? (isTold ? undefined : parts?.history);

@@ -8,6 +8,8 @@ import { checkFunction } from "../argument_checks.ts";
 import type { Stage } from "../stage.ts";
 import { messageOf } from "../trace/describe.ts";
 
+const IS_FALSE = "Cannot pass check: its condition is false";
+
 /** Why a run has failed. */
 export interface Failure {
   readonly error: unknown;
@@ -39,7 +41,8 @@ export class Verdict {
   fail(error: unknown, check?: string): void {
     if (this.#failure !== undefined) return;
     const why = messageOf(error).trim().replaceAll("\n\n", "\n");
-    const message = check === undefined ? why : `"${check}" does not hold: ${why}`;
+    const detail = why === IS_FALSE ? "" : `: ${why}`;
+    const message = check === undefined ? why : `"${check}" does not hold${detail}`;
     const signature = check ??
       why.replace(/[;\n][^]*/, "").replaceAll(/-?[\da-f]*\d[\da-f.]*/g, "");
     this.#failure = { error, message, signature };
@@ -99,7 +102,7 @@ export class Verdict {
 
 function judge(result: unknown): void {
   if (result === undefined || result === true) return;
-  if (result === false) throw new Error("Cannot pass: the condition is false");
+  if (result === false) throw new Error(IS_FALSE);
   if (result instanceof Promise) result.catch(() => {});
   // A promise, or the list of a checker, is truthy whatever it contains.
   throw new TypeError(`Cannot judge ${String(result)}: expected true, false or nothing, at once`);

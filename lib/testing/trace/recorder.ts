@@ -22,6 +22,14 @@ export interface Departure {
   readonly atMs: number;
 }
 
+/** An actor whose fields are recorded. */
+export interface ShownActor {
+  /** Equal for an actor and its successors: its node and name, or only the name of an entity. */
+  key: string;
+  /** The user's object, once there is one. */
+  object: object | undefined;
+}
+
 /** A topic or a queue. */
 export interface Channel {
   readonly kind: "topic" | "queue";
@@ -33,7 +41,7 @@ export class Recorder {
   readonly trace: Trace;
   readonly #underWay = new Map<string, TracedCall[]>();
   readonly #posted = new Map<string, TraceEvent | undefined>();
-  /** The fields that each actor was last seen with, by its lane and name. */
+  /** The fields that each actor was last seen with, by its key. */
   readonly #fields = new Map<string, Fields>();
   #calls = 0;
 
@@ -53,28 +61,9 @@ export class Recorder {
     return call;
   }
 
-  /**
-   * Finds the call that has reached a mailbox.
-   *
-   * @param departure Unknown for a message that is delivered later than it was read.
-   */
-  arrived(target: string, message: string, departure?: Departure): TracedCall | undefined {
-    const key = `${target}.${message}`;
-    const calls = this.#underWay.get(key) ?? [];
-    const { sender, atMs = this.trace.endMs } = departure ?? {};
-    const wasPending = (call: TracedCall) =>
-      (sender ?? call.sender) === call.sender && (call.sent?.atMs ?? 0) <= atMs &&
-      (call.settled?.atMs ?? atMs) >= atMs;
-    const call = calls.find((one) => one.sent?.atMs === atMs && wasPending(one)) ??
-      calls.find(wasPending);
-    if (call !== undefined) calls.splice(calls.indexOf(call), 1);
-    if (calls.length === 0) this.#underWay.delete(key);
-    return call;
-  }
-
   /** Records that an actor begins to handle a message. */
-  begun(place: Place, message: string, sent: TracedCall | undefined): TracedCall {
-    const call = sent ??
+  begun(place: Place, message: string, departure: Departure | undefined): TracedCall {
+    const call = this.#take(place.who, message, departure) ??
       { number: ++this.#calls, target: place.who, message, parent: undefined };
     const text = `begins #${call.number} ${message}`;
     call.begun = this.trace.add(place, { kind: "call", call, text, source: call.sent });
@@ -82,12 +71,12 @@ export class Recorder {
   }
 
   /** Records that an actor has handled a call. */
-  finished(call: TracedCall, actor: object | undefined, outcome: Outcome): void {
+  finished(call: TracedCall, actor: ShownActor | undefined, outcome: Outcome): void {
     if (call.begun === undefined || call.finished !== undefined) return;
     const isBad = "error" in outcome;
     if (isBad) call.result = `throws ${describeError(outcome.error)}`;
     else call.result = outcome.value === undefined ? "" : `returns ${describe(outcome.value)}`;
-    call.changes = this.#changes(call.begun, actor);
+    call.changes = this.#changes(actor);
     const text = `finishes #${call.number} ${call.message}${effectOf(call)}`;
     call.finished = this.trace.add(call.begun, { kind: "call", call, text, isBad });
   }
@@ -104,17 +93,17 @@ export class Recorder {
   }
 
   /** Records that an actor is ready for messages, after a spawn or a restart. */
-  started(place: Place, actor: object): void {
-    const start = { fields: fieldsOf(actor), before: this.#fields.get(keyOf(place)) };
-    remember(this.#fields, keyOf(place), start.fields);
+  started(place: Place, actor: ShownActor): void {
+    const start = { fields: fieldsOf(actor.object ?? {}), before: this.#fields.get(actor.key) };
+    remember(this.#fields, actor.key, start.fields);
     const fields = [...start.fields].map((field) => field.join(" ")).join(", ");
     const text = `starts${start.before ? " again" : ""}${fields && ` with ${fields}`}`;
     this.trace.add(place, { kind: "state", text, start, isDetail: fields === "" });
   }
 
   /** Records how an actor has changed outside of calls, if it has. */
-  inspect(place: Place, actor: object | undefined): void {
-    const changes = this.#changes(place, actor);
+  inspect(place: Place, actor: ShownActor | undefined): void {
+    const changes = this.#changes(actor);
     if (changes !== "") this.trace.add(place, { kind: "state", text: `has changed ${changes}` });
   }
 
@@ -140,11 +129,30 @@ export class Recorder {
     this.trace.add(place, { kind, text: `opens a reader of ${post.channel}`, post });
   }
 
-  #changes(place: Place, actor: object | undefined): string {
-    const before = this.#fields.get(keyOf(place));
+  /**
+   * Finds the call that has reached a mailbox.
+   *
+   * @param departure Unknown for a message that is delivered later than it was read.
+   */
+  #take(target: string, message: string, departure?: Departure): TracedCall | undefined {
+    const key = `${target}.${message}`;
+    const calls = this.#underWay.get(key) ?? [];
+    const { sender, atMs = this.trace.endMs } = departure ?? {};
+    const wasPending = (call: TracedCall) =>
+      (sender ?? call.sender) === call.sender && (call.sent?.atMs ?? 0) <= atMs &&
+      (call.settled?.atMs ?? atMs) >= atMs;
+    const call = calls.find((one) => one.sent?.atMs === atMs && wasPending(one)) ??
+      calls.find(wasPending);
+    if (call !== undefined) calls.splice(calls.indexOf(call), 1);
+    if (calls.length === 0) this.#underWay.delete(key);
+    return call;
+  }
+
+  #changes(actor: ShownActor | undefined): string {
+    const before = actor && this.#fields.get(actor.key);
     if (actor === undefined || before === undefined) return "";
-    const after = fieldsOf(actor);
-    this.#fields.set(keyOf(place), after);
+    const after = fieldsOf(actor.object ?? {});
+    this.#fields.set(actor.key, after);
     return changesOf(before, after);
   }
 }
@@ -153,10 +161,6 @@ export class Recorder {
 export function effectOf({ changes, result }: TracedCall): string {
   const effect = [changes, result].filter(Boolean).join(", ");
   return effect && `: ${effect}`;
-}
-
-function keyOf({ lane, who }: Place): string {
-  return `${lane} ${who}`;
 }
 
 function remember<V>(map: Map<string, V>, key: string, value: V): void {

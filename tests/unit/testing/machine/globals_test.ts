@@ -56,6 +56,7 @@ test("code outside of the nodes keeps real time, and the globals come back", asy
     await pause(2);
     assert.equal(cluster.now(), start);
     assert.ok(new Date().getFullYear() > 2020);
+    assert.equal(new Date().constructor, Date);
   }
   await assert.rejects(
     TestCluster.start(1, { onStart: () => assert.fail("no start") }),

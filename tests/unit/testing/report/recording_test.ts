@@ -1,11 +1,9 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
-import { mkdtemp, rm } from "node:fs/promises";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
-import type { Interceptor } from "../../../../mod.ts";
+import { entity, type Interceptor } from "../../../../mod.ts";
 import { TestCluster } from "../../../../lib/testing/mod.ts";
 import { test } from "../../../harness.ts";
+import { temporaryFolder } from "../../../temporary_folder.ts";
 import { counterFrom, onStart, reportOf } from "../counter.ts";
 
 test("an interceptor that only looked changed the run", async () => {
@@ -24,8 +22,7 @@ test("an interceptor that only looked changed the run", async () => {
 });
 
 test("the report named no call, stream, message or log line", async () => {
-  const timeline = await mkdtemp(join(tmpdir(), "pulsing-test-"));
-  await using _ = { [Symbol.asyncDispose]: () => rm(timeline, { recursive: true }) };
+  await using folder = await temporaryFolder();
   const report = await reportOf(async (run) => {
     const cluster = await run.start(2, { onStart });
     const counter = await counterFrom(cluster.at(1));
@@ -36,7 +33,7 @@ test("the report named no call, stream, message or log line", async () => {
     await (await cluster.at(1).system.spawn({ receive: () => assert.fail("deaf") })).tell(1);
     await cluster.advance(1);
     throw new Error("<b>");
-  }, { timeline });
+  }, { timeline: folder.path });
   const lines = [
     /node-1 +test calls #1 counter\.add\(5\) on node-0: value 0 → 5, returns 5/,
     /node-0 +counter yields 1 in stream #2[^]*node-1 +test reads 1 in stream #2/,
@@ -58,6 +55,26 @@ test("of two equal calls, the one that was cut off was shown as handled", async 
   });
   assert.match(report, /node-1 +test calls #1 counter\.add\(1\), which no actor handles/);
   assert.match(report, /node-2 +test calls #2 counter\.add\(1\) on node-0: value 0 → 1/);
+});
+
+test("an entity on sqlite survives a crash, and the report shows its key and state", async () => {
+  await using Cart = entity(
+    class SimulatedCart {
+      state = { items: 0 };
+      add() {
+        return ++this.state.items;
+      }
+    },
+    { backend: "sqlite", storagePath: "simulated_only" },
+  );
+  const report = await reportOf(async (run) => {
+    await run.start(1);
+    await Cart.at("ann").add();
+    await run.chaos({ crash: 1, forMs: 100 });
+    assert.equal(await Cart.at("ann").add(), 0);
+  }, { shrinkMs: 0 });
+  assert.match(report, /crashes[^]*SimulatedCart\("ann"\).*state \{items: 1\} → \{items: 2\}/);
+  assert.doesNotMatch(report, /Worth a look|not repeatable/);
 });
 
 test("a long report keeps the faults and the end", async () => {
