@@ -27,6 +27,8 @@ for (
     const key = rig.keyOn(1);
     await assert.rejects(rig.run(rig.at(key, 1).$with({ timeoutMs: 100 }).add("late")), {
       kind: "timeout",
+      operation: "add",
+      actor: `Box("${key}")`,
     });
     await rig.run(Promise.all([...running, rig.at(key, 1).add("later")]));
     assert.equal(await rig.run(rig.at(key).run(WHERE)), rig.cluster.at(1).system.nodeId);
@@ -169,4 +171,15 @@ test("entity: $changes goes on after a crash has lost the state in memory", asyn
   await rig.cluster.advance(20_000);
   await box.add(3);
   assert.deepEqual((await changes.next()).value, { items: [3] });
+});
+
+test("entity: in memory a partition makes two states, and the one with more writes is kept", async () => {
+  await using rig = await Rig.start(2, { backend: "memory" });
+  const keys = [rig.keyOn(0), rig.keyOn(1)];
+  rig.cluster.partition([0], [1]);
+  await rig.cluster.advance(20_000);
+  for (const key of keys) for (const side of [0, 1, 1]) await rig.at(key, side).add(side);
+  rig.cluster.heal();
+  await rig.cluster.advance(40_000);
+  for (const key of keys) assert.deepEqual(await rig.at(key).items(), [1, 1]);
 });

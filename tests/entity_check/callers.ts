@@ -10,6 +10,9 @@ import { type Ledger, WITNESS } from "./ledger.ts";
 /** The deadline of every call. */
 export const DEADLINE_MS = 10_000;
 
+/** A key with so many open calls of a caller gets no more, so a slow machine is not overloaded. */
+const MAX_OPEN = 4;
+
 const METHODS = ["append", "append", "read", "read", "refuse", "remind", "forward"] as const;
 
 export class Callers {
@@ -35,13 +38,18 @@ export class Callers {
     const load = { isOver: false, ended: Promise.resolve() };
     this.#running.set(system, load);
     load.ended = (async () => {
-      const answers: Promise<void>[] = [];
+      const open = new Map(this.#keys.map((key) => [key, new Set<Promise<unknown>>()]));
       while (!load.isOver) {
-        const key = draws.pick(this.#keys);
-        for (let n = draws.int(1, 3); n > 0; n--) answers.push(this.#call(system, caller, key));
+        const [key, calls] = draws.pick(open);
+        for (let n = draws.int(1, 3); n > 0 && calls.size < MAX_OPEN; n--) {
+          const call: Promise<unknown> = this.#call(system, caller, key).then(() =>
+            calls.delete(call)
+          );
+          calls.add(call);
+        }
         await sleep(clock, draws.int(1, maxPauseMs));
       }
-      await Promise.all(answers);
+      await Promise.all(open.values().flatMap((calls) => calls));
     })();
   }
 

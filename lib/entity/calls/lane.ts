@@ -13,7 +13,7 @@ import { type CallOptions, withCallOptions } from "../../actor/calls/call_option
 import { Envelope } from "../../actor/calls/envelope.ts";
 import { type OnRefused, refused } from "../../actor/calls/refusal.ts";
 import { currentEnvelope, runAcrossTurns, withoutGate } from "../../actor/context.ts";
-import { isPulsingError, PulsingRuntimeError } from "../../errors.ts";
+import { isPulsingError, PulsingRuntimeError, PulsingTimeoutError } from "../../errors.ts";
 import type { NodeParts } from "../../system/node_parts.ts";
 import { isActorGone } from "../../system/resolving/named_target.ts";
 import { labelOf } from "../errors.ts";
@@ -126,8 +126,17 @@ export class Lane {
       // A call with a stream in it cannot be repeated, so its refusal arrives as a failure.
       if (isPulsingError(error, "not-owner")) this.#renewTicket();
       if (!isRefused) this.#onAnswer();
-      throw error;
+      throw this.#asCalled(error, call);
     });
+  }
+
+  /** The timeout of one try names the host, the marked method and only the time that was left. */
+  #asCalled(error: unknown, { method = "ask", options }: Call): unknown {
+    if (!(error instanceof PulsingTimeoutError) || error.actor !== this.#host.owners.path) {
+      return error;
+    }
+    const subject = { actor: this.#label, nodeId: error.nodeId };
+    return new PulsingTimeoutError(method, options?.timeoutMs ?? error.durationMs, subject);
   }
 
   #ask(
