@@ -47,10 +47,10 @@
  * | `"not-encodable"`        | a value cannot be sent or stored; the message names it       |
  * | `"not-decodable"`        | a message or record cannot be read here                      |
  * | `"stream-closed"`        | the stream, queue or topic was closed on this side           |
- * | `"not-owner"`            | another node or another reader has the bucket or topic       |
+ * | `"not-owner"`            | another node or reader has the bucket, topic or entity       |
  * | `"reader-evicted"`       | a reader of a topic missed or failed three messages in a row |
  * | `"storage-in-use"`       | another program has the storage of the queue open            |
- * | `"storage-failed"`       | the storage of a queue cannot be opened or written           |
+ * | `"storage-failed"`       | the storage of a queue or entity cannot be opened or written |
  * | `"storage-corrupt"`      | durable records are damaged or missing                       |
  * | `"unauthenticated"`      | a gateway does not know the user of a client                 |
  * | `"forbidden"`            | a gateway does not allow the user this call                  |
