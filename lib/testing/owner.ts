@@ -36,8 +36,8 @@ export interface Owner extends Place {
   /** `undefined` outside of `simulate`. */
   readonly run: RunHooks | undefined;
   /** The actor that the code belongs to. */
-  readonly cell?: ActorCell;
-  readonly actor?: ShownActor;
+  readonly cell?: ActorCell | undefined;
+  readonly actor?: ShownActor | undefined;
   /** The recorded call that the code handles. */
   readonly call?: TracedCall | undefined;
 }

@@ -149,7 +149,10 @@ export class VirtualNodes {
       },
       transport,
     }, node.index);
-    const traced = { ...options, logger: options.logger && machine.traced(options.logger) };
+    const traced = {
+      ...options,
+      ...(options.logger && { logger: machine.traced(options.logger) }),
+    };
     const system = await ActorSystem.start(traced, () => transport, () => node.onShutdown());
     setTimeControl(system, time);
     return system;

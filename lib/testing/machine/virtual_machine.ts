@@ -97,7 +97,7 @@ export class VirtualMachine implements SimulatedMachine {
       if (level === "debug" || message.startsWith("listening ")) return;
       const text = `logs ${level}: ${message}${fields ? ` ${describe(fields)}` : ""}`;
       const isBad = level === "error";
-      trace.add(this.owner, { kind: "log", text, isBad, isDetail: !isBad && !fields?.actor });
+      trace.add(this.owner, { kind: "log", text, isBad, isDetail: !isBad && !fields?.["actor"] });
     };
     return { debug: at("debug"), info: at("info"), warn: at("warn"), error: at("error") };
   }

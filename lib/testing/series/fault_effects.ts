@@ -17,7 +17,8 @@ const START_ATTEMPTS = 20;
 const START_PAUSE_MS = 1_000;
 
 /** Where a fault takes place. */
-export interface FaultScene extends Pick<ChaosOptions, "onStart"> {
+export interface FaultScene {
+  readonly onStart?: ChaosOptions["onStart"];
   readonly parts: ClusterParts;
   /** The clock of the scenario, which stops when the run is over. */
   readonly clock: Clock;

@@ -68,11 +68,11 @@ export interface TracedCall {
   readonly parent: TracedCall | undefined;
   /** Stands for the process of the caller. */
   readonly sender?: object;
-  sent?: TraceEvent;
-  begun?: TraceEvent;
-  finished?: TraceEvent;
+  sent?: TraceEvent | undefined;
+  begun?: TraceEvent | undefined;
+  finished?: TraceEvent | undefined;
   /** The caller has got the answer or an error. */
-  settled?: TraceEvent;
+  settled?: TraceEvent | undefined;
   /** What the actor has returned or thrown; empty for `undefined`. */
   result?: string;
   /** How the fields of the actor have changed; empty if they have not. */
