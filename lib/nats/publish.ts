@@ -22,6 +22,11 @@ export interface ConditionalMessage {
   readonly headers?: MsgHdrs;
   /** The sequence number of the subject's last message; 0 if it must have none. */
   readonly after: number | undefined;
+  /**
+   * A unique name of that last message. Without one, its sequence number is used. Replicas on 2.9.10
+   * can number messages differently, and a reused number blocks the subject for two minutes.
+   */
+  readonly afterName?: string;
   /** The sequence number of the whole stream's last message, if that is a condition. */
   readonly afterInStream?: number | undefined;
 }
@@ -34,7 +39,7 @@ export interface ConditionalMessage {
  */
 export async function publishAfter(
   client: NatsClient,
-  { subject, bytes, headers, after, afterInStream }: ConditionalMessage,
+  { subject, bytes, headers, after, afterName, afterInStream }: ConditionalMessage,
 ): Promise<number | undefined> {
   // 0 is checked on storing by all servers, and comes again after a subject is purged.
   const needsId = Boolean(after) && client.mayBeOldCluster;
@@ -42,7 +47,7 @@ export async function publishAfter(
     const { seq, duplicate } = await client.jetstream.publish(subject, bytes, {
       expect: { lastSubjectSequence: after, lastSequence: afterInStream },
       ...(headers && { headers }),
-      ...(needsId && { msgID: `${subject} ${after}` }),
+      ...(needsId && { msgID: `${subject} ${afterName ?? after}` }),
     });
     return duplicate ? undefined : seq;
   } catch (error) {

@@ -52,7 +52,7 @@ export class NatsSubject {
     this.room = new Room(stream, clock);
     this.#writer = writer;
     this.#clock = clock;
-    this.#overheadBytes = OVERHEAD_BYTES + writer.length + 2 * stream.plan.subject.length;
+    this.#overheadBytes = OVERHEAD_BYTES + 2 * (writer.length + stream.plan.subject.length);
   }
 
   /** The last message that this writer knows. */
@@ -119,8 +119,9 @@ export class NatsSubject {
     const { client, plan: { subject, holds } } = this.stream;
     const kind = entry.count === 0 && holds !== "commits" ? "marker" : "content";
     const afterInStream = await this.room.take(bytes.length + this.#overheadBytes, kind);
+    const afterName = `${this.#last.writer} ${this.#last.turn}`;
     const condition = streamEnd === undefined
-      ? { after: this.#last.sequence, afterInStream }
+      ? { after: this.#last.sequence, afterName, afterInStream }
       : { after: undefined, afterInStream: streamEnd };
     const message = { subject, bytes, headers: headers(), ...condition };
     message.headers.set(ENTRY_HEADER, formatEntry(entry));
@@ -140,6 +141,8 @@ export class NatsSubject {
     const next = (await this.stream.next(this.#last.sequence + 1, "leader"))?.entry;
     if (next === undefined) return undefined;
     if (next.writer !== writer) return next.offset > offset ? "unknown" : "overtaken";
+    // An old message at a new place: this leader numbers the stream differently than the last one.
+    if (this.isClaimed && next.turn <= this.#last.turn) return "unknown";
     this.#last = next;
     this.room.reset();
     return next.turn === turn ? "stored" : "late";
