@@ -113,7 +113,10 @@ export interface StorageUpkeep {
   commits(): ReadonlyMap<string, number>;
   /** Deletes what was committed under a name, if anything was. */
   forget(name: string): void | Promise<void>;
-  /** Deletes the batches that end at an offset or before it. The end of the log stays as it is. */
+  /**
+   * Deletes the batches that end at an offset or before it. The end of the log stays as it is.
+   * A storage that deletes slowly may stop early; `start` tells how far it got.
+   */
   trim(offset: number): void | Promise<void>;
   /** Deletes the whole bucket: it opens as a new one next time. Only `close` is called afterwards. */
   destroy(): void | Promise<void>;

@@ -45,8 +45,9 @@ export function startSweeper(
     await removeIdle(bucket, retention, now);
     const end = await expired.end(now);
     if (end <= Math.max(log.start, trimmed) || signal.aborted) return;
+    const { start } = log;
     await bucket.trim(end);
-    trimmed = end;
+    if (log.start === start) trimmed = end; // otherwise the storage may have left some for later
   };
   startInBackground(async () => {
     for (let isFailing = false; !signal.aborted;) {
