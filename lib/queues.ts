@@ -75,7 +75,8 @@ export interface QueueStorageOptions {
    * All built-in backends know `maxBytes`: the bytes that one bucket holds, for `"nats"` the whole
    * queue. The default is 256 MiB in memory and no bound in files.
    *
-   * `"nats"` also knows `servers`, `user` and `pass` or `token`, `tls`, `prefix` and `replicas`.
+   * `"nats"` also knows `servers`, `user` and `pass` or `token`, `tls`, `prefix`, `replicas`,
+   * and the timeouts and client options that `.github/NATS.md` lists.
    *
    * They are not compared with those of others that use the queue.
    */
