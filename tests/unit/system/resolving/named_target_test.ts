@@ -84,6 +84,8 @@ class Names {
     return options;
   }
 
+  traceScope(): undefined {}
+
   isDraining(): boolean {
     return this.areDraining;
   }
