@@ -32,7 +32,9 @@ export interface GuardedConnection {
  */
 export async function connectGuarded(options: NodeConnectionOptions): Promise<GuardedConnection> {
   setTransportFactory(GUARDED_TRANSPORTS);
-  const connection: NatsConnectionImpl = Reflect.construct(NatsConnectionImpl, [options]);
+  const connection: NatsConnection & NatsConnectionImpl = Reflect.construct(NatsConnectionImpl, [
+    options,
+  ]);
   const protocol = connection.protocol = new GuardedProtocol(connection.options, connection);
   try {
     await protocol.dialLoop();

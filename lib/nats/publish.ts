@@ -45,7 +45,10 @@ export async function publishAfter(
   const needsId = Boolean(after) && client.mayBeOldCluster;
   try {
     const { seq, duplicate } = await client.jetstream.publish(subject, bytes, {
-      expect: { lastSubjectSequence: after, lastSequence: afterInStream },
+      expect: {
+        ...(after !== undefined && { lastSubjectSequence: after }),
+        ...(afterInStream !== undefined && { lastSequence: afterInStream }),
+      },
       ...(headers && { headers }),
       ...(needsId && { msgID: `${subject} ${afterName ?? after}` }),
     });

@@ -42,7 +42,7 @@ export class GuardedTransport implements Transport {
   readonly lang = "nats.js";
   readonly version = "pulsing";
   isClosed = false;
-  closeError: Error | undefined;
+  closeError?: Error;
   /** The socket in use comes first: with TLS, the TCP socket under it follows. */
   readonly #sockets: Socket[] = [];
   /** The client parses these before the next ones arrive. */
@@ -86,7 +86,7 @@ export class GuardedTransport implements Transport {
 
   close(error?: Error): Promise<void> {
     if (this.isClosed) return Promise.resolve();
-    this.closeError = error;
+    if (error !== undefined) this.closeError = error;
     this.discard();
     if (this.#isConnected) this.#closed.resolve(error);
     return Promise.resolve();
