@@ -29,8 +29,9 @@ export async function runCommandLine(
   const command = COMMANDS.find((one) => one.name === name);
   const output = new Output(terminal, has("json") ? "json" : has("text") ? "text" : undefined);
   try {
+    // After `--passphrase`, the unknown name may be the secret. `Arguments` refuses that flag.
+    if (name !== undefined && !command && !has("passphrase")) throw unknownCommand(name);
     const args = new Arguments(given, { ...COMMON_FLAGS, ...command?.flags });
-    if (name !== undefined && command === undefined) throw unknownCommand(name);
     if (command && first !== "help" && !has("help")) {
       return EXIT[await run(command, args, terminal, output)];
     }

@@ -72,6 +72,7 @@ export async function clusterOptions(args: Arguments, terminal: Terminal): Promi
 export async function visitorOptions(args: Arguments, terminal: Terminal): Promise<InitOptions> {
   const options = {
     logger: consoleLogger("silent"),
+    telemetry: false, // in a pod, the command would report under the name of the service
     limits: { shutdownTimeoutMs: 1_000 }, // a frozen node must not hold up the prompt
     ...await clusterOptions(args, terminal),
   };

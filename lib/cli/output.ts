@@ -4,7 +4,7 @@
  * @module
  */
 
-import { isPulsingError } from "../errors.ts";
+import { isPulsingError, PulsingActorError } from "../errors.ts";
 import { errorOf, plainValue } from "../survey/plain_value.ts";
 import { outcomeOf } from "./exit_codes.ts";
 import type { Terminal } from "./terminal.ts";
@@ -72,7 +72,10 @@ export class Output {
       ...(!isPulsingError(thrown) && { kind: outcomeOf(thrown) }),
     };
     const code = error.code === undefined ? "" : ` (code ${error.code})`;
-    const lines = [`pulsing: ${error.message}${code}`, JSON.stringify(error.details), hint];
+    const name = thrown instanceof PulsingActorError && thrown.kind === "actor-error"
+      ? `the actor threw ${thrown.errorName ?? "an error"}: `
+      : "";
+    const lines = [`pulsing: ${name}${error.message}${code}`, JSON.stringify(error.details), hint];
     const text = this.isJson ? JSON.stringify({ error }) : lines.filter(Boolean).join("\n");
     this.#terminal.writeError(`${safeText(text)}\n`);
   }

@@ -53,7 +53,7 @@ test("pulsing call reaches an entity by its key", async () => {
 test("pulsing says what is wrong with its arguments, and never repeats a passphrase", async () => {
   await using system = await pul.actorSystem(NODE);
   const cases = {
-    "stats": /the commands are status/,
+    "stats --expect 3": /the commands are status/,
     "status more": /expected no arguments/,
     "call desk": /expected <name> <method>/,
     "call desk echo {a:1}": /not valid JSON/,
@@ -67,6 +67,7 @@ test("pulsing says what is wrong with its arguments, and never repeats a passphr
     "top --sort size": /one of load/,
     "bench -c -1": /whole number/,
     "queue q --read --put 1": /choose one/,
+    "call desk echo --timeout 0s": /such as 500ms/,
     "run missing.ts": /no such file/,
   };
   for (const [line, expected] of Object.entries(cases)) {
