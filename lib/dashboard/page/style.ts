@@ -88,7 +88,7 @@ td.prose { white-space: normal; overflow-wrap: anywhere; }
 
 .map { display: block; width: 100%; max-height: 290px; }
 .map path { fill: none; stroke: var(--accent); stroke-width: 1.3; opacity: .35; }
-.map.crowded .idle { stroke-width: .4; }
+.map.crowded :is(.idle, .busy) { stroke-width: .5; }
 .map .busy { opacity: .8; }
 .map .congested { stroke: var(--warn); stroke-width: 2.5; opacity: 1; }
 .map a:hover { text-decoration: none; }

@@ -48,7 +48,7 @@ export function linkMap(all: readonly NodeRow[]): Html {
   });
   const map = markup`<svg class="map ${isCrowded && "crowded"}" aria-label="Members and their links"
     viewBox="${-WIDTH / 2} ${-HEIGHT / 2} ${WIDTH} ${HEIGHT}">${lines(spots)}${dots}</svg>`;
-  return card("Links", map, isCrowded ? "a sample" : "with the actors of each node");
+  return card("Links", map, !isCrowded && "with the actors of each node");
 }
 
 function hostOf(addr: string): string {
