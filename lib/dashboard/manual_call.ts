@@ -16,6 +16,7 @@ import { BODY_LIMITS, readJson } from "../http/request_body.ts";
 import { actorName } from "../survey/actor_rows.ts";
 import { findActor } from "../survey/nodes.ts";
 import { errorOf, isStream, plainValue } from "../survey/plain_value.ts";
+import { timeLimit } from "../survey/time_limit.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
 import { resourcesOf } from "../system/services/system_resources.ts";
 import type { DashboardCall, DashboardOptions } from "./dashboard_options.ts";
@@ -81,7 +82,8 @@ async function* outcomes(
   { system, identity }: Caller,
   signal: AbortSignal,
 ): AsyncGenerator<object, void> {
-  const options = { timeoutMs: TIMEOUT_MS, signal };
+  using limit = timeLimit(resourcesOf(system).clock, method, { timeoutMs: TIMEOUT_MS, signal });
+  const options = { signal: limit.signal };
   try {
     const ref = await findActor(system, actor, { node, ...options });
     const answer = await new ClientCall(identity.userJson).ask(ref, method, args, options);

@@ -3,6 +3,8 @@ import { Arguments } from "../../lib/cli/arguments.ts";
 import { COMMANDS } from "../../lib/cli/commands/all_commands.ts";
 import { COMMON_FLAGS } from "../../lib/cli/connection.ts";
 import { hostedPaths, parseSpawn, spawnExports } from "../../lib/cli/hosted_actors.ts";
+import { ManualClock } from "../../lib/testing/time/manual_clock.ts";
+import { systemClock } from "../../lib/world/clock.ts";
 import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
 import { Desk } from "./desk.ts";
@@ -31,6 +33,19 @@ test("pulsing finds the node of PULSING_ADDR, a WebSocket seed, and private name
   assert.deepEqual(await pulsing(`-s ws://${system.addr}/pulsing ${call}`).values(), [system.addr]);
   await system.shutdown();
   assert.match((await pulsing("status").error(3)).message, /^Cannot reach the cluster: 127/);
+});
+
+test("pulsing call --timeout also ends a stream that has opened", async () => {
+  await using system = await pul.actorSystem(NODE);
+  await Desk.spawn({ name: "desk", system });
+  const clock = new ManualClock();
+  await using ticks = inThisProcess({ PULSING_SEEDS: system.addr! }, {
+    ...systemClock,
+    setTimer: (callback, ms) => (ms > 60_000 ? clock : systemClock).setTimer(callback, ms),
+  })("call desk ticks --timeout 1h");
+  await ticks.value();
+  await clock.advance(3_600_000);
+  assert.equal((await ticks.error(5)).kind, "timeout");
 });
 
 test("pulsing call reaches an entity by its key", async () => {

@@ -11,7 +11,7 @@ import process from "node:process";
 import { fileURLToPath } from "node:url";
 import { runCommandLine } from "../../lib/cli/command_line.ts";
 import { type Runtime, runtimeCommand } from "../../lib/testing/processes/child_process.ts";
-import { systemClock } from "../../lib/world/clock.ts";
+import { type Clock, systemClock } from "../../lib/world/clock.ts";
 import { eventually } from "../harness.ts";
 
 export type Variables = Readonly<Record<string, string>>;
@@ -66,12 +66,12 @@ export class RunningCommand implements AsyncDisposable {
   }
 }
 
-export function inThisProcess(variables: Variables = {}): Pulsing {
+export function inThisProcess(variables: Variables = {}, clock: Clock = systemClock): Pulsing {
   return (args, { env, input = "" } = {}) => {
     const [running, end] = [new RunningCommand(), new AbortController()];
     running.signal = () => end.abort();
     running.code = runCommandLine(wordsOf(args), {
-      clock: systemClock,
+      clock,
       environment: new Map(Object.entries({ ...variables, ...env })),
       signal: end.signal,
       size: () => undefined,

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { get } from "node:http";
 import { dashboard, type DashboardCall, serveDashboard } from "../../lib/dashboard/mod.ts";
 import { TABS } from "../../lib/dashboard/place.ts";
-import { TestCluster } from "../../lib/testing/mod.ts";
+import { ManualClock, TestCluster } from "../../lib/testing/mod.ts";
 import * as pul from "../../mod.ts";
 import { Desk } from "../cli/desk.ts";
 import { eventually, test } from "../harness.ts";
@@ -90,6 +90,16 @@ test("dashboard calls only what is allowed, as its user, and cancels when the vi
   await ticks.read();
   await ticks.cancel();
   await eventually(() => desk.cancelled());
+});
+
+test("dashboard ends a stream that was forgotten in a tab", async () => {
+  const clock = new ManualClock();
+  await using system = await pul.actorSystem({ clock });
+  await Desk.spawn({ name: "desk", system });
+  const app = dashboard({ system, identify, allow: () => true });
+  const text = (await app.request("/", post("desk", "ticks"))).text();
+  await clock.advance(301_000);
+  assert.match(await text, /^{"value":0}\n{"error":{"kind":"timeout"/);
 });
 
 test("dashboard keeps the text of a URL as text in every view", async () => {

@@ -8,6 +8,7 @@ import { SYSTEM_ACTOR_PATH } from "../../address.ts";
 import { count, counted, duration } from "../../survey/figures.ts";
 import { findActor } from "../../survey/nodes.ts";
 import { errorOf, isStream, type PlainError } from "../../survey/plain_value.ts";
+import { timeLimit } from "../../survey/time_limit.ts";
 import { sleep } from "../../world/clock.ts";
 import { parseValue } from "../arguments.ts";
 import type { Command } from "../command.ts";
@@ -66,7 +67,8 @@ export const bench: Command = {
     const found = await findActor(visitor.system, name, { node, timeoutMs, signal });
     const { target } = node === undefined ? visitor.system.resolving().lazy(name) : found;
     const call = () => target.ask(method, values, { timeoutMs, signal }).then(countItems);
-    await call();
+    using trial = timeLimit(terminal.clock, method, { timeoutMs, signal }); // a stream may be endless
+    await target.ask(method, values, { signal: trial.signal }).then(countItems);
     if (!output.isJson) output.note(`Calling ${name} ${method}, ${load.concurrency} at a time.`);
     const result = await measure(call, load, terminal);
     await output.result(result, () => describe(result));

@@ -7,6 +7,7 @@
 import { findEntity } from "../../survey/entities.ts";
 import { findActor } from "../../survey/nodes.ts";
 import { isStream } from "../../survey/plain_value.ts";
+import { timeLimit } from "../../survey/time_limit.ts";
 import { parseValue } from "../arguments.ts";
 import type { Command, Invocation } from "../command.ts";
 
@@ -46,7 +47,9 @@ export const call: Command = {
     const actor = key === undefined
       ? await findActor(visitor.system, name, search)
       : await findEntity(visitor.system, name, { ...search, key });
-    const options = { signal, ...(args.has("timeout") && { timeoutMs }) };
+    const deadline = { timeoutMs: args.durationMs("timeout", Infinity) };
+    using limit = timeLimit(terminal.clock, method, { ...deadline, signal });
+    const options = { ...deadline, signal: limit.signal };
     await print(await actor.target.ask(method, values, options), invocation);
   },
 };
