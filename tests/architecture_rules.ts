@@ -148,7 +148,7 @@ const INNER_ROOMS: Readonly<Record<string, readonly string[]>> = {
   "lib/testing/report": ["lib/testing/trace", "lib/testing/history"],
   "lib/testing/series": [
     ...["lib/testing/time", "lib/testing/network", "lib/testing/trace", "lib/testing/history"],
-    "lib/testing/report",
+    ...["lib/testing/machine", "lib/testing/report"],
   ],
   "lib/testing/time": [],
   "lib/testing/network": ["lib/testing/time"],
@@ -175,7 +175,7 @@ const PACKAGES: Readonly<Record<string, string | readonly string[]>> = {
  * the sockets, the files of a queue, and both ends of a process.
  */
 const WORLD_READERS =
-  /^(?:lib\/world\/|transports\/|lib\/(?:cli\/(?:arguments|machine\/\w+)|link\/handshake\/keys|testing\/(?:processes\/(?:child|parent)_process|machine\/globals|series\/test_process|time\/real_time)|bootstrap\/ray\/(?:http2_connection|read_text)|nats\/transport|queue\/sqlite\/files|entity\/sqlite\/file)\.ts$)/;
+  /^(?:lib\/world\/|transports\/|lib\/(?:cli\/(?:arguments|machine\/\w+)|link\/handshake\/keys|testing\/(?:processes\/(?:child|parent)_process|machine\/(?:globals|outside_world|replacement|timers)|series\/(?:rejections|test_process)|time\/real_time)|bootstrap\/ray\/(?:http2_connection|read_text)|nats\/transport|queue\/sqlite\/files|entity\/sqlite\/file)\.ts$)/;
 
 /**
  * What a room loads only when it is used: whoever simulates starts no process, who has no

@@ -40,11 +40,17 @@ interface GlobalSystem {
 let global: GlobalSystem | undefined;
 let nextShutdown = new AbortController();
 
-let simulatedSystem: (() => ActorSystem | undefined) | undefined;
+/** Code that runs in a simulation: that of a node, or that of the scenario. */
+export interface SimulatedCode {
+  readonly side: "node" | "test";
+  readonly system: () => ActorSystem | undefined;
+}
+
+let simulatedCode: (() => SimulatedCode | undefined) | undefined;
 
 /** Sets how code on a simulated node finds its system, which stands in for the global one. */
-export function setSimulatedSystem(find: typeof simulatedSystem): void {
-  simulatedSystem = find;
+export function setSimulatedCode(find: typeof simulatedCode): void {
+  simulatedCode = find;
 }
 
 /** Makes a worker's system the global system of its thread. */
@@ -72,6 +78,8 @@ export function setWorkerSystem(system: ActorSystem): void {
  * cannot listen on its address.
  */
 export function init(options?: InitOptions): Promise<ActorSystem> {
+  const simulated = systemOfSimulatedNode();
+  if (simulated !== undefined) return Promise.resolve(simulated);
   if (global === undefined) return startGlobal(options ?? {});
   if (global.ending !== undefined) {
     // The shutdown waits for the calls that are running, so these must not wait for its end.
@@ -99,6 +107,8 @@ export function init(options?: InitOptions): Promise<ActorSystem> {
  * @throws {PulsingRuntimeError} Kind `"unsupported"`: this is a worker, which cannot end its node.
  */
 export async function shutdown(): Promise<void> {
+  const simulated = systemOfSimulatedNode();
+  if (simulated !== undefined) return await simulated.shutdown();
   if (global?.isOfWorker) return await global.system?.shutdown();
   announceShutdown();
   if (global !== undefined) await end(global);
@@ -120,16 +130,15 @@ export function shutdownSignal(): AbortSignal {
  * @throws {PulsingRuntimeError} Kind `"not-initialized"`: it does not run.
  */
 export function getSystem(): ActorSystem {
-  if (isRunning(global)) return global.system;
-  const simulated = simulatedSystem?.();
-  if (simulated !== undefined) return simulated;
+  const system = currentSystem();
+  if (system !== undefined) return system;
   const text = `Cannot get the global system: ${whyNone(global)}`;
   throw new PulsingRuntimeError(text, { kind: "not-initialized" });
 }
 
 /** Tells whether the global system runs. */
 export function isInitialized(): boolean {
-  return isRunning(global);
+  return isRunning(global) || systemOfSimulatedNode() !== undefined;
 }
 
 /**
@@ -180,7 +189,7 @@ export function mount(instance: object, options: MountOptions): void {
  * @param name The name that `mount` got.
  */
 export function unmount(name: string): void {
-  if (isRunning(global)) global.system.unmount(name);
+  currentSystem()?.unmount(name);
 }
 
 /**
@@ -306,4 +315,14 @@ function isRunning(
   // During a shutdown, running calls and loops still use it.
   return system !== undefined &&
     (candidate?.ending === undefined || !resourcesOf(system).ended.aborted);
+}
+
+function currentSystem(): ActorSystem | undefined {
+  return isRunning(global) ? systemOfSimulatedNode() ?? global.system : simulatedCode?.()?.system();
+}
+
+/** A simulated node stands for a process of its own, so it never sees the real global system. */
+function systemOfSimulatedNode(): ActorSystem | undefined {
+  const code = simulatedCode?.();
+  return code?.side === "node" ? code.system() : undefined;
 }

@@ -125,7 +125,10 @@ class Series {
     const tally = this.#tally;
     const isCounted = budgetMs !== undefined ||
       tally.steps + tally.faults.size + tally.sometimes.size > 0;
-    const summary = isCounted ? [`Simulated ${name}: ${tally}`] : [];
+    const scope = this.#explanation && tally.steps + tally.faults.size > 0
+      ? ", before shrinking"
+      : "";
+    const summary = isCounted ? [`Simulated ${name}${scope}: ${tally}`] : [];
     onEnd?.(tally);
     if (this.#explanation !== undefined) throw this.#report(this.#explanation, summary);
     const missed = [...tally.sometimes].filter(([, seeds]) => seeds === 0 && !replay)

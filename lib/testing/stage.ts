@@ -36,6 +36,8 @@ export class Stage {
   readonly runtimeActors: Set<string> = new Set();
   /** Kept without recording too, to compare two runs of a seed. */
   readonly trail: TrailEntry[] = [];
+  /** For each kind of work that is not simulated, a sentence about its first use. */
+  readonly realWork: Map<string, string> = new Map();
   /** How many messages the user's actors have handled. */
   handled = 0;
   isDisposed = false;

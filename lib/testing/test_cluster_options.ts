@@ -89,7 +89,7 @@ export interface TestClusterOptions
   /**
    * Answers the calls of `fetch` in simulated code.
    *
-   * @default `fetch` on a node fails with kind `"unsupported"`
+   * @default `fetch` on a node fails with kind `"unsupported"`, unless the test has mocked it
    */
   readonly fetch?: (request: Request) => Response | Promise<Response>;
   /**

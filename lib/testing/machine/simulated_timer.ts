@@ -18,6 +18,12 @@ export type TimerKind = "setTimeout" | "setInterval" | "setImmediate";
 const byNumber = new Map<unknown, SimulatedTimer>();
 let lastNumber = 2 ** 40;
 
+/** The milliseconds that the runtimes make of a delay. */
+export function usualDelay(delay: unknown): number {
+  const ms = Number(delay);
+  return ms >= 1 && ms <= LONGEST_MS ? Math.trunc(ms) : 1;
+}
+
 /** A timer on a simulated clock, with the methods of the runtimes' `Timeout`. */
 export class SimulatedTimer implements Disposable {
   readonly #set: () => Timer;
@@ -32,8 +38,7 @@ export class SimulatedTimer implements Disposable {
       else byNumber.delete(this.#number);
       inScopes(() => runAs(owner, callback));
     };
-    const usualMs = delayMs >= 1 && delayMs <= LONGEST_MS ? Math.trunc(delayMs) : 1;
-    this.#set = () => clock.setTimer(fire, kind === "setImmediate" ? 0 : usualMs);
+    this.#set = () => clock.setTimer(fire, kind === "setImmediate" ? 0 : usualDelay(delayMs));
     this.#timer = this.#set();
     if (owner.side === "test") owner.stage?.time.wake();
   }

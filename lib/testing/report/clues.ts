@@ -72,7 +72,8 @@ function doubtOf({ lane, atMs }: TraceEvent, other: Place, all: readonly TraceEv
     one.text.includes(`${other.lane} `)
   );
   if (!belief?.text.includes("dead")) return "";
-  return ` At ${seconds(belief.atMs)}, ${lane} had begun to take ${other.lane} for dead.`;
+  const doubt = belief.text.replace("believes", "had believed");
+  return ` Since ${seconds(belief.atMs)}, ${lane} ${doubt}.`;
 }
 
 /** An actor has started again with other fields than its predecessor had. */
@@ -81,7 +82,12 @@ function* lostState(events: readonly TraceEvent[]): Generator<Clue> {
     const changes = event.start?.before && changesOf(event.start.before, event.start.fields);
     if (!changes) continue;
     const what = `${nameOf(event)} started again at ${seconds(event.atMs)}`;
-    yield { text: `${what} without the state that it had before: ${changes}.`, events: [event] };
+    const hasWritten = events.some(({ kind, lane, who, atMs }) =>
+      kind === "disk" && lane === event.lane && who === event.who && atMs <= event.atMs
+    );
+    const why = hasWritten ? "" : " It had written no file.";
+    const text = `${what} without the state that it had before: ${changes}.${why}`;
+    yield { text, events: [event] };
   }
 }
 
@@ -118,10 +124,14 @@ function* missedMessages(all: readonly TraceEvent[], old: readonly TraceEvent[])
     const { channel, message } = event.post;
     for (const reader of readers.values()) {
       if (reader.post?.channel !== channel || received.has(keyOf(reader, event))) continue;
+      const { state = "running" } = all.findLast(({ lane, state, atMs }) =>
+        state && lane === reader.lane && atMs <= event.atMs
+      ) ?? {};
+      const when = seconds(event.atMs) + (state === "running"
+        ? ""
+        : `, while ${reader.lane} was ${state === "frozen" ? state : "down"}`);
       const text = `${nameOf(reader)} never received ${message}, which ${nameOf(event)} sent to ` +
-        `${channel} at ${
-          seconds(event.atMs)
-        }. Topics are not durable: a fault can lose their messages.`;
+        `${channel} at ${when}. Topics are not durable: a fault can lose their messages.`;
       yield { text, events: [event] };
     }
   }

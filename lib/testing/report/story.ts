@@ -12,6 +12,8 @@ import type { TracedCall, TraceEvent } from "../trace/trace.ts";
 import { counted, seconds } from "./wording.ts";
 
 const MAX_LINES = 60;
+/** So many nodes are named that share a belief. */
+const MAX_NAMED = 3;
 /** The last lines are never folded: they show what the failed check has seen. */
 const LAST_LINES = 6;
 /** A stage of a call that follows within this time needs no line of its own. */
@@ -60,7 +62,7 @@ function callText(
     if (begun !== undefined) return `${sent.text} on ${begun.lane}${isBrief ? effectOf(call) : ""}`;
     if (settled?.isBad === false) return sent.text; // an interceptor has answered, for example
     const failure = settled?.text.replace(/^sees \S+ fail/, "; it fails") ?? "";
-    return `${sent.text}, which no actor handles${failure}`;
+    return `${sent.text}, which reaches no actor${failure}`;
   }
   if (isBrief || begun === undefined) return undefined;
   if (event === begun && (isPrompt(sent, begun) || isPrompt(begun, finished))) return undefined;
@@ -109,9 +111,13 @@ function mostTelling(lines: readonly Line[], evidence: ReadonlySet<unknown>): Se
 }
 
 function format({ event: { atMs, lane, who, kind }, text, repeats }: Line): string {
-  const noun = kind === "member" ? "more node" : "more time";
+  const lanes = [...new Set(repeats.map((one) => one.lane))];
+  const others = lanes.length > MAX_NAMED
+    ? `${lanes.length} more nodes`
+    : `also ${lanes.join(", ")}`;
+  const what = kind === "member" ? others : counted(repeats.length, "more time");
   const last = repeats.at(-1);
-  const more = last ? `  [${counted(repeats.length, noun)} by ${seconds(last.atMs)}]` : "";
+  const more = last ? `  [${what} by ${seconds(last.atMs)}]` : "";
   const subject = who === "" || who === lane ? "" : `${who} `;
   const mark = kind === "fault" ? "!" : " ";
   return `${seconds(atMs).padStart(9)} ${mark} ${lane.padEnd(7)}  ${subject}${text}${more}`;

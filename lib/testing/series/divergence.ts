@@ -7,6 +7,7 @@
 import { lineOf } from "../history/history.ts";
 import { seconds } from "../report/wording.ts";
 import type { TrailEntry } from "../stage.ts";
+import { UnhandledRejection } from "./rejections.ts";
 import type { SeedRun } from "./seed_run.ts";
 
 /** Says where two runs begin to differ; `undefined` if they are equal. */
@@ -14,6 +15,10 @@ export function divergenceOf(one: SeedRun, other: SeedRun): string | undefined {
   const [first, second] = [linesOf(one), linesOf(other)];
   const index = first.findIndex((line, at) => line !== second[at]);
   if (index === -1) return undefined; // both end with their outcome, so neither is a mere beginning
+  // Bun reports a rejection a few events late, so one of the runs may have gone on for longer.
+  const isRejected = one.verdict.failure?.error instanceof UnhandledRejection;
+  const isAtEnd = index === Math.min(first.length, second.length) - 1;
+  if (isRejected && isAtEnd && first.at(-1) === second.at(-1)) return undefined;
   return [
     `Seed ${one.plan.seed} is not repeatable: two runs differ at event ${index + 1}.`,
     `  first run:  ${first[index]}`,

@@ -23,8 +23,7 @@ import { ownCommand, saveFile } from "./test_process.ts";
 const HISTORY_LINES = 40;
 const MAX_LISTED = 12;
 const REAL_WAITS =
-  "Simulated time does not wait for real files, nor for timers that are imported " +
-  "by name from node:timers or made with promisify. Use node.disk and the global setTimeout.";
+  "If the code awaits real I/O or import(): simulated time does not wait for those.";
 
 /** A failed seed, and what is needed to run it again. */
 export interface FailedSeed {
@@ -58,6 +57,10 @@ export async function explain(failed: FailedSeed): Promise<Explanation> {
   const schedule = scheduleLines(run, events);
   const found = cluesOf(events, trace?.endMs ?? 0);
   const clues = found.map(({ text }) => named(text));
+  const stages = [failed.second, first].flatMap(({ clusters }) =>
+    clusters.map(({ stage }) => stage)
+  );
+  clues.push(...new Map(stages.flatMap(({ realWork }) => [...realWork])).values());
   if (/Cannot (?:go on: the test|run promise)/.test(message)) clues.push(REAL_WAITS);
   const evidence = new Set(found.flatMap((clue) => clue.events));
   const isTold = schedule.length > 0 || events.some(({ call, post }) => call ?? post);
@@ -95,16 +98,17 @@ function scheduleHeading(first: SeedRun, run: SeedRun, shrunk: Shrunk | undefine
   if (shrunk === undefined) return "Schedule, not shrunk";
   const faults = `${run.faults.length} of ${counted(first.faults.length, "fault")}`;
   const steps = `${run.steps.length} of ${counted(first.steps.length, "step")}`;
-  const how = shrunk.isMinimal ? "each of them needed" : "when the time for shrinking ran out";
+  const needed = shrunk.keepsSteps
+    ? "not shrunk further because the scenario also fails without any step"
+    : "each of them needed";
+  const how = shrunk.isMinimal ? needed : "when the time for shrinking ran out";
   return `Smallest failing schedule (${faults} and ${steps}, ${how})`;
 }
 
 function scheduleLines({ faults, steps }: SeedRun, events: readonly TraceEvent[]): string[] {
   const byWho = Map.groupBy(events, ({ who }) => who);
   const faultLines = faults.map((fault) =>
-    `fault ${fault.number} at ${seconds(fault.atMs)}: ${faultText(fault)} for ${
-      seconds(fault.forMs)
-    }`
+    `fault ${fault.number} at ${seconds(fault.atMs)}: ${faultText(fault)}`
   );
   const stepLines = steps.map(({ number, atMs }) => {
     const [event] = byWho.get(`step ${number}`) ?? [];

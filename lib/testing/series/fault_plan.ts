@@ -8,6 +8,7 @@ import { checkNames } from "../../option_names.ts";
 import { type Random, randomInteger, shuffled } from "../../world/random.ts";
 import { checkCount, checkFunction, checkMs } from "../argument_checks.ts";
 import { groupsText } from "../network/network_faults.ts";
+import { seconds } from "../report/wording.ts";
 import type { ChaosOptions } from "./simulation_run.ts";
 
 /** How long chaos and steps last by default, in milliseconds. */
@@ -62,24 +63,25 @@ export function planFaults(options: ChaosOptions, size: number, random: Random):
 }
 
 /** Describes a fault for a report. */
-export function faultText(fault: Fault): string {
+export function faultText(fault: PlannedFault): string {
+  const span = seconds(fault.forMs);
   switch (fault.kind) {
     case "crash":
-      return `node-${fault.node} crashes and stays down`;
+      return `node-${fault.node} crashes and stays down for ${span}`;
     case "freeze":
-      return `node-${fault.node} freezes`;
+      return `node-${fault.node} freezes for ${span}`;
     case "fullDisk":
-      return `the disk of node-${fault.node} is full`;
+      return `the disk of node-${fault.node} is full for ${span}`;
     case "slowDisk":
-      return `the disk of node-${fault.node} takes ${fault.ms} ms longer`;
+      return `for ${span}, each disk operation on node-${fault.node} takes ${fault.ms} ms longer`;
     case "tornWrite":
-      return `node-${fault.node} is set to crash at its next write to disk,`;
+      return `node-${fault.node} crashes at its next write to disk, and is up again ${span} from now`;
     case "partition":
-      return `the network is partitioned (${groupsText(fault.groups)})`;
+      return `the network is partitioned (${groupsText(fault.groups)}) for ${span}`;
     case "delay":
-      return `the network takes up to ${fault.ms} ms`;
+      return `for ${span}, the network takes up to ${fault.ms} ms`;
     case "loss":
-      return `the network loses ${fault.percent} % of its packets`;
+      return `the network loses ${fault.percent} % of its packets for ${span}`;
     default:
       return fault satisfies never;
   }

@@ -11,6 +11,7 @@ import { checkCount, checkFunction, checkMs } from "../argument_checks.ts";
 import { type ClusterParts, partsOf } from "../cluster_parts.ts";
 import { derivedRandom, PART } from "../derived_random.ts";
 import type { History } from "../history/history.ts";
+import { lookForFileWork } from "../machine/outside_world.ts";
 import { type Owner, runAs, type RunHooks } from "../owner.ts";
 import { TestCluster } from "../test_cluster.ts";
 import type { TestClusterOptions } from "../test_cluster_options.ts";
@@ -18,6 +19,7 @@ import { NodeClock } from "../time/node_clock.ts";
 import { realClock } from "../time/real_time.ts";
 import { causeFault, type FaultScene } from "./fault_effects.ts";
 import { FOR_MS, planFaults, type PlannedFault } from "./fault_plan.ts";
+import { watchRejections } from "./rejections.ts";
 import type { Replay } from "./schedule.ts";
 import type { ChaosOptions, SimulationRun, StepsOptions } from "./simulation_run.ts";
 import { Verdict } from "./verdict.ts";
@@ -73,6 +75,7 @@ export class SeedRun {
 
   /** Runs a scenario to its end or its first failure, and disposes its clusters. Never rejects. */
   async play(scenario: Scenario): Promise<this> {
+    await using _rejections = watchRejections(this.#hooks);
     const owner = this.#owner("test", derivedRandom(this.plan.seed, PART.scenario));
     const played = runAs(owner, async () => {
       await scenario(this.plan.seed, this.#api());
@@ -115,7 +118,10 @@ export class SeedRun {
     this.#scenes.push({ parts, clock: new NodeClock(stage.clock) });
     this.verdict.stage = stage;
     stage.run = this.#hooks;
-    time.onStep = () => this.verdict.inspect();
+    time.onStep = () => {
+      if (purpose === "recording") lookForFileWork(stage);
+      this.verdict.inspect();
+    };
     time.onError = this.#hooks.fail;
     time.onHang = (error) => {
       if (stage.calls.size > 0) return this.verdict.fail(error);

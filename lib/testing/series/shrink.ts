@@ -8,6 +8,7 @@ import type { Schedule } from "./schedule.ts";
 
 /** So many of the last faults are each tried alone. */
 const MAX_ALONE = 16;
+const NOTHING: Schedule = { faults: [], steps: [] };
 
 /** The result of {@link shrink}. */
 export interface Shrunk {
@@ -16,6 +17,8 @@ export interface Shrunk {
   readonly runs: number;
   /** Whether no single fault or step can be left out. `false` if the time ran out before. */
   readonly isMinimal: boolean;
+  /** Whether all steps were kept, because the scenario fails even without faults and steps. */
+  readonly keepsSteps: boolean;
 }
 
 /**
@@ -32,8 +35,8 @@ export async function shrink(
   const tried = new Set<string>();
   let schedule = failing;
   let isLate = false;
-  const tryOnly = (part: keyof Schedule) => async (kept: readonly number[]) => {
-    const smaller = { ...schedule, [part]: kept };
+  const tryOnly = (part: keyof Schedule, base?: Schedule) => async (kept: readonly number[]) => {
+    const smaller = { ...(base ?? schedule), [part]: kept };
     const key = `${smaller.faults} ${smaller.steps}`;
     if (kept.length === schedule[part].length || tried.has(key)) return false;
     if ((isLate ||= !hasTime())) return false;
@@ -41,6 +44,10 @@ export async function shrink(
     if (await fails(smaller)) schedule = smaller;
     return schedule === smaller;
   };
+  // A check such as "the count is 20" fails whenever a step is left out. Shrinking the steps would
+  // then end with an empty schedule, and hide the real cause.
+  const keepsSteps = failing.steps.length > 0 && await tryOnly("steps", NOTHING)([]);
+  schedule = failing;
   // Most mistakes need one fault. Leaving faults out one by one can end with several that are needed
   // only because each shifts the timing for the others.
   for (const fault of failing.faults.slice(-MAX_ALONE)) if (await tryOnly("faults")([fault])) break;
@@ -48,9 +55,9 @@ export async function shrink(
   while (before !== schedule) {
     before = schedule;
     await leaveOutChunks(schedule.faults, tryOnly("faults"));
-    await leaveOutChunks(schedule.steps, tryOnly("steps"));
+    if (!keepsSteps) await leaveOutChunks(schedule.steps, tryOnly("steps"));
   }
-  return { schedule, runs: tried.size, isMinimal: !isLate };
+  return { schedule, runs: tried.size, isMinimal: !isLate, keepsSteps };
 }
 
 /** Tries a list without all of it, then without each half, each quarter, and so on. */

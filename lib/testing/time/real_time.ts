@@ -8,13 +8,30 @@ import type { Clock } from "../../world/clock.ts";
 
 const { setImmediate: immediate, setTimeout: timeout, clearTimeout: clear } = globalThis;
 
+let isReal = false;
+
 /** Has the runtime's functions as they were when this module was loaded. */
 export const realClock: Clock = {
   now: performance.now.bind(performance),
   wallTime: Date.now,
   setTimer(callback, delayMs) {
-    const handle = timeout(callback, delayMs);
+    const handle = withRealTimers(() => timeout(callback, delayMs));
     return { cancel: () => clear(handle) };
   },
-  defer: (callback) => void immediate(callback),
+  defer: (callback) => void withRealTimers(() => immediate(callback)),
 };
+
+/** Calls an original timer function of the runtime. On Deno, even those ask the simulation. */
+export function withRealTimers<R>(call: () => R): R {
+  isReal = true;
+  try {
+    return call();
+  } finally {
+    isReal = false;
+  }
+}
+
+/** Whether the caller runs within {@link withRealTimers}. */
+export function wantsRealTimers(): boolean {
+  return isReal;
+}

@@ -1,6 +1,15 @@
 import assert from "node:assert/strict";
+import { readFile } from "node:fs/promises";
 import net from "node:net";
-import timers from "node:timers/promises";
+import { clearInterval as clearNamed, setInterval as setNamed } from "node:timers";
+import timers, {
+  scheduler,
+  setImmediate as turn,
+  setInterval as every,
+  setTimeout as sleep,
+} from "node:timers/promises";
+import { promisify } from "node:util";
+import { Worker } from "node:worker_threads";
 import * as pul from "../../../../mod.ts";
 import { TestCluster } from "../../../../lib/testing/mod.ts";
 import { test } from "../../../harness.ts";
@@ -48,12 +57,23 @@ test("the timers of a node wait while it is frozen, and end when it is killed", 
 });
 
 test("code outside of the nodes keeps real time, and the globals come back", async () => {
-  const globals = () => [setTimeout, Date, Date.now, Math.random, fetch, performance.now];
+  const globals = () => [
+    setTimeout,
+    sleep,
+    setNamed,
+    readFile,
+    Date,
+    Date.now,
+    Math.random,
+    fetch,
+    performance.now,
+  ];
   const before = globals();
   {
     await using cluster = await TestCluster.start(1);
     const start = cluster.now();
     await pause(2);
+    await sleep(2);
     assert.equal(cluster.now(), start);
     assert.ok(new Date().getFullYear() > 2020);
     assert.equal(new Date().constructor, Date);
@@ -91,4 +111,69 @@ test("a node that uses the real network fails the run, even if it catches the er
     },
   });
   assert.equal(connections, 0);
+});
+
+test("named imports of node:timers stayed on the real clock", async () => {
+  const real = Number(setTimeout(() => assert.fail("it was cleared"), 170_000));
+  await using _ = await TestCluster.start(1, {
+    async onStart() {
+      clearNamed(real);
+      const start = performance.now();
+      let ticks = 0;
+      const ticking = setNamed(() => ticks++, 300);
+      assert.equal(await sleep(1_000, "value"), "value");
+      clearNamed(ticking);
+      await turn();
+      await scheduler.wait(200);
+      await promisify(setTimeout)(30);
+      const aborted = { code: "ABORT_ERR" };
+      await assert.rejects(sleep(9, 0, { signal: AbortSignal.timeout(4) }), aborted);
+      await assert.rejects(async () => {
+        for await (const one of every(400, 1, { signal: AbortSignal.timeout(1_000) })) ticks += one;
+      }, aborted);
+      assert.deepEqual([ticks, performance.now() - start], [5, 2_234]);
+    },
+  });
+});
+
+test("a cluster overruled the mocks that the test had set before", async () => {
+  const real = { fetch, random: Math.random };
+  const onStart = async () => {
+    assert.equal(await (await fetch("data:,real")).text(), "mocked");
+    assert.equal(Math.random(), 0.5);
+  };
+  globalThis.fetch = () => Promise.resolve(new Response("mocked"));
+  Math.random = () => 0.5;
+  try {
+    await using _ = await TestCluster.start(1, { onStart });
+  } finally {
+    globalThis.fetch = real.fetch;
+    Math.random = real.random;
+  }
+});
+
+test("init on a node started the real global system, and nodes used that of other tests", async () => {
+  await using cluster = await TestCluster.start(1, {
+    async onStart({ system }) {
+      assert.ok(pul.isInitialized() && await pul.init() === system && pul.getSystem() === system);
+      setTimeout(pul.shutdown, 100);
+    },
+  });
+  assert.equal(pul.isInitialized(), false);
+  await using real = await pul.init();
+  await cluster.restart(0);
+  await cluster.until(() => cluster.at(0).state === "stopped");
+  assert.ok(pul.getSystem() === real);
+});
+
+test("a report names the real files and threads that a node has used", async () => {
+  const ends: Promise<unknown>[] = [];
+  const onStart = () => {
+    const worker = new Worker("", { eval: true });
+    ends.push(readFile(new URL(import.meta.url)), worker.terminate());
+  };
+  const report = await reportOf((run) => run.start(1, { onStart }).then(() => assert.fail()));
+  await Promise.all(ends);
+  assert.match(report, /uses real files\. .* "node.disk"/);
+  assert.match(report, /node-0 uses a worker thread/);
 });

@@ -53,7 +53,7 @@ test("of two equal calls, the one that was cut off was shown as handled", async 
     void cutOff!.add(1);
     assert.equal(await other!.add(1), 2);
   });
-  assert.match(report, /node-1 +test calls #1 counter\.add\(1\), which no actor handles/);
+  assert.match(report, /node-1 +test calls #1 counter\.add\(1\), which reaches no actor/);
   assert.match(report, /node-2 +test calls #2 counter\.add\(1\) on node-0: value 0 → 1/);
 });
 

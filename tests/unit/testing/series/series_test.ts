@@ -5,7 +5,7 @@ import { simulate, type SimulationRun, sometimes } from "../../../../lib/testing
 import { planFaults } from "../../../../lib/testing/series/fault_plan.ts";
 import { shrink } from "../../../../lib/testing/series/shrink.ts";
 import { seededRandom } from "../../../../lib/world/random.ts";
-import { test } from "../../../harness.ts";
+import { runtime, skip, test } from "../../../harness.ts";
 import { counterFrom, onStart, PATIENT, pause, reportOf } from "../counter.ts";
 
 async function forgetful(run: SimulationRun): Promise<void> {
@@ -41,7 +41,8 @@ test("shrinking keeps exactly what a failure needs, or says that time ran out", 
         Promise.resolve(
           faults.every((n) => one.faults.includes(n)) && steps.every((n) => one.steps.includes(n)),
         ), () => true);
-      assert.deepEqual([schedule, isMinimal], [{ faults, steps }, true]);
+      const kept = faults.length + steps.length === 0 ? all : steps;
+      assert.deepEqual([schedule, isMinimal], [{ faults, steps: kept }, true]);
     }),
     { numRuns: 30 },
   );
@@ -113,3 +114,29 @@ test("mistakes of a scenario do not look like a pass", async () => {
     assert.match(report, message);
   }
 });
+
+test("a check that counts on all steps was shrunk to an empty schedule", async () => {
+  const report = await reportOf(async (run) => {
+    const cluster = await run.start(1, { onStart });
+    const add = async (amount: number) => await (await counterFrom(cluster.at(0))).add(amount);
+    await run.steps(3, () => add(1), { forMs: 10 });
+    await run.chaos({ crash: 1, slowDisk: 1, forMs: 100 });
+    await run.check("all are counted", async () => await add(0) === 3);
+  });
+  assert.match(report, /1 of 2 faults and 3 of 3 steps, .* without any step.*\n.* crashes/);
+});
+
+const UNHANDLED = "an unhandled rejection on a node got no report";
+if (runtime === "bun") skip(UNHANDLED, "bun test lets nobody listen for them");
+else {
+  test(UNHANDLED, async () => {
+    const listeners = process.listenerCount("unhandledRejection");
+    const report = await reportOf(async (run) => {
+      const onStart = () => void pause(50).then(() => assert.ok(run.seed !== 2, "forgotten"));
+      await (await run.start(1, { onStart })).advance(100);
+    }, { seeds: 3 });
+    assert.match(report, /seed 2 failed: .* nobody handles the rejection "forgotten"/);
+    assert.doesNotMatch(report, /not repeatable/);
+    assert.equal(process.listenerCount("unhandledRejection"), listeners);
+  });
+}

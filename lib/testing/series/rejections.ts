@@ -1,0 +1,43 @@
+/**
+ * Turns the unhandled rejections of a run into its failure.
+ *
+ * `bun test` calls no listener: it fails the test itself.
+ *
+ * @module
+ */
+
+import process from "node:process";
+import { currentOwner, type RunHooks } from "../owner.ts";
+import { realClock } from "../time/real_time.ts";
+import { messageOf } from "../trace/describe.ts";
+
+const running = new Set<RunHooks>();
+
+/** The failure of a run in which nobody has handled a rejection. */
+export class UnhandledRejection extends Error {
+  constructor(cause: unknown) {
+    super(`Cannot go on: nobody handles the rejection "${messageOf(cause)}"`, { cause });
+  }
+}
+
+/** Watches until the result is disposed. */
+export function watchRejections(run: RunHooks): AsyncDisposable {
+  if (running.add(run).size === 1) process.on("unhandledRejection", onRejection);
+  return {
+    async [Symbol.asyncDispose]() {
+      // The runtimes report a rejection up to one round of the event loop later.
+      await new Promise<void>((resolve) => realClock.defer(() => realClock.defer(resolve)));
+      running.delete(run);
+      if (running.size === 0) process.off("unhandledRejection", onRejection);
+    },
+  };
+}
+
+function onRejection(reason: unknown): void {
+  if (process.listenerCount("unhandledRejection") > 1) return; // the program handles them itself
+  // Bun does not tell whose code has rejected.
+  const run = currentOwner()?.run;
+  for (const one of run && running.has(run) ? [run] : running) {
+    one.fail(new UnhandledRejection(reason));
+  }
+}
