@@ -42,7 +42,8 @@ let nextShutdown = new AbortController();
 
 /** Code that runs in a simulation: that of a node, or that of the scenario. */
 export interface SimulatedCode {
-  readonly side: "node" | "test";
+  /** Whether it must not see the real global system, which other tests may share. */
+  readonly isIsolated: boolean;
   readonly system: () => ActorSystem | undefined;
 }
 
@@ -78,7 +79,7 @@ export function setWorkerSystem(system: ActorSystem): void {
  * cannot listen on its address.
  */
 export function init(options?: InitOptions): Promise<ActorSystem> {
-  const simulated = systemOfSimulatedNode();
+  const simulated = isolatedSystem();
   if (simulated !== undefined) return Promise.resolve(simulated);
   if (global === undefined) return startGlobal(options ?? {});
   if (global.ending !== undefined) {
@@ -107,7 +108,7 @@ export function init(options?: InitOptions): Promise<ActorSystem> {
  * @throws {PulsingRuntimeError} Kind `"unsupported"`: this is a worker, which cannot end its node.
  */
 export async function shutdown(): Promise<void> {
-  const simulated = systemOfSimulatedNode();
+  const simulated = isolatedSystem();
   if (simulated !== undefined) return await simulated.shutdown();
   if (global?.isOfWorker) return await global.system?.shutdown();
   announceShutdown();
@@ -138,7 +139,7 @@ export function getSystem(): ActorSystem {
 
 /** Tells whether the global system runs. */
 export function isInitialized(): boolean {
-  return isRunning(global) || systemOfSimulatedNode() !== undefined;
+  return isRunning(global) || isolatedSystem() !== undefined;
 }
 
 /**
@@ -318,11 +319,11 @@ function isRunning(
 }
 
 function currentSystem(): ActorSystem | undefined {
-  return isRunning(global) ? systemOfSimulatedNode() ?? global.system : simulatedCode?.()?.system();
+  return isRunning(global) ? isolatedSystem() ?? global.system : simulatedCode?.()?.system();
 }
 
-/** A simulated node stands for a process of its own, so it never sees the real global system. */
-function systemOfSimulatedNode(): ActorSystem | undefined {
+/** The simulated system that hides the global one from the running code, if one does. */
+function isolatedSystem(): ActorSystem | undefined {
   const code = simulatedCode?.();
-  return code?.side === "node" ? code.system() : undefined;
+  return code?.isIsolated ? code.system() : undefined;
 }

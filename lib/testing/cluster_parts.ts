@@ -96,7 +96,9 @@ export class ClusterParts {
       ]);
       await time.run(Promise.all(Array.from({ length: size }, () => nodes.add().start())), {});
       await nodes.untilJoined();
-      if (options.onStart) await time.run(Promise.all(nodes.all.map((node) => node.launch())), {});
+      if (options.onStart === undefined) return;
+      await time.run(Promise.all(nodes.all.map((node) => node.launch())), {});
+      await nodes.untilNamesSpread();
     } catch (error) {
       this.stage.trace?.close();
       for (const node of nodes.all) node.kill();

@@ -33,6 +33,8 @@ export interface Owner extends Place {
   readonly random: Random;
   /** The system that stands in for the global one. */
   readonly system: () => ActorSystem | undefined;
+  /** Whether it does so even while a real global system runs, and for `init` and `shutdown`. */
+  readonly isIsolated: boolean;
   /** `undefined` outside of `simulate`. */
   readonly run: RunHooks | undefined;
   /** The actor that the code belongs to. */

@@ -21,7 +21,10 @@ import { realClock } from "./time/real_time.ts";
 const SHRINK_MS = 10_000;
 /** Leaves a second of the time after which `bun test` gives a test up. */
 const BUN_TEST_MS = 4_000;
+const BUN_ADVICE = 'bun test ends a test after 5 s by default. Set "budgetMs" below its timeout.';
 const MAX_DIVERGENCES = 3;
+
+let hasWarnedOfBun = false;
 
 /**
  * Runs a scenario once for each seed, one after another, and explains the first failure.
@@ -35,7 +38,7 @@ const MAX_DIVERGENCES = 3;
  * @param body The scenario. It fails by throwing, by a broken invariant, or by hanging.
  * @throws {Error} A run has failed. The message is the report: what happened, all failed seeds, the
  * path of a timeline, and how to run it again. The `cause` is the error of the run. Or the
- * condition of a {@link sometimes} was never true.
+ * condition of a {@link sometimes} was never true, or no call of the steps has reached an actor.
  * @throws {TypeError | RangeError} An option is unknown or malformed.
  *
  * @example Find out that a counter forgets
@@ -70,7 +73,11 @@ export async function simulate(
   checkSimulateOptions(options);
   checkFunction("the scenario", body);
   const { seeds, first = 1, name = "the scenario" } = options;
-  const replay = parseReplay(name, systemEnvironment.get(REPLAY_VARIABLE));
+  const wanted = systemEnvironment.get(REPLAY_VARIABLE);
+  const replay = parseReplay(name, wanted);
+  if (wanted && !replay) {
+    print(`Not replaying ${name}: ${REPLAY_VARIABLE}=${wanted} names another scenario`);
+  }
   const series = new Series({ ...options, name, ...(replay?.only && { shrinkMs: 0 }) }, body);
   using _globals = simulateGlobals();
   await series.run(replay ?? { seed: first });
@@ -91,6 +98,7 @@ class Series {
   readonly #divergences: string[] = [];
   #explanation: Explanation | undefined = undefined;
   #lastRunMs = 0;
+  #isCutShort = false;
 
   constructor(options: FailedSeed["options"], scenario: Scenario) {
     this.#options = options;
@@ -99,12 +107,13 @@ class Series {
 
   get goesOn(): boolean {
     const { maxFailures = Infinity } = this.#options;
-    return this.#tally.failedSeeds.length < maxFailures && this.#hasTime;
+    return this.#tally.failedSeeds.length < maxFailures && this.#hasTime();
   }
 
   async run(plan: Replay): Promise<void> {
     const first = await this.#play(new SeedRun({ ...plan, purpose: "first" }));
     this.#tally.add(first);
+    this.#warnOfBunLimit();
     if (first.verdict.failure === undefined) return;
     const { signature, message } = first.verdict.failure;
     const alike = this.#failures.get(signature) ?? { message, seeds: [] };
@@ -115,7 +124,7 @@ class Series {
     if (divergence !== undefined) this.#divergences.push(divergence);
     const [options, scenario] = [this.#options, this.#scenario];
     const endMs = realClock.now() + (options.shrinkMs ?? SHRINK_MS);
-    const hasTime = () => divergence === undefined && realClock.now() < endMs && this.#hasTime;
+    const hasTime = () => divergence === undefined && realClock.now() < endMs && this.#hasTime();
     this.#explanation ??= await explain({ options, scenario, first, second, hasTime });
   }
 
@@ -133,17 +142,34 @@ class Series {
     if (this.#explanation !== undefined) throw this.#report(this.#explanation, summary);
     const missed = [...tally.sometimes].filter(([, seeds]) => seeds === 0 && !replay)
       .map(([what]) => `"${what}" was never true in ${counted(tally.seeds, "seed")}`);
+    if (!replay && tally.steps > 0 && tally.rejected > 0 && tally.answered + tally.handled === 0) {
+      missed.push("all calls were rejected, and no actor has handled a message");
+    }
     if (missed.length > 0) {
       throw new Error(`Cannot simulate ${name}: ${[...missed, ...summary].join("\n")}`);
     }
     if (onEnd === undefined) summary.forEach(print);
   }
 
-  /** Whether two more runs fit into the budget: a failure needs a second one. */
-  get #hasTime(): boolean {
-    const isHurried = this.#failures.size > 0 && isBunTest();
-    const { budgetMs = isHurried ? BUN_TEST_MS : Infinity } = this.#options;
+  #hasTime(): boolean {
+    this.#isCutShort ||= this.#failures.size > 0 && this.#isNearBunLimit;
+    return !this.#isCutShort && this.#fitsInto(this.#options.budgetMs ?? Infinity);
+  }
+
+  /** Whether two more runs fit into a budget: a failure needs a second one. */
+  #fitsInto(budgetMs: number): boolean {
     return realClock.now() + 2 * this.#lastRunMs < this.#startMs + budgetMs;
+  }
+
+  /** Bun says no more than "timed out" when it drops a test. */
+  #warnOfBunLimit(): void {
+    if (hasWarnedOfBun || !this.#isNearBunLimit || this.#failures.size > 0) return;
+    hasWarnedOfBun = true;
+    print(`Still simulating ${this.#options.name}: ${BUN_ADVICE}`);
+  }
+
+  get #isNearBunLimit(): boolean {
+    return isBunTest() && this.#options.budgetMs === undefined && !this.#fitsInto(BUN_TEST_MS);
   }
 
   async #play(run: SeedRun): Promise<SeedRun> {
@@ -164,6 +190,7 @@ class Series {
       ...details,
       ...section(heading, failedSeeds.length > 1 ? groups : []),
       ...summary,
+      ...(this.#isCutShort ? [`The series was cut short: ${BUN_ADVICE}`] : []),
       ...commands,
     ];
     return new Error(text.join("\n"), { cause });

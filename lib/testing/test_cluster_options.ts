@@ -83,7 +83,8 @@ export interface TestClusterOptions
    * Starts your application on a node: when the cluster has formed, and after each restart.
    *
    * It runs as code of the node. Its timers end with the node, and `pul.getSystem()` is the system
-   * of the node. The start of the node waits for it, and fails if it throws.
+   * of the node. The start of the node waits for it, and fails if it throws. The start of the
+   * cluster also waits, for up to 5 s, until all nodes know the names that it has spawned.
    */
   readonly onStart?: (node: ClusterNode) => unknown;
   /**

@@ -25,6 +25,8 @@ const PORT = 7_000;
 /** How many seeds a new node gets. */
 const MAX_SEEDS = 3;
 /** How many pairs of nodes that do not see each other an error lists. */
+/** Ends the wait for names, because an application may add and remove them all the time. */
+const SPREAD_MS = 5_000;
 const MAX_LISTED = 5;
 
 /** What {@link VirtualNodes} works with. */
@@ -125,6 +127,18 @@ export class VirtualNodes {
         const state = `not all are seen (${listed}), ${time.where()}`;
         throw new PulsingRuntimeError(`Cannot start cluster: ${state}`, { kind: "timeout" });
       }
+      await time.advance(STEP_MS);
+    }
+  }
+
+  /** Lets time pass until all running nodes know the same named actors. */
+  async untilNamesSpread(): Promise<void> {
+    const { time } = this.#options;
+    const viewOf = ({ system }: VirtualNode) =>
+      system.allNamedActors().flatMap(({ instances }) => instances.map(({ actorId }) => actorId))
+        .sort().join();
+    const differ = () => new Set(this.#nodes.filter(({ isUp }) => isUp).map(viewOf)).size > 1;
+    for (const endMs = time.now() + SPREAD_MS; time.now() < endMs && differ();) {
       await time.advance(STEP_MS);
     }
   }

@@ -47,7 +47,8 @@ export class VirtualMachine implements SimulatedMachine {
     this.clock = clock;
     this.storage = stage.volume.mount(disk, clock);
     const system = () => this.#system;
-    this.owner = { side: "node", lane, who: "", stage, clock, random, system, run: stage.run };
+    const place = { side: "node", lane, who: "", isIsolated: true } as const;
+    this.owner = { ...place, stage, clock, random, system, run: stage.run };
     clock.machine = this;
   }
 

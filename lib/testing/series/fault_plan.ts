@@ -53,7 +53,7 @@ export function planFaults(options: ChaosOptions, size: number, random: Random):
   return KINDS.flatMap((kind) => {
     const wanted = options[kind] ?? false;
     const count = wanted === true ? 1 + randomInteger(random, 2) : wanted === false ? 0 : wanted;
-    const slotMs = Math.floor(totalMs / checkCount(kind, count, 0));
+    const slotMs = Math.floor(totalMs / checkCount(`the number of "${kind}" faults`, count, 0));
     return Array.from({ length: count }, (_, slot) => {
       const forMs = randomInteger(random, Math.min(slotMs, LONGEST_MS));
       const afterMs = slot * slotMs + randomInteger(random, slotMs - forMs);
@@ -75,7 +75,7 @@ export function faultText(fault: PlannedFault): string {
     case "slowDisk":
       return `for ${span}, each disk operation on node-${fault.node} takes ${fault.ms} ms longer`;
     case "tornWrite":
-      return `node-${fault.node} crashes at its next write to disk, and is up again ${span} from now`;
+      return `node-${fault.node} crashes at its next write to disk, and restarts after ${span}`;
     case "partition":
       return `the network is partitioned (${groupsText(fault.groups)}) for ${span}`;
     case "delay":

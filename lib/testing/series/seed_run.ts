@@ -162,7 +162,12 @@ export class SeedRun {
       const random = derivedRandom(this.plan.seed, PART.step, number);
       await sleep(clock, Math.floor(slot * slotMs) + randomInteger(random, slotMs));
       this.steps.push({ number, atMs: clock.now() });
-      await runAs(this.#owner(`step ${number}`, random), () => step(number));
+      try {
+        await runAs(this.#owner(`step ${number}`, random), () => step(number));
+      } catch (error) {
+        this.verdict.fail(error, { step: number });
+        throw error;
+      }
     });
     await this.#finish(ends, forMs);
   }
@@ -192,7 +197,10 @@ export class SeedRun {
       const scene = last?.parts.stage.isDisposed && !this.#isOver ? undefined : last;
       const system = () => scene?.parts.nodes.systemNear(preferred);
       const [stage, clock] = [scene?.parts.stage, scene?.clock];
-      return { side: "test", lane: "test", who, stage, clock, random, system, run: this.#hooks };
+      // A scenario that names its systems itself may use the real global one beside them.
+      const isIsolated = who !== "test" || scene?.parts.options.onStart !== undefined;
+      const place = { side: "test", lane: "test", who, isIsolated } as const;
+      return { ...place, stage, clock, random, system, run: this.#hooks };
     };
   }
 }

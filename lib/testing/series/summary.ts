@@ -43,10 +43,14 @@ export class Tally implements SimulationSummary {
   leastHandled: number = Infinity;
   readonly faults: Map<string, number> = new Map();
   readonly sometimes: Map<string, number> = new Map();
+  #hasStepMetFault = false;
 
-  add({ plan, verdict, steps, caused, clusters }: SeedRun): void {
+  add({ plan, verdict, steps, faults, caused, clusters }: SeedRun): void {
     const before = this.handled;
     this.seeds++;
+    const firstFaultMs = faults[0]?.atMs ?? Infinity;
+    const lastEndMs = Math.max(...faults.map(({ atMs, forMs }) => atMs + forMs));
+    this.#hasStepMetFault ||= steps.some(({ atMs }) => atMs >= firstFaultMs && atMs <= lastEndMs);
     this.steps += steps.length;
     if (verdict.failure !== undefined) this.failedSeeds.push(plan.seed);
     for (const { stage } of clusters) {
@@ -63,13 +67,14 @@ export class Tally implements SimulationSummary {
   /** The summary in a few lines. */
   toString(): string {
     const faults = [...this.faults].sort().map(([kind, count]) => `${count} ${kind}`).join(", ");
+    const isApart = this.steps > 0 && faults !== "" && !this.#hasStepMetFault;
     return [
       `${counted(this.seeds, "seed")}, ${this.failedSeeds.length} failed, ` +
       `${Math.round(this.simulatedMs / 1_000)} s simulated`,
       `workload: ${counted(this.steps, "step")}, ${counted(this.answered, "call")} answered, ` +
       `${this.rejected} rejected`,
       `actors: ${counted(this.handled, "message")}, at least ${this.leastHandled} in each seed`,
-      `faults: ${faults || "none"}`,
+      `faults: ${faults || "none"}${isApart ? "; no step began during a fault" : ""}`,
       ...[...this.sometimes].map(([name, seeds]) => `"${name}": in ${counted(seeds, "seed")}`),
     ].join("\n  ");
   }

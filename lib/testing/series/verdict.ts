@@ -37,12 +37,13 @@ export class Verdict {
     return this.#failed.promise;
   }
 
-  /** @param check The name of the check or invariant that has failed, if one has. */
-  fail(error: unknown, check?: string): void {
+  /** Fails the run; the second argument names the check, invariant or step that has thrown. */
+  fail(error: unknown, { check, step }: { check?: string; step?: number } = {}): void {
     if (this.#failure !== undefined) return;
     const why = messageOf(error).trim().replaceAll("\n\n", "\n");
     const detail = why === IS_FALSE ? "" : `: ${why}`;
-    const message = check === undefined ? why : `"${check}" does not hold${detail}`;
+    const thrown = step === undefined ? why : `step ${step} threw: ${why}`;
+    const message = check === undefined ? thrown : `"${check}" does not hold${detail}`;
     const signature = check ??
       why.replace(/[;\n][^]*/, "").replaceAll(/-?[\da-f]*\d[\da-f.]*/g, "");
     this.#failure = { error, message, signature };
@@ -63,7 +64,7 @@ export class Verdict {
       try {
         judge(holds());
       } catch (error) {
-        this.fail(error, name);
+        this.fail(error, { check: name });
       }
     }
   }
@@ -73,7 +74,7 @@ export class Verdict {
     try {
       judge(await holds());
     } catch (error) {
-      this.fail(error, name);
+      this.fail(error, { check: name });
       throw error;
     }
     this.#note(name, "passed");
@@ -103,7 +104,12 @@ export class Verdict {
 function judge(result: unknown): void {
   if (result === undefined || result === true) return;
   if (result === false) throw new Error(IS_FALSE);
-  if (result instanceof Promise) result.catch(() => {});
-  // A promise, or the list of a checker, is truthy whatever it contains.
-  throw new TypeError(`Cannot judge ${String(result)}: expected true, false or nothing, at once`);
+  if (result instanceof Promise) {
+    result.catch(() => {});
+    throw new TypeError(
+      'Cannot judge a promise: "always" needs a synchronous function, use "check"',
+    );
+  }
+  // The list of a checker is truthy whatever it contains.
+  throw new TypeError(`Cannot judge ${String(result)}: expected true, false or nothing`);
 }

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import process from "node:process";
 import fc from "fast-check";
+import * as pul from "../../../../mod.ts";
 import { simulate, type SimulationRun, sometimes } from "../../../../lib/testing/mod.ts";
 import { planFaults } from "../../../../lib/testing/series/fault_plan.ts";
 import { shrink } from "../../../../lib/testing/series/shrink.ts";
@@ -103,7 +104,14 @@ test("an invariant fails the run at the moment when it breaks", async () => {
 
 test("mistakes of a scenario do not look like a pass", async () => {
   const mistakes: [(run: SimulationRun) => unknown, RegExp][] = [
-    [(run) => void run.steps(1, () => assert.fail("not awaited"), { forMs: 10 }), /not awaited/],
+    [
+      (run) => void run.steps(1, () => assert.fail("not awaited"), { forMs: 10 }),
+      /step 1 threw: not awaited/,
+    ],
+    [
+      (run) => run.steps(1, () => pul.resolve("typo").catch(() => {}), { forMs: 10 }),
+      /all calls were rejected/,
+    ],
     [(run) => run.always("async", (() => Promise.resolve(false)) as never), /Cannot judge/],
     [(run) => run.check("list", () => ["a violation"] as never), /Cannot judge a violation/],
     [(run) => run.sometimes("lazy", () => false), /not a function/],
@@ -140,3 +148,13 @@ else {
     assert.equal(process.listenerCount("unhandledRejection"), listeners);
   });
 }
+
+test("a scenario finds the actors of onStart at once, also beside a real global system", async () => {
+  await using _ = await pul.init();
+  await simulate(PATIENT, async (_, run) => {
+    const cluster = await run.start(3, { onStart });
+    for (const system of cluster.systems) await system.resolve("counter");
+    await pul.resolve("counter");
+    await run.steps(1, () => pul.resolve("counter"), { forMs: 10 });
+  });
+});
