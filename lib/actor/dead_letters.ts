@@ -111,14 +111,16 @@ export function deadLetterOf(
   { label, actorId }: { readonly label: string; readonly actorId: ActorId },
   { kind }: PulsingRuntimeError,
 ): DeadLetter {
-  return {
+  // No spreads, which are slow: a stop can make 65 536 of these at once.
+  const letter: { -readonly [K in keyof DeadLetter]: DeadLetter[K] } = {
     actor: label,
     actorId,
     payload,
     reason: kind,
-    ...(method !== undefined && { method }),
-    ...(callerRef !== undefined && { caller: callerRef }),
   };
+  if (method !== undefined) letter.method = method;
+  if (callerRef !== undefined) letter.caller = callerRef;
+  return letter;
 }
 
 /** The dead letters that one iteration has not read yet. */

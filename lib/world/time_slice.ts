@@ -48,3 +48,45 @@ export class TimeSlice {
     return next;
   }
 }
+
+/**
+ * Spreads steps that are all begun at once over several turns of the event loop.
+ *
+ * A {@link TimeSlice} cannot do that: such steps all ask before the first one has taken any time.
+ * Here too, nothing waits on a clock that stands still.
+ */
+export class TurnQuota {
+  readonly #clock: Clock;
+  readonly #perTurn: number;
+  /** One for each later turn that has steps. */
+  readonly #turns: PromiseWithResolvers<void>[] = [];
+  /** The steps of this turn and of the later ones. */
+  #steps = 0;
+  /** When the end of this turn was requested; `undefined` if it was not. */
+  #countsSince: number | undefined = undefined;
+
+  /** @param perTurn The most steps of one turn. Half as many never wait, unless others do. */
+  constructor(clock: Clock, perTurn: number) {
+    this.#clock = clock;
+    this.#perTurn = perTurn;
+  }
+
+  /** Resolves in the turn of one more step; `undefined` if that is this turn. */
+  step(): Promise<void> | undefined {
+    if (this.#steps === this.#perTurn && this.#clock.now() === this.#countsSince) this.#steps = 0;
+    const turn = Math.floor(this.#steps++ / this.#perTurn);
+    // Not from the first step on, so that single steps do not each pay for a callback.
+    if (this.#countsSince === undefined && 2 * this.#steps > this.#perTurn) this.#awaitTurn();
+    return turn === 0 ? undefined : (this.#turns[turn - 1] ??= Promise.withResolvers()).promise;
+  }
+
+  #awaitTurn(): void {
+    this.#countsSince = this.#clock.now();
+    this.#clock.defer(() => {
+      this.#countsSince = undefined;
+      this.#steps = Math.max(0, this.#steps - this.#perTurn);
+      this.#turns.shift()?.resolve();
+      if (this.#steps > 0) this.#awaitTurn();
+    });
+  }
+}

@@ -4,6 +4,7 @@
  * @module
  */
 
+import { rejectSoon } from "../../world/microtask.ts";
 import type { Clock } from "../../world/clock.ts";
 import { PulsingTimeoutError } from "../../errors.ts";
 import { MAX_HEADER_LENGTH, MAX_HEADERS } from "../../fixed_limits.ts";
@@ -101,7 +102,7 @@ export function withCallOptions(
   checkCallOptions(options);
   const { signal } = options;
   const timeoutMs = options.timeoutMs === Infinity ? undefined : options.timeoutMs;
-  if (signal?.aborted) return Promise.reject(signal.reason);
+  if (signal?.aborted) return rejectSoon(signal.reason);
   const outer = outerCall(from);
   if (timeoutMs === undefined && signal === undefined && outer === undefined) return send(0).reply;
   return new Promise((resolve, reject) => {

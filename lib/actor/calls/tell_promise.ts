@@ -29,7 +29,7 @@ export class WaitingTell extends Envelope {
  * actor, but no actor, is a dead letter there.
  */
 export function tellPromise(sent: Promise<void>): Promise<void> {
-  sent.catch(() => {});
+  sent.catch(ignore);
   return sent;
 }
 
@@ -37,3 +37,5 @@ export function tellPromise(sent: Promise<void>): Promise<void> {
 export function failedTell(error: unknown): Promise<void> {
   return tellPromise(Promise.reject(error));
 }
+
+function ignore(): void {}

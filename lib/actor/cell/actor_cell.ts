@@ -21,7 +21,6 @@ import type { CallOptions } from "../calls/call_options.ts";
 import type { Envelope } from "../calls/envelope.ts";
 import type { OnRefused } from "../calls/refusal.ts";
 import type { Wait } from "../calls/lifecycle_wait.ts";
-import { deadLetterOf } from "../dead_letters.ts";
 import type { Terminated, TerminationReason, Watcher } from "../death_watch.ts";
 import { Mailbox, mailboxFull } from "../mailbox.ts";
 import { type Metadata, metadataOf } from "../metadata.ts";
@@ -37,6 +36,7 @@ import {
   tellIntercepted,
   tellLocally,
 } from "./local_call.ts";
+import { refuse, refuseAll } from "./refused_messages.ts";
 import { actorStopped } from "./stopped_target.ts";
 import { currentGate } from "../context.ts";
 import type { EntityScope } from "../entity_context.ts";
@@ -235,14 +235,14 @@ export class ActorCell implements ActorTarget, Inbox, Runnable, Watcher {
    */
   post(envelope: Envelope): PulsingRuntimeError | undefined {
     if (this.#state === "stopping" || this.#state === "stopped") {
-      return this.#refuse(envelope, this.stoppedError());
+      return refuse(this, envelope, this.stoppedError());
     }
     this.node.observer?.arrived(this, envelope);
     if (envelope.wantsReply && this.isSequential) breakCycle(envelope, this);
     if (!this.#mailbox.push(envelope)) {
       const { overflow } = this.#mailbox;
       const oldest = overflow === "drop-oldest" ? this.#mailbox.shift() : undefined;
-      const refusal = this.#refuse(oldest ?? envelope, mailboxFull(this, overflow));
+      const refusal = refuse(this, oldest ?? envelope, mailboxFull(this, overflow));
       if (oldest === undefined) return refusal;
       this.#mailbox.push(envelope);
     }
@@ -431,19 +431,7 @@ export class ActorCell implements ActorTarget, Inbox, Runnable, Watcher {
   #refuseQueued(cause?: Error): void {
     if (this.#mailbox.length === 0) return;
     const error = this.stoppedError(cause); // one for all: its stack is most of the cost
-    for (const envelope of this.#mailbox.drain()) this.#refuse(envelope, error);
-  }
-
-  #refuse(envelope: Envelope, error: PulsingRuntimeError): PulsingRuntimeError {
-    const { logger, deadLetters } = this.node;
-    const { method } = envelope;
-    if (!envelope.wantsReply) logger.debug("dead letter", { actor: this.label, method, error });
-    if (!envelope.hasFallback) deadLetters.add(() => deadLetterOf(envelope, this, error));
-    envelope.observed?.failed(error);
-    envelope.observed?.end();
-    envelope.accepted(error);
-    envelope.refuse(error);
-    return error;
+    refuseAll(this, this.#mailbox.drain(), error);
   }
 
   #logFailure(stopped: Promise<void>): void {

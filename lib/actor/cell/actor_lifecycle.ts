@@ -485,7 +485,9 @@ export class ActorLifecycle {
     this.#cell.enter("stopping");
     this.#endBackoff?.();
     const ready = this.#start === undefined ? this.#restarted : this.#afterStart(this.#start);
-    return (ready ?? SETTLED).then(() => this.#finishStop(this.#ending ?? { reason, failure }));
+    const isPaced = reason === "shutdown" && this.#parent === undefined; // by the node
+    const turn = ready ?? (isPaced ? undefined : this.#cell.node.dispatcher.ends.step());
+    return (turn ?? SETTLED).then(() => this.#finishStop(this.#ending ?? { reason, failure }));
   }
 
   /** Waits for a start, which is aborted if it takes too long, and for the restart around it. */

@@ -8,8 +8,11 @@ import type { Clock } from "../../world/clock.ts";
 import type { Limits } from "../../limits.ts";
 import type { Logger } from "../../world/logger.ts";
 import { inMicrotask } from "../../world/microtask.ts";
-import { TimeSlice } from "../../world/time_slice.ts";
+import { TimeSlice, TurnQuota } from "../../world/time_slice.ts";
 import { outsideCalls } from "../context.ts";
+
+/** Stops that end in one turn of the event loop. */
+const ENDS_PER_TURN = 1_024;
 
 /** Something that handles messages in turns. */
 export interface Runnable {
@@ -32,6 +35,8 @@ export interface Runnable {
  * timers, even if each message comes from a promise that the previous one resolved.
  */
 export class Dispatcher {
+  /** Paces the ends of actors, which can be stopped by the ten thousand. */
+  readonly ends: TurnQuota;
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #throughput: number;
@@ -50,6 +55,7 @@ export class Dispatcher {
   constructor(clock: Clock, limits: Limits, logger: Logger) {
     this.#clock = clock;
     this.#slice = new TimeSlice(clock);
+    this.ends = new TurnQuota(clock, ENDS_PER_TURN);
     this.#logger = logger;
     this.#throughput = limits.throughput;
     this.#turnMessages = limits.turnMessages;

@@ -4,6 +4,7 @@
  * @module
  */
 
+import { rejectSoon } from "../../world/microtask.ts";
 import type { ActorIdentity, ActorTarget } from "../actor_ref.ts";
 import { CallChain, parseTraceparent } from "../calls/call_chain.ts";
 import {
@@ -48,7 +49,7 @@ export function askLocally(
 ): Promise<unknown> {
   const { clone } = inbox.node;
   const copy = clone === undefined ? payload : copyOf(clone, payload);
-  if (clone !== undefined && copy instanceof CopyFailure) return Promise.reject(copy.error);
+  if (clone !== undefined && copy instanceof CopyFailure) return rejectSoon(copy.error);
   const envelope = new LocalAsk(method, copy, onRefused);
   const from = currentEnvelope();
   envelope.sentDuring(from);

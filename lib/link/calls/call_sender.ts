@@ -4,6 +4,7 @@
  * @module
  */
 
+import { rejectSoon } from "../../world/microtask.ts";
 import {
   type CallOptions,
   NO_CALL_OPTIONS,
@@ -204,7 +205,7 @@ export class CallSender {
         const { path } = call;
         this.#pending.add(callId, { resolve, reject, path, className, from, sent, onRefused });
       } catch (error) {
-        reject(error);
+        resolve(rejectSoon(error));
       }
     });
   }
@@ -227,5 +228,5 @@ const SETTLED: Promise<void> = Promise.resolve();
 const RELAYED = new Envelope(undefined, undefined);
 
 function refuseRelayed(error: Error): Promise<never> {
-  return Promise.reject(new Refusal(error));
+  return rejectSoon(new Refusal(error));
 }

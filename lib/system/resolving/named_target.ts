@@ -14,6 +14,7 @@ import { type OnRefused, refused } from "../../actor/calls/refusal.ts";
 import { tellPromise } from "../../actor/calls/tell_promise.ts";
 import type { ActorId, ActorPath, NodeId } from "../../address.ts";
 import { type Clock, machineOf } from "../../world/clock.ts";
+import { rejectSoon } from "../../world/microtask.ts";
 import type { Candidate, Policy, PolicyCall } from "../../cluster/policies/policies.ts";
 import { type ErrorKind, isPulsingError, PulsingRuntimeError } from "../../errors.ts";
 import type { RemoteActor } from "../../link/calls/remote_target.ts";
@@ -160,7 +161,7 @@ export class NamedTarget implements ActorTarget {
     try {
       target = this.#next(attempt);
     } catch (error) {
-      return Promise.reject(error); // thrown by the policy
+      return rejectSoon(error); // thrown by the policy
     }
     if (target !== undefined) return this.#send(attempt, target);
     if (!this.#mayWait(attempt)) return refused(this.#noInstance(attempt), attempt.onRefused);
@@ -200,7 +201,7 @@ export class NamedTarget implements ActorTarget {
     let left = options;
     if (!isFirst && deadline !== 0) {
       const timeoutMs = deadline - this.#clock.now();
-      if (timeoutMs <= 0) return Promise.reject(this.#noInstance(attempt)); // it has just passed
+      if (timeoutMs <= 0) return rejectSoon(this.#noInstance(attempt)); // it has just passed
       left = { ...options, timeoutMs };
     }
     const { actorId } = target;
@@ -208,12 +209,14 @@ export class NamedTarget implements ActorTarget {
     try {
       if (!isFirst) payload = this.#resolver.payloadFor(actorId, payload, attempt.copy);
     } catch (error) {
-      return Promise.reject(error);
+      return rejectSoon(error);
     }
     const call = this.#resolver.inFlight?.begin(actorId);
     const reply = target.ask(method, payload, left, (error) => {
       call?.end();
-      if (!isActorGone(error)) return refused(error, onRefused);
+      if (!isActorGone(error) || deadline === 0 && this.#leaveLast(actorId)) {
+        return refused(error, onRefused);
+      }
       return this.#sendToAnother(attempt, actorId, error, (next) => this.#ask(next));
     });
     call?.endWith(reply);
@@ -226,17 +229,29 @@ export class NamedTarget implements ActorTarget {
     try {
       target = this.#next(attempt);
     } catch (error) {
-      return Promise.reject(error); // thrown by the policy
+      return rejectSoon(error); // thrown by the policy
     }
-    if (target === undefined) return Promise.reject(this.#noInstance(attempt));
+    if (target === undefined) return rejectSoon(this.#noInstance(attempt));
     const { actorId } = target;
     const payload = isFirst
       ? attempt.payload
       : this.#resolver.payloadFor(actorId, attempt.payload, undefined);
     return target.tell(method, payload, options).catch((error) => {
-      if (!isActorGone(error)) throw error;
+      if (!isActorGone(error) || this.#leaveLast(actorId)) throw error;
       return this.#sendToAnother(attempt, actorId, error, (next) => this.#tell(next));
     });
+  }
+
+  /**
+   * Leaves an actor that is gone, and returns whether there is no other one to try.
+   *
+   * This saves preparing a second attempt for each message of a full mailbox.
+   */
+  #leaveLast(gone: ActorId): boolean {
+    if (this.#current?.actorId === gone) this.#current = undefined;
+    const { path, steps } = this.#query;
+    return this.#current === undefined &&
+      this.#resolver.candidates(path, steps).every(({ actorId }) => actorId === gone);
   }
 
   /** Sends a message to another actor, after the first one has refused it because it is gone. */
