@@ -59,3 +59,16 @@ test("open requests end with their reader, and do not delay a shutdown", async (
   await open.system.shutdown();
   assert.deepEqual([open.clock.now(), open.clock.pendingTimers], [closed.clock.now(), 0]);
 });
+
+test("a reader that never has to wait stops asking its empty buckets", async () => {
+  await using at = await afterOneWait();
+  await at.clock.advance(1_000);
+  for (const open of [0, BUCKETS - 1, BUCKETS - 1]) {
+    await at.writer.put({ id: 0 });
+    assert.deepEqual(await at.reader.get({ wait: true }), [{ id: 0 }]);
+    assert.equal(await at.waiting(), open);
+  }
+  await at.pass(1);
+  await at.clock.advance(1_000);
+  assert.equal(await at.waiting(), 0);
+});

@@ -156,3 +156,48 @@ test("a loop over the records of a local queue lets the event loop turn", async 
   }
   assert.ok(await atTurn! < 1_000);
 });
+
+test("stops of many actors end over several turns, in their order", async () => {
+  await using system = await pul.actorSystem({ clock: hastyClock() });
+  const stopped: number[] = [];
+  const numbers = Array.from({ length: 3_000 }, (_, index) => index);
+  const refs = await Promise.all(
+    numbers.map((made) => system.spawn({ receive() {}, onStop: () => void stopped.push(made) })),
+  );
+  const atTurn = new Promise<number>((resolve) => systemClock.defer(() => resolve(stopped.length)));
+  await Promise.all(refs.map(({ actorId }) => system.stop(actorId)));
+  assert.ok(await atTurn < 2_000);
+  assert.deepEqual(stopped, numbers);
+});
+
+test("the calls of a long mailbox are rejected over several turns, in their order", async () => {
+  await using system = await pul.actorSystem({ clock: hastyClock() });
+  const ref = await system.spawn({ receive() {} });
+  const failed: number[] = [];
+  const numbers = Array.from({ length: 10_000 }, (_, index) => index);
+  const calls = numbers.map((index) => ref.ask(index).catch(() => failed.push(index)));
+  const atTurn = new Promise<number>((resolve) => systemClock.defer(() => resolve(failed.length)));
+  await system.stop(ref.actorId);
+  assert.equal(system.deadLetters.count, 10_000);
+  await Promise.all(calls);
+  assert.ok(await atTurn < 9_000);
+  assert.deepEqual(failed, numbers);
+});
+
+test("calls that fail at once are not rejected before their caller has the promise", async () => {
+  await using system = await pul.actorSystem();
+  const ref = await system.spawn({ receive() {} });
+  const aborted = ref.ask(0, { signal: AbortSignal.abort() });
+  assert.equal(await Promise.race([aborted, "pending"]), "pending");
+  await assert.rejects(aborted, { name: "AbortError" });
+});
+
+test("calls to many buckets begin over several turns", async () => {
+  await using system = await pul.actorSystem();
+  const writer = await system.queue.write("q", { numBuckets: 130 });
+  await writer.flush();
+  let turns = 0;
+  systemClock.defer(() => turns++);
+  await writer.flush();
+  assert.equal(turns, 1);
+});

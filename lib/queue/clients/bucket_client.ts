@@ -6,6 +6,7 @@
 
 import type { NodeId } from "../../address.ts";
 import { sleep } from "../../world/clock.ts";
+import { TurnQuota } from "../../world/time_slice.ts";
 import { isPulsingError, PulsingTimeoutError } from "../../errors.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
 import { actorOn } from "../../system/services/key_owners.ts";
@@ -71,6 +72,11 @@ const [FIRST_RETRY_MS, LAST_RETRY_MS] = [5, 250];
  */
 const NON_MEMBER_MS = 5_000;
 
+/** Calls that begin in one turn of the event loop, to queues with more buckets than this. */
+export const CALLS_PER_TURN = 64;
+
+const quotas = new WeakMap<ActorSystem, TurnQuota>();
+
 /** Calls one bucket, wherever it is. */
 export class BucketClient {
   readonly name: BucketName;
@@ -103,6 +109,8 @@ export class BucketClient {
    */
   async run<R>({ call, operation, timeoutMs, signal }: BucketCall<R>): Promise<R> {
     const { clock, ended } = resourcesOf(this.#system);
+    const turn = this.#turn();
+    if (turn !== undefined) await turn;
     const either = signal === undefined ? ended : AbortSignal.any([signal, ended]);
     let deadline = clock.now() + timeoutMs;
     let hint: NodeId | undefined;
@@ -154,6 +162,16 @@ export class BucketClient {
     this.forget(bucket); // it may have a newer owner next time
     const state = "its owner is too old for jobs, upgrade all nodes";
     throw storageError(verb, this.name, { kind: "unsupported", retryable: true, state });
+  }
+
+  /** Calling thousands of buckets at once would hold the event loop for hundreds of milliseconds. */
+  #turn(): Promise<void> | undefined {
+    if ((this.#queue.definition.numBuckets ?? 0) <= CALLS_PER_TURN) return undefined;
+    const system = this.#system;
+    if (!quotas.has(system)) {
+      quotas.set(system, new TurnQuota(resourcesOf(system).clock, CALLS_PER_TURN));
+    }
+    return quotas.get(system)?.step();
   }
 
   #isHeldByNonMember(error: unknown): boolean {

@@ -32,6 +32,8 @@ interface Run {
 
 /** Reads one bucket in its order. */
 export class BucketCursor {
+  /** Called when records were fetched. */
+  onFilled: (() => void) | undefined = undefined;
   readonly #client: BucketClient;
   /** The offset of the next record to give out. */
   #offset: number;
@@ -150,6 +152,7 @@ export class BucketCursor {
       this.#batches.push(batch);
       this.#available += end - Math.max(batch.offset, this.#fetched);
       this.#fetched = end;
+      this.onFilled?.();
     }
   }
 

@@ -6,6 +6,8 @@
 
 import { runInBackground } from "../../system/services/background_work.ts";
 import type { Clock, Timer } from "../../world/clock.ts";
+import { TurnQuota } from "../../world/time_slice.ts";
+import { CALLS_PER_TURN } from "./bucket_client.ts";
 import type { BucketCursor } from "./bucket_cursor.ts";
 
 /**
@@ -25,18 +27,41 @@ export class BucketWatches {
   readonly #ended: AbortSignal;
   readonly #requests = new Map<BucketCursor, AbortController>();
   readonly #waiters = new Set<Waiter>();
+  readonly #aborts: TurnQuota;
   #cursors: readonly BucketCursor[] = [];
+  /** Those of the cursors that have no request. */
+  #unwatched = new Set<BucketCursor>();
+  #skippedAt = -Infinity;
   #timer: Timer | undefined = undefined;
 
   /** @param ended Cancels all requests: the reader is closed, or its system shuts down. */
   constructor(clock: Clock, ended: AbortSignal) {
     this.#clock = clock;
     this.#ended = ended;
+    this.#aborts = new TurnQuota(clock, CALLS_PER_TURN);
   }
 
-  /** Whether a bucket sends its next records without being asked again. */
-  has(cursor: BucketCursor): boolean {
-    return this.#requests.has(cursor);
+  /** Those of the buckets that do not send their next records without being asked. */
+  unwatched(cursors: readonly BucketCursor[]): readonly BucketCursor[] {
+    if (cursors === this.#cursors) return [...this.#unwatched];
+    return cursors.filter((cursor) => !this.#requests.has(cursor));
+  }
+
+  /**
+   * Notes that the reader need not wait, since it has found records.
+   *
+   * If that happens often, the empty buckets get requests all the same. A reader that never catches
+   * up with one bucket would otherwise ask all the others again for each batch.
+   */
+  skipWait(cursors: readonly BucketCursor[]): void {
+    if (cursors.length <= FEW_BUCKETS || this.#waiters.size > 0 || this.#ended.aborted) return;
+    const before = this.#skippedAt;
+    this.#skippedAt = this.#clock.now();
+    if (this.#skippedAt - before >= LINGER_MS) return;
+    this.#timer?.cancel();
+    this.#ended.addEventListener("abort", this.cancel);
+    this.#watch(cursors);
+    this.#rest();
   }
 
   /**
@@ -72,24 +97,36 @@ export class BucketWatches {
     else this.#timer = this.#clock.setTimer(this.cancel, LINGER_MS);
   }
 
-  /** Leaves exactly one open request for each of these buckets. */
+  /** Leaves exactly one open request for each of these buckets that has no fetched records. */
   #watch(cursors: readonly BucketCursor[]): void {
     if (cursors !== this.#cursors) {
       const kept = new Set(this.#cursors = cursors);
       for (const [cursor, request] of this.#requests) {
-        if (!kept.has(cursor) && this.#requests.delete(cursor)) request.abort();
+        if (!kept.has(cursor) && this.#requests.delete(cursor)) this.#abort(request);
       }
+      this.#unwatched = new Set(cursors.filter((cursor) => !this.#requests.has(cursor)));
     }
-    for (const cursor of cursors) if (!this.has(cursor)) this.#request(cursor);
+    for (const cursor of this.#unwatched) if (cursor.available === 0) this.#request(cursor);
+  }
+
+  #abort(request: AbortController): void {
+    const turn = this.#aborts.step();
+    if (turn === undefined) request.abort();
+    else void turn.then(() => request.abort());
   }
 
   #request(cursor: BucketCursor): void {
     const request = new AbortController();
     const { signal } = request;
     this.#requests.set(cursor, request);
+    this.#unwatched.delete(cursor);
     const end = (tell: (waiter: Waiter) => void) => {
       if (signal.aborted) return;
-      this.#requests.delete(cursor);
+      // One that waits for its abort can still bring records, so it wakes the waiters too.
+      if (this.#requests.get(cursor) === request) {
+        this.#requests.delete(cursor);
+        this.#unwatched.add(cursor);
+      }
       this.#waiters.forEach(tell);
     };
     // If nobody waits when it fails, the next `get` asks the bucket again and gets the error itself.

@@ -14,6 +14,7 @@ import { checkWait, untilAborted } from "../../system/services/waiting.ts";
 import type { BucketCursor } from "./bucket_cursor.ts";
 import { BucketWatches } from "./bucket_watches.ts";
 import { DEFAULT_TIMEOUT_MS } from "./default_timeout.ts";
+import { FilledCursors } from "./filled_cursors.ts";
 import type { QueueHandle } from "./queue_handle.ts";
 import type { RecordTaker } from "./record_taker.ts";
 import { inNoGroup, type ReaderBuckets } from "./reader_buckets.ts";
@@ -63,6 +64,7 @@ export class ShardedReader<T extends object> implements QueueReader<T> {
   #taker: RecordTaker<T> | undefined = undefined;
   /** The bucket that may give one record more than the others. */
   #turn = 0;
+  #index: FilledCursors = new FilledCursors([]);
 
   constructor({ system, handle, buckets, group, openTaker }: ShardedReaderOptions<T>) {
     this.#group = group;
@@ -88,7 +90,9 @@ export class ShardedReader<T extends object> implements QueueReader<T> {
     const { limit = 100, wait = false, timeoutMs = Infinity, signal } = options;
     this.#check("get", options);
     this.#buckets.readsOn();
-    if (this.#available < limit) {
+    if (!this.#filled.have(limit)) {
+      const pause = this.#loops.slice.step();
+      if (pause !== undefined) await pause;
       const { draining, ended } = this.#resources;
       const isOnePoll = !wait || timeoutMs === 0;
       // Calls that are running when the system shuts down may still look at what is there.
@@ -99,16 +103,16 @@ export class ShardedReader<T extends object> implements QueueReader<T> {
       const given = signal === undefined ? [] : [signal];
       const over = AbortSignal.any([late.signal, this.#end.closed, end, ...given]);
       try {
-        const mustAsk = (cursor: BucketCursor) => !canWait || !this.#watches.has(cursor);
-        await this.#poll(this.#cursors.filter(mustAsk), over);
-        while (canWait && this.#available === 0 && !over.aborted) await this.#wait(over);
+        await this.#poll(canWait ? this.#watches.unwatched(this.#cursors) : this.#cursors, over);
+        if (canWait && this.#hasRecords) this.#watches.skipWait(this.#cursors);
+        while (canWait && !this.#hasRecords && !over.aborted) await this.#wait(over);
       } finally {
         timer.cancel();
       }
       // Check before records are taken: those are never given out again.
       signal?.throwIfAborted();
       if (this.#end.closed.aborted) return [];
-      (!isOnePoll && this.#available === 0 ? draining : ended).throwIfAborted();
+      (!isOnePoll && !this.#hasRecords ? draining : ended).throwIfAborted();
     }
     if (this.#buckets.areShared) this.#resources.draining.throwIfAborted();
     const records = this.#take(limit);
@@ -193,17 +197,14 @@ export class ShardedReader<T extends object> implements QueueReader<T> {
   #next(): T | undefined | Promise<T | undefined> {
     if (this.#end.hasBegun) return undefined;
     this.#buckets.readsOn();
-    const cursors = this.#cursors;
-    for (let step = 0; step < cursors.length; step++) {
-      const index = (this.#turn + step) % cursors.length;
-      const cursor = cursors[index];
-      if (cursor === undefined || cursor.available === 0) continue;
-      cursor.prepare(1);
-      this.#turn = (index + 1) % cursors.length;
-      this.#received(1);
-      return cursor.take(1)[0] as T; // the user declares what is in the queue
-    }
-    return this.#waitForNext();
+    const filled = this.#filled;
+    const index = filled.next(this.#turn);
+    if (index < 0) return this.#waitForNext();
+    const cursor = filled.all[index] as BucketCursor; // it was found there
+    cursor.prepare(1);
+    this.#turn = (index + 1) % filled.all.length;
+    this.#received(1);
+    return cursor.take(1)[0] as T; // the user declares what is in the queue
   }
 
   async #waitForNext(): Promise<T | undefined> {
@@ -226,8 +227,13 @@ export class ShardedReader<T extends object> implements QueueReader<T> {
     return cursors;
   }
 
-  get #available(): number {
-    return this.#cursors.reduce((sum, { available }) => sum + available, 0);
+  get #filled(): FilledCursors {
+    const cursors = this.#cursors;
+    return this.#index.all === cursors ? this.#index : this.#index = new FilledCursors(cursors);
+  }
+
+  get #hasRecords(): boolean {
+    return this.#filled.have(1);
   }
 
   /**
@@ -239,7 +245,7 @@ export class ShardedReader<T extends object> implements QueueReader<T> {
   async #poll(cursors: readonly BucketCursor[], over: AbortSignal): Promise<void> {
     const enough = new AbortController();
     const asked = new Set(cursors.filter((cursor) => !this.#late.has(cursor)));
-    let hasRecords = this.#available > 0;
+    let hasRecords = this.#hasRecords;
     let timer: Timer | undefined;
     const check = () => {
       if (!hasRecords || enough.signal.aborted) return;
@@ -261,7 +267,7 @@ export class ShardedReader<T extends object> implements QueueReader<T> {
     try {
       await untilAborted(Promise.all(polls), either);
     } catch (error) {
-      if (this.#available === 0 && !either.aborted) throw error;
+      if (!this.#hasRecords && !either.aborted) throw error;
     } finally {
       enough.abort();
       timer?.cancel();
@@ -284,8 +290,9 @@ export class ShardedReader<T extends object> implements QueueReader<T> {
 
   #take(limit: number): T[] {
     const all = this.#cursors;
-    const cursors = all.filter(({ available }) => available > 0);
-    const first = all.filter(({ available }, index) => index < this.#turn && available > 0).length;
+    const indexes = this.#filled.several(this.#turn, limit);
+    const cursors = indexes.map((index) => all[index] as BucketCursor); // they were found there
+    const first = indexes.filter((index) => index < this.#turn).length;
     const counts = shares(cursors.map(({ available }) => available), limit, first);
     // Decode everything before anything is taken: taken records are never given out again.
     for (const [index, cursor] of cursors.entries()) cursor.prepare(counts[index] ?? 0);

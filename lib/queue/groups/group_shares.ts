@@ -56,7 +56,9 @@ export class GroupShares {
     if (after.size === 0) this.#groups.delete(group);
     else this.#groups.set(group, after);
     for (const [reader, share] of after) {
-      if (share.join() !== before.get(reader)?.join()) this.#readers.get(reader)?.notify();
+      const old = before.get(reader);
+      const isSame = old?.length === share.length && share.every((one, at) => one === old[at]);
+      if (!isSame) this.#readers.get(reader)?.notify();
     }
   }
 }

@@ -40,12 +40,11 @@ function balanced(shares: Map<string, number[]>, numBuckets: number): Shares {
   const sizeOf = (rank: number) =>
     Math.floor(numBuckets / shares.size) + (rank < numBuckets % shares.size ? 1 : 0);
   for (const [rank, share] of largestFirst.entries()) share.splice(sizeOf(rank));
-  const taken = new Set(largestFirst.flat());
-  const free = Array.from({ length: numBuckets }, (_, bucketId) => bucketId).filter((one) =>
-    !taken.has(one)
-  );
+  const isTaken = new Uint8Array(numBuckets);
+  for (const share of largestFirst) for (const bucketId of share) isTaken[bucketId] = 1;
+  let free = -1;
   for (const [rank, share] of largestFirst.entries()) {
-    share.push(...free.splice(0, sizeOf(rank) - share.length));
+    while (share.length < sizeOf(rank)) share.push(free = isTaken.indexOf(0, free + 1));
   }
   return shares;
 }
