@@ -139,14 +139,17 @@ export class Reader<T> implements TopicReader<T>, InboxOwner {
   handle(message: unknown): boolean | Promise<boolean> {
     if (this.#handling !== undefined) return this.#handling.then(() => this.handle(message));
     const said = message as T; // the user declares the type of the topic
-    const iterators = [...this.#iterators].map((iterator) => (one: T) => iterator.put(one));
-    const callbacks = iterators.length === 0 ? this.#callbacks : [...this.#callbacks, ...iterators];
+    const callbacks = this.#iterators.size === 0 ? this.#callbacks : [
+      ...this.#callbacks,
+      ...[...this.#iterators].map((iterator) => (one: T) => iterator.put(one)),
+    ];
     this.#work = this.#parts.observer?.()?.begin({
       kind: "process",
       service: "topic",
       name: this.topic,
     });
-    const handled = this.#work?.run(() => this.#handle(said, callbacks, 0, false)) ??
+    // With a closure in place of `bind`, each delivery would allocate, measured or not.
+    const handled = this.#work?.run(this.#handle.bind(this, said, callbacks, 0, false)) ??
       this.#handle(said, callbacks, 0, false);
     if (typeof handled === "boolean") return handled;
     return this.#handling = handled.finally(() => this.#handling = undefined);
