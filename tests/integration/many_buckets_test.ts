@@ -34,7 +34,7 @@ test("a reader of many buckets does not ask all of them again for each record", 
   for (const options of [{}, { group: "g" }]) {
     await using at = await afterOneWait(options);
     for (let id = 1; id < 20; id++) await at.pass(id);
-    const memberships = options.group === undefined ? 0 : BUCKETS;
+    const memberships = options.group === undefined ? 0 : BUCKETS + 1; // and its share
     assert.equal(await at.waiting(), memberships + BUCKETS - 1);
     await at.clock.advance(1_000);
     assert.equal(await at.waiting(), memberships);
