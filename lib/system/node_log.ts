@@ -8,6 +8,7 @@ import { formatTraceparent, type TracePoint } from "../actor/calls/call_chain.ts
 import { currentEnvelope } from "../actor/context.ts";
 import type { DeadLetter } from "../actor/dead_letters.ts";
 import type { NodeId } from "../address.ts";
+import { isPulsingError } from "../errors.ts";
 import { type Clock, systemClock } from "../world/clock.ts";
 import type { Environment } from "../world/environment.ts";
 import {
@@ -28,6 +29,7 @@ import type { DeadLetterReport, WarningReport } from "./node_report.ts";
 /** How many warnings a node remembers, and how many dead letters. */
 const REMEMBERED = 50;
 const MAX_TEXT_LENGTH = 300;
+const MAX_CAUSES = 4;
 
 let activeSpan: (() => TracePoint | undefined) | undefined;
 
@@ -158,7 +160,9 @@ function formatJson(entry: LogEntry): string {
   const time = new Date(systemClock.wallTime()).toISOString();
   const head = { time, level, message };
   const origin = { room, node, actor, trace_id: traceId, span_id: spanId };
-  const members = Object.entries({ ...head, ...origin, ...withPlace(fields), ...head })
+  const own = Object.entries(withPlace(fields) ?? {})
+    .map(([name, value]) => [Object.hasOwn(head, name) ? `fields.${name}` : name, value]);
+  const members = Object.entries({ ...head, ...origin, ...Object.fromEntries(own) })
     .filter(([, value]) => value !== undefined)
     .map(([name, value]) => `${JSON.stringify(name)}:${jsonOf(value)}`);
   return `{${members.join(",")}}`;
@@ -172,8 +176,29 @@ function jsonOf(value: unknown): string {
   }
 }
 
-function replace(_name: string, value: unknown): unknown {
+function replace(this: object, name: string, value: unknown): unknown {
+  const original: unknown = Reflect.get(this, name); // `value` has been through `toJSON`
+  if (hasNoOwnJson(original)) return errorJson(original, MAX_CAUSES);
   if (typeof value === "bigint") return String(value);
-  if (!(value instanceof Error)) return value;
-  return { name: value.name, message: value.message, ...("kind" in value && { kind: value.kind }) };
+  return value instanceof Map || value instanceof Set ? [...value] : value;
+}
+
+/** The `toJSON` of a user's error may leave out secrets, so it is respected. */
+function hasNoOwnJson(value: unknown): value is Error {
+  return value instanceof Error && (isPulsingError(value) || !("toJSON" in value));
+}
+
+/** Takes only simple fields of foreign errors: libraries add objects such as sockets to them. */
+function errorJson(error: Error, causes: number): object {
+  const { name, message, cause } = error;
+  const simple = Object.entries(error).filter(([, value]) =>
+    isPulsingError(error) || Object(value) !== value
+  );
+  const hasCause = cause instanceof Error && causes > 0;
+  return {
+    name,
+    message,
+    ...Object.fromEntries(simple),
+    ...(hasCause && { cause: hasNoOwnJson(cause) ? errorJson(cause, causes - 1) : cause }),
+  };
 }

@@ -228,7 +228,13 @@ export class ActorRunner {
 
   /** Reports an error of the user's code. The restart policy decides what follows. */
   failed(envelope: Envelope, error: unknown): void {
-    if (this.#body !== undefined && !isCallersError(envelope, error)) this.cell.failed(error);
+    if (this.#body === undefined || isCallersError(envelope, error)) return;
+    const previous = enterTurn(envelope); // so that the log has the trace of an async call too
+    try {
+      this.cell.failed(error);
+    } finally {
+      leaveTurn(previous);
+    }
   }
 
   /** Waits for the running calls, and fails those that take too long. */

@@ -55,8 +55,42 @@ test("jsonLogger: no field breaks a line or replaces its level", () => {
     message: "a\nb",
     cycle: "[object Object]",
     big: "1",
+    "fields.level": "x",
     cause,
   });
+});
+
+test("jsonLogger: keeps causes, codes, maps, sets and fields with the names of its own", () => {
+  using lines = captureLines();
+  const cause = Object.assign(new Error("refused"), { code: "ECONNREFUSED" });
+  const [map, set] = [new Map([["a", 1]]), new Set([2])];
+  pul.jsonLogger("warn").warn("got", { message: "hi", why: new Error("no", { cause }), map, set });
+  const { time: _, ...line } = lines[0]!;
+  assert.deepEqual(line, {
+    level: "warn",
+    message: "got",
+    "fields.message": "hi",
+    why: {
+      name: "Error",
+      message: "no",
+      cause: { name: "Error", message: "refused", code: cause.code },
+    },
+    map: [["a", 1]],
+    set: [2],
+  });
+});
+
+test("jsonLogger: the line about a restart has the trace of the async call that failed", async () => {
+  using lines = captureLines();
+  await using system = await pul.actorSystem({ logger: pul.jsonLogger("warn") });
+  class Late {
+    async fail(): Promise<void> {
+      await Promise.reject(new RangeError("late"));
+    }
+  }
+  await system.spawnClass(Late, { name: "late", restartPolicy: "on-failure", minBackoffMs: 1 });
+  await assert.rejects((await system.resolve("late")).target.ask("fail", [], { traceparent }));
+  assert.deepEqual(lines.map((line) => [line.message, line.trace_id]), [["actor restarts", TRACE]]);
 });
 
 test("log levels: a room has its own level, and the others the general one", () => {
