@@ -19,16 +19,27 @@ export type Producer = AsyncIterator<unknown> | Iterator<unknown>;
 /** Runs code in the trace of the moment at which the scope was taken. */
 export type TraceScope = <R>(body: () => R) => R;
 
+/** The actor that a message is for. The `actorId` of a sleeping entity is empty. */
+export type Callee = Pick<
+  ActorCell,
+  "node" | "nodeId" | "className" | "label" | "path" | "actorId"
+>;
+
 /** Sees the calls of one thread. */
 export interface CallObserver {
   /** A message arrives at a mailbox. The observer may set `envelope.observed`. */
   arrived(cell: ActorCell, envelope: Envelope): void;
   /**
-   * A message has reached the node, and may have to wait before it arrives at a mailbox.
-   *
-   * @param trace `"new"` if nobody has sent it, whichever span is active.
+   * A message has reached the node, and waits outside of a mailbox. It is observed from now on,
+   * however many mailboxes it arrives at.
    */
-  held(envelope: Envelope, trace?: "new"): void;
+  held(callee: Callee, envelope: Envelope): void;
+  /**
+   * Runs code outside of the active trace.
+   *
+   * @param name The name of a root span to run it in.
+   */
+  apart<R>(body: () => R, name?: string): R;
   /** For code that sends a message later, from the callback of another. `undefined` without traces. */
   scope(): TraceScope | undefined;
   /** Runs `send`, which sends a message to another node or thread. */
@@ -54,7 +65,7 @@ export interface SentCall {
 /** One message, from its arrival to its end. */
 export interface ObservedCall {
   /** Gives the message to the runner of its actor. */
-  handle(): void;
+  handle(cell: ActorCell): void;
   /** The answer is a stream. Returns the producer to use. */
   stream(producer: Producer): Producer;
   /** Notes the error with which the call is going to end. */

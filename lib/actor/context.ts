@@ -290,7 +290,7 @@ class MessageContext implements CellContext {
   }
 
   get headers(): CallHeaders {
-    return this.#envelope.headers ?? {};
+    return this.#envelope.shownHeaders ?? {};
   }
 
   get user(): unknown {

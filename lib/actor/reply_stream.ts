@@ -31,9 +31,9 @@ export interface StreamSource<T> {
    * Calls back when the producer has ended or the stream was cancelled; at once if it has ended.
    *
    * The call that returned the stream counts as in flight until then. Without this method it counts
-   * only until the stream is open.
+   * only until the stream is open. The stream of a link passes the error that has ended it.
    */
-  whenEnded?(callback: () => void): void;
+  whenEnded?(callback: (error?: Error) => void): void;
 }
 
 /**
@@ -160,7 +160,10 @@ function isGenerator(value: object): value is Iterator<unknown> {
 }
 
 /** Calls back when a stream has ended; see {@link StreamSource.whenEnded}. */
-export function whenStreamEnds({ source }: ReplyStream<unknown>, callback: () => void): void {
+export function whenStreamEnds(
+  { source }: ReplyStream<unknown>,
+  callback: (error?: Error) => void,
+): void {
   if (source.whenEnded === undefined) callback();
   else source.whenEnded(callback);
 }

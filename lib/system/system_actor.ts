@@ -270,14 +270,14 @@ export function observe(
 
 /** Describes one actor. */
 export function statusOf(cell: ActorCell, now: number): ActorStatus {
-  const { actorId, path, className, state, mailboxLength, inFlight, restartCount, spawnedAt } =
+  const { actorId, path, className, state, mailboxLength, inFlight, totalRestarts, spawnedAt } =
     cell;
   return {
     actorId,
     state,
     mailboxDepth: mailboxLength,
     inFlight,
-    restarts: restartCount,
+    restarts: totalRestarts,
     ageMs: now - spawnedAt,
     ...(path !== undefined && { path }),
     ...(className !== undefined && { className }),

@@ -82,6 +82,8 @@ export interface NodeRequests {
   stop(name: string): Promise<void>;
   /** Kills the actor with a name or id, in whichever thread of the node it runs. */
   kill(name: string): void;
+  /** Says that an actor restarts within its worker. */
+  restarted(actorId: ActorId): void;
   /** Writes to the log of the node. */
   log(entry: LogEntry): void;
   /** Hands over the measurements of finished calls. */

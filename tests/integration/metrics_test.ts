@@ -60,6 +60,23 @@ test("metrics: the wait for a busy worker is waiting, and each call counts once"
   assert.deepEqual([await count(), await count("exit", "node-lost")], [3, 1]);
 });
 
+test("metrics: restarts within a worker count for the node and for the actor", async () => {
+  await using system = await pul.actorSystem(NODE);
+  const how = {
+    system,
+    placement: "worker",
+    restartPolicy: "on-failure",
+    minBackoffMs: 1,
+  } as const;
+  const cruncher = await Cruncher.spawn(how);
+  await assert.rejects(cruncher.fail());
+  await cruncher.block(0);
+  assert.equal(sum(await scrape(system), "pulsing_actor_restarts_total"), 1);
+  const core = await system.resolve("system/core", { nodeId: system.nodeId });
+  const { actors } = await core.asType(pul.SystemActor).report({ actors: 1, sort: "restarts" });
+  assert.equal(actors[0]?.restarts, 1);
+});
+
 test("metrics: a blocked event loop shows as its delay", async () => {
   await using system = await pul.actorSystem(NODE);
   await scrape(system);

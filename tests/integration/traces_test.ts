@@ -145,7 +145,58 @@ test("traces: the timer of an entity begins a trace of its own", async () => {
     { system: stage.one },
   );
   await Bell.at("key", { system: stage.one }).set();
-  await stage.expect("SERVER Bell/$timer", "SERVER Bell/set");
+  await stage.expect("SERVER Bell/ring", "SERVER Bell/set");
+});
+
+test("traces: a call to an entity that cannot wake has a failed span, and counts as an error", async () => {
+  await using stage = await start();
+  const Broken = pul.entity(
+    class Broken {
+      state = {};
+      onStart(): void {
+        throw new RangeError("no start");
+      }
+      get(): void {}
+    },
+    { system: stage.one },
+  );
+  const core = await stage.one.resolve("system/core", { nodeId: stage.one.nodeId });
+  const errors = async () => (await core.asType(pul.SystemActor).report()).total.errors;
+  assert.equal(await errors(), 0);
+  await assert.rejects(Broken.at("key", { system: stage.one }).get(), /no start/);
+  assert.equal(await errors(), 1);
+  await stage.expect("SERVER Broken/get RangeError");
+});
+
+test("traces: an actor that keeps calling itself after a delay is not one endless trace", async () => {
+  await using stage = await start();
+  class Ticker {
+    tick(left: number): void {
+      if (left > 0) pul.context().delayed<Ticker>(1).tick(left - 1);
+    }
+  }
+  await (await stage.one.spawnClass(Ticker)).tick(2);
+  const delayed = ["delayed tick", " SERVER Ticker/tick"];
+  await stage.expect("SERVER Ticker/tick", ...delayed, ...delayed);
+});
+
+test("traces: onTerminated does not join the trace of an unrelated call", async () => {
+  await using stage = await start();
+  const watched = await stage.one.spawn({ receive() {} }, { name: "watched" });
+  await stage.one.spawn({
+    onStart: () => pul.context().watch(watched),
+    onTerminated: () => inSpan("hook", async () => {}),
+    receive() {},
+  });
+  stage.one.kill("watched");
+  await inSpan("a", () => stage.near.asType(Step).here());
+  await stage.expect("a", " SERVER Step/here", "hook");
+});
+
+test("traces: the name of a method that does not exist is not the name of a span", async () => {
+  await using stage = await start();
+  await assert.rejects(stage.far.target.ask("typo", []));
+  await stage.expect("CLIENT _OTHER method-not-found", " SERVER _OTHER method-not-found");
 });
 
 test("traces: a log entry outside of actors has the active span", async () => {
@@ -158,7 +209,12 @@ test("traces: a log entry outside of actors has the active span", async () => {
 test("traces: the span of a stream covers its items and its error", async () => {
   await using stage = await start();
   await assert.rejects(Array.fromAsync(stage.far.asType(Step).items()), /no more/);
-  await stage.expect("CLIENT Step/items", " SERVER Step/items RangeError", "  item", "  item");
+  await stage.expect(
+    "CLIENT Step/items RangeError",
+    " SERVER Step/items RangeError",
+    "  item",
+    "  item",
+  );
 });
 
 test("traces: a given traceparent is the parent, and one that is not sampled leaves no spans", async () => {

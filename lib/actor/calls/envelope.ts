@@ -28,6 +28,9 @@ interface RareState {
   observed: ObservedCall | undefined;
 }
 
+/** Carries the notes of one observer for the next, which removes it. */
+export const NOTES_HEADER = ":observed";
+
 let lastSerial = 0;
 
 /** Strings by name that travel with a call, for interceptors. */
@@ -135,6 +138,14 @@ export class Envelope {
 
   set headers(headers: CallHeaders | undefined) {
     if (headers !== undefined || this.#rare !== undefined) this.#state.headers = headers;
+  }
+
+  /** The headers for the user's code. A thread without an observer has not removed the notes. */
+  get shownHeaders(): CallHeaders | undefined {
+    const { headers } = this;
+    if (headers?.[NOTES_HEADER] === undefined) return headers;
+    const { [NOTES_HEADER]: _, ...others } = headers;
+    return Object.keys(others).length === 0 ? undefined : others;
   }
 
   /** Whether the caller may give up. Calls made by the handler are then cancelled, too. */

@@ -94,7 +94,7 @@ export function incomingCall(
   const { from } = envelope; // cleared when the message is done
   const caller = () => from === undefined ? envelope.callerRef : from.cell?.ref;
   const about = { direction: "incoming", kind, method, target, caller } as const;
-  return new Call(about, trace, payload, envelope.headers ?? NO_HEADERS);
+  return new Call(about, trace, payload, envelope.shownHeaders ?? NO_HEADERS);
 }
 
 /** Returns the options with which to send a call that has passed the interceptors. */

@@ -126,6 +126,11 @@ export class ActorCell implements ActorTarget, Inbox, Runnable, Watcher {
     return this.#lifecycle?.restartCount ?? 0;
   }
 
+  /** The same, plus the restarts of its instance within a worker. */
+  get totalRestarts(): number {
+    return this.restartCount + (this.#lifecycle?.restartsInWorker ?? 0);
+  }
+
   /** Messages that wait, including those whose senders wait for a place in the mailbox. */
   get mailboxLength(): number {
     return this.#mailbox.length;
@@ -206,7 +211,9 @@ export class ActorCell implements ActorTarget, Inbox, Runnable, Watcher {
   /** Sends the actor a message after a delay, unless it has stopped or restarted by then. */
   tellLater(delayMs: number, method: string, args: unknown[]): Timer {
     if (this.#state === "stopped") return NO_TIMER; // code of a stopped actor may still run
-    return this.#runner.delay(delayMs, () => void this.tell(method, args));
+    // An actor that repeats its work in this way would otherwise export one endless trace.
+    const tell = () => void this.tell(method, args);
+    return this.#runner.delay(delayMs, () => this.#apart(tell, `delayed ${method}`));
   }
 
   watch(watcher: Watcher): void {
@@ -269,10 +276,10 @@ export class ActorCell implements ActorTarget, Inbox, Runnable, Watcher {
       const envelope = signal ?? this.#mailbox.shift();
       if (envelope === undefined) break;
       handled++;
-      if (signal !== undefined) this.#runner.handleSignal(signal);
+      if (signal !== undefined) this.#handleSignal(signal);
       else if (envelope.isCancelled) skip(envelope);
       else if (envelope.observed === undefined) this.#runner.handle(envelope);
-      else envelope.observed.handle();
+      else envelope.observed.handle(this);
     }
     this.node.counters.messages += handled;
     return handled;
@@ -421,6 +428,17 @@ export class ActorCell implements ActorTarget, Inbox, Runnable, Watcher {
     const { actorId: id, nodeId, path } = this;
     const notice = this.#lifecycle?.notice;
     return notice ?? { id, nodeId, reason: "stopped", ...(path !== undefined && { path }) };
+  }
+
+  /** A turn runs in the trace of whichever message has woken the dispatcher. */
+  #handleSignal(signal: Envelope): void {
+    this.#apart(() => this.#runner.handleSignal(signal));
+  }
+
+  #apart(body: () => void, name?: string): void {
+    const { observer } = this.node;
+    if (observer === undefined) body();
+    else observer.apart(body, name);
   }
 
   #schedule(): void {

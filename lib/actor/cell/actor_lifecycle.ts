@@ -59,6 +59,8 @@ interface Ending {
  * cheaper.
  */
 export class ActorLifecycle {
+  /** Restarts that the worker of the actor has made. They do not concern the policy here. */
+  restartsInWorker = 0;
   readonly #cell: ActorCell;
   readonly #supervision: Supervision | undefined;
   readonly #parent: ActorCell | undefined;
@@ -358,6 +360,7 @@ export class ActorLifecycle {
       this.#restarts = decision.restarts;
       this.#restartCount++;
       cell.node.counters.restarts++;
+      cell.node.onRestart?.(cell);
       const fields = { actor: cell.label, delayMs: Math.round(delayMs), error: failure };
       logger.warn("actor restarts", fields);
       await this.#endRunner(failure === undefined ? "stopped" : "failed", failure);

@@ -74,6 +74,8 @@ export interface CellNode {
   readonly system: unknown;
   /** Copies messages and answers; absent when they are passed by reference. */
   readonly clone?: (message: unknown) => unknown;
+  /** Called when an actor begins a restart. */
+  readonly onRestart?: ((cell: ActorCell) => void) | undefined;
   /** Removes an actor that has ended, which frees its name. */
   release(cell: ActorCell): void;
   /** Remembers how an actor ended, for watchers that come later. */

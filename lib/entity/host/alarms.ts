@@ -82,8 +82,9 @@ export class Alarms {
     if (!this.#host.owners.isOwn(key)) return;
     const [slot, call] = [this.#host.slotOf(key), new TimerCall()];
     this.#ringing.add(key);
-    this.#host.parts.node.observer?.held(call, "new"); // else a periodic timer is one endless trace
-    slot.post(call);
+    const { observer } = this.#host.parts.node;
+    if (observer === undefined) slot.post(call);
+    else observer.apart(() => slot.post(call)); // else a periodic timer is one endless trace
     await call.reply.then(() => this.#backoffs.delete(key), () => this.#backOff(key));
     this.#ringing.delete(key);
     const next = earliest(slot.cell?.body?.state.stored.timers ?? []);

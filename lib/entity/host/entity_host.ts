@@ -131,6 +131,7 @@ export class EntityHost implements EntityHome {
     const { deadLetters, nodeId } = this.parts.node;
     const target = { label: this.owners.path, actorId: nodeId };
     if (!envelope.wantsReply) deadLetters.add(() => deadLetterOf(envelope, target, error));
+    envelope.observed?.failed(error);
     envelope.refuse(error);
     envelope.done();
   }

@@ -77,7 +77,6 @@ class HostCell extends ActorCell {
         ? address.headers
         : { ...headers, ...address.headers };
     }
-    this.node.observer?.held(envelope);
     return void this.#host.route(envelope, address.key, text);
   }
 }

@@ -8,6 +8,7 @@
  * @module
  */
 
+import type { Callee } from "../../actor/call_observer.ts";
 import { breakCycle } from "../../actor/calls/ask_cycle.ts";
 import type { Envelope } from "../../actor/calls/envelope.ts";
 import type { Runnable } from "../../actor/cell/dispatcher.ts";
@@ -51,7 +52,8 @@ export class Slot implements CellSlot, Runnable {
 
   post(envelope: Envelope): PulsingRuntimeError | undefined {
     const { cell } = this;
-    const { limits, nodeId } = this.home.parts.node;
+    const { limits, nodeId, observer } = this.home.parts.node;
+    observer?.held(cell ?? this.#sleeping, envelope);
     const length = this.#waiting.length + (cell?.mailboxLength ?? 0);
     if (length >= limits.mailboxCapacity + limits.mailboxWaiters) {
       const error = mailboxFull({ label: this.#label, nodeId }, "wait");
@@ -70,7 +72,7 @@ export class Slot implements CellSlot, Runnable {
     if (this.#isPending) return 0;
     if (cell === undefined) {
       if (this.#waiting.length === 0) home.remove(this);
-      else this.#await(this.#wake());
+      else this.#await(home.parts.node.observer?.apart(this.#wake.bind(this)) ?? this.#wake());
     } else if (this.#isRetiring) this.#endWhenDone(cell);
     else if (cell.state === "running" && this.#waiting.length > 0) this.#confirm(cell);
     if (this.#settled !== undefined && !this.#isPending && !this.#isRetiring) {
@@ -211,6 +213,7 @@ export class Slot implements CellSlot, Runnable {
   #failAll(error: Error): void {
     const isOfStorage = isPulsingError(error) && error.retryable && /^storage-/.test(error.kind);
     for (const envelope of this.#takeAll()) {
+      envelope.observed?.failed(error);
       if (isOfStorage) this.home.refuse(envelope, error);
       else envelope.fail(error);
       envelope.done();
@@ -225,6 +228,18 @@ export class Slot implements CellSlot, Runnable {
 
   get #stopReason(): "shutdown" | "stopped" {
     return this.home.parts.node.isDraining ? "shutdown" : "stopped";
+  }
+
+  get #sleeping(): Callee {
+    const { parts: { node }, definition: { name: className } } = this.home;
+    return {
+      node,
+      nodeId: node.nodeId,
+      className,
+      label: this.#label,
+      path: undefined,
+      actorId: "",
+    };
   }
 
   get #label(): string {

@@ -95,8 +95,8 @@ export class InboundStream implements StreamSource<unknown> {
     this.#formed = formed;
   }
 
-  whenEnded(callback: () => void): void {
-    this.#end.when(callback);
+  whenEnded(callback: (error?: Error) => void): void {
+    this.#end.when(() => callback(this.#endedWith));
   }
 
   /** Called when the stream has come with the answer to a call of this node. */
@@ -206,8 +206,8 @@ export class InboundStream implements StreamSource<unknown> {
 
   #finish(error: Error | undefined): void {
     this.#isOver = true;
-    this.#end.reach();
     this.#endedWith = error;
+    this.#end.reach();
     this.#link.forget(this.id);
     this.#load.clearWhenCollected(this);
     const [first, ...others] = this.#reads.splice(0);

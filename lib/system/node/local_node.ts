@@ -98,6 +98,7 @@ export class LocalNode implements CellNode {
   address: string | undefined = undefined;
   interceptors: Interceptors | undefined = undefined;
   observer: CallObserver | undefined = undefined;
+  onRestart: CellNode["onRestart"] = undefined;
   readonly #options: LocalNodeOptions;
   readonly #actors: ActorTable;
   #stopTime: StopTime;

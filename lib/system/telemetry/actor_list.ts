@@ -29,7 +29,7 @@ export const RANKS: Readonly<Record<Sort, (cell: ActorCell, figures: CallFigures
   inFlight: (cell) => -cell.inFlight,
   calls: (_cell, figures) => -figures.callsPerSecond,
   errors: (_cell, figures) => -figures.errorsPerSecond,
-  restarts: (cell) => -cell.restartCount,
+  restarts: (cell) => -cell.totalRestarts,
   name: (cell) => cell.path ?? "\uffff", // anonymous actors come last
 };
 

@@ -5,9 +5,8 @@
  */
 
 import { withUser } from "../../actor/calls/call_user.ts";
-import type { CallHeaders, Envelope } from "../../actor/calls/envelope.ts";
+import { type CallHeaders, type Envelope, NOTES_HEADER } from "../../actor/calls/envelope.ts";
 
-const HEADER = ":observed";
 const FORM = /^(\d{0,15}) (\d{0,2}) ([0-9a-f]{16}|)$/;
 
 /** The position of a call below a followed one. */
@@ -30,7 +29,7 @@ export function withNotes(
   { arrivedAt, mark }: CallNotes,
   userJson: string | undefined,
 ): CallHeaders {
-  const all = { ...headers, [HEADER]: [arrivedAt, mark?.depth, mark?.parentId].join(" ") };
+  const all = { ...headers, [NOTES_HEADER]: [arrivedAt, mark?.depth, mark?.parentId].join(" ") };
   try {
     if (headers !== undefined || userJson !== undefined) withUser(all, userJson ?? "");
     return all;
@@ -41,9 +40,9 @@ export function withNotes(
 
 /** Removes the notes from a message, and returns them if they are well formed. */
 export function takeNotes(envelope: Envelope): CallNotes | undefined {
-  if (envelope.headers?.[HEADER] === undefined) return undefined;
-  const { [HEADER]: text = "", ...others } = envelope.headers;
-  envelope.headers = Object.keys(others).length === 0 ? undefined : others;
+  const text = envelope.headers?.[NOTES_HEADER];
+  if (text === undefined) return undefined;
+  envelope.headers = envelope.shownHeaders;
   const [, arrivedAt, depth, parentId] = FORM.exec(text) ?? [];
   return {
     arrivedAt: arrivedAt ? Number(arrivedAt) : undefined,

@@ -12,6 +12,7 @@
  * @module
  */
 
+import type { Callee } from "../../actor/call_observer.ts";
 import type { ActorCell } from "../../actor/cell/actor_cell.ts";
 import type { Link } from "../../link/link.ts";
 import { systemClock } from "../../world/clock.ts";
@@ -132,9 +133,9 @@ export class NodeMonitor implements MeasurementSink {
     };
   }
 
-  onArrival(cell: ActorCell): boolean {
+  onArrival(callee: Callee): boolean {
     this.#loop?.sample(); // for reports alone, an idle node sets no timer
-    return !this.#following.isEmpty && this.#following.takes(cell, cell.node.clock.now());
+    return !this.#following.isEmpty && this.#following.takes(callee, callee.node.clock.now());
   }
 
   record(measurement: Measurement, now: number, cell?: ActorCell): void {

@@ -53,13 +53,20 @@ export class ApiTracing implements Tracing {
       point: pointOf(span),
       run: (body) => api.context.with(inner, body),
       set: (attribute, value) => void span.setAttribute(attribute, value),
+      rename: (method) => void span.updateName(method).setAttribute("rpc.method", method),
       end: (error) => endSpan(span, error),
     };
   }
 
   pass(point: TracePoint | undefined): OpenSpan {
     const context = contextOf(point);
-    return { point, run: (body) => api.context.with(context, body), set() {}, end() {} };
+    return {
+      point,
+      run: (body) => api.context.with(context, body),
+      set() {},
+      rename() {},
+      end() {},
+    };
   }
 }
 

@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { ObservedCall, Producer } from "../../actor/call_observer.ts";
+import type { Callee, ObservedCall, Producer } from "../../actor/call_observer.ts";
 import { formatTraceparent } from "../../actor/calls/call_chain.ts";
 import type { Envelope } from "../../actor/calls/envelope.ts";
 import type { ActorCell } from "../../actor/cell/actor_cell.ts";
@@ -21,7 +21,7 @@ const MAX_FOLLOW_DEPTH = 32;
 /** Takes the measurements of a thread. */
 export interface MeasurementSink {
   /** Called for each message to an actor of the user. Returns whether to follow it. */
-  onArrival(cell: ActorCell): boolean;
+  onArrival(callee: Callee): boolean;
   record(measurement: Measurement, now: number, cell?: ActorCell): void;
 }
 
@@ -37,21 +37,26 @@ export interface Observation {
 
 /** A message at an actor of this thread, or on its way to the actor's worker. */
 export class ServedCall implements ObservedCall {
-  readonly #cell: ActorCell;
   readonly #envelope: Envelope;
   readonly #how: Observation;
   readonly #followId: string | undefined;
+  /** The method at the arrival. That of an entity's timer is filled in later. */
+  readonly #firstMethod: string | undefined;
+  #callee: Callee;
+  /** Set when the handling begins. */
+  #cell: ActorCell | undefined = undefined;
   #beganAt: number | undefined = undefined;
   #error: Error | undefined = undefined;
   #isStream = false;
   #isRelayed = false;
   #isOver = false;
 
-  constructor(cell: ActorCell, envelope: Envelope, how: Observation) {
-    this.#cell = cell;
+  constructor(callee: Callee, envelope: Envelope, how: Observation) {
+    this.#callee = callee;
+    this.#firstMethod = envelope.method;
     this.#envelope = envelope;
     this.#how = how;
-    const { random } = cell.node;
+    const { random } = callee.node;
     this.#followId = how.mark && how.sink && randomId(random.traces ?? random).slice(0, 16);
   }
 
@@ -64,9 +69,11 @@ export class ServedCall implements ObservedCall {
     return { depth: mark.depth + 1, parentId: call.#followId ?? mark.parentId };
   }
 
-  handle(): void {
-    const { runner, node } = this.#cell;
+  handle(cell: ActorCell): void {
+    const { runner, node } = cell;
     const { span, arrivedAt } = this.#how;
+    if (cell !== this.#callee) span?.set("pulsing.actor.id", cell.actorId);
+    this.#callee = this.#cell = cell;
     const waitMs = (this.#beganAt = node.clock.now()) - arrivedAt;
     if (runner.isInWorker) this.#relay(waitMs);
     if (span === undefined) return runner.handle(this.#envelope);
@@ -91,27 +98,34 @@ export class ServedCall implements ObservedCall {
     // To leave a stream early is a normal way to end it.
     if (envelope.isCancelled && !this.#isStream) this.failed(envelope.reason);
     const { span, sink } = this.#how;
-    span?.end(this.#error);
+    if (span !== undefined) this.#endSpan(span);
     if (sink !== undefined && (!this.#isRelayed || this.#hasLostWorker)) this.#record(sink);
     this.#error = undefined;
+  }
+
+  #endSpan(span: OpenSpan): void {
+    const method = knownMethod(this.#envelope.method, this.#error);
+    const { className } = this.#callee;
+    if (method !== this.#firstMethod) span.rename(fullName({ className, method }));
+    span.end(this.#error);
   }
 
   /** The worker measures the call, since only it knows when the handling begins. */
   #relay(waitMs: number): void {
     this.#isRelayed = true;
     const envelope = this.#envelope;
-    const arrivedAt = Math.round(this.#cell.node.clock.wallTime() - waitMs);
+    const arrivedAt = Math.round(this.#callee.node.clock.wallTime() - waitMs);
     const notes = { arrivedAt, mark: this.#how.mark };
     envelope.headers = withNotes(envelope.headers, notes, envelope.userJson);
   }
 
   get #hasLostWorker(): boolean {
-    const { nodeId } = this.#cell;
+    const { nodeId } = this.#callee;
     return isPulsingError(this.#error, "node-lost") && (this.#error.nodeId ?? nodeId) === nodeId;
   }
 
   #record(sink: MeasurementSink): void {
-    const { actorId, className, node } = this.#cell;
+    const { actorId, className, node } = this.#callee;
     const now = node.clock.now();
     const waitMs = (this.#beganAt ?? now) - this.#how.arrivedAt;
     const handleMs = this.#beganAt === undefined ? undefined : now - this.#beganAt;
@@ -131,7 +145,7 @@ export class ServedCall implements ObservedCall {
 
   #followed(waitMs: number, handleMs: number): FollowedCall | undefined {
     if (this.#followId === undefined) return undefined;
-    const { actorId, className, label, node } = this.#cell;
+    const { actorId, className, label, node } = this.#callee;
     const { method, callerRef } = this.#envelope;
     return {
       at: node.clock.wallTime() - waitMs - handleMs,

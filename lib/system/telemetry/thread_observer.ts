@@ -9,6 +9,7 @@
 
 import type { ActorTarget } from "../../actor/actor_ref.ts";
 import type {
+  Callee,
   CallObserver,
   MessagingWork,
   ObservedWork,
@@ -39,6 +40,7 @@ import {
   knownMethod,
   type Measurement,
   messagingAttributes,
+  OTHER,
   rpcAttributes,
 } from "./measurement.ts";
 import { type MeasurementSink, ServedCall } from "./served_call.ts";
@@ -53,19 +55,11 @@ const FIRST_MARK: FollowMark = { depth: 0, parentId: undefined };
 
 type Send<R> = (options: CallOptions | undefined, onRefused: OnRefused | undefined) => Promise<R>;
 
-/** What was true when a message reached the node. */
-interface HeldCall {
-  readonly at: number;
-  readonly parent: TracePoint | undefined;
-}
-
 /** The observer of a node's own thread, or of a worker. */
 export class ThreadObserver implements CallObserver {
   readonly #clock: Clock;
   readonly #sink: MeasurementSink;
   readonly #tracing: Tracing | undefined;
-  /** Made on first use, so that nodes without entities look nothing up. */
-  #held: WeakMap<Envelope, HeldCall> | undefined = undefined;
 
   /** @param tracing `undefined` for measurements only. */
   constructor(clock: Clock, sink: MeasurementSink, tracing: Tracing | undefined) {
@@ -83,23 +77,24 @@ export class ThreadObserver implements CallObserver {
     return this.#tracing?.scope();
   }
 
-  held(envelope: Envelope, trace?: "new"): void {
-    const parent = trace === "new" ? undefined : this.#tracing && parentOf(this.#tracing, envelope);
-    (this.#held ??= new WeakMap()).set(envelope, { at: this.#clock.now(), parent });
+  apart<R>(body: () => R, name?: string): R {
+    if (this.#tracing === undefined) return body();
+    const span = name === undefined
+      ? this.#tracing.pass(undefined)
+      : this.#tracing.start({ name, kind: "INTERNAL", parent: undefined, attributes: {} });
+    try {
+      return span.run(body);
+    } finally {
+      span.end();
+    }
+  }
+
+  held(callee: Callee, envelope: Envelope): void {
+    this.#observe(callee, envelope, this.#sink);
   }
 
   arrived(cell: ActorCell, envelope: Envelope): void {
-    const held = this.#held?.get(envelope);
-    const notes = takeNotes(envelope);
-    const sink = isRuntimeActor(cell) ? undefined : this.#sink;
-    const first = sink?.onArrival(cell) ? FIRST_MARK : undefined;
-    const mark = notes?.mark ?? ServedCall.markAfter(envelope.from) ?? first;
-    const span = this.#tracing && serverSpan(this.#tracing, cell, envelope, held);
-    if (sink === undefined && mark === undefined && span === undefined) return;
-    if (span?.point !== undefined) envelope.setTracePoint(span.point);
-    const lateMs = notes?.arrivedAt === undefined ? 0 : this.#clock.wallTime() - notes.arrivedAt;
-    const arrivedAt = held?.at ?? this.#clock.now() - Math.max(0, lateMs);
-    envelope.observed = new ServedCall(cell, envelope, { sink, span, mark, arrivedAt });
+    this.#observe(cell, envelope, isRuntimeActor(cell) ? undefined : this.#sink);
   }
 
   send<R>(call: SentCall, send: Send<R>): Promise<R> {
@@ -112,6 +107,7 @@ export class ThreadObserver implements CallObserver {
     const end = this.#timed(span, (durationMs, thrown, error) => {
       if (kind === "tell") return undefined;
       const method = knownMethod(call.method, thrown);
+      if (method !== call.method) span?.rename(OTHER);
       return { kind: "answered", className: target.className, method, durationMs, error };
     });
     try {
@@ -140,6 +136,20 @@ export class ThreadObserver implements CallObserver {
     };
   }
 
+  /** @param sink `undefined` for actors of the runtime. */
+  #observe(callee: Callee, envelope: Envelope, sink: MeasurementSink | undefined): void {
+    if (envelope.observed !== undefined) return;
+    const notes = takeNotes(envelope);
+    const first = sink?.onArrival(callee) ? FIRST_MARK : undefined;
+    const mark = notes?.mark ?? ServedCall.markAfter(envelope.from) ?? first;
+    const span = this.#tracing && serverSpan(this.#tracing, sink && callee, envelope);
+    if (sink === undefined && mark === undefined && span === undefined) return;
+    if (span?.point !== undefined) envelope.setTracePoint(span.point);
+    const lateMs = notes?.arrivedAt === undefined ? 0 : this.#clock.wallTime() - notes.arrivedAt;
+    const arrivedAt = this.#clock.now() - Math.max(0, lateMs);
+    envelope.observed = new ServedCall(callee, envelope, { sink, span, mark, arrivedAt });
+  }
+
   /** Returns a function that ends the span and records the time since now, once. */
   #timed(
     span: OpenSpan | undefined,
@@ -154,13 +164,13 @@ export class ThreadObserver implements CallObserver {
     return (error) => {
       if (isOver) return;
       isOver = true;
-      span?.end(error);
       const now = this.#clock.now();
       const found = measure(
         now - beganAt,
         error,
         error === undefined ? undefined : errorType(error),
       );
+      span?.end(error);
       if (found !== undefined) this.#sink.record(found, now);
     };
   }
@@ -198,15 +208,15 @@ function observedOptions(
   };
 }
 
+/** @param callee `undefined` for actors of the runtime. */
 function serverSpan(
   tracing: Tracing,
-  cell: ActorCell,
+  callee: Callee | undefined,
   envelope: Envelope,
-  held: HeldCall | undefined,
 ): OpenSpan {
-  const parent = held === undefined ? parentOf(tracing, envelope) : held.parent;
-  if (isRuntimeActor(cell)) return tracing.pass(parent);
-  return callSpan(tracing, "SERVER", cell, envelope.method, parent);
+  const parent = parentOf(tracing, envelope);
+  if (callee === undefined) return tracing.pass(parent);
+  return callSpan(tracing, "SERVER", callee, envelope.method, parent);
 }
 
 function parentOf(tracing: Tracing, envelope: Envelope): TracePoint | undefined {
@@ -226,14 +236,14 @@ function clientSpan(tracing: Tracing, { target, method, options }: SentCall): Op
 function callSpan(
   tracing: Tracing,
   kind: "SERVER" | "CLIENT",
-  { className, path, actorId, nodeId }: ActorTarget,
+  { className, path, actorId, nodeId }: ActorTarget | Callee,
   method: string | undefined,
   parent: TracePoint | undefined,
 ): OpenSpan {
   const attributes = {
     ...rpcAttributes({ className, method }),
     "pulsing.actor.path": path,
-    "pulsing.actor.id": actorId,
+    "pulsing.actor.id": actorId || undefined,
     "pulsing.node.id": nodeId,
   };
   return tracing.start({ name: fullName({ className, method }), kind, parent, attributes });

@@ -10,7 +10,7 @@ import type { TraceScope } from "../../actor/call_observer.ts";
 /** How a span begins. */
 export interface SpanStart {
   readonly name: string;
-  readonly kind: "SERVER" | "CLIENT" | "PRODUCER" | "CONSUMER";
+  readonly kind: "SERVER" | "CLIENT" | "PRODUCER" | "CONSUMER" | "INTERNAL";
   /** `undefined` begins a new trace. */
   readonly parent: TracePoint | undefined;
   readonly attributes: Readonly<Record<string, string | number | undefined>>;
@@ -23,6 +23,8 @@ export interface OpenSpan {
   /** Runs code with the span as the active one. */
   run<R>(body: () => R): R;
   set(attribute: string, value: string | number): void;
+  /** Replaces the name of a call's span, and its `rpc.method`. */
+  rename(method: string): void;
   end(error?: unknown): void;
 }
 

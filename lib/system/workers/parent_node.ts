@@ -73,6 +73,7 @@ export class ParentNode implements OtherThreads {
   open(parts: ThreadParts): void {
     this.#openParts = parts;
     parts.node.address = this.#settings.address;
+    parts.node.onRestart = ({ actorId }) => this.#tell("restarted", [actorId]);
     parts.node.dispatcher.onTurn = (one) =>
       one instanceof ActorCell
         ? this.#current.set(one.actorId)

@@ -49,6 +49,7 @@ export class WorkerRequestHandler {
         (node.cellWithId(actorId) ?? this.#workers.addressee(actorId)) !== undefined,
       stop: (name) => system.stop(name),
       kill: (name) => system.kill(name),
+      restarted: (actorId) => this.#restarted(actorId),
       log: (entry) =>
         writeEntry(logger, { ...entry, fields: { ...entry.fields, worker: worker.id } }),
       measured: (batch: readonly Measurement[]) => batch.forEach((one) => workers.record?.(one)),
@@ -89,6 +90,13 @@ export class WorkerRequestHandler {
     const starting = this.#starting.get(actorId);
     starting?.instance.resolve({ worker: this.#worker, metadata });
     await starting?.registered;
+  }
+
+  #restarted(actorId: ActorId): void {
+    const { node } = this.#parts;
+    const cell = node.cellWithId(actorId);
+    node.counters.restarts++;
+    if (cell !== undefined) cell.lifecycle.restartsInWorker++;
   }
 
   async #spawnInWorker(

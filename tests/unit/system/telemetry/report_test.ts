@@ -167,6 +167,13 @@ test("report: the calls of one actor are followed over three nodes, unseen by th
   assert.deepEqual(links.map(({ sentBytes }) => sentBytes > 0), [true, true]);
 });
 
+test("report: following adds no header for the actors of a node that does not measure", async () => {
+  await using stage = await start(2);
+  const [a] = await Promise.all([stage.clerk("a"), stage.clerk("b", 1)]);
+  await stage.report({ follow: "actors/a" });
+  assert.deepEqual(await stage.cluster.run(a.pass(["b"])), {});
+});
+
 test("report: following takes ten calls a second, and ends when nobody asks", async () => {
   await using stage = await start();
   const clerk = await stage.clerk("a");
