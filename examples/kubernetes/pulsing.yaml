@@ -92,6 +92,8 @@ spec:
             - name: PULSING_METRICS_TOKEN
               valueFrom:
                 secretKeyRef: { name: pulsing, key: metrics-token, optional: true }
+            - name: PULSING_LOG
+              value: info
             - name: PULSING_LOG_FORMAT
               value: json
           ports:

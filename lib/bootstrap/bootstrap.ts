@@ -7,7 +7,14 @@
 import { type Clock, systemClock } from "../world/clock.ts";
 import { type Environment, systemEnvironment } from "../world/environment.ts";
 import { asError, isPulsingError, PulsingRuntimeError } from "../errors.ts";
-import { consoleLogger, type Logger } from "../world/logger.ts";
+import {
+  consoleLogger,
+  type LogEntry,
+  type Logger,
+  loggerOf,
+  writeEntry,
+} from "../world/logger.ts";
+import { variableLogger } from "../system/node_log.ts";
 import { checkNames } from "../option_names.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
 import { getSystem, isInitialized, shutdownSignal } from "../system/global.ts";
@@ -200,9 +207,18 @@ export class Bootstrapper {
 const bootstrapper = new Bootstrapper({
   clock: systemClock,
   environment: systemEnvironment,
-  logger: consoleLogger(),
+  logger: loggerOf(writeLog, "cluster"),
   findStart,
 });
+
+/** Reads the variables late: a mistake in them fails the start of a system, not the import. */
+function writeLog(entry: LogEntry): void {
+  try {
+    writeEntry(variableLogger(systemEnvironment), entry);
+  } catch {
+    writeEntry(consoleLogger("warn"), entry);
+  }
+}
 
 /**
  * Joins the cluster of all processes that Ray or torchrun has started.

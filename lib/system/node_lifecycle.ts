@@ -39,6 +39,7 @@ export class NodeLifecycle {
     if (telemetry || isScraped) (await this.#parts.monitor()).startMetrics();
     if (!this.hasNodesToJoin) this.#readiness = "ready"; // nobody can ask before it listens
     await this.#parts.network.listen(() => this.#readiness);
+    this.#logIfReady();
   }
 
   /** Shuts the system down when the process gets SIGTERM or a Ctrl+C, then ends the process. */
@@ -69,6 +70,7 @@ export class NodeLifecycle {
   async join(): Promise<void> {
     await this.#parts.network.join();
     if (this.#readiness === "joining") this.#readiness = "ready";
+    this.#logIfReady();
   }
 
   /**
@@ -93,5 +95,11 @@ export class NodeLifecycle {
     await network.close(deadline.linksMs);
     await this.#parts.closeMonitor();
     this.#lastWork?.[Symbol.dispose]();
+  }
+
+  #logIfReady(): void {
+    const { node: { address: addr }, cluster } = this.#parts;
+    if (this.#readiness !== "ready" || addr === undefined) return;
+    this.#options.logger.info("node is ready", { addr, members: cluster.members().length });
   }
 }

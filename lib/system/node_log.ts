@@ -146,6 +146,7 @@ export class NodeLog {
 }
 
 function shortText(value: unknown): string {
+  if (typeof value === "string" && value.length <= MAX_TEXT_LENGTH) return value;
   const text = formatValue(value, (value) => {
     const isPlain = typeof value !== "object" || value instanceof Error;
     return isPlain ? String(value) : `${JSON.stringify(value)}`;
@@ -160,7 +161,9 @@ function formatJson(entry: LogEntry): string {
   const time = new Date(systemClock.wallTime()).toISOString();
   const head = { time, level, message };
   const origin = { room, node, actor, trace_id: traceId, span_id: spanId };
-  const own = Object.entries(withPlace(fields) ?? {})
+  // Log stores expect one type for a field.
+  const error = typeof fields?.error === "string" ? { error: { message: fields.error } } : {};
+  const own = Object.entries({ ...withPlace(fields), ...error })
     .map(([name, value]) => [Object.hasOwn(head, name) ? `fields.${name}` : name, value]);
   const members = Object.entries({ ...head, ...origin, ...Object.fromEntries(own) })
     .filter(([, value]) => value !== undefined)
@@ -199,6 +202,7 @@ function errorJson(error: Error, causes: number): object {
     name,
     message,
     ...Object.fromEntries(simple),
+    ...(!isPulsingError(error) && { stack: error.stack }),
     ...(hasCause && { cause: hasNoOwnJson(cause) ? errorJson(cause, causes - 1) : cause }),
   };
 }

@@ -120,6 +120,8 @@ test("traces: calls that wait for an entity to wake or to store keep their paren
   const call = () => Tab.at("key", { system: stage.one }).add();
   await Promise.all([inSpan("a", call), inSpan("b", call)]);
   await inSpan("c", () => pul.entity<typeof Tab>("Tab").at("key", { system: stage.two }).add());
+  const host = await stage.two.resolve("system/entities/Tab");
+  await host.target.ask("stats", []); // a call to the host itself leaves no span
   const local = [" SERVER Tab/add", "  SERVER Step/here"];
   await stage.expect(
     "a",
@@ -241,11 +243,15 @@ test("traces: the actors behind a topic leave no spans", async () => {
   );
 });
 
-test("traces: without an SDK a call still hands its trace on", async () => {
-  await using system = await pul.actorSystem({ telemetry: true });
+test("traces: without an SDK a call still hands its trace on, and one warning says so", async () => {
+  const warnings: string[] = [];
+  const logger = { ...pul.silentLogger, warn: (message: string) => void warnings.push(message) };
+  await using system = await pul.actorSystem({ telemetry: true, logger });
   await system.spawnClass(Step, { name: "step" });
   const ref = await system.resolve("step");
   assert.equal(await ref.target.ask("on", [ref], { traceparent: `${GIVEN}-01` }), `${GIVEN}-01`);
+  await Promise.all([ref.asType(Step).here(), ref.asType(Step).here()]);
+  assert.deepEqual(warnings.map((text) => text.includes("OpenTelemetry SDK")), [true]);
 });
 
 test("telemetry: the meter provider gets the metrics, unless the option is off", async () => {

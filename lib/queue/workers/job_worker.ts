@@ -10,6 +10,7 @@ import type { ActorSystem } from "../../system/actor_system.ts";
 import { runInBackground } from "../../system/services/background_work.ts";
 import {
   addWork,
+  type ObservedWork,
   resourcesOf,
   type SystemResources,
 } from "../../system/services/system_resources.ts";
@@ -97,25 +98,27 @@ export class JobWorker<T> implements QueueWorker {
     if (this.#closing.signal.aborted) return void job.settle({ kind: "unused" });
     const scope = { isRunning: true };
     this.#running.add(scope);
-    const outcome = await runWithinWork(scope, () => this.#attempt(job));
+    const work = this.#observe(job);
+    const outcome = await runWithinWork(scope, () => this.#attempt(job, work));
     const settled = job.settle(outcome);
     scope.isRunning = false;
     this.#running.delete(scope);
     this.#jobEnded.notify();
-    this.#log(job, outcome, await settled);
+    const isAccepted = await settled;
+    if (work === undefined) this.#log(job, outcome, isAccepted);
+    else work.run(() => this.#log(job, outcome, isAccepted));
   }
 
-  async #attempt(job: HeldJob): Promise<JobOutcome> {
-    const { handler, terms, queue: name } = this.#options;
-    const { observer, random } = this.#resources;
-    const { traceparent, attempt } = job;
-    const work = observer?.()?.begin({
-      kind: "process",
-      service: "queue",
-      name,
-      group: terms.group,
-      traceparent,
-    });
+  #observe({ traceparent }: HeldJob): ObservedWork | undefined {
+    const { terms: { group }, queue: name } = this.#options;
+    const observer = this.#resources.observer?.();
+    return observer?.begin({ kind: "process", service: "queue", name, group, traceparent });
+  }
+
+  async #attempt(job: HeldJob, work: ObservedWork | undefined): Promise<JobOutcome> {
+    const { handler, terms } = this.#options;
+    const { random } = this.#resources;
+    const { attempt } = job;
     const handle = () => handler(valueOf(job), jobOf(job));
     try {
       await (work === undefined ? handle() : work.run(handle));

@@ -15,6 +15,8 @@ import type { Random } from "../../world/random.ts";
 import type { ActorSystem } from "../actor_system.ts";
 import type { CallObserver } from "../../actor/call_observer.ts";
 import type { ServiceFigures } from "../node_report.ts";
+
+export type { ObservedWork } from "../../actor/call_observer.ts";
 import type { SystemOptions } from "../options/system_options.ts";
 import type { NodeParts } from "../node_parts.ts";
 

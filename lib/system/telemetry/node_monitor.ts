@@ -49,6 +49,8 @@ const DELAY_SHOWN_MS = 5_000;
 const FOLLOWED_CALLS = 200;
 /** Queues, groups of a queue, topics and classes of entities in a report. */
 const MAX_REPORTED_NAMES = 200;
+const NO_SDK = "telemetry is on, but nothing is exported: register an OpenTelemetry SDK before " +
+  "the system starts, or run Deno with OTEL_DENO=true";
 
 /** The parts of a node that its monitor uses. */
 export interface MonitorParts {
@@ -67,7 +69,8 @@ export interface MonitorParts {
 export async function openMonitor(parts: MonitorParts): Promise<NodeMonitor> {
   if (!parts.telemetry) return new NodeMonitor(parts);
   const { ApiTracing, ApiInstruments } = await openTelemetry.load();
-  return new NodeMonitor(parts, new ApiTracing(), new ApiInstruments());
+  const tracing = new ApiTracing(() => parts.log.logger.warn(NO_SDK));
+  return new NodeMonitor(parts, tracing, new ApiInstruments());
 }
 
 /** Switches the measuring of a node on and off, and keeps its results. */

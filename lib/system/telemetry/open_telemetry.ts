@@ -28,6 +28,12 @@ logActiveSpan(() => pointOf(api.trace.getActiveSpan()));
 export class ApiTracing implements Tracing {
   /** Fetched for the first span: in a worker, the module of an actor registers the SDK. */
   #tracer: api.Tracer | undefined = undefined;
+  #onNoSdk: (() => void) | undefined;
+
+  /** @param onNoSdk Called once if a span begins while neither traces nor metrics go anywhere. */
+  constructor(onNoSdk?: () => void) {
+    this.#onNoSdk = onNoSdk;
+  }
 
   active(): TracePoint | undefined {
     return pointOf(api.trace.getActiveSpan());
@@ -49,8 +55,14 @@ export class ApiTracing implements Tracing {
     const options = { kind: api.SpanKind[kind], attributes: Object.fromEntries(given) };
     const span = tracer.startSpan(name, options, outer);
     const inner = api.trace.setSpan(outer, span);
+    const point = pointOf(span);
+    if (point === undefined && this.#onNoSdk !== undefined) {
+      const report = this.#onNoSdk;
+      this.#onNoSdk = undefined; // first, because a logger may call an actor
+      if (api.metrics.getMeter(SCOPE) === api.createNoopMeter()) report();
+    }
     return {
-      point: pointOf(span),
+      point,
       run: (body) => api.context.with(inner, body),
       set: (attribute, value) => void span.setAttribute(attribute, value),
       rename: (method) => void span.updateName(method).setAttribute("rpc.method", method),

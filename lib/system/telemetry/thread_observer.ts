@@ -28,7 +28,6 @@ import type { OnRefused } from "../../actor/calls/refusal.ts";
 import type { ActorCell } from "../../actor/cell/actor_cell.ts";
 import { currentEnvelope } from "../../actor/context.ts";
 import { ReplyStream, whenStreamEnds } from "../../actor/reply_stream.ts";
-import { SYSTEM_ACTOR_PATH } from "../../address.ts";
 import { InboundCall } from "../../link/calls/inbound_call.ts";
 import type { Clock } from "../../world/clock.ts";
 import { LateModule } from "../../world/late_module.ts";
@@ -101,7 +100,7 @@ export class ThreadObserver implements CallObserver {
     const { kind, target, onRefused } = call;
     const span = this.#tracing && clientSpan(this.#tracing, call);
     const options = observedOptions(call.options, span?.point);
-    if (!isOfUser(target) || (kind === "tell" && span === undefined)) {
+    if (!isOfUser(call) || (kind === "tell" && span === undefined)) {
       return send(options, onRefused);
     }
     const end = this.#timed(span, (durationMs, thrown, error) => {
@@ -177,8 +176,9 @@ export class ThreadObserver implements CallObserver {
 }
 
 /** Only its own node knows whose an actor without class and name is. */
-function isOfUser({ path, className }: ActorTarget): boolean {
-  if (path === SYSTEM_ACTOR_PATH) return false;
+function isOfUser({ target: { path, className }, options }: SentCall): boolean {
+  // The host of entities has their class name, but only calls with a key are for one of them.
+  if (path?.startsWith("system/")) return options?.headers?.[":key"] !== undefined;
   return className === undefined ? path !== undefined : !isRuntimeClass(className);
 }
 
@@ -226,9 +226,10 @@ function parentOf(tracing: Tracing, envelope: Envelope): TracePoint | undefined 
   return isGiven ? chain.origin : tracing.active() ?? chain.origin;
 }
 
-function clientSpan(tracing: Tracing, { target, method, options }: SentCall): OpenSpan {
+function clientSpan(tracing: Tracing, call: SentCall): OpenSpan {
+  const { target, method, options } = call;
   const parent = parseTraceparent(options?.traceparent ?? "") ?? currentParent(tracing);
-  return isOfUser(target)
+  return isOfUser(call)
     ? callSpan(tracing, "CLIENT", target, method, parent)
     : tracing.pass(parent);
 }

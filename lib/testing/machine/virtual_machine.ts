@@ -95,7 +95,7 @@ export class VirtualMachine implements SimulatedMachine {
     if (trace === undefined) return logger;
     const at = (level: keyof Logger): Logger["info"] => (message, fields) => {
       logger[level](message, fields);
-      if (level === "debug" || message.startsWith("listening ")) return;
+      if (level === "debug" || /^(listening |node is ready)/.test(message)) return;
       const text = `logs ${level}: ${message}${fields ? ` ${describe(fields)}` : ""}`;
       const isBad = level === "error";
       trace.add(this.owner, { kind: "log", text, isBad, isDetail: !isBad && !fields?.["actor"] });

@@ -46,10 +46,11 @@ test("jsonLogger: no field breaks a line or replaces its level", () => {
   using lines = captureLines();
   const cycle: Record<string, unknown> = {};
   cycle.self = cycle;
-  pul.jsonLogger("warn").warn("a\nb", { cycle, big: 1n, level: "x", cause: new TypeError("t") });
+  const thrown = new TypeError("t");
+  pul.jsonLogger("warn").warn("a\nb", { cycle, big: 1n, level: "x", cause: thrown });
   const { time, ...rest } = lines[0]!;
   assert.match(`${time}`, /^\d{4}-.*Z$/);
-  const cause = { name: "TypeError", message: "t" };
+  const cause = { name: "TypeError", message: "t", stack: thrown.stack };
   assert.deepEqual(rest, {
     level: "warn",
     message: "a\nb",
@@ -64,7 +65,8 @@ test("jsonLogger: keeps causes, codes, maps, sets and fields with the names of i
   using lines = captureLines();
   const cause = Object.assign(new Error("refused"), { code: "ECONNREFUSED" });
   const [map, set] = [new Map([["a", 1]]), new Set([2])];
-  pul.jsonLogger("warn").warn("got", { message: "hi", why: new Error("no", { cause }), map, set });
+  const why = new Error("no", { cause });
+  pul.jsonLogger("warn").warn("got", { message: "hi", error: "text", why, map, set });
   const { time: _, ...line } = lines[0]!;
   assert.deepEqual(line, {
     level: "warn",
@@ -73,10 +75,12 @@ test("jsonLogger: keeps causes, codes, maps, sets and fields with the names of i
     why: {
       name: "Error",
       message: "no",
-      cause: { name: "Error", message: "refused", code: cause.code },
+      stack: why.stack,
+      cause: { name: "Error", message: "refused", code: cause.code, stack: cause.stack },
     },
     map: [["a", 1]],
     set: [2],
+    error: { message: "text" },
   });
 });
 
@@ -126,4 +130,15 @@ test("log levels: a mistake is refused with the possible values", async () => {
   await assert.rejects(start("PULSING_LOG", "loud"), /"loud" in PULSING_LOG.*levels are debug/);
   await assert.rejects(start("PULSING_LOG", "clutser=info"), /rooms are actor, link, cluster/);
   await assert.rejects(start("PULSING_LOG_FORMAT", "xml"), /expected "text" or "json"/);
+});
+
+test("a node logs once that it is ready, with the members that it has found", async () => {
+  using lines = captureLines();
+  const options = { addr: "127.0.0.1:0", logger: pul.jsonLogger("silent,system=info") };
+  await using one = await pul.actorSystem(options);
+  await using two = await pul.actorSystem({ ...options, seeds: [one.addr!] });
+  assert.deepEqual(lines.map(({ message, addr, members }) => [message, addr, members]), [
+    ["node is ready", one.addr, 1],
+    ["node is ready", two.addr, 2],
+  ]);
 });
