@@ -135,7 +135,7 @@ export class Lane {
     if (!(error instanceof PulsingTimeoutError) || error.actor !== this.#host.owners.path) {
       return error;
     }
-    const subject = { actor: this.#label, nodeId: error.nodeId };
+    const subject = { actor: this.#label, ...(error.nodeId && { nodeId: error.nodeId }) };
     return new PulsingTimeoutError(method, options?.timeoutMs ?? error.durationMs, subject);
   }
 

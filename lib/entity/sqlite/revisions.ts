@@ -33,7 +33,7 @@ export class Revisions {
     this.#version = version;
     let revision = this.#known.get(key);
     if (revision === undefined) {
-      this.#known.set(key, revision = Number(this.#select.get(key)?.revision ?? 0));
+      this.#known.set(key, revision = Number(this.#select.get(key)?.["revision"] ?? 0));
     }
     return revision;
   }

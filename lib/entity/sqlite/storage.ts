@@ -93,7 +93,7 @@ class SqliteStorage implements EntityStorage {
   }
 
   count(): number | Promise<number> {
-    return this.#read(() => Number(this.#sql.count.get()?.count));
+    return this.#read(() => Number(this.#sql.count.get()?.["count"]));
   }
 
   close(): void {
