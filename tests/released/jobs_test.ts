@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
-import { eventually } from "../harness.ts";
+import { eventually, runtime } from "../harness.ts";
 import { temporaryFolder } from "../temporary_folder.ts";
 import { Host } from "./host.ts";
 import { Peer } from "./peer.ts";
@@ -11,7 +11,15 @@ import { startWithRelease, test } from "./release.ts";
 const SCRIPT = new URL("./node_script.ts", import.meta.url);
 const COUNT = 200;
 
-test("a worker waits for buckets of the release, whose readers get what it has not finished", async () => {
+// The release is on Deno, and nothing here depends on the runtime of the other node.
+if (runtime === "deno") {
+  test(
+    "a worker waits for buckets of the release, whose readers get what it has not finished",
+    shareJobs,
+  );
+}
+
+async function shareJobs(): Promise<void> {
   await using folder = await temporaryFolder();
   await using release = await startWithRelease(SCRIPT, ["release", "{}"]);
   const warnings: string[] = [];
@@ -46,4 +54,4 @@ test("a worker waits for buckets of the release, whose readers get what it has n
   await (await system.resolve("host")).asType(Host).leave("release").catch(() => {}); // it ends the link
   await eventually(() => done.length >= COUNT, { timeoutMs: 30_000 });
   assert.equal(new Set(done).size, done.length);
-});
+}
