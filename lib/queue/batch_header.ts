@@ -14,32 +14,36 @@
  * @module
  */
 
-import { fromHex, toHex } from "../world/hex.ts";
+import { toHex } from "../world/hex.ts";
 
 /** The length of a header. */
 export const HEADER_BYTES = 24;
 
 const [TIME_AT, SERIAL_AT] = [10, 16];
 
+/** Shared by all calls, so that a single put allocates nothing here. */
+const header: Uint8Array = new Uint8Array(HEADER_BYTES);
+const fields: DataView = new DataView(header.buffer);
+
 /**
  * Writes the header of a batch.
  *
  * @param bytes The batch, which begins with {@link HEADER_BYTES} free bytes.
- * @param writerId The id of the writer: 32 hex digits.
+ * @param writerId The id of the writer: 16 random bytes.
  * @param serial A different number for each batch of this writer.
  * @param putAt Milliseconds since 1970.
  */
 export function writeHeader(
   bytes: Uint8Array,
-  writerId: string,
+  writerId: Uint8Array,
   serial: number,
   putAt: number,
 ): void {
-  bytes.set(fromHex(writerId));
-  const view = new DataView(bytes.buffer, bytes.byteOffset);
-  view.setUint16(TIME_AT, putAt / 2 ** 32);
-  view.setUint32(TIME_AT + 2, putAt % 2 ** 32);
-  view.setFloat64(SERIAL_AT, -1 - serial);
+  header.set(writerId);
+  fields.setUint16(TIME_AT, putAt / 2 ** 32);
+  fields.setUint32(TIME_AT + 2, putAt % 2 ** 32);
+  fields.setFloat64(SERIAL_AT, -1 - serial);
+  bytes.set(header);
 }
 
 /** When a batch was put, in milliseconds since 1970, if its header says so. */

@@ -13,6 +13,7 @@ import type {
   QueueWriteOptions,
   QueueWriter,
 } from "../queues.ts";
+import { fromHex } from "../world/hex.ts";
 import { randomId } from "../world/random.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
 import { resourcesOf } from "../system/services/system_resources.ts";
@@ -75,7 +76,7 @@ async function write<T extends object>(
   const { bucketColumn = "", numBuckets = 0 } = handle.definition; // `open` has learnt both
   const { clock, random, observer, limits: { maxMessageBytes } } = resourcesOf(system);
   const waiting = new Waiting(clock);
-  const writerId = randomId(random);
+  const writerId = fromHex(randomId(random));
   return new ShardedWriter({
     handle,
     bucketColumn,

@@ -8,6 +8,7 @@
  */
 
 import { md5Hex } from "../../system/services/md5.ts";
+import { fromHex } from "../../world/hex.ts";
 import { HEADER_BYTES, writeHeader } from "../batch_header.ts";
 import type { BucketLog, KnownBatches } from "../bucket_log.ts";
 import { GroupRows, progressRows } from "../jobs/group_rows.ts";
@@ -59,7 +60,7 @@ export class MergedLog {
         if (offset >= start) continue;
         const record = rows.copyOf(offset);
         const bytes = new Uint8Array(HEADER_BYTES + record.length);
-        writeHeader(bytes, md5Hex(logId), offset, putAt);
+        writeHeader(bytes, fromHex(md5Hex(logId)), offset, putAt);
         bytes.set(record, HEADER_BYTES);
         const changes: Changes = new Map();
         this.#labels.add(changes, { offset, count: 1, jobId });

@@ -24,7 +24,7 @@ const WAIT_SHARE = 0.9;
 /** How a {@link BucketWriter} writes. */
 export interface BucketWriterOptions {
   /** Identifies the batches of this writer, see `batch_header.ts`. */
-  readonly writerId: string;
+  readonly writerId: Uint8Array;
   /** The maximum number of records in a batch, unless one `put` has more. */
   readonly batchSize: number;
   /** The largest message that the links of this node take, in bytes. */
@@ -214,12 +214,8 @@ export class BucketWriter {
         mustFlush = durability === "always" && bucket.definition.durability !== durability;
         const from = this.#earliestIn(bucket);
         if (kindOf(labels?.[0]) !== "plain") this.#client.withJobs("put a job into", bucket);
-        const request = {
-          bytes,
-          count,
-          patienceMs: timeoutMs * WAIT_SHARE,
-          ...(labels && { labels }),
-        };
+        const plain = { bytes, count, patienceMs: timeoutMs * WAIT_SHARE };
+        const request = labels === undefined ? plain : { ...plain, labels };
         return bucket.actor.put(mayBeDone ? { ...request, from } : request);
       },
       operation,
