@@ -118,7 +118,7 @@ export class SqliteBatches {
   }
 
   #bytesBefore(offset: number): number {
-    return Number(this.#selectBytes.get(offset)?.bytes);
+    return Number(this.#selectBytes.get(offset)?.["bytes"]);
   }
 
   #startAt(start: number): boolean {

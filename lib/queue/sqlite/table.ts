@@ -37,7 +37,7 @@ export class SqliteTable {
   }
 
   get(key: string): string | undefined {
-    return this.#selectOne.get(key)?.value as string | undefined; // the table is strict
+    return this.#selectOne.get(key)?.["value"] as string | undefined; // the table is strict
   }
 
   range(from: string, to: string, limit: number): readonly TableRow[] {
