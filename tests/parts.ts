@@ -17,34 +17,37 @@ export interface Part {
 /** Tests that measure time: nothing else may run beside them. */
 export const TIMED = "tests/timed/";
 
+/** Stands for the files that are in none of the other folders below. */
+const OTHERS = "others";
+
 /**
- * The folders whose tests take longest, in the order in which they begin, and the number of parts of
- * each: a part takes about two minutes. All other files are one part, which comes last.
+ * The number of parts of each folder, in the order in which they begin. Parts that are long or wait
+ * a lot come first, and short ones that compute come last, so that no core is idle at the end.
  */
-const LONG: Readonly<Record<string, number>> = {
+const PARTS: Readonly<Record<string, number>> = {
   "tests/interop/": 2,
   "tests/distances/": 1,
   "tests/integration/": 4,
-  "tests/leak/": 2,
+  [OTHERS]: 3,
   "tests/hostile/": 2,
   "tests/released/": 1,
   "tests/simulation/": 1,
   "tests/unit/": 1,
+  "tests/leak/": 2,
 };
 
 /** Divides test files into parts; those that measure time are not among them. */
 export function partsOf(files: readonly string[]): readonly Part[] {
-  const folderOf = (file: string) => Object.keys(LONG).find((folder) => file.startsWith(folder));
-  const long = Object.entries(LONG).flatMap(([folder, count]) => {
+  const folders = [TIMED, ...Object.keys(PARTS)];
+  const folderOf = (file: string) => folders.find((folder) => file.startsWith(folder)) ?? OTHERS;
+  return Object.entries(PARTS).flatMap(([folder, count]) => {
     const own = files.filter((file) => folderOf(file) === folder);
     return Array.from({ length: count }, (_, share) => ({
       name: count === 1 ? folder : `${folder} ${share + 1} of ${count}`,
       // Neighbours in the alphabet test similar things and take as long: they are dealt out.
       files: own.filter((_, index) => index % count === share),
     }));
-  });
-  const others = files.filter((file) => folderOf(file) === undefined && !file.startsWith(TIMED));
-  return [...long, { name: "others", files: others }].filter(({ files }) => files.length > 0);
+  }).filter(({ files }) => files.length > 0);
 }
 
 /** All test files below a folder, which ends with a slash. */

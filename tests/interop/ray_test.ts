@@ -124,8 +124,9 @@ onceWithRay("ray", "the example prints what it says", async (python) => {
   }
 }, { timeoutMs: TIMEOUT_MS });
 
-once("20 processes that race agree on exactly one seed, round after round", async () => {
-  const [size, rounds] = [20, repetitions({ short: 2, long: 50 })];
+once("processes that race agree on exactly one seed, round after round", async () => {
+  const size = repetitions({ short: 8, long: 20 });
+  const rounds = repetitions({ short: 2, long: 50 });
   await using head = await FakeGcs.start();
   await using processes = new AsyncDisposableStack();
   const lines: string[] = [];

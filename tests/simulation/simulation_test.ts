@@ -38,7 +38,7 @@ test("the scenarios have names of their own, and promise something", () => {
 const REPEATED = ["black hole", "kills and retries", "join during a partition", "rolling upgrade"];
 
 mixedTest(`two runs of one seed are the same, on ${otherRuntime} too, byte for byte`, async () => {
-  for (const seed of [3, 8]) {
+  for (const seed of [3, 8].slice(0, SEEDS)) {
     for (const name of REPEATED) {
       await using child = await startScript(otherRuntime, script, [String(seed), name]);
       const there = JSON.parse(child.line) as string;

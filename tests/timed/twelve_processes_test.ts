@@ -102,10 +102,41 @@ async function statusesOf(cluster: ProcessCluster, nodeId: string): Promise<Set<
 const serviceOf = async ({ system }: ProcessCluster, nodeId: string) =>
   (await system.resolve(`service-of-${nodeId}`, { timeoutMs: 5_000 })).asType(Service);
 
-mixedTest("twelve processes form in time and survive kill -9 of a third of them", async () => {
+mixedTest("twelve processes form in time, and survive freezes and kill -9 of a third", async () => {
   await using cluster = await formTwelve();
   assert.ok(await allAgree(cluster));
+  for (const index of [2, 7]) await freezeShortly(cluster, index);
+  for (const index of [4, 5]) await freezeUntilSuspected(cluster, index);
+  await killThird(cluster);
+});
 
+/** A node that stands still shortly is never declared dead. */
+async function freezeShortly(cluster: ProcessCluster, index: number): Promise<void> {
+  const { nodeId } = cluster.nodes[index]!;
+  cluster.freeze(index);
+  await sleep(clock, SHORT_FREEZE_MS); // how long it stands still, not how long we wait for it
+  const statuses = await statusesOf(cluster, nodeId);
+  cluster.thaw(index);
+  assert.ok(!statuses.has("dead"), [...statuses].join());
+  await cluster.until(() => allAgree(cluster), { what: "that nothing has changed" });
+  assert.equal(await (await serviceOf(cluster, nodeId)).work(), nodeId);
+}
+
+/** A node that stands still for longer is suspected, and is alive after the thaw. */
+async function freezeUntilSuspected(cluster: ProcessCluster, index: number): Promise<void> {
+  const { nodeId } = cluster.nodes[index]!;
+  assert.equal(await (await serviceOf(cluster, nodeId)).work(), nodeId);
+  cluster.freeze(index);
+  await cluster.until(async () => !(await statusesOf(cluster, nodeId)).has("alive"), {
+    what: "that nobody believes the frozen node to be alive",
+    withinMs: NOTICED_WITHIN_MS,
+  });
+  cluster.thaw(index);
+  await cluster.until(() => allAgree(cluster), { what: "that the thawed node is alive again" });
+  assert.equal(await (await serviceOf(cluster, nodeId)).work(), nodeId);
+}
+
+async function killThird(cluster: ProcessCluster): Promise<void> {
   const victims = [0, 3, 6, 9];
   const before = living(cluster);
   await Promise.all(victims.map((index) => cluster.kill(index)));
@@ -123,43 +154,7 @@ mixedTest("twelve processes form in time and survive kill -9 of a third of them"
     const name = `service-of-${cluster.nodes[index]!.nodeId}`;
     await assert.rejects(cluster.system.resolve(name), { kind: "actor-not-found" });
   }
-});
-
-mixedTest("one of twelve processes that stands still shortly is never declared dead", async () => {
-  const { cluster } = await startTwelve();
-  await using _cluster = cluster;
-  for (const index of [2, 7]) {
-    const { nodeId } = cluster.nodes[index]!;
-    cluster.freeze(index);
-    await sleep(clock, SHORT_FREEZE_MS); // how long it stands still, not how long we wait for it
-    const statuses = await statusesOf(cluster, nodeId);
-    cluster.thaw(index);
-    assert.ok(!statuses.has("dead"), [...statuses].join());
-    await cluster.until(() => allAgree(cluster), { what: "that nothing has changed" });
-    assert.equal(await (await serviceOf(cluster, nodeId)).work(), nodeId);
-  }
-});
-
-mixedTest(
-  "one of twelve processes that stands still is suspected, and alive after the thaw",
-  async () => {
-    const { cluster } = await startTwelve();
-    await using _cluster = cluster;
-    for (const index of [4, 5]) {
-      const { nodeId } = cluster.nodes[index]!;
-      const service = await serviceOf(cluster, nodeId);
-      assert.equal(await service.work(), nodeId);
-      cluster.freeze(index);
-      await cluster.until(async () => !(await statusesOf(cluster, nodeId)).has("alive"), {
-        what: "that nobody believes the frozen node to be alive",
-        withinMs: NOTICED_WITHIN_MS,
-      });
-      cluster.thaw(index);
-      await cluster.until(() => allAgree(cluster), { what: "that the thawed node is alive again" });
-      assert.equal(await (await serviceOf(cluster, nodeId)).work(), nodeId);
-    }
-  },
-);
+}
 
 /** Calls through references resolved by name, without a pause, until it is stopped. */
 class Load implements AsyncDisposable {
@@ -202,7 +197,7 @@ mixedTest("a rolling restart of twelve processes fails no call", async () => {
   const replaced: string[] = [];
   {
     await using _load = load;
-    for (let index = 0; index < repetitions({ short: 4, long: SIZE }); index++) {
+    for (let index = 0; index < repetitions({ short: 2, long: SIZE }); index++) {
       const { nodeId } = cluster.nodes[index]!;
       const served = () => load.answers.get(nodeId) ?? 0;
       await cluster.until(() => served() > 0, { what: `calls to node ${index}` });

@@ -14,7 +14,10 @@ test("md5 agrees with node:crypto for texts of all lengths around one block", ()
 });
 
 test("md5 agrees with node:crypto for any text (property)", () => {
-  fc.assert(fc.property(fc.string({ unit: "binary", maxLength: 300 }), (text) => {
+  // The unit "binary" of fast-check takes a second to set up.
+  const unit = fc.oneof(fc.nat(0x7f), fc.nat(0xd7ff), fc.integer({ min: 0xe000, max: 0x10ffff }))
+    .map((point) => String.fromCodePoint(point));
+  fc.assert(fc.property(fc.string({ unit, maxLength: 300 }), (text) => {
     assert.equal(md5Hex(text), reference(text));
   }));
 });
