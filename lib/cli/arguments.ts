@@ -91,6 +91,21 @@ export function tokensOf(
 
 /** Reads a value as JSON. Plain words are strings, so that they need no second pair of quotes. */
 export function parseValue(text: string): unknown {
+  const value = jsonOrWord(text);
+  const tokens = typeof value === "string"
+    ? []
+    : text.match(/"[^"\\]*(?:\\.[^"\\]*)*"|[\d.eE+-]+/g);
+  const rounded = tokens?.find((token) =>
+    /^-?\d+$/.test(token) && !Number.isSafeInteger(Number(token))
+  );
+  if (rounded === undefined) return value;
+  throw new CommandError(
+    "usage",
+    `Cannot read ${rounded}: it would be rounded, pass the string '"${rounded}"'`,
+  );
+}
+
+function jsonOrWord(text: string): unknown {
   try {
     return JSON.parse(text);
   } catch {

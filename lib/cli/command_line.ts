@@ -5,6 +5,7 @@
  */
 
 import "../../mod.ts"; // installs the transports, queues and topics
+import { isPulsingError } from "../errors.ts";
 import { Arguments, tokensOf } from "./arguments.ts";
 import type { Command } from "./command.ts";
 import { COMMANDS } from "./commands/all_commands.ts";
@@ -76,7 +77,12 @@ function unknownCommand(name: string): CommandError {
 function hintFor(error: unknown, command: Command | undefined): string | undefined {
   const outcome = outcomeOf(error);
   if (outcome === "usage") return `See "pulsing ${command ? `${command.name} ` : ""}--help".`;
-  if (outcome === "refused") return "Check --cluster, and --passphrase-file or PULSING_PASSPHRASE.";
+  if (isPulsingError(error, "actor-not-found")) {
+    return '"pulsing actors" lists the names. To call an entity, add --key.';
+  }
+  if (outcome === "refused") {
+    return "Check --seed, --cluster, and --passphrase-file or PULSING_PASSPHRASE.";
+  }
   return dialFailures(error).length > 0
     ? "Name a running node with --seed or PULSING_SEEDS."
     : undefined;

@@ -69,6 +69,7 @@ export class Output {
   error(thrown: unknown, hint: string | undefined): void {
     const error = {
       ...errorOf(thrown),
+      ...(thrown instanceof PulsingActorError && { name: thrown.errorName }),
       ...(!isPulsingError(thrown) && { kind: outcomeOf(thrown) }),
     };
     const code = error.code === undefined ? "" : ` (code ${error.code})`;

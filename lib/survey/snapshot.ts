@@ -56,7 +56,7 @@ export type Totals = Readonly<
 
 /** What `status`, `top` and the live page show. */
 export interface Snapshot {
-  /** By address; those that have left come last. */
+  /** By address; without those that have left. */
   readonly nodes: readonly NodeRow[];
   readonly totals: Totals;
   /** The first of the actors that match the query. */
@@ -83,9 +83,10 @@ export function snapshotOf(
   watches: ReadonlyMap<string, Watch>,
   query: ReportQuery,
 ): Snapshot {
-  const nodes = members.map((member) => rowOf(member, watches.get(member.nodeId))).sort(byAddress);
+  const all = members.map((member) => rowOf(member, watches.get(member.nodeId))).sort(byAddress);
+  const nodes = all.filter(({ state }) => state !== "left");
   const current = nodes.flatMap(({ findings }) => findings ?? []);
-  const ever = nodes.map((node) => ({ ...node, findings: watches.get(node.nodeId)?.findings }));
+  const ever = all.map((node) => ({ ...node, findings: watches.get(node.nodeId)?.findings }));
   const queues = addQueues(current.flatMap(({ queues = [] }) => queues));
   return {
     nodes,
@@ -111,7 +112,7 @@ export function stateCounts(nodes: readonly NodeRow[]): readonly (readonly [Node
 
 /** Moves the nodes that need attention to the front, where a long list does not hide them. */
 export function troubledFirst(nodes: readonly NodeRow[]): readonly NodeRow[] {
-  const isFine = ({ state }: NodeRow) => state === "alive" || state === "left";
+  const isFine = ({ state }: NodeRow) => state === "alive";
   return nodes.toSorted((one, other) => Number(isFine(one)) - Number(isFine(other)));
 }
 
@@ -146,8 +147,7 @@ function rowOf(member: MemberRecord, watch: Watch | undefined): NodeRow {
 
 /** Shorter addresses first, so that host 9 comes before host 10. */
 function byAddress(one: NodeRow, other: NodeRow): number {
-  return Number(one.state === "left") - Number(other.state === "left") ||
-    one.addr.length - other.addr.length || compareText(one.addr, other.addr);
+  return one.addr.length - other.addr.length || compareText(one.addr, other.addr);
 }
 
 function totalsOf(all: readonly Findings[], groups: QueueFigures["groups"]): Totals {

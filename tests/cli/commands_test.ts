@@ -31,6 +31,8 @@ test("pulsing finds the node of PULSING_ADDR, a WebSocket seed, and private name
   const call = `call desk node --node ${system.nodeId.slice(0, 4)}`;
   assert.deepEqual(await pulsing(call).values(), [system.addr]);
   assert.deepEqual(await pulsing(`-s ws://${system.addr}/pulsing ${call}`).values(), [system.addr]);
+  await (await pul.actorSystem({ ...NODE, seeds: [system.addr!] })).shutdown();
+  await eventually(async () => (await pulsing("status").value()).nodes.length === 1);
   await system.shutdown();
   assert.match((await pulsing("status").error(3)).message, /^Cannot reach the cluster: 127/);
 });
@@ -83,6 +85,7 @@ test("pulsing says what is wrong with its arguments, and never repeats a passphr
     "bench -c -1": /whole number/,
     "queue q --read --put 1": /choose one/,
     "call desk echo --timeout 0s": /such as 500ms/,
+    'call desk echo ["99999999999999999999",12345678901234567890]': /read 123.*rounded/,
     "run missing.ts": /no such file/,
   };
   for (const [line, expected] of Object.entries(cases)) {

@@ -107,7 +107,7 @@ async function checkWatch(pulsing: Pulsing, folder: string): Promise<void> {
   await eventually(async () => {
     const { nodes } = await pulsing("status").value();
     return nodes.map(({ state }: { state: string }) => state).join() ===
-      "alive,alive,left,left,left";
+      "alive,alive";
   });
 }
 

@@ -76,7 +76,7 @@ async function host(invocation: Invocation): Promise<void> {
     : actors.map(actorName).join(", ");
   await output.result({ nodeId, addr, actors }, () => [
     ["Listening on ", { text: addr, tone: "accent" }],
-    [`Actors: ${names || "none"}`],
+    [`Actors: ${names || "none; export a class made with remote() to get one"}`],
   ]);
   const end = AbortSignal.any([signal, resourcesOf(system).ended]);
   await sleep(clock, Infinity, end).catch(() => {}); // both are normal ends

@@ -51,8 +51,8 @@ export const ACTOR_COLUMNS: readonly Column<ActorRow>[] = [
 export const ACTOR_RATES: readonly Column<ActorRow>[] = [
   figure("CALLS/S", 1, ({ callsPerSecond }) => callsPerSecond),
   alarm("ERRORS/S", 1, ({ errorsPerSecond }) => errorsPerSecond, "bad"),
-  figure("WAITS", 6, ({ waitMs }) => waitMs || undefined, duration),
-  figure("TAKES", 4, ({ handleMs }) => handleMs || undefined, duration),
+  figure("WAIT TIME", 6, ({ waitMs }) => waitMs || undefined, duration),
+  figure("RUN TIME", 4, ({ handleMs }) => handleMs || undefined, duration),
 ];
 
 /** A column of numbers, in which zeros step back. */

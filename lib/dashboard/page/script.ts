@@ -112,6 +112,14 @@ function print(output, className, text) {
   output.append(Object.assign(document.createElement("pre"), { className, textContent }));
 }
 
+function argumentsIn(text) {
+  try {
+    return JSON.parse("[" + text + "]");
+  } catch {
+    throw new Error('Write the arguments as JSON values with commas between them: "tea", 2');
+  }
+}
+
 async function call(form) {
   calling?.abort();
   const own = calling = new AbortController();
@@ -119,7 +127,7 @@ async function call(form) {
   form.querySelector("output").replaceWith(output);
   const [fields, begunAt] = [Object.fromEntries(new FormData(form)), performance.now()];
   try {
-    const body = JSON.stringify({ ...fields, args: JSON.parse("[" + fields.args + "]") });
+    const body = JSON.stringify({ ...fields, args: argumentsIn(fields.args) });
     const response = await fetch("?", { method: "POST", body, headers: headers(), signal: own.signal });
     if (!response.ok) throw await failureOf(response);
     for await (const { value, error } of linesOf(response)) {

@@ -60,7 +60,7 @@ export function actorColumns(place?: Place): readonly Column<ActorRow>[] {
       tone: "warn",
       kind: "minor",
     }),
-    figure("Waits", (actor) => actor.waitMs || undefined, { format: duration, kind: "extra" }),
-    figure("Takes", (actor) => actor.handleMs || undefined, { format: duration, kind: "minor" }),
+    figure("Wait time", (actor) => actor.waitMs || undefined, { format: duration, kind: "extra" }),
+    figure("Run time", (actor) => actor.handleMs || undefined, { format: duration, kind: "minor" }),
   ];
 }

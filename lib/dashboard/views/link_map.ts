@@ -26,8 +26,7 @@ interface Spot {
   readonly y: number;
 }
 
-export function linkMap(all: readonly NodeRow[]): Html {
-  const nodes = all.filter(({ state }) => state !== "left");
+export function linkMap(nodes: readonly NodeRow[]): Html {
   const isCrowded = nodes.length > MAX_LABELLED;
   const radius = nodes.length === 1 ? 0 : isCrowded ? 118 : 90;
   const spots = nodes.map((node, at) => {
@@ -48,7 +47,7 @@ export function linkMap(all: readonly NodeRow[]): Html {
   });
   const map = markup`<svg class="map ${isCrowded && "crowded"}" aria-label="Members and their links"
     viewBox="${-WIDTH / 2} ${-HEIGHT / 2} ${WIDTH} ${HEIGHT}">${lines(spots)}${dots}</svg>`;
-  return card("Links", map, !isCrowded && "with the actors of each node");
+  return card("Links", map, !isCrowded && "numbers are actor counts");
 }
 
 function hostOf(addr: string): string {

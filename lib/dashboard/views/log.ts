@@ -25,7 +25,7 @@ export const log: View = {
       card("Warnings", warningList(warnings), "of all nodes, the newest first"),
       card(
         "Dead letters",
-        table(LETTER_COLUMNS, deadLetters, "No dead letters."),
+        table(LETTER_COLUMNS, deadLetters, "No unhandled messages. Failed jobs are under Queues."),
         "messages that no actor handled",
       ),
     ];
