@@ -73,11 +73,17 @@ function decodeRow(name: string, value: unknown, decode: () => unknown): Row {
   };
 }
 
-/** Reads a part of the value, so that the runtime cannot skip the decoding. */
+/** Reads a text of the value: a runtime may put off joining its characters until then. */
 function sizeOf(value: unknown): number {
-  if (Array.isArray(value)) return value.length;
-  const { id } = value as { readonly id: number }; // every object above has one
-  return id;
+  const { 1: method, name, lines } = value as Texts; // every value above has one of them
+  return (method ?? name)?.charCodeAt(1) ??
+    lines.reduce((sum, { sku }) => sum + sku.charCodeAt(1), 0);
+}
+
+interface Texts {
+  readonly 1?: string;
+  readonly name?: string;
+  readonly lines: readonly { readonly sku: string }[];
 }
 
 function order(): unknown {

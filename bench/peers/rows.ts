@@ -31,7 +31,7 @@ export interface PeerRow {
   run(session: Session): Promise<number>;
 }
 
-const ITEMS = 20_000;
+const ITEMS = 100_000;
 const TELLS = 10_000;
 const ACTORS = 20_000;
 const NETWORK = ["socket_io", "nats", "ws", "capnweb"];

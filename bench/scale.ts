@@ -1,0 +1,158 @@
+/**
+ * What does mass work cost for each unit, and for how long does it hold the event loop?
+ *
+ * `scale.ts [case]...`. Times are CPU time of the main thread, so other processes add nothing to
+ * them. A loop of the caller that starts the work counts for the cost, but not for the longest turn.
+ *
+ * @module
+ */
+
+// deno-lint-ignore-file no-console -- a command-line tool
+
+import process from "node:process";
+import { clearImmediate, setImmediate } from "node:timers";
+import { setTimeout as sleep } from "node:timers/promises";
+import * as pul from "../mod.ts";
+import { expectCount } from "./harness.ts";
+
+/** Just below the default limits of waiting senders and of watches. */
+const MANY = 65_000;
+
+const Member = pul.remote(
+  class Member {
+    #ends = 0;
+    watch(actors: readonly object[]): void {
+      for (const actor of actors) pul.context().watch(actor);
+    }
+    onTerminated(): void {
+      this.#ends++;
+    }
+    ends(): number {
+      return this.#ends;
+    }
+    async block(until: () => Promise<unknown>): Promise<void> {
+      await until();
+    }
+  },
+  { concurrency: "sequential" },
+);
+
+const chosen = process.argv.slice(2);
+let turnBeganAt = 0;
+
+for (const run of [refusals, ends, group, buckets]) {
+  if (chosen.length > 0 && !chosen.includes(run.name)) continue;
+  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  await run(system);
+}
+
+async function refusals(system: pul.ActorSystem): Promise<void> {
+  for (const name of ["spawn", "resolve"]) {
+    const spawned = await Member.spawn({ system, name });
+    const actor = name === "spawn" ? spawned : await Member.resolve(name, { system });
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const blocked = actor.block(() => promise);
+    let refused = 0;
+    const count = () => ++refused === MANY && resolve();
+    for (let sent = 0; sent < MANY; sent++) actor.ends().catch(count);
+    await measure(`refuse calls, reference from ${name}`, MANY, () => system.stop(name));
+    await blocked;
+    expectCount(refused, MANY);
+  }
+  for (const name of ["spawn", "resolve"]) {
+    const spawned = await system.spawn({ receive() {} }, { name });
+    const actor = name === "spawn" ? spawned : await system.resolve(name);
+    const before = system.deadLetters.count;
+    await measure(`refuse tells, reference from ${name}`, MANY, async () => {
+      let last: Promise<void> | undefined;
+      for (let sent = 0; sent < MANY; sent++) last = actor.tell(sent);
+      turnBeganAt = cpuMs();
+      await Promise.allSettled([system.stop(name), last]);
+    });
+    expectCount(system.deadLetters.count - before, MANY);
+  }
+}
+
+async function ends(system: pul.ActorSystem): Promise<void> {
+  const watcher = await Member.spawn({ system });
+  const actors: (typeof watcher)[] = [];
+  while (actors.length < MANY) actors.push(await Member.spawn({ system }));
+  await watcher.watch(actors);
+  await measure("end watched actors", MANY, async () => {
+    await callersLoop(actors.map(({ $ref }) => system.stop($ref.actorId)));
+    expectCount(await watcher.ends(), MANY);
+  });
+}
+
+async function group(system: pul.ActorSystem): Promise<void> {
+  const size = 256;
+  await system.queue.write("q", { numBuckets: size });
+  const readers: pul.QueueReader[] = [];
+  await measure("join a group on 256 buckets", size, async () => {
+    while (readers.length < size) readers.push(await system.queue.read("q", { group: "g" }));
+    while (readers.some(({ bucketIds }) => bucketIds.length !== 1)) await sleep(1);
+  });
+  await measure("leave it", size, () => callersLoop(readers.map((reader) => reader.close())));
+}
+
+async function buckets(system: pul.ActorSystem): Promise<void> {
+  const list = (first: number, step: number) =>
+    Array.from({ length: 1_000 }, (_, index) => ({ id: first + index * step }));
+  for (const numBuckets of [4, 4_096]) {
+    const name = `${numBuckets}_buckets`;
+    const writer = await system.queue.write(name, { numBuckets });
+    await measure(`${name}: open`, numBuckets, () => writer.flush());
+    const reader = await system.queue.read(name);
+    await measure(`${name}: first get`, numBuckets, () => reader.get());
+    await measure(`${name}: get of nothing`, numBuckets, () => reader.get());
+    for (const [keys, step] of [["all keys", 1], ["one key", 0]] as const) {
+      let left = 0;
+      for (; left < 100_000; left += 1_000) await writer.put(list(left * step, step));
+      await measure(`${name}: for await, ${keys}`, left, async () => {
+        for await (const _ of reader) if (--left === 0) break;
+      });
+    }
+    const pass = async (count: number, delayMs = 0) => {
+      for (let id = 0; id < count; id++) {
+        const got = reader.get({ wait: true });
+        if (delayMs > 0) await sleep(delayMs);
+        await writer.put({ id });
+        expectCount((await got).length, 1);
+      }
+    };
+    await pass(1, 2_000); // the reader begins to wait at all buckets
+    await pass(500);
+    await measure(`${name}: put and waiting get`, 500, () => pass(500));
+    await measure(`${name}: close the reader`, numBuckets, async () => {
+      await reader.close();
+      await writer.flush();
+    });
+  }
+}
+
+async function measure(name: string, units: number, work: () => Promise<unknown>): Promise<void> {
+  await sleep(10);
+  const beganAt = turnBeganAt = cpuMs();
+  let longest = 0;
+  let next = setImmediate(function endTurn() {
+    longest = Math.max(longest, cpuMs() - turnBeganAt);
+    turnBeganAt = cpuMs();
+    next = setImmediate(endTurn);
+  });
+  await work();
+  await new Promise((resolve) => setImmediate(resolve));
+  clearImmediate(next);
+  const each = ((cpuMs() - beganAt) * 1_000 / units).toFixed(1);
+  console.log(`${name}: ${units} × ${each} µs, longest turn ${longest.toFixed(0)} ms`);
+}
+
+function callersLoop(started: readonly Promise<unknown>[]): Promise<unknown> {
+  const all = Promise.all(started);
+  turnBeganAt = cpuMs();
+  return all;
+}
+
+function cpuMs(): number {
+  const { user, system } = process.threadCpuUsage();
+  return (user + system) / 1_000;
+}
