@@ -69,6 +69,9 @@ export interface LeaseOptions {
    *
    * It does not limit how long a job runs: the lease renews itself.
    *
+   * Records from `get` and `for await` have no lease. This is how long their reader has to commit
+   * them once another reader should get their bucket.
+   *
    * @default 30 000
    */
   readonly leaseMs?: number;

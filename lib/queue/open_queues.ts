@@ -101,9 +101,14 @@ async function read<T extends object>(
   const resources = resourcesOf(system, "queue");
   const waiting = new Waiting(resources.clock);
   const { group } = options;
-  const buckets = group === undefined
-    ? new SelectedBuckets(handle, options)
-    : new GroupBuckets({ handle, group, reader: randomId(resources.random), resources, waiting });
+  const buckets = group === undefined ? new SelectedBuckets(handle, options) : new GroupBuckets({
+    handle,
+    group,
+    leaseMs: terms.leaseMs,
+    reader: randomId(resources.random),
+    resources,
+    waiting,
+  });
   try {
     await buckets.begin(options.signal);
   } catch (error) {

@@ -125,3 +125,19 @@ test("a reader that joined took a bucket from a long job, which then ran twice",
   await cluster.run(busy.commit());
   await cluster.until(() => other.bucketIds.length === 2);
 });
+
+test("a reader that neither committed nor read on kept all buckets for ever", async () => {
+  await using cluster = await TestCluster.start(1);
+  await cluster.run((await queue(cluster)).put(numbered(40)));
+  for (const [options, keptMs] of [[{}, 30_000], [{ leaseMs: 90_000 }, 90_000]] as const) {
+    const idle = await cluster.run(
+      cluster.at(0).system.queue.read("q", { group: "g", ...options }),
+    );
+    await cluster.run(idle.get());
+    const other = await groupOf(cluster, 0);
+    await cluster.advance(keptMs - 1_000);
+    assert.deepEqual(other.bucketIds, []);
+    await cluster.until(() => other.bucketIds.length === 2, { withinMs: 2_000 });
+    await cluster.run(Promise.all([idle.close(), other.close()]));
+  }
+});

@@ -15,7 +15,7 @@ export interface OutdatedTests {
 /** Any other failure means that a released program may break. */
 export const OUTDATED: readonly OutdatedTests[] = [
   {
-    reason: "readers of a group keep their buckets where they can, and while they work on them",
+    reason: "readers of a group keep their buckets where they can, and have 30 s to commit",
     tests: [
       "readers of a group share the buckets as if their places were ranks",
       "what a reader commits that has not given a bucket back in time does not count",

@@ -24,6 +24,8 @@ export interface GroupBucketsOptions {
   readonly group: string;
   /** The id of the reader, different for each one. */
   readonly reader: string;
+  /** How long it keeps a bucket of another one's share while it neither commits nor reads on. */
+  readonly leaseMs: number;
   readonly resources: SystemResources;
   readonly waiting: Waiting;
 }
@@ -54,7 +56,7 @@ export class GroupBuckets implements ReaderBuckets {
   readonly #ended: AbortSignal;
   readonly #seats: GroupSeats;
   /** Buckets that are no longer in its share, but have records that are being worked on. */
-  readonly #surplus = new Map<number, Timer | undefined>();
+  readonly #surplus = new Map<number, { readonly dueAt: number; readonly timer: Timer }>();
   #hasJoined = false;
   #cursors: readonly BucketCursor[] | undefined = undefined;
 
@@ -120,11 +122,8 @@ export class GroupBuckets implements ReaderBuckets {
   }
 
   readsOn(): void {
-    if (this.#surplus.size === 0 || this.#ended.aborted) return;
-    const { clock } = this.#options.resources;
-    for (const [bucketId, timer] of this.#surplus) {
-      this.#surplus.set(bucketId, timer ?? clock.setTimer(() => this.#leave(bucketId), OVERDUE_MS));
-    }
+    if (this.#surplus.size === 0) return;
+    for (const bucketId of this.#surplus.keys()) this.#leaveWithin(bucketId, OVERDUE_MS);
   }
 
   leaveIdle(): void {
@@ -133,26 +132,35 @@ export class GroupBuckets implements ReaderBuckets {
 
   async close(): Promise<void> {
     this.#closed.abort();
-    for (const timer of this.#surplus.values()) timer?.cancel();
+    for (const { timer } of this.#surplus.values()) timer.cancel();
     await this.#seats.ended();
   }
 
   /** Leaves the buckets outside of its share that have nothing to commit. */
   #leaveSurplus(): void {
     const surplus = new Set(this.#seats.surplus);
-    for (const [bucketId, timer] of this.#surplus) {
-      if (!surplus.has(bucketId) && this.#surplus.delete(bucketId)) timer?.cancel();
+    for (const [bucketId, { timer }] of this.#surplus) {
+      if (!surplus.has(bucketId) && this.#surplus.delete(bucketId)) timer.cancel();
     }
     for (const bucketId of surplus) {
       const held = this.#held.get(bucketId);
       if (held === undefined || held.cursor.offset === held.committed) this.#leave(bucketId);
-      else this.#surplus.set(bucketId, this.#surplus.get(bucketId));
+      else this.#leaveWithin(bucketId, this.#options.leaseMs);
     }
     this.#changed();
   }
 
+  /** Sets the time at which it leaves a bucket without a commit, unless an earlier one is set. */
+  #leaveWithin(bucketId: number, ms: number): void {
+    const { clock } = this.#options.resources;
+    const [known, dueAt] = [this.#surplus.get(bucketId), clock.now() + ms];
+    if (this.#ended.aborted || (known !== undefined && known.dueAt <= dueAt)) return;
+    known?.timer.cancel();
+    this.#surplus.set(bucketId, { dueAt, timer: clock.setTimer(() => this.#leave(bucketId), ms) });
+  }
+
   #leave(bucketId: number): void {
-    this.#surplus.get(bucketId)?.cancel();
+    this.#surplus.get(bucketId)?.timer.cancel();
     this.#surplus.delete(bucketId);
     this.#drop(bucketId);
     this.#seats.leave(bucketId);
