@@ -18,7 +18,7 @@ import { BucketGroups } from "../groups/bucket_groups.ts";
 import { GroupShares } from "../groups/group_shares.ts";
 import { BucketJobs } from "../jobs/bucket_jobs.ts";
 import { Mutex } from "../mutex.ts";
-import { BucketUsage, idleKeyOf } from "../upkeep/bucket_usage.ts";
+import { BucketUsage, idleKeyOf, usedKeyOf } from "../upkeep/bucket_usage.ts";
 import type { Removal } from "../upkeep/queue_removal.ts";
 import { retentionIn, storeRetention } from "../upkeep/stored_retention.ts";
 import { startSweeper } from "../upkeep/sweeper.ts";
@@ -114,7 +114,9 @@ export class ServedBucket {
       this.groups.forget(group);
       usage.forget(group);
       await this.jobs.forget(group);
-      for (const name of [idleKeyOf(group), grantKeyOf(group), group]) await upkeep.forget(name);
+      for (const name of [idleKeyOf(group), usedKeyOf(group), grantKeyOf(group), group]) {
+        await upkeep.forget(name);
+      }
       log.newCommits.notify();
       return true;
     });

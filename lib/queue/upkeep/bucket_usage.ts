@@ -1,18 +1,25 @@
 /**
  * Who uses a bucket, and since when it and its groups are idle.
  *
- * The start of an idle time is stored, so that restarts and moves do not begin it again.
+ * The start of an idle time is stored, so that restarts and moves do not begin it again. An owner
+ * of a version without jobs does not clear it, so it counts only if the log shows no use since.
  *
  * @module
  */
 
 import type { BucketLog } from "../bucket_log.ts";
+import { committedOffsets, grantKeyOf, groupsIn } from "../group_offsets.ts";
 
-const IDLE = "$idle";
+const [IDLE, USED] = ["$idle", "$used"];
 
-/** The metadata that says since when a group is idle; 0 while it is not. */
-export function idleKeyOf(group: string): string {
-  return `${IDLE} ${group}`;
+/** The metadata that says since when a group, or the bucket, is idle; 0 while it is not. */
+export function idleKeyOf(group?: string): string {
+  return group === undefined ? IDLE : `${IDLE} ${group}`;
+}
+
+/** The metadata that says how much it had been used by then. */
+export function usedKeyOf(group?: string): string {
+  return group === undefined ? USED : `${USED} ${group}`;
 }
 
 /** Counts the readers and workers of each group, and notes other calls. */
@@ -20,13 +27,17 @@ export class BucketUsage {
   readonly #log: BucketLog;
   readonly #members = new Map<string, number>();
   /** The stored times, by their names. */
-  readonly #idleSince: Map<string, number>;
+  readonly #idleSince = new Map<string, number>();
 
   constructor(log: BucketLog) {
     this.#log = log;
-    this.#idleSince = new Map(
-      [...log.commits].filter(([name, at]) => name.startsWith(IDLE) && at > 0),
-    );
+    const { commits } = log;
+    for (const group of [undefined, ...groupsIn(commits).keys()]) {
+      const since = commits.get(idleKeyOf(group));
+      if (since && commits.get(usedKeyOf(group)) === this.#used(group)) {
+        this.#idleSince.set(idleKeyOf(group), since);
+      }
+    }
   }
 
   /** Whether a group has members here. Without a group: whether any has, or a reader waits. */
@@ -55,20 +66,28 @@ export class BucketUsage {
 
   /** For how long a group, or the bucket, is known to be idle. */
   idleMs(now: number, group?: string): number {
-    return now - (this.#idleSince.get(group === undefined ? IDLE : idleKeyOf(group)) ?? now);
+    return now - (this.#idleSince.get(idleKeyOf(group)) ?? now);
   }
 
   /** Begins the idle time of a group, or of the bucket, unless it is active or idle already. */
   async mark(now: number, group?: string): Promise<void> {
-    const name = group === undefined ? IDLE : idleKeyOf(group);
+    const name = idleKeyOf(group);
     if (this.isActive(group) || this.#idleSince.has(name)) return;
     this.#idleSince.set(name, now);
     await this.#log.commit(name, now);
+    await this.#log.commit(usedKeyOf(group), this.#used(group));
   }
 
   /** Forgets a group that was removed. */
   forget(group: string): void {
     this.#idleSince.delete(idleKeyOf(group));
+  }
+
+  /** A number that changes with each reader of a group; for the bucket, with puts and commits. */
+  #used(group?: string): number {
+    const { commits, end } = this.#log;
+    if (group !== undefined) return commits.get(grantKeyOf(group)) ?? 0;
+    return committedOffsets(commits).reduce((sum, [, done]) => sum + Math.min(done, end), end);
   }
 
   #wake(name: string): void {
