@@ -42,6 +42,7 @@ interface SealedBatch extends Batch {
 /** Writes records to one bucket, in their order. */
 export class BucketWriter {
   readonly #client: BucketClient;
+  readonly #operation: string;
   readonly #options: BucketWriterOptions;
   readonly #batchBytes: number;
   /** The size limit of one `put`. It is stored whole, in one batch. */
@@ -66,6 +67,7 @@ export class BucketWriter {
 
   constructor(client: BucketClient, options: BucketWriterOptions) {
     this.#client = client;
+    this.#operation = `put into bucket ${client.name.bucketId} of queue "${client.name.queue}"`;
     this.#options = options;
     this.#batchBytes = Math.min(BATCH_BYTES, options.maxMessageBytes / 4);
     this.#putBytes = options.maxMessageBytes / 2;
@@ -199,14 +201,13 @@ export class BucketWriter {
     }
   }
 
-  async #put({ bytes, count, deadline, puts }: Batch): Promise<PutReply> {
+  #put({ bytes, count, deadline, puts }: Batch): Promise<PutReply> {
     const { clock, durability } = this.#options;
-    const { bucketId, queue } = this.#client.name;
-    const operation = `put into bucket ${bucketId} of queue "${queue}"`;
+    const operation = this.#operation;
     const timeoutMs = Math.max(0, deadline - clock.now());
     const labels = labelsOf(puts, count);
     let mustFlush = false;
-    const offset = await this.#client.run({
+    const stored = this.#client.run({
       call: (bucket, mayBeDone) => {
         // A batch that may be stored already must stay whole, or the bucket would not recognize it.
         const mayBeSplit = puts.length > 1 && !mayBeDone;
@@ -221,10 +222,13 @@ export class BucketWriter {
       operation,
       timeoutMs,
     });
-    if (mustFlush) {
-      await this.#client.run({ call: ({ actor }) => actor.flush(), operation, timeoutMs });
-    }
-    return offset;
+    if (durability !== "always") return stored;
+    return stored.then(async (offset) => {
+      if (mustFlush) {
+        await this.#client.run({ call: ({ actor }) => actor.flush(), operation, timeoutMs });
+      }
+      return offset;
+    });
   }
 
   /** The lowest offset at which the next batch can be. In another log than before that is 0. */

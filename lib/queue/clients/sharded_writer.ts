@@ -63,8 +63,12 @@ export class ShardedWriter<T extends object> implements QueueWriter<T> {
     what: T | readonly T[],
     options: QueuePutOptions = NO_OPTIONS,
   ): Promise<RecordPlace | RecordPlace[]> {
-    return currentGate()?.pass(what, (copy) => this.#put(copy, options)) ??
-      this.#put(what, options);
+    const gated = currentGate()?.pass(what, (copy) => this.#put(copy, options));
+    if (gated !== undefined) return gated;
+    // The usual put skips a promise and the checks of options; see `bench/queue_bench.ts`.
+    const isPlain = options === NO_OPTIONS && !this.#isClosed && !this.#options.observer?.();
+    if (isPlain && !isList(what)) return this.#putOne(what, DEFAULT_TIMEOUT_MS);
+    return this.#put(what, options);
   }
 
   async #put(
