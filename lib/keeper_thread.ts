@@ -28,7 +28,7 @@ export interface Heartbeat {
   readonly intervalMs: number;
   /** `undefined` while there is no other node to connect to. */
   readonly access: KeeperAccess | undefined;
-  /** Each holder, with shared memory for the wall time at which its leases were last kept. */
+  /** Each holder, with shared memory for the wall time at which each bucket last kept its leases. */
   readonly holders: readonly (readonly [holder: LeaseHolder, keptAt: SharedArrayBuffer])[];
 }
 

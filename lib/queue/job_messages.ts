@@ -116,6 +116,17 @@ export const LEASE_LOST: JobOutcome = {
   error: { name: "LeaseLost", message: "the worker did not renew its lease in time" },
 };
 
+/** At most what the numbers, the trace and the names of fields take for one job in a message. */
+const FIELD_BYTES = 256;
+
+/** An upper bound for the size of a job, a dead letter or an outcome in a message. */
+export function messageBytesOf(
+  { bytes, jobId = "" }: Partial<JobRecord>,
+  { name = "", message = "" }: Partial<JobFailure> = {},
+): number {
+  return FIELD_BYTES + (bytes?.length ?? 0) + 3 * (jobId.length + name.length + message.length);
+}
+
 /** The id of a job, which is its place if it was put without one. */
 export function jobIdOf(bucketId: number, { jobId, offset }: JobRecord): string {
   return jobId ?? `${bucketId}:${offset}`;

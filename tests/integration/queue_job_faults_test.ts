@@ -2,9 +2,13 @@
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
+import { bucketActor } from "../../lib/queue/bucket/bucket.ts";
+import { keepAtOwners } from "../../lib/queue/bucket/queue_node.ts";
+import { actorOn } from "../../lib/system/services/key_owners.ts";
+import { TestCluster } from "../../lib/testing/mod.ts";
 import { test } from "../harness.ts";
 import { Shelf } from "../simulation/shelf.ts";
-import { jobCluster } from "./job_cluster.ts";
+import { jobCluster, numbered } from "./job_cluster.ts";
 
 test("a job runs once, whichever write fails and whether or not it was stored", async () => {
   using shelf = new Shelf("failing", () => true);
@@ -62,4 +66,45 @@ test("delays and dead letters of both sides outlast a partition in memory", asyn
     "dead 0",
     "dead 1",
   ], 2]);
+});
+
+test("jobs and their errors did not fit into small messages, and the worker was stuck", async () => {
+  const limits = { maxMessageBytes: 65_536 };
+  await using cluster = await TestCluster.start(2, {
+    limits,
+    logger: pul.silentLogger,
+    record: false,
+  });
+  const writer = await cluster.run(cluster.at(0).system.queue.write("q", { numBuckets: 1 }));
+  const { buckets } = await cluster.run(writer.stats());
+  const { queue } = cluster.systems.find(({ nodeId }) => nodeId !== buckets[0]!.nodeId)!;
+  const ids = Array.from({ length: 120 }, (_, n) => `${n}`.padEnd(256, "語"));
+  for (const jobId of ids) await cluster.run(writer.put({}, { jobId }));
+  const fail = () => Promise.reject(new Error("語".repeat(2_000)));
+  await cluster.run(queue.work("q", fail, { attempts: 1, concurrency: ids.length }));
+  await cluster.advance(2_000);
+  const letters = await cluster.run((await cluster.run(queue.deadLetters("q"))).list());
+  assert.deepEqual(letters.map(({ error }) => error.name), ids.map(() => "Error"));
+});
+
+test("the leases of a blocked worker counted as kept at an owner that was cut off", async () => {
+  await using at = await jobCluster("memory", { numBuckets: 8 }, 2);
+  const { system } = at.cluster.at(0);
+  await at.run(at.writer.put(numbered(80)));
+  const request = { group: "g", holder: "abc", serial: 0, limit: 1, attempts: 1, leaseMs: 5_000 };
+  const owners = Object.values((await at.run(at.writer.stats())).buckets).map((one) => one.nodeId);
+  for (const [bucketId, nodeId] of owners.entries()) {
+    const bucket = await at.run(actorOn(system, nodeId, bucketActor({ queue: "q", bucketId })));
+    await at.run(bucket.takeJobs(request));
+  }
+  at.cluster.partition([0], [1]);
+  const kept = new Set<number>();
+  keepAtOwners(
+    system,
+    { id: "abc", queue: "q", numBuckets: 8, leaseMs: 5_000 },
+    (id) => kept.add(id),
+  );
+  await at.cluster.advance(100);
+  assert.equal(new Set(owners).size, 2);
+  assert.deepEqual(owners.map((_, id) => kept.has(id)), owners.map((one) => one === system.nodeId));
 });

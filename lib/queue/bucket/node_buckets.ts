@@ -63,11 +63,11 @@ export class NodeBuckets {
     return [...new Set([...this.#buckets].flatMap(({ queue, open }) => open ? [queue] : []))];
   }
 
-  /** Renews all leases of a holder; `false` if it has none here. */
-  keepLeases(queue: string, holder: string): boolean {
+  /** Renews all leases of a holder, and returns their buckets. */
+  keepLeases(queue: string, holder: string): number[] {
     return [...this.#buckets].filter((one) =>
       one.queue === queue && one.open?.served.jobs.keep(holder)
-    ).length > 0;
+    ).map(({ bucketId }) => bucketId);
   }
 
   /** The node that owns a bucket, as far as this node knows. */

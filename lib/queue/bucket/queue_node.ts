@@ -56,8 +56,8 @@ class Node {
     return bucketsOf(context().system).queues;
   }
 
-  /** Renews all leases of a holder whose thread may be blocked; `false` if it has none here. */
-  keepLeases(queue: string, holder: string): boolean {
+  /** Renews all leases of a holder whose thread may be blocked, and returns their buckets. */
+  keepLeases(queue: string, holder: string): number[] {
     return bucketsOf(context().system).keepLeases(queue, holder);
   }
 
@@ -146,7 +146,11 @@ export async function keepFromNode(
 }
 
 /** Asks the owners of a queue's buckets to renew the leases of a holder. Waits for none of them. */
-export function keepAtOwners(system: ActorSystem, holder: LeaseHolder, onKept?: () => void): void {
+export function keepAtOwners(
+  system: ActorSystem,
+  holder: LeaseHolder,
+  onKept?: (bucketId: number) => void,
+): void {
   const { id, queue, numBuckets: length, leaseMs: timeoutMs } = holder;
   const owners = Array.from(
     { length },
@@ -154,7 +158,8 @@ export function keepAtOwners(system: ActorSystem, holder: LeaseHolder, onKept?: 
   );
   const keep = async (nodeId: NodeId) => {
     const node = await findOn(system, nodeId, NODE.name, QueueNode);
-    if (await node?.$with({ timeoutMs }).keepLeases(queue, id)) onKept?.();
+    const kept = await node?.$with({ timeoutMs }).keepLeases(queue, id) ?? [];
+    for (const bucketId of kept) onKept?.(bucketId);
   };
   for (const nodeId of new Set(owners)) {
     keep(nodeId).catch((error) =>

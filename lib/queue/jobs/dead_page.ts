@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { DeadReply, DeadRequest } from "../job_messages.ts";
+import { type DeadReply, type DeadRequest, messageBytesOf } from "../job_messages.ts";
 import { keyAfter, LAST_KEY, textKey } from "../state/rows.ts";
 import type { GroupLedger } from "./group_ledger.ts";
 import type { JobStore } from "./job_store.ts";
@@ -26,12 +26,12 @@ export async function deadPage(
     const letters = [];
     let size = 0;
     for (const [key, row] of page) {
-      const bytes = rows.copyOf(row.offset);
-      size += bytes.length + row.error.message.length;
+      const letter = { ...row, bytes: rows.copyOf(row.offset) };
+      size += messageBytesOf(letter, row.error);
       if (letters.length > 0 && size > store.replyBytes) {
         return { letters, count: letters.length, next: key };
       }
-      letters.push({ ...row, bytes });
+      letters.push(letter);
     }
     return { letters, count: letters.length, next };
   }

@@ -13,6 +13,7 @@ import {
   type JobOutcome,
   type JobRecord,
   type LeasedJob,
+  messageBytesOf,
   type TakeRequest,
 } from "../job_messages.ts";
 import { numberKey, textKey } from "../state/rows.ts";
@@ -93,7 +94,7 @@ export class GroupLedger {
     const leases: Lease[] = [];
     let bytes = 0;
     for await (const [{ offset, copy, attempt: used }, record] of this.#candidates(step, limit)) {
-      bytes += record.bytes.length;
+      bytes += messageBytesOf(record);
       if (jobs.length > 0 && bytes > this.#store.replyBytes) break;
       const attempt = used + 1;
       leases.push({

@@ -16,6 +16,7 @@ import {
   LEASE_LOST,
   type LeasedJob,
   type LeaseName,
+  messageBytesOf,
 } from "../job_messages.ts";
 import type { JobChannel } from "./job_channel.ts";
 
@@ -122,9 +123,19 @@ export class HeldLeases {
 
   async #send(): Promise<void> {
     while (this.#reports.length > 0 || this.#isRenewalDue) {
-      await this.#report(this.#reports.splice(0, MAX_OUTCOMES));
+      await this.#report(this.#nextReports());
     }
     this.#sending = undefined;
+  }
+
+  /** Removes as many outcomes as fit into one message. */
+  #nextReports(): Report[] {
+    let room = this.#channel.holder.resources.limits.maxMessageBytes / 4;
+    const over = this.#reports.findIndex(([, outcome], index) => {
+      room -= messageBytesOf({}, "error" in outcome ? outcome.error : undefined);
+      return index === MAX_OUTCOMES || (index > 0 && room < 0);
+    });
+    return this.#reports.splice(0, over < 0 ? Infinity : over);
   }
 
   async #report(reports: readonly Report[]): Promise<void> {
@@ -169,11 +180,11 @@ export class HeldLeases {
   }
 
   #tick(dueAt: number): void {
-    const { holder } = this.#channel;
+    const { holder, client } = this.#channel;
     const [now, intervalMs] = [this.#now(), holder.leaseMs / RENEWALS];
     // A late timer means that this thread was paused. The bucket may have been paused with it.
     const graceMs = now - dueAt > intervalMs / 2 ? Math.min(GRACE_MS, holder.leaseMs) : 0;
-    const leftMs = Math.max(graceMs, holder.leaseMs - holder.keptMsAgo());
+    const leftMs = Math.max(graceMs, holder.leaseMs - holder.keptMsAgo(client.name.bucketId));
     for (const job of [...this.#held]) {
       if (job.hasBegun) job.validUntil = Math.max(job.validUntil, now + leftMs);
       if (job.validUntil <= now) this.#lose(job, LEASE_LOST);

@@ -21,8 +21,8 @@ export interface Holder {
   readonly resources: SystemResources;
   /** Ends all its calls. */
   readonly ended: AbortSignal;
-  /** How long ago another thread last renewed its leases; see `lease_keeper.ts`. */
-  keptMsAgo(): number;
+  /** How long ago another thread last renewed its leases at a bucket; see `lease_keeper.ts`. */
+  keptMsAgo(bucketId: number): number;
   /** Called when a bucket begins to fail. */
   onFailure(bucketId: number, error: unknown): void;
 }

@@ -50,7 +50,7 @@ export class JobSource {
     this.#holder = {
       ...{ ...terms, resources, id: randomId(resources.random) },
       ended: AbortSignal.any([this.#closed.signal, resources.ended]),
-      keptMsAgo: () => this.#kept?.msAgo() ?? Infinity,
+      keptMsAgo: (bucketId) => this.#kept?.msAgo(bucketId) ?? Infinity,
       onFailure: (bucketId, error) => this.#warn(bucketId, error),
     };
     this.#starting = runInBackground(() => this.#start(system));

@@ -86,9 +86,10 @@ export class JobWorker<T> implements QueueWorker {
       // Jobs that never wait would otherwise keep timers and sockets from their turn.
       await new Promise<void>((resolve) => this.#resources.clock.defer(resolve));
       if (this.running >= concurrency) await this.#jobEnded.wait(closing);
-      else {for (const job of await source.take(concurrency - this.running, closing)) {
-          void this.#run(job);
-        }}
+      else {
+        const jobs = await source.take(concurrency - this.running, closing);
+        for (const job of jobs) void this.#run(job);
+      }
     }
     while (this.running > 0 && !late.aborted) await this.#jobEnded.wait(late);
     await source.close();
@@ -143,9 +144,8 @@ export class JobWorker<T> implements QueueWorker {
     const error = `${outcome.error.name}: ${outcome.error.message}`;
     if (attempt < attempts) {
       logger.info("a job has failed, and will be retried", { ...fields, error });
-    } else {logger.warn("a job has failed its last attempt, and is a dead letter", {
-        ...fields,
-        error,
-      });}
+    } else {
+      logger.warn("a job has failed its last attempt, and is a dead letter", { ...fields, error });
+    }
   }
 }

@@ -26,8 +26,8 @@ const MAX_SEEDS = 5;
 
 /** Keeps leases until it is disposed. */
 export interface KeptLeases extends AsyncDisposable {
-  /** How long ago the keeper thread last renewed them. */
-  msAgo(): number;
+  /** How long ago the keeper thread last renewed those at a bucket. */
+  msAgo(bucketId: number): number;
 }
 
 const keepers = new WeakMap<ActorSystem, LeaseKeeper>();
@@ -67,11 +67,13 @@ class LeaseKeeper {
   }
 
   async add(holder: LeaseHolder): Promise<KeptLeases> {
-    const keptAt = new BigInt64Array(new SharedArrayBuffer(BigInt64Array.BYTES_PER_ELEMENT));
+    const bytes = holder.numBuckets * BigInt64Array.BYTES_PER_ELEMENT;
+    const keptAt = new BigInt64Array(new SharedArrayBuffer(bytes));
     this.#holders.set(holder, keptAt.buffer);
     await this.#beat();
     return {
-      msAgo: () => Math.abs(this.#options.clock.wallTime() - Number(Atomics.load(keptAt, 0))),
+      msAgo: (bucketId) =>
+        Math.abs(this.#options.clock.wallTime() - Number(Atomics.load(keptAt, bucketId))),
       [Symbol.asyncDispose]: () => this.#remove(holder),
     };
   }

@@ -33,7 +33,8 @@ export async function standIn(
     const { holders, intervalMs } = last();
     const sentAt = BigInt(clock.wallTime());
     for (const [holder, keptAt] of holders) {
-      keepAtOwners(system, holder, () => Atomics.store(new BigInt64Array(keptAt), 0, sentAt));
+      const times = new BigInt64Array(keptAt);
+      keepAtOwners(system, holder, (bucketId) => Atomics.store(times, bucketId, sentAt));
     }
     await sleep(clock, 2 * intervalMs, signal).catch(() => {}); // the node runs again
   }
