@@ -73,6 +73,30 @@ async function queue(options: pul.QueueWriteOptions): Promise<void> {
   await writer.close();
 }
 
+/** A cluster with one more process of this program. */
+async function withChild(): Promise<{ readonly system: pul.ActorSystem } & AsyncDisposable> {
+  const { ProcessCluster } = await import("@pulsing/core/testing");
+  return await ProcessCluster.start({
+    script: new URL(import.meta.url),
+    args: ["--node"],
+    runtimes: ["Bun" in globalThis ? "bun" : "Deno" in globalThis ? "deno" : "node"],
+  });
+}
+
+/** Takes a job from a bucket of another process, and blocks for longer than its lease. */
+async function keepsLease(system: pul.ActorSystem, leaseMs: number): Promise<boolean> {
+  for (let n = 0; n < 64; n++) {
+    await using writer = await system.queue.write(`jobs-${leaseMs}-${n}`, { numBuckets: 1 });
+    if ((await writer.stats()).buckets[0]?.nodeId === system.nodeId) continue;
+    await writer.put({ id: 1 });
+    await using reader = await system.queue.read(writer.queue, { group: "slow", leaseMs });
+    const [job] = await reader.take({ wait: true });
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, leaseMs * 1.1 + 1_000);
+    return await job?.ack().then(() => true, () => false) ?? false;
+  }
+  throw new Error("the other process owns no bucket");
+}
+
 async function inFolder(use: (folder: string) => Promise<void>): Promise<void> {
   const folder = await mkdtemp(join(tmpdir(), "pulsing-probe-"));
   try {
@@ -173,14 +197,17 @@ export const parts: Readonly<Record<string, () => Promise<void>>> = {
     assert.deepEqual(await cluster.run(ref.ask("where?")), "here");
   },
   async processes() {
-    const { ProcessCluster } = await import("@pulsing/core/testing");
-    await using cluster = await ProcessCluster.start({
-      script: new URL(import.meta.url),
-      args: ["--node"],
-      runtimes: ["Bun" in globalThis ? "bun" : "Deno" in globalThis ? "deno" : "node"],
-    });
+    await using cluster = await withChild();
     const counter = await Counter.resolve("child", { system: cluster.system, timeoutMs: 30_000 });
     assert.deepEqual(await counter.incr(5), 5);
+  },
+  async "blocking job"() {
+    await using cluster = await withChild();
+    // The thread that renews leases must load the package within a lease. A busy machine gets more.
+    for (const leaseMs of [1_500, 5_000, 20_000]) {
+      if (await keepsLease(cluster.system, leaseMs)) return;
+    }
+    throw new Error("a job that blocks the event loop has lost its lease");
   },
   async torchrun() {
     const { createServer } = await import("node:net");

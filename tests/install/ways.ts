@@ -54,7 +54,7 @@ const OF_DENO: readonly Way[] = [{
   async check(sources, checks) {
     const allowed = ["--allow-net", "--allow-env", "--allow-read", "--allow-write"];
     const command: Command = [DENO, "run", "-q", ...allowed, "probe.ts"];
-    await checks.probe(sources.project({}, JSR), command, ["processes"]);
+    await checks.probe(sources.project({}, JSR), command, ["processes", "blocking job"]);
   },
 }, {
   name: "jsr, deno add and deno test",
@@ -85,7 +85,10 @@ const OF_DENO: readonly Way[] = [{
     await project.run(DENO, "compile", "-A", "--no-check", "-o", program, "probe.ts");
     renameSync(project.path, `${project.path} gone`);
     // A compiled program has no script for other processes.
-    await checks.probe(elsewhere.with({ DENO_DIR: elsewhere.path }), [program], ["processes"]);
+    await checks.probe(elsewhere.with({ DENO_DIR: elsewhere.path }), [program], [
+      "processes",
+      "blocking job",
+    ]);
   },
 }, {
   name: "path, links, on Deno",
@@ -136,7 +139,7 @@ function installed(source: Source, runtime: keyof typeof RUN, short: Way["short"
   };
 }
 
-/** In a bundle everything works but workers, whose error says what makes them work too. */
+/** In a bundle everything works but threads. The error of a worker says what makes them work. */
 function bundled(name: string, runtime: "Bun" | "Node", bundler: Command, external: string): Way {
   return {
     name: `bundle, ${name}, on ${runtime}`,
@@ -146,7 +149,7 @@ function bundled(name: string, runtime: "Bun" | "Node", bundler: Command, extern
       const elsewhere = sources.empty();
       await project.run(...bundler, "probe.ts", `--outfile=${join(elsewhere.path, "whole.mjs")}`);
       const whole: Command = [...RUN[runtime], "whole.mjs"];
-      await checks.probe(elsewhere, whole, ["worker"]);
+      await checks.probe(elsewhere, whole, ["worker", "blocking job"]);
       await checks.advises(`mark "${config.name}" as external`, elsewhere, [...whole, "worker"]);
       await project.run(...bundler, "probe.ts", external, "--outfile=own.mjs");
       await checks.probe(project, [...RUN[runtime], "own.mjs"]);
