@@ -59,7 +59,7 @@ export interface TakenRecord<T> extends Job {
 /** The terms on which a worker or reader takes jobs. */
 export interface LeaseOptions {
   /**
-   * How often a job may begin. An attempt whose worker is lost counts too.
+   * The maximum number of attempts, including the first. One whose worker is lost counts too.
    *
    * @default 5
    */
@@ -104,6 +104,13 @@ export interface QueueWorkOptions extends QueueWriteOptions, LeaseOptions {
    * @default 3 600 000, or `minBackoffMs` if that is more
    */
   readonly maxBackoffMs?: number;
+  /**
+   * Decides what follows when the handler has thrown. It cannot add attempts.
+   *
+   * @returns The delay in milliseconds, `"never"` for a dead letter at once, or `undefined` for the
+   * usual backoff. If it throws or returns anything else, that is logged and the backoff applies.
+   */
+  readonly retryAfter?: (error: unknown, job: Job) => number | "never" | undefined;
 }
 
 /** Runs the jobs of a queue until it is closed, or its system shuts down. */
@@ -127,6 +134,8 @@ export interface JobFailure {
   readonly name: string;
   /** Its message, cut off after 2 000 characters. */
   readonly message: string;
+  /** Its `code`, if that is a string or a number. */
+  readonly code?: string | number;
 }
 
 /**
@@ -172,7 +181,7 @@ export interface QueueDeadLetters<T extends object = QueueRecord>
   list(options?: { readonly limit?: number }): Promise<DeadJob<T>[]>;
   /** Sends a job back to its group, to begin with attempt 1; `false` if it is no dead letter. */
   retry(jobId: string): Promise<boolean>;
-  /** Deletes a dead letter; `false` if there is none with this id. */
+  /** Deletes a dead letter and frees its id; `false` if there is none with this id. */
   remove(jobId: string): Promise<boolean>;
   /** Sends all dead letters back, and returns their number. */
   retryAll(): Promise<number>;

@@ -496,7 +496,7 @@ export interface Queues {
     handler: JobHandler<T>,
     options?: QueueWorkOptions,
   ): Promise<QueueWorker>;
-  /** Opens the dead letters of a queue. */
+  /** Opens the dead letters of a queue. Throws as {@link Queues.stats} does. */
   deadLetters<T extends object = QueueRecord>(
     name: string,
     options?: QueueDeadLetterOptions,
@@ -504,9 +504,10 @@ export interface Queues {
   /** The names of the queues that any node has open, sorted. */
   list(): Promise<string[]>;
   /**
-   * Asks for the state of a queue and its groups. An unknown queue has no buckets.
+   * Asks for the state of a queue and its groups. It has no buckets before its first writer.
    *
    * @param options Where it is stored, if no node has it open.
+   * @throws {PulsingRuntimeError} Kind `"actor-not-found"`: it is not open, and no storage is given.
    */
   stats(name: string, options?: QueueStorageOptions): Promise<QueueStats>;
   /**

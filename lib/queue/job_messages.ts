@@ -64,7 +64,13 @@ export type LeaseName = readonly [offset: number, serial: number];
 /** How a lease ends. */
 export type JobOutcome =
   | { readonly kind: "done" }
-  | { readonly kind: "retry"; readonly delayMs: number; readonly error: JobFailure }
+  | {
+    readonly kind: "retry";
+    readonly delayMs: number;
+    readonly error: JobFailure;
+    /** The job did not end by itself: its lease ran out, or its holder gave it back. */
+    readonly isInterrupted?: true;
+  }
   | { readonly kind: "fail"; readonly error: JobFailure }
   /** The job has not begun, so the attempt does not count. */
   | { readonly kind: "unused" };
@@ -113,6 +119,7 @@ export interface DeadReply {
 export const LEASE_LOST: JobOutcome = {
   kind: "retry",
   delayMs: 0,
+  isInterrupted: true,
   error: { name: "LeaseLost", message: "the worker did not renew its lease in time" },
 };
 
@@ -122,12 +129,15 @@ const FIELD_BYTES = 256;
 /** An upper bound for the size of a job, a dead letter or an outcome in a message. */
 export function messageBytesOf(
   { bytes, jobId = "" }: Partial<JobRecord>,
-  { name = "", message = "" }: Partial<JobFailure> = {},
+  { name = "", message = "", code = "" }: Partial<JobFailure> = {},
 ): number {
-  return FIELD_BYTES + (bytes?.length ?? 0) + 3 * (jobId.length + name.length + message.length);
+  return FIELD_BYTES + (bytes?.length ?? 0) + 3 * (jobId + name + message + code).length;
 }
 
 /** The id of a job, which is its place if it was put without one. */
-export function jobIdOf(bucketId: number, { jobId, offset }: JobRecord): string {
+export function jobIdOf(
+  bucketId: number,
+  { jobId, offset }: Pick<JobRecord, "jobId" | "offset">,
+): string {
   return jobId ?? `${bucketId}:${offset}`;
 }

@@ -24,6 +24,7 @@ const WORK_NAMES: ReadonlySet<string> = new Set<keyof QueueWorkOptions>([
   "leaseMs",
   "minBackoffMs",
   "maxBackoffMs",
+  "retryAfter",
 ]);
 
 /** The terms on which a holder takes jobs. */
@@ -36,6 +37,7 @@ export interface WorkTerms extends LeaseTerms {
   readonly concurrency: number;
   readonly minBackoffMs: number;
   readonly maxBackoffMs: number;
+  readonly retryAfter: QueueWorkOptions["retryAfter"];
 }
 
 /** @throws {TypeError | RangeError} An option is wrong. */
@@ -58,7 +60,11 @@ export function workTermsOf(queue: string, options: QueueWorkOptions): WorkTerms
   const { maxBackoffMs = Math.max(3_600_000, minBackoffMs) } = options;
   checkInteger(queue, "concurrency", concurrency, 1, Number.MAX_SAFE_INTEGER);
   checkInteger(queue, "maxBackoffMs", maxBackoffMs, minBackoffMs, Number.MAX_SAFE_INTEGER);
-  return { ...leaseTermsOf(queue, options), concurrency, minBackoffMs, maxBackoffMs };
+  const { retryAfter } = options;
+  if (retryAfter !== undefined && typeof retryAfter !== "function") {
+    throw new TypeError(`Cannot use "retryAfter" of queue "${queue}": expected a function`);
+  }
+  return { ...leaseTermsOf(queue, options), concurrency, minBackoffMs, maxBackoffMs, retryAfter };
 }
 
 /**
@@ -74,19 +80,25 @@ export function backoffMs(
   return Math.min(maxBackoffMs, minBackoffMs * 2 ** Math.min(attempt - 1, 64) * (1 + chance / 4));
 }
 
-/** @throws {RangeError} The delay is negative, endless or not a number. */
+/**
+ * A negative delay counts as 0, since `sendAt - Date.now()` may just have passed.
+ *
+ * @throws {RangeError} The delay is endless or not a number.
+ */
 export function checkDelay(delayMs: unknown = 0): number {
-  if (typeof delayMs === "number" && delayMs >= 0 && delayMs <= MAX_DELAY_MS) return delayMs;
+  if (typeof delayMs === "number" && delayMs <= MAX_DELAY_MS) return Math.max(0, delayMs);
   throw new RangeError(
-    `Cannot delay a job by ${String(delayMs)} ms: expected a number from 0 to ${MAX_DELAY_MS}`,
+    `Cannot delay a job by ${String(delayMs)} ms: expected a number up to ${MAX_DELAY_MS}`,
   );
 }
 
 /** @throws {TypeError} The id is not a string, is empty or is too long. */
 export function checkJobId(jobId: unknown): string {
   if (typeof jobId === "string" && jobId !== "" && jobId.length <= MAX_JOB_ID_LENGTH) return jobId;
-  const shown = String(jobId).slice(0, MAX_JOB_ID_LENGTH);
+  const shown = typeof jobId === "string"
+    ? `"${jobId.slice(0, MAX_JOB_ID_LENGTH)}"`
+    : `of type ${typeof jobId}`;
   throw new TypeError(
-    `Cannot use "jobId" "${shown}": expected a string of 1 to ${MAX_JOB_ID_LENGTH} characters`,
+    `Cannot use "jobId" ${shown}: expected a string of 1 to ${MAX_JOB_ID_LENGTH} characters`,
   );
 }

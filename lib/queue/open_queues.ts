@@ -4,6 +4,7 @@
  * @module
  */
 
+import { PulsingRuntimeError } from "../errors.ts";
 import type { JobHandler, QueueWorker, QueueWorkOptions } from "../jobs.ts";
 import { endsWithin } from "../world/clock.ts";
 import type {
@@ -50,9 +51,9 @@ export function queuesOf(system: ActorSystem): Queues {
     read: (name, options) => read(system, name, options),
     work: (name, handler, options) => work(system, name, handler, options),
     deadLetters: async (name, options) =>
-      new DeadJobs(await open(system, name, options), options?.group),
+      new DeadJobs(await openKnown(system, name, options), options?.group),
     list: () => listQueues(system),
-    stats: async (name, options) => await (await open(system, name, options)).stats(),
+    stats: async (name, options) => await (await openKnown(system, name, options)).stats(),
     remove: async (name, options) => await remove(await open(system, name, options), clock),
     removeGroup: async (name, group, options) => {
       checkGroup(name, group);
@@ -144,6 +145,21 @@ async function work<T extends object>(
   if (failure === undefined) return new JobWorker({ system, queue, source, handler, terms });
   await source.close();
   throw failure;
+}
+
+/** Refuses an unknown queue. It would look empty, although it may have records on a disk. */
+async function openKnown(
+  system: ActorSystem,
+  queue: string,
+  options?: QueueReadOptions,
+): Promise<QueueHandle> {
+  const handle = await open(system, queue, options);
+  const { backend, numBuckets } = handle.definition;
+  if (backend !== undefined || numBuckets !== undefined) return handle;
+  throw new PulsingRuntimeError(
+    `Cannot find queue "${queue}": no node has it open, check its name or pass its storage options`,
+    { kind: "actor-not-found" },
+  );
 }
 
 /** Opens a queue without deciding on its buckets, which is up to its first writer. */

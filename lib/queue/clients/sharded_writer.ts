@@ -78,8 +78,8 @@ export class ShardedWriter<T extends object> implements QueueWriter<T> {
     checkWait("put", options, PUT_NAMES);
     options.signal?.throwIfAborted();
     if (this.#isClosed) throw this.#closed();
-    const { timeoutMs = DEFAULT_TIMEOUT_MS, jobId, delayMs } = options;
-    if (delayMs !== undefined) checkDelay(delayMs);
+    const { timeoutMs = DEFAULT_TIMEOUT_MS, jobId } = options;
+    const delayMs = checkDelay(options.delayMs);
     if (jobId !== undefined) checkJobId(jobId);
     if (jobId !== undefined && isList(what)) {
       throw new TypeError(
@@ -184,7 +184,7 @@ export class ShardedWriter<T extends object> implements QueueWriter<T> {
     if (!(bucketColumn in record)) {
       throw new TypeError(
         `Cannot put record into queue "${this.queue}": Missing partition column "${bucketColumn}", ` +
-          'which "bucketColumn" names when the queue is made',
+          'which "bucketColumn" names when the queue is made; add that field, or pass a "jobId"',
       );
     }
     const columns = record as QueueRecord; // any object can be indexed

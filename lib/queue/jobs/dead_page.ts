@@ -39,8 +39,12 @@ export async function deadPage(
   for (const [key, { offset, jobId, putAt }] of page) {
     rows.dead.delete(step.changes, key);
     step.progress.dead--;
-    if (request.action === "remove") rows.removeCopy(step, offset);
-    else rows.addPending(step, { offset, attempt: 0, dueAt: store.now(), copy: { jobId, putAt } });
+    if (request.action === "remove") {
+      rows.removeCopy(step, offset);
+      store.labels.free(step.changes, jobId, offset);
+    } else {
+      rows.addPending(step, { offset, attempt: 0, dueAt: store.now(), copy: { jobId, putAt } });
+    }
   }
   if (page.length > 0) await ledger.finish(step);
   return { letters: [], count: page.length, next };

@@ -11,6 +11,7 @@
 import type { Timer } from "../../world/clock.ts";
 import type { SystemResources } from "../../system/services/system_resources.ts";
 import {
+  jobIdOf,
   LEASE_LOST,
   type LeaseName,
   type ReportReply,
@@ -90,16 +91,19 @@ export class GroupJobs implements Disposable {
     const refused = isRepeated ? [...receipt.refused] : [];
     const step = await ledger.begin();
     const ended: Lease[] = [];
+    const interrupted: Lease[] = [];
     for (const [index, [name, outcome]] of isRepeated ? [] : outcomes.entries()) {
       const lease = this.#leaseOf(holder, name);
       if (lease === undefined) refused.push(index);
       else {
         await ledger.settle(step, lease, outcome);
         ended.push(lease);
+        if (outcome.kind === "retry" && outcome.isInterrupted) interrupted.push(lease);
       }
     }
     if (ended.length > 0) ledger.rows.receipts.set(step.changes, slot, { holder, serial, refused });
     await ledger.finish(step, [], ended);
+    this.#warnOfDead(interrupted);
     const lost = renewals.flatMap((name, index) => this.#renew(holder, name) ? [] : [index]);
     this.changed();
     return { refused, lost };
@@ -169,5 +173,22 @@ export class GroupJobs implements Disposable {
     const step = await this.ledger.begin();
     for (const lease of expired) await this.ledger.settle(step, lease, LEASE_LOST);
     await this.ledger.finish(step, [], expired);
+    this.#warnOfDead(expired);
+  }
+
+  /** Workers log the dead letters of handlers that have thrown, but cannot log these. */
+  #warnOfDead(interrupted: readonly Lease[]): void {
+    const { name } = this.#store;
+    for (const lease of interrupted.filter(({ attempt, attempts }) => attempt >= attempts)) {
+      this.#resources.logger.warn(
+        "a job was interrupted in its last attempt, and is a dead letter",
+        {
+          queue: name.queue,
+          group: this.ledger.progress.group,
+          jobId: jobIdOf(name.bucketId, lease),
+          attempt: lease.attempt,
+        },
+      );
+    }
   }
 }

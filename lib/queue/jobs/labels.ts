@@ -73,6 +73,12 @@ export class Labels {
     if (label.jobId !== undefined) this.#ids.delete(changes, textKey(label.jobId));
   }
 
+  /** Frees the id of a job at once, unless a later job has taken it. */
+  free(changes: Changes, jobId: string, offset: number): void {
+    const key = textKey(jobId);
+    if (this.#ids.get(key)?.offset === offset) this.#ids.delete(changes, key);
+  }
+
   /** Notes that a job has ended, so that its id is free a day from now. */
   release(changes: Changes, jobId: string, offset: number, now: number): void {
     const [key, freeAt] = [textKey(jobId), now + ID_MS];

@@ -26,6 +26,7 @@ const RETRY_MS = 1_000;
 const GIVEN_BACK: JobOutcome = {
   kind: "retry",
   delayMs: 0,
+  isInterrupted: true,
   error: { name: "Unfinished", message: "the job was given back before it was finished" },
 };
 

@@ -27,9 +27,12 @@ export function failureOf(thrown: unknown): JobFailure {
   try {
     const {
       name = "Error",
+      code,
       message = typeof thrown === "object" ? JSON.stringify(thrown) : thrown,
     } = Object(thrown);
-    return { name: textOf(name), message: textOf(message) };
+    const failure = { name: textOf(name), message: textOf(message) };
+    if (typeof code === "string") return { ...failure, code: textOf(code) };
+    return Number.isFinite(code) ? { ...failure, code } : failure;
   } catch {
     return { name: "Error", message: "a value that has no text" };
   }

@@ -18,7 +18,7 @@ import { checkWait, Waiting } from "../../system/services/waiting.ts";
 import { isWithinWork, runWithinWork } from "../../system/services/work_scope.ts";
 import { randomFraction } from "../../world/random.ts";
 import type { JobOutcome } from "../job_messages.ts";
-import { backoffMs, SHUTDOWN_SHARE, type WorkTerms } from "../job_options.ts";
+import { backoffMs, checkDelay, SHUTDOWN_SHARE, type WorkTerms } from "../job_options.ts";
 import { Notifier } from "../notifier.ts";
 import type { HeldJob } from "./held_leases.ts";
 import type { JobSource } from "./job_source.ts";
@@ -117,9 +117,7 @@ export class JobWorker<T> implements QueueWorker {
   }
 
   async #attempt(job: HeldJob, work: ObservedWork | undefined): Promise<JobOutcome> {
-    const { handler, terms } = this.#options;
-    const { random } = this.#resources;
-    const { attempt } = job;
+    const { handler } = this.#options;
     const handle = () => handler(valueOf(job), jobOf(job));
     try {
       await (work === undefined ? handle() : work.run(handle));
@@ -127,12 +125,26 @@ export class JobWorker<T> implements QueueWorker {
       return { kind: "done" };
     } catch (error) {
       work?.end(error);
-      return {
-        kind: "retry",
-        delayMs: backoffMs(terms, attempt, randomFraction(random)),
-        error: failureOf(error),
-      };
+      const delayMs = this.#delayAfter(error, job);
+      if (delayMs === "never") return { kind: "fail", error: failureOf(error) };
+      return { kind: "retry", delayMs, error: failureOf(error) };
     }
+  }
+
+  #delayAfter(thrown: unknown, job: HeldJob): number | "never" {
+    const { terms, queue } = this.#options;
+    const { random, logger } = this.#resources;
+    try {
+      const chosen = terms.retryAfter?.(thrown, jobOf(job));
+      if (chosen !== undefined) return chosen === "never" ? chosen : checkDelay(chosen);
+    } catch (error) {
+      logger.warn("retryAfter has failed, so the backoff applies", {
+        queue,
+        jobId: job.jobId,
+        error,
+      });
+    }
+    return backoffMs(terms, job.attempt, randomFraction(random));
   }
 
   #log({ jobId, attempt }: HeldJob, outcome: JobOutcome, isAccepted: boolean): void {
@@ -140,9 +152,9 @@ export class JobWorker<T> implements QueueWorker {
     const { queue, terms: { group, attempts } } = this.#options;
     const fields = { queue, group, jobId, attempt };
     if (!isAccepted) return logger.warn("a job has lost its lease, and may run again", fields);
-    if (outcome.kind !== "retry") return;
+    if (!("error" in outcome)) return;
     const error = `${outcome.error.name}: ${outcome.error.message}`;
-    if (attempt < attempts) {
+    if (outcome.kind === "retry" && attempt < attempts) {
       logger.info("a job has failed, and will be retried", { ...fields, error });
     } else {
       logger.warn("a job has failed its last attempt, and is a dead letter", { ...fields, error });

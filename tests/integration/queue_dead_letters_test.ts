@@ -1,0 +1,58 @@
+/** How jobs become dead letters, and what an operator can do about them. */
+
+import assert from "node:assert/strict";
+import * as pul from "../../mod.ts";
+import { TestCluster } from "../../lib/testing/mod.ts";
+import { test } from "../harness.ts";
+import { jobCluster } from "./job_cluster.ts";
+
+test("retryAfter gives a job up, chooses its delay, or leaves it to the backoff", async () => {
+  await using at = await jobCluster("memory");
+  const choices = new Map<string, number | "never">([["bad", "never"], ["busy", 100], [
+    "odd",
+    NaN,
+  ]]);
+  for (const jobId of [...choices.keys(), "usual"]) await at.run(at.writer.put({}, { jobId }));
+  await at.run(at.queue.work("q", () => Promise.reject(new pul.PulsingBusinessError(550, "no")), {
+    attempts: 2,
+    retryAfter: (_, { jobId }) => choices.get(jobId),
+  }));
+  await at.cluster.advance(500);
+  const letters = await at.run((await at.run(at.queue.deadLetters("q"))).list());
+  assert.deepEqual(letters.map(({ jobId, attempts }) => `${jobId} ${attempts}`), [
+    "bad 1",
+    "busy 2",
+  ]);
+  assert.equal(letters[0]?.error.code, 550);
+  assert.equal((await at.workers()).delayed, 2);
+});
+
+test("a corrected job was dropped, since its removed dead letter kept the id", async () => {
+  await using at = await jobCluster("memory");
+  const put = (to: string) => at.run(at.writer.put({ to }, { jobId: "a", delayMs: -1 }));
+  const reader = await at.reader();
+  await put("wrong");
+  await at.run((await at.run(reader.take()))[0]!.fail("no such address"));
+  await at.run((await at.run(at.queue.deadLetters("q"))).remove("a"));
+  for (const to of ["right", "again"]) await put(to);
+  assert.deepEqual((await at.run(reader.take())).map(({ value }) => value.to), ["right"]);
+});
+
+test("a queue that no node had open looked empty", async () => {
+  await using at = await jobCluster("memory");
+  const unknown = { kind: "actor-not-found", message: /storage options/ };
+  await assert.rejects(at.run(at.queue.stats("other")), unknown);
+  await assert.rejects(at.run(at.queue.deadLetters("other")), unknown);
+});
+
+test("a job that was interrupted in its last attempt died without a warning", async () => {
+  const warnings: string[] = [];
+  const logger = { ...pul.silentLogger, warn: (message: string) => void warnings.push(message) };
+  await using cluster = await TestCluster.start(1, { logger });
+  const { queue } = cluster.at(0).system;
+  await cluster.run((await cluster.run(queue.write("q"))).put({ id: 1 }));
+  const worker = await cluster.run(queue.work("q", () => new Promise(() => {}), { attempts: 1 }));
+  await cluster.until(() => worker.running === 1);
+  await cluster.run(worker.close({ timeoutMs: 10 }));
+  assert.match(warnings.join(), /interrupted in its last attempt/);
+});
