@@ -162,7 +162,9 @@ function formatJson(entry: LogEntry): string {
   const head = { time, level, message };
   const origin = { room, node, actor, trace_id: traceId, span_id: spanId };
   // Log stores expect one type for a field.
-  const error = typeof fields?.error === "string" ? { error: { message: fields.error } } : {};
+  const error = typeof fields?.["error"] === "string"
+    ? { error: { message: fields["error"] } }
+    : {};
   const own = Object.entries({ ...withPlace(fields), ...error })
     .map(([name, value]) => [Object.hasOwn(head, name) ? `fields.${name}` : name, value]);
   const members = Object.entries({ ...head, ...origin, ...Object.fromEntries(own) })
