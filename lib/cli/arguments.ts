@@ -96,7 +96,9 @@ export function parseValue(text: string): unknown {
     ? []
     : text.match(/"[^"\\]*(?:\\.[^"\\]*)*"|[\d.eE+-]+/g);
   const rounded = tokens?.find((token) =>
-    /^-?\d+$/.test(token) && !Number.isSafeInteger(Number(token))
+    /^-?\d+$/.test(token)
+      ? !Number.isSafeInteger(Number(token))
+      : Math.abs(Number(token)) === Infinity
   );
   if (rounded === undefined) return value;
   throw new CommandError(

@@ -62,7 +62,7 @@ export class Output {
   /** Prints a remark that is not part of the result to the standard error. */
   note(text: string | undefined): void {
     if (text === undefined) return;
-    this.#terminal.writeError(`${this.isJson ? JSON.stringify({ note: text }) : safeText(text)}\n`);
+    this.#terminal.writeError(`${safeText(this.isJson ? JSON.stringify({ note: text }) : text)}\n`);
   }
 
   /** Prints why the command has failed to the standard error. */

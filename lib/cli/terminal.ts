@@ -25,7 +25,7 @@ export interface Terminal {
   write(text: string): Promise<void>;
   /** Writes to the standard error. */
   writeError(text: string): void;
-  /** The lines of the standard input. They end when the signal aborts. */
+  /** The lines of the standard input. Waiting for one throws when the signal aborts. */
   lines(): AsyncIterable<string>;
   readFile(path: string): Promise<string>;
   /** Reports each key at once and without echo, and `"resize"`, until it is disposed. */

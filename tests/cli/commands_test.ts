@@ -86,6 +86,7 @@ test("pulsing says what is wrong with its arguments, and never repeats a passphr
     "queue q --read --put 1": /choose one/,
     "call desk echo --timeout 0s": /such as 500ms/,
     'call desk echo ["99999999999999999999",12345678901234567890]': /read 123.*rounded/,
+    "call desk echo 1234e567": /read 1234e567.*rounded/,
     "run missing.ts": /no such file/,
   };
   for (const [line, expected] of Object.entries(cases)) {

@@ -64,14 +64,14 @@ export const PIPE_CHECKS: Readonly<
     await using reader = pulsing(`topic ${name}`);
     await reader.noted("Reading");
     const writer = pulsing(`topic ${name} --publish 1 --publish -`, {
-      input: '{"a":2}\n\nthree\n',
+      input: '{"a":2}\n\nth\u2028ree\n',
     });
     assert.deepEqual(await writer.values(), [{ published: 3, delivered: 3, failed: 0 }]);
     const listed = (await pulsing("topic").values())[0].find((one: Row) => one.name === name);
     assert.ok(listed.readers === 1 && addrs.includes(listed.addr));
     reader.signal("SIGINT");
-    assert.deepEqual(await reader.values(), [1, { a: 2 }, "three"]);
-    assert.deepEqual(await pulsing(`topic ${name} --publish 4`).values(), [{
+    assert.deepEqual(await reader.values(), [1, { a: 2 }, "th\u2028ree"]);
+    assert.deepEqual(await pulsing(`topic ${name} --publish -`, { input: "4\n{" }).values(2), [{
       published: 1,
       delivered: 0,
       failed: 0,
@@ -95,7 +95,8 @@ export const PIPE_CHECKS: Readonly<
     ]);
     const [{ groups: [group], buckets }] = await queue("--json").values();
     assert.deepEqual([group.lag, group.failed, buckets.length], [3, 1, 2]);
-    const [[job]] = await queue("--failed").values();
+    assert.match((await queue("--failed --group wrokers").error(4)).message, /has workers$/);
+    const [[job]] = await queue("--failed --group workers").values();
     assert.deepEqual([job.jobId, job.error.message], ["welcome", "bounced"]);
     assert.deepEqual(await queue("--retry welcome --retry nothing").values(4), [{
       retried: "welcome",

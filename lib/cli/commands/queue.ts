@@ -40,7 +40,7 @@ export const queue: Command = {
   usage: "[name]",
   summary: "Show the lag of a queue, or read and put records",
   details:
-    "Without a name, lists the queues. Reading takes nothing away from any group. The command never creates a queue.",
+    "Without a name, lists the queues. Reading does not consume records. The command never creates a queue.",
   flags: {
     read: { help: "Print the stored records" },
     follow: { short: "f", help: "Print new records as they are put" },
@@ -154,6 +154,7 @@ async function failed(found: Found): Promise<void> {
   const jobs = await withDeadLetters(found, (dead) => dead.list({ limit }));
   const columns: Column<typeof jobs[number]>[] = [
     { title: "JOB", rank: 0, cell: ({ jobId }) => jobId },
+    { title: "GROUP", rank: 2, cell: ({ group }) => group },
     figure("ATTEMPTS", 1, ({ attempts }) => attempts),
     { title: "ERROR", rank: 0, cell: ({ error }) => error.message },
   ];
@@ -173,10 +174,15 @@ async function retry(found: Found): Promise<void> {
 }
 
 function withDeadLetters<R>(
-  { system, stats, args, timeoutMs, terminal: { clock, signal } }: Found,
+  { system, stats, snapshot, args, timeoutMs, terminal: { clock, signal } }: Found,
   use: (dead: QueueDeadLetters) => Promise<R>,
 ): Promise<R> {
   const group = args.text("group");
+  const groups = snapshot.queues.find(({ name }) => name === stats.queue)?.groups ?? [];
+  if (group !== undefined && !gapIn(snapshot) && !groups.some(({ name }) => name === group)) {
+    const known = groups.map(({ name }) => name).join(", ") || "none";
+    throw new CommandError("not-found", `Cannot find group "${group}": the queue has ${known}`);
+  }
   const work = system.queue.deadLetters(stats.queue, group === undefined ? {} : { group }).then(
     use,
   );

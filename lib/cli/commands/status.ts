@@ -22,7 +22,7 @@ export const status: Command = {
   usage: "",
   summary: "List the members and their health",
   details:
-    "Exits with 1 if a member is suspect, does not answer, or is dead and has no successor at its address.",
+    "Exits with 1 if a member is suspect, does not answer, or is dead and not replaced by a node at the same address.",
   flags: { expect: { value: "n", help: "Instead, exit with 1 if fewer than n members are alive" } },
   examples: {
     "Look at a cluster": "status --seed 10.0.0.1:7700",

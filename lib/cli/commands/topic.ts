@@ -70,20 +70,23 @@ async function publish(
 ): Promise<Outcome> {
   await using writer = await system.topic.write(name);
   const totals = { published: 0, delivered: 0, failed: 0 };
-  for await (const message of valuesOf(args.all("publish"), terminal)) {
-    const result = await writer.publish(message, {
-      mode: "wait-all",
-      timeoutMs,
-      signal: terminal.signal,
-    });
-    totals.published++;
-    totals.delivered += result.delivered;
-    totals.failed += result.failed;
+  try {
+    for await (const message of valuesOf(args.all("publish"), terminal)) {
+      const result = await writer.publish(message, {
+        mode: "wait-all",
+        timeoutMs,
+        signal: terminal.signal,
+      });
+      totals.published++;
+      totals.delivered += result.delivered;
+      totals.failed += result.failed;
+    }
+  } finally { // after a bad line, the user has to know where to go on
+    const text = `Published ${
+      counted(totals.published, "message")
+    }: ${totals.delivered} delivered, ${totals.failed} failed.`;
+    await output.result(totals, () => [[text]]);
   }
-  const text = `Published ${
-    counted(totals.published, "message")
-  }: ${totals.delivered} delivered, ${totals.failed} failed.`;
-  await output.result(totals, () => [[text]]);
   return totals.failed === 0 ? "ok" : "failed";
 }
 

@@ -6,11 +6,11 @@
 
 import { readFile } from "node:fs/promises";
 import process from "node:process";
-import { createInterface } from "node:readline";
 import { systemClock } from "../../world/clock.ts";
 import { systemEnvironment } from "../../world/environment.ts";
 import { EXIT, OUTPUT_CLOSED } from "../exit_codes.ts";
 import type { Terminal } from "../terminal.ts";
+import { linesOf } from "./input_lines.ts";
 import { onWatcherRequest } from "./watched_process.ts";
 
 /** `npx` and `deno task` pass on a signal that the process has already got from its terminal. */
@@ -30,7 +30,7 @@ export async function runAsProcess(
       stdout.isTTY ? { columns: stdout.columns || 80, rows: stdout.rows || 24 } : undefined,
     write: (text) => new Promise((resolve) => stdout.write(text, () => resolve())),
     writeError: (text) => void stderr.write(text),
-    lines: () => createInterface({ input: process.stdin, crlfDelay: Infinity, signal }),
+    lines: () => linesOf(process.stdin.setEncoding("utf8"), signal),
     readFile: (path) => readFile(path, "utf8"),
     onInput,
   });
