@@ -27,7 +27,7 @@ const HELP = `deno task browser [--short] [--dashboard] [--timeline] [--screensh
 Runs each check with gateways on Deno, Bun and Node, over a WebSocket and over plain HTTP. Chromium
 is taken from the PATH, or from the variable PULSING_TEST_CHROMIUM.
 
---short        only a gateway on Deno; with --dashboard, only the killed node
+--short        only a gateway on Deno; with --dashboard, only a killed node, without the time limit
 --dashboard    only the live page, served by the command on Deno and on Bun
 --timeline     only the timeline of a simulation, with 3 and 50 nodes; with --short, 3
 --screenshots  saves pictures of the live page instead of testing, or those of --timeline`;
@@ -84,8 +84,7 @@ await runTool(async (args) => {
       results.push(...await runOn(runtime, browser, `http://127.0.0.1:${pages.addr.port}`));
     }
     if (runtime === "node" || values.short && !values.dashboard) continue;
-    const names = Object.keys(DASHBOARD_CHECKS).slice(values.short ? -1 : 0);
-    results.push(...await runDashboard(runtime, browser, names));
+    results.push(...await runDashboard(runtime, browser, values.short ? "empty" : "full"));
   }
   if (!values.short && !values.dashboard) results.push(...await runTimelines(browser, [3, 50]));
   const failed = results.filter((isOk) => !isOk).length;
@@ -137,10 +136,11 @@ async function runTimelines(
 async function runDashboard(
   runtime: Runtime,
   browser: Browser,
-  names: string[],
+  size: "full" | "empty",
 ): Promise<boolean[]> {
   console.log(`== Chromium ${browser.version()} with the live page of the command on ${runtime}`);
-  await using shop = await openShop(browser, runtime);
+  await using shop = await openShop(browser, runtime, size);
+  const names = Object.keys(DASHBOARD_CHECKS).slice(size === "full" ? 0 : -1);
   const results: boolean[] = [];
   shop.page.on("pageerror", (error) => results.push(fail("an uncaught error in the page", error)));
   for (const name of names) results.push(await check(name, DASHBOARD_CHECKS[name]!(shop)));

@@ -65,10 +65,19 @@ function show(answer) {
     const at = new Date(Number(time.dataset.at));
     time.textContent = isNaN(at) ? "" : (Math.abs(at - Date.now()) < 43e6 ? clock : calendar).format(at);
   }
+  const chosen = content.querySelector("select")?.selectedOptions[0];
+  const select = chosen?.parentNode;
   morph(content, template.content);
+  if (select?.isConnected) keepChoice(select, chosen);
   version = answer.version;
   const trouble = content.querySelector(".states .bad") ?? content.querySelector(".states .warn");
   document.title = trouble ? trouble.textContent + " | Pulsing" : "Pulsing";
+}
+
+/** A call must not go to another node because the list has changed. */
+function keepChoice(select, { value, text }) {
+  if (!select.namedItem(value)) select.add(new Option(text.replace(/( \(gone\))?$/, " (gone)"), value));
+  if (select.value !== value) select.value = value;
 }
 
 /** An element with an id is reused only for the same id. An output belongs to this script. */
@@ -113,6 +122,10 @@ function print(output, className, text) {
 }
 
 function argumentsIn(text) {
+  const rounded = text.match(/"[^"\\]*(?:\\.[^"\\]*)*"|[\d.eE+-]+/g)?.find((token) =>
+    /^-?\d+$/.test(token) ? !Number.isSafeInteger(+token) : Math.abs(token) === Infinity
+  );
+  if (rounded) throw new Error(rounded + " would be rounded. Put it in quotes to pass a string.");
   try {
     return JSON.parse("[" + text + "]");
   } catch {

@@ -4,6 +4,7 @@
  * @module
  */
 
+import { SYSTEM_NAMESPACE } from "../../address.ts";
 import { actorName, type ActorRow } from "../../survey/actor_rows.ts";
 import { callTrees, type TreeCall } from "../../survey/call_trees.ts";
 import { counted, duration } from "../../survey/figures.ts";
@@ -25,13 +26,14 @@ export const actor: View = {
     const calls = trees.length > 0
       ? trees.map(waterfall)
       : empty("Calls are recorded while this page is open. None has ended yet.");
+    const isCallable = name.includes("/") && !name.startsWith(`${SYSTEM_NAMESPACE}/`);
     const cards = [
       card(
         actorName(name),
         table(actorColumns(), instances, "No node has this actor."),
         counted(instances.length, "instance"),
       ),
-      name.includes("/") && card("Call a method", callForm(scene, instances)),
+      isCallable && card("Call a method", callForm(scene, instances)),
       card("Latest calls", calls, [
         toned("pill warn", "waiting"),
         toned("pill accent", "handling"),
