@@ -10,6 +10,8 @@ import { NatsProcess } from "./nats_server.ts";
 const SIZE = 3;
 const HEALTHY_WITHIN_MS = 90_000;
 const POLL_MS = 200;
+/** An empty stream. The cluster has formed when it can be created. */
+const PROBE = "ready";
 /** How long all servers run between two faults. */
 const CALM_MS = 2_000;
 
@@ -61,6 +63,7 @@ export class NatsCluster implements AsyncDisposable {
   async healthy(): Promise<void> {
     await this.#until("all replicas catch up", async ({ streams }) => {
       for await (const name of streams.names()) {
+        if (name === PROBE) continue;
         const info = await streams.info(name);
         if (!isHealthy(info)) throw new Error(`${name}: ${JSON.stringify(info.cluster)}`);
       }
@@ -106,7 +109,7 @@ export class NatsCluster implements AsyncDisposable {
       this.servers.push(await NatsProcess.start(["-js"], config, ports[index]));
     }
     await this.#until("the cluster form", ({ streams }) => {
-      return streams.add({ name: "ready", num_replicas: SIZE });
+      return streams.add({ name: PROBE, num_replicas: SIZE });
     });
   }
 

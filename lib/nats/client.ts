@@ -117,10 +117,11 @@ export class NatsClient {
     }
   }
 
-  /** Describes an error of a request. Credentials that have worked before may work again. */
+  /** Describes an error of a request. Credentials and certificates that once worked may work again. */
   failure(thrown: unknown): NatsFailure {
     const failure = natsFailure(this.options.address, thrown);
-    return problemOf(thrown) === "credentials" ? { ...failure, retryable: true } : failure;
+    const isRefused = ["credentials", "tls"].includes(problemOf(thrown));
+    return isRefused ? { ...failure, retryable: true } : failure;
   }
 
   /** Closes the connection, after a server that answers has seen all that was sent. Never fails. */

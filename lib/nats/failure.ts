@@ -16,6 +16,9 @@ export type NatsProblem =
   | "no-stream"
   | "no-jetstream"
   | "no-peers"
+  | "no-connections"
+  | "tls"
+  | "bad-key"
   | "credentials"
   | "permission"
   | "stream-full"
@@ -62,6 +65,7 @@ const BY_NAME: ReadonlyMap<string, NatsProblem> = new Map<string, NatsProblem>([
   ["TimeoutError", "unreachable"],
   ["ConnectionError", "unreachable"],
   ["ClosedConnectionError", "unreachable"],
+  ["ProtocolError", "unreachable"],
   ["RequestError", "unreachable"],
   ["NoResponders", "unavailable"],
   ["JetStreamNotEnabled", "no-jetstream"],
@@ -70,22 +74,27 @@ const BY_NAME: ReadonlyMap<string, NatsProblem> = new Map<string, NatsProblem>([
   ["PermissionViolationError", "permission"],
 ]);
 
-/** For errors without a code of their own. */
+/** For errors without a code of their own. These come before the names. */
 const BY_MESSAGE: readonly (readonly [RegExp, NatsProblem])[] = [
   [/maximum (?:bytes|messages) exceeded/, "stream-full"],
-  [/max_payload/, "too-large"],
+  [/max_payload\b.* exceeded/, "too-large"],
   [/^raft: |(?:store|stream) (?:is )?closed/, "unavailable"],
+  [/^authentication timeout/i, "unreachable"], // this process was too slow to log in
+  [/^maximum (?:account active )?connections exceeded/i, "no-connections"],
+  [/^server (?:does not support 'tls'|requires a client certificate)/, "tls"],
+  [/^nkeys: |^unable to parse credentials/, "bad-key"],
 ];
 
 const NETWORK_CODE = /^E(?:CONN\w+|HOST\w+|NET\w+|PIPE|TIMEDOUT|NOTFOUND|AI_AGAIN|ADDRNOTAVAIL)$/;
+const TLS_CODE = /^ERR_(?:TLS|O?SSL)_|CERT|^UNABLE_TO_VERIFY_/;
 
 /** Classifies an error of the client. */
 export function problemOf(thrown: unknown): NatsProblem {
   const { name, message, code } = rootCause(thrown);
   if (NETWORK_CODE.test(String(code))) return "unreachable";
-  if (/^server does not support/.test(message)) return "other"; // TLS, for example
-  return BY_CODE.get(code) ?? BY_NAME.get(name) ??
-    BY_MESSAGE.find(([pattern]) => pattern.test(message))?.[1] ?? "other";
+  if (TLS_CODE.test(String(code))) return "tls";
+  return BY_CODE.get(code) ?? BY_MESSAGE.find(([pattern]) => pattern.test(message))?.[1] ??
+    BY_NAME.get(name) ?? "other";
 }
 
 /** Whether nobody was subscribed to the subject of a request. */
@@ -110,7 +119,8 @@ function explanations(
     "unreachable": ["passing", `${server} does not answer (${said})`],
     "unavailable": [
       "passing",
-      `JetStream on ${server} is unavailable (${said}), check that most of its servers run`,
+      `JetStream on ${server} is unavailable (${said}), check that most of its servers run, and ` +
+      '"domain" or "apiPrefix" if you have set one',
     ],
     "overtaken": ["passing", `${server} has stored another message first (${said})`],
     "no-stream": ["passing", `${server} does not have the stream, check whether it was deleted`],
@@ -122,6 +132,17 @@ function explanations(
     "no-peers": [
       "passing",
       `${server} cannot place the stream (${said}), add servers or lower "replicas" or "maxBytes"`,
+    ],
+    "no-connections": [
+      "passing",
+      `${server} takes no more connections (${said}), raise "max_connections" of the server or ` +
+      "account",
+    ],
+    "tls": ["lasting", `TLS with ${server} fails (${said}), check "tls" and the certificates`],
+    "bad-key": [
+      "lasting",
+      `the key for ${server} is malformed (${said}), set "creds" or "nkey" to the text of the ` +
+      "file, not to its path",
     ],
     "credentials": [
       "lasting",

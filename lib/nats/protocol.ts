@@ -2,7 +2,8 @@
  * Connects the NATS client through `transport.ts`.
  *
  * `connect` has no option for the transport, so this file puts a connection together from the
- * classes that the client exports. Run the tests in `tests/nats/` after upgrading it.
+ * classes that the client exports. They are not its public API, so the dependency must name one
+ * exact version. Run the tests in `tests/nats/` after upgrading it.
  *
  * @module
  */
@@ -14,9 +15,10 @@ import {
   type NodeConnectionOptions,
   ProtocolHandler,
   setTransportFactory,
+  type Transport,
 } from "@nats-io/transport-node";
 import { asError } from "../errors.ts";
-import { GUARDED_TRANSPORTS } from "./transport.ts";
+import { GUARDED_TRANSPORTS, GuardedTransport } from "./transport.ts";
 
 /** A connection that reconnects by itself. */
 export interface GuardedConnection {
@@ -46,6 +48,8 @@ export async function connectGuarded(options: NodeConnectionOptions): Promise<Gu
 }
 
 class GuardedProtocol extends ProtocolHandler {
+  /** `close` needs one, even if no name was resolved and so nothing was dialed. */
+  override transport: Transport = new GuardedTransport();
   #dialError: Error | undefined;
 
   get whyDisconnected(): Error | undefined {
@@ -56,6 +60,7 @@ class GuardedProtocol extends ProtocolHandler {
     if (this.isClosed()) throw new ConnectionError("connection closed");
     // The factory is global, and each `connect` of the program itself replaces it.
     setTransportFactory(GUARDED_TRANSPORTS);
+    delete this.lastError;
     try {
       await super.dial(server);
       this.#dialError = undefined;
@@ -66,9 +71,14 @@ class GuardedProtocol extends ProtocolHandler {
 
   /** Fails pending requests at once, so that they are repeated without waiting for a timeout. */
   override disconnected(error?: Error): Promise<void> {
+    if (this.connectError !== undefined) {
+      // The server has hung up during a dial, which would otherwise wait and report a timeout.
+      this.connectError(this.lastError ?? error ?? new ConnectionError("connection closed"));
+      return Promise.resolve();
+    }
     this.heartbeats.cancel();
     this.muxSubscriptions.close();
-    if (this.connectPromise === null) this.#tryOthersFirst();
+    this.#tryOthersFirst();
     return super.disconnected(error);
   }
 

@@ -11,7 +11,7 @@
 
 import { lookup } from "node:dns/promises";
 import { readFile } from "node:fs/promises";
-import { createConnection, type Socket } from "node:net";
+import { createConnection, isIP, type Socket } from "node:net";
 import * as tls from "node:tls";
 import {
   checkOptions,
@@ -29,6 +29,12 @@ import {
 
 /** A longer first line does not come from a NATS server. */
 const MAX_GREETING_BYTES = 1_048_576;
+
+/**
+ * Except on Bun, the client's own transport expects a certificate for "localhost" when it upgrades a
+ * connection to an IP address. Setups that rely on that keep working.
+ */
+const TAKES_ADDRESSES_FOR_LOCALHOST = !("Bun" in globalThis);
 
 /** What the client needs in order to use {@link GuardedTransport}. */
 export const GUARDED_TRANSPORTS: TransportFactory = {
@@ -58,7 +64,10 @@ export class GuardedTransport implements Transport {
     const info = await this.#greeting();
     checkOptions(info, options);
     const wantsTls = info.tls_required || (info.tls_available && options.tls !== null);
-    if (wantsTls && !this.isEncrypted()) await this.#encrypt(server, options.tls ?? {});
+    if (wantsTls && !this.isEncrypted()) {
+      if (info.tls_verify) expectCertificate(options.tls ?? {});
+      await this.#encrypt(server, options.tls ?? {});
+    }
     this.#isConnected = true;
   }
 
@@ -133,6 +142,9 @@ export class GuardedTransport implements Transport {
     const settings = await tlsSettings(server, options);
     this.#expectOpen();
     const socket = this.#sockets[0]?.removeAllListeners("data");
+    // Plain text after the greeting must not pass for something that the verified server has sent.
+    const greeting = extractProtocolMessage(DataBuffer.concat(...this.#received.splice(0)));
+    if (greeting !== "") this.#received.push(new TextEncoder().encode(greeting));
     await this.#use(tls.connect({ ...settings, socket }), "secureConnect");
   }
 
@@ -148,21 +160,30 @@ export class GuardedTransport implements Transport {
   }
 }
 
+/** On Deno, the server's own refusal looks like a lost connection. */
+function expectCertificate({ cert, certFile, pfx }: TlsOptions & { pfx?: unknown }): void {
+  if (!cert && !certFile && !pfx) throw new ConnectionError("server requires a client certificate");
+}
+
 async function tlsSettings(
   { hostname, tlsName }: Server,
   { caFile, certFile, keyFile, ...options }: TlsOptions,
 ): Promise<tls.ConnectionOptions> {
-  // The client's own transport expects "localhost" from a server that is given by its IP address.
-  // Certificates that were made for that keep working.
-  const checkServerIdentity = (name: string, certificate: tls.PeerCertificate) =>
-    tls.checkServerIdentity(name, certificate) && tls.checkServerIdentity("localhost", certificate);
-  const byAddress = { host: hostname, ...(!("servername" in options) && { checkServerIdentity }) };
+  const name = tlsName || hostname;
+  const mayBeLocalhost = TAKES_ADDRESSES_FOR_LOCALHOST && !options.handshakeFirst &&
+    !("servername" in options);
+  const byAddress = { host: name, ...(mayBeLocalhost && { checkServerIdentity: orLocalhost }) };
   return {
     rejectUnauthorized: true,
-    ...(tlsName ? { servername: tlsName } : byAddress),
+    ...(isIP(name) ? byAddress : { servername: name }),
     ...options,
     ...(caFile && { ca: await readFile(caFile) }),
     ...(certFile && { cert: await readFile(certFile) }),
     ...(keyFile && { key: await readFile(keyFile) }),
   };
+}
+
+function orLocalhost(name: string, certificate: tls.PeerCertificate): Error | undefined {
+  return tls.checkServerIdentity("localhost", certificate) &&
+    tls.checkServerIdentity(name, certificate);
 }

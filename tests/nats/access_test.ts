@@ -10,7 +10,8 @@ import { batchAt, expectWhole } from "../integration/storage_batches.ts";
 import { temporaryFolder } from "../temporary_folder.ts";
 import { TEST_CREDENTIALS } from "../test_certificates.ts";
 import { repetitions } from "../test_length.ts";
-import { ALL, fill, refusal, test } from "./buckets.ts";
+import { ALL, fill, OTHER_NODE, refusal, test } from "./buckets.ts";
+import { operatorSetup } from "./operator.ts";
 
 const onlyUser = (user: string) => `authorization { users: [{ user: ${user}, pass: p }] }`;
 
@@ -121,11 +122,51 @@ test("a bucket reconnects over mutual TLS, with an nkey and a domain", async ({ 
     tls { cert_file: ${JSON.stringify(pem)}, key_file: ${JSON.stringify(pem)}
       ca_file: ${JSON.stringify(caFile)}, verify: true, timeout: 30 }
     authorization { users: [{ nkey: ${user.getPublicKey()} }] }`);
-  await refusal("storage-failed", ["certificate"], () => open({ nkey }));
+  await refusal("storage-failed", ["client certificate"], () => open({ nkey, tls: { caFile } }));
+  const untrusted = { ...options, tls: { certFile: pem, keyFile: pem } };
+  await refusal("storage-failed", ["unable to verify"], () => open(untrusted));
   const misnamed = { ...options, tls: { ...options.tls, servername: "other" } };
-  await refusal("storage-failed", ["certificate"], () => open(misnamed));
+  await refusal("storage-failed", ["does not match"], () => open(misnamed));
   const storage = await open({ ...options, reconnectJitterTLS: 0 });
   await server.restart();
   await storage.append(batchAt(0));
   await expectWhole(storage);
 });
+
+test("a bucket logs in with the text of a creds file", async ({ open }, server) => {
+  const { config, creds } = operatorSetup();
+  await server.restart(config);
+  await refusal("storage-failed", ["refuses the credentials"], () => open());
+  await refusal("storage-failed", ["not to its path"], () => open({ creds: "app.creds" }));
+  const storage = await open({ creds: creds.trim() }); // as from an environment variable
+  await storage.append(batchAt(0));
+  await expectWhole(storage);
+});
+
+const IMPORTS = `accounts {
+  STORE {
+    jetstream: enabled
+    exports: [{ service: "$JS.API.>" }, { service: "pulsing.*.*.*" }]
+  }
+  APP {
+    users: [{ user: app, pass: p }]
+    imports: [
+      { service: { account: STORE, subject: "$JS.API.>" }, to: "store.>" }
+      { service: { account: STORE, subject: "pulsing.*.*.log" } }
+      { service: { account: STORE, subject: "pulsing.*.*.groups" } }
+    ]
+  }
+}`;
+
+test("a bucket uses the JetStream of another account through apiPrefix", async ({ open }) => {
+  const options = { user: "app", pass: "p", apiPrefix: "store" };
+  const first = await open(options);
+  for (let batch = 0; batch < 3; batch++) await first.append(batchAt(first.end));
+  await first.commit("g", 1);
+  await first.upkeep!.trim(1);
+  await refusal("storage-in-use", [], () => open(options, { nodeId: OTHER_NODE }));
+  await first.close();
+  const next = await open(options, { nodeId: OTHER_NODE });
+  assert.deepEqual([next.upkeep!.start(), next.end, next.committed("g")], [1, first.end, 1]);
+  await expectWhole(next, 1);
+}, IMPORTS);

@@ -35,15 +35,15 @@ await runTool(async (args) => {
     console.log(help ? HELP : `SKIP three NATS servers: ${whyNoNats}`);
     return 0;
   }
-  await using cluster = await NatsCluster.start();
-  console.log(`three servers of NATS ${/Version:\s+(\S+)/.exec(cluster.servers[0]!.log)?.[1]}`);
   for (const [name, scenario] of chosen) {
+    // New servers each time, so that no scenario waits for the streams of an earlier one.
+    await using cluster = await NatsCluster.start();
+    const title = `${name} on ${/Version:\s+(\S+)/.exec(cluster.servers[0]!.log)?.[1]}`;
     await using buckets = new Buckets(cluster.backendOptions);
     try {
-      await cluster.healthy();
-      console.log(`ok   ${name}: ${await scenario(cluster, buckets, name)}`);
+      console.log(`ok   ${title}: ${await scenario(cluster, buckets, name)}`);
     } catch (error) {
-      console.error(`FAIL ${name}:`, error);
+      console.error(`FAIL ${title}:`, error);
       for (const { log } of cluster.servers) console.error(log.slice(-2_000));
       return 1;
     }

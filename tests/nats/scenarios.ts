@@ -46,6 +46,7 @@ const racingOwners: Scenario = async (_, { open }, queue) => {
 const fullStream: Scenario = async (_, { open }, queue) => {
   const openAll = (maxBytes: number) =>
     Promise.all([0, 1, 2].map((bucketId) => open({ maxBytes }, { queue, bucketId })));
+  await open({ maxBytes: 50_000 }, { queue });
   const filled = await openAll(50_000);
   await Promise.all(filled.map(fill));
   for (const [bucketId, storage] of (await openAll(50_000)).entries()) {

@@ -1,0 +1,118 @@
+/** Dialing and TLS, against small listeners on the loopback. */
+
+import assert from "node:assert/strict";
+import { readFile } from "node:fs/promises";
+import {
+  type AddressInfo,
+  createConnection,
+  createServer,
+  type Server,
+  type Socket,
+} from "node:net";
+import * as tls from "node:tls";
+import { GUARDED_TRANSPORTS } from "../../lib/nats/transport.ts";
+import { runtime, test } from "../harness.ts";
+import { Buckets, refusal } from "./buckets.ts";
+import { LOCALHOST } from "./localhost_certificate.ts";
+
+const { ca, cert, key } = LOCALHOST;
+const PATIENT = { timeout: 60_000, requestTimeoutMs: 60_000 };
+
+function greeting(info: object): string {
+  return `INFO ${JSON.stringify({ version: "2.11.0", jetstream: true, ...info })}\r\n`;
+}
+
+async function listen(server: Server): Promise<{ port: number } & AsyncDisposable> {
+  const sockets: Socket[] = [];
+  server.on("connection", (socket) => sockets.push(socket.on("error", () => {})));
+  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+  return {
+    port: (server.address() as AddressInfo).port,
+    async [Symbol.asyncDispose]() {
+      for (const socket of sockets) socket.destroy();
+      await new Promise((resolve) => server.close(resolve));
+    },
+  };
+}
+
+/** Sends a text after the handshake, and answers pings. */
+function tlsServer(text: string): Server {
+  return tls.createServer({ cert, key }, (socket) => {
+    socket.on("error", () => {});
+    socket.on("data", (bytes) => bytes.includes("PING") && socket.write("PONG\r\n"));
+    if (text !== "") socket.write(text);
+  });
+}
+
+/** Sends a plain text, and then forwards to a TLS server. */
+function upgradingServer(text: string, port: number): Server {
+  return createServer((socket) => {
+    const secure = createConnection(port, "127.0.0.1").on("error", () => {});
+    socket.on("close", () => secure.destroy()).write(text);
+    socket.pipe(secure).pipe(socket);
+  });
+}
+
+test("a certificate for localhost passed for any address", async () => {
+  await using server = await listen(tlsServer(greeting({ tls_required: true })));
+  await using buckets = new Buckets({ ...PATIENT, servers: `127.0.0.1:${server.port}` });
+  const tls = { ca, handshakeFirst: true };
+  await assert.rejects(buckets.connect({ tls }), { code: "ERR_TLS_CERT_ALTNAME_INVALID" });
+  await buckets.connect({ tls: { ...tls, servername: "localhost" } });
+});
+
+test("an upgrade takes an address for localhost only where the client does", async () => {
+  await using secure = await listen(tlsServer(""));
+  await using server = await listen(upgradingServer(greeting({ tls_required: true }), secure.port));
+  await using buckets = new Buckets({ ...PATIENT, servers: `127.0.0.1:${server.port}` });
+  const connected = buckets.connect({ tls: { ca } });
+  if (runtime === "deno") await connected;
+  else await assert.rejects(connected, { code: "ERR_TLS_CERT_ALTNAME_INVALID" });
+});
+
+test("plain text after the greeting was read as part of the TLS connection", async () => {
+  const text = greeting({ tls_required: true, max_payload: 1_000 }) + greeting({ max_payload: 1 });
+  await using secure = await listen(tlsServer(""));
+  await using server = await listen(upgradingServer(text, secure.port));
+  await using buckets = new Buckets({ ...PATIENT, servers: `127.0.0.1:${server.port}` });
+  assert.equal((await buckets.connect({ tls: { ca, servername: "localhost" } })).maxPayload, 1_000);
+});
+
+test("a server that hung up during the login was reported as a timeout", async () => {
+  const reasons = {
+    "-ERR 'maximum connections exceeded'\r\n": '"max_connections"',
+    "-ERR 'maximum account active connections exceeded'\r\n": '"max_connections"',
+    "-ERR 'Authentication Timeout'\r\n": "Authentication Timeout",
+    "": "connection closed",
+  };
+  for (const [said, words] of Object.entries(reasons)) {
+    await using server = await listen(createServer((socket) => {
+      socket.on("data", (bytes) => bytes.includes("PING") && socket.end(said)).write(greeting({}));
+    }));
+    await using buckets = new Buckets({ ...PATIENT, servers: `127.0.0.1:${server.port}` });
+    assert.ok((await refusal("storage-failed", [words], () => buckets.open())).retryable);
+  }
+});
+
+test("a name that did not resolve yet failed for good, with a TypeError", async () => {
+  const original = { ...GUARDED_TRANSPORTS };
+  const unknown = Object.assign(new Error("getaddrinfo ENOTFOUND"), { code: "ENOTFOUND" });
+  GUARDED_TRANSPORTS.dnsResolveFn = () => Promise.reject(unknown);
+  try {
+    const { open } = new Buckets({ servers: "nats.invalid" });
+    assert.ok((await refusal("storage-failed", ["ENOTFOUND"], () => open())).retryable);
+  } finally {
+    Object.assign(GUARDED_TRANSPORTS, original);
+  }
+});
+
+test("the NATS client has one exact version, since its internals are used", async () => {
+  const read = async (name: string) =>
+    JSON.parse(await readFile(new URL(`../../${name}`, import.meta.url), "utf8"));
+  const [{ imports }, { dependencies }] = [await read("deno.json"), await read("package.json")];
+  const version = dependencies["@nats-io/transport-node"];
+  assert.match(version, /^\d+\.\d+\.\d+$/);
+  for (const name of ["@nats-io/transport-node", "@nats-io/jetstream"]) {
+    assert.deepEqual([dependencies[name], imports[name]], [version, `npm:${name}@${version}`]);
+  }
+});
