@@ -16,6 +16,7 @@ import { isPulsingError } from "../errors.ts";
 import { type Clock, endsWithin, sleep } from "../world/clock.ts";
 import { hasNoResponders, type NatsFailure, natsFailure, problemOf } from "./failure.ts";
 import type { NatsOptions } from "./options.ts";
+import { type LoggingNode, outageLog } from "./outage_log.ts";
 import { connectGuarded, type GuardedConnection } from "./protocol.ts";
 
 /** The first and the longest wait between two tries. */
@@ -54,10 +55,20 @@ export class NatsClient {
   /**
    * Tries each server once. After a success, the client reconnects until it is closed.
    *
+   * @param node Logs the outages.
    * @throws The error of the NATS client; `natsFailure` describes it.
    */
-  static async connect(options: NatsOptions, clock: Clock): Promise<NatsClient> {
-    const guarded = await connectGuarded({ ...options.connection });
+  static async connect(
+    options: NatsOptions,
+    clock: Clock,
+    node?: LoggingNode,
+  ): Promise<NatsClient> {
+    const watcher = node && outageLog(node, options.address);
+    const guarded = await connectGuarded({ ...options.connection }, watcher).catch((error) => {
+      // Callers try again on such errors, so the user would see nothing until they give up.
+      if (natsFailure(options.address, error).retryable) watcher?.lost(error);
+      throw error;
+    });
     const { connection } = guarded;
     try {
       const manager = await jetstreamManager(connection, { ...options.jetstream, checkAPI: false });

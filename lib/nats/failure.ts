@@ -123,7 +123,10 @@ function explanations(
       '"domain" or "apiPrefix" if you have set one',
     ],
     "overtaken": ["passing", `${server} has stored another message first (${said})`],
-    "no-stream": ["passing", `${server} does not have the stream, check whether it was deleted`],
+    "no-stream": [
+      "passing",
+      `${server} does not have the stream, restore it or restart the nodes to create an empty one`,
+    ],
     "no-jetstream": [
       "lasting",
       `${server} has no JetStream for this account, start it with -js and enable "jetstream" ` +

@@ -150,8 +150,9 @@ function serversOf(options: OwnOptions): string[] {
 /** Options travel between nodes, so keys are given as text instead of as functions. */
 function authenticatorsOf({ creds, nkey }: OwnOptions): Authenticator[] {
   const encoder = new TextEncoder();
+  // The client needs a final line break in the one, and refuses it in the other.
   return [
-    ...(creds === undefined ? [] : [credsAuthenticator(encoder.encode(creds))]),
-    ...(nkey === undefined ? [] : [nkeyAuthenticator(encoder.encode(nkey))]),
+    ...(creds === undefined ? [] : [credsAuthenticator(encoder.encode(`${creds}\n`))]),
+    ...(nkey === undefined ? [] : [nkeyAuthenticator(encoder.encode(nkey.trim()))]),
   ];
 }

@@ -27,17 +27,26 @@ export interface GuardedConnection {
   whyDisconnected(): Error | undefined;
 }
 
+/** Is told when a connection loses its server, and when it has one. */
+export interface ConnectionWatcher {
+  lost(error: unknown): void;
+  connected(server: string): void;
+}
+
 /**
  * Tries each server once.
  *
  * @throws The client's error for the last server.
  */
-export async function connectGuarded(options: NodeConnectionOptions): Promise<GuardedConnection> {
+export async function connectGuarded(
+  options: NodeConnectionOptions,
+  watcher: ConnectionWatcher | undefined,
+): Promise<GuardedConnection> {
   setTransportFactory(GUARDED_TRANSPORTS);
   const connection: NatsConnection & NatsConnectionImpl = Reflect.construct(NatsConnectionImpl, [
     options,
   ]);
-  const protocol = connection.protocol = new GuardedProtocol(connection.options, connection);
+  const protocol = connection.protocol = new GuardedProtocol(connection, watcher);
   try {
     await protocol.dialLoop();
   } catch (error) {
@@ -50,7 +59,13 @@ export async function connectGuarded(options: NodeConnectionOptions): Promise<Gu
 class GuardedProtocol extends ProtocolHandler {
   /** `close` needs one, even if no name was resolved and so nothing was dialed. */
   override transport: Transport = new GuardedTransport();
+  readonly #watcher: ConnectionWatcher | undefined;
   #dialError: Error | undefined;
+
+  constructor(connection: NatsConnectionImpl, watcher: ConnectionWatcher | undefined) {
+    super(connection.options, connection);
+    this.#watcher = watcher;
+  }
 
   get whyDisconnected(): Error | undefined {
     return this.connected ? undefined : this.#dialError ?? new ConnectionError("connection lost");
@@ -67,6 +82,7 @@ class GuardedProtocol extends ProtocolHandler {
     } catch (error) {
       throw this.#dialError = asError(error);
     }
+    this.#watcher?.connected(server.listen);
   }
 
   /** Fails pending requests at once, so that they are repeated without waiting for a timeout. */
@@ -79,6 +95,7 @@ class GuardedProtocol extends ProtocolHandler {
     this.heartbeats.cancel();
     this.muxSubscriptions.close();
     this.#tryOthersFirst();
+    this.#watcher?.lost(error ?? this.whyDisconnected);
     return super.disconnected(error);
   }
 

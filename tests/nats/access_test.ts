@@ -4,7 +4,11 @@ import assert from "node:assert/strict";
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { connect as plainConnect, type NatsConnectionImpl, nkeys } from "@nats-io/transport-node";
+import { openNatsStorage } from "../../lib/entity/nats/storage.ts";
 import { GuardedTransport } from "../../lib/nats/transport.ts";
+import { systemClock } from "../../lib/world/clock.ts";
+import { silentLogger } from "../../lib/world/logger.ts";
+import { systemRandom } from "../../lib/world/random.ts";
 import { eventually } from "../harness.ts";
 import { batchAt, expectWhole } from "../integration/storage_batches.ts";
 import { temporaryFolder } from "../temporary_folder.ts";
@@ -115,7 +119,7 @@ test("a bucket reconnects over mutual TLS, with an nkey and a domain", async ({ 
   const caFile = join(folder.path, "ca.pem");
   await writeFile(caFile, TEST_CREDENTIALS.ca);
   const user = nkeys.createUser();
-  const nkey = new TextDecoder().decode(user.getSeed());
+  const nkey = `${new TextDecoder().decode(user.getSeed())}\n`; // as from a file
   const options = { nkey, domain: "hub", tls: { caFile, certFile: pem, keyFile: pem } };
   await refusal("storage-failed", ["does not support 'tls'"], () => open(options));
   await server.restart(`jetstream { domain: hub }
@@ -170,3 +174,36 @@ test("a bucket uses the JetStream of another account through apiPrefix", async (
   assert.deepEqual([next.upkeep!.start(), next.end, next.committed("g")], [1, first.end, 1]);
   await expectWhole(next, 1);
 }, IMPORTS);
+
+const ENTITY_PERMISSIONS = {
+  publish: [
+    "$KV.pulsing_entities_Cart.>",
+    ...["INFO", "CREATE", "MSG.GET"].map((verb) => `$JS.API.STREAM.${verb}.*`),
+    ...["INFO", "CREATE", "MSG.NEXT"].map((verb) => `$JS.API.CONSUMER.${verb}.>`),
+  ],
+  subscribe: ["_INBOX.>"],
+};
+const ENTITY_USER = JSON.stringify(
+  { user: "app", pass: "p", permissions: ENTITY_PERMISSIONS },
+  null,
+  1,
+);
+
+test("entities and their timers work with the documented permissions", async (_, server) => {
+  const storage = await openNatsStorage({
+    name: "Cart",
+    storagePath: undefined,
+    backendOptions: { servers: server.address, user: "app", pass: "p", requestTimeoutMs: 30_000 },
+    nodeId: OTHER_NODE,
+    clock: systemClock,
+    random: systemRandom,
+    logger: silentLogger,
+  });
+  try {
+    const revision = await storage.store("a", { bytes: Uint8Array.of(1), dueAt: 5 }, 0);
+    assert.equal((await storage.load("a"))?.revision, revision);
+    await eventually(async () => (await Array.fromAsync(storage.due(5))).length === 1);
+  } finally {
+    await storage.close();
+  }
+}, `authorization { users: [${ENTITY_USER}] }`);

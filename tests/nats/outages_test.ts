@@ -125,3 +125,24 @@ test("a shutdown ends the wait for a server that is away", async (_, server) => 
   await assert.rejects(writer.put({ id: 1 }, { timeoutMs: 50 }), pul.PulsingTimeoutError);
   await system.shutdown(); // the sanitizers find a connection or a timer that is left
 });
+
+test("an outage is logged once for all buckets, also before they open", async (_, server) => {
+  const lines: string[] = [];
+  const log = (message: string) => void (message.includes("NATS") && lines.push(message));
+  await using system = await pul.actorSystem({
+    logger: { ...pul.silentLogger, warn: log, info: log },
+  });
+  const backendOptions = { servers: server.address, reconnectTimeWait: 20 };
+  const putToAll = async () => {
+    const writer = await system.queue.write("q", { backend: "nats", backendOptions });
+    await writer.put(Array.from({ length: 32 }, (_, id) => ({ id })));
+  };
+  for (let outage = 0; outage < 2; outage++) {
+    await server.signal("SIGKILL");
+    await Promise.all([
+      putToAll(),
+      eventually(() => lines.length > 0).then(() => server.restart()),
+    ]);
+    assert.deepEqual(lines.splice(0), ["no connection to NATS", "connected to NATS again"]);
+  }
+});

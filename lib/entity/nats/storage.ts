@@ -38,7 +38,7 @@ export const openNatsStorage: EntityBackend = async (opening) => {
   const bucket = new Bucket(options.prefix, opening.name);
   let client: NatsClient | undefined;
   try {
-    client = await NatsClient.connect(options, opening.clock);
+    client = await NatsClient.connect(options, opening.clock, opening);
     await bucket.ensure(client);
     return new NatsStorage(opening, client, bucket);
   } catch (error) {

@@ -67,7 +67,7 @@ export const openNatsBucket: Backend = async (opening) => {
   const options = natsOptions(opening.backendOptions);
   let client: NatsClient | undefined;
   try {
-    client = await NatsClient.connect(options, opening.clock);
+    client = await NatsClient.connect(options, opening.clock, opening);
     const claim = await claimSubjects(client, opening);
     const { stream } = claim.log;
     const first = await stream.run(() => stream.next(1, "leader"));

@@ -1,0 +1,38 @@
+/**
+ * Logs when NATS servers are lost and found again, once for all connections of a node.
+ *
+ * @module
+ */
+
+import type { NodeId } from "../address.ts";
+import type { Logger } from "../world/logger.ts";
+import { natsFailure } from "./failure.ts";
+import type { ConnectionWatcher } from "./protocol.ts";
+
+/** The node that owns a connection. */
+export interface LoggingNode {
+  readonly nodeId: NodeId;
+  readonly logger: Logger;
+}
+
+/** A node that shuts down during an outage leaves its entry behind. */
+const MAX_OUTAGES = 1_024;
+
+/** The outages that were logged and have not ended, by node and address. */
+const outages = new Set<string>();
+
+/** Watches one connection to the servers at an address. */
+export function outageLog({ nodeId, logger }: LoggingNode, address: string): ConnectionWatcher {
+  const key = `${nodeId} ${address}`;
+  return {
+    lost(error) {
+      if (outages.has(key)) return;
+      if (outages.size === MAX_OUTAGES) outages.clear();
+      outages.add(key);
+      logger.warn("no connection to NATS", { address, reason: natsFailure(address, error).state });
+    },
+    connected(server) {
+      if (outages.delete(key)) logger.info("connected to NATS again", { address, server });
+    },
+  };
+}
