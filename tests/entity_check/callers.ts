@@ -13,6 +13,12 @@ export const DEADLINE_MS = 10_000;
 /** A key with so many open calls of a caller gets no more, so a slow machine is not overloaded. */
 const MAX_OPEN = 4;
 
+/**
+ * The same for the witness, which all `forward` calls wait for. It takes one write at a time, so
+ * without this bound writes of 150 ms make calls time out although no node restarts.
+ */
+const MAX_FORWARDS = 8;
+
 const METHODS = ["append", "append", "read", "read", "refuse", "remind", "forward"] as const;
 
 export class Callers {
@@ -20,6 +26,8 @@ export class Callers {
   readonly #draws: Draws;
   readonly #keys: readonly string[];
   readonly #running = new Map<pul.ActorSystem, { isOver: boolean; ended: Promise<unknown> }>();
+  /** The open `forward` calls of each caller. */
+  readonly #forwards: Set<Call>[] = [];
   #position = 0;
 
   constructor(draws: Draws, keys: number) {
@@ -71,15 +79,19 @@ export class Callers {
   }
 
   async #call(system: pul.ActorSystem, caller: number, key: string): Promise<void> {
-    const [id, method] = [`c${this.calls.length}`, this.#draws.pick(METHODS)];
+    const [id, drawn] = [`c${this.calls.length}`, this.#draws.pick(METHODS)];
+    const forwards = this.#forwards[caller] ??= new Set();
+    const method = drawn === "forward" && forwards.size >= MAX_FORWARDS ? "read" : drawn;
     const call: Call = { id, caller, key, method, began: this.#position++ };
     const ledger = pul.entity<typeof Ledger>("Ledger").at(key, { system });
     this.calls.push(call);
+    if (method === "forward") forwards.add(call);
     try {
       call.answer = await ledger.$with({ timeoutMs: DEADLINE_MS })[method](id);
     } catch (error) {
       call.error = error;
     }
+    forwards.delete(call);
     call.ended = this.#position++;
   }
 }
