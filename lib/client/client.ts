@@ -27,7 +27,7 @@ import {
 import { Dialler } from "./dialler.ts";
 import { Dispatcher } from "./dispatcher.ts";
 
-/** The actors, topics and queues that a gateway exposes. All calls share one connection. */
+/** The actors, entities, topics and queues that a gateway exposes. All calls share one connection. */
 export interface Client extends AsyncDisposable {
   /** Returns an untyped proxy of a name. */
   resolve(name: string, options?: ClientCallOptions): Promise<AnyClientProxy>;
@@ -146,7 +146,9 @@ function clientOf(dispatcher: Dispatcher): Client {
       at(key) {
         const parts: unknown[] = [key].flat();
         if (parts.length === 0 || parts.some((part) => typeof part !== "string")) {
-          throw new TypeError("Cannot use the key: expected a text or a non-empty list of texts");
+          throw new TypeError(
+            "Cannot use the key: expected a string or a non-empty array of strings",
+          );
         }
         // The proxy has every method, so it fits any class.
         return clientProxy(dispatcher, `${name}/${JSON.stringify(key)}`, {}, "entity") as never;

@@ -71,7 +71,7 @@ const CALL_NAMES = new Set<keyof ClientCallOptions>(["timeoutMs", "signal", "tra
 /** @throws {TypeError | RangeError} An option is unknown or has a wrong value. */
 export function checkConnectOptions(options: ConnectOptions): void {
   checkNames("the client", options, CONNECT_NAMES);
-  const { token = "", transport = "auto" } = options;
+  const { token = "", transport = "auto", credentials = "same-origin", signal } = options;
   expect(
     typeof token === "string" || typeof token === "function",
     "token",
@@ -82,6 +82,12 @@ export function checkConnectOptions(options: ConnectOptions): void {
     "transport",
     '"auto", "websocket" or "http"',
   );
+  expect(
+    ["omit", "same-origin", "include"].includes(credentials),
+    "credentials",
+    '"omit", "same-origin" or "include"',
+  );
+  expect(signal === undefined || signal instanceof AbortSignal, "signal", "an AbortSignal");
   checkDuration("connectTimeoutMs", options.connectTimeoutMs);
   checkDuration("reconnectMs", options.reconnectMs);
 }

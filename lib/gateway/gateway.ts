@@ -31,7 +31,7 @@ interface Served {
 
 type FindTarget = (exposure: Exposure, path: string, request: Request) => Target | undefined;
 
-const ENTITY_PATH = /\/entities\/([^/]+)\/(.*)\/([^/]+)$/;
+const ENTITY_PATH = /^\/entities\/([^/]+)\/(.*)\/([^/]+)$/;
 
 const CALL_ROUTES: readonly (readonly ["GET" | "POST", string, FindTarget])[] = [
   ["POST", "/actors", (exposure, path) => {
@@ -129,8 +129,11 @@ function identify(service: Service, { req, env }: Context): Promise<Caller> {
 }
 
 /** Splits the URL before it is decoded, so that a `%2F` stays within its part of the key. */
-function findEntity(exposure: Exposure, _path: string, request: Request): Target | undefined {
-  const [, name = "", key = "", last = ""] = ENTITY_PATH.exec(new URL(request.url).pathname) ?? [];
+function findEntity(exposure: Exposure, path: string, request: Request): Target | undefined {
+  const { pathname } = new URL(request.url);
+  // The path at which the app is mounted may contain "/entities/" as well.
+  const start = pathname.indexOf(`/entities/${path.split("/", 1)[0]}/`);
+  const [, name = "", key = "", last = ""] = ENTITY_PATH.exec(pathname.slice(start)) ?? [];
   try {
     const [parts, method] = [key.split("/").map(decodeURIComponent), decodeURIComponent(last)];
     if (request.method !== "POST" && method !== CHANGES) return undefined;

@@ -1,5 +1,6 @@
 /** Entities behind a gateway. */
 
+import { Hono } from "hono";
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import { connect } from "../../lib/client/mod.ts";
@@ -106,3 +107,14 @@ for (const transport of ["websocket", "http"] as const) {
     await assert.rejects(changes.next(), { kind: "shutdown" });
   });
 }
+
+test("gateway: entities are found when the app is mounted below /entities", async () => {
+  await using system = await pul.actorSystem();
+  pul.entity(Room, { system });
+  const app = new Hono().route("/entities", gateway({ system, entities: { Room: ["say"] } }));
+  const response = await app.request("/entities/entities/Room/a/say", {
+    method: "POST",
+    body: '["hi"]',
+  });
+  assert.equal(await response.json(), 1);
+});

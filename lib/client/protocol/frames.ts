@@ -54,7 +54,11 @@ export interface Welcome {
   readonly heartbeatMs: number;
 }
 
-/** What a call is for. `"resolve"` only asks whether the name of an actor is exposed. The name of an entity is `<class>/<key as JSON>`. */
+/**
+ * What a call is for. `"resolve"` only asks whether the name of an actor is exposed.
+ *
+ * The name of an entity is `<class>/<key as JSON>`.
+ */
 export type CallKind = "actor" | "entity" | "topic" | "queue" | "resolve";
 
 /** The body of a `call`. The arguments are encoded apart, so that bad ones fail only their call. */
