@@ -133,7 +133,10 @@ export function keyText(key: unknown): string {
   const isList = Array.isArray(key) && key.length > 0 &&
     key.findIndex((part) => typeof part !== "string") < 0;
   if (typeof key !== "string" && !isList) {
-    throw new TypeError("Cannot use the key: expected a text or a non-empty list of texts");
+    const shown = Object(key) === key ? "" : ` ${String(key)}`;
+    throw new TypeError(
+      `Cannot use the key${shown}: expected a string or a non-empty array of strings`,
+    );
   }
   const text = JSON.stringify(key);
   const isShort = 3 * text.length <= MAX_KEY_BYTES;
@@ -237,6 +240,11 @@ function define(cls: EntityClass, options: EntityOptions): EntityDefinition {
   const definition = { ...DEFAULTS, name: cls.name, ...given, cls, methods };
   checkTypes(definition);
   checkNumbers(definition);
+  if (options.migrate !== undefined && options.version === undefined) {
+    throw new TypeError(
+      `Cannot set option "migrate" of "${definition.name}": it never runs without a "version"`,
+    );
+  }
   return definition;
 }
 

@@ -36,8 +36,10 @@ export class RecordCodec {
   readonly #writer = new ByteWriter();
   readonly #encoder: Encoder;
   readonly #decoder: Decoder;
+  readonly #maxRecordBytes: number;
 
-  constructor(refs: Pick<RefTable, "attach" | "detach">) {
+  constructor(refs: Pick<RefTable, "attach" | "detach">, maxRecordBytes: number = Infinity) {
+    this.#maxRecordBytes = maxRecordBytes;
     const hooks: CodecHooks = {
       detach(value) {
         const record = refs.detach(value);
@@ -74,8 +76,15 @@ export class RecordCodec {
     return this.#decoder.decode(bytes, 0, bytes.length);
   }
 
+  /** @throws {PulsingRuntimeError} Kind `"limit-exceeded"`: the record could not move with its key. */
   toRecord({ version, state, timers }: RecordContent): EntityRecord {
     const bytes = this.encode({ version, state, timers }, HEAD_BYTES);
+    if (bytes.length > this.#maxRecordBytes) {
+      throw new PulsingRuntimeError(
+        `Cannot store the state: its ${bytes.length} bytes exceed half of the limit "maxMessageBytes"`,
+        { kind: "limit-exceeded" },
+      );
+    }
     bytes[0] = FORMAT;
     new DataView(bytes.buffer).setUint32(1, checksumOf([bytes.subarray(HEAD_BYTES)]));
     return { bytes, dueAt: earliest(timers)?.dueAt };

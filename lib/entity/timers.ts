@@ -52,8 +52,9 @@ export function firstRun(when: ScheduleOptions, now: number): number {
 function checkTime(name: string, value: unknown, least: number): void {
   if (value === undefined) return;
   if (typeof value === "number" && value >= least && value <= MAX_TIME_MS) return;
+  const unit = name === "at" ? "a Date, or milliseconds" : "milliseconds";
   throw new RangeError(
-    `Cannot set option "${name}" to ${String(value)}: expected milliseconds from ${least} on`,
+    `Cannot set option "${name}" to ${String(value)}: expected ${unit} from ${least} on`,
   );
 }
 

@@ -17,7 +17,12 @@ import type { ActorSystem } from "./actor_system.ts";
 import type { LocalNode } from "./node/local_node.ts";
 import { ShutdownDeadline } from "./node/shutdown_deadline.ts";
 import { isRuntimeActor, isRuntimeClass } from "./services/runtime_actors.ts";
-import { abortWaits, beginDraining, resourcesOf } from "./services/system_resources.ts";
+import {
+  abortWaits,
+  beginDraining,
+  pendingDeliveries,
+  resourcesOf,
+} from "./services/system_resources.ts";
 
 /** Ends the work of one thread, then its actors. */
 export class ThreadShutdown {
@@ -70,7 +75,8 @@ export class ThreadShutdown {
   /** Stops the actors of users; `undefined` if they have all ended at once. */
   stopActors(): Promise<unknown> | undefined {
     this.deadline.beginStop();
-    return this.#node.stopActors((cell) => !isRuntimeActor(cell));
+    const stopped = this.#node.stopActors((cell) => !isRuntimeActor(cell));
+    return stopped?.then(() => this.#deliver()) ?? this.#deliver();
   }
 
   /** Fails all waits for queues and topics: no call may go on after this. */
@@ -84,8 +90,16 @@ export class ThreadShutdown {
     await this.#node.close();
   }
 
+  /** Waits for the messages that hooks have sent, and leaves time for the steps after it. */
+  #deliver(): Promise<unknown> | undefined {
+    const pending = pendingDeliveries(this.#system);
+    if (pending.length === 0) return undefined;
+    return endsWithin(this.#node.clock, Promise.all(pending), this.deadline.hookMs / 2);
+  }
+
   #running(): readonly Promise<unknown>[] {
-    const running: Promise<unknown>[] = this.#loops === undefined ? [] : [this.#loops];
+    const running = pendingDeliveries(this.#system);
+    if (this.#loops !== undefined) running.push(this.#loops);
     for (const cell of this.#node.cells()) {
       const idle = isRuntimeActor(cell) ? undefined : cell.whenIdle();
       if (idle !== undefined) running.push(idle);

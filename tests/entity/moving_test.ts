@@ -183,3 +183,33 @@ test("entity: in memory a partition makes two states, and the one with more writ
   await rig.cluster.advance(40_000);
   for (const key of keys) assert.deepEqual(await rig.at(key).items(), [1, 1]);
 });
+
+test("entity: records in memory move under a low maxMessageBytes, and none grows too large for it", async () => {
+  const limits = { maxMessageBytes: 100_000 };
+  await using rig = await Rig.start(1, { backend: "memory" }, Box, { limits });
+  const large = "x".repeat(30_000);
+  await rig.run(Promise.all(KEYS.map((key) => rig.at(key).add(large))));
+  rig.host((await rig.cluster.add()).index);
+  await rig.cluster.advance(1_000);
+  const moved = rig.at(rig.keyOn(1)).$with({ timeoutMs: 5_000 });
+  await assert.rejects(rig.run(moved.add(large)), { kind: "limit-exceeded" });
+  assert.equal(await rig.run(moved.add("small")), 2);
+});
+
+test("entity: $changes waits while the only node with the newer version restarts", async () => {
+  await using rig = await Rig.start(2);
+  const newer = { version: 2, migrate: (old: Box["state"]) => old };
+  const first = rig.host(1, newer);
+  await rig.cluster.advance(1_000);
+  await rig.run(rig.at("a").add(1));
+  await using changes = rig.at("a").$changes();
+  await rig.run(changes.next());
+  const next = changes.next();
+  await rig.run(first[Symbol.asyncDispose]());
+  await rig.cluster.advance(2_000);
+  await assert.rejects(rig.run(rig.at("a").add(0)), { kind: "not-decodable", retryable: true });
+  rig.host(1, newer);
+  await rig.cluster.advance(1_000);
+  await rig.run(rig.at("a").add(2));
+  assert.deepEqual((await rig.run(next)).value, { items: [1, 2] });
+});

@@ -253,6 +253,11 @@ test("entity: migrate converts an old state once, and no other version is ever u
   const migrate = (old: Box["state"], version: number) => ({ items: [old.items, version] });
   await assert.rejects(itemsWith({ version: 3 }), /add the option "migrate"/);
   await assert.rejects(itemsWith({ version: 3, migrate: () => undefined! }), /must return/);
+  await assert.rejects(
+    itemsWith({ version: 3, migrate: (old) => old.no.field }),
+    /Cannot migrate Box\("a"\) from version 1/,
+  );
+  await assert.rejects(itemsWith({ migrate }), /never runs without a "version"/);
   for (const _ of [1, 2]) assert.deepEqual(await itemsWith({ version: 3, migrate }), [[1], 1]);
   await assert.rejects(itemsWith({ version: 2, migrate }), /run the newer code/);
 });
@@ -269,4 +274,15 @@ test("entity: interceptors see its class, method and arguments, and its mailbox 
   const calls = [1, 2, 3].map(() => rig.at("a").add(7).catch((error) => error.kind));
   assert.deepEqual(await rig.run(Promise.all(calls)), [1, 2, "mailbox-full"]);
   assert.deepEqual([...seen], ["outgoing Box.add(7)", "incoming Box.add(7)"]);
+});
+
+test("entity: bytes that are changed in place after a wake are undone or stored", async () => {
+  await using rig = await Rig.start(1, { idleMs: 10 });
+  const raise = ({ state }: Box) => state.items.map((bytes) => ++(bytes as Uint8Array)[0]!);
+  for (const length of [1, 100_000]) await rig.run(rig.at("a").add(new Uint8Array(length)));
+  for (const count of [1, 2]) {
+    await rig.cluster.advance(100);
+    await assert.rejects(rig.run(rig.at("a").run(code((self) => assert.fail(`${raise(self)}`)))));
+    assert.deepEqual(await rig.run(rig.at("a").run(code(raise))), [count, count]);
+  }
 });

@@ -35,6 +35,8 @@ export interface LaneHost {
   readonly ticket: string;
   /** The held calls of all lanes. */
   heldCalls: number;
+  /** Counts the calls that a shutdown waits for. */
+  countOpen(change: 1 | -1): void;
   renewTicket(): void;
   onIdle(lane: Lane): void;
   /** The error for a call when no node hosts the class. */
@@ -49,7 +51,9 @@ interface Call {
   readonly from: Envelope | undefined;
   readonly scope: TraceScope | undefined;
   readonly deadline: number;
-  payload: unknown;
+  readonly payload: unknown;
+  /** Whether a shutdown waits for it. */
+  isCounted: boolean;
   /** When it was first tried again. */
   retriedAt: number | undefined;
 }
@@ -84,6 +88,7 @@ export class Lane {
     return this.#underWay === 0 && this.#held.size === 0 && !this.#isPausing;
   }
 
+  /** @param payload A copy, which the caller cannot change. */
   ask(
     method: string | undefined,
     payload: unknown,
@@ -93,20 +98,25 @@ export class Lane {
     const { parts: { node }, owners } = this.#host;
     const timeoutMs = options?.timeoutMs;
     const deadline = timeoutMs === undefined ? Infinity : node.clock.now() + timeoutMs;
+    const from = currentEnvelope();
     const call = {
       serial: this.#serial++,
       method,
       payload,
       options,
       onRefused,
-      from: currentEnvelope(),
+      from,
+      // A loop outside of any actor must not prolong a shutdown with new calls.
+      isCounted: from !== undefined || !node.isDraining,
       scope: node.observer?.scope(),
       deadline,
       retriedAt: undefined,
     };
+    if (call.isCounted) this.#host.countOpen(1);
     const target = owners.of(this.key)?.target;
     const isInOrder = this.#held.size === 0 && (this.#underWay === 0 || target === this.#target);
-    return target !== undefined && isInOrder ? this.#send(call, target, options) : this.#hold(call);
+    if (target !== undefined && isInOrder) return this.#send(call, target, options);
+    return this.#hold(call).finally(() => this.#onEnd(call));
   }
 
   #send(call: Call, target: ActorTarget, options: CallOptions | undefined): Promise<unknown> {
@@ -120,9 +130,11 @@ export class Lane {
       return this.#hold(call);
     });
     return reply.then((value) => {
+      this.#onEnd(call);
       if (!isRefused) this.#onAnswer();
       return value;
     }, (error) => {
+      this.#onEnd(call);
       // A call with a stream in it cannot be repeated, so its refusal arrives as a failure.
       if (isPulsingError(error, "not-owner")) this.#renewTicket();
       if (!isRefused) this.#onAnswer();
@@ -140,16 +152,13 @@ export class Lane {
   }
 
   #ask(
-    { method, payload }: Call,
+    { method, payload: args }: Call,
     target: ActorTarget,
     given: CallOptions | undefined,
     onRefused: OnRefused,
   ): Promise<unknown> {
-    const { node, refs } = this.#host.parts;
+    const { node } = this.#host.parts;
     try {
-      // An argument may become part of the state, so a local entity gets a copy as well.
-      const isShared = target.nodeId === node.nodeId && node.clone === undefined;
-      const args = isShared ? refs.copy(payload) : payload;
       const isWatched = node.interceptors !== undefined || node.observer !== undefined;
       if (method !== undefined && Array.isArray(args) && (!isWatched || method[0] === KEY_MARK)) {
         return target.ask(marked(method), [...args, this.#address], given, onRefused);
@@ -159,6 +168,11 @@ export class Lane {
     } catch (error) {
       return Promise.reject(error);
     }
+  }
+
+  #onEnd(call: Call): void {
+    if (call.isCounted) this.#host.countOpen(-1);
+    call.isCounted = false;
   }
 
   #onAnswer(): void {
@@ -185,7 +199,6 @@ export class Lane {
     let sent: Sent;
     try {
       if (++host.heldCalls > host.parts.node.limits.maxPendingCalls) throw tooManyHeld(this.#label);
-      if (call.retriedAt === undefined) call.payload = host.parts.refs.copy(call.payload);
       sent = await this.#whenSent(call) as Sent; // `#release` resolves with it
     } catch (error) {
       if (!isPulsingError(error) || !error.retryable) throw error;

@@ -12,12 +12,12 @@ import { currentEnvelope, runAcrossTurns } from "../../actor/context.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
 import type { NodeParts } from "../../system/node_parts.ts";
-import { partsOf, resourcesOf } from "../../system/services/system_resources.ts";
+import { addSender, partsOf, resourcesOf } from "../../system/services/system_resources.ts";
 import { labelOf } from "../errors.ts";
 import { Owners } from "../owners.ts";
 import { RecordCodec } from "../record_codec.ts";
 import { openChanges } from "./changes.ts";
-import { Lane, type LaneHost } from "./lane.ts";
+import { Lane, type LaneHost, LAST_PAUSE_MS } from "./lane.ts";
 import { machineOf } from "../../world/clock.ts";
 import { ReplyStream } from "../../actor/reply_stream.ts";
 
@@ -34,6 +34,8 @@ export class Router implements LaneHost {
   readonly #idle: Lane[] = [];
   #codec: RecordCodec | undefined = undefined;
   #tells = 0;
+  #openCalls = 0;
+  #allAnswered: PromiseWithResolvers<void> | undefined = undefined;
   #ticket = "";
 
   constructor(system: ActorSystem, name: string) {
@@ -41,6 +43,7 @@ export class Router implements LaneHost {
     this.owners = new Owners(this.parts, name);
     this.ended = resourcesOf(system).ended;
     this.renewTicket();
+    addSender(system, () => this.#whenAnswered());
   }
 
   get ticket(): string {
@@ -80,9 +83,11 @@ export class Router implements LaneHost {
       return openChanges(this, this.#codec ??= new RecordCodec(refs), key, options, onRefused);
     }
     if (options !== undefined) checkCallOptions(options);
+    // An argument may become part of the state, and a refused call is sent again as it was made.
+    const copy = method !== undefined && isFlatList(payload) ? payload : refs.copy(payload);
     let lane = this.#lanes.get(key);
     if (lane === undefined) this.#lanes.set(key, lane = new Lane(this, key));
-    return lane.ask(method, payload, options, onRefused);
+    return lane.ask(method, copy, options, onRefused);
   }
 
   /** A tell travels as an ask, because only a refusal shows that the key has moved. */
@@ -105,6 +110,28 @@ export class Router implements LaneHost {
     // An entity that waited here for a tell to itself would wait forever.
     const mayWait = detached.from?.cell?.entity === undefined;
     if (++this.#tells > limits.mailboxCapacity && mayWait) await handled;
+    else if (this.owners.current.length === 0) await this.#untilHosted(reply);
+  }
+
+  /** Rejects if the call fails first, so that a tell to a class that nobody hosts does. */
+  async #untilHosted(reply: Promise<unknown>): Promise<void> {
+    const { owners, ended, parts: { cluster } } = this;
+    const answered = reply.then(() => true);
+    while (owners.current.length === 0) {
+      const changed = cluster.until(() => true, LAST_PAUSE_MS, ended, owners.path);
+      if (await Promise.race([answered, changed.then(() => false)])) return;
+    }
+  }
+
+  countOpen(change: 1 | -1): void {
+    if ((this.#openCalls += change) > 0) return;
+    this.#allAnswered?.resolve();
+    this.#allAnswered = undefined;
+  }
+
+  #whenAnswered(): Promise<void> | undefined {
+    if (this.#openCalls === 0 || this.owners.current.length === 0) return undefined;
+    return (this.#allAnswered ??= Promise.withResolvers()).promise;
   }
 
   onIdle(lane: Lane): void {
@@ -124,4 +151,13 @@ export class Router implements LaneHost {
       { kind: "no-instance", retryable: true, actor: path },
     );
   }
+}
+
+/** Whether a list of arguments needs no copy. */
+function isFlatList(payload: unknown): boolean {
+  return Array.isArray(payload) && payload.every(isScalar);
+}
+
+function isScalar(value: unknown): boolean {
+  return typeof value === "string" || typeof value === "number" || typeof value === "boolean";
 }

@@ -67,6 +67,6 @@ function checkVersion({ home: { definition }, key }: CellSlot, stored: number): 
   const actor = labelOf(name, key);
   throw new PulsingRuntimeError(
     `Cannot load the state of ${actor}: it has version ${stored} and the class ${version}, ${advice}`,
-    { kind: "not-decodable", actor },
+    { kind: "not-decodable", retryable: stored > version, actor }, // a newer node may come back
   );
 }

@@ -26,7 +26,7 @@ import { earliest } from "../timers.ts";
 import { Alarms } from "./alarms.ts";
 import { AwakeEntities } from "./awake_entities.ts";
 import { Handover } from "./handover.ts";
-import { RecordMover } from "./record_mover.ts";
+import { maxMovedBytes, RecordMover } from "./record_mover.ts";
 import { Slot } from "./slot.ts";
 import { Watchers } from "./watchers.ts";
 
@@ -71,9 +71,9 @@ export class EntityHost implements EntityHome {
     this.definition = definition;
     this.owners = owners;
     this.storage = storage;
-    this.codec = new RecordCodec(refs);
     this.awake = new AwakeEntities(definition, node.clock);
     const isInMemory = definition.backend === "memory" && storage instanceof MemoryStorage;
+    this.codec = new RecordCodec(refs, isInMemory ? maxMovedBytes(node.limits) : Infinity);
     this.mover = isInMemory ? new RecordMover(this, storage) : undefined;
     this.handover = new Handover(this.parts, owners, isInMemory ? "in-memory" : "shared");
     this.logger = resourcesOf(system, "entity").logger;
@@ -137,7 +137,7 @@ export class EntityHost implements EntityHome {
   }
 
   onAwake(slot: Slot): void {
-    this.counts.wakes++;
+    if (this.counts.wakes++ === 0) this.#checkFields(slot.cell?.body?.shown ?? {});
     this.awake.add(slot, slot.cell?.body?.state.stored.state.length ?? 0);
   }
 
@@ -188,6 +188,12 @@ export class EntityHost implements EntityHome {
     await Promise.all(this.slots.values().map((slot) => slot.settled()));
   }
 
+  #checkFields(instance: object): void {
+    const fields = Object.keys(instance);
+    if ("state" in instance || fields.length === 0 || this.definition.backend === "memory") return;
+    this.warn('the class has no field "state", and its other fields are not stored', { fields });
+  }
+
   #onTick(): void {
     const { clock, nodeId } = this.parts.node;
     this.#tick = clock.setTimer(() => this.#onTick(), TICK_MS);
@@ -196,9 +202,14 @@ export class EntityHost implements EntityHome {
     for (const slot of this.slots.values()) slot.check();
     const { current } = this.owners;
     if (this.isLeaving || current.some((owner) => owner.nodeId === nodeId)) return;
-    const { storage, version } = current[0] ?? {};
-    const message = "this node gets no keys: the others have another storage or a higher version";
-    this.warn(message, { storage, version });
+    const { storage: theirStorage, version: theirVersion = 0 } = current[0] ?? {};
+    const { version } = this.definition;
+    if (theirVersion > version) {
+      this.warn("this node gets no keys: others have a higher version", { version, theirVersion });
+    } else {
+      const fields = { storage: this.storage.id, theirStorage };
+      this.warn("this node gets no keys: others use another storage", fields);
+    }
   }
 }
 

@@ -4,6 +4,7 @@
  * @module
  */
 
+import type { Limits } from "../../limits.ts";
 import { runInBackground } from "../../system/services/background_work.ts";
 import { sleep } from "../../world/clock.ts";
 import type { MemoryStorage } from "../memory_storage.ts";
@@ -12,8 +13,15 @@ import type { MovedRecord } from "../protocol.ts";
 import type { EntityHost } from "./entity_host.ts";
 
 const BATCH_BYTES = 1_048_576;
+/** More than a message needs beside a record and its key. */
+const OVERHEAD_BYTES = 64;
 const ANSWER_MS = 5_000;
 const PAUSE_MS = 50;
+
+/** The largest record that can move. The other half of a message is for its key and the head. */
+export function maxMovedBytes({ maxMessageBytes }: Limits): number {
+  return Math.floor(maxMessageBytes / 2);
+}
 
 /** Forgets a record only when its next owner has taken it. */
 export class RecordMover {
@@ -59,6 +67,7 @@ export class RecordMover {
 
   #batches(): Map<KnownHost, { records: MovedRecord[]; bytes: number }> {
     const batches = new Map<KnownHost, { records: MovedRecord[]; bytes: number }>();
+    const maxBytes = Math.min(BATCH_BYTES, maxMovedBytes(this.#host.parts.node.limits));
     for (const key of this.#keys) {
       const [owner, record] = [this.#nextOwner(key), this.#storage.load(key)];
       if (owner === undefined || record === undefined) {
@@ -66,9 +75,10 @@ export class RecordMover {
         continue;
       }
       const batch = batches.get(owner) ?? { records: [], bytes: 0 };
-      if (batch.bytes >= BATCH_BYTES) continue;
+      const bytes = OVERHEAD_BYTES + 3 * key.length + record.bytes.length;
+      if (batch.bytes > 0 && batch.bytes + bytes > maxBytes) continue;
       batch.records.push(record);
-      batch.bytes += key.length + record.bytes.length;
+      batch.bytes += bytes;
       batches.set(owner, batch);
     }
     return batches;

@@ -12,7 +12,12 @@ import { type Method, methodsOf } from "../../actor/classes/methods.ts";
 import { type CellContext, currentEnvelope } from "../../actor/context.ts";
 import type { TerminationReason } from "../../actor/death_watch.ts";
 import { isStream } from "../../actor/reply_stream.ts";
-import { PulsingRuntimeError } from "../../errors.ts";
+import {
+  asError,
+  isPulsingError,
+  PulsingBusinessError,
+  PulsingRuntimeError,
+} from "../../errors.ts";
 import { afterFailure, afterRun, earliest, type StoredTimer } from "../timers.ts";
 import type { EntityCell } from "./entity_cell.ts";
 import { type TurnEnd, Turns } from "./turns.ts";
@@ -103,6 +108,14 @@ export class EntityBody implements ActorBody, TurnEnd {
     return node.clone === undefined ? refs.copy(result) : result;
   }
 
+  /** The same for the details of a refusal. */
+  detach(error: unknown): void {
+    if (!(error instanceof PulsingBusinessError) || typeof error.details !== "object") return;
+    try {
+      Reflect.set(error, "details", this.#cell.home.parts.refs.copy(error.details));
+    } catch { /* the error matters more than details that cannot be copied */ }
+  }
+
   /** A method that returns a stream has ended, although its message is not done. */
   #opened(result: unknown, envelope: Envelope): unknown {
     if (typeof result !== "object" || result === null || !isStream(result)) return result;
@@ -139,16 +152,31 @@ export class EntityBody implements ActorBody, TurnEnd {
 
   async #start(context: CellContext): Promise<void> {
     const { state } = this;
-    const { version, migrate } = this.#cell.home.definition;
+    const { version } = this.#cell.home.definition;
     if (state.stored.version < version) {
       // Not a turn: a message that `migrate` sends must not store the old shape as the new version.
-      const migrated = await migrate?.(state.value, state.stored.version);
+      const migrated = await this.#migrate(state.stored.version);
       if (migrated === undefined && state.value !== undefined) {
         throw new TypeError(`Cannot migrate ${this.#cell.label}: "migrate" must return the state`);
       }
       await this.#hook(() => state.value = migrated);
     }
     await this.#hook(this.#instance.onStart, context.id, context);
+  }
+
+  async #migrate(from: number): Promise<unknown> {
+    const { label, home: { definition: { migrate } } } = this.#cell;
+    try {
+      return await migrate?.(this.state.value, from);
+    } catch (cause) {
+      if (isPulsingError(cause)) throw cause;
+      throw new PulsingRuntimeError(
+        `Cannot migrate ${label} from version ${from}: "migrate" fails with "${
+          asError(cause).message
+        }"`,
+        { kind: "not-decodable", actor: label, cause },
+      );
+    }
   }
 
   async #stop(reason: TerminationReason): Promise<void> {

@@ -13,6 +13,8 @@ import type { WorkingState } from "./working_state.ts";
 export interface TurnEnd {
   /** Converts the result. If this throws, the turn has failed. */
   succeeded(result: unknown, envelope: Envelope): unknown;
+  /** Removes references to the state from an error. */
+  detach?(error: unknown): void;
   /** Called after the undo. */
   failed?(error: unknown): void;
 }
@@ -75,6 +77,7 @@ export class Turns {
 
   #undo(envelope: Envelope, error: unknown, end: TurnEnd): boolean {
     this.running = undefined;
+    end.detach?.(error);
     this.#state.undo();
     if (end.failed === undefined) return false;
     end.failed(error);

@@ -71,6 +71,7 @@ const nodes = new Set<WeakRef<ActorSystem>>();
 const nodeListeners = new Set<(system: ActorSystem) => unknown>();
 const signals = new WeakMap<ActorSystem, ShutdownSignals>();
 const work = new WeakMap<ActorSystem, Set<FinishWork>>();
+const senders = new WeakMap<ActorSystem, readonly FinishWork[]>();
 const figures = new WeakMap<ActorSystem, Set<ReadFigures>>();
 const shutdownTasks = new WeakMap<ActorSystem, readonly ShutdownTask[]>();
 
@@ -117,6 +118,20 @@ export function beginDraining(system: ActorSystem): Promise<unknown> | undefined
   signals.get(system)?.draining.abort(shutDown(system));
   const ends = [...work.get(system) ?? []].flatMap((finish) => finish() ?? []);
   return ends.length === 0 ? undefined : Promise.all(ends);
+}
+
+/**
+ * Adds a sender whose messages would be lost with this node, because it may have to repeat them.
+ *
+ * @param whenDelivered Called again and again during a shutdown, since calls and hooks still send.
+ */
+export function addSender(system: ActorSystem, whenDelivered: FinishWork): void {
+  senders.set(system, [...senders.get(system) ?? [], whenDelivered]);
+}
+
+/** One promise for each sender of {@link addSender} that has messages under way. */
+export function pendingDeliveries(system: ActorSystem): Promise<unknown>[] {
+  return senders.get(system)?.flatMap((whenDelivered) => whenDelivered() ?? []) ?? [];
 }
 
 /** Aborts {@link SystemResources.ended}. */
