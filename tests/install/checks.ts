@@ -39,8 +39,8 @@ export class Checks {
   /** Runs the probe. A part that it does not report as working has failed. */
   async probe(project: Project, command: Command, except: readonly string[] = []): Promise<void> {
     const wanted = this.#parts.filter((part) => !except.includes(part));
-    const parts = wanted.filter((part) => part !== "queue nats" || whyNoNats === undefined);
-    if (parts.length < wanted.length) this.note("SKIP", `queue nats: ${whyNoNats}`);
+    const parts = wanted.filter((part) => !part.endsWith(" nats") || whyNoNats === undefined);
+    if (parts.length < wanted.length) this.note("SKIP", `parts on nats:  ${whyNoNats}`);
     const { isOk, stdout, stderr } = await project.attempt(...command, ...parts);
     const lines = stdout.split("\n");
     for (const part of parts) this.note(lines.includes(`OK    ${part}`) ? "OK" : "FAIL", part);

@@ -97,6 +97,25 @@ async function keepsLease(system: pul.ActorSystem, leaseMs: number): Promise<boo
   throw new Error("the other process owns no bucket");
 }
 
+/** The state outlasts a sleep, and a timer wakes the entity. */
+async function entity(options: pul.EntityOptions<string[]>): Promise<void> {
+  class Cart {
+    state: string[] = [];
+    async add(item: string): Promise<void> {
+      this.state.push(item);
+      if (item === "tea") await pul.context().schedule<Cart>("gift", { afterMs: 50 }).add("cup");
+    }
+  }
+  await using system = await pul.actorSystem({ addr });
+  const carts = pul.entity(Cart, { name: "Cart", idleMs: 0, system, ...options });
+  const cart = carts.at(system.nodeId).$with({ timeoutMs: 30_000 });
+  await cart.add("tea");
+  for await (const items of cart.$changes()) {
+    if (items.length > 1) return assert.deepEqual(items, ["tea", "cup"]);
+  }
+  assert.fail("the changes have ended");
+}
+
 async function inFolder(use: (folder: string) => Promise<void>): Promise<void> {
   const folder = await mkdtemp(join(tmpdir(), "pulsing-probe-"));
   try {
@@ -132,6 +151,9 @@ export const parts: Readonly<Record<string, () => Promise<void>>> = {
   "queue sqlite": () => inFolder((storagePath) => queue({ backend: "sqlite", storagePath })),
   "queue nats": () =>
     queue({ backend: "nats", backendOptions: { servers: process.env.PROBE_NATS } }),
+  "entity sqlite": () => inFolder((storagePath) => entity({ backend: "sqlite", storagePath })),
+  "entity nats": () =>
+    entity({ backend: "nats", backendOptions: { servers: process.env.PROBE_NATS } }),
   async topic() {
     await using system = await pul.actorSystem({ addr });
     const logins = await system.topic.read("logins");
