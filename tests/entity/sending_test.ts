@@ -10,6 +10,10 @@ class SlowBox extends Box {
     await pause(100);
     this.add(item);
   }
+
+  collect(items: Iterable<number> | AsyncIterable<number>): Promise<number[]> {
+    return Array.fromAsync(items);
+  }
 }
 
 const adding = (item: unknown) => ({ __call__: "addSlowly", args: [item] });
@@ -89,4 +93,16 @@ test("entity: a local caller cannot change the state through the details of an e
   );
   await rig.run(rig.at("a").run(refuse).catch(({ details }) => details.items.push(1)));
   assert.deepEqual(await rig.run(rig.at("a").items()), []);
+});
+
+test("entity: streams, iterators and bytes in arguments arrive on any node", async () => {
+  await using rig = await Rig.start(2, {}, SlowBox);
+  async function* numbers() {
+    yield* [1, 2];
+  }
+  for (const key of [rig.keyOn(0), rig.keyOn(1)]) {
+    for (const items of [numbers(), [1, 2].values(), Uint8Array.of(1, 2)]) {
+      assert.deepEqual(await rig.run(rig.at(key).$any().collect(items)), [1, 2]);
+    }
+  }
 });

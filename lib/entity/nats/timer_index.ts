@@ -42,9 +42,12 @@ export class TimerIndex {
   async #update(): Promise<void> {
     const { state } = await this.#client.manager.streams.info(this.#bucket.stream);
     while (this.#seen < state.last_seq) {
-      const consumer = this.#consumer ?? await this.#newConsumer();
+      const kept = this.#consumer;
+      const consumer = kept ?? await this.#newConsumer();
       this.#consumer = undefined;
-      if (!await this.#read(consumer).catch(() => false)) return;
+      // The server may have removed a kept consumer. The failure of a new one must be reported.
+      const read = this.#read(consumer);
+      if (!await (kept === undefined ? read : read.catch(() => false))) return;
       this.#consumer = consumer;
     }
   }
