@@ -189,16 +189,20 @@ const ENTITY_USER = JSON.stringify(
   1,
 );
 
-test("entities and their timers work with the documented permissions", async (_, server) => {
-  const storage = await openNatsStorage({
+function openCarts(servers: string) {
+  return openNatsStorage({
     name: "Cart",
     storagePath: undefined,
-    backendOptions: { servers: server.address, user: "app", pass: "p", requestTimeoutMs: 30_000 },
+    backendOptions: { servers, user: "app", pass: "p", requestTimeoutMs: 30_000 },
     nodeId: OTHER_NODE,
     clock: systemClock,
     random: systemRandom,
     logger: silentLogger,
   });
+}
+
+test("entities and their timers work with the documented permissions", async (_, server) => {
+  const storage = await openCarts(server.address);
   try {
     const revision = await storage.store("a", { bytes: Uint8Array.of(1), dueAt: 5 }, 0);
     assert.equal((await storage.load("a"))?.revision, revision);
@@ -207,3 +211,19 @@ test("entities and their timers work with the documented permissions", async (_,
     await storage.close();
   }
 }, `authorization { users: [${ENTITY_USER}] }`);
+
+for (const verb of ["INFO", "MSG.NEXT"]) {
+  test(
+    `the timers of entities were silently unread without CONSUMER.${verb}`,
+    async (_, server) => {
+      const storage = await openCarts(server.address);
+      try {
+        await storage.store("a", { bytes: Uint8Array.of(1), dueAt: 5 }, 0);
+        await assert.rejects(Array.fromAsync(storage.due(5)), { kind: "storage-failed" });
+      } finally {
+        await storage.close();
+      }
+    },
+    `authorization { users: [${ENTITY_USER.replace(`CONSUMER.${verb}`, "NONE")}] }`,
+  );
+}
