@@ -8,7 +8,7 @@ import type { NodeId } from "../address.ts";
 import { isPulsingError, type PulsingError } from "../errors.ts";
 import { headerOf } from "./batch_header.ts";
 import type { BucketName } from "./bucket_name.ts";
-import { committedByAll, type GroupOffsets } from "./group_offsets.ts";
+import { committedByAll, committedOffsets, type GroupOffsets } from "./group_offsets.ts";
 import { Notifier } from "./notifier.ts";
 import { notOwner } from "./ownership_error.ts";
 import type {
@@ -253,7 +253,11 @@ export class BucketLog {
       const last = batches.at(-1);
       const isLast = last === undefined || last.offset + last.count === storage.end;
       if (isLast) this.#refuse(to);
-      return { start, batches, groups: [...storage.groups] };
+      // If the rest never arrives, new records get its offsets, and must not count as committed.
+      const end = isLast ? Infinity : last.offset + last.count;
+      const groups = new Map(storage.groups);
+      for (const [group, done] of committedOffsets(groups)) groups.set(group, Math.min(done, end));
+      return { start, batches, groups: [...groups] };
     });
   }
 

@@ -49,3 +49,15 @@ test("records that were deleted while their bucket moved shifted the offsets of 
   assert.deepEqual(batches.map(({ offset, count }) => [offset, count]), [[9, 4], [13, 1]]);
   assert.deepEqual([log.end, await log.committed("g")], [14, 13]);
 });
+
+test("after half a handover a group had committed beyond the end, and skipped new jobs", async () => {
+  const { log: former } = await open(part(0, 1));
+  for (let batches = 0; batches < 3; batches++) await former.append(new Uint8Array(400_000), 10);
+  for (const name of ["g", "$note"]) await former.commit(name, 25);
+  const parts = async function* () {
+    const first = await former.handOver(former.volatile!, "2".repeat(32), 0);
+    yield [FORMER, { ...first, definition, logId: "log" }] as const; // and then it dies
+  };
+  const { log } = (await openFromParts({ queue: "q", bucketId: 0 }, parts(), open))!;
+  assert.deepEqual([log.end, await log.committed("g"), await log.committed("$note")], [10, 10, 25]);
+});
