@@ -214,9 +214,7 @@ export class NamedTarget implements ActorTarget {
     const call = this.#resolver.inFlight?.begin(actorId);
     const reply = target.ask(method, payload, left, (error) => {
       call?.end();
-      if (!isActorGone(error) || deadline === 0 && this.#leaveLast(actorId)) {
-        return refused(error, onRefused);
-      }
+      if (!isActorGone(error)) return refused(error, onRefused);
       return this.#sendToAnother(attempt, actorId, error, (next) => this.#ask(next));
     });
     call?.endWith(reply);
@@ -237,21 +235,9 @@ export class NamedTarget implements ActorTarget {
       ? attempt.payload
       : this.#resolver.payloadFor(actorId, attempt.payload, undefined);
     return target.tell(method, payload, options).catch((error) => {
-      if (!isActorGone(error) || this.#leaveLast(actorId)) throw error;
+      if (!isActorGone(error)) throw error;
       return this.#sendToAnother(attempt, actorId, error, (next) => this.#tell(next));
     });
-  }
-
-  /**
-   * Leaves an actor that is gone, and returns whether there is no other one to try.
-   *
-   * This saves preparing a second attempt for each message of a full mailbox.
-   */
-  #leaveLast(gone: ActorId): boolean {
-    if (this.#current?.actorId === gone) this.#current = undefined;
-    const { path, steps } = this.#query;
-    return this.#current === undefined &&
-      this.#resolver.candidates(path, steps).every(({ actorId }) => actorId === gone);
   }
 
   /** Sends a message to another actor, after the first one has refused it because it is gone. */
