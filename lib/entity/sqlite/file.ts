@@ -11,6 +11,7 @@ import { PulsingRuntimeError } from "../../errors.ts";
 import { machineOf } from "../../world/clock.ts";
 import { randomId } from "../../world/random.ts";
 import type { EntityOpening } from "../storage.ts";
+import { inTransaction } from "../../world/sqlite_transaction.ts";
 
 /** An open file. */
 export type Database = DatabaseSync;
@@ -54,19 +55,6 @@ export function openFile(opening: EntityOpening): { database: Database; id: stri
     return { database, id: id ?? inTransaction(database, create) };
   } catch (error) {
     database.close();
-    throw error;
-  }
-}
-
-/** Runs writes atomically. They are on the disk when this returns. */
-export function inTransaction<R>(database: Database, write: () => R): R {
-  database.exec("BEGIN IMMEDIATE");
-  try {
-    const result = write();
-    database.exec("COMMIT");
-    return result;
-  } catch (error) {
-    if (database.isTransaction) database.exec("ROLLBACK");
     throw error;
   }
 }

@@ -17,8 +17,9 @@ import type {
   EntityStorage,
   StoredEntity,
 } from "../storage.ts";
-import { type Database, inTransaction, openFile, pathOf, type Statement } from "./file.ts";
+import { type Database, openFile, pathOf, type Statement } from "./file.ts";
 import { Revisions } from "./revisions.ts";
+import { inTransaction } from "../../world/sqlite_transaction.ts";
 
 /** How long to wait while other processes write. */
 const BUSY_MS = 10_000;

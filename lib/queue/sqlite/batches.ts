@@ -7,6 +7,7 @@
 import { checksumOf } from "../../world/checksum.ts";
 import type { Database, Statement } from "./files.ts";
 import type { RecordBatch, StoredBatch } from "../storage.ts";
+import { inTransaction } from "../../world/sqlite_transaction.ts";
 
 /** Creates the table. */
 export const BATCHES_SCHEMA = `CREATE TABLE IF NOT EXISTS batches (
@@ -124,17 +125,13 @@ export class SqliteBatches {
   #startAt(start: number): boolean {
     if (start <= this.#start) return false;
     const left = this.#bytes === undefined ? undefined : this.#bytes - this.#bytesBefore(start);
-    this.#database.exec("BEGIN IMMEDIATE");
-    try {
-      const isOwner = this.#deleteBefore.run(start, this.#epoch).changes !== 0;
-      if (isOwner) this.#noteStart.run(START, start);
-      this.#database.exec("COMMIT");
-      if (isOwner) [this.#start, this.#bytes] = [start, left];
-      return isOwner;
-    } catch (error) {
-      if (this.#database.isTransaction) this.#database.exec("ROLLBACK");
-      throw error;
-    }
+    const isOwner = inTransaction(this.#database, () => {
+      if (this.#deleteBefore.run(start, this.#epoch).changes === 0) return false;
+      this.#noteStart.run(START, start);
+      return true;
+    });
+    if (isOwner) [this.#start, this.#bytes] = [start, left];
+    return isOwner;
   }
 
   /** Deletes the batch that begins at an offset. */

@@ -23,6 +23,7 @@ import { type BucketFiles, type Database, processId } from "./files.ts";
 import { GROUPS_SCHEMA } from "./groups.ts";
 import type { BucketOpening } from "../storage.ts";
 import { storageError } from "../storage_error.ts";
+import { inTransaction } from "../../world/sqlite_transaction.ts";
 
 /** "Puls" in ASCII. Every SQLite application can mark its files with such a number. */
 const APPLICATION_ID = 0x50756c73;
@@ -68,8 +69,7 @@ export function claimBucket(files: BucketFiles, opening: BucketOpening): Claimed
   const { database } = files;
   checkFormat(files, opening);
   database.exec("PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA fullfsync = ON");
-  database.exec("BEGIN IMMEDIATE");
-  try {
+  return inTransaction(database, () => {
     database.exec(SCHEMA);
     const holder = holderOf(database);
     const epoch = (holder?.epoch ?? 0) + 1;
@@ -79,12 +79,8 @@ export function claimBucket(files: BucketFiles, opening: BucketOpening): Claimed
       .run(epoch, nodeId, processId);
     const batches = new SqliteBatches(database, epoch);
     const end = recoverEnd(files, batches, opening);
-    database.exec("COMMIT");
     return { batches, epoch, end };
-  } catch (error) {
-    if (database.isTransaction) database.exec("ROLLBACK");
-    throw error;
-  }
+  });
 }
 
 /** The last opening of a bucket; `undefined` if there is none. */

@@ -8,6 +8,7 @@
 
 import type { TableChanges, TableRow } from "../storage.ts";
 import type { Database, Statement } from "./files.ts";
+import { inTransaction } from "../../world/sqlite_transaction.ts";
 
 const SCHEMA =
   "CREATE TABLE IF NOT EXISTS state (key TEXT PRIMARY KEY, value TEXT NOT NULL) STRICT, WITHOUT ROWID";
@@ -47,17 +48,13 @@ export class SqliteTable {
 
   /** Makes all changes in one transaction; `false` if the bucket was opened again. */
   write(changes: TableChanges): boolean {
-    this.#database.exec("BEGIN IMMEDIATE");
-    try {
+    return inTransaction(this.#database, () => {
       if (this.#selectEpoch.get(this.#epoch) === undefined) return false;
       for (const [key, value] of changes) {
         if (value === undefined) this.#delete.run(key);
         else this.#replace.run(key, value);
       }
-      this.#database.exec("COMMIT");
       return true;
-    } finally {
-      if (this.#database.isTransaction) this.#database.exec("ROLLBACK");
-    }
+    });
   }
 }

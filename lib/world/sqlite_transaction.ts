@@ -1,0 +1,20 @@
+/**
+ * Write transactions on a real or simulated SQLite database.
+ *
+ * @module
+ */
+
+import type { SqliteDatabase } from "./machine.ts";
+
+/** Runs writes atomically. If `write` or the commit throws, nothing is changed. */
+export function inTransaction<R>(database: SqliteDatabase, write: () => R): R {
+  database.exec("BEGIN IMMEDIATE");
+  try {
+    const result = write();
+    database.exec("COMMIT");
+    return result;
+  } catch (error) {
+    if (database.isTransaction) database.exec("ROLLBACK");
+    throw error;
+  }
+}
