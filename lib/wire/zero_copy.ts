@@ -214,7 +214,8 @@ function isUsable(one: unknown): boolean {
   return whole instanceof ArrayBuffer ? !whole.detached : whole !== one;
 }
 
-function bytesOf(buffer: ArrayBuffer | ArrayBufferView): Uint8Array {
+/** A view of the bytes of a buffer, not a copy. */
+export function bytesOf(buffer: ArrayBuffer | ArrayBufferView): Uint8Array {
   if (buffer instanceof ArrayBuffer) return new Uint8Array(buffer);
   return new Uint8Array(buffer.buffer, buffer.byteOffset, buffer.byteLength);
 }

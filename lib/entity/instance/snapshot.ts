@@ -11,6 +11,7 @@
 import { ActorRef } from "../../actor/actor_ref.ts";
 import { refOfProxy } from "../../actor/classes/proxy.ts";
 import { isSameBytes } from "../record_codec.ts";
+import { bytesOf } from "../../wire/zero_copy.ts";
 
 type Fields = Record<string, unknown>;
 
@@ -124,11 +125,6 @@ function checkOf(value: object, contents: readonly unknown[]): () => boolean {
     const now = contentsOf(value);
     return now.length === contents.length && now.every((item, at) => isSame(item, contents[at]));
   };
-}
-
-function bytesOf(value: ArrayBuffer | ArrayBufferView): Uint8Array {
-  if (value instanceof ArrayBuffer) return new Uint8Array(value);
-  return new Uint8Array(value.buffer, value.byteOffset, value.byteLength);
 }
 
 function isBuffer(value: object): value is ArrayBuffer | ArrayBufferView {
