@@ -14,8 +14,9 @@ import { batchAt, expectWhole } from "../integration/storage_batches.ts";
 import { temporaryFolder } from "../temporary_folder.ts";
 import { TEST_CREDENTIALS } from "../test_certificates.ts";
 import { repetitions } from "../test_length.ts";
-import { ALL, fill, OTHER_NODE, refusal, test } from "./buckets.ts";
+import { ALL, fill, OTHER_NODE, test } from "./buckets.ts";
 import { operatorSetup } from "./operator.ts";
+import { refusal } from "../refusal.ts";
 
 const onlyUser = (user: string) => `authorization { users: [{ user: ${user}, pass: p }] }`;
 

@@ -1,7 +1,6 @@
 /** Opens buckets on NATS servers for a test, and closes them at its end. */
 
 import assert from "node:assert/strict";
-import { isPulsingError, type PulsingError } from "../../lib/errors.ts";
 import { NatsClient } from "../../lib/nats/client.ts";
 import { natsOptions } from "../../lib/nats/options.ts";
 import { openNatsBucket } from "../../lib/queue/nats/storage.ts";
@@ -9,6 +8,7 @@ import type { BucketOpening, BucketStorage, ReadLimits } from "../../lib/queue/s
 import { systemClock } from "../../lib/world/clock.ts";
 import { silentLogger } from "../../lib/world/logger.ts";
 import { skip, test as testAnywhere } from "../harness.ts";
+import { refusal } from "../refusal.ts";
 import { NatsProcess, whyNoNats } from "../nats_server.ts";
 
 type Options = Readonly<Record<string, unknown>>;
@@ -76,19 +76,6 @@ export function test(
     await using buckets = new Buckets({ servers: server.address, reconnectTimeWait: 20 });
     await body(buckets, server);
   });
-}
-
-/** Expects an error of a kind, with some words in its message. */
-export async function refusal(
-  kind: PulsingError["kind"],
-  words: readonly string[],
-  attempt: () => unknown,
-): Promise<PulsingError> {
-  const error = await (async () => await attempt())().then(() => undefined, (error) => error);
-  assert.ok(isPulsingError(error, kind), String(error));
-  assert.match(error.message, /^Cannot [a-z][^:\n]*: [^\n]*[^\s.!:]$/);
-  for (const word of words) assert.ok(error.message.includes(word), `${error.message} has ${word}`);
-  return error;
 }
 
 /** Appends ever smaller batches of one record, until not even an empty one fits. */

@@ -3,7 +3,8 @@
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import { eventually } from "../harness.ts";
-import { ALL, fill, OTHER_NODE, refusal, test } from "./buckets.ts";
+import { ALL, fill, OTHER_NODE, test } from "./buckets.ts";
+import { refusal } from "../refusal.ts";
 
 const LOG = "pulsing_orders_log";
 const BATCH = { count: 10, bytes: new Uint8Array(5_000) };

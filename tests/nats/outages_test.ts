@@ -6,8 +6,9 @@ import * as pul from "../../mod.ts";
 import { eventually } from "../harness.ts";
 import { batchAt, expectWhole } from "../integration/storage_batches.ts";
 import { NatsProcess } from "../nats_server.ts";
-import { OTHER_NODE, refusal, test } from "./buckets.ts";
+import { OTHER_NODE, test } from "./buckets.ts";
 import { Relay } from "./relay.ts";
+import { refusal } from "../refusal.ts";
 
 test("appends go on over kills of the server, each stored once", async ({ open }, server) => {
   const storage = await open({ retryForMs: 60_000 });

@@ -12,8 +12,9 @@ import {
 import * as tls from "node:tls";
 import { GUARDED_TRANSPORTS } from "../../lib/nats/transport.ts";
 import { runtime, test } from "../harness.ts";
-import { Buckets, refusal } from "./buckets.ts";
+import { Buckets } from "./buckets.ts";
 import { LOCALHOST } from "./localhost_certificate.ts";
+import { refusal } from "../refusal.ts";
 
 const { ca, cert, key } = LOCALHOST;
 const PATIENT = { timeout: 60_000, requestTimeoutMs: 60_000 };

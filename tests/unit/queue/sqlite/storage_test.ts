@@ -19,13 +19,14 @@ import process from "node:process";
 import { DatabaseSync } from "node:sqlite";
 import { checksumOf } from "../../../../lib/world/checksum.ts";
 import { systemClock } from "../../../../lib/world/clock.ts";
-import { isPulsingError, type PulsingError } from "../../../../lib/errors.ts";
+import type { PulsingError } from "../../../../lib/errors.ts";
 import { silentLogger } from "../../../../lib/world/logger.ts";
 import { openSqliteBucket } from "../../../../lib/queue/sqlite/storage.ts";
 import type { BucketOpening, BucketStorage } from "../../../../lib/queue/storage.ts";
 import { ManualClock } from "../../../../lib/testing/time/manual_clock.ts";
 import { skip, test } from "../../../harness.ts";
 import { temporaryFolder } from "../../../temporary_folder.ts";
+import { refusal } from "../../../refusal.ts";
 
 const ALL = { records: Infinity, bytes: Infinity };
 const BYTES = new Uint8Array(5_000).fill(7);
@@ -70,19 +71,6 @@ async function fill(folder: string, batches: number, more: Partial<BucketOpening
   const storage = await open(folder, more);
   for (let index = 0; index < batches; index++) await storage.append({ count: 10, bytes: BYTES });
   await storage.close();
-}
-
-/** Expects an error of a kind, whose message has certain words, and returns it. */
-async function refusal(
-  kind: PulsingError["kind"],
-  words: readonly string[],
-  attempt: () => unknown,
-): Promise<PulsingError> {
-  const error = await (async () => await attempt())().then(() => undefined, (error) => error);
-  assert.ok(isPulsingError(error, kind), String(error));
-  assert.match(error.message, /^Cannot [a-z][^:\n]*: [^\n]*[^\s.!:]$/);
-  for (const word of words) assert.ok(error.message.includes(word), `${error.message} has ${word}`);
-  return error;
 }
 
 test("a log that is cut off anywhere behind its last flush opens with whole batches", async () => {
