@@ -65,12 +65,13 @@ export class Output {
     this.#terminal.writeError(`${safeText(this.isJson ? JSON.stringify({ note: text }) : text)}\n`);
   }
 
-  /** Prints why the command has failed to the standard error. */
-  error(thrown: unknown, hint: string | undefined): void {
+  /** Prints why the command has failed to the standard error: with a hint, or in JSON with facts. */
+  error(thrown: unknown, hint: string | undefined, facts: object = {}): void {
     const error = {
       ...errorOf(thrown),
       ...(thrown instanceof PulsingActorError && { name: thrown.errorName }),
       ...(!isPulsingError(thrown) && { kind: outcomeOf(thrown) }),
+      ...facts,
     };
     const code = error.code === undefined ? "" : ` (code ${error.code})`;
     const name = thrown instanceof PulsingActorError && thrown.kind === "actor-error"

@@ -30,7 +30,7 @@ export const ACTOR_SORTS: readonly ActorSort[] = [
 
 const FIGURES: Readonly<Record<ActorSort, (actor: ActorRow) => number | undefined>> = {
   load: ({ inFlight = 0, callsPerSecond = 0 }) => inFlight + callsPerSecond,
-  name: ({ path }) => Number(path !== undefined),
+  name: ({ path, entity }) => path !== undefined ? 2 : Number(entity !== undefined),
   mailbox: (actor) => actor.mailboxDepth,
   inFlight: (actor) => actor.inFlight,
   calls: (actor) => actor.callsPerSecond,
@@ -43,7 +43,7 @@ export function sortActors(actors: readonly ActorRow[], sort: ActorSort = "load"
   const figure = FIGURES[sort];
   return actors.toSorted((one, other) =>
     (figure(other) ?? 0) - (figure(one) ?? 0) ||
-    compareText(one.path ?? `~${one.actorId}`, other.path ?? `~${other.actorId}`) ||
+    compareText(one.path ?? `~${labelOf(one)}`, other.path ?? `~${labelOf(other)}`) ||
     compareText(one.addr, other.addr)
   );
 }
@@ -53,14 +53,26 @@ export function isMatch(actor: ActorStatus, { match = "", runtime }: ReportQuery
   const { path = "", className = "", actorId } = actor;
   const isOfRuntime = path.startsWith(`${SYSTEM_NAMESPACE}/`) || className.startsWith("pulsing-");
   return (runtime || !isOfRuntime) &&
-    [path, className, actorId].some((text) => text.includes(match));
+    [labelOf(actor), className, actorId].some((text) => text.includes(match));
 }
 
-/** The name that an actor was spawned with, given its path. An id is shortened to its end. */
-export function actorName(pathOrId: string): string {
-  const [first, name, deeper] = pathOrId.split("/");
-  if (name === undefined) return `#${pathOrId.slice(-8)}`;
-  return first === DEFAULT_NAMESPACE && deeper === undefined ? name : pathOrId;
+/** What logs and errors call an actor: its path, the class and key of an entity, or else its id. */
+export function labelOf({ path, entity, actorId }: ActorStatus): string {
+  return path ?? entity ?? actorId;
+}
+
+/** Tells the three forms of a label apart. A key can contain slashes too. */
+export function formOf(label: string): "path" | "entity" | "id" {
+  if (/^[\w-]+\(["[]/.test(label)) return "entity";
+  return label.includes("/") ? "path" : "id";
+}
+
+/** The name that an actor was spawned with, given its label. An id is shortened to its end. */
+export function actorName(label: string): string {
+  if (formOf(label) === "entity") return label;
+  const [first, name, deeper] = label.split("/");
+  if (name === undefined) return `#${label.slice(-8)}`;
+  return first === DEFAULT_NAMESPACE && deeper === undefined ? name : label;
 }
 
 /** Orders by code units, which is the same in every locale. */

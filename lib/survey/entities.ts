@@ -4,12 +4,13 @@
  * @module
  */
 
-import type { ActorRef } from "../actor/actor_ref.ts";
+import type { ActorRef, ActorTarget } from "../actor/actor_ref.ts";
 import type { CallOptions } from "../actor/calls/call_options.ts";
-import { entity } from "../entity/entity.ts";
+import { entity, EntityTarget } from "../entity/entity.ts";
 import type { HostStats, InspectedEntity } from "../entity/protocol.ts";
 import { isPulsingError, PulsingRuntimeError } from "../errors.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
+import { loadOutsideCalls } from "../world/async_scope.ts";
 import { sum } from "./figures.ts";
 import { type ActorSearch, findActor } from "./nodes.ts";
 
@@ -92,6 +93,16 @@ export async function findEntity(
     });
   });
   return entity(name).at(parseKey(key), { system }).$ref;
+}
+
+/** The host that an entity's key belongs to; `undefined` for other actors. */
+export async function ownerOf(
+  system: ActorSystem,
+  { target }: ActorRef,
+): Promise<ActorTarget | undefined> {
+  if (!(target instanceof EntityTarget)) return undefined;
+  const { routerOf } = await loadOutsideCalls(() => import("../entity/node_entities.ts"));
+  return routerOf(system, target.className).owners.of(target.entityKey)?.target;
 }
 
 /** Reads a key that a person has typed: plain text, or JSON for a list of texts. */

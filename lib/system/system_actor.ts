@@ -32,6 +32,8 @@ export interface ActorStatus {
   readonly actorId: ActorId;
   /** The path of the actor; absent if it is anonymous. */
   readonly path?: ActorPath;
+  /** The class and key of an entity, such as `Room("lobby")`. A long key is shortened. */
+  readonly entity?: string;
   /** The registered name of its class; absent for actors with `receive`. */
   readonly className?: string;
   /** Whether it is starting, running, restarting or stopping. */
@@ -280,6 +282,7 @@ export function statusOf(cell: ActorCell, now: number): ActorStatus {
     restarts: totalRestarts,
     ageMs: now - spawnedAt,
     ...(path !== undefined && { path }),
+    ...(cell.entity !== undefined && { entity: cell.label }),
     ...(className !== undefined && { className }),
   };
 }

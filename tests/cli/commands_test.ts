@@ -16,7 +16,7 @@ const NODE = { addr: "127.0.0.1:0", logger: pul.silentLogger };
 for (const [name, check] of Object.entries(PIPE_CHECKS)) {
   test(`pulsing ${name}`, async () => {
     await using one = await pul.actorSystem(NODE);
-    await using two = await pul.actorSystem({ ...NODE, seeds: [one.addr!] });
+    await using two = await pul.actorSystem({ ...NODE, seeds: [one.addr!], sendStacks: true });
     for (const system of [one, two]) await Desk.spawn({ name: "desk", system });
     await eventually(() => one.allNamedActors()[0]?.instances.length === 2);
     await check(inThisProcess({ PULSING_SEEDS: one.addr! }), [one.addr!, two.addr!]);
@@ -37,6 +37,17 @@ test("pulsing finds the node of PULSING_ADDR, a WebSocket seed, and private name
   assert.match((await pulsing("status").error(3)).message, /^Cannot reach the cluster: 127/);
 });
 
+test("pulsing call says how to get the stack that a node has not sent", async () => {
+  await using system = await pul.actorSystem(NODE);
+  await Desk.spawn({ name: "desk", system });
+  const crash = inThisProcess({ PULSING_SEEDS: system.addr! })("call desk crash --text");
+  await crash.values(1);
+  assert.match(
+    crash.stderr,
+    /RangeError: too far\nThrown by: desk\nCalled node: .*\n.*"sendStacks"/,
+  );
+});
+
 test("pulsing call --timeout also ends a stream that has opened", async () => {
   await using system = await pul.actorSystem(NODE);
   await Desk.spawn({ name: "desk", system });
@@ -50,10 +61,12 @@ test("pulsing call --timeout also ends a stream that has opened", async () => {
   assert.equal((await ticks.error(5)).kind, "timeout");
 });
 
-test("pulsing call reaches an entity by its key", async () => {
+test("pulsing calls and lists an entity by its key", async () => {
   await using Tally = pul.entity(
     class Tally {
       state = { sum: 0 };
+      reset = () => this.state.sum = 0;
+      onIdle() {}
       add(amount: number) {
         return this.state.sum += amount;
       }
@@ -64,6 +77,13 @@ test("pulsing call reaches an entity by its key", async () => {
   await Tally.at(["eu", "7"], { system }).add(1);
   const pulsing = inThisProcess({ PULSING_SEEDS: system.addr! });
   assert.deepEqual(await pulsing('call Tally add 2 --key ["eu","7"]').values(), [3]);
+  const { node, methods } = await pulsing('call Tally ad --key ["eu","7"]').error(4);
+  assert.deepEqual([node, methods], [system.addr, ["add", "reset"]]);
+  for (const line of ["top eu -n 1 --interval 10ms --text", "actors eu --text"]) {
+    const list = pulsing(line);
+    assert.equal(await list.code, 0);
+    assert.match(list.stdout, /^Tally\(\["eu","7"\]\) /m);
+  }
   await pulsing("call Nothing add --key a").error(4);
 });
 

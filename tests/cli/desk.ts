@@ -25,6 +25,9 @@ class DeskActor {
   refuse(message: string): never {
     throw new pul.PulsingBusinessError(409, message, { left: 0 });
   }
+  crash(): never {
+    throw new RangeError("too far");
+  }
   /** Yields once, and again after each `release`. */
   async *ticks(): AsyncGenerator<number> {
     const { signal } = pul.context();

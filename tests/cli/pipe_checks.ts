@@ -39,12 +39,23 @@ export const PIPE_CHECKS: Readonly<
     assert.deepEqual([await raw.code, raw.stdout], [0, "token"]);
   },
 
-  async "call tells failures apart by its exit code"(pulsing) {
+  async "call tells failures apart by its exit code"(pulsing, [node]) {
     const refusal = { kind: "business", message: "no", code: 409, details: { left: 0 } };
-    assert.deepEqual(await pulsing("call desk refuse no").error(1), refusal);
+    assert.deepEqual(await pulsing(`call desk refuse no --node ${node}`).error(1), {
+      ...refusal,
+      node,
+    });
     assert.equal((await pulsing("call nobody echo").error(4)).kind, "actor-not-found");
-    assert.equal((await pulsing("call desk nothing").error(4)).kind, "method-not-found");
     assert.equal((await pulsing("call desk echo --cluster other").error(6)).kind, "join-failed");
+  },
+
+  async "call shows where an actor threw, and lists its methods after a typo"(pulsing, addrs) {
+    const { node, actor, stack } = await pulsing(`call desk crash --node ${addrs[1]}`).error(1);
+    assert.deepEqual([node, actor], [addrs[1], "actors/desk"]);
+    assert.match(stack[0], /crash .*desk\.ts:\d+/);
+    const typo = pulsing("call desk ecko --text");
+    await typo.values(4);
+    assert.match(typo.stderr, /\nCalled node: 127.*\nMethods: cancelled, crash, echo, /);
   },
 
   async "call prints a stream as it arrives, and Ctrl+C cancels it"(pulsing, [first]) {
@@ -71,6 +82,7 @@ export const PIPE_CHECKS: Readonly<
     assert.ok(listed.readers === 1 && addrs.includes(listed.addr));
     reader.signal("SIGINT");
     assert.deepEqual(await reader.values(), [1, { a: 2 }, "th\u2028ree"]);
+    assert.deepEqual(await pulsing(`topic ${name} --publish {`).values(2), []);
     assert.deepEqual(await pulsing(`topic ${name} --publish -`, { input: "4\n{" }).values(2), [{
       published: 1,
       delivered: 0,
@@ -83,6 +95,7 @@ export const PIPE_CHECKS: Readonly<
     const queue = (flags: string) => pulsing(`queue ${name} ${flags}`);
     assert.equal((await queue('--put {"id":1}').error(4)).kind, "not-found");
     await pulsing(`call desk fill ${name} bounced`).values();
+    assert.deepEqual(await queue("--put {").values(2), []);
     await using follower = queue("--follow --limit 1");
     await follower.noted("Following");
     assert.deepEqual(await queue('--put {"to":"di"}').values(), [{ stored: 1 }]);

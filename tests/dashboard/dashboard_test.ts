@@ -154,3 +154,34 @@ test("dashboard follows a call to another node, and lists each dead letter once"
   await cluster.advance(2_000);
   assert.equal((await look("view=log")).match(/ back actor-stopped/g)?.length, 1);
 });
+
+test("dashboard draws errors grey without any, and red while its chart shows one", async () => {
+  await using cluster = await TestCluster.start(1);
+  const { system } = cluster.at(0);
+  const desk = await Desk.spawn({ name: "desk", system });
+  const app = dashboard({ system, identify });
+  const tone = async () => {
+    await cluster.advance(2_000);
+    const response = await cluster.run(Promise.resolve(app.request("/?known", { headers })));
+    return /(\w+)"><h2>Errors a second/.exec((await response.json()).html)?.[1];
+  };
+  assert.deepEqual([await tone(), await tone()], ["dim", "dim"]);
+  await assert.rejects(cluster.run(desk.crash()));
+  assert.deepEqual([await tone(), await tone()], ["bad", "bad"]);
+});
+
+test("dashboard names an entity by its key, also if that looks like a path", async () => {
+  await using cluster = await TestCluster.start(1);
+  const rooms = pul.entity(
+    class Room {
+      enter() {}
+    },
+    { system: cluster.at(0).system },
+  );
+  await cluster.run(rooms.at("eu/7").enter());
+  const look = viewerOf(cluster);
+  assert.match(await look("view=actors"), / Room\(&#34;eu\/7&#34;\) /);
+  const text = await look('view=actor&name=Room("eu/7")');
+  assert.match(text, / 1 instance /);
+  assert.doesNotMatch(text, /Call a method/);
+});

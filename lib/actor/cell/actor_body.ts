@@ -18,6 +18,7 @@ import type { Envelope } from "../calls/envelope.ts";
 import {
   formOf,
   isPublicName,
+  LIST_METHODS,
   type Method,
   type MethodTable,
   READ_ATTRIBUTE,
@@ -77,6 +78,15 @@ export class ClassBody implements ActorBody {
     return result;
   }
 
+  /** The public methods, and the public fields that hold a function, in alphabetical order. */
+  methodNames(): string[] {
+    const fields = Object.entries(Object.getOwnPropertyDescriptors(this.#instance))
+      .filter(([, { value }]) => typeof value === "function")
+      .map(([name]) => name)
+      .filter((name) => isPublicName(name) && !hasHook(this.#instance, name));
+    return [...new Set([...this.#methods.keys(), ...fields])].sort();
+  }
+
   /** Callers reach the same function as `this.method()` does. */
   #current(declared: Method): Method {
     const current = this.#instance[declared.name];
@@ -92,6 +102,7 @@ export class ClassBody implements ActorBody {
       const body = (attribute: unknown) => this.#attribute(`${attribute}`);
       return { name, body, form: "unknown" };
     }
+    if (name === LIST_METHODS) return { name, body: () => this.methodNames(), form: "sync" };
     if (!isPublicName(name)) throw invalidMethod(name, "");
     if (hasHook(this.#instance, name)) {
       throw invalidMethod(name, " is a hook, which only the runtime calls");

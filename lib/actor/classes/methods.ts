@@ -33,6 +33,9 @@ export type MethodTable = ReadonlyMap<string, Method>;
 /** The method name that reads an attribute. Methods of users cannot have it. */
 export const READ_ATTRIBUTE = "$get";
 
+/** The method name that lists the methods of an actor, for tools. */
+export const LIST_METHODS = "$methods";
+
 /** The method name that streams the state of an entity. */
 export const CHANGES = "$changes";
 

@@ -28,7 +28,7 @@ export const actors: Command = {
   usage: "[name]",
   summary: "List the actors of all nodes",
   details:
-    "With a name, lists those whose name, class or id contains it, and exits with 4 if there are none.",
+    "With a name, lists those whose name, key, class or id contains it, and exits with 4 if there are none.",
   flags: {
     node: { value: "node", help: "Only this node: its address, or the start of its id" },
     sort: { value: "by", help: SORTS.join(", ") },
@@ -51,7 +51,7 @@ export const actors: Command = {
     if (found.length === 0 && match !== "" && isComplete) {
       throw new CommandError(
         "not-found",
-        `Cannot find "${match}": no name, class or id contains it`,
+        `Cannot find "${match}": no name, key, class or id contains it`,
       );
     }
     const rows = sortActors(found, sort).slice(0, limit);

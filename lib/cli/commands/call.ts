@@ -10,6 +10,8 @@ import { isStream } from "../../survey/plain_value.ts";
 import { timeLimit } from "../../survey/time_limit.ts";
 import { parseValue } from "../arguments.ts";
 import type { Command, Invocation } from "../command.ts";
+import { outcomeOf } from "../exit_codes.ts";
+import { explanationOf, factsOf } from "../failed_call.ts";
 
 export const call: Command = {
   name: "call",
@@ -50,7 +52,16 @@ export const call: Command = {
     const deadline = { timeoutMs: args.durationMs("timeout", Infinity) };
     using limit = timeLimit(terminal.clock, method, { ...deadline, signal });
     const options = { ...deadline, signal: limit.signal };
-    await print(await actor.target.ask(method, values, options), invocation);
+    try {
+      await print(await actor.target.ask(method, values, options), invocation);
+      return "ok";
+    } catch (error) {
+      const { system } = visitor;
+      const facts = await factsOf(error, { system, actor, method, timeoutMs, signal });
+      signal.throwIfAborted();
+      invocation.output.error(error, explanationOf(error, facts), facts);
+      return outcomeOf(error);
+    }
   },
 };
 

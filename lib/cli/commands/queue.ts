@@ -138,15 +138,20 @@ async function put({ system, stats, args, output, terminal, timeoutMs }: Found):
   const { signal } = terminal;
   await using writer = await system.queue.write(stats.queue, { signal });
   let stored = 0;
+  const finish = async () => {
+    await writer.flush({ timeoutMs });
+    await output.result({ stored }, () => [[`Stored ${counted(stored, "record")}.`]]);
+  };
   try {
     for await (const value of valuesOf(args.all("put"), terminal)) {
       const records = [value].flat() as QueueRecord[]; // the writer checks them
       stored += (await writer.put(records, { timeoutMs, signal })).length;
     }
-  } finally { // after a bad line, the user has to know where to go on
-    await writer.flush({ timeoutMs });
-    await output.result({ stored }, () => [[`Stored ${counted(stored, "record")}.`]]);
+  } catch (error) {
+    if (stored > 0) await finish(); // after a bad line, the user has to know where to go on
+    throw error;
   }
+  await finish();
 }
 
 async function failed(found: Found): Promise<void> {

@@ -39,6 +39,7 @@ export const run: Command = {
       help: "Spawn only these actors; a JSON list of arguments may follow",
     },
     "no-spawn": { help: "Only register the classes, for other nodes to place actors here" },
+    "no-stacks": { help: "Send errors to callers without their stacks" },
     watch: { short: "w", help: "Restart when a source file beside or below a module changes" },
   },
   examples: {
@@ -87,7 +88,8 @@ async function nodeOptions({ args, terminal }: Invocation): Promise<InitOptions>
   const usual = options.seeds || options.headAddr ? "127.0.0.1:0" : DEFAULT_ADDRESS;
   const addr = args.text("addr") ?? (terminal.environment.get("PULSING_ADDR")?.trim() || usual);
   const advertise = args.text("advertise");
-  return { ...options, addr, ...(advertise !== undefined && { advertise }) };
+  const sendStacks = !args.has("no-stacks");
+  return { ...options, addr, sendStacks, ...(advertise !== undefined && { advertise }) };
 }
 
 async function watch({ words, output, terminal: { clock, signal } }: Invocation): Promise<void> {

@@ -70,6 +70,11 @@ async function publish(
 ): Promise<Outcome> {
   await using writer = await system.topic.write(name);
   const totals = { published: 0, delivered: 0, failed: 0 };
+  const report = () => {
+    const messages = counted(totals.published, "message");
+    const text = `Published ${messages}: ${totals.delivered} delivered, ${totals.failed} failed.`;
+    return output.result(totals, () => [[text]]);
+  };
   try {
     for await (const message of valuesOf(args.all("publish"), terminal)) {
       const result = await writer.publish(message, {
@@ -81,12 +86,11 @@ async function publish(
       totals.delivered += result.delivered;
       totals.failed += result.failed;
     }
-  } finally { // after a bad line, the user has to know where to go on
-    const text = `Published ${
-      counted(totals.published, "message")
-    }: ${totals.delivered} delivered, ${totals.failed} failed.`;
-    await output.result(totals, () => [[text]]);
+  } catch (error) {
+    if (totals.published > 0) await report(); // after a bad line, the user has to know where to go on
+    throw error;
   }
+  await report();
   return totals.failed === 0 ? "ok" : "failed";
 }
 

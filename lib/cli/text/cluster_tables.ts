@@ -4,7 +4,7 @@
  * @module
  */
 
-import { actorName, type ActorRow } from "../../survey/actor_rows.ts";
+import { actorName, type ActorRow, labelOf } from "../../survey/actor_rows.ts";
 import { age, bytes, count, counted, duration, percent, shortId } from "../../survey/figures.ts";
 import {
   type GroupRow,
@@ -38,8 +38,8 @@ export const ACTOR_COLUMNS: readonly Column<ActorRow>[] = [
   {
     title: "ACTOR",
     rank: 0,
-    cell: ({ path, actorId, state }) =>
-      toned(state === "running" ? "accent" : "warn", actorName(path ?? actorId)),
+    cell: (actor) =>
+      toned(actor.state === "running" ? "accent" : "warn", actorName(labelOf(actor))),
   },
   { title: "CLASS", rank: 5, cell: ({ className }) => className ?? "–" },
   { title: "NODE", rank: 3, cell: ({ addr }) => toned("dim", addr) },

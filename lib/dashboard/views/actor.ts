@@ -5,7 +5,7 @@
  */
 
 import { SYSTEM_NAMESPACE } from "../../address.ts";
-import { actorName, type ActorRow } from "../../survey/actor_rows.ts";
+import { actorName, type ActorRow, formOf, labelOf } from "../../survey/actor_rows.ts";
 import { callTrees, type TreeCall } from "../../survey/call_trees.ts";
 import { counted, duration } from "../../survey/figures.ts";
 import { type Html, markup } from "../page/html.ts";
@@ -19,14 +19,14 @@ export const actor: View = {
   }),
   render(scene) {
     const { place: { name }, snapshot } = scene;
-    const instances = snapshot.actors.filter(({ path, actorId }) =>
-      path === name || actorId === name
+    const instances = snapshot.actors.filter((one) =>
+      labelOf(one) === name || one.actorId === name
     );
     const trees = callTrees(snapshot.followed, name);
     const calls = trees.length > 0
       ? trees.map(waterfall)
       : empty("Calls are recorded while this page is open. None has ended yet.");
-    const isCallable = name.includes("/") && !name.startsWith(`${SYSTEM_NAMESPACE}/`);
+    const isCallable = formOf(name) === "path" && !name.startsWith(`${SYSTEM_NAMESPACE}/`);
     const cards = [
       card(
         actorName(name),
@@ -86,7 +86,7 @@ function step(call: TreeCall, endMs: number): Html {
     depth > 0 && toned("dim", `${"    ".repeat(depth - 1)}↳ `),
     link(
       { view: "actor", name: actor },
-      actor.includes("/") ? actorName(actor) : call.method.split("/")[0],
+      formOf(actor) === "id" ? call.method.split("/")[0] : actorName(actor),
     ),
     `.${methodOf(call)}`,
     error && toned("badge bad", error),

@@ -30,7 +30,7 @@ export const actors: View = {
     );
     return card(title, list, [
       place.node && link({ ...place, node: "" }, "All nodes"),
-      search(place, "name", "Search by name, class or id"),
+      search(place, "name", "Search by name, key, class or id"),
     ]);
   },
 };
@@ -44,8 +44,14 @@ export function actorColumns(place?: Place): readonly Column<ActorRow>[] {
   return [
     {
       title: title("Actor", "name"),
-      cell: ({ actorId, path = actorId, className, state, isInWorker }) => [
-        link({ view: "actor", name: path }, [path === actorId && className, " ", actorName(path)]),
+      cell: (
+        { actorId, entity, path: label = entity ?? actorId, className, state, isInWorker },
+      ) => [
+        link({ view: "actor", name: label }, [
+          label === actorId && className,
+          " ",
+          actorName(label),
+        ]),
         state !== "running" && toned("badge warn", state),
         isInWorker && toned("badge dim", "worker"),
       ],

@@ -87,7 +87,7 @@ function tiles({ snapshot: { totals, nodes }, survey: { history } }: Scene): rea
     tile(
       "Errors a second",
       "errorsPerSecond",
-      errorsPerSecond > 0 ? "bad" : "good",
+      [...history, totals].some((one) => one.errorsPerSecond > 0) ? "bad" : "dim",
       `${share}% of calls`,
     ),
     tile(
@@ -96,7 +96,7 @@ function tiles({ snapshot: { totals, nodes }, survey: { history } }: Scene): rea
       "info",
       `on ${counted(nodes.filter((node) => node.findings).length, "node")}`,
     ),
-    tile("Queue lag", "lag", failedJobs > 0 ? "warn" : "good", counted(failedJobs, "failed job")),
+    tile("Queue lag", "lag", failedJobs > 0 ? "warn" : "info", counted(failedJobs, "failed job")),
   ];
 }
 

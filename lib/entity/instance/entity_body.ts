@@ -8,7 +8,7 @@ import type { ActorHooks } from "../../actor/actor.ts";
 import type { Envelope } from "../../actor/calls/envelope.ts";
 import { LocalAsk } from "../../actor/calls/local_ask.ts";
 import { type ActorBody, ClassBody } from "../../actor/cell/actor_body.ts";
-import { type Method, methodsOf } from "../../actor/classes/methods.ts";
+import { LIST_METHODS, type Method, methodsOf } from "../../actor/classes/methods.ts";
 import { type CellContext, currentEnvelope } from "../../actor/context.ts";
 import type { TerminationReason } from "../../actor/death_watch.ts";
 import { isStream } from "../../actor/reply_stream.ts";
@@ -78,6 +78,7 @@ export class EntityBody implements ActorBody, TurnEnd {
     if (envelope instanceof TimerCall) return this.#prepareTimer(envelope);
     if (envelope.method === PROBE) return NOTHING;
     const method = this.#methods.lookup(envelope);
+    if (method.name === LIST_METHODS) return { ...method, body: this.#methodNames.bind(this) };
     if (method.name !== "onIdle") return method;
     throw new PulsingRuntimeError(
       'Cannot call method "onIdle": it is a hook, which only the runtime calls',
@@ -114,6 +115,10 @@ export class EntityBody implements ActorBody, TurnEnd {
     try {
       Reflect.set(error, "details", this.#cell.home.parts.refs.copy(error.details));
     } catch { /* the error matters more than details that cannot be copied */ }
+  }
+
+  #methodNames(): string[] {
+    return this.#methods.methodNames().filter((name) => name !== "onIdle");
   }
 
   /** A method that returns a stream has ended, although its message is not done. */

@@ -30,7 +30,7 @@ export const RANKS: Readonly<Record<Sort, (cell: ActorCell, figures: CallFigures
   calls: (_cell, figures) => -figures.callsPerSecond,
   errors: (_cell, figures) => -figures.errorsPerSecond,
   restarts: (cell) => -cell.totalRestarts,
-  name: (cell) => cell.path ?? "\uffff", // anonymous actors come last
+  name: (cell) => cell.path ?? (cell.entity ? `\ufffe${cell.label}` : "\uffff"), // anonymous ones last
 };
 
 /** Counts calls by actor. The count of an actor ends with the actor. */
