@@ -22,6 +22,8 @@ import { startScript } from "../tests/other_runtime.ts";
 
 const ACTORS = 10_000;
 const HOUR_MS = 3_600_000;
+/** Two minutes after the start, Bun collects the whole heap once, with or without a viewer. */
+const REST_MS = 135_000;
 const [nodes = "100", seconds = "62", ...views] = process.argv.slice(2);
 
 class Meter {
@@ -63,20 +65,28 @@ async function measure(): Promise<void> {
       new Meter().cpuMs(),
     ];
   };
-  const row = async (name: string, eachSecond: () => unknown) => {
+  /** In percent of a core: all nodes, and this process. */
+  const load = async (eachSecond: () => unknown): Promise<[number, number]> => {
     const [before, begunAt] = [await cpuMs(), performance.now()];
     for (let second = 0; second < Number(seconds); second++) {
       await Promise.all([eachSecond(), sleep(1_000)]);
     }
-    const [all, own] = (await cpuMs()).map((ms, at) =>
-      (100 * (ms - before[at]!) / (performance.now() - begunAt)).toFixed(2)
+    const [after, percent] = [await cpuMs(), 100 / (performance.now() - begunAt)];
+    return [(after[0] - before[0]) * percent, (after[1] - before[1]) * percent];
+  };
+  await sleep(REST_MS);
+  const [idle] = await load(() => {});
+  console.log(`no viewer: all nodes ${idle.toFixed(2)} % of a core`);
+  const row = async (name: string, eachSecond: () => unknown) => {
+    const [all, own] = await load(eachSecond);
+    console.log(
+      `${name}: all nodes ${all.toFixed(2)} %, which is ${(all - idle).toFixed(2)} more; ` +
+        `command and HTTP client ${own.toFixed(2)} %`,
     );
-    console.log(`${name}: all nodes ${all} % of a core, command and HTTP client ${own} %`);
   };
   await using visitor = await enter();
   await using page = await serveDashboard({ system: visitor.system, port: 0 });
   console.log(`${nodes} nodes at ${page.url}`);
-  await sleep(90_000); // gossip and the garbage collector come to rest
   for (
     const view of views.length > 0 ? views : ["overview", "actors", "actor&name=actors/meter-9999"]
   ) {
@@ -85,16 +95,19 @@ async function measure(): Promise<void> {
       const response = await fetch(`${page.url}?view=${view}&known=${content.version}`);
       if (response.status !== 204) content = await response.json();
     };
-    const begunAt = performance.now();
+    const [[before], begunAt] = [await cpuMs(), performance.now()];
     await poll();
     const openMs = Math.round(performance.now() - begunAt);
     for (let second = 0; second < 5; second++) await sleep(1_000).then(poll);
+    const openCpuMs = Math.round((await cpuMs())[0] - before);
     await row(
-      `${view} (opens in ${openMs} ms, ${Math.round(content.html.length / 1_000)} kB)`,
+      `${view} (opens in ${openMs} ms, ${openCpuMs} ms of CPU until 5 s later, ${
+        Math.round(content.html.length / 1_000)
+      } kB)`,
       poll,
     );
     assert.ok(content.html.includes(`${nodes} alive`));
   }
   await visitor.system.shutdown();
-  await row("no viewer", () => {});
+  await row("no viewer again", () => {});
 }
