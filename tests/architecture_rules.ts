@@ -172,10 +172,10 @@ const PACKAGES: Readonly<Record<string, string | readonly string[]>> = {
 
 /**
  * Who may read the world: rank 0's sources, the runtime's checksum, memory and key derivation,
- * the sockets, the files of a queue, and both ends of a process.
+ * the sockets, the files of queues and entities, and both ends of a process.
  */
 const WORLD_READERS =
-  /^(?:lib\/world\/|transports\/|lib\/(?:cli\/(?:arguments|machine\/\w+)|link\/handshake\/keys|testing\/(?:processes\/(?:child|parent)_process|machine\/(?:globals|outside_world|replacement|timers)|series\/(?:rejections|test_process)|time\/real_time)|bootstrap\/ray\/(?:http2_connection|read_text)|nats\/transport|queue\/sqlite\/files|entity\/sqlite\/file)\.ts$)/;
+  /^(?:lib\/world\/|transports\/|lib\/(?:cli\/(?:arguments|machine\/\w+)|link\/handshake\/keys|testing\/(?:processes\/(?:child|parent)_process|machine\/(?:globals|outside_world|replacement|timers)|series\/(?:rejections|test_process)|time\/real_time)|bootstrap\/ray\/(?:http2_connection|read_text)|nats\/transport|queue\/sqlite\/files|entity\/sqlite\/(?:file|write_counter))\.ts$)/;
 
 /**
  * What a room loads only when it is used: whoever simulates starts no process, who has no

@@ -1,45 +1,53 @@
 /**
  * Reads the revision of a key, which happens before nearly every call.
  *
- * Asking SQLite whether another process has written at all is cheaper than finding a row. That takes a
- * remote call from 1.5 to 1.4 times the time of a plain one (`bench/entity_bench.ts`).
+ * Reading the {@link WriteCounter} instead of the database takes a remote call from 1.5 to 1.3 times
+ * the time of a plain one (`bench/entity_bench.ts`).
  *
  * @module
  */
 
+import type { Clock } from "../../world/clock.ts";
 import type { Database, Statement } from "./file.ts";
+import type { WriteCounter } from "./write_counter.ts";
 
 const MAX_KNOWN = 1_024;
 
-/** Remembers revisions until any other connection commits. */
+/** Other programs, such as the `sqlite3` shell, do not count their writes. */
+const MAX_AGE_MS = 100;
+
+/** Remembers revisions until any node begins to write. */
 export class Revisions {
   readonly #select: Statement;
-  readonly #dataVersion: Statement & { setReturnArrays?(isOn: boolean): void } | undefined;
+  readonly #counter: WriteCounter | undefined;
+  readonly #clock: Clock;
   readonly #known = new Map<string, number>();
-  #version: unknown = undefined;
+  #count: number | undefined = undefined;
+  #expiresAt = -Infinity;
 
-  /** @param connection Simulated nodes share one, which does not tell their commits apart. */
-  constructor(database: Database, connection: "own" | "shared") {
+  /** @param counter Without it, nothing is remembered. */
+  constructor(database: Database, counter: WriteCounter | undefined, clock: Clock) {
     this.#select = database.prepare("SELECT revision FROM entities WHERE key = ?");
-    this.#dataVersion = connection === "own" ? database.prepare("PRAGMA data_version") : undefined;
-    // All runtimes have the method, but not all their types. Without it nothing is remembered.
-    this.#dataVersion?.setReturnArrays?.(true);
+    this.#counter = counter;
+    this.#clock = clock;
   }
 
   /** 0 if the key has no record. */
   of(key: string): number {
-    const version = this.#dataVersion?.get()?.[0] ?? NaN;
-    if (version !== this.#version || this.#known.size >= MAX_KNOWN) this.#known.clear();
-    this.#version = version;
-    let revision = this.#known.get(key);
-    if (revision === undefined) {
-      this.#known.set(key, revision = Number(this.#select.get(key)?.["revision"] ?? 0));
+    const count = this.#counter?.settled(); // before the query, so that no write falls in between
+    if (count === undefined) return this.#query(key);
+    const now = this.#clock.now();
+    if (count !== this.#count || now >= this.#expiresAt || this.#known.size >= MAX_KNOWN) {
+      this.#known.clear();
+      this.#count = count;
+      this.#expiresAt = now + MAX_AGE_MS;
     }
+    let revision = this.#known.get(key);
+    if (revision === undefined) this.#known.set(key, revision = this.#query(key));
     return revision;
   }
 
-  /** To be called for each write of this connection. */
-  forget(key: string): void {
-    this.#known.delete(key);
+  #query(key: string): number {
+    return Number(this.#select.get(key)?.["revision"] ?? 0);
   }
 }

@@ -19,6 +19,7 @@ import type {
 } from "../storage.ts";
 import { type Database, openFile, pathOf, type Statement } from "./file.ts";
 import { Revisions } from "./revisions.ts";
+import { WriteCounter } from "./write_counter.ts";
 import { inTransaction } from "../../world/sqlite_transaction.ts";
 
 /** How long to wait while other processes write. */
@@ -35,7 +36,12 @@ interface Write extends PromiseWithResolvers<number | undefined> {
 export const openSqliteStorage: EntityBackend = (opening) =>
   patiently("open", opening, () => {
     const { database, id } = openFile(opening);
-    return new SqliteStorage(opening, database, id);
+    try {
+      return new SqliteStorage(opening, database, id);
+    } catch (error) {
+      database.close();
+      throw error;
+    }
   });
 
 class SqliteStorage implements EntityStorage {
@@ -45,6 +51,8 @@ class SqliteStorage implements EntityStorage {
   readonly #sql: Readonly<
     Record<"load" | "insert" | "update" | "due" | "count", Statement>
   >;
+  /** Simulated nodes have no real file. */
+  readonly #counter: WriteCounter | undefined;
   readonly #revisions: Revisions;
   #writes: Write[] = [];
   #isClosed = false;
@@ -53,7 +61,6 @@ class SqliteStorage implements EntityStorage {
     this.id = id;
     this.#opening = opening;
     this.#database = database;
-    this.#revisions = new Revisions(database, machineOf(opening.clock) ? "shared" : "own");
     this.#sql = {
       load: database.prepare("SELECT revision, record AS bytes FROM entities WHERE key = ?"),
       insert: database.prepare("INSERT INTO entities VALUES (?, 1, ?, ?) ON CONFLICT DO NOTHING"),
@@ -67,6 +74,8 @@ class SqliteStorage implements EntityStorage {
       ),
       count: database.prepare("SELECT count(*) AS count FROM entities"),
     };
+    this.#counter = machineOf(opening.clock) ? undefined : new WriteCounter(pathOf(opening));
+    this.#revisions = new Revisions(database, this.#counter, opening.clock);
   }
 
   load(key: string): StoredEntity | undefined | Promise<StoredEntity | undefined> {
@@ -98,8 +107,10 @@ class SqliteStorage implements EntityStorage {
   }
 
   close(): void {
-    if (!this.#isClosed) this.#database.close();
+    if (this.#isClosed) return;
     this.#isClosed = true;
+    this.#database.close();
+    this.#counter?.close();
   }
 
   #read<R>(read: () => R): R | Promise<R> {
@@ -109,12 +120,11 @@ class SqliteStorage implements EntityStorage {
   /** Writes that arrive while another process has the lock join the transaction. */
   async #flush(): Promise<void> {
     const writes = this.#writes;
+    const writeAll = () => writes.map((one) => this.#write(one));
     try {
       await patiently("store", this.#opening, () => {
-        const revisions = inTransaction(
-          this.#database,
-          () => writes.map((one) => this.#write(one)),
-        );
+        const revisions = this.#counter?.transaction(this.#database, writeAll) ??
+          inTransaction(this.#database, writeAll);
         this.#writes = [];
         writes.forEach(({ resolve }, index) => resolve(revisions[index]));
       });
@@ -125,7 +135,6 @@ class SqliteStorage implements EntityStorage {
   }
 
   #write({ key, record: { bytes, dueAt }, expected }: Write): number | undefined {
-    this.#revisions.forget(key);
     const { changes } = expected === 0
       ? this.#sql.insert.run(key, dueAt ?? null, bytes)
       : this.#sql.update.run(dueAt ?? null, bytes, key, expected);
