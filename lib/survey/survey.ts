@@ -32,6 +32,9 @@ const PATIENCE_MS = 400;
 /** The nodes that list their links in one round: all together would be the square of the nodes. */
 const LINK_REPORTS = 10;
 
+/** A node lists this many times its even share of the actors; more until the busy nodes are known. */
+const [SHARES, FIRST_SHARES] = [3, 10];
+
 const HISTORY_LENGTH = 60;
 
 /** What to ask, and how. */
@@ -112,7 +115,7 @@ export class Survey {
     return this.#snapshot ??= snapshotOf(members, this.#watches, this.#options.query ?? {});
   }
 
-  #round(): Promise<unknown> {
+  async #round(): Promise<void> {
     const { totals, actors } = this.#current();
     const round = this.#rounds++;
     if (round > 1 && this.history.push(totals) > HISTORY_LENGTH) this.history.shift();
@@ -121,14 +124,26 @@ export class Survey {
     const { actors: wanted = 0, links = false } = this.#options.query ?? {};
     const shown = Map.groupBy(actors, ({ nodeId }) => nodeId);
     const turns = Math.ceil(members.length / LINK_REPORTS);
-    return Promise.all(members.map((member, at) => {
-      // Most nodes have few actors in the list. The share of one that has more doubles each round.
-      const share = 2 * (shown.get(member.nodeId)?.length ?? 0) +
-        Math.ceil(3 * wanted / members.length);
-      return this.#ask(member, {
-        actors: round < 2 ? wanted : Math.min(wanted, share),
+    const spare = Math.ceil((round < 2 ? FIRST_SHARES : SHARES) * wanted / members.length);
+    await Promise.all(members.map((member, at) =>
+      this.#ask(member, {
+        actors: Math.min(wanted, 2 * (shown.get(member.nodeId)?.length ?? 0) + spare),
         links: links && (round === 0 || (at + round) % turns === 0),
-      });
+      })
+    ));
+    await this.#completeList(wanted);
+  }
+
+  /** A node whose actors have all made it into the list may have more that belong there. */
+  async #completeList(wanted: number): Promise<void> {
+    const shown = Map.groupBy(this.#current().actors, ({ nodeId }) => nodeId);
+    await Promise.all(this.#members.map(async (member) => {
+      const [watch, listed] = [this.#watches.get(member.nodeId), shown.get(member.nodeId)?.length];
+      if (watch?.findings === undefined || watch.problem !== undefined) return;
+      const { actors, matched = 0, cpu } = watch.findings;
+      if (listed !== actors.length || listed >= Math.min(wanted, matched)) return;
+      await this.#ask(member, { links: false });
+      watch.findings = { ...watch.findings, cpu }; // the two reports are too close to measure it
     }));
   }
 

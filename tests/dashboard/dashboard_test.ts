@@ -60,7 +60,10 @@ test("dashboard shows nothing without a user, wherever it is mounted", async () 
   assert.doesNotMatch(await (await app.request("/ops")).text(), /desk/);
   assert.equal((await app.request("/ops?known")).status, 401);
   assert.equal((await app.request("/ops", { ...post("desk", "echo"), headers: {} })).status, 401);
-  assert.match(await (await app.request("/ops?known", { headers })).text(), /desk/);
+  // The page does not wait for a slow report.
+  await eventually(async () =>
+    /desk/.test(await (await app.request("/ops?known", { headers })).text())
+  );
   assert.equal((await app.request("/ops", post("desk", "echo"))).status, 403);
 });
 
@@ -83,6 +86,7 @@ test("dashboard calls only what is allowed, as its user, and cancels when the vi
     [400, post("system/core", "spawn")],
     [400, post(`actor://${desk.$ref.actorId}`, "user")],
     [400, post("desk", "$get")],
+    [400, post("desk", "$methods")],
     [400, post("desk", "user", "no list")],
   ] as const;
   for (const [status, init] of refused) assert.equal((await app.request("/", init)).status, status);
@@ -184,4 +188,19 @@ test("dashboard names an entity by its key, also if that looks like a path", asy
   const text = await look('view=actor&name=Room("eu/7")');
   assert.match(text, / 1 instance /);
   assert.doesNotMatch(text, /Call a method/);
+});
+
+test("dashboard lists all of the busiest actors at once when one node gets them", async () => {
+  await using cluster = await TestCluster.start(4);
+  const spawn = (index: number, name: string) =>
+    Desk.spawn({ name, system: cluster.at(index).system });
+  const late = [];
+  for (let n = 0; n < 6; n++) {
+    await spawn(0, `idle-${n}`);
+    late.push(await spawn(3, `late-${n}`));
+  }
+  const look = viewerOf(cluster);
+  for (const _ of [1, 2]) await look("").then(() => cluster.advance(2_000));
+  await cluster.run(Promise.all(late.map((desk) => desk.echo())));
+  assert.equal((await look("")).match(/late-/g)?.length, 6);
 });
