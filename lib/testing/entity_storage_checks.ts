@@ -115,8 +115,11 @@ export const entityStorageChecks: Readonly<Record<string, EntityStorageCheck>> =
     await expectDue(other, now + 2, [["c", now + 1], ["b", now + 2]]);
   },
 
-  async "many due keys are all listed"(one, other) {
-    const due = Array.from({ length: 600 }, (_, n): [string, number] => [`k${n}`, n]);
+  async "many due keys are all listed, also those with the same time"(one, other) {
+    const due = Array.from(
+      { length: 600 },
+      (_, n): [string, number] => [`k${n}`, Math.floor(n / 7)],
+    );
     await Promise.all(due.map(([key, dueAt]) => one.store(key, recordOf(1, dueAt), 0)));
     await expectDue(other, due.length, due);
   },
@@ -145,13 +148,25 @@ async function expectDue(
 ): Promise<void> {
   for (let tries = 100;; tries--) {
     const due = await Array.fromAsync(storage.due(until), ({ key, dueAt }) => [key, dueAt]);
-    if (tries === 0 || `${due}` === `${expected}`) return expect("due()", `${due}`, `${expected}`);
+    const [got, wanted] = [due, expected].map(dueText);
+    if (tries === 0 || got === wanted) return expect("due()", got, wanted);
     await sleep(systemClock, 100);
   }
 }
 
+/** Keys with the same time may come in any order. */
+function dueText(due: readonly (readonly unknown[])[]): string {
+  const entries = due.map(([key, dueAt]) => `${key} at ${dueAt}`).sort();
+  return `${due.length} keys: ${entries.join(", ")}; in the order ${due.map(([, dueAt]) => dueAt)}`;
+}
+
 function expect(what: string, actual: unknown, expected: unknown): void {
   if (actual === expected) return;
-  const [got, wanted] = [actual, expected].map((value) => String(value).slice(0, 200));
+  const texts = [String(actual), String(expected)] as const;
+  let same = 0;
+  while (same < texts[0].length && texts[0][same] === texts[1][same]) same++;
+  const [got, wanted] = texts.map((text) =>
+    same < 100 ? text.slice(0, 200) : `…${text.slice(same - 100, same + 100)}`
+  );
   throw new Error(`Cannot confirm ${what}: expected "${wanted}", got "${got}"`);
 }

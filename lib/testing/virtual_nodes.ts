@@ -24,9 +24,9 @@ const STEP_MS = 10;
 const PORT = 7_000;
 /** How many seeds a new node gets. */
 const MAX_SEEDS = 3;
-/** How many pairs of nodes that do not see each other an error lists. */
 /** Ends the wait for names, because an application may add and remove them all the time. */
 const SPREAD_MS = 5_000;
+/** How many pairs of nodes that do not see each other an error lists. */
 const MAX_LISTED = 5;
 
 /** What {@link VirtualNodes} works with. */

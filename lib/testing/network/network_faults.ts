@@ -71,7 +71,7 @@ export class NetworkFaults {
   }
 
   heal(from?: number, to?: number): void {
-    this.#note(`heal ${directionText(from, to)}`, `is healed ${routeText(from, to)}`);
+    this.#note(`heal ${this.#direction(from, to)}`, `is healed ${routeText(from, to)}`);
     for (const route of this.#routes(from, to)) route.heal();
   }
 
@@ -81,14 +81,14 @@ export class NetworkFaults {
   }
 
   unclog(from: number, to: number): void {
-    this.#note(`unclog ${from} -> ${to}`, `is unclogged ${routeText(from, to)}`);
+    this.#note(`unclog ${this.#direction(from, to)}`, `is unclogged ${routeText(from, to)}`);
     this.#route(from, to).unclog();
   }
 
   delay(delay: Delay, from?: number, to?: number): void {
     const { minMs, maxMs } = checkDelay(delay);
     this.#note(
-      `delay ${minMs}..${maxMs} ms ${directionText(from, to)}`,
+      `delay ${minMs}..${maxMs} ms ${this.#direction(from, to)}`,
       `takes ${minMs} to ${maxMs} ms ${routeText(from, to)}`,
     );
     this.#setConditions({ delay }, from, to);
@@ -96,14 +96,14 @@ export class NetworkFaults {
 
   loss(rate: number, from?: number, to?: number): void {
     this.#note(
-      `loss ${checkRate(rate)} ${directionText(from, to)}`,
-      `loses ${Math.round(rate * 100)} % of its packets ${routeText(from, to)}`,
+      `loss ${checkRate(rate)} ${this.#direction(from, to)}`,
+      `loses ${Number((rate * 100).toPrecision(2))} % of its packets ${routeText(from, to)}`,
     );
     this.#setConditions({ lossRate: rate }, from, to);
   }
 
   duplicate(rate: number, from?: number, to?: number): void {
-    this.#note(`duplicate ${checkRate(rate)} ${directionText(from, to)}`);
+    this.#note(`duplicate ${checkRate(rate)} ${this.#direction(from, to)}`);
     this.#setConditions({ duplicateRate: rate }, from, to);
   }
 
@@ -139,6 +139,16 @@ export class NetworkFaults {
     }
   }
 
+  /** Checks the numbers too, so that a fault that is refused leaves no note. */
+  #direction(from: number | undefined, to: number | undefined): string {
+    if (from === undefined && to === undefined) return "everywhere";
+    if (from === undefined || to === undefined) {
+      throw new TypeError(`Cannot use route ${from} -> ${to}: give both numbers or none`);
+    }
+    this.#route(from, to);
+    return `${from} -> ${to}`;
+  }
+
   #routes(from: number | undefined, to: number | undefined): readonly Route[] {
     if (from === undefined || to === undefined) return this.#network.routes;
     return [this.#route(from, to)];
@@ -162,12 +172,4 @@ export function groupsText(groups: readonly (readonly number[])[]): string {
 
 function routeText(from: number | undefined, to: number | undefined): string {
   return from === undefined ? "everywhere" : `from node-${from} to node-${to}`;
-}
-
-/** @throws {TypeError} Only one of the two numbers is given. */
-function directionText(from: number | undefined, to: number | undefined): string {
-  if ((from === undefined) !== (to === undefined)) {
-    throw new TypeError(`Cannot use route ${from} -> ${to}: give both numbers or none`);
-  }
-  return from === undefined || to === undefined ? "everywhere" : `${from} -> ${to}`;
 }

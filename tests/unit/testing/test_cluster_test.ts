@@ -410,3 +410,11 @@ test("TestCluster refuses options that it sets itself", async () => {
     await assert.rejects(TestCluster.start(1, decided as never), TypeError);
   }
 });
+
+test("TestCluster: a fault on a route that does not exist was noted in the history", async () => {
+  await using cluster = await TestCluster.start(1);
+  assert.throws(() => cluster.heal(0, 9), RangeError);
+  assert.throws(() => cluster.unclog(0, 0), RangeError);
+  assert.throws(() => cluster.loss(0.5, 9, 0), RangeError);
+  assert.doesNotMatch(cluster.history.text(), /heal|unclog|loss/);
+});
