@@ -38,8 +38,12 @@ class PaymentsActor {
 }
 
 class CheckoutActor {
-  readonly #receipts = pul.queue.write("receipts");
+  readonly #receipts = pul.queue.write("receipts", { retention: { maxAgeMs: 600_000 } });
   readonly #orders = pul.topic.write("orders");
+
+  async onStart(): Promise<void> {
+    await Promise.all([this.#receipts, this.#orders]);
+  }
 
   async order(customer: string, item: string): Promise<string> {
     await (await service("stock")).reserve(item);
@@ -52,11 +56,17 @@ class CheckoutActor {
 }
 
 class MailerActor {
+  #worker: pul.QueueWorker | undefined;
+
   async onStart(): Promise<void> {
-    await pul.queue.work<{ id: string }>("receipts", async ({ id }) => {
+    this.#worker = await pul.queue.work<{ id: string }>("receipts", async ({ id }) => {
       await sleep(250);
       if (id === "customer-13") throw new Error("the address does not exist");
     }, { group: "mailers", concurrency: 8, attempts: 1 });
+  }
+
+  async onStop(): Promise<void> {
+    await this.#worker?.close();
   }
 }
 
