@@ -50,6 +50,7 @@ test("gateway: the key of an entity comes from the URL, and allow sees the same 
     "a/say",
     "a/state",
     "a/$changes",
+    "a/$methods",
     "about",
     "%ff/about",
     `${"x".repeat(1_100)}/about`,
