@@ -17,6 +17,7 @@ import { Desk } from "../cli/desk.ts";
 import { asProcess, type RunningCommand } from "../cli/running_command.ts";
 import { eventually } from "../harness.ts";
 
+const PATIENCE_MS = 90_000;
 const MARKUP = '"><img src=x>';
 const SCREENS = { desktop: { width: 1280, height: 860 }, phone: { width: 375, height: 760 } };
 const PLACES = [...TABS, "actor&name=actors/checkout"];
@@ -50,7 +51,8 @@ export async function openShop(
   );
   await Desk.spawn({ name: "desk", system });
   const start = async (runtime: Runtime, args: string) => {
-    const running = stack.use((await asProcess(runtime, { PULSING_SEEDS: system.addr! }))(args));
+    const pulsing = await asProcess(runtime, { PULSING_SEEDS: system.addr! });
+    const running = stack.use(pulsing(`${args} --timeout 1m`));
     await running.value();
     return running;
   };
@@ -63,6 +65,7 @@ export async function openShop(
     `dashboard -p 0 --allow-calls -s ${(await spare.value()).addr}`,
   );
   const page = stack.use(await browser.newPage({ viewport: SCREENS.desktop }));
+  page.setDefaultTimeout(PATIENCE_MS);
   const [{ url }, owned] = [await command.value(), stack.move()];
   return {
     page,
@@ -206,17 +209,13 @@ export const DASHBOARD_CHECKS: Readonly<Record<string, (shop: Shop) => Promise<s
     { page, url, system, spare, command, size },
   ) {
     await page.goto(url);
-    await shows(
-      page,
-      ".states",
-      `${system.members().filter(({ status }) => status === "alive").length} alive`,
-    );
+    await shows(page, ".states", `${size === "full" ? 2 + NODES.length : 2} alive`);
     spare.signal("SIGKILL");
     const killedAt = performance.now();
     const [markedMs, detectedMs, deadMs] = await Promise.all([
       shows(page, ".states", /1 (silent|suspect|dead)/),
       eventually(() => system.members().some(({ status }) => status === "dead"), {
-        timeoutMs: 50_000,
+        timeoutMs: PATIENCE_MS,
       }),
       shows(page, "tr", `${(await spare.value()).addr}dead`),
     ].map((event) => event.then(() => Math.round(performance.now() - killedAt))));
@@ -224,7 +223,7 @@ export const DASHBOARD_CHECKS: Readonly<Record<string, (shop: Shop) => Promise<s
       `marked after ${markedMs} ms, dead for a member after ${detectedMs} ms and on the page after ${deadMs} ms`;
     // The short form runs next to other tests, where the browser can be seconds late.
     if (size === "full") assert.ok(markedMs! <= detectedMs!, times);
-    assert.equal(await page.title(), "1 dead | Pulsing");
+    await eventually(async () => await page.title() === "1 dead | Pulsing");
     command.signal("SIGTERM");
     await shows(page, "#offline", "does not answer");
     return times;

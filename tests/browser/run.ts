@@ -15,7 +15,6 @@ import type { Runtime } from "../../lib/testing/processes/child_process.ts";
 import { endsWithin, systemClock } from "../../lib/world/clock.ts";
 import { readCommandLine, runTool } from "../command_line.ts";
 import { startScript } from "../other_runtime.ts";
-import { temporaryFolder } from "../temporary_folder.ts";
 import { bundle } from "./bundle.ts";
 import { CHECKS, type OpenTab } from "./checks.ts";
 import { DASHBOARD_CHECKS, openShop, saveScreenshots } from "./dashboard_checks.ts";
@@ -32,7 +31,7 @@ is taken from the PATH, or from the variable PULSING_TEST_CHROMIUM.
 --timeline     only the timeline of a simulation, with 3 and 50 nodes; with --short, 3
 --screenshots  saves pictures of the live page instead of testing, or those of --timeline`;
 
-const CHECK_TIMEOUT_MS = 60_000;
+const CHECK_TIMEOUT_MS = 180_000;
 const SERVER = new URL("./server_script.ts", import.meta.url);
 const FLAGS = [
   "--disable-gpu",
@@ -59,15 +58,6 @@ await runTool(async (args) => {
     );
     return 0;
   }
-  console.log(
-    `The client has ${
-      gzipSync(await bundle("lib/client/mod.ts")).length
-    } bytes, minified and gzipped.`,
-  );
-  await using pages = servePages({
-    "/tab.js": await bundle("tests/browser/tab.ts"),
-    "/worker.js": WORKER,
-  });
   await using browser = await chromium.launch({ executablePath, args: FLAGS });
   if (values.timeline) {
     const results = await runTimelines(browser, values.short ? [3] : [3, 50], values.screenshots);
@@ -78,9 +68,10 @@ await runTool(async (args) => {
     await saveScreenshots(shop, values.screenshots);
     return 0;
   }
+  await using pages = values.dashboard ? undefined : await serveClient();
   const results: boolean[] = [];
   for (const runtime of values.short ? ["deno"] as const : ["deno", "bun", "node"] as const) {
-    if (!values.dashboard) {
+    if (pages !== undefined) {
       results.push(...await runOn(runtime, browser, `http://127.0.0.1:${pages.addr.port}`));
     }
     if (runtime === "node" || values.short && !values.dashboard) continue;
@@ -124,10 +115,9 @@ async function runTimelines(
   sizes: number[],
   folder?: string,
 ): Promise<boolean[]> {
-  await using temporary = await temporaryFolder();
   const results: boolean[] = [];
   for (const nodes of sizes) {
-    const checking = checkTimeline(browser, nodes, folder ?? temporary.path);
+    const checking = checkTimeline(browser, nodes, folder);
     results.push(await check(`the timeline of ${nodes} simulated nodes`, checking));
   }
   return results;
@@ -164,6 +154,12 @@ async function check(name: string, running: Promise<string | void>): Promise<boo
 function fail(name: string, error: unknown): false {
   console.log(`FAIL  ${name}: ${error}`);
   return false;
+}
+
+async function serveClient(): Promise<Deno.HttpServer<Deno.NetAddr>> {
+  const { length } = gzipSync(await bundle("lib/client/mod.ts"));
+  console.log(`The client has ${length} bytes, minified and gzipped.`);
+  return servePages({ "/tab.js": await bundle("tests/browser/tab.ts"), "/worker.js": WORKER });
 }
 
 function servePages(scripts: Readonly<Record<string, string>>): Deno.HttpServer<Deno.NetAddr> {

@@ -8,20 +8,23 @@ import assert from "node:assert/strict";
 import { pathToFileURL } from "node:url";
 import type { Browser } from "playwright-core";
 import * as pul from "../../mod.ts";
+import { temporaryFolder } from "../temporary_folder.ts";
 import { Counter, reportOf } from "../unit/testing/counter.ts";
 
 /**
  * Checks the lanes, arrows, marks and filters of a run with some nodes.
  *
- * @param folder Gets the page, and a screenshot of each theme.
+ * @param folder If given, it gets the page, and a screenshot of each theme.
  */
 export async function checkTimeline(
   browser: Browser,
   nodes: number,
-  folder: string,
+  folder?: string,
 ): Promise<void> {
-  const path = await failedRun(nodes, folder);
+  await using temporary = await temporaryFolder();
+  const path = await failedRun(nodes, folder ?? temporary.path);
   await using page = await browser.newPage({ viewport: { width: 1_360, height: 900 } });
+  page.setDefaultTimeout(90_000);
   const errors: Error[] = [];
   page.on("pageerror", (error) => errors.push(error));
   await page.goto(pathToFileURL(path).href);
@@ -33,7 +36,7 @@ export async function checkTimeline(
     assert.ok(await count(drawn), drawn);
   }
   for (const theme of ["light", "dark"]) {
-    await page.screenshot({ path: path.replace(/\.html$/, `-${theme}.png`) });
+    if (folder) await page.screenshot({ path: path.replace(/\.html$/, `-${theme}.png`) });
     await page.click("#theme");
   }
   await page.fill("#search", "add(1)");

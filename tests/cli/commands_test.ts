@@ -18,7 +18,9 @@ for (const [name, check] of Object.entries(PIPE_CHECKS)) {
     await using one = await pul.actorSystem(NODE);
     await using two = await pul.actorSystem({ ...NODE, seeds: [one.addr!], sendStacks: true });
     for (const system of [one, two]) await Desk.spawn({ name: "desk", system });
-    await eventually(() => one.allNamedActors()[0]?.instances.length === 2);
+    await eventually(() =>
+      one.allNamedActors().find(({ path }) => path === "actors/desk")?.instances.length === 2
+    );
     await check(inThisProcess({ PULSING_SEEDS: one.addr! }), [one.addr!, two.addr!]);
     assert.equal(one.members().length, 2);
   });
@@ -32,7 +34,7 @@ test("pulsing finds the node of PULSING_ADDR, a WebSocket seed, and private name
   assert.deepEqual(await pulsing(call).values(), [system.addr]);
   assert.deepEqual(await pulsing(`-s ws://${system.addr}/pulsing ${call}`).values(), [system.addr]);
   await (await pul.actorSystem({ ...NODE, seeds: [system.addr!] })).shutdown();
-  await eventually(async () => (await pulsing("status").value()).nodes.length === 1);
+  await eventually(async () => (await pulsing("status").values())[0].nodes.length === 1);
   await system.shutdown();
   assert.match((await pulsing("status").error(3)).message, /^Cannot reach the cluster: 127/);
 });

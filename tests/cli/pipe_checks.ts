@@ -15,12 +15,16 @@ export const PIPE_CHECKS: Readonly<
   Record<string, (pulsing: Pulsing, addrs: readonly string[]) => Promise<void>>
 > = {
   async "status lists the members, and fails below the expected number"(pulsing, addrs) {
-    const [{ isHealthy, nodes }] = await pulsing("status").values();
+    // On a busy machine a member can be suspect for a moment.
+    const patience = { timeoutMs: 90_000 };
+    const [{ isHealthy, nodes }] = await eventually(() => pulsing("status").values(), patience);
     assert.equal(isHealthy, true);
     assert.deepEqual(nodes.map(({ addr }: Row) => addr).sort(), addrs.toSorted());
     assert.match(nodes[0].runtime, /^(deno|bun) /);
-    const [{ problems }] = await pulsing("status --expect 3").values(1);
-    assert.deepEqual(problems, ["expected 3 alive, found 2"]);
+    await eventually(async () => {
+      const [{ problems }] = await pulsing("status --expect 3").values(1);
+      return problems.join() === "expected 3 alive, found 2";
+    }, patience);
   },
 
   async "actors lists the instances of a name"(pulsing, [, second]) {

@@ -48,7 +48,7 @@ async function runOn(runtime: Runtime, PULSING_PASSPHRASE: string): Promise<void
     `== the command on ${runtime}, ${PULSING_PASSPHRASE ? "with" : "without"} a passphrase`,
   );
   await using folder = await temporaryFolder();
-  const node = "run tests/cli/desk.ts --addr 127.0.0.1:0";
+  const node = "run tests/cli/desk.ts --addr 127.0.0.1:0 --timeout 1m";
   await using one = (await asProcess("deno", { PULSING_PASSPHRASE, PULSING_SEEDS: "" }))(node);
   const env = { PULSING_PASSPHRASE, PULSING_SEEDS: (await one.value()).addr };
   await using two = (await asProcess("bun", env))(node);

@@ -57,7 +57,7 @@ export type Open = (args: string, columns?: number, env?: Variables) => Window;
 
 export const TERMINAL_CHECKS: Readonly<Record<string, (open: Open) => Promise<void>>> = {
   async "top redraws in place, follows keys and size, and restores the screen"(open) {
-    using top = open("top --interval 200ms");
+    using top = open("top --interval 200ms --timeout 1m");
     const first = await top.shows(/^2 nodes: 2 alive[^]*RUNTIME[^]*desk[^]*sort: load/);
     assert.ok(top.colours.includes(`${GREEN}alive`) && !first.includes("before"));
     top.tmux("send-keys", "s");

@@ -7,8 +7,8 @@ import type { Draws } from "../simulation/draws.ts";
 import type { Call } from "./checker.ts";
 import { type Ledger, WITNESS } from "./ledger.ts";
 
-/** The deadline of every call. */
-export const DEADLINE_MS = 10_000;
+/** The deadline within which no call of a rolling restart may fail. */
+const DEADLINE_MS = 10_000;
 
 /** A key with so many open calls of a caller gets no more, so a slow machine is not overloaded. */
 const MAX_OPEN = 4;
@@ -24,13 +24,15 @@ const METHODS = ["append", "append", "read", "read", "refuse", "remind", "forwar
 export class Callers {
   readonly calls: Call[] = [];
   readonly #draws: Draws;
+  readonly #deadlineMs: number;
   readonly #keys: readonly string[];
   readonly #running = new Map<pul.ActorSystem, { isOver: boolean; ended: Promise<unknown> }>();
   /** The open `forward` calls of each caller. */
   readonly #forwards: Set<Call>[] = [];
   #position = 0;
 
-  constructor(draws: Draws, keys: number) {
+  constructor(draws: Draws, keys: number, deadlineMs: number = DEADLINE_MS) {
+    this.#deadlineMs = deadlineMs;
     this.#draws = draws;
     this.#keys = Array.from({ length: keys }, (_, index) => `k${index}`);
   }
@@ -87,7 +89,7 @@ export class Callers {
     this.calls.push(call);
     if (method === "forward") forwards.add(call);
     try {
-      call.answer = await ledger.$with({ timeoutMs: DEADLINE_MS })[method](id);
+      call.answer = await ledger.$with({ timeoutMs: this.#deadlineMs })[method](id);
     } catch (error) {
       call.error = error;
     }

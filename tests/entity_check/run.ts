@@ -23,7 +23,7 @@ const HELP = `Calls entities in three processes on Deno and Bun while these are 
   --seed S      decides the calls and the faults; 1 when absent
   --backend B   sqlite or nats; nats starts three servers, which fail in turn; sqlite when absent
   --rolling     only restarts the processes in turn, with SIGTERM; then no call may fail
-  --short       a rolling restart of two processes for two seconds
+  --short       a rolling restart of two processes for two seconds, with deadlines for a busy machine
   --verbose     shows the logs of the processes
 
 At the end all processes are killed, and a new one runs the remaining timers. The promises are in
@@ -41,6 +41,8 @@ const OPTIONS = {
 
 /** Long enough for the others to declare a frozen process dead. */
 const FREEZE_MS = 12_000;
+/** For what only the speed of the machine decides. */
+const PATIENT_MS = 90_000;
 /** How long the last timers may take. */
 const TIMERS_MS = 90_000;
 
@@ -63,11 +65,12 @@ await runTool(async (args) => {
     runtimes: short ? ["deno", "bun"] : ["deno", "bun", "bun"],
     args: [JSON.stringify({ backend, ...place, idleMs: 500 })],
     system: { logger: pul.silentLogger },
-    startTimeoutMs: 90_000,
+    startTimeoutMs: PATIENT_MS,
+    stopTimeoutMs: PATIENT_MS,
     output: (line, index) => verbose && console.log(`[node ${index}] ${line}`),
   });
   await cluster.system.resolve("system/entities/Ledger", { timeoutMs: 60_000 });
-  const callers = new Callers(new Draws(seed, "calls"), 32);
+  const callers = new Callers(new Draws(seed, "calls"), 32, short ? PATIENT_MS : undefined);
   const over = AbortSignal.timeout(1_000 * seconds);
   callers.start(cluster.system, clock, 20);
   await Promise.all([

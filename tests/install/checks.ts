@@ -40,7 +40,7 @@ export class Checks {
   async probe(project: Project, command: Command, except: readonly string[] = []): Promise<void> {
     const wanted = this.#parts.filter((part) => !except.includes(part));
     const parts = wanted.filter((part) => !part.endsWith(" nats") || whyNoNats === undefined);
-    if (parts.length < wanted.length) this.note("SKIP", `parts on nats:  ${whyNoNats}`);
+    if (parts.length < wanted.length) this.note("SKIP", `parts on nats: ${whyNoNats}`);
     const { isOk, stdout, stderr } = await project.attempt(...command, ...parts);
     const lines = stdout.split("\n");
     for (const part of parts) this.note(lines.includes(`OK    ${part}`) ? "OK" : "FAIL", part);
@@ -77,6 +77,7 @@ export class Checks {
       "greet",
       "you",
       seed,
+      "--timeout=1m",
     );
     if (node.exitCode === null) process.kill(node.pid!); // on Deno, `node.kill` hides the exit code
     const isOk = (await ended)[0] === 0 && stdout === '"hello you"\n';

@@ -194,7 +194,12 @@ export const parts: Readonly<Record<string, () => Promise<void>>> = {
     await Counter.spawn({ name: "counter", system });
     await using page = await serveDashboard({ system, port: 0 });
     assert.match(await (await fetch(page.url)).text(), /function morph/);
-    assert.match(await (await fetch(`${page.url}?known`)).text(), /counter/);
+    // The page does not wait for a slow report.
+    for (let tries = 600; tries > 0; tries--) {
+      if (/counter/.test(await (await fetch(`${page.url}?known`)).text())) return;
+      await new Promise((resolve) => timer(resolve, 100));
+    }
+    assert.fail("the page does not list the counter");
   },
   async openai() {
     const { openai } = await import("@pulsing/core/openai");

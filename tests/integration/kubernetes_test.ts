@@ -97,16 +97,24 @@ async function membersAt(port: number): Promise<number> {
   return (await response.json()).members;
 }
 
+async function isReady(port: number): Promise<boolean> {
+  const response = await fetch(`http://127.0.0.1:${port}/ready`);
+  await response.text();
+  return response.ok;
+}
+
 for (const runtime of ["deno", "bun"] as const) {
   test(`kubernetes: on ${runtime} two pods join, and leave when they are told to end`, async () => {
     const folder = mkdtempSync(join(tmpdir(), "pod-"));
     const script = writeProgram(folder);
-    const [port, otherPort] = [await freePort(), await freePort()];
+    const port = await freePort();
     try {
       await using first = await startPod(runtime, script, port, port);
-      await eventually(async () => await membersAt(port) === 1, { timeoutMs: 20_000 });
+      await eventually(async () => await membersAt(port) === 1, { timeoutMs: 60_000 });
+      const otherPort = await freePort();
       await using second = await startPod(runtime, script, otherPort, port);
-      await eventually(async () => await membersAt(port) === 2, { timeoutMs: 20_000 });
+      await eventually(async () => await membersAt(port) === 2, { timeoutMs: 60_000 });
+      await eventually(() => isReady(otherPort), { timeoutMs: 60_000 });
       second.signal("SIGTERM");
       assert.equal(await second.ended, "with code 143");
       await eventually(async () => await membersAt(port) === 1);

@@ -48,14 +48,18 @@ test("metrics: the wait for a busy worker is waiting, and each call counts once"
   await using system = await pul.actorSystem(NODE);
   await scrape(system);
   const cruncher = await Cruncher.spawn({ system, placement: "worker" });
-  const [headers] = await Promise.all([cruncher.block(60), cruncher.fail().catch(() => {})]);
+  const began = performance.now();
+  const calls = [cruncher.block(60), cruncher.fail().catch(() => {})];
+  await new Promise((resolve) => setImmediate(resolve));
+  const lateSeconds = (performance.now() - began) / 1_000; // a late second call waits less
+  const [headers] = await Promise.all(calls);
   assert.deepEqual(headers, {});
   const count = async (...labels: string[]) =>
     sum(await scrape(system), "rpc_server_call_duration_seconds_count", ...labels);
   await eventually(async () => await count() >= 2);
   const text = await scrape(system);
   assert.ok(sum(text, "pulsing_call_handle_duration_seconds_sum", "block") > 0.05);
-  assert.ok(sum(text, "pulsing_call_wait_duration_seconds_sum", "fail") > 0.05);
+  assert.ok(sum(text, "pulsing_call_wait_duration_seconds_sum", "fail") > 0.05 - lateSeconds);
   await assert.rejects(cruncher.exit());
   assert.deepEqual([await count(), await count("exit", "node-lost")], [3, 1]);
 });

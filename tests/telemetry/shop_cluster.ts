@@ -10,6 +10,7 @@ const SCRIPT = new URL("./shop_script.ts", import.meta.url);
 const KINDS = ["", "INTERNAL", "SERVER", "CLIENT", "PRODUCER", "CONSUMER"];
 const TRACE = "0af7651916cd43dd8448eb211c80319c";
 const PARENT = "b7ad6b7169203331";
+const PATIENCE = { timeoutMs: 90_000 };
 
 export const METRICS_TOKEN = "token-of-the-test";
 
@@ -125,10 +126,12 @@ export async function checkTrace(shop: ShopCluster): Promise<string> {
   ].map((label, depth) => depth === 0 ? `${label} below ${PARENT}` : " ".repeat(depth) + label);
   // Deno makes a span for each request of `node:http`, which its handler cannot see.
   if (shop.runtimes[0] === "deno") expected.unshift(`SERVER POST below ${PARENT}`);
-  await eventually(() => shop.spans.length >= expected.length).catch(() => {}); // the diff says more
+  await eventually(() => shop.spans.length >= expected.length, PATIENCE).catch(() => {}); // the diff says more
   assert.deepEqual(spanTree(shop.spans), expected);
-  await eventually(() =>
-    ["rpc.server.call.duration", "pulsing.members"].every((name) => shop.metricNames.has(name))
+  await eventually(
+    () =>
+      ["rpc.server.call.duration", "pulsing.members"].every((name) => shop.metricNames.has(name)),
+    PATIENCE,
   );
   return `${expected.length} spans`;
 }

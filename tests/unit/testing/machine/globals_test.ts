@@ -168,11 +168,17 @@ test("init on a node started the real global system, and nodes used that of othe
 
 test("a report names the real files and threads that a node has used", async () => {
   const ends: Promise<unknown>[] = [];
+  let isOver = false;
+  // On Deno only a pending read is noticed, and a single one can end before the next step.
+  const keepReading = async () => {
+    while (!isOver) await readFile(new URL(import.meta.url));
+  };
   const onStart = () => {
     const worker = new Worker("", { eval: true });
-    ends.push(readFile(new URL(import.meta.url)), worker.terminate());
+    ends.push(keepReading(), worker.terminate());
   };
-  const report = await reportOf((run) => run.start(1, { onStart }).then(() => assert.fail()));
+  const report = await reportOf((run) => run.start(1, { onStart }).then(() => assert.fail()))
+    .finally(() => isOver = true);
   await Promise.all(ends);
   assert.match(report, /uses real files\. .* "node.disk"/);
   assert.match(report, /node-0 uses a worker thread/);
