@@ -11,10 +11,11 @@ import {
   type JetStreamManager,
   jetstreamManager,
 } from "@nats-io/jetstream";
-import { type NatsConnection, parseSemVer } from "@nats-io/transport-node";
+import type { NatsConnection } from "@nats-io/transport-node";
 import { isPulsingError } from "../errors.ts";
 import { type Clock, endsWithin, sleep } from "../world/clock.ts";
 import { hasNoResponders, type NatsFailure, natsFailure, problemOf } from "./failure.ts";
+import { installedVersion, internals, warnIfUntested } from "./internals.ts";
 import type { NatsOptions } from "./options.ts";
 import { type LoggingNode, outageLog } from "./outage_log.ts";
 import { connectGuarded, type GuardedConnection } from "./protocol.ts";
@@ -63,6 +64,7 @@ export class NatsClient {
     clock: Clock,
     node?: LoggingNode,
   ): Promise<NatsClient> {
+    if (node !== undefined) warnIfUntested(await installedVersion(), node.logger);
     const watcher = node && outageLog(node, options.address);
     const guarded = await connectGuarded({ ...options.connection }, watcher).catch((error) => {
       // Callers try again on such errors, so the user would see nothing until they give up.
@@ -94,7 +96,7 @@ export class NatsClient {
     const { info } = this.connection;
     if (info === undefined) return true;
     if (info.jetstream && info.cluster === undefined) return false;
-    const { major, minor, micro } = parseSemVer(info.version);
+    const { major, minor, micro } = internals.parseSemVer(info.version);
     return major === 2 && (minor < 10 || (minor === 10 && micro < 3));
   }
 

@@ -2,8 +2,8 @@
  * Connects the NATS client through `transport.ts`.
  *
  * `connect` has no option for the transport, so this file puts a connection together from the
- * classes that the client exports. They are not its public API, so the dependency must name one
- * exact version. Run the tests in `tests/nats/` after upgrading it.
+ * classes that the client exports. They are not its public API: list each part that is used
+ * here in `internals.ts`, and run the tests in `tests/nats/` after upgrading the client.
  *
  * @module
  */
@@ -11,13 +11,13 @@
 import {
   ConnectionError,
   type NatsConnection,
-  NatsConnectionImpl,
+  type NatsConnectionImpl,
   type NodeConnectionOptions,
-  ProtocolHandler,
-  setTransportFactory,
+  type ProtocolHandler,
   type Transport,
 } from "@nats-io/transport-node";
 import { asError } from "../errors.ts";
+import { internals } from "./internals.ts";
 import { GUARDED_TRANSPORTS, GuardedTransport } from "./transport.ts";
 
 /** A connection that reconnects by itself. */
@@ -42,10 +42,11 @@ export async function connectGuarded(
   options: NodeConnectionOptions,
   watcher: ConnectionWatcher | undefined,
 ): Promise<GuardedConnection> {
-  setTransportFactory(GUARDED_TRANSPORTS);
-  const connection: NatsConnection & NatsConnectionImpl = Reflect.construct(NatsConnectionImpl, [
-    options,
-  ]);
+  internals.setTransportFactory(GUARDED_TRANSPORTS);
+  const connection: NatsConnection & NatsConnectionImpl = Reflect.construct(
+    internals.NatsConnectionImpl,
+    [options],
+  );
   const protocol = connection.protocol = new GuardedProtocol(connection, watcher);
   try {
     await protocol.dialLoop();
@@ -56,7 +57,7 @@ export async function connectGuarded(
   return { connection, whyDisconnected: () => protocol.whyDisconnected };
 }
 
-class GuardedProtocol extends ProtocolHandler {
+class GuardedProtocol extends internals.ProtocolHandler {
   /** `close` needs one, even if no name was resolved and so nothing was dialed. */
   override transport: Transport = new GuardedTransport();
   readonly #watcher: ConnectionWatcher | undefined;
@@ -74,7 +75,7 @@ class GuardedProtocol extends ProtocolHandler {
   override async dial(server: Parameters<ProtocolHandler["dial"]>[0]): Promise<void> {
     if (this.isClosed()) throw new ConnectionError("connection closed");
     // The factory is global, and each `connect` of the program itself replaces it.
-    setTransportFactory(GUARDED_TRANSPORTS);
+    internals.setTransportFactory(GUARDED_TRANSPORTS);
     delete this.lastError;
     try {
       await super.dial(server);

@@ -14,18 +14,17 @@ import { readFile } from "node:fs/promises";
 import { createConnection, isIP, type Socket } from "node:net";
 import * as tls from "node:tls";
 import {
-  checkOptions,
   ConnectionError,
   type ConnectionOptions,
-  DataBuffer,
-  extractProtocolMessage,
-  INFO,
   type Server,
   type ServerInfo,
   type TlsOptions,
   type Transport,
   type TransportFactory,
 } from "@nats-io/transport-node";
+import { internals } from "./internals.ts";
+
+const { checkOptions, DataBuffer, extractProtocolMessage, INFO } = internals;
 
 /** A longer first line does not come from a NATS server. */
 const MAX_GREETING_BYTES = 1_048_576;

@@ -10,7 +10,15 @@ import {
   type Socket,
 } from "node:net";
 import * as tls from "node:tls";
+import {
+  checkInternals,
+  installedVersion,
+  internals,
+  TESTED_VERSION,
+  warnIfUntested,
+} from "../../lib/nats/internals.ts";
 import { GUARDED_TRANSPORTS } from "../../lib/nats/transport.ts";
+import { silentLogger } from "../../lib/world/logger.ts";
 import { runtime, test } from "../harness.ts";
 import { Buckets } from "./buckets.ts";
 import { LOCALHOST } from "./localhost_certificate.ts";
@@ -112,8 +120,27 @@ test("the NATS client has one exact version, since its internals are used", asyn
     JSON.parse(await readFile(new URL(`../../${name}`, import.meta.url), "utf8"));
   const [{ imports }, { dependencies }] = [await read("deno.json"), await read("package.json")];
   const version = dependencies["@nats-io/transport-node"];
-  assert.match(version, /^\d+\.\d+\.\d+$/);
+  assert.deepEqual([version, await installedVersion()], [TESTED_VERSION, TESTED_VERSION]);
   for (const name of ["@nats-io/transport-node", "@nats-io/jetstream"]) {
     assert.deepEqual([dependencies[name], imports[name]], [version, `npm:${name}@${version}`]);
   }
+});
+
+test("a NATS client with other internals failed obscurely, or only in an outage", async () => {
+  const { DataBuffer: _, ...withoutExport } = internals;
+  class ProtocolHandler extends internals.ProtocolHandler {
+    override heartbeats = {} as never;
+  }
+  for (const changed of [withoutExport, { ...internals, ProtocolHandler }]) {
+    const check = () => checkInternals(changed as typeof internals);
+    const { cause } = await refusal("storage-failed", ['"overrides"', TESTED_VERSION], check);
+    assert.match(String(cause), changed === withoutExport ? /DataBuffer/ : /heartbeats/);
+  }
+});
+
+test("an untested version of the NATS client causes one warning", () => {
+  const said: string[] = [];
+  const logger = { ...silentLogger, warn: (...all: unknown[]) => said.push(JSON.stringify(all)) };
+  for (const version of [TESTED_VERSION, "3.99.0", "3.99.0"]) warnIfUntested(version, logger);
+  assert.deepEqual(said.map((line) => line.includes("3.99.0")), [true]);
 });
