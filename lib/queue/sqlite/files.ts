@@ -144,16 +144,17 @@ export class SqliteFiles implements Disposable {
 
   /** Closes and deletes the files, and their folder if no other bucket is left in it. */
   destroy(): void {
-    this[Symbol.dispose]();
-    // The mark goes first: without its log it would report lost records.
-    const paths = [
-      this.markPath,
-      this.path,
-      `${this.path}-wal`,
-      `${this.path}-shm`,
-      this.#lockPath,
-    ];
-    for (const path of paths) rmSync(path, { force: true });
+    this.database.close();
+    closeSync(this.#mark);
+    try {
+      // The mark goes first: without its log it would report lost records.
+      for (const path of [this.markPath, this.path, `${this.path}-wal`, `${this.path}-shm`]) {
+        rmSync(path, { force: true });
+      }
+    } finally {
+      this.#lock?.close(); // not earlier, or another process could write to files that then vanish
+    }
+    rmSync(this.#lockPath, { force: true });
     try {
       rmdirSync(dirname(this.path));
     } catch {
