@@ -141,3 +141,13 @@ test("a reader that neither committed nor read on kept all buckets for ever", as
     await cluster.run(Promise.all([idle.close(), other.close()]));
   }
 });
+
+test("when many readers close at once, those that stay get all buckets", async () => {
+  await using cluster = await TestCluster.start(1);
+  await queue(cluster, 20);
+  const readers = [];
+  while (readers.length < 20) readers.push(await groupOf(cluster, 0));
+  const staying = readers.splice(0, 2);
+  await cluster.run(Promise.all(readers.map((reader) => reader.close())));
+  await cluster.until(() => staying.every(({ bucketIds }) => bucketIds.length === 10));
+});

@@ -109,7 +109,7 @@ export class BucketClient {
    */
   async run<R>({ call, operation, timeoutMs, signal }: BucketCall<R>): Promise<R> {
     const { clock, ended } = resourcesOf(this.#system);
-    const turn = this.#turn();
+    const turn = this.turn();
     if (turn !== undefined) await turn;
     const either = signal === undefined ? ended : AbortSignal.any([signal, ended]);
     let deadline = clock.now() + timeoutMs;
@@ -164,8 +164,12 @@ export class BucketClient {
     throw storageError(verb, this.name, { kind: "unsupported", retryable: true, state });
   }
 
-  /** Calling thousands of buckets at once would hold the event loop for hundreds of milliseconds. */
-  #turn(): Promise<void> | undefined {
+  /**
+   * Resolves when one more call may begin or be cancelled; `undefined` if it may at once.
+   *
+   * Calling thousands of buckets at once would hold the event loop for hundreds of milliseconds.
+   */
+  turn(): Promise<void> | undefined {
     if ((this.#queue.definition.numBuckets ?? 0) <= CALLS_PER_TURN) return undefined;
     const system = this.#system;
     if (!quotas.has(system)) {

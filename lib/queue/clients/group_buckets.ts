@@ -58,6 +58,7 @@ export class GroupBuckets implements ReaderBuckets {
   /** Buckets that are no longer in its share, but have records that are being worked on. */
   readonly #surplus = new Map<number, { readonly dueAt: number; readonly timer: Timer }>();
   #hasJoined = false;
+  #resigning: Promise<void> | undefined = undefined;
   #cursors: readonly BucketCursor[] | undefined = undefined;
 
   constructor(options: GroupBucketsOptions) {
@@ -127,10 +128,11 @@ export class GroupBuckets implements ReaderBuckets {
   }
 
   leaveIdle(): void {
-    this.#seats.resign();
+    this.#resigning = this.#seats.resign();
   }
 
   async close(): Promise<void> {
+    await this.#resigning;
     this.#closed.abort();
     for (const { timer } of this.#surplus.values()) timer.cancel();
     await this.#seats.ended();

@@ -82,9 +82,11 @@ export class GroupSeats {
     return this.#joined.promise;
   }
 
-  /** Gives the share to the other readers. All seats are surplus from then on. */
-  resign(): void {
+  /** Gives the share to the other readers. All seats are surplus when this resolves. */
+  async resign(): Promise<void> {
     this.#resigned.abort();
+    const turn = this.#reader.handle.bucket(0).turn();
+    if (turn !== undefined) await turn;
     this.#setShare([]);
   }
 

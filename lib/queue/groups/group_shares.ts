@@ -8,7 +8,7 @@
  */
 
 import { Notifier } from "../notifier.ts";
-import { type Shares, withoutReader, withReader } from "./share_decision.ts";
+import { type Shares, withoutReaders, withReader } from "./share_decision.ts";
 
 /** A reader that asks for its share. Part of the protocol between nodes. */
 export interface ShareRequest {
@@ -26,6 +26,8 @@ export class GroupShares {
   readonly #groups = new Map<string, Shares>();
   /** Wakes the newest connection of each reader. */
   readonly #readers = new Map<string, Notifier>();
+  /** The readers of each group that have left, but still have a share. */
+  readonly #leaving = new Map<string, Set<string>>();
 
   /** Counts a reader for as long as the stream is read, and yields each share that it gets. */
   async *follow(
@@ -35,6 +37,7 @@ export class GroupShares {
     const { group, reader, numBuckets, had } = request;
     const changed = new Notifier();
     this.#readers.set(reader, changed);
+    this.#removeLeaving(request);
     try {
       this.#change(group, (shares) => withReader(shares, numBuckets, reader, had));
       while (!signal.aborted) {
@@ -45,9 +48,24 @@ export class GroupShares {
     } finally {
       if (this.#readers.get(reader) === changed) {
         this.#readers.delete(reader);
-        this.#change(group, (shares) => withoutReader(shares, numBuckets, reader));
+        await this.#leave(request);
       }
     }
+  }
+
+  /** Dividing the buckets takes time for each reader, so those who leave together do it once. */
+  async #leave(request: ShareRequest): Promise<void> {
+    const { group, reader } = request;
+    this.#leaving.set(group, (this.#leaving.get(group) ?? new Set<string>()).add(reader));
+    await Promise.resolve();
+    this.#removeLeaving(request);
+  }
+
+  #removeLeaving({ group, numBuckets }: ShareRequest): void {
+    const leaving = this.#leaving.get(group);
+    if (leaving === undefined) return;
+    this.#leaving.delete(group);
+    this.#change(group, (shares) => withoutReaders(shares, numBuckets, leaving));
   }
 
   #change(group: string, decide: (shares: Shares) => Shares): void {

@@ -28,9 +28,13 @@ export function withReader(
   return balanced(new Map([...rest, [reader, [...kept]]]), numBuckets);
 }
 
-/** Removes a reader. */
-export function withoutReader(shares: Shares, numBuckets: number, reader: string): Shares {
-  const others = [...shares].filter(([other]) => other !== reader);
+/** Removes readers. */
+export function withoutReaders(
+  shares: Shares,
+  numBuckets: number,
+  readers: ReadonlySet<string>,
+): Shares {
+  const others = [...shares].filter(([other]) => !readers.has(other));
   return balanced(new Map(others.map(([other, share]) => [other, [...share]])), numBuckets);
 }
 

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import {
   type Shares,
-  withoutReader,
+  withoutReaders,
   withReader,
 } from "../../../../lib/queue/groups/share_decision.ts";
 import { test } from "../../../harness.ts";
@@ -14,7 +14,7 @@ test("a reader that joined or left moved more buckets than it had to", () => {
     for (const reader of readers) {
       const before = shares;
       shares = before.has(reader)
-        ? withoutReader(before, count, reader)
+        ? withoutReaders(before, count, new Set([reader]))
         : withReader(before, count, reader, []);
       if (shares.size === 0) continue;
       const moved = [...shares].flatMap(([one, share]) =>
