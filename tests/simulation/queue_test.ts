@@ -5,7 +5,7 @@ import "../../mod.ts";
 import type * as pul from "../../mod.ts";
 import { silentLogger } from "../../lib/world/logger.ts";
 import { bucketKey } from "../../lib/queue/bucket_name.ts";
-import { ownerOf } from "../../lib/system/services/key_owners.ts";
+import { isGone, ownerOf } from "../../lib/system/services/key_owners.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
 import { test } from "../harness.ts";
 import { repetitions } from "../test_length.ts";
@@ -332,6 +332,26 @@ for (const end of ["kill", "stop"] as const) {
       await cluster.advance(1_400);
       for (const [name, since] of sought) assert.ok(cluster.now() - since < 5_000, name);
     }
+    for (const [name, since] of sought) {
+      await cluster.until(() => !sought.has(name), { withinMs: since + 5_000 - cluster.now() });
+    }
     assert.ok(found >= 3, `${found} of 5 were found`);
   });
 }
+
+test("the buckets of a crashed node are found as soon as it is dead, while nodes join", async () => {
+  await using cluster = await TestCluster.start(3, { logger: silentLogger, record: false });
+  const [{ system }, { system: { nodeId } }] = [cluster.at(0), cluster.at(1)];
+  const writer = await cluster.run(system.queue.write<Numbered>("q", { numBuckets: 16 }));
+  await cluster.run(writer.flush());
+  await cluster.kill(1);
+  let isFound = false;
+  const found = writer.flush().then(() => isFound = true);
+  for (let joins = 0; joins < 2; joins++) {
+    await cluster.add();
+    await cluster.advance(2_000);
+  }
+  assert.ok(!isFound, "the node had buckets");
+  await cluster.until(() => isGone(system, nodeId));
+  await cluster.run(found, { withinMs: 500 });
+});
