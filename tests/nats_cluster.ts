@@ -1,11 +1,10 @@
 /** Three real NATS servers that form one JetStream cluster on the loopback, and their faults. */
 
-import { createServer } from "node:net";
 import type { JetStreamManager, StreamInfo } from "@nats-io/jetstream";
 import { NatsClient } from "../lib/nats/client.ts";
 import { natsOptions } from "../lib/nats/options.ts";
 import { sleep, systemClock } from "../lib/world/clock.ts";
-import { NatsProcess } from "./nats_server.ts";
+import { freePorts, NatsProcess } from "./nats_server.ts";
 
 const SIZE = 3;
 const HEALTHY_WITHIN_MS = 90_000;
@@ -59,13 +58,22 @@ export class NatsCluster implements AsyncDisposable {
     });
   }
 
-  /** Waits until every stream has a leader, and all its replicas have caught up. */
+  /**
+   * Waits until every stream has had a leader, and each replica has caught up with it.
+   *
+   * They need not do so at the same moment: while clients write, some replica is always behind.
+   */
   async healthy(): Promise<void> {
+    const caughtUp = new Map<string, Set<string>>();
     await this.#until("all replicas catch up", async ({ streams }) => {
       for await (const name of streams.names()) {
         if (name === PROBE) continue;
         const info = await streams.info(name);
-        if (!isHealthy(info)) throw new Error(`${name}: ${JSON.stringify(info.cluster)}`);
+        const seen = new Set([...caughtUp.get(name) ?? [], ...currentServers(info)]);
+        caughtUp.set(name, seen);
+        if (!info.cluster?.leader || seen.size < info.config.num_replicas) {
+          throw new Error(`${name}: ${JSON.stringify(info.cluster)}`);
+        }
       }
       return true;
     });
@@ -119,37 +127,25 @@ export class NatsCluster implements AsyncDisposable {
   ): Promise<T> {
     const deadline = systemClock.now() + HEALTHY_WITHIN_MS;
     const options = natsOptions({ ...this.backendOptions, requestTimeoutMs: 1_000 });
-    const client = await NatsClient.connect(options, systemClock);
+    let client: NatsClient | undefined;
+    const lookOnce = async () =>
+      look((client ??= await NatsClient.connect(options, systemClock)).manager);
     let cause: unknown;
     try {
       while (systemClock.now() < deadline) {
-        const found = await look(client.manager).catch((error) => void (cause = error));
+        const found = await lookOnce().catch((error) => void (cause = error));
         if (found !== undefined) return found;
         await sleep(systemClock, POLL_MS);
       }
     } finally {
-      await client.close();
+      await client?.close();
     }
     const logs = this.servers.map(({ log }) => log.slice(-2_000)).join("\n");
     throw new Error(`Cannot see ${what}: the servers have logged\n${logs}`, { cause });
   }
 }
 
-function isHealthy({ cluster, config }: StreamInfo): boolean {
-  const current = cluster?.replicas?.filter((replica) => replica.current) ?? [];
-  return Boolean(cluster?.leader) && current.length === config.num_replicas - 1;
-}
-
-/** Ports below the ephemeral range: no outgoing connection takes one while its server is down. */
-async function freePorts(count: number): Promise<number[]> {
-  const ports = new Set<number>();
-  for (let tries = 0; tries < 1_000; tries++) {
-    const port = 20_000 + Math.floor(Math.random() * 10_000);
-    const isFree = await new Promise((resolve) => {
-      const listener = createServer().once("error", () => resolve(false));
-      listener.listen(port, "127.0.0.1", () => listener.close(() => resolve(true)));
-    });
-    if (isFree && ports.add(port).size === count) return [...ports];
-  }
-  throw new Error(`Cannot find ${count} free ports: all that were tried are in use`);
+function currentServers({ cluster }: StreamInfo): string[] {
+  const { leader, replicas = [] } = cluster ?? {};
+  return leader ? [leader, ...replicas.flatMap(({ name, current }) => current ? [name] : [])] : [];
 }

@@ -6,6 +6,7 @@
 
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import { writeFile } from "node:fs/promises";
+import { createServer } from "node:net";
 import { join } from "node:path";
 import process from "node:process";
 import { type TemporaryFolder, temporaryFolder } from "./temporary_folder.ts";
@@ -15,7 +16,6 @@ const { PULSING_TEST_NATS } = process.env;
 /** Debian keeps it where only root looks. */
 const PLACES = ["nats-server", "/usr/sbin/nats-server"];
 
-const READY = /Listening for client connections on 127\.0\.0\.1:(\d+)[^]*Server is ready/;
 const MAX_LOG_LENGTH = 100_000;
 
 const program = PULSING_TEST_NATS || PLACES.find((place) => {
@@ -37,7 +37,7 @@ export class NatsProcess implements AsyncDisposable {
   readonly #options: readonly string[];
   #config = "";
   #child: ChildProcess | undefined;
-  #port: number;
+  readonly #port: number;
   #log = "";
 
   constructor(folder: TemporaryFolder, options: readonly string[], port: number) {
@@ -51,12 +51,14 @@ export class NatsProcess implements AsyncDisposable {
    *
    * @param options Its command line.
    * @param config The text of its configuration file.
+   * @param port 0 for a free one.
    */
   static async start(
     options: readonly string[] = ["-js"],
     config = "",
-    port = -1,
+    port = 0,
   ): Promise<NatsProcess> {
+    port ||= (await freePorts(1))[0]!;
     const server = new NatsProcess(await temporaryFolder(), options, port);
     try {
       await server.restart(config);
@@ -91,10 +93,10 @@ export class NatsProcess implements AsyncDisposable {
     const args = [...this.#options, "-c", file, "-sd", path];
     const child = this.#child = spawn(program ?? "", args, { stdio: ["ignore", "ignore", "pipe"] });
     this.#log = "";
-    this.#port = await new Promise((resolve, reject) => {
+    await new Promise<void>((resolve, reject) => {
       child.stderr.on("data", (piece) => {
-        const match = READY.exec(this.#log = (this.#log + piece).slice(-MAX_LOG_LENGTH));
-        if (match !== null) resolve(Number(match[1]));
+        this.#log = (this.#log + piece).slice(-MAX_LOG_LENGTH);
+        if (this.#log.includes("Server is ready")) resolve();
       });
       child.once("error", reject);
       child.once("close", () => reject(new Error(`Cannot start nats-server: ${this.#log}`)));
@@ -114,4 +116,18 @@ export class NatsProcess implements AsyncDisposable {
     await this.signal("SIGKILL");
     await this.#folder[Symbol.asyncDispose]();
   }
+}
+
+/** Ports below the ephemeral range: no outgoing connection takes one while its server is down. */
+export async function freePorts(count: number): Promise<number[]> {
+  const ports = new Set<number>();
+  for (let tries = 0; tries < 1_000; tries++) {
+    const port = 20_000 + Math.floor(Math.random() * 10_000);
+    const isFree = await new Promise((resolve) => {
+      const listener = createServer().once("error", () => resolve(false));
+      listener.listen(port, "127.0.0.1", () => listener.close(() => resolve(true)));
+    });
+    if (isFree && ports.add(port).size === count) return [...ports];
+  }
+  throw new Error(`Cannot find ${count} free ports: all that were tried are in use`);
 }

@@ -1,5 +1,6 @@
 import { openNatsBucket } from "../../lib/queue/nats/storage.ts";
 import { skip } from "../harness.ts";
+import { SLOW_DIAL } from "../nats/buckets.ts";
 import { NatsProcess, whyNoNats } from "../nats_server.ts";
 import { bucketStorageContract } from "./bucket_storage_contract.ts";
 import { storageUpkeepContract } from "./storage_upkeep_contract.ts";
@@ -10,7 +11,7 @@ else {
     const server = await NatsProcess.start();
     return {
       backend: openNatsBucket,
-      opening: { backendOptions: { servers: server.address } },
+      opening: { backendOptions: { ...SLOW_DIAL, servers: server.address } },
       [Symbol.asyncDispose]: () => server[Symbol.asyncDispose](),
     };
   };

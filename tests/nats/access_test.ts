@@ -18,7 +18,8 @@ import { ALL, fill, OTHER_NODE, test } from "./buckets.ts";
 import { operatorSetup } from "./operator.ts";
 import { refusal } from "../refusal.ts";
 
-const onlyUser = (user: string) => `authorization { users: [{ user: ${user}, pass: p }] }`;
+const onlyUser = (user: string) =>
+  `authorization { timeout: 60, users: [{ user: ${user}, pass: p }] }`;
 
 test("a bucket stayed broken after its server had refused the user", async ({ open }, server) => {
   await refusal("storage-failed", ["credentials"], () => open({ user: "app", pass: "wrong" }));
@@ -67,7 +68,8 @@ const USERS = [
   without("nosub", "_INBOX.>"),
   without("nohold", "pulsing.hold.>"),
 ];
-const ACCOUNTS = `accounts {
+const ACCOUNTS = `authorization { timeout: 60 }
+accounts {
   APP { jetstream: enabled, users: ${JSON.stringify(USERS, null, 1)} }
   PLAIN { users: [{ user: nojs, pass: p }] }
 }`;
@@ -126,7 +128,7 @@ test("a bucket reconnects over mutual TLS, with an nkey and a domain", async ({ 
   await server.restart(`jetstream { domain: hub }
     tls { cert_file: ${JSON.stringify(pem)}, key_file: ${JSON.stringify(pem)}
       ca_file: ${JSON.stringify(caFile)}, verify: true, timeout: 30 }
-    authorization { users: [{ nkey: ${user.getPublicKey()} }] }`);
+    authorization { timeout: 60, users: [{ nkey: ${user.getPublicKey()} }] }`);
   await refusal("storage-failed", ["client certificate"], () => open({ nkey, tls: { caFile } }));
   const untrusted = { ...options, tls: { certFile: pem, keyFile: pem } };
   await refusal("storage-failed", ["unable to verify"], () => open(untrusted));
@@ -148,7 +150,8 @@ test("a bucket logs in with the text of a creds file", async ({ open }, server) 
   await expectWhole(storage);
 });
 
-const IMPORTS = `accounts {
+const IMPORTS = `authorization { timeout: 60 }
+accounts {
   STORE {
     jetstream: enabled
     exports: [{ service: "$JS.API.>" }, { service: "pulsing.*.*.*" }]
@@ -211,7 +214,7 @@ test("entities and their timers work with the documented permissions", async (_,
   } finally {
     await storage.close();
   }
-}, `authorization { users: [${ENTITY_USER}] }`);
+}, `authorization { timeout: 60, users: [${ENTITY_USER}] }`);
 
 for (const verb of ["INFO", "MSG.NEXT"]) {
   test(
@@ -225,6 +228,6 @@ for (const verb of ["INFO", "MSG.NEXT"]) {
         await storage.close();
       }
     },
-    `authorization { users: [${ENTITY_USER.replace(`CONSUMER.${verb}`, "NONE")}] }`,
+    `authorization { timeout: 60, users: [${ENTITY_USER.replace(`CONSUMER.${verb}`, "NONE")}] }`,
   );
 }

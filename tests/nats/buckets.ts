@@ -19,6 +19,9 @@ export const ALL: ReadLimits = { records: Infinity, bytes: Infinity };
 /** Another node than the one that opens buckets by default. */
 export const OTHER_NODE: string = "2".repeat(32);
 
+/** A first dial is not repeated, and can take seconds on a busy machine. */
+export const SLOW_DIAL: Options = { timeout: 60_000 };
+
 /** What one test has opened. */
 export class Buckets implements AsyncDisposable {
   /** What the buckets have warned of, each message with its fields. */
@@ -73,7 +76,11 @@ export function test(
   if (whyNoNats !== undefined) return skip(name, whyNoNats);
   testAnywhere(name, async () => {
     await using server = await NatsProcess.start(["-js"], config);
-    await using buckets = new Buckets({ servers: server.address, reconnectTimeWait: 20 });
+    await using buckets = new Buckets({
+      ...SLOW_DIAL,
+      servers: server.address,
+      reconnectTimeWait: 20,
+    });
     await body(buckets, server);
   });
 }

@@ -105,7 +105,8 @@ test("a log looked empty after the server had removed its newest message", async
   await refusal("not-owner", [], () => former.append(BATCH));
 });
 
-const ACCOUNTS = `accounts {
+const ACCOUNTS = `authorization { timeout: 60 }
+accounts {
   STRICT { jetstream { max_file: 20MB, max_bytes_required: true }, users: [{ user: strict, pass: p }] }
   SMALL { jetstream { max_file: 20000 }, users: [{ user: small, pass: p }] }
 }`;

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { publishAfter } from "../../lib/nats/publish.ts";
+import { systemClock } from "../../lib/world/clock.ts";
 import * as pul from "../../mod.ts";
 import { eventually } from "../harness.ts";
 import { batchAt, expectWhole } from "../integration/storage_batches.ts";
@@ -24,15 +25,18 @@ test("appends go on over kills of the server, each stored once", async ({ open }
 });
 
 test("a batch that arrives after it was given up is there once", async ({ open }, server) => {
-  const hasty = new AbortController();
-  const storage = await open({ pingInterval: 60_000 }, { signal: hasty.signal });
-  hasty.abort();
+  // While this clock stands still, requests are repeated however slow the server is.
+  let [nowMs, stepMs] = [0, 0];
+  const clock = { ...systemClock, now: () => nowMs += stepMs };
+  const storage = await open({ pingInterval: 60_000, retryForMs: 1 }, { clock });
+  stepMs = 1; // the first try that fails is the last one
   await server.signal("SIGSTOP");
   const error = await refusal("storage-failed", [server.address, "does not answer"], async () => {
     for (;;) await storage.append(batchAt(storage.end)); // it takes some until it stands still
   });
   assert.ok(error.retryable && error.address === server.address);
   const { end } = storage;
+  stepMs = 0;
   await server.signal("SIGCONT");
   const late = await refusal("storage-failed", ["put it again"], () => {
     return storage.append(batchAt(end));

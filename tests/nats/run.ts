@@ -9,7 +9,7 @@
 import { readArguments, runTool, UsageError } from "../command_line.ts";
 import { NatsCluster } from "../nats_cluster.ts";
 import { whyNoNats } from "../nats_server.ts";
-import { Buckets } from "./buckets.ts";
+import { Buckets, SLOW_DIAL } from "./buckets.ts";
 import { SCENARIOS, SHORT_SCENARIOS } from "./scenarios.ts";
 
 const HELP = `Checks buckets on three NATS servers that are killed, frozen, restarted and full.
@@ -39,7 +39,7 @@ await runTool(async (args) => {
     // New servers each time, so that no scenario waits for the streams of an earlier one.
     await using cluster = await NatsCluster.start();
     const title = `${name} on ${/Version:\s+(\S+)/.exec(cluster.servers[0]!.log)?.[1]}`;
-    await using buckets = new Buckets(cluster.backendOptions);
+    await using buckets = new Buckets({ ...cluster.backendOptions, ...(short && SLOW_DIAL) });
     try {
       console.log(`ok   ${title}: ${await scenario(cluster, buckets, name)}`);
     } catch (error) {

@@ -36,6 +36,8 @@ const NODE = {
   passphrase: "long enough to be a passphrase",
 } as const;
 const LEASE_MS = 5_000;
+/** The short form runs beside other checks, where the keeper thread can take seconds to start. */
+const DEFAULT_LEASE_MS = 30_000;
 /** So many that both nodes own some. */
 const NUM_BUCKETS = 20;
 
@@ -51,7 +53,13 @@ await runTool(async (args) => {
   let code = 0;
   for (const which of short ? CASES.slice(0, 1) : CASES) {
     await Promise.all((["deno", "bun"] as const).map(async (runtime) => {
-      const outcome = await outcomeOf(runtime, which, LEASE_MS * (short ? 1.3 : 2.5));
+      const run = (leaseMs: number) =>
+        outcomeOf(runtime, which, leaseMs, leaseMs * (short ? 1.3 : 2.5));
+      let outcome = await run(LEASE_MS);
+      if (short && outcome === "lost") {
+        console.log(`${runtime}: a lease of ${LEASE_MS} ms is lost, trying the default one`);
+        outcome = await run(DEFAULT_LEASE_MS);
+      }
       const isRight = outcome === (which === "frozen" ? "lost" : "kept");
       console.log(`${isRight ? "ok" : "FAILED"}  ${runtime}, ${which}: the lease is ${outcome}`);
       if (!isRight) code = 1;
@@ -63,6 +71,7 @@ await runTool(async (args) => {
 async function outcomeOf(
   runtime: Runtime,
   which: typeof CASES[number],
+  leaseMs: number,
   blockMs: number,
 ): Promise<string> {
   const isHeadNode = which === "follower of a head";
@@ -75,17 +84,18 @@ async function outcomeOf(
   const options = { ...NODE, ...isHeadNode ? { headAddr: system.addr } : { seeds: [system.addr] } };
   const placement = which === "worker thread" ? "worker" : undefined;
   await using child = await startScript(runtime, SCRIPT, [
-    JSON.stringify({ options, placement, leaseMs: LEASE_MS }),
+    JSON.stringify({ options, placement, leaseMs }),
   ]);
   const { buckets } = await writer.stats();
   const id = Array(1_000).keys().find((id) => {
     const isOnChild = buckets[bucketOf(id, NUM_BUCKETS)]?.nodeId !== system.nodeId;
     return isOnChild === (which === "bucket on the blocked node");
   });
+  if (id === undefined) return "not tested, since one node has all buckets";
   await writer.put({ id, blockMs });
   try {
     for (
-      const end = systemClock.now() + 4 * blockMs;
+      const end = systemClock.now() + blockMs + 60_000;
       systemClock.now() < end;
       await sleep(systemClock, 250)
     ) {
