@@ -32,6 +32,8 @@ export interface Violation {
 /** The promises that are checked. */
 export type Rule =
   | JobRule
+  /** A stage of the run has failed or hung, so its history cannot be checked. */
+  | "unfinished"
   /** A record is not in the log, although it must not be lost. */
   | "lost"
   /** A record is in the logs more than once. */

@@ -102,12 +102,17 @@ function startWorker(parts: UserParts, concurrency: number): Promise<pul.QueueWo
 /** Does one attempt. It sleeps in steps, and a late step shows that the process stood still. */
 async function perform(parts: UserParts, task: Task, job: pul.Job): Promise<JobEvent["step"]> {
   const { clock, queue: { leaseMs } } = parts;
+  let lookedAt = clock.now();
+  const isLate = () => {
+    const before = lookedAt;
+    lookedAt = clock.now();
+    return lookedAt - before > leaseMs / 6;
+  };
   noteStep(parts, job, { step: "begun", isEarly: clock.wallTime() < task.notBefore });
-  let wasPaused = false;
+  let wasPaused = isLate(); // writing the journal can block
   for (let leftMs = task.lastsMs; leftMs > 0 && !job.signal.aborted; leftMs -= leaseMs / 12) {
-    const before = clock.now();
     await sleep(clock, Math.min(leftMs, leaseMs / 12), job.signal).catch(() => {}); // aborted
-    wasPaused ||= clock.now() - before > leaseMs / 6;
+    wasPaused ||= isLate();
   }
   const step = job.signal.aborted ? "aborted" : job.attempt <= task.failures ? "thrown" : "done";
   noteStep(parts, job, { step, wasPaused });

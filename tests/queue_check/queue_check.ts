@@ -24,6 +24,7 @@ import type { NodeSettings } from "./node_settings.ts";
 import { hostName, QueueHost, type Role } from "./queue_host.ts";
 import type { QueueEntry, QueueEvent } from "./queue_history.ts";
 import { type CheckedQueue, readRest, takeLogs, type UserParts } from "./queue_users.ts";
+import { runStages, type Stage } from "./stages.ts";
 
 /** The settings of a run. */
 export interface QueueCheckOptions {
@@ -38,6 +39,8 @@ export interface QueueCheckOptions {
   readonly durability: "flush" | "always";
   /** Called with the history so far, every few seconds. */
   readonly onProgress?: (history: readonly QueueEntry[]) => void;
+  /** Called when a stage of the run begins. */
+  readonly onStage?: (name: string, atMs: number) => void;
 }
 
 /** The result of a run. */
@@ -63,19 +66,24 @@ const PROMISES: Readonly<Record<QueueCheckOptions["backend"], QueuePromise>> = {
   memory: { keeps: "put", isOneLog: false },
 };
 
+/** What must succeed after the last fault. */
+const WORK = ["put", "flushed", "read", "committed", "job put", "job done"];
+
 const NUM_BUCKETS = 6;
 const PAUSE_MS = 20;
 /** Shorter than the longer freezes and partitions. */
 const LEASE_MS = 3_000;
 const PROGRESS_MS = 5_000;
 const START_TIMEOUT_MS = 60_000;
+/** A shutdown takes its full 5 s while NATS is away, and a busy machine adds to that. */
+const STOP_TIMEOUT_MS = 20_000;
 /** Longer than any timeout of a writer or reader. */
 const FINISH_TIMEOUT_MS = 90_000;
 
 /**
  * Runs a check.
  *
- * @throws {PulsingError} A process did not start, end or come back as it should.
+ * @throws {PulsingError} A process did not start.
  */
 export async function checkProcesses(options: QueueCheckOptions): Promise<QueueCheckResult> {
   await using folder = await temporaryFolder();
@@ -107,6 +115,7 @@ class CheckRun implements AsyncDisposable {
   readonly #journals: Journals;
   readonly #settings: NodeSettings;
   readonly #clock: Clock = systemClock;
+  readonly #serverFaults = new Map<string, number>();
 
   constructor(
     options: QueueCheckOptions,
@@ -140,12 +149,13 @@ class CheckRun implements AsyncDisposable {
       args: [JSON.stringify(settings)],
       system: soakOptions(new SoakTransport()),
       startTimeoutMs: START_TIMEOUT_MS,
+      stopTimeoutMs: STOP_TIMEOUT_MS,
     });
     return new CheckRun(options, cluster, journals, settings);
   }
 
   async run(servers: NatsCluster | undefined): Promise<QueueCheckResult> {
-    const over = new AbortController();
+    const { durationMs, backend, onStage } = this.#options;
     const faulting = new Faulting({
       ...{ cluster: this.#cluster, clock: this.#clock, seed: this.#options.seed },
       choice: FAULTS[this.#options.backend],
@@ -155,33 +165,63 @@ class CheckRun implements AsyncDisposable {
         this.#note({ kind: "fault", text: `${kind} of ${nodeId.slice(0, 8)}, ${lastsMs} ms` });
       },
     });
-    const watched = this.#watch(over.signal);
-    const faulted = faulting.run(over.signal);
-    const rolled = this.#rollFaults(servers, over.signal);
-    await sleep(this.#clock, this.#options.durationMs);
-    over.abort();
-    await Promise.all([watched, faulted, rolled]);
-    await this.#finish();
+    const unfinished = await runStages(this.#clock, [
+      { name: "running faults", lastsMs: durationMs, run: () => this.#strike(faulting, servers) },
+      ...this.#lastStages(),
+    ], (name) => onStage?.(name, this.#atMs));
+    this.#journals.read();
     const history = this.#journals.entries;
-    const violations = checkQueue(history, PROMISES[this.#options.backend]);
-    return { history, faults: new Map([...faulting.counts, ...await rolled]), violations };
+    const violations = unfinished ? [unfinished] : checkQueue(history, PROMISES[backend]);
+    return { history, faults: new Map([...faulting.counts, ...this.#serverFaults]), violations };
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#cluster[Symbol.asyncDispose]();
   }
 
-  /** Stops all writers and readers, takes the final logs, and reads the rest for the group. */
-  async #finish(): Promise<void> {
-    await this.#finishAll("writers");
-    const { queue } = this.#settings;
+  /** Runs all faults. If one cannot be undone, the others end too. */
+  async #strike(faulting: Faulting, servers: NatsCluster | undefined): Promise<void> {
+    const over = new AbortController();
+    const { signal } = over;
+    const results = await Promise.allSettled([
+      this.#watch(signal),
+      faulting.run(signal),
+      ...servers ? [this.#rollFaults(servers, signal)] : [],
+      sleep(this.#clock, this.#options.durationMs, signal),
+    ].map((work) => work.finally(() => over.abort())));
+    for (const result of results) if (result.status === "rejected") throw result.reason;
+  }
+
+  #lastStages(): Stage[] {
     const parts: UserParts = {
-      ...{ name: "auditor", system: this.#cluster.system, queue },
+      ...{ name: "auditor", system: this.#cluster.system, queue: this.#settings.queue },
       ...{ clock: this.#clock, random: systemRandom, note: (event) => this.#note(event) },
     };
-    await takeLogs(parts);
-    await this.#finishAll("readers");
-    await finishJobs(parts);
+    return [
+      { name: "waiting for work to resume", run: () => this.#expectWork() },
+      { name: "stopping the writers", run: () => this.#finishAll("writers") },
+      { name: "reading the logs", run: () => takeLogs(parts) },
+      { name: "stopping the readers", run: () => this.#finishAll("readers") },
+      { name: "finishing the jobs", run: () => finishJobs(parts) },
+      { name: "reading the rest", run: () => this.#readRest(parts) },
+    ];
+  }
+
+  /** Waits until each kind of work succeeds again. A queue that does nothing breaks no other rule. */
+  async #expectWork(): Promise<void> {
+    this.#journals.read();
+    const { entries, entries: { length } } = this.#journals;
+    for (const work of WORK) {
+      await this.#cluster.until(() => {
+        this.#journals.read();
+        return entries.slice(length).some((entry) =>
+          work === (entry.kind === "job" ? `job ${entry.step}` : entry.kind)
+        );
+      }, { withinMs: FINISH_TIMEOUT_MS, what: `"${work}" after the last fault` });
+    }
+  }
+
+  async #readRest(parts: UserParts): Promise<void> {
     this.#journals.read();
     const all = this.#journals.entries.flatMap((entry) =>
       entry.kind === "log" ? entry.records : []
@@ -208,16 +248,12 @@ class CheckRun implements AsyncDisposable {
   }
 
   /** Runs the faults of NATS servers, and counts them. */
-  async #rollFaults(
-    servers: NatsCluster | undefined,
-    signal: AbortSignal,
-  ): Promise<Map<string, number>> {
-    const counts = new Map<string, number>();
-    await servers?.rollFaults(signal, ({ kind, server, lastsMs }) => {
+  async #rollFaults(servers: NatsCluster, signal: AbortSignal): Promise<void> {
+    const counts = this.#serverFaults;
+    await servers.rollFaults(signal, ({ kind, server, lastsMs }) => {
       counts.set(`NATS ${kind}`, (counts.get(`NATS ${kind}`) ?? 0) + 1);
       this.#note({ kind: "fault", text: `${kind} of NATS server ${server}, ${lastsMs} ms` });
     });
-    return counts;
   }
 
   async #watch(signal: AbortSignal): Promise<void> {
@@ -230,8 +266,11 @@ class CheckRun implements AsyncDisposable {
 
   /** Adds an entry of this process behind those of the others. */
   #note(event: QueueEvent): void {
-    const atMs = this.#clock.wallTime() - this.#settings.beganAt;
-    this.#journals.entries.push({ ...event, atMs });
+    this.#journals.entries.push({ ...event, atMs: this.#atMs });
+  }
+
+  get #atMs(): number {
+    return this.#clock.wallTime() - this.#settings.beganAt;
   }
 
   async #host(node: number): Promise<pul.ActorProxy<QueueHost>> {

@@ -14,7 +14,7 @@ type User = (parts: UserParts, signal: AbortSignal) => Promise<void>;
 export type Role = "writers" | "readers";
 
 const USERS: Readonly<Record<Role, readonly User[]>> = {
-  writers: [write, write, putJobs],
+  writers: [write, write, putJobs, putJobs, putJobs],
   readers: [readInGroup, readAlone, workOnJobs, takeJobs],
 };
 

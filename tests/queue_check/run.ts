@@ -12,7 +12,7 @@
 
 import { readArguments, runTool, UsageError } from "../command_line.ts";
 import { checkProcesses, type QueueCheckOptions } from "./queue_check.ts";
-import { progressLine, summary, violationsText } from "./summary.ts";
+import { progressLine, summary, timeText, violationsText } from "./summary.ts";
 
 const HELP = `Checks a queue whose writers, readers and owners are real processes under faults.
 
@@ -35,6 +35,9 @@ there twice, or missed.
 Jobs run beside them: each one that was put is done or a dead letter, none begins before its delay or
 more often than its attempts, an id is taken once, and a worker that loses a lease is aborted and
 cannot acknowledge. In memory, ids, attempts and leases hold for each of the two logs only.
+
+After the last fault, every kind of work must succeed again. Each stage of the run has a time limit;
+one that fails or hangs is the violation "unfinished".
 
 Ends with code 1 when something does not hold, and shows the part of the history that tells so; with
 code 2 when it is called wrongly.`;
@@ -63,6 +66,7 @@ await runTool(async (args) => {
     servers: oneOf("servers", values.servers, values.backend === "nats" ? ["1", "3"] : ["1"]),
     durability: oneOf("durability", values.durability, ["flush", "always"]),
     onProgress: (history) => console.log(progressLine(history)),
+    onStage: (name, atMs) => console.log(`${timeText(atMs)}, ${name}`),
   };
   const result = await checkProcesses(options);
   console.log(`\n${summary(result)}`);

@@ -14,9 +14,13 @@ const MAX_SHOWN = 5;
 /** One line of progress. */
 export function progressLine(history: readonly QueueEntry[]): string {
   const { puts, flushes, deliveries, commits, failures, faults } = countsOf(history);
-  const seconds = Math.round((history.at(-1)?.atMs ?? 0) / 1_000);
-  return `${`${seconds} s`.padStart(6)}, ${puts} records put, ${flushes} flushes, ` +
+  return `${timeText(history.at(-1)?.atMs ?? 0)}, ${puts} records put, ${flushes} flushes, ` +
     `${deliveries} delivered, ${commits} commits, ${sum(failures)} failures, ${faults} faults`;
+}
+
+/** The time at the start of a line of progress. */
+export function timeText(atMs: number): string {
+  return `${Math.round(atMs / 1_000)} s`.padStart(6);
 }
 
 /** A table with the counts of a run. */
