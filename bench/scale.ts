@@ -40,7 +40,15 @@ const Member = pul.remote(
 const chosen = process.argv.slice(2);
 let turnBeganAt = 0;
 
-for (const run of [refusals, ends, group, buckets]) {
+const cases = [refusals, resends, ends, shutdown, group, buckets];
+const names = cases.map(({ name }) => name);
+const unknown = chosen.find((name) => !names.includes(name));
+if (unknown !== undefined) {
+  console.error(`Cannot run case "${unknown}": expected one of ${names.join(", ")}`);
+  process.exit(2);
+}
+
+for (const run of cases) {
   if (chosen.length > 0 && !chosen.includes(run.name)) continue;
   await using system = await pul.actorSystem({ logger: pul.silentLogger });
   await run(system);
@@ -56,7 +64,7 @@ async function refusals(system: pul.ActorSystem): Promise<void> {
     const count = () => ++refused === MANY && resolve();
     for (let sent = 0; sent < MANY; sent++) actor.ends().catch(count);
     await measure(`refuse calls, reference from ${name}`, MANY, () => system.stop(name));
-    await blocked;
+    await blocked; // it holds up the stop until the last call has rejected
     expectCount(refused, MANY);
   }
   for (const name of ["spawn", "resolve"]) {
@@ -71,6 +79,30 @@ async function refusals(system: pul.ActorSystem): Promise<void> {
     });
     expectCount(system.deadLetters.count - before, MANY);
   }
+}
+
+/** Calls by name that a stop refuses, and that another actor then answers. */
+async function resends(system: pul.ActorSystem): Promise<void> {
+  const name = "member";
+  await Member.spawn({ system, name });
+  const actor = (await Member.resolve(name, { system })).$with({ timeoutMs: 60_000 });
+  actor.block(() => new Promise(() => {})).catch(() => {});
+  const answers = Promise.all(Array.from({ length: MANY }, () => actor.ends()));
+  await measure("resend calls to the next actor of the name", MANY, async () => {
+    system.kill(name);
+    await sleep(0);
+    await Member.spawn({ system, name });
+    await answers;
+  });
+}
+
+async function shutdown(system: pul.ActorSystem): Promise<void> {
+  const size = 100_000;
+  let stops = 0;
+  const onStop = () => void stops++;
+  for (let made = 0; made < size; made++) await system.spawn({ receive() {}, onStop });
+  await measure("shut down actors with onStop", size, () => system.shutdown());
+  expectCount(stops, size);
 }
 
 async function ends(system: pul.ActorSystem): Promise<void> {

@@ -10,6 +10,9 @@ import { MAX_WAITING_READS } from "../fixed_limits.ts";
 import type { ActorRef } from "./actor_ref.ts";
 import type { Envelope } from "./calls/envelope.ts";
 
+/** More than the report of a node remembers. */
+const SHOWN_OF_BURST = 1_024;
+
 /** A message that no actor handled. */
 export interface DeadLetter {
   /** The path of the actor that the message was sent to, or its id. */
@@ -61,7 +64,7 @@ export class DeadLetters implements AsyncIterable<DeadLetter> {
    * Made by the system; see `system.deadLetters`.
    *
    * @param capacity Dead letters that are kept for each iteration.
-   * @param onLetter Sees every dead letter.
+   * @param onLetter Sees the dead letters; of a burst, at least the last 1 024.
    */
   constructor(capacity: number, onLetter?: (letter: DeadLetter) => void) {
     this.#onLetter = onLetter;
@@ -80,6 +83,13 @@ export class DeadLetters implements AsyncIterable<DeadLetter> {
     const one = letter();
     this.#onLetter?.(one);
     for (const reader of this.#readers) reader.add(one, this.#capacity);
+  }
+
+  /** Adds a burst of dead letters. Unless an iteration reads them, most are only counted. */
+  addAll<T>(messages: readonly T[], letterOf: (message: T) => DeadLetter): void {
+    const shown = this.#readers.size > 0 ? messages : messages.slice(-SHOWN_OF_BURST);
+    this.#count += messages.length - shown.length;
+    for (const message of shown) this.add(() => letterOf(message));
   }
 
   /** Ends all iterations after the dead letters that they have not read yet. */

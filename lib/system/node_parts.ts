@@ -6,6 +6,7 @@
 
 import { withDefaultTimeout } from "../actor/calls/call_options.ts";
 import { ClassBody } from "../actor/cell/actor_body.ts";
+import type { ActorCell } from "../actor/cell/actor_cell.ts";
 import type { WithTimeout } from "../actor/cell/cell_node.ts";
 import { methodsOf } from "../actor/classes/methods.ts";
 import { currentEnvelope } from "../actor/context.ts";
@@ -17,7 +18,7 @@ import { LocalNode } from "./node/local_node.ts";
 import type { SystemOptions } from "./options/system_options.ts";
 import { RefTable } from "./node/ref_table.ts";
 import { RemoteAccess } from "./node/remote_access.ts";
-import { isRuntimeClass } from "./services/runtime_actors.ts";
+import { isRuntimeActor, isRuntimeClass } from "./services/runtime_actors.ts";
 import { Spawning } from "./spawning.ts";
 import { observe, type ObservedNode, SystemActor } from "./system_actor.ts";
 import type { OtherThreads, ThreadParts } from "./workers/other_threads.ts";
@@ -116,12 +117,19 @@ export class NodeParts<N extends Network = Network> {
       onNamed: (cell, metadata) => threads.onNamed(cell, metadata),
       onReleased: (cell) => threads.onReleased(cell),
       onLocalChange: (path) => this.cluster.changedLocally(path),
+      hasSubstitute: (cell) => this.#hasSubstitute(cell),
       spawnChild: (parent, actor, options) => this.spawning.child(parent, actor, options),
       ...(threads.nodeId === undefined && { systemActor: () => this.#systemActor() }),
       zeroCopy,
       withTimeout: callTimeoutMs === undefined ? undefined : defaultTimeout(callTimeoutMs),
       ...(isolate === "clone" && { clone: (message) => this.refs.copy(message) }),
     });
+  }
+
+  #hasSubstitute(cell: ActorCell): boolean {
+    if (isRuntimeActor(cell)) return true; // their callers follow keys, which can move at any time
+    const instances = cell.path === undefined ? [] : this.cluster.names.instances(cell.path);
+    return instances.some(({ actorId }) => actorId !== cell.actorId);
   }
 
   #systemActor(): ClassBody {

@@ -11,6 +11,7 @@
  * @module
  */
 
+import type { ActorCell } from "../actor/cell/actor_cell.ts";
 import type { Link } from "../link/link.ts";
 import { endsWithin } from "../world/clock.ts";
 import type { ActorSystem } from "./actor_system.ts";
@@ -47,7 +48,7 @@ export class ThreadShutdown {
     this.#loops = beginDraining(system)?.finally(() => this.#loops = undefined);
     const { reason } = resourcesOf(system).draining;
     for (const cell of node.cells()) {
-      if (!isRuntimeActor(cell)) cell.runner.failUnawaitedStreams(reason);
+      if (isBusyUserActor(cell)) cell.runner.failUnawaitedStreams(reason);
     }
     for (const link of links) link.failUnawaitedStreams(reason, isRuntimeClass);
   }
@@ -101,9 +102,14 @@ export class ThreadShutdown {
     const running = pendingDeliveries(this.#system);
     if (this.#loops !== undefined) running.push(this.#loops);
     for (const cell of this.#node.cells()) {
-      const idle = isRuntimeActor(cell) ? undefined : cell.whenIdle();
+      const idle = isBusyUserActor(cell) ? cell.whenIdle() : undefined;
       if (idle !== undefined) running.push(idle);
     }
     return running;
   }
+}
+
+/** The cheaper test comes first: this is asked of every actor within one turn. */
+function isBusyUserActor(cell: ActorCell): boolean {
+  return cell.inFlight > 0 && !isRuntimeActor(cell);
 }

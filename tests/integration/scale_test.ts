@@ -1,7 +1,7 @@
 /** What large amounts of work cost, counted in timers, errors and turns of the event loop. */
 
 import assert from "node:assert/strict";
-import { ManualClock } from "../../lib/testing/mod.ts";
+import { ManualClock, TestCluster } from "../../lib/testing/mod.ts";
 import { type Clock, systemClock } from "../../lib/world/clock.ts";
 import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
@@ -182,6 +182,56 @@ test("the calls of a long mailbox are rejected over several turns, in their orde
   await Promise.all(calls);
   assert.ok(await atTurn < 9_000);
   assert.deepEqual(failed, numbers);
+});
+
+for (const kind of ["ask", "tell"] as const) {
+  test(`refused ${kind}s by name take several turns, and never follow later messages`, async () => {
+    await using system = await pul.actorSystem({ clock: hastyClock() });
+    await system.spawn({ receive() {} }, { name: "sink", mailboxCapacity: 1 });
+    const ref = await system.resolve("sink");
+    void ref.tell("fills the mailbox");
+    const failed: number[] = [];
+    const numbers = Array.from({ length: 3_000 }, (_, index) => index);
+    const sent = numbers.map((index) => ref[kind](index).catch(() => failed.push(index)));
+    system.kill("sink");
+    await new Promise<void>((resolve) => systemClock.defer(resolve));
+    const handled: unknown[] = [];
+    await system.spawn({ receive: (message) => void handled.push(message) }, { name: "sink" });
+    await ref.ask("later");
+    assert.ok(failed.length < numbers.length);
+    await Promise.all(sent);
+    assert.deepEqual(failed, numbers);
+    assert.deepEqual(handled, ["later"]);
+  });
+
+  test(`all ${kind}s of a long mailbox move on to another actor of the name`, async () => {
+    await using cluster = await TestCluster.start(2, { seed: 1 });
+    const [{ system }, other] = [cluster.at(0), cluster.at(1)];
+    await system.spawn({ receive() {} }, { name: "sink", mailboxCapacity: 1 });
+    const ref = await system.resolve("sink");
+    const handled: unknown[] = [];
+    await other.system.spawn({ receive: (one) => void handled.push(one) }, { name: "sink" });
+    await system.resolve("sink", { nodeId: other.system.nodeId, timeoutMs: 5_000 });
+    void ref.tell("fills the mailbox");
+    const numbers = Array.from({ length: 1_100 }, (_, index) => index);
+    const sent = numbers.map((index) => ref[kind](index));
+    system.kill("sink");
+    await Promise.all(sent);
+    await ref.ask("later");
+    assert.deepEqual(handled, [...numbers, "later"]);
+  });
+}
+
+test("all calls of a long mailbox wait for the next actor if they have a deadline", async () => {
+  await using system = await pul.actorSystem({ clock: new ManualClock() });
+  await system.spawn({ receive() {} }, { name: "sink" });
+  const ref = await system.resolve("sink");
+  const numbers = Array.from({ length: 1_100 }, (_, index) => index);
+  const answers = numbers.map(() => ref.ask(0, { timeoutMs: 1 }));
+  system.kill("sink");
+  let handled = 0;
+  await system.spawn({ receive: () => handled++ }, { name: "sink" });
+  assert.deepEqual(await Promise.all(answers), numbers);
 });
 
 test("calls that fail at once are not rejected before their caller has the promise", async () => {

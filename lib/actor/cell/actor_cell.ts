@@ -447,9 +447,7 @@ export class ActorCell implements ActorTarget, Inbox, Runnable, Watcher {
   }
 
   #refuseQueued(cause?: Error): void {
-    if (this.#mailbox.length === 0) return;
-    const error = this.stoppedError(cause); // one for all: its stack is most of the cost
-    refuseAll(this, this.#mailbox.drain(), error);
+    if (this.#mailbox.length > 0) refuseAll(this, this.#mailbox.drain(), cause);
   }
 
   #logFailure(stopped: Promise<void>): void {

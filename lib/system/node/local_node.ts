@@ -65,8 +65,10 @@ export interface LocalNodeOptions {
    * Called when an actor with `public: false` starts or ends, and when the node drains and closes.
    */
   onLocalChange(path?: ActorPath): void;
-  /** Called for each message that reached no actor. */
+  /** Called for messages that reached no actor; of a large burst, only for the last ones. */
   readonly onDeadLetter?: (letter: DeadLetter) => void;
+  /** Whether another actor could take the messages that this one refuses. */
+  hasSubstitute(cell: ActorCell): boolean;
   /** Starts an actor as the child of another one. */
   spawnChild: CellNode["spawnChild"];
   /** Makes the system actor; absent in workers, which have none. */
@@ -204,6 +206,10 @@ export class LocalNode implements CellNode {
     };
   }
 
+  hasSubstitute(cell: ActorCell): boolean {
+    return this.#options.hasSubstitute(cell);
+  }
+
   ended(notice: Terminated): void {
     this.#actors.rememberEnd(notice);
   }
@@ -338,16 +344,20 @@ export class LocalNode implements CellNode {
    */
   stopActors(isStopped: (cell: ActorCell) => boolean): Promise<unknown> | undefined {
     this.#isStopping = true;
-    const cells = [...this.#actors.cells()].reverse().filter(isStopped);
-    return cells.length > STOPS_AT_ONCE ? this.#stopInTurns(cells) : stopAll(cells);
+    const cells = [...this.#actors.cells()].reverse();
+    if (cells.length > STOPS_AT_ONCE) return this.#stopInTurns(cells, isStopped);
+    return stopAll(cells.filter(isStopped));
   }
 
   /** Does not wait for one group before the next: a hook may wait for the stop of any other actor. */
-  async #stopInTurns(cells: readonly ActorCell[]): Promise<void> {
+  async #stopInTurns(
+    cells: readonly ActorCell[],
+    isStopped: (cell: ActorCell) => boolean,
+  ): Promise<void> {
     const slice = new TimeSlice(this.clock);
     const stops: (Promise<unknown> | undefined)[] = [];
     for (let first = 0; first < cells.length; first += STOPS_AT_ONCE) {
-      stops.push(stopAll(cells.slice(first, first + STOPS_AT_ONCE)));
+      stops.push(stopAll(cells.slice(first, first + STOPS_AT_ONCE).filter(isStopped)));
       await slice.pause();
     }
     await Promise.all(stops);

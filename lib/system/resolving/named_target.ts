@@ -10,7 +10,7 @@ import { discardPromise } from "../../actor/classes/discarded_promise.ts";
 import { currentEnvelope, currentGate, runAcrossTurns, withoutGate } from "../../actor/context.ts";
 import type { Watcher } from "../../actor/death_watch.ts";
 import { Envelope } from "../../actor/calls/envelope.ts";
-import { type OnRefused, refused } from "../../actor/calls/refusal.ts";
+import { isLateRefusal, type OnRefused, refused } from "../../actor/calls/refusal.ts";
 import { tellPromise } from "../../actor/calls/tell_promise.ts";
 import type { ActorId, ActorPath, NodeId } from "../../address.ts";
 import { type Clock, machineOf } from "../../world/clock.ts";
@@ -257,8 +257,11 @@ export class NamedTarget implements ActorTarget {
   }
 
   /** The actor for the next attempt; `undefined` if all were tried. */
-  #next({ method, payload, tried }: Attempt): ActorTarget | undefined {
+  #next({ method, payload, tried, refusal }: Attempt): ActorTarget | undefined {
     const call = { method, payload };
+    if (refusal !== undefined && isLateRefusal(refusal)) {
+      return chooseBy<never>(this.#query.policy, [], call); // as at the time of the refusal
+    }
     return this.#query.choice === "once"
       ? this.#keepOrChoose(call, tried)
       : this.#choose(call, tried);
