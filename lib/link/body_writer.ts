@@ -89,6 +89,7 @@ export class BodyWriter {
    * @param call The call whose payload the value is. Only calls wait for room.
    */
   write(kind: FrameKind, mark: number, value: unknown, call?: CallHead): Sent {
+    if (typeof value !== "object") return this.#encode(kind, mark, value, call); // has no streams
     // This message may be sent by code that runs while another one is encoded.
     const outer = this.#streams.takeOpened();
     try {

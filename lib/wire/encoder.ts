@@ -27,6 +27,7 @@ import {
   writeBuffer,
   writeCount,
   writeFloatExt,
+  writeIfSmall,
   writeNumber,
   writeOutOfBand,
   writeString,
@@ -107,6 +108,7 @@ export class Encoder {
     buffers: "inline" | "outOfBand" = "inline",
     role: "value" | "arguments" = "value",
   ): readonly Uint8Array[] {
+    if (writeIfSmall(writer, value)) return NO_BUFFERS;
     const mark = writer.mark();
     this.#writer = writer;
     this.#isArgumentList = role === "arguments";

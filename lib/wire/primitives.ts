@@ -177,3 +177,15 @@ export function writeOutOfBand(
   view.setUint32(position + 8, length);
   writer.position = position + 12;
 }
+
+/**
+ * Writes a number or a short text, and returns whether the value is one.
+ *
+ * These cannot fail, so the tokens of a stream need none of the state of an encoder.
+ */
+export function writeIfSmall(writer: ByteWriter, value: unknown): boolean {
+  if (typeof value === "number") writeNumber(writer, value);
+  else if (typeof value === "string" && value.length <= SHORT_STRING) writeString(writer, value);
+  else return false;
+  return true;
+}

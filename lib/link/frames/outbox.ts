@@ -8,6 +8,7 @@ import type { Connection } from "../../transport.ts";
 import { ByteWriter } from "../../wire/byte_writer.ts";
 import { type FrameKind, LENGTH_BYTES } from "../../wire/frame.ts";
 import { inMicrotask } from "../../world/microtask.ts";
+import { afterMicrotasks } from "../../world/tick.ts";
 import { HEAD_ROOM } from "./slab_pool.ts";
 
 /** Bytes that are written without waiting for the end of the turn. */
@@ -18,6 +19,12 @@ const MAX_ROUNDS = 8;
 
 /** Rounds for which a write waits for the next item of a stream. Each generator takes about four. */
 const ITEM_ROUNDS = 24;
+
+/**
+ * Bytes from which a write that waits for items counts no rounds, and waits until no microtask is
+ * left. Counting doubles the microtasks of a fast producer (`bench:peers stream`).
+ */
+const BURST_BYTES = 512;
 
 /** Bytes from which a write waits for no more items, so that both ends work at the same time. */
 const BATCH_BYTES = 8_192;
@@ -57,7 +64,12 @@ export class Outbox {
   #isHurried = false;
   /** Bytes that were pending in the round before. */
   #pendingBefore = 0;
+  /** Whether the next write waits until no microtask is left. */
+  #isInBurst = false;
   readonly #onRound = (): void => this.#writeWhenQuiet();
+  readonly #endBurst = (): void => {
+    if (this.#isInBurst) this.hurry();
+  };
 
   /** @param onRoom Called after each write and each drain, when there may be room for more. */
   constructor(connection: Connection, onRoom: () => void) {
@@ -129,11 +141,14 @@ export class Outbox {
   /** Lets the next write wait some microtasks for another item of a stream. */
   expectItem(): void {
     this.#itemRounds = ITEM_ROUNDS;
+    if (this.writer.pending >= BATCH_BYTES) this.#endBurst();
   }
 
   /** Keeps the next write from waiting for items. */
   hurry(): void {
     this.#isHurried = true;
+    if (this.#isInBurst) inMicrotask(this.#onRound);
+    this.#isInBurst = false;
   }
 
   /** Removes the frame that began at a mark. */
@@ -214,7 +229,8 @@ export class Outbox {
     const pending = this.writer.pending;
     if (this.#itemRounds > 0 && !this.#isHurried && pending < BATCH_BYTES) {
       this.#itemRounds--;
-      return inMicrotask(this.#onRound);
+      this.#isInBurst = pending >= BURST_BYTES;
+      return this.#isInBurst ? afterMicrotasks(this.#endBurst) : inMicrotask(this.#onRound);
     }
     if (pending !== this.#pendingBefore && this.#rounds < MAX_ROUNDS) {
       this.#pendingBefore = pending;

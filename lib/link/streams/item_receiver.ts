@@ -62,9 +62,9 @@ export class ItemReceiver {
     }
     const item = { value, bytes, streams: found, cost: costOf(bytes, bodies.objects) };
     stream.hold(item);
-    // Most items need no lane: without its name and a closure they take some 4 % less time.
+    // Most items need no lane. Unlike a closure, the `bind` below costs them no allocation.
     if (bulkId === 0 && order.isIdle) return stream.item(sequence, item);
-    order.run(streamLane(streamId), bulkId, () => stream.item(sequence, item));
+    order.run(streamLane(streamId), bulkId, stream.item.bind(stream, sequence, item));
   }
 
   /** Takes an `end` frame, or a `fault` frame, which ends the stream with an error. */

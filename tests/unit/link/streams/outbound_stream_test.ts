@@ -33,7 +33,7 @@ async function writesOf(count: number, msPerItem: number): Promise<number[]> {
     await new Promise(() => {});
   }
   const link = { clock: { now: () => now }, writer } as unknown as StreamLink;
-  new OutboundStream(1, link, produce(), { items: 1_024, bytes: 1 }).start();
+  new OutboundStream(1, link, produce(), { items: Infinity, bytes: 1 }).start();
   await new Promise<void>((resolve) => systemClock.defer(resolve));
   return writes;
 }
@@ -48,4 +48,13 @@ test("items that take long to compute do not wait for each other", async () => {
 
 test("items are collected for a millisecond at most", async () => {
   assert.deepEqual(await writesOf(13, 0.25), [1, 4, 4, 4]);
+});
+
+test("a burst of items is written every millisecond", async () => {
+  const writes = await writesOf(1_000, 1 / 256);
+  assert.deepEqual(writes, [1, 256, 256, 256, 231]);
+});
+
+test("a burst of items is written whenever it has 8 KiB", async () => {
+  assert.deepEqual(await writesOf(4_000, 0), [1, 1_639, 1_639, 721]);
 });
