@@ -37,14 +37,14 @@ export class BodyReader {
    * @throws {PulsingRuntimeError} kind `"not-decodable"`; the streams found so far are cancelled.
    */
   read(head: HeadReader, body?: Body, streams: "keep" | "drop" = "keep"): unknown {
-    const { bytes, buffers } = body ?? { bytes: head.bytes, buffers: undefined };
+    const bytes = body === undefined ? head.bytes : body.bytes;
     const start = body === undefined ? head.position : 0;
     const end = body === undefined ? head.end : bytes.length;
     this.#found = NO_STREAMS;
     this.#objects = 0;
     if (start === end) return undefined;
     try {
-      const value = this.#decoder.decode(bytes, start, end, buffers);
+      const value = this.#decoder.decode(bytes, start, end, body?.buffers);
       this.#objects = this.#decoder.objects;
       if (streams === "drop") this.#streams.dropAttached();
       this.#found = this.#streams.takeAttached();

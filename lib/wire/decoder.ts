@@ -132,10 +132,11 @@ export class Decoder {
 
   #array(length: number): unknown[] {
     this.#checkCount(length);
-    const items: unknown[] = [];
+    // Most calls have one argument, and V8 grows an empty array to 17 slots.
+    const items: unknown[] = length === 1 ? [undefined] : [];
     this.#remember(items);
     this.#deeper();
-    for (let index = 0; index < length; index++) items.push(this.#value());
+    for (let index = 0; index < length; index++) items[index] = this.#value();
     this.#depth--;
     return items;
   }

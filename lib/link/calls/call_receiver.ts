@@ -150,9 +150,9 @@ export class CallReceiver implements ReplyLink {
     }
     call.hold(load, costOf(bytes, bodies.objects));
     if (callId !== NO_CALL) this.#calls.add(callId, call);
-    // Most calls need no lane: without its name and a closure they take some 4 % less time.
+    // Most calls need no lane. Unlike a closure, the `bind` below costs them no allocation.
     if (bulkId === 0 && order.isIdle) return this.#deliver(target, callId, call);
-    order.run(actorLane(target), bulkId, () => this.#deliver(target, callId, call));
+    order.run(actorLane(target), bulkId, this.#deliver.bind(this, target, callId, call));
   }
 
   /** The error when no more calls are taken: too many wait for answers or behind large messages. */

@@ -195,19 +195,20 @@ export class CallSender {
     className: string | undefined,
   ): Promise<unknown> {
     const { host, link, writer } = this.#parts;
-    return new Promise((resolve, reject) => {
-      if (!link.isOpen) return resolve(refused(this.#parts.closedError(), onRefused));
-      if (this.#pending.size >= host.limits.maxPendingCalls) {
-        return resolve(refused(tooManyCalls(), undefined));
-      }
-      try {
+    const { promise, resolve, reject } = Promise.withResolvers(); // saves each call a closure
+    try {
+      if (!link.isOpen) resolve(refused(this.#parts.closedError(), onRefused));
+      else if (this.#pending.size >= host.limits.maxPendingCalls) {
+        resolve(rejectSoon(tooManyCalls()));
+      } else {
         const sent = writer.ask(callId, call);
         const { path } = call;
         this.#pending.add(callId, { resolve, reject, path, className, from, sent, onRefused });
-      } catch (error) {
-        resolve(rejectSoon(error));
       }
-    });
+    } catch (error) {
+      resolve(rejectSoon(error));
+    }
+    return promise;
   }
 
   #cancel(callId: number, reason: unknown): void {

@@ -57,10 +57,9 @@ export class NodeDialler {
 
   /** See {@link Links.open}. */
   open(nodeId: NodeId, address: string | undefined): Link | Promise<Link> {
-    const link = this.#linkTo(nodeId, address, () => this.#breakers.refusal(nodeId));
-    if (!(link instanceof Promise) || this.#parts.host.standing(nodeId) !== "gone") return link;
-    link.catch(() => {}); // later calls use the link, should it come up
-    return rejected(unreachable(nodeId, "it was declared dead, or has left"));
+    const known = this.#known(nodeId);
+    if (known !== undefined && !(known instanceof Promise)) return known;
+    return this.#openLater(nodeId, address);
   }
 
   /** See {@link Links.probe}. */
@@ -87,13 +86,25 @@ export class NodeDialler {
     }
   }
 
+  /** Apart from `open`, so that a message on an open link allocates no closures. */
+  #openLater(nodeId: NodeId, address: string | undefined): Link | Promise<Link> {
+    const link = this.#linkTo(nodeId, address, () => this.#breakers.refusal(nodeId));
+    if (!(link instanceof Promise) || this.#parts.host.standing(nodeId) !== "gone") return link;
+    link.catch(() => {}); // later calls use the link, should it come up
+    return rejected(unreachable(nodeId, "it was declared dead, or has left"));
+  }
+
+  /** The dial comes first, even if its link is up by now: no message may overtake those that wait. */
+  #known(nodeId: NodeId): Link | Promise<Link> | undefined {
+    return this.#dials.get(nodeId) ?? this.#parts.linkTo(nodeId);
+  }
+
   #linkTo(
     nodeId: NodeId,
     address: string | undefined,
     refusal: () => Error | undefined,
   ): Link | Promise<Link> {
-    // The dial comes first, even if its link is up by now: no message may overtake those that wait.
-    const known = this.#dials.get(nodeId) ?? this.#parts.linkTo(nodeId);
+    const known = this.#known(nodeId);
     if (known !== undefined) return known;
     if (address === undefined) return rejected(unreachable(nodeId, "it does not listen"));
     const refused = refusal();
