@@ -15,17 +15,15 @@
 import type { ActorId } from "../../address.ts";
 import { endsWithin } from "../../world/clock.ts";
 import { asActorError } from "../../errors.ts";
-import type { ActorHooks } from "../actor.ts";
 import { unlessInCycle } from "../calls/ask_cycle.ts";
 import type { Envelope } from "../calls/envelope.ts";
 import { beginWait, type Wait } from "../calls/lifecycle_wait.ts";
 import { discardPromise } from "../classes/discarded_promise.ts";
-import { type CellContext, currentEnvelope } from "../context.ts";
 import type { Terminated, TerminationReason } from "../death_watch.ts";
 import { decideRestart, type RestartCause, type Supervision } from "../supervision.ts";
 import type { ActorCell } from "./actor_cell.ts";
+import { ActorStart } from "./actor_start.ts";
 import { Children } from "./children.ts";
-import { actorStopped } from "./stopped_target.ts";
 import { Watches } from "./watches.ts";
 
 const NO_RESTARTS: readonly number[] = Object.freeze([]);
@@ -33,16 +31,6 @@ const SETTLED: Promise<void> = Promise.resolve();
 
 /** The state of an actor. */
 export type CellState = "starting" | "running" | "restarting" | "stopping" | "stopped";
-
-/** A start that is under way. */
-interface Start {
-  /** The wait of the handler that spawns the actor. */
-  wait: Wait | undefined;
-  /** Made on first use: a start that succeeds synchronously needs no promise. */
-  outcome: PromiseWithResolvers<unknown> | undefined;
-  /** Whether `onStart` was called, so that the start can be aborted. */
-  hasHook: boolean;
-}
 
 /** Why an actor ends. */
 interface Ending {
@@ -69,8 +57,9 @@ export class ActorLifecycle {
   #restartCount = 0;
   /** Whether the object has started, so that its `onStop` has to run. */
   #hasStarted: boolean;
+  /** The handlers that wait for the stop. */
   #waits: Wait[] | undefined = undefined;
-  #start: Start | undefined = undefined;
+  #start: ActorStart | undefined = undefined;
   /** Resolves when the actor runs or no restart is left; `undefined` when it is not restarting. */
   #restarted: Promise<void> | undefined = undefined;
   /** Resolves when the actor has ended; `undefined` until it is stopped. */
@@ -105,7 +94,8 @@ export class ActorLifecycle {
 
   /** The handlers that wait for the start or the stop of the actor. */
   get waits(): readonly Wait[] | undefined {
-    return this.#waits;
+    const spawner = this.#cell.state === "stopped" ? undefined : this.#start?.wait;
+    return spawner === undefined ? this.#waits : [spawner, ...this.#waits ?? []];
   }
 
   /** Whether the actor has a restart policy. */
@@ -165,7 +155,7 @@ export class ActorLifecycle {
 
   /** Stops an actor whose start takes too long; `start` rejects as for a stopped actor. */
   abandonStart(): void {
-    this.#abortOnStart();
+    this.#start?.abort();
     if (this.#cell.state !== "starting" || this.#hasChildren) return;
     this.#stopped ??= Promise.resolve();
     this.#end("stopped", undefined); // at once: the name has to be free before `spawn` rejects
@@ -244,7 +234,7 @@ export class ActorLifecycle {
     this.#cell.runner.interruptCalls("was killed");
     this.#children?.kill();
     this.#end("killed", undefined);
-    this.#abortOnStart();
+    this.#start?.abort();
     this.#endBackoff?.();
     this.#abortOnStop?.();
   }
@@ -275,52 +265,20 @@ export class ActorLifecycle {
 
   /** Creates the user's object and calls `onStart`. Returns no promise if that has succeeded. */
   #startRunner(): Promise<void> | undefined {
-    const cell = this.#cell;
-    const start: Start = this.#start = { wait: undefined, outcome: undefined, hasHook: false };
-    let hook: Promise<unknown> | undefined;
-    try {
-      if (cell.hooks === undefined) cell.instantiate();
-      if (typeof cell.hooks?.onStart === "function") {
-        start.wait = this.#waitOfSpawner();
-        start.hasHook = true;
-        hook = cell.runner.runHook(callOnStart);
-      }
-    } catch (error) {
-      outcomeOf(start).reject(error);
-    }
-    if (hook !== undefined || start.outcome !== undefined) return this.#awaitStart(start, hook);
+    const started = (this.#start = new ActorStart(this.#cell)).run();
+    if (started !== undefined) return this.#awaitStart(started);
     this.#hasStarted = true;
-    this.#endStart(start);
+    this.#start = undefined;
     return undefined;
   }
 
-  async #awaitStart(start: Start, hook: Promise<unknown> = SETTLED): Promise<void> {
-    const { promise, resolve, reject } = outcomeOf(start);
-    hook.then(resolve, reject);
+  async #awaitStart(started: Promise<unknown>): Promise<void> {
     try {
-      await promise;
+      await started;
       this.#hasStarted = true;
     } finally {
-      this.#endStart(start);
+      this.#start = undefined;
     }
-  }
-
-  #abortOnStart(): void {
-    const { label, nodeId } = this.#cell;
-    if (this.#start?.hasHook) outcomeOf(this.#start).reject(actorStopped(label, nodeId));
-  }
-
-  /** Notes that a handler waits for the first start, if the actor is spawned by one. */
-  #waitOfSpawner(): Wait | undefined {
-    const waiter = this.#cell.state === "starting" ? currentEnvelope() : undefined;
-    const wait = waiter && beginWait(waiter);
-    if (wait !== undefined) this.#waits = [wait];
-    return wait;
-  }
-
-  #endStart({ wait }: Start): void {
-    this.#start = undefined;
-    if (wait !== undefined) this.#waits = this.#waits?.filter((other) => other !== wait);
   }
 
   /** Ends an actor whose first start has failed. The children that it has started stop first. */
@@ -487,19 +445,10 @@ export class ActorLifecycle {
   #stop(reason: TerminationReason, failure: Error | undefined): Promise<void> {
     this.#cell.enter("stopping");
     this.#endBackoff?.();
-    const ready = this.#start === undefined ? this.#restarted : this.#afterStart(this.#start);
+    const ready = this.#start?.finish().then(() => this.#restarted) ?? this.#restarted;
     const isPaced = reason === "shutdown" && this.#parent === undefined; // by the node
     const turn = ready ?? (isPaced ? undefined : this.#cell.node.dispatcher.ends.step());
     return (turn ?? SETTLED).then(() => this.#finishStop(this.#ending ?? { reason, failure }));
-  }
-
-  /** Waits for a start, which is aborted if it takes too long, and for the restart around it. */
-  async #afterStart(start: Start): Promise<void> {
-    const { clock, stopTime } = this.#cell.node;
-    const started = outcomeOf(start).promise.catch(() => {}); // the spawner gets the error
-    if (!await endsWithin(clock, started, stopTime.hookMs)) this.#abortOnStart();
-    await started;
-    await this.#restarted;
   }
 
   #finishStop({ reason, failure }: Ending): Promise<void> | void {
@@ -530,12 +479,4 @@ export class ActorLifecycle {
     this.#parent?.lifecycle.childEnded(id, this.#supervision === undefined ? undefined : failure);
     for (const watcher of watchers) queueMicrotask(() => watcher.terminated(notice));
   }
-}
-
-function outcomeOf(start: Start): PromiseWithResolvers<unknown> {
-  return start.outcome ??= Promise.withResolvers();
-}
-
-function callOnStart(hooks: ActorHooks, context: CellContext): unknown {
-  return hooks.onStart?.(context.id, context);
 }
