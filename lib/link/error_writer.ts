@@ -7,8 +7,9 @@
 import { isStream } from "../actor/reply_stream.ts";
 import type { Limits } from "../limits.ts";
 import { type CodecHooks, Encoder } from "../wire/codec.ts";
-import type { FrameKind } from "../wire/frame.ts";
+import { FrameKind } from "../wire/frame.ts";
 import { type ErrorRecord, toErrorRecord } from "../wire/wire_error.ts";
+import { copyBytes } from "../world/memory.ts";
 import type { BodyWriter } from "./body_writer.ts";
 import type { Outbox } from "./frames/outbox.ts";
 
@@ -20,6 +21,9 @@ const LEAST_ERROR = 1_000;
 
 /** What is left out first. */
 const LEFT_OUT = { details: undefined, cause: undefined, errors: undefined, stack: undefined };
+
+/** Gets the bytes of an error, which are valid only during the call. */
+type OnBody = (bytes: Uint8Array) => void;
 
 /** The parts of a link that errors need. */
 export interface ErrorWriterParts {
@@ -34,6 +38,8 @@ export class ErrorWriter {
   readonly #parts: ErrorWriterParts;
   readonly #hooks: CodecHooks;
   readonly #encoder: Encoder;
+  /** The bytes of refusals: a stop refuses up to 65 536 calls with one error, in one turn. */
+  readonly #refusals = new WeakMap<Error, Uint8Array>();
 
   constructor(parts: ErrorWriterParts) {
     this.#parts = parts;
@@ -50,6 +56,22 @@ export class ErrorWriter {
    * @param writeHead Writes the fields in front of the error; called once for each attempt.
    */
   write(kind: FrameKind, error: unknown, writeHead: () => void): void {
+    const { bodies: { canAnswer }, outbox } = this.#parts;
+    if (kind !== FrameKind.refusal || !canAnswer || !(error instanceof Error)) {
+      return this.#encode(kind, error, writeHead);
+    }
+    const bytes = this.#refusals.get(error);
+    if (bytes === undefined) {
+      const keep = (body: Uint8Array) => void this.#refusals.set(error, copyBytes(body));
+      return this.#encode(kind, error, writeHead, keep);
+    }
+    const mark = outbox.begin(kind);
+    writeHead();
+    outbox.writer.append(bytes);
+    outbox.end(mark);
+  }
+
+  #encode(kind: FrameKind, error: unknown, writeHead: () => void, onBody?: OnBody): void {
     const { bodies: { canAnswer }, limits } = this.#parts;
     const record = toErrorRecord(error, this.#hooks);
     const bare = { ...record, ...LEFT_OUT };
@@ -57,7 +79,7 @@ export class ErrorWriter {
     const short = { ...bare, message };
     const maxBytes = canAnswer ? limits.chunkBytes : LEAST_ERROR;
     for (const attempt of [record, bare, short]) {
-      if (this.#try(kind, attempt, writeHead, maxBytes)) return;
+      if (this.#try(kind, attempt, writeHead, maxBytes, onBody)) return;
     }
     const least = { type: record.type, message };
     this.#try(kind, least, writeHead, Infinity);
@@ -69,15 +91,18 @@ export class ErrorWriter {
     record: Partial<Record<keyof ErrorRecord, unknown>>,
     writeHead: () => void,
     maxBytes: number,
+    onBody?: OnBody,
   ): boolean {
     const { outbox, limits } = this.#parts;
     const mark = outbox.begin(kind);
     const { writer } = outbox;
     const encoder = this.#encoder.isBusy ? new Encoder(limits, this.#hooks) : this.#encoder;
     writeHead();
+    const bodyMark = writer.mark();
     try {
       encoder.encode(record, writer);
       if (writer.mark() - mark <= maxBytes) {
+        onBody?.(writer.bytes.subarray(writer.indexOf(bodyMark), writer.position));
         outbox.end(mark);
         return true;
       }

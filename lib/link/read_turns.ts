@@ -17,7 +17,7 @@ const MAX_TURN_COST = 4_096;
 /** A turn that has cost less than this has not delayed other links. */
 const LIGHT_TURN_COST = 64;
 
-/** The cost of a call, compared with an item of a stream. */
+/** The cost of a call or of its error, compared with an item of a stream. */
 const CALL_COST = 8;
 
 /** The bytes of a body that cost as much as an item, as a power of 2: they are decoded. */
@@ -70,7 +70,8 @@ export class ReadTurns {
   /** Adds the cost of a frame that is handled now. */
   frame(kind: number, bytes: number): void {
     const isCall = kind === FrameKind.ask || kind === FrameKind.tell;
-    this.#add((isCall ? CALL_COST : 1) + (bytes >> BODY_SHIFT));
+    const isError = kind === FrameKind.failure || kind === FrameKind.refusal;
+    this.#add((isCall || isError ? CALL_COST : 1) + (bytes >> BODY_SHIFT));
   }
 
   /** Adds the cost of a part of a chunk. */

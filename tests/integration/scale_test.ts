@@ -251,3 +251,29 @@ test("calls to many buckets begin over several turns", async () => {
   await writer.flush();
   assert.equal(turns, 1);
 });
+
+test("a reader of dead letters gets all of a long mailbox that it has room for", async () => {
+  const system = await pul.actorSystem({ limits: { deadLetters: 2_000 } });
+  const letters = Array.fromAsync(system.deadLetters, ({ payload }) => payload);
+  const ref = await system.spawn({ receive() {} });
+  const numbers = Array.from({ length: 1_100 }, (_, index) => index);
+  const told = Promise.allSettled(numbers.map((index) => ref.tell(index)));
+  system.kill(ref.actorId);
+  await Promise.all([told, system.shutdown()]);
+  assert.deepEqual(await letters, numbers);
+});
+
+test("calls of another node that are refused together each get the error of their actor", async () => {
+  await using cluster = await TestCluster.start(2, { seed: 1 });
+  const [server, client] = [cluster.at(0).system, cluster.at(1).system];
+  for (const name of ["actors/one", "actors/other"]) {
+    await server.spawn({ receive: () => new Promise(() => {}) }, { name });
+    const ref = await client.resolve(name, { timeoutMs: 5_000 });
+    void ref.tell("blocks the actor");
+    const expected = { kind: "actor-stopped", actor: name };
+    const refused = [1, 2, 3].map((message) => assert.rejects(ref.ask(message), expected));
+    await cluster.advance(100);
+    server.kill(name);
+    await Promise.all(refused);
+  }
+});
