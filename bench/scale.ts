@@ -40,7 +40,7 @@ const Member = pul.remote(
 const chosen = process.argv.slice(2);
 let turnBeganAt = 0;
 
-const cases = [refusals, resends, ends, shutdown, group, buckets];
+const cases = [refusals, remoteRefusals, resends, ends, shutdown, group, buckets];
 const names = cases.map(({ name }) => name);
 const unknown = chosen.find((name) => !names.includes(name));
 if (unknown !== undefined) {
@@ -79,6 +79,24 @@ async function refusals(system: pul.ActorSystem): Promise<void> {
     });
     expectCount(system.deadLetters.count - before, MANY);
   }
+}
+
+/** Both nodes run in this thread. */
+async function remoteRefusals(): Promise<void> {
+  const options = { addr: "127.0.0.1:0", logger: pul.silentLogger };
+  await using server = await pul.actorSystem(options);
+  await using client = await pul.actorSystem({ ...options, seeds: [`${server.addr}`] });
+  await server.spawn({ receive: () => new Promise(() => {}) }, { name: "stuck" });
+  await server.spawn({ receive() {} }, { name: "idle" });
+  const stuck = await client.resolve("stuck", { timeoutMs: 5_000 });
+  const idle = await client.resolve("idle", { timeoutMs: 5_000 });
+  const calls = Promise.allSettled(Array.from({ length: MANY + 1 }, () => stuck.ask(0)));
+  await idle.ask(0); // the calls before it have arrived
+  await measure("refuse calls of another node", MANY, () => {
+    server.kill("stuck");
+    return calls;
+  });
+  expectCount(server.deadLetters.count, MANY);
 }
 
 /** Calls by name that a stop refuses, and that another actor then answers. */
@@ -143,6 +161,7 @@ async function buckets(system: pul.ActorSystem): Promise<void> {
       await measure(`${name}: for await, ${keys}`, left, async () => {
         for await (const _ of reader) if (--left === 0) break;
       });
+      expectCount(left, 0);
     }
     const pass = async (count: number, delayMs = 0) => {
       for (let id = 0; id < count; id++) {

@@ -65,7 +65,7 @@ export const ROWS: readonly PeerRow[] = [
   },
   {
     name: "four-clients",
-    warmUp: 14,
+    warmUp: 24, // five processes compile on two cores, which takes Bun about 3 s
     distance: "remote",
     peers: ["socket_io", "ws"],
     target: { deno: 0.8, bun: 0.6 },
