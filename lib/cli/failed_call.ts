@@ -53,6 +53,8 @@ export function explanationOf(error: unknown, { node, actor, stack, methods }: C
 }
 
 async function addressOf({ system, actor }: FailedCall): Promise<string | undefined> {
+  // Without `--node`, each call to `system/core` goes to another node.
+  if (actor.path !== undefined && actor.target.identity === actor.path) return undefined;
   return (await ownerOf(system, actor) ?? actor.target).address;
 }
 

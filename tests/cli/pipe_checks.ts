@@ -57,6 +57,7 @@ export const PIPE_CHECKS: Readonly<
     const { node, actor, stack } = await pulsing(`call desk crash --node ${addrs[1]}`).error(1);
     assert.deepEqual([node, actor], [addrs[1], "actors/desk"]);
     assert.match(stack[0], /crash .*desk\.ts:\d+/);
+    assert.equal((await pulsing("call system/core pong").error(4)).node, undefined);
     const typo = pulsing("call desk ecko --text");
     await typo.values(4);
     assert.match(typo.stderr, /\nCalled node: 127.*\nMethods: cancelled, crash, echo, /);
