@@ -22,8 +22,8 @@ import { startScript } from "../tests/other_runtime.ts";
 
 const ACTORS = 10_000;
 const HOUR_MS = 3_600_000;
-/** Two minutes after the start, Bun collects the whole heap once, with or without a viewer. */
-const REST_MS = 135_000;
+/** Two minutes after the gossip of the start has ended, Bun collects the whole heap once, with or without a viewer. */
+const REST_MS = 180_000;
 const [nodes = "100", seconds = "62", ...views] = process.argv.slice(2);
 
 class Meter {
