@@ -243,11 +243,13 @@ export class Links {
    * @param timeoutMs How long it may take; connections that are left then are aborted.
    * @returns When every connection has ended.
    */
-  close(timeoutMs: number = this.limits.shutdownTimeoutMs): Promise<void> {
+  async close(timeoutMs: number = this.limits.shutdownTimeoutMs): Promise<void> {
     const text = "Cannot link to another node: this one is shut down";
     this.#abort.abort(new PulsingRuntimeError(text, { kind: "shutdown" }));
     for (const link of this.all) link.close();
-    return this.#connections.allEnded(this.clock, timeoutMs);
+    await this.#connections.allEnded(this.clock, timeoutMs);
+    // An aborted connection reports its end later, and its link would keep its timers until then.
+    for (const link of this.all) link.abort(this.#abort.signal.reason);
   }
 
   /** Called when a link has ended. */

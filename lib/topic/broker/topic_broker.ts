@@ -83,7 +83,12 @@ class Broker {
       const { topic: name, subscriberCount: readers, totalPublished: published } = this.stats();
       return { topics: [{ name, readers, published }] };
     });
-    this.#context.signal.addEventListener("abort", () => figures[Symbol.dispose]());
+    // Not in `onStop`, which a shutdown abandons when its time is over.
+    this.#context.signal.addEventListener("abort", () => {
+      figures[Symbol.dispose]();
+      for (const sender of this.#senders.values()) sender.end();
+      this.#timer?.cancel();
+    });
     startInBackground(() => this.#meetOthers());
   }
 
@@ -93,8 +98,6 @@ class Broker {
     this.#isEnding = true;
     const sent = Promise.all([...this.#senders.values()].map((sender) => sender.send()));
     await endsWithin(this.#resources.clock, sent, PASS_ON_MS);
-    for (const sender of this.#senders.values()) sender.end();
-    this.#timer?.cancel();
   }
 
   /** Attaches a session: a new one, one that comes back, or one from another broker. */
