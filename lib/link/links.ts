@@ -101,6 +101,7 @@ export class Links {
       links: this.#up,
       judge: (theirs) => host.judge(theirs),
       isDialling: ({ nodeId, addr }) => nodeDialler.isDialling(nodeId) || dialler.isDialling(addr),
+      isReplacing: ({ nodeId }) => dialler.isReplacing(nodeId),
     });
     this.#keepAlive = new KeepAlive({
       clock,

@@ -24,12 +24,13 @@ class SlowDials implements pul.Transport {
   readonly name: string = "slow";
   readonly #inner: pul.Transport;
   readonly #clock: ManualClock;
-  readonly #delays: number[];
+  readonly delays: number[];
+  latencyMs = LATENCY_MS;
 
   constructor(inner: pul.Transport, clock: ManualClock, delays: readonly number[]) {
     this.#inner = inner;
     this.#clock = clock;
-    this.#delays = [...delays];
+    this.delays = [...delays];
   }
 
   listen(options: pul.ListenOptions): Promise<pul.Listener> {
@@ -42,13 +43,13 @@ class SlowDials implements pul.Transport {
   }
 
   async dial(address: string, options?: pul.DialOptions): Promise<pul.Connection> {
-    await sleep(this.#clock, this.#delays.shift() ?? 0, options?.signal);
+    await sleep(this.#clock, this.delays.shift() ?? 0, options?.signal);
     return this.#late(await this.#inner.dial(address, options));
   }
 
   #late(connection: pul.Connection): pul.Connection {
     const start = connection.start.bind(connection);
-    const later = (give: () => void) => void this.#clock.setTimer(give, LATENCY_MS);
+    const later = (give: () => void) => void this.#clock.setTimer(give, this.latencyMs);
     connection.start = (handler, highWaterBytes) =>
       start({
         onBytes: (bytes) => later(() => handler.onBytes(bytes)),
@@ -96,6 +97,28 @@ for (const [how, proofs] of Object.entries(VARIANTS)) {
       assert.equal(clock.pendingTimers, 0);
     };
     await fc.assert(fc.asyncProperty(STEPS, fc.tuple(DELAYS, DELAYS), run), { numRuns: 200 });
+  });
+
+  test(`a second dial replaced the link of a slow first one${how}`, async () => {
+    for (let lateMs = 0; lateMs <= 700; lateMs += 35) {
+      const clock = new ManualClock();
+      const network = pul.memory(new pul.MemoryNetwork(clock));
+      const nodes = [0, 1].map(() => {
+        const transport = Object.assign(new SlowDials(network, clock, []), { latencyMs: 100 });
+        return { transport, bare: new BareNode({ clock, transport, proofs }) };
+      }).sort((one, other) => one.bare.node.nodeId < other.bare.node.nodeId ? -1 : 1);
+      nodes[0]!.transport.delays.push(lateMs); // the dial that has precedence
+      for (const { bare } of nodes) await bare.listen();
+      const opening = Promise.all(nodes.map(({ bare }, side) => {
+        const { nodeId, address } = nodes[1 - side]!.bare.node;
+        return bare.links.open(nodeId, address);
+      }));
+      await clock.advance(3_000);
+      assert.deepEqual((await opening).map((link) => link.isOpen), [true, true], `${lateMs} ms`);
+      const ended = Promise.all(nodes.map(({ bare }) => bare[Symbol.asyncDispose]()));
+      await clock.advance(2 * pul.DEFAULT_LIMITS.shutdownTimeoutMs);
+      await ended;
+    }
   });
 }
 

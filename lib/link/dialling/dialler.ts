@@ -84,6 +84,8 @@ interface Attempt {
 export class Dialler {
   readonly #options: DiallerOptions;
   readonly #attempts = new Set<Attempt>();
+  /** The attempts that have sent a `hello` with `isOnlyLink`, and wait for the answer. */
+  readonly #replacing = new Set<Attempt>();
 
   constructor(options: DiallerOptions) {
     this.#options = options;
@@ -94,6 +96,11 @@ export class Dialler {
     return [...this.#attempts].some(({ dial }) =>
       dial.expects === undefined && dial.address === address
     );
+  }
+
+  /** Whether a handshake is in progress that will replace any link to a node. */
+  isReplacing(nodeId: NodeId): boolean {
+    return [...this.#replacing].some(({ node }) => node === nodeId);
   }
 
   /**
@@ -184,8 +191,10 @@ export class Dialler {
       limit.timer.cancel();
       // With an aborted signal, the connection is closed before anything is sent.
       const ended = linked.signal.aborted ? linked.signal : signal;
+      if (fields.isOnlyLink) this.#replacing.add(attempt);
       return await open(connection, { ...host.introduce(), ...fields }, ended);
     } finally {
+      this.#replacing.delete(attempt);
       limit.timer.cancel();
     }
   }

@@ -23,6 +23,8 @@ export interface AdmissionOptions {
   judge(theirs: Introduction): Rejection | undefined;
   /** Whether this node is dialling the other one at this moment. */
   isDialling(theirs: Introduction): boolean;
+  /** Whether this node has sent the other one a `hello` that will replace any link between them. */
+  isReplacing(theirs: Introduction): boolean;
 }
 
 /** Accepts or refuses links; each method returns the rejection, or `undefined` to accept. */
@@ -35,9 +37,11 @@ export class Admission {
 
   /** Decides about a dialler when its `hello` has arrived. */
   refuseHello(theirs: Introduction): Rejection | undefined {
-    const { nodeId, isDialling } = this.#options;
+    const { nodeId, isDialling, isReplacing } = this.#options;
+    // Such a `hello` cannot be taken back, so it counts as a link that this node has dialled.
+    const link = isReplacing(theirs) ? { isDialler: true } : this.#linkTo(theirs);
     return this.#refuse(theirs) ??
-      refuseHello(nodeId, theirs, this.#linkTo(theirs), () => isDialling(theirs));
+      refuseHello(nodeId, theirs, link, () => isDialling(theirs));
   }
 
   /** Decides about a dialler again when it has proven the passphrase. */

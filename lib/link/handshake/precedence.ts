@@ -50,9 +50,9 @@ export function refuseHello(
  * @param link The link between the two nodes that is open, if any.
  */
 export function refuseWelcome(ours: Hello, theirs: NodeId, link: OpenLink): Rejection | undefined {
-  if (ours.isOnlyLink || link === undefined) return undefined;
+  if (link === undefined) return undefined;
   if (ours.nonce !== undefined) return duplicate(theirs);
-  if (ours.nodeId < theirs) return undefined;
+  if (ours.isOnlyLink || ours.nodeId < theirs) return undefined;
   return link.isDialler ? undefined : duplicate(theirs);
 }
 

@@ -56,8 +56,8 @@ test("with a passphrase, a dialler refuses a welcome if any other link has come 
           theirs,
         );
         assert.equal(
-          refuseWelcome({ ...hello(ours, expects, true), nonce }, theirs, link),
-          undefined,
+          refuseWelcome({ ...hello(ours, expects, true), nonce }, theirs, link)?.nodeId,
+          theirs,
         );
       }
       assert.equal(refuseWelcome({ ...hello(ours, expects), nonce }, theirs, undefined), undefined);
