@@ -22,7 +22,7 @@ const REASON = "[skipped: ";
 /** How Deno and Bun print an error that is of no test; Deno has two ways, as it comes early or late. */
 const STRAY_ERRORS: readonly RegExp[] = [
   /\(uncaught error\)\n(error: [^]*?)\nThis error was not caught/g,
-  /^(error: (?!Test failed)(?:.+\n)+)\nStack backtrace:/gm,
+  /^(error: (?!Test failed)(?:.+\n)(?:(?!error: ).+\n)*)\nStack backtrace:/gm,
   /^# Unhandled error between tests\n-+\n([^]*?)\n-{9,}$/gm,
 ];
 /** Lines of a failure that are passed on. */

@@ -90,6 +90,8 @@ Stack backtrace:
 `;
   assert.deepEqual(readStrayErrors(output), ["\n    error: Error: late\n        at a.ts:2:47"]);
   assert.deepEqual(readStrayErrors(output.replace("Error: late", "Test failed")), []);
+  const ofWorker = 'Uncaught (in worker "a") Error: planned\nerror: Test failed';
+  assert.deepEqual(readStrayErrors(output.replace("Error: late", ofWorker)), []);
 });
 
 test("readStrayErrors finds errors outside of tests in Bun's output", () => {

@@ -325,10 +325,11 @@ function lookupContract(name: string, make: () => Transport): void {
   });
 
   test(`${name}: lookup of an unknown name fails with "node-unreachable"`, async () => {
-    await assert.rejects(lookup("nobody.invalid:1"), (error) => {
+    // With an empty label, no name server is asked.
+    await assert.rejects(lookup("nobody..invalid:1"), (error) => {
       assert.ok(isPulsingError(error, "node-unreachable") && error.retryable, String(error));
-      assert.match(error.message, /^Cannot look up nobody\.invalid:1: /);
-      return error.address === "nobody.invalid:1";
+      assert.match(error.message, /^Cannot look up nobody\.\.invalid:1: /);
+      return error.address === "nobody..invalid:1";
     });
   });
 

@@ -328,12 +328,12 @@ for (const make of [pul.tcp, pul.websocket]) {
       pul.actorSystem({
         ...common,
         addr: "127.0.0.1:0",
-        seeds: ["nobody.invalid:1"],
+        seeds: ["nobody..invalid:1"], // with an empty label, no name server is asked
         joinTimeoutMs: 2_000,
       }),
       (error) =>
         pul.isPulsingError(error, "join-failed") &&
-        error.message.includes("nobody.invalid:1 (Cannot look up nobody.invalid:1: "),
+        error.message.includes("nobody..invalid:1 (Cannot look up nobody..invalid:1: "),
     );
   });
 }

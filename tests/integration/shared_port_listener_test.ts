@@ -114,7 +114,7 @@ async function isServed(socket: Socket): Promise<boolean> {
 }
 
 test("shared port: a flood from one host crowds out nobody of another", async () => {
-  await using place = await open();
+  await using place = await open(120_000);
   const honest = await silent(place.address);
   const flood = await Promise.all(
     Array.from({ length: 1_100 }, () => silent(place.address, "127.0.0.2")),

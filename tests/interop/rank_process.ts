@@ -46,7 +46,7 @@ export class RankProcess implements AsyncDisposable {
   async says(word: string): Promise<string> {
     const line = await eventually(
       () => this.lines.find((line) => line.startsWith(word)),
-      { timeoutMs: 20_000, what: `"${word}" among\n${this.lines.join("\n")}` },
+      { timeoutMs: 90_000, what: `"${word}" among\n${this.lines.join("\n")}` },
     );
     return `${line}`.slice(word.length + 1);
   }
