@@ -18,7 +18,7 @@ import {
   underscores,
   world,
 } from "./architecture_rules.ts";
-import { test } from "./harness.ts";
+import { sourceTest as test } from "./harness.ts";
 import { sourceFile, sourceFiles } from "./source_file.ts";
 
 const PUBLISHED = ["mod.ts", "lib", "transports"];

@@ -7,7 +7,7 @@
 
 import assert from "node:assert/strict";
 import * as errors from "../lib/errors.ts";
-import { test } from "./harness.ts";
+import { sourceTest as test } from "./harness.ts";
 import { lineAt, type SourceFile, sourceFile, sourceFiles } from "./source_file.ts";
 
 const THROWN = /\bnew\s+(?:TypeError|RangeError|Error|Pulsing(?:Runtime|Actor)?Error)\(\s*/g;

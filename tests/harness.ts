@@ -74,6 +74,9 @@ export function test(name: string, fn: TestBody, options: TestOptions = {}): voi
  */
 export const mixedTest: typeof test = isLong || runtime === "deno" ? test : () => {};
 
+/** Registers a test that only reads or type-checks the sources. The short form runs it once. */
+export const sourceTest: typeof test = mixedTest;
+
 /**
  * Registers a test that is not run, with a reason that shows in the output.
  *

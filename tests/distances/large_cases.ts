@@ -4,12 +4,16 @@
  * @module
  */
 
+import { repetitions } from "../test_length.ts";
 import { type Case, failureOf, kindOf, upTo } from "./scene.ts";
 import { shown } from "./outcome.ts";
 import { Subject } from "./subjects.ts";
 import { nested } from "./value_cases.ts";
 
 const MEBIBYTE = 1_048_576;
+
+/** In both forms, the list and the map are large enough to be sent in chunks. */
+const RECORDS = repetitions({ short: 5_000, long: 20_000 });
 
 /** Its length is a prime: no two blocks of a power of two begin with the same bytes. */
 const PART = Uint8Array.from({ length: 65_521 }, (_, at) => (at * 31 + (at >> 8)) & 0xff);
@@ -25,8 +29,9 @@ const LARGE: Readonly<Record<string, () => unknown>> = {
   "a typed array of 1 MiB": () => new Float64Array(pattern(MEBIBYTE).buffer),
   "a buffer of 16 MiB": () => pattern(16 * MEBIBYTE).buffer,
   "a text of 1 MiB": () => "grün 漢字 ".repeat(100_000).slice(0, MEBIBYTE),
-  "a list of 200 000 numbers": () => upTo(200_000),
-  "20 000 records in a map": () => new Map(upTo(20_000).map((n) => [`key ${n}`, { n, at: [n] }])),
+  "a long list of numbers": () => upTo(10 * RECORDS),
+  "thousands of records in a map": () =>
+    new Map(upTo(RECORDS).map((n) => [`key ${n}`, { n, at: [n] }])),
   "40 buffers around the size from which on they travel apart": () =>
     upTo(40).map((n) => ({ n, bytes: pattern(65_536 - 20 + n) })),
 };

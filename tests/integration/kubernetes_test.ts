@@ -8,7 +8,7 @@ import { Deployment } from "kubernetes-models/apps/v1/Deployment";
 import { ConfigMap } from "kubernetes-models/v1/ConfigMap";
 import { PodDisruptionBudget } from "kubernetes-models/policy/v1/PodDisruptionBudget";
 import { Service } from "kubernetes-models/v1/Service";
-import { eventually, test } from "../harness.ts";
+import { eventually, mixedTest, test } from "../harness.ts";
 import { freePort, MANIFEST, read, startPod, writeProgram } from "./kubernetes_pod.ts";
 
 const MODELS = { ConfigMap, Deployment, PodDisruptionBudget, Service };
@@ -104,24 +104,27 @@ async function isReady(port: number): Promise<boolean> {
 }
 
 for (const runtime of ["deno", "bun"] as const) {
-  test(`kubernetes: on ${runtime} two pods join, and leave when they are told to end`, async () => {
-    const folder = mkdtempSync(join(tmpdir(), "pod-"));
-    const script = writeProgram(folder);
-    const port = await freePort();
-    try {
-      await using first = await startPod(runtime, script, port, port);
-      await eventually(async () => await membersAt(port) === 1, { timeoutMs: 60_000 });
-      const otherPort = await freePort();
-      await using second = await startPod(runtime, script, otherPort, port);
-      await eventually(async () => await membersAt(port) === 2, { timeoutMs: 60_000 });
-      await eventually(() => isReady(otherPort), { timeoutMs: 60_000 });
-      second.signal("SIGTERM");
-      assert.equal(await second.ended, "with code 143");
-      await eventually(async () => await membersAt(port) === 1);
-      first.signal("SIGTERM");
-      assert.equal(await first.ended, "with code 143");
-    } finally {
-      rmSync(folder, { recursive: true });
-    }
-  });
+  mixedTest(
+    `kubernetes: on ${runtime} two pods join, and leave when they are told to end`,
+    async () => {
+      const folder = mkdtempSync(join(tmpdir(), "pod-"));
+      const script = writeProgram(folder);
+      const port = await freePort();
+      try {
+        await using first = await startPod(runtime, script, port, port);
+        await eventually(async () => await membersAt(port) === 1, { timeoutMs: 60_000 });
+        const otherPort = await freePort();
+        await using second = await startPod(runtime, script, otherPort, port);
+        await eventually(async () => await membersAt(port) === 2, { timeoutMs: 60_000 });
+        await eventually(() => isReady(otherPort), { timeoutMs: 60_000 });
+        second.signal("SIGTERM");
+        assert.equal(await second.ended, "with code 143");
+        await eventually(async () => await membersAt(port) === 1);
+        first.signal("SIGTERM");
+        assert.equal(await first.ended, "with code 143");
+      } finally {
+        rmSync(folder, { recursive: true });
+      }
+    },
+  );
 }

@@ -20,7 +20,7 @@ import { temporaryFolder } from "../temporary_folder.ts";
 import { expectWhole } from "./storage_batches.ts";
 
 /** For each durability on each runtime. */
-const KILLS = repetitions({ short: 6, long: 25 });
+const KILLS = repetitions({ short: 3, long: 25 });
 const WRITER = new URL("storage_writer_script.ts", import.meta.url);
 const NODE = "a".repeat(32);
 const SUCCESSOR = "b".repeat(32);

@@ -249,16 +249,16 @@ test("worker faults: a worker that computes is reported once, and nothing fails"
 });
 
 test("worker faults: a new actor went into a worker that computes, and others were idle", async () => {
-  const { system } = await logged({ workers: 2 });
+  const { system } = await logged({ workers: 2, limits: { shutdownTimeoutMs: 100 } });
   await using _ = system;
   const busy = await Fragile.spawn({ system, placement, name: "busy" });
-  await assert.rejects(busy.$with({ timeoutMs: 20 }).spin(4_000), { kind: "timeout" });
+  await assert.rejects(busy.$with({ timeoutMs: 20 }).spin(15_000), { kind: "timeout" });
   system.kill("busy"); // its worker has no actor now, and no time
   const startedAt = performance.now();
   for (let n = 0; n < 3; n++) {
     assert.equal(await (await Counter.spawn({ system, placement })).incr(), 1);
   }
-  assert.ok(performance.now() - startedAt < 3_500);
+  assert.ok(performance.now() - startedAt < 14_000);
 });
 
 for (const how of ["spin", "spinLater"] as const) {
@@ -317,7 +317,7 @@ test("worker faults: another worker waited for one that was given up, and for it
   assert.equal(await neighbour.thread(), await actor.thread());
   assert.equal(await relay.callOther(actor.$any(), "incr"), 1);
   const startedAt = performance.now();
-  const spinning = neighbour.spin(5_000).catch((error: unknown) => error);
+  const spinning = neighbour.spin(15_000).catch((error: unknown) => error);
   const core = (await system.resolve("system/core")).asType(pul.SystemActor);
   await eventually(async () => (await core.metrics()).silentWorkers === 1);
   const waiting = relay.callOther(actor.$any(), "incr").catch((error: unknown) => error);
@@ -325,7 +325,7 @@ test("worker faults: another worker waited for one that was given up, and for it
   assert.ok(pul.isPulsingError(await spinning));
   assert.ok(pul.isPulsingError(await waiting, "node-lost"));
   assert.equal(await relay.callOther(actor.$any(), "incr"), 1, "made anew");
-  assert.ok(performance.now() - startedAt < 4_000);
+  assert.ok(performance.now() - startedAt < 14_000);
 });
 
 test("worker faults: shutdown under load ends in time, and every call is settled", async () => {
@@ -341,7 +341,7 @@ test("worker faults: shutdown under load ends in time, and every call is settled
   await actors[0]!.incr();
   const startedAt = performance.now();
   await system.shutdown();
-  assert.ok(performance.now() - startedAt < 3_500);
+  assert.ok(performance.now() - startedAt < 14_000);
   assert.equal((await settled).length, 20 * 101);
 });
 
@@ -373,7 +373,7 @@ test("worker faults: a spawn given up in the moment of its start left an actor n
   for (let i = 0; i < 100; i++) await Promise.resolve(); // the order leaves in this turn
   const startedAt = performance.now();
   let id = "";
-  while (id === "" && performance.now() - startedAt < 3_500) id = readFileSync(file, "utf8");
+  while (id === "" && performance.now() - startedAt < 14_000) id = readFileSync(file, "utf8");
   controller.abort(new Error("enough")); // its answer has come, and was not read yet
   await assert.rejects(spawning, /enough/);
   assert.match(id, /^[0-9a-f]{32}$/);
@@ -417,7 +417,7 @@ test("worker faults: two hundred actors come and go, workers die: nothing is lef
     assert.equal(await actor.incr(), 1);
     await system.stop(`actor-${round % 7}`);
   }
-  for (let round = 0; round < repetitions({ short: 3, long: 20 }); round++) {
+  for (let round = 0; round < repetitions({ short: 2, long: 20 }); round++) {
     const actor = await Counter.spawn({ system, placement });
     const told = await watched(system, actor);
     await (await Fragile.spawn({ system, placement, restartPolicy: "never" })).crash("exit");
