@@ -13,11 +13,13 @@
 import {
   closeSync,
   constants,
+  fstatSync,
   mkdirSync,
   openSync,
   readSync,
   rmdirSync,
   rmSync,
+  statSync,
   writeSync,
 } from "node:fs";
 import { dirname, resolve } from "node:path";
@@ -60,6 +62,8 @@ export class SqliteFiles implements Disposable {
   readonly database: Database;
   readonly #lockPath: string;
   readonly #mark: number;
+  /** The inode of the log that was opened. */
+  readonly #inode: number | undefined;
   #lock: Database | undefined;
 
   /**
@@ -74,6 +78,7 @@ export class SqliteFiles implements Disposable {
     mkdirSync(dirname(stem), { recursive: true });
     this.database = new DatabaseSync(this.path);
     try {
+      this.#inode = inodeOf(this.path);
       this.#mark = openSync(this.markPath, constants.O_RDWR | constants.O_CREAT);
     } catch (error) {
       this.database.close();
@@ -86,7 +91,7 @@ export class SqliteFiles implements Disposable {
    *
    * The operating system releases the lock when the process ends, even if it is killed.
    *
-   * @returns `false` if another living process has the lock.
+   * @returns `false` if another living process has the lock, or has deleted the open files.
    */
   lock(): boolean {
     const lock = new DatabaseSync(this.#lockPath);
@@ -97,8 +102,11 @@ export class SqliteFiles implements Disposable {
       if (isBusy(error)) return false;
       throw error;
     }
-    this.#lock = lock;
-    return true;
+    const isThere = this.#inode !== undefined && this.#inode === inodeOf(this.path) &&
+      fstatSync(this.#mark).nlink !== 0;
+    if (isThere) this.#lock = lock;
+    else lock.close();
+    return isThere;
   }
 
   /**
@@ -168,4 +176,8 @@ export class SqliteFiles implements Disposable {
     this.#lock?.close();
     closeSync(this.#mark);
   }
+}
+
+function inodeOf(path: string): number | undefined {
+  return statSync(path, { throwIfNoEntry: false })?.ino;
 }

@@ -21,6 +21,7 @@ import { checksumOf } from "../../../../lib/world/checksum.ts";
 import { systemClock } from "../../../../lib/world/clock.ts";
 import type { PulsingError } from "../../../../lib/errors.ts";
 import { silentLogger } from "../../../../lib/world/logger.ts";
+import { SqliteFiles } from "../../../../lib/queue/sqlite/files.ts";
 import { openSqliteBucket } from "../../../../lib/queue/sqlite/storage.ts";
 import type { BucketOpening, BucketStorage } from "../../../../lib/queue/storage.ts";
 import { ManualClock } from "../../../../lib/testing/time/manual_clock.ts";
@@ -379,4 +380,15 @@ onSmallDisk("a read-only disk is an error that says so", async (folder, disk) =>
   assert.equal(storage.end, 30);
   disk.mount("rw");
   await storage.close();
+});
+
+test("a bucket could be locked although its open files had been deleted", async () => {
+  await using folder = await temporaryFolder();
+  const stem = `${folder.path}/queue/bucket_0`;
+  const owner = new SqliteFiles(stem);
+  assert.ok(owner.lock());
+  using late = new SqliteFiles(stem);
+  owner.destroy();
+  using next = new SqliteFiles(stem);
+  assert.deepEqual([late.lock(), next.lock()], [false, true]);
 });
