@@ -6,7 +6,7 @@
 
 import type { Connection } from "../../transport.ts";
 import { ByteWriter } from "../../wire/byte_writer.ts";
-import { type FrameKind, LENGTH_BYTES } from "../../wire/frame.ts";
+import { FrameKind, LENGTH_BYTES } from "../../wire/frame.ts";
 import { inMicrotask } from "../../world/microtask.ts";
 import { afterMicrotasks } from "../../world/tick.ts";
 import { HEAD_ROOM } from "./slab_pool.ts";
@@ -113,6 +113,7 @@ export class Outbox {
    * @returns A mark for {@link Outbox.end} or {@link Outbox.abandon}, one of which must follow.
    */
   begin(kind: FrameKind): number {
+    if (this.#isInBurst && kind !== FrameKind.item) this.hurry(); // only items wait that long
     if (this.#depth++ > 0) {
       this.#outer.push(this.writer);
       this.writer = new ByteWriter();

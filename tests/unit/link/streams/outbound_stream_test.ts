@@ -58,3 +58,13 @@ test("a burst of items is written every millisecond", async () => {
 test("a burst of items is written whenever it has 8 KiB", async () => {
   assert.deepEqual(await writesOf(4_000, 0), [1, 1_639, 1_639, 721]);
 });
+
+test("a reply waited behind a burst of items for as long as microtasks ran", async () => {
+  const outbox = new Outbox(new RecordingConnection(), () => {});
+  for (let item = 0; item < 200; item++) outbox.end(outbox.begin(FrameKind.item));
+  outbox.expectItem();
+  await Promise.resolve();
+  outbox.end(outbox.begin(FrameKind.reply));
+  for (let round = 0; round < 10; round++) await Promise.resolve();
+  assert.equal(outbox.sentBytes, 201 * (LENGTH_BYTES + 1));
+});
