@@ -62,6 +62,7 @@ async function addressOf({ system, actor }: FailedCall): Promise<string | undefi
 async function listMethods(
   { actor, method, timeoutMs, signal }: FailedCall,
 ): Promise<readonly string[] | undefined> {
+  if (actor.target.className === undefined) return undefined; // `receive` would get the question
   const names = await actor.target.ask(LIST_METHODS, [], { timeoutMs, signal }).catch(() => {});
   // If the actor has the method, the error is from a call that this method has made.
   return Array.isArray(names) && !names.includes(method) ? names : undefined;
