@@ -37,8 +37,15 @@ export interface ActorOperations {
   /**
    * Sends a message; resolves when the mailbox has it, or the link when the actor is on another
    * node.
+   *
+   * @param onRefused As for an ask, so that both are resent in order. A target may reject instead.
    */
-  tell(method: string | undefined, payload: unknown, options?: CallOptions): Promise<void>;
+  tell(
+    method: string | undefined,
+    payload: unknown,
+    options?: CallOptions,
+    onRefused?: OnRefused,
+  ): Promise<void>;
   /** Notifies a watcher once when the actor has ended. */
   watch(watcher: Watcher): void;
   /** Undoes {@link ActorOperations.watch}. */

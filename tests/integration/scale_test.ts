@@ -277,3 +277,25 @@ test("calls of another node that are refused together each get the error of thei
     await Promise.all(refused);
   }
 });
+
+for (const trouble of ["is killed", "cannot be dialled"]) {
+  test(`asks overtook tells on the way to another actor when the first ${trouble}`, async () => {
+    await using cluster = await TestCluster.start(3, { seed: 1 });
+    const [{ system }, other] = [cluster.at(0), cluster.at(1)];
+    const first = cluster.at(trouble === "is killed" ? 0 : 2).system;
+    await first.spawn({ receive() {} }, { name: "sink", mailboxCapacity: 1 });
+    const ref = await system.resolve("sink", { timeoutMs: 5_000 });
+    const handled: unknown[] = [];
+    await other.system.spawn({ receive: (one) => void handled.push(one) }, { name: "sink" });
+    await system.resolve("sink", { nodeId: other.system.nodeId, timeoutMs: 5_000 });
+    if (first === system) void ref.tell("fills the mailbox");
+    else {
+      cluster.kill(2);
+      await cluster.advance(50);
+    }
+    const sent = [ref.tell(0), ref.ask(1), ref.tell(2), ref.ask(3)];
+    if (first === system) system.kill("sink");
+    await Promise.all([...sent, ref.tell(4), ref.ask(5)]);
+    assert.deepEqual(handled, [0, 1, 2, 3, 4, 5]);
+  });
+}

@@ -5,6 +5,7 @@
  */
 
 import { Envelope } from "./envelope.ts";
+import type { OnRefused } from "./refusal.ts";
 
 /** A tell whose sender waits for a place in the mailbox. */
 export class WaitingTell extends Envelope {
@@ -12,13 +13,14 @@ export class WaitingTell extends Envelope {
   #resolve: ((outcome?: Promise<void>) => void) | undefined = undefined;
   /** Settles when the message has a place or was refused. */
   readonly taken: Promise<void> = new Promise((resolve) => this.#resolve = resolve);
+  onRefused: OnRefused | undefined = undefined;
 
   override accepted(refusal?: Error): void {
     const resolve = this.#resolve;
     this.#resolve = undefined;
     if (refusal === undefined) return resolve?.();
     void tellPromise(this.taken); // only here, since it costs another promise and a microtask
-    resolve?.(failedTell(refusal));
+    resolve?.(refusedTell(refusal, this.onRefused));
   }
 }
 
@@ -36,6 +38,11 @@ export function tellPromise(sent: Promise<void>): Promise<void> {
 /** Returns the promise of a tell that failed at once. */
 export function failedTell(error: unknown): Promise<void> {
   return tellPromise(Promise.reject(error));
+}
+
+/** Returns the promise of a tell that no mailbox has taken, or has `onRefused` send it elsewhere. */
+export function refusedTell(error: Error, onRefused: OnRefused | undefined): Promise<void> {
+  return onRefused === undefined ? failedTell(error) : tellPromise(onRefused(error).then(ignore));
 }
 
 function ignore(): void {}

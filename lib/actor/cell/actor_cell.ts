@@ -200,12 +200,17 @@ export class ActorCell implements ActorTarget, Inbox, Runnable, Watcher {
     return askIntercepted(this, interceptors, { method, payload, options }, onRefused);
   }
 
-  tell(method: string | undefined, payload: unknown, options?: CallOptions): Promise<void> {
+  tell(
+    method: string | undefined,
+    payload: unknown,
+    options?: CallOptions,
+    onRefused?: OnRefused,
+  ): Promise<void> {
     const gate = currentGate();
     if (gate !== undefined) return gate.tell(this, method, payload, options);
     const { interceptors } = this.node;
-    if (interceptors === undefined) return tellLocally(this, method, payload, options);
-    return tellIntercepted(this, interceptors, { method, payload, options });
+    if (interceptors === undefined) return tellLocally(this, method, payload, options, onRefused);
+    return tellIntercepted(this, interceptors, { method, payload, options }, onRefused);
   }
 
   /** Sends the actor a message after a delay, unless it has stopped or restarted by then. */

@@ -20,7 +20,7 @@ import { askThrough, type InterceptedMessage, tellThrough } from "../calls/inter
 import type { Interceptors } from "../calls/interceptors.ts";
 import { LocalAsk } from "../calls/local_ask.ts";
 import type { OnRefused } from "../calls/refusal.ts";
-import { failedTell, WaitingTell } from "../calls/tell_promise.ts";
+import { failedTell, refusedTell, WaitingTell } from "../calls/tell_promise.ts";
 
 /** An actor of this node as the destination of messages. */
 export interface Inbox extends ActorIdentity {
@@ -66,6 +66,7 @@ export function tellLocally(
   method: string | undefined,
   payload: unknown,
   options: CallOptions | undefined,
+  onRefused?: OnRefused,
 ): Promise<void> {
   if (options !== undefined) checkCallOptions(options);
   const { clone } = inbox.node;
@@ -76,8 +77,10 @@ export function tellLocally(
   envelope.sentDuring(currentEnvelope());
   if (options !== undefined) setOptions(envelope, options);
   const refusal = inbox.post(envelope);
-  if (refusal !== undefined) return failedTell(refusal);
-  return waiting?.taken ?? SETTLED;
+  if (refusal !== undefined) return refusedTell(refusal, onRefused);
+  if (waiting === undefined) return SETTLED;
+  waiting.onRefused = onRefused; // not earlier: a refusal in `post` would call it a second time
+  return waiting.taken;
 }
 
 /** Like {@link askLocally}, through interceptors. Other calls do not pay for its closure. */
@@ -100,12 +103,13 @@ export function tellIntercepted(
   target: Inbox & ActorTarget,
   interceptors: Interceptors,
   message: InterceptedMessage,
+  onRefused: OnRefused | undefined,
 ): Promise<void> {
   const { observer, clock, random } = target.node;
   return tellThrough(
     { interceptors, observer, clock, random, target },
     message,
-    (payload, options) => tellLocally(target, message.method, payload, options),
+    (payload, options) => tellLocally(target, message.method, payload, options, onRefused),
   );
 }
 

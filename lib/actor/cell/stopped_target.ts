@@ -10,7 +10,7 @@ import type { ActorOperations, ActorTarget } from "../actor_ref.ts";
 import type { CallOptions } from "../calls/call_options.ts";
 import type { Terminated, Watcher } from "../death_watch.ts";
 import { type OnRefused, refused } from "../calls/refusal.ts";
-import { failedTell } from "../calls/tell_promise.ts";
+import { refusedTell } from "../calls/tell_promise.ts";
 
 /** The target of a reference whose actor has ended. Every message fails at once. */
 export class StoppedTarget implements ActorTarget {
@@ -43,8 +43,13 @@ export class StoppedTarget implements ActorTarget {
     return refused(this.#error(), onRefused);
   }
 
-  tell(): Promise<void> {
-    return failedTell(this.#error());
+  tell(
+    _method?: string,
+    _payload?: unknown,
+    _options?: CallOptions,
+    onRefused?: OnRefused,
+  ): Promise<void> {
+    return refusedTell(this.#error(), onRefused);
   }
 
   watch(watcher: Watcher): void {

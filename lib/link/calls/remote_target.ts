@@ -21,7 +21,7 @@ import {
   tellThrough,
 } from "../../actor/calls/intercepted_send.ts";
 import type { Interceptors } from "../../actor/calls/interceptors.ts";
-import { tellPromise } from "../../actor/calls/tell_promise.ts";
+import { refusedTell, tellPromise } from "../../actor/calls/tell_promise.ts";
 import type { ActorId, ActorPath, NodeId } from "../../address.ts";
 import { type Clock, machineOf } from "../../world/clock.ts";
 import { asError } from "../../errors.ts";
@@ -110,15 +110,20 @@ export class RemoteTarget implements ActorTarget, Addressee {
     );
   }
 
-  tell(method: string | undefined, payload: unknown, options?: CallOptions): Promise<void> {
+  tell(
+    method: string | undefined,
+    payload: unknown,
+    options?: CallOptions,
+    onRefused?: OnRefused,
+  ): Promise<void> {
     const gate = currentGate();
     if (gate !== undefined) return gate.tell(this, method, payload, options);
     const { interceptors } = this.#node;
-    if (interceptors === undefined) return this.#tell(method, payload, options);
+    if (interceptors === undefined) return this.#tell(method, payload, options, onRefused);
     return tellThrough(
       this.#way(interceptors),
       { method, payload, options },
-      (payload, options) => this.#tell(method, payload, options),
+      (payload, options) => this.#tell(method, payload, options, onRefused),
     );
   }
 
@@ -220,10 +225,11 @@ export class RemoteTarget implements ActorTarget, Addressee {
     method: string | undefined,
     payload: unknown,
     options: CallOptions | undefined,
+    onRefused: OnRefused | undefined,
   ): Promise<void> {
     const { observer } = this.#node;
-    if (observer === undefined) return this.#sendTell(method, payload, options);
-    const call = { kind: "tell", target: this, method, options } as const;
+    if (observer === undefined) return this.#sendTell(method, payload, options, onRefused);
+    const call = { kind: "tell", target: this, method, options, onRefused } as const;
     return observer.send(call, this.#sendTell.bind(this, method, payload));
   }
 
@@ -231,13 +237,15 @@ export class RemoteTarget implements ActorTarget, Addressee {
     method: string | undefined,
     payload: unknown,
     options: CallOptions | undefined,
+    onRefused: OnRefused | undefined,
   ): Promise<void> {
     const target = this.#node.nameOf(this);
     const link = this.#node.open(this);
     if (!(link instanceof Promise)) return link.tell({ target, method, payload }, options);
     const send = (open: Link, copy: unknown) =>
       open.tell({ target, method, payload: copy }, options);
-    return tellPromise(this.#whenOpen(link, payload, send));
+    const onFailure = onRefused && ((error: Error) => refusedTell(error, onRefused));
+    return tellPromise(this.#whenOpen(link, payload, send, onFailure));
   }
 
   /** Copies the message now and sends the copy when the link is up, for the current actor. */

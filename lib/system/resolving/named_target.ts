@@ -234,10 +234,14 @@ export class NamedTarget implements ActorTarget {
     const payload = isFirst
       ? attempt.payload
       : this.#resolver.payloadFor(actorId, attempt.payload, undefined);
-    return target.tell(method, payload, options).catch((error) => {
-      if (!isActorGone(error)) throw error;
-      return this.#sendToAnother(attempt, actorId, error, (next) => this.#tell(next));
-    });
+    let isResent = false;
+    const resend = async (error: unknown) => {
+      if (isResent || !isActorGone(error)) throw error;
+      isResent = true;
+      await this.#sendToAnother(attempt, actorId, error, (next) => this.#tell(next));
+    };
+    // A rejection arrives some microtasks later, when asks and new messages may have overtaken it.
+    return target.tell(method, payload, options, resend).catch(resend);
   }
 
   /** Sends a message to another actor, after the first one has refused it because it is gone. */

@@ -46,8 +46,8 @@ export function wrapTarget(machine: VirtualMachine, target: ActorTarget): void {
     const isPassedOn = onRefused !== undefined;
     return send(machine, { kind: "ask", target, method, payload, isPassedOn }, begin);
   });
-  wrap(target, "tell", (tell) => (method, payload, options) => {
-    const begin = () => tell(method, payload, options);
+  wrap(target, "tell", (tell) => (method, payload, options, onRefused) => {
+    const begin = () => tell(method, payload, options, onRefused);
     if (isHidden()) return begin();
     const isPassedOn = sending !== undefined && sending.payload === payload;
     return tellPromise(send(machine, { kind: "tell", target, method, payload, isPassedOn }, begin));
