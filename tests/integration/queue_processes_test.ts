@@ -26,7 +26,7 @@ mixedTest(
     await using folder = await temporaryFolder();
     await using cluster = await ProcessCluster.start(options);
     const { queue } = cluster.system;
-    const kept = { backend: "sqlite", storagePath: folder.path, numBuckets: 12 };
+    const kept = { backend: "sqlite", storagePath: folder.path, numBuckets: 36 };
     const writer = await queue.write<Numbered>("q", kept);
     let next = 0;
     const putSome = async (count: number) => {

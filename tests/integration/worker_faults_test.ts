@@ -341,7 +341,7 @@ test("worker faults: shutdown under load ends in time, and every call is settled
   await actors[0]!.incr();
   const startedAt = performance.now();
   await system.shutdown();
-  assert.ok(performance.now() - startedAt < 14_000);
+  assert.ok(performance.now() - startedAt < 4_500);
   assert.equal((await settled).length, 20 * 101);
 });
 
@@ -373,7 +373,7 @@ test("worker faults: a spawn given up in the moment of its start left an actor n
   for (let i = 0; i < 100; i++) await Promise.resolve(); // the order leaves in this turn
   const startedAt = performance.now();
   let id = "";
-  while (id === "" && performance.now() - startedAt < 14_000) id = readFileSync(file, "utf8");
+  while (id === "" && performance.now() - startedAt < 3_500) id = readFileSync(file, "utf8");
   controller.abort(new Error("enough")); // its answer has come, and was not read yet
   await assert.rejects(spawning, /enough/);
   assert.match(id, /^[0-9a-f]{32}$/);
