@@ -57,6 +57,10 @@ export const OUTDATED: readonly OutdatedTests[] = [
     tests: ["TestCluster: its end while time passes ends that, and hides no error of the test"],
   },
   {
+    reason: "GET /pulsing without an upgrade gets 426 instead of 404, which explains a wrong proxy",
+    tests: ["GET /health is answered over HTTP and HTTPS, whoever asks, and calls are not"],
+  },
+  {
     reason: "calls wait for room on their link",
     tests: [
       "tells of large messages wait for each other, and are refused above the capacity",
