@@ -37,6 +37,6 @@ export function placeOf(query: URLSearchParams): Place {
 
 /** The relative URL of a place. */
 export function linkTo(place: Partial<Place>): string {
-  const chosen = Object.entries(place).flatMap(([name, value]) => value ? [[name, value]] : []);
+  const chosen = Object.entries(place).filter((entry): entry is [string, string] => !!entry[1]);
   return `?${new URLSearchParams(chosen)}`;
 }

@@ -20,7 +20,7 @@ export function errorBody({ status, body }: HttpError): object {
   const { kind, code = kind, details, stack } = body;
   const message = kind === "node-lost" && stack === undefined ? WORKER_LOST : body.message;
   const type = TYPES[status] ?? (status < 500 ? "invalid_request_error" : "server_error");
-  const param = isFields(details) && isText(details.param) ? details.param : null;
+  const param = isFields(details) && isText(details["param"]) ? details["param"] : null;
   return { error: { message, type, param, code: String(code), stack } };
 }
 

@@ -38,12 +38,12 @@ export function deltaOf(item: unknown): ChatDelta {
 
 /** Whether a value holds token counts. */
 export function isUsage(usage: unknown): usage is Usage {
-  return isFields(usage) && isCount(usage.prompt_tokens ?? 0) &&
-    isCount(usage.completion_tokens ?? 0);
+  return isFields(usage) && isCount(usage["prompt_tokens"] ?? 0) &&
+    isCount(usage["completion_tokens"] ?? 0);
 }
 
 function isToolCall(call: unknown): boolean {
-  if (!isFields(call) || !isCount(call.index ?? 0) || !isText(call.id ?? "")) return false;
-  const called = call.function ?? {};
-  return isFields(called) && isText(called.name ?? "") && isText(called.arguments ?? "");
+  if (!isFields(call) || !isCount(call["index"] ?? 0) || !isText(call["id"] ?? "")) return false;
+  const called = call["function"] ?? {};
+  return isFields(called) && isText(called["name"] ?? "") && isText(called["arguments"] ?? "");
 }

@@ -55,7 +55,8 @@ const CHAT: Rules = {
   stream: { expected: "true or false", fits: (stream) => typeof stream === "boolean" },
   stream_options: {
     expected: "an object whose include_usage is true or false",
-    fits: (options) => isFields(options) && typeof (options.include_usage ?? false) === "boolean",
+    fits: (options) =>
+      isFields(options) && typeof (options["include_usage"] ?? false) === "boolean",
   },
 };
 
@@ -81,7 +82,7 @@ const EMBEDDING: Rules = {
  */
 export function chatRequestOf(body: unknown): ChatRequest {
   const fields = checked(body, CHAT);
-  const limit = "max_tokens" in fields && { max_completion_tokens: fields.max_tokens };
+  const limit = "max_tokens" in fields && { max_completion_tokens: fields["max_tokens"] };
   return { ...limit, ...fields } as ChatRequest; // the rules cover all fields of the type
 }
 
@@ -123,17 +124,17 @@ function numberUpTo(most: number): Rule {
 }
 
 function isMessage(message: unknown): boolean {
-  if (!isFields(message) || !isText(message.role)) return false;
-  return isText(message.content ?? "") || isListOf(message.content, isPart);
+  if (!isFields(message) || !isText(message["role"])) return false;
+  return isText(message["content"] ?? "") || isListOf(message["content"], isPart);
 }
 
 function isPart(part: unknown): boolean {
-  if (!isFields(part) || !isText(part.type)) return false;
-  return part.text === undefined ? part.type !== "text" : isText(part.text);
+  if (!isFields(part) || !isText(part["type"])) return false;
+  return part["text"] === undefined ? part["type"] !== "text" : isText(part["text"]);
 }
 
 function isTool(tool: unknown): boolean {
-  if (!isFields(tool) || !isText(tool.type)) return false;
-  if (tool.function === undefined) return tool.type !== "function";
-  return isFields(tool.function) && isText(tool.function.name);
+  if (!isFields(tool) || !isText(tool["type"])) return false;
+  if (tool["function"] === undefined) return tool["type"] !== "function";
+  return isFields(tool["function"]) && isText(tool["function"]["name"]);
 }

@@ -40,7 +40,11 @@ export class WholeAnswer {
     const fields = Object.fromEntries(this.#message);
     const message = this.#toolCalls.length > 0
       ? { role: "assistant", ...fields, tool_calls: this.#toolCalls }
-      : { role: "assistant", ...fields, content: fields.content ?? (fields.refusal ? null : "") };
+      : {
+        role: "assistant",
+        ...fields,
+        content: fields["content"] ?? (fields["refusal"] ? null : ""),
+      };
     const logprobs = this.#logprobs.size > 0 ? Object.fromEntries(this.#logprobs) : null;
     const choices = [{ index: 0, message, logprobs, finish_reason: finishReason }];
     return { ...head, object: "chat.completion", choices, usage };

@@ -37,7 +37,7 @@ export function entityClasses(system: ActorSystem, options: CallOptions): Promis
     paths.sort().map(async (path) => {
       const hosts = await system.resolving().list(path);
       const all = await answers<HostStats>(
-        hosts.map((host) => host.asAny().$with(options).stats()),
+        hosts.map((host) => host.asAny().$with(options)["stats"]()),
       );
       const awake = sum(all, ({ awake }) => awake);
       const stored = all[0]?.isShared ? all[0].stored : sum(all, ({ stored }) => stored);
@@ -63,7 +63,7 @@ export async function awakeKeys(
   const hosts = await system.resolving().list(HOSTS + name);
   const limit = Math.ceil(MAX_KEYS / hosts.length);
   const keys = await answers<unknown[]>(
-    hosts.map((host) => host.asAny().$with(options).awakeKeys(limit)),
+    hosts.map((host) => host.asAny().$with(options)["awakeKeys"](limit)),
   );
   return keys.flat().map((key) =>
     typeof key === "string" && parseKey(key) === key ? key : JSON.stringify(key)
@@ -77,7 +77,9 @@ export async function storedEntity(
   key: string,
   options: CallOptions,
 ): Promise<InspectedEntity | undefined> {
-  return await (await system.resolve(HOSTS + name)).asAny().$with(options).inspect(parseKey(key));
+  return await (await system.resolve(HOSTS + name)).asAny().$with(options)["inspect"](
+    parseKey(key),
+  );
 }
 
 /** @throws {PulsingRuntimeError} kind `"actor-not-found"`: no node hosts the class. */

@@ -61,10 +61,8 @@ export const queue: Command = {
     const flags = Object.keys(ACTIONS).filter((flag) => args.has(flag));
     const [action, other] = new Set(flags.map((flag) => ACTIONS[flag]));
     if (other !== undefined || action !== undefined && name === undefined) {
-      throw new CommandError(
-        "usage",
-        `Cannot use --${flags.join(" and --")}: ${other ? "choose one" : "name a queue"}`,
-      );
+      const advice = other === undefined ? "name a queue" : "choose one";
+      throw new CommandError("usage", `Cannot use --${flags.join(" and --")}: ${advice}`);
     }
     await using visitor = await visit();
     const { system } = visitor;

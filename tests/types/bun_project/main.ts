@@ -1,6 +1,11 @@
 /** A program that imports every entry point, and passes on options that it may not have. */
 
 import * as pul from "@pulsing/core";
+import "@pulsing/core/cli";
+import "@pulsing/core/client";
+import "@pulsing/core/dashboard";
+import "@pulsing/core/gateway";
+import "@pulsing/core/openai";
 import { Message } from "@pulsing/core/messaging";
 import { TestCluster } from "@pulsing/core/testing";
 
