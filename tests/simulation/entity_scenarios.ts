@@ -100,6 +100,9 @@ class LedgerRun {
     const [trial, { callers }] = [this.#trial, this];
     const { cluster } = trial;
     await trial.converge();
+    // A killed node owns its keys until it is declared dead, and they cannot be inspected.
+    const isSuspect = ({ status }: pul.Member) => status === "suspect";
+    await cluster.until(() => !cluster.systems.some((system) => system.members().some(isSuspect)));
     await cluster.run(Promise.all(cluster.systems.map((system) => callers.stop(system))));
     assert.ok(callers.calls.some(({ answer }) => answer), "no call was answered");
     // Timers that met a failing storage wait for their backoff.
