@@ -17,6 +17,9 @@ import type { VisitorView } from "./views/visitor_view.ts";
 
 const ASK_INTERVAL_MS = 1_000;
 
+/** The answer grows with the cluster, so a large one is asked less often. */
+const LARGE_CLUSTER = { perMemberMs: 30, maxMs: 3_000 };
+
 /** The next address is tried after this time, while those before it may still answer. */
 const HEAD_START_MS = 250;
 
@@ -64,9 +67,11 @@ export class Visit {
   }
 
   async #follow(): Promise<never> {
-    const { node, signal } = this.#options;
+    const { node, cluster, signal } = this.#options;
+    const { perMemberMs, maxMs } = LARGE_CLUSTER;
     for (;;) {
-      await sleep(node.clock, ASK_INTERVAL_MS, signal);
+      const pacedMs = Math.min(maxMs, perMemberMs * cluster.reachable().length);
+      await sleep(node.clock, Math.max(ASK_INTERVAL_MS, pacedMs), signal);
       if (this.#informant && await this.#ask(this.#informant, ASK_INTERVAL_MS, signal)) continue;
       this.#failure = await this.#search(LOST_AFTER_MS).then(() => undefined, asError);
     }

@@ -20,8 +20,8 @@ import { type Snapshot, snapshotOf, type Totals } from "./snapshot.ts";
 /** The time between two rounds grows with their cost; see `bench/dashboard_bench.ts`. */
 const PACE = { minMs: 2_000, perNodeMs: 250, perActorMs: 0.5, maxMs: 30_000 };
 
-/** Nodes follow an actor for ten seconds after they were asked. */
-const FOLLOWING_INTERVAL_MS = 8_000;
+/** Nodes follow an actor for twenty seconds after they were asked. */
+const FOLLOWING_INTERVAL_MS = 18_000;
 
 /** A node starts to measure at its first report, so the second one comes early. */
 const SECOND_ROUND_MS = 900;

@@ -33,7 +33,7 @@ export interface ReportQuery {
   /** The `cursor` of an earlier report: leaves out the warnings, letters and calls that it had. */
   readonly after?: number;
   /**
-   * The path or id of an actor. For ten seconds the node records up to 10 of its calls a second,
+   * The path or id of an actor. For 20 seconds the node records up to 10 of its calls a second,
    * and the calls that these lead to. Ask all nodes, and ask again to go on.
    */
   readonly follow?: string;

@@ -30,9 +30,7 @@ export function frame({ place, snapshot, survey, failure }: Scene, content: Html
     <div class="bar"><nav>${tabs}</nav><div class="states" role="status">${states}</div></div>
     <p class="alert ${failure === undefined ? "warn" : "bad"}">${failure ?? gapIn(snapshot)}</p>
     <main>${content}</main>
-    <footer>Members are updated every second, figures every ${
-    Math.ceil(survey.intervalMs / 1_000)
-  } s.
+    <footer>Figures are updated every ${Math.ceil(survey.intervalMs / 1_000)} s.
       <button data-action="refresh">Refresh</button>
     </footer>`;
 }

@@ -4,7 +4,7 @@
  * @module
  */
 
-const FOLLOW_MS = 10_000;
+const FOLLOW_MS = 20_000;
 const CALLS_PER_SECOND = 10;
 /** One more replaces the actor that was asked for least recently. */
 const MAX_FOLLOWED = 16;

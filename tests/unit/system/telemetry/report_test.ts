@@ -179,7 +179,7 @@ test("report: following takes ten calls a second, and ends when nobody asks", as
   const clerk = await stage.clerk("a");
   await stage.report({ follow: "actors/a" });
   for (let count = 0; count < 30; count++) await clerk.pass([]);
-  await stage.cluster.advance(11_000);
+  await stage.cluster.advance(21_000);
   await clerk.pass([]);
   assert.equal((await stage.report({ follow: "actors/a" })).followed.length, 10);
 });
