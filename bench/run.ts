@@ -2,7 +2,7 @@
  * Runs every bench on Deno and on Bun and prints one table for each runtime.
  *
  * ```sh
- * deno task bench                       # everything, about three minutes
+ * deno task bench                       # everything, about fifteen minutes
  * deno task bench --runtime bun wire    # one runtime, one bench
  * deno task bench --rounds 2            # faster, but less precise
  * ```
