@@ -4,7 +4,7 @@
  * @module
  */
 
-import { actorName, type ActorRow, type ActorSort } from "../../survey/actor_rows.ts";
+import { actorName, type ActorRow, type ActorSort, labelOf } from "../../survey/actor_rows.ts";
 import { count, duration, shortId } from "../../survey/figures.ts";
 import { card, type Column, figure, link, search, table, toned } from "../page/parts.ts";
 import type { Place } from "../place.ts";
@@ -44,17 +44,19 @@ export function actorColumns(place?: Place): readonly Column<ActorRow>[] {
   return [
     {
       title: title("Actor", "name"),
-      cell: (
-        { actorId, entity, path: label = entity ?? actorId, className, state, isInWorker },
-      ) => [
-        link({ view: "actor", name: label }, [
-          label === actorId && className,
-          " ",
-          actorName(label),
-        ]),
-        state !== "running" && toned("badge warn", state),
-        isInWorker && toned("badge dim", "worker"),
-      ],
+      cell: (actor) => {
+        const { actorId, className, state, isInWorker } = actor;
+        const label = labelOf(actor);
+        return [
+          link({ view: "actor", name: label }, [
+            label === actorId && className,
+            " ",
+            actorName(label),
+          ]),
+          state !== "running" && toned("badge warn", state),
+          isInWorker && toned("badge dim", "worker"),
+        ];
+      },
     },
     { title: "Class", kind: "extra", cell: ({ className }) => className },
     { title: "Node", kind: "minor", cell: ({ addr }) => toned("dim", addr) },
