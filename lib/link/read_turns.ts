@@ -93,18 +93,20 @@ export class ReadTurns {
   /**
    * Schedules the next turn of this link.
    *
-   * If there are other links, the turn begins with a timer, which is set once everything that was
-   * read is handled. Until it fires, the event loop polls the sockets. Deferred callbacks alone are
-   * not enough: while there are any, Deno polls its sockets in about one turn of 60, and one
-   * flooding peer kept the others waiting for half a second (`tests/timed/fairness_test.ts`).
+   * If this link has more to read and there are other links, the turn begins with a timer, which is
+   * set once everything that was read is handled. Until it fires, the event loop polls the sockets.
+   * Deferred callbacks alone are not enough: while there are any, Deno polls its sockets in about
+   * one turn of 60, and one flooding peer kept the others waiting for half a second
+   * (`tests/timed/fairness_test.ts`). A link that has read everything needs no timer, because its
+   * next bytes come from a poll. The timer would cost it a fifth (`bench:peers four-clients`).
    */
   #scheduleTurn(): Timer {
-    const { clock, hasOtherLinks } = this.#options;
+    const { clock, reader, hasOtherLinks } = this.#options;
     let timer: Timer | undefined;
     let isCancelled = false;
     clock.defer(() => {
       if (isCancelled) return;
-      if (hasOtherLinks()) timer = clock.setTimer(() => this.#begin(), 0);
+      if (reader.isStopped && hasOtherLinks()) timer = clock.setTimer(() => this.#begin(), 0);
       else this.#begin();
     });
     const cancel = () => {
