@@ -34,7 +34,7 @@ export class Decoder {
   readonly #reader = new ByteReader();
   #buffers: readonly Uint8Array[] = NO_BUFFERS;
   /** The objects of this value by their numbers. */
-  #seen: unknown[] = [];
+  #seen: unknown[] = [undefined];
   #objects = 0;
   /** How many out-of-band buffers are in use. */
   #claimed = 0;
@@ -59,15 +59,22 @@ export class Decoder {
     buffers: readonly Uint8Array[] = NO_BUFFERS,
   ): unknown {
     this.#reader.begin(bytes, start, end);
+    this.#objects = 0;
+    const textLength = end - start - 1;
+    if (textLength < 32 && textLength >= 0 && bytes[start] === 0xa0 + textLength) {
+      // One short text, such as a token of a stream, needs none of the state below.
+      this.#reader.position++;
+      return this.#reader.string(textLength);
+    }
     this.#buffers = buffers;
     try {
       const value = this.#value();
       if (this.#reader.position !== end) throw malformed("bytes are left over");
       return value;
     } finally {
-      this.#objects = this.#seen.length;
-      if (this.#objects > 1) this.#seen = [];
-      else this.#seen.pop(); // most calls have one object, their arguments, and need no new array
+      // Most calls have one object, their arguments, and need no new array. `pop` would free it.
+      if (this.#objects > 1) this.#seen = [undefined];
+      else this.#seen[0] = undefined;
       this.#depth = 0;
       this.#buffers = NO_BUFFERS;
       this.#claimed = 0;
@@ -214,7 +221,7 @@ export class Decoder {
 
   #back(): unknown {
     const number = this.#reader.float64();
-    if (!Number.isInteger(number) || number < 0 || number >= this.#seen.length) {
+    if (!Number.isInteger(number) || number < 0 || number >= this.#objects) {
       throw malformed("a back reference leads nowhere");
     }
     return this.#seen[number];
@@ -285,7 +292,7 @@ export class Decoder {
 
   /** Reads a list of items, and makes an object of them that needs all of them at once. */
   #fromItems(make: (items: unknown[]) => unknown): unknown {
-    const number = this.#seen.length;
+    const number = this.#objects;
     this.#remember(undefined);
     const items: unknown[] = [];
     const count = this.#listLength();
@@ -322,8 +329,8 @@ export class Decoder {
    * limited.
    */
   #remember<T>(value: T): T {
-    if (this.#seen.length >= this.#limits.maxMessageObjects) throw malformed("too many objects");
-    this.#seen.push(value);
+    if (this.#objects >= this.#limits.maxMessageObjects) throw malformed("too many objects");
+    this.#seen[this.#objects++] = value;
     return value;
   }
 

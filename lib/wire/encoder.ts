@@ -69,9 +69,11 @@ export class Encoder {
   readonly #outOfBandFrom: number;
   readonly #rules: ZeroCopyRules;
   /** The objects of this value by their numbers, while they are few. */
-  #seen: object[] = [];
+  readonly #seen: (object | undefined)[] = [];
+  /** How many there are. `push` and `pop` would make V8 allocate the storage anew for each value. */
+  #seenCount = 0;
   /** The numbers of all objects, once they are more. */
-  #numbers: Map<object, number> | undefined = undefined;
+  #numbers: Map<object | undefined, number> | undefined = undefined;
   #depth = 0;
   /** Whether the next list is that of the arguments, which has no named properties. */
   #isArgumentList = false;
@@ -121,8 +123,7 @@ export class Encoder {
       if (isPulsingError(error)) throw error;
       throw this.#refuse("something that cannot be read", "see the cause", error);
     } finally {
-      this.#seen.pop(); // most calls have one object, their arguments, and need no new array
-      if (this.#seen.length > 0) this.#seen = [];
+      while (this.#seenCount > 0) this.#seen[--this.#seenCount] = undefined;
       this.#numbers = undefined;
       this.#writer = NO_WRITER;
       this.#buffers = undefined;
@@ -169,10 +170,11 @@ export class Encoder {
   /** Writes only the number of an object that was written before; gives a new one its number. */
   #isKnown(value: object): boolean {
     const seen = this.#seen;
+    const count = this.#seenCount;
     let number: number | undefined = -1;
     if (this.#numbers !== undefined) number = this.#numbers.get(value) ?? -1;
     else {
-      for (let index = 0; index < seen.length; index++) {
+      for (let index = 0; index < count; index++) {
         if (seen[index] === value) {
           number = index;
           break;
@@ -184,14 +186,14 @@ export class Encoder {
       return true;
     }
     const { maxMessageObjects } = this.#limits;
-    if ((this.#numbers?.size ?? seen.length) >= maxMessageObjects) {
+    if ((this.#numbers?.size ?? count) >= maxMessageObjects) {
       throw this.#refuse(`more than ${maxMessageObjects} objects`, "send it as a stream of parts");
     }
-    if (this.#numbers === undefined && seen.length === FEW_OBJECTS) {
+    if (this.#numbers === undefined && count === FEW_OBJECTS) {
       this.#numbers = new Map(seen.map((object, index) => [object, index]));
     }
     this.#numbers?.set(value, this.#numbers.size);
-    if (this.#numbers === undefined) seen.push(value);
+    if (this.#numbers === undefined) seen[this.#seenCount++] = value;
     return false;
   }
 

@@ -23,6 +23,13 @@ const KEPT: readonly (readonly [name: string, value: unknown])[] = [
   ["fractions and specials", [0.5, -0, NaN, Infinity, -Infinity, 5e-324]],
   ["bigints", [0n, 1n, -1n, 2n ** 64n, -(2n ** 100n), 255n, 256n]],
   ["text", ["", "a", "é", "日本", "😀", "x".repeat(31), "x".repeat(32), "é".repeat(300)]],
+  [
+    "texts of every short length",
+    Array.from({ length: 27 }, (_, n) => "abcdefghijklmnopqrstuvwxyz".slice(0, n)),
+  ],
+  ["one short text", " token"],
+  ["one short text that is not ASCII", "日本"],
+  ["an empty text", ""],
   ["long text", "x".repeat(70_000)],
   ["a leading U+FEFF", ["\uFEFFa", `\uFEFF${"x".repeat(60)}`]],
   ["dates", [new Date(0), new Date(-1.5e12), new Date(NaN)]],
