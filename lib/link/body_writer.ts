@@ -124,7 +124,9 @@ export class BodyWriter {
       return { bytes, transfer: this.#holdSmall(kind, mark, bytes, call) };
     }
     this.#endSmall(mark, bytes);
-    return { bytes, transfer: undefined };
+    if (call !== undefined) this.#outbox.countCall();
+    if (bytes >= SENT_SHORT.length) return { bytes, transfer: undefined };
+    return SENT_SHORT[bytes] as Sent; // the index is below the length
   }
 
   #endSmall(mark: number, bodyBytes: number): void {
@@ -210,6 +212,12 @@ export class BodyWriter {
 
 /** Where the fields of a frame begin: behind its length and its kind. */
 const FIELDS_OFFSET = LENGTH_BYTES + 1;
+
+/** The results for short bodies, by their bytes, so that calls and tokens do not allocate them. */
+const SENT_SHORT: readonly Sent[] = Array.from(
+  { length: 64 },
+  (_, bytes) => ({ bytes, transfer: undefined }),
+);
 
 const NO_BUFFERS: readonly Uint8Array[] = Object.freeze([]);
 

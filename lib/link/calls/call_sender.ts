@@ -24,6 +24,7 @@ import type { HeadReader } from "../frames/head_reader.ts";
 import type { LinkHost } from "../link_host.ts";
 import type { LinkIds } from "../link_ids.ts";
 import {
+  type CallOrigin,
   outboundAsk,
   type OutboundCall,
   outboundTell,
@@ -79,29 +80,21 @@ export class CallSender {
     options: CallOptions | undefined,
     onRefused: OnRefused | undefined,
   ): Promise<unknown> {
-    const { host: { clock, random }, link, ids } = this.#parts;
+    // The rare cases are methods of their own: a closure here would make every call allocate.
     const from = currentEnvelope();
-    if (options === undefined && from?.isCancellable !== true) { // nothing can end the wait early
-      const call = outboundAsk(message, { from, remainingMs: 0 }, random);
-      if (call.waiting.length > 0 && isWaiting(call)) {
-        const send = (fallback: OnRefused) =>
-          this.#ask(ids.next(), call, fallback, from, message.className);
-        return askWaiting(send, onRefused, clock);
-      }
-      return this.#ask(ids.next(), call, onRefused, from, message.className);
+    if (options !== undefined || from?.isCancellable === true) {
+      return this.#askWithin(message, options, onRefused, from);
     }
-    const operation = message.method ?? "ask";
-    const target = { path: message.path, actorId: message.target, nodeId: link.nodeId };
-    return withCallOptions(
-      { clock, options: options ?? NO_CALL_OPTIONS, operation, target, from },
-      (deadline) => {
-        const callId = ids.next();
-        const remainingMs = deadline === 0 ? 0 : Math.max(1, deadline - clock.now());
-        const call = outboundAsk(message, { from, options, remainingMs }, random);
-        const reply = this.#ask(callId, call, onRefused, from, message.className);
-        return { reply, cancel: (reason) => this.#cancel(callId, reason) };
-      },
+    const { host, ids } = this.#parts;
+    const call = outboundAsk(
+      message,
+      from === undefined ? OUTSIDE : { from, remainingMs: 0 },
+      host.random,
     );
+    if (call.waiting.length > 0 && isWaiting(call)) {
+      return this.#askWaiting(call, onRefused, from, message.className);
+    }
+    return this.#ask(ids.next(), call, onRefused, from, message.className);
   }
 
   /** Sends a tell; resolves when the link has room for more, a large or waiting one when sent. */
@@ -187,6 +180,40 @@ export class CallSender {
     this.#pending.failAll(error, this.#parts.closedError);
   }
 
+  /** Asks an actor that itself waits for the caller. */
+  #askWaiting(
+    call: OutboundCall,
+    onRefused: OnRefused | undefined,
+    from: Envelope | undefined,
+    className: string | undefined,
+  ): Promise<unknown> {
+    const { host, ids } = this.#parts;
+    const send = (fallback: OnRefused) => this.#ask(ids.next(), call, fallback, from, className);
+    return askWaiting(send, onRefused, host.clock);
+  }
+
+  /** Asks with options, or with a caller that may give up: either can end the wait early. */
+  #askWithin(
+    message: RemoteMessage,
+    options: CallOptions | undefined,
+    onRefused: OnRefused | undefined,
+    from: Envelope | undefined,
+  ): Promise<unknown> {
+    const { host: { clock, random }, link, ids } = this.#parts;
+    const operation = message.method ?? "ask";
+    const target = { path: message.path, actorId: message.target, nodeId: link.nodeId };
+    return withCallOptions(
+      { clock, options: options ?? NO_CALL_OPTIONS, operation, target, from },
+      (deadline) => {
+        const callId = ids.next();
+        const remainingMs = deadline === 0 ? 0 : Math.max(1, deadline - clock.now());
+        const call = outboundAsk(message, { from, options, remainingMs }, random);
+        const reply = this.#ask(callId, call, onRefused, from, message.className);
+        return { reply, cancel: (reason) => this.#cancel(callId, reason) };
+      },
+    );
+  }
+
   #ask(
     callId: number,
     call: OutboundCall,
@@ -224,6 +251,9 @@ export class CallSender {
 }
 
 const SETTLED: Promise<void> = Promise.resolve();
+
+/** The origin of a call that no actor makes, and that has no options. */
+const OUTSIDE: CallOrigin = { from: undefined, remainingMs: 0 };
 
 /** Stands for the handler of a message that is passed on: somebody waits for its answer. */
 const RELAYED = new Envelope(undefined, undefined);

@@ -6,6 +6,9 @@
 
 const [FIRST_SLOTS, MOST_SLOTS] = [16, 4_096];
 
+/** Marks an empty slot. */
+const NO_ID = -1;
+
 /**
  * A map for ids that count up by two and are soon removed again.
  *
@@ -14,8 +17,10 @@ const [FIRST_SLOTS, MOST_SLOTS] = [16, 4_096];
  * call lives in the slot of its id, and only goes into a `Map` when that slot is taken.
  */
 export class CallTable<T> {
-  #slots = emptySlots<T>(FIRST_SLOTS);
-  readonly #others = new Map<number, Entry<T>>();
+  /** The id of the call in each slot. An object for each entry would be one more for each call. */
+  #ids: number[] = filled(FIRST_SLOTS, NO_ID);
+  #slots: (T | undefined)[] = filled(FIRST_SLOTS, undefined);
+  readonly #others = new Map<number, T>();
   #size = 0;
 
   get size(): number {
@@ -23,59 +28,63 @@ export class CallTable<T> {
   }
 
   get(id: number): T | undefined {
-    const entry = this.#slots[this.#slotOf(id)];
-    return (entry?.id === id ? entry : this.#others.get(id))?.call;
+    const slot = this.#slotOf(id);
+    if (this.#ids[slot] === id) return this.#slots[slot];
+    return this.#others.size === 0 ? undefined : this.#others.get(id);
   }
 
   /** Adds a call whose id is not in the table. */
   add(id: number, call: T): void {
     if (2 * ++this.#size > this.#slots.length && this.#slots.length < MOST_SLOTS) {
-      for (const entry of this.#renew(4 * this.#slots.length)) this.#place(entry);
+      for (const [id, call] of this.#renew(4 * this.#slots.length)) this.#place(id, call);
     }
-    this.#place({ id, call });
+    this.#place(id, call);
   }
 
   /** Removes and returns a call. */
   take(id: number): T | undefined {
     const call = this.get(id);
     if (call === undefined) return undefined;
-    const slot = this.#slotOf(id);
-    if (this.#slots[slot]?.id === id) this.#slots[slot] = undefined;
-    else this.#others.delete(id);
     this.#size--;
+    const slot = this.#slotOf(id);
+    if (this.#ids[slot] !== id) this.#others.delete(id);
+    else {
+      this.#ids[slot] = NO_ID;
+      this.#slots[slot] = undefined;
+    }
     return call;
   }
 
   /** Removes and returns all calls, in the order of their ids. */
   takeAll(): readonly T[] {
     this.#size = 0;
-    return this.#renew(FIRST_SLOTS).sort((one, other) => one.id - other.id).map(({ call }) => call);
+    return this.#renew(FIRST_SLOTS).sort(([one], [other]) => one - other).map(([, call]) => call);
   }
 
   #slotOf(id: number): number {
     return (id >>> 1) & (this.#slots.length - 1);
   }
 
-  #place(entry: Entry<T>): void {
-    const slot = this.#slotOf(entry.id);
-    if (this.#slots[slot] === undefined) this.#slots[slot] = entry;
-    else this.#others.set(entry.id, entry);
+  #place(id: number, call: T): void {
+    const slot = this.#slotOf(id);
+    if (this.#ids[slot] !== NO_ID) return void this.#others.set(id, call);
+    this.#ids[slot] = id;
+    this.#slots[slot] = call;
   }
 
   /** Begins with empty slots, and returns what the table held. */
-  #renew(length: number): Entry<T>[] {
-    const entries = [...this.#slots.filter((one) => one !== undefined), ...this.#others.values()];
-    this.#slots = emptySlots(length);
+  #renew(length: number): [id: number, call: T][] {
+    const entries = [...this.#others];
+    this.#slots.forEach((call, slot) => {
+      if (call !== undefined) entries.push([this.#ids[slot] ?? NO_ID, call]);
+    });
+    this.#ids = filled(length, NO_ID);
+    this.#slots = filled(length, undefined);
     this.#others.clear();
     return entries;
   }
 }
 
-interface Entry<T> {
-  readonly id: number;
-  readonly call: T;
-}
-
-function emptySlots<T>(length: number): (Entry<T> | undefined)[] {
-  return new Array(length).fill(undefined);
+function filled<T>(length: number, value: T): T[] {
+  return new Array(length).fill(value);
 }

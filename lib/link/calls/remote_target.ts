@@ -17,6 +17,7 @@ import type { Envelope } from "../../actor/calls/envelope.ts";
 import { type OnRefused, Refusal } from "../../actor/calls/refusal.ts";
 import {
   askThrough,
+  type InterceptedMessage,
   type InterceptedTarget,
   tellThrough,
 } from "../../actor/calls/intercepted_send.ts";
@@ -103,11 +104,7 @@ export class RemoteTarget implements ActorTarget, Addressee {
     const { interceptors, withTimeout } = this.#node;
     const options = withTimeout === undefined ? given : withTimeout(this, given);
     if (interceptors === undefined) return this.#ask(method, payload, options, onRefused);
-    return askThrough(
-      this.#way(interceptors),
-      { method, payload, options },
-      (payload, options) => this.#ask(method, payload, options, onRefused),
-    );
+    return this.#askIntercepted(interceptors, { method, payload, options }, onRefused);
   }
 
   tell(
@@ -153,6 +150,19 @@ export class RemoteTarget implements ActorTarget, Addressee {
     if (!(link instanceof Promise)) return await send(link);
     this.#node.waitForLink(this);
     return await link.then(send, refuse);
+  }
+
+  /** A method of its own, so that other calls do not pay for its closure. */
+  #askIntercepted(
+    interceptors: Interceptors,
+    message: InterceptedMessage,
+    onRefused: OnRefused | undefined,
+  ): Promise<unknown> {
+    return askThrough(
+      this.#way(interceptors),
+      message,
+      (payload, options) => this.#ask(message.method, payload, options, onRefused),
+    );
   }
 
   #way(interceptors: Interceptors): InterceptedTarget {

@@ -14,6 +14,12 @@ import { HEAD_ROOM } from "./slab_pool.ts";
 /** Bytes that are written without waiting for the end of the turn. */
 const FULL_BYTES = 262_144;
 
+/**
+ * The first calls of a larger burst are written ahead of the rest, so that the peer handles them
+ * while this side makes the others. That adds a third to the rate (`bench:peers remote-256`).
+ */
+const HEAD_START_CALLS = 128;
+
 /** Rounds of the microtask queue for which a write waits at most. */
 const MAX_ROUNDS = 8;
 
@@ -58,6 +64,8 @@ export class Outbox {
   #isOpen = true;
   readonly #onRoom: () => void;
   #rounds = 0;
+  /** Calls of this turn, including those that were written ahead. */
+  #calls = 0;
   /** Rounds that are left to wait for the next item of a stream. */
   #itemRounds = 0;
   /** Whether the next write has something that must not wait for items. */
@@ -137,6 +145,11 @@ export class Outbox {
     this.#rounds = 0;
     this.#pendingBefore = 0;
     inMicrotask(this.#onRound);
+  }
+
+  /** Counts a call whose frame has ended. */
+  countCall(): void {
+    if (++this.#calls === HEAD_START_CALLS) this.flush();
   }
 
   /** Lets the next write wait some microtasks for another item of a stream. */
@@ -241,6 +254,7 @@ export class Outbox {
     this.#isScheduled = false;
     this.#isHurried = false;
     this.#itemRounds = 0;
+    this.#calls = 0;
     this.flush();
     this.#onRoom();
   }
