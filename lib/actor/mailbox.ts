@@ -22,6 +22,12 @@ export type MailboxOverflow =
    */
   | "drop-oldest";
 
+/** The number of waiting senders from which further ones may wait in groups. */
+const SINGLE_WAITERS = 256;
+
+/** The places in the mailbox that one such group spans; a power of 2. */
+const GROUP_PLACES = 64;
+
 /** Shared by all mailboxes that have never held a message. */
 const NO_SLOTS: (Envelope | undefined)[] = [];
 
@@ -60,6 +66,18 @@ export class Mailbox {
   /** Whether the sender of the next envelope has to wait. */
   get isFull(): boolean {
     return this.#length >= this.#capacity;
+  }
+
+  /**
+   * A waiting envelope, fewer than 64 places ahead of the next one, whose wait that one may share.
+   *
+   * `undefined` unless hundreds of senders wait, which means that they do not await their messages.
+   */
+  get groupLeader(): Envelope | undefined {
+    if (this.#length < this.#capacity + SINGLE_WAITERS) return undefined;
+    const next = this.#head + this.#length;
+    const first = next & -GROUP_PLACES;
+    return first === next ? undefined : this.#slots[first & (this.#slots.length - 1)];
   }
 
   /**

@@ -47,6 +47,38 @@ test("AC-35 100 tells to a mailbox of 10 arrive in order, and their sender waits
   assert.equal(at.letters.count, 0);
 });
 
+test("a burst of tells is taken in order, and none more than 63 places early", async () => {
+  await using nodes = await ManualNodes.listening(1);
+  const log: unknown[] = [];
+  const early: number[] = [];
+  const cell = await nodes.at(0).spawnReceiver({
+    async receive(message) {
+      log.push(message);
+      await new Promise<void>((resolve) => nodes.clock.defer(resolve));
+    },
+  }, { mailboxCapacity: 10 });
+  const told = countdown(1_000).map((n) => cell.ref.tell(n));
+  told.forEach((one, n) => void one.then(() => early[n] = n - (log.length + 9)));
+  await nodes.now(Promise.all(told));
+  await nodes.now(cell.ref.ask("last"));
+  assert.deepEqual(log, [...countdown(1_000), "last"]);
+  assert.deepEqual(new Set(early.slice(10, 10 + 256)), new Set([0]));
+  assert.deepEqual([Math.min(...early.slice(10)), Math.max(...early)], [0, 63]);
+});
+
+test("every tell of a burst that has no place rejects when its actor stops", async () => {
+  await using at = await held("local", { mailboxCapacity: 10 }, { mailboxWaiters: 2_990 });
+  const told = countdown(3_001).map((n) => at.ref.tell(n).catch(({ kind }) => kind));
+  void at.cell.stop();
+  at.gate.resolve();
+  assert.deepEqual(await at.nodes.now(Promise.all(told)), [
+    ...Array(10).fill(undefined),
+    ...Array(2_990).fill("actor-stopped"),
+    "mailbox-full",
+  ]);
+  assert.equal(at.letters.count, 3_001);
+});
+
 for (const distance of ["local", "remote"] as const) {
   test(`AC-35 100 asks and tells to a mailbox of 10 are all handled in order (${distance})`, async () => {
     await using at = await held(distance, { mailboxCapacity: 10 });

@@ -219,6 +219,11 @@ export class Envelope {
   /** Tells a sender that waits for a place in the mailbox that it has one, or why it gets none. */
   accepted(_refusal?: Error): void {}
 
+  /** The promise of a waiting tell, if the tells right behind it may return it too. */
+  get sharedWait(): Promise<void> | undefined {
+    return undefined;
+  }
+
   /**
    * Adds a callback for the case that the caller gives up.
    *
@@ -237,7 +242,8 @@ export class Envelope {
     state.isCancelled = true;
     state.reason = reason;
     state.controller?.abort(reason);
-    for (const callback of state.onCancel ?? []) callback(reason);
+    if (state.onCancel === undefined) return;
+    for (const callback of state.onCancel) callback(reason);
   }
 
   /**

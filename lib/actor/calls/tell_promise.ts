@@ -15,6 +15,11 @@ export class WaitingTell extends Envelope {
   readonly taken: Promise<void> = new Promise((resolve) => this.#resolve = resolve);
   onRefused: OnRefused | undefined = undefined;
 
+  /** A tell that is resent elsewhere after a refusal resolves, which the others must not. */
+  override get sharedWait(): Promise<void> | undefined {
+    return this.onRefused === undefined ? this.taken : undefined;
+  }
+
   override accepted(refusal?: Error): void {
     const resolve = this.#resolve;
     this.#resolve = undefined;

@@ -145,6 +145,10 @@ export class ActorCell implements ActorTarget, Inbox, Runnable, Watcher {
     return this.#mailbox.isFull && this.#mailbox.overflow === "wait";
   }
 
+  get groupLeader(): Envelope | undefined {
+    return this.#mailbox.groupLeader;
+  }
+
   /** Whether the next message waits until the current one is answered. */
   get isSequential(): boolean {
     return this.#isInStart || this.#runner.isSequential;
