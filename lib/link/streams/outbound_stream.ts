@@ -25,6 +25,13 @@ const MAX_RUN_MS = 20;
 /** Milliseconds for which items that follow each other without a wait are collected for a write. */
 const BATCH_MS = 1;
 
+/**
+ * Once a batch has this many items, only every fourth one looks at the clock, which takes up to a
+ * quarter of the time of an item (`bench:peers stream`). If such a producer then begins to compute
+ * for long, up to three more items wait for it, once.
+ */
+const FAST_BATCH_ITEMS = 64;
+
 /** Reads an iterator of this node and sends its items, as fast as the consumer gives credit. */
 export class OutboundStream {
   readonly id: number;
@@ -34,6 +41,7 @@ export class OutboundStream {
   readonly #credit: SendCredit;
   #sequence = 0;
   #batchEndsAt = -Infinity;
+  #batchItems = 0;
   #pausesAt = 0;
   #isPauseDue = false;
   /** The last item, if it is a large one. */
@@ -132,6 +140,10 @@ export class OutboundStream {
       this.fail(error);
     }
     if (this.#isOver || this.#transfer !== undefined) return false;
+    if (++this.#batchItems > FAST_BATCH_ITEMS && this.#batchItems % 4 !== 0) {
+      link.writer.expectItem();
+      return this.#credit.isOpen;
+    }
     const now = link.clock.now();
     this.#batch(now);
     this.#isPauseDue = now >= this.#pausesAt;
@@ -146,6 +158,7 @@ export class OutboundStream {
     const { writer } = this.#link;
     if (now < this.#batchEndsAt) return writer.expectItem();
     this.#batchEndsAt = now + BATCH_MS;
+    this.#batchItems = 0;
     if (this.#sequence === 1) writer.flush();
     else writer.hurry();
   }

@@ -9,8 +9,12 @@ import { systemClock } from "../../../../lib/world/clock.ts";
 import { test } from "../../../harness.ts";
 import { RecordingConnection } from "../../../vectors/recording_connection.ts";
 
-/** The number of items in each write of the first turn, from a producer that then hangs. */
-async function writesOf(count: number, msPerItem: number): Promise<number[]> {
+/**
+ * The number of items in each write of the first turn, from a producer that then hangs.
+ *
+ * @param ready How many of the first items take no time.
+ */
+async function writesOf(count: number, msPerItem: number, ready = 0): Promise<number[]> {
   const writes: number[] = [];
   const connection = new RecordingConnection();
   connection.write = ({ length }) => writes.push(length / (LENGTH_BYTES + 1)) > 0;
@@ -26,7 +30,7 @@ async function writesOf(count: number, msPerItem: number): Promise<number[]> {
   };
   let now = 0;
   async function* produce() {
-    for (let item = 0; item < count; item++, now += msPerItem) {
+    for (let item = 0; item < count; item++, now += item < ready ? 0 : msPerItem) {
       yield await Promise.resolve(item);
       assert.ok(writes.length > 0, "the producer went on before its first item was written");
     }
@@ -57,6 +61,10 @@ test("a burst of items is written every millisecond", async () => {
 
 test("a burst of items is written whenever it has 8 KiB", async () => {
   assert.deepEqual(await writesOf(4_000, 0), [1, 1_639, 1_639, 721]);
+});
+
+test("when a fast producer turns slow, at most three more items wait for it", async () => {
+  assert.deepEqual(await writesOf(109, 2, 102), [1, 104, 1, 1, 1, 1]);
 });
 
 test("a reply waited behind a burst of items for as long as microtasks ran", async () => {
