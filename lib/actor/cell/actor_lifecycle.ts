@@ -15,11 +15,12 @@
 import type { ActorId } from "../../address.ts";
 import { endsWithin } from "../../world/clock.ts";
 import { asActorError } from "../../errors.ts";
+import type { ActorHooks } from "../actor.ts";
 import { unlessInCycle } from "../calls/ask_cycle.ts";
 import type { Envelope } from "../calls/envelope.ts";
 import { beginWait, type Wait } from "../calls/lifecycle_wait.ts";
 import { discardPromise } from "../classes/discarded_promise.ts";
-import type { Terminated, TerminationReason } from "../death_watch.ts";
+import type { Terminated, TerminationReason, Watcher } from "../death_watch.ts";
 import { decideRestart, type RestartCause, type Supervision } from "../supervision.ts";
 import type { ActorCell } from "./actor_cell.ts";
 import { ActorStart } from "./actor_start.ts";
@@ -404,7 +405,7 @@ export class ActorLifecycle {
   #runOnStop(reason: TerminationReason): Promise<unknown> | undefined {
     const { state, hooks, runner } = this.#cell;
     const isDue = this.#hasStarted && state !== "stopped" && typeof hooks?.onStop === "function";
-    return isDue ? runner.runHook((hooks) => hooks.onStop?.(reason)) : undefined;
+    return isDue ? runner.runHook(callOnStop, reason) : undefined;
   }
 
   async #waitForOnStop(hook: Promise<unknown>): Promise<void> {
@@ -448,19 +449,25 @@ export class ActorLifecycle {
     const ready = this.#start?.finish().then(() => this.#restarted) ?? this.#restarted;
     const isPaced = reason === "shutdown" && this.#parent === undefined; // by the node
     const turn = ready ?? (isPaced ? undefined : this.#cell.node.dispatcher.ends.step());
-    return (turn ?? SETTLED).then(() => this.#finishStop(this.#ending ?? { reason, failure }));
+    return (turn ?? SETTLED).then(this.#finishStop.bind(this, reason, failure));
   }
 
-  #finishStop({ reason, failure }: Ending): Promise<void> | void {
+  #finishStop(
+    givenReason: TerminationReason,
+    givenFailure: Error | undefined,
+  ): Promise<void> | void {
+    const { reason, failure } = this.#ending ?? { reason: givenReason, failure: givenFailure };
     const cell = this.#cell;
     if (cell.state === "stopped") return;
     const released = cell.runner.hasOnlySyncCalls && !this.#hasChildren
       ? this.#endIdleRunner(reason)
       : this.#endRunner(reason, failure);
-    const end = () => {
-      if (cell.state === "stopping") this.#end(reason, failure);
-    };
-    return released === undefined ? end() : released.then(end);
+    if (released === undefined) return this.#endIfStopping(reason, failure);
+    return released.then(this.#endIfStopping.bind(this, reason, failure));
+  }
+
+  #endIfStopping(reason: TerminationReason, failure: Error | undefined): void {
+    if (this.#cell.state === "stopping") this.#end(reason, failure);
   }
 
   /** Ends the actor and tells its parent and its watchers. */
@@ -475,8 +482,16 @@ export class ActorLifecycle {
     this.#waits = undefined;
     this.#cell.end(failure);
     node.ended(notice);
-    const watchers = this.#watches?.takeWatchers() ?? [];
+    const watchers = this.#watches?.takeWatchers();
     this.#parent?.lifecycle.childEnded(id, this.#supervision === undefined ? undefined : failure);
-    for (const watcher of watchers) queueMicrotask(() => watcher.terminated(notice));
+    if (watchers !== undefined) notifyLater(watchers, notice);
   }
+}
+
+function notifyLater(watchers: Iterable<Watcher>, notice: Terminated): void {
+  for (const watcher of watchers) queueMicrotask(() => watcher.terminated(notice));
+}
+
+function callOnStop(hooks: ActorHooks, reason: TerminationReason): unknown {
+  return hooks.onStop?.(reason);
 }

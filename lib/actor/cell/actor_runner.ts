@@ -14,7 +14,7 @@ import { Envelope } from "../calls/envelope.ts";
 import { incomingCall } from "../calls/intercepted_call.ts";
 import type { Interceptors } from "../calls/interceptors.ts";
 import { isThenable, learnForm, type Method } from "../classes/methods.ts";
-import { type CellContext, contextOf, enterTurn, leaveTurn, runAcrossTurns } from "../context.ts";
+import { enterTurn, leaveTurn, runAcrossTurns } from "../context.ts";
 import type { Terminated } from "../death_watch.ts";
 import { DelayedTimers } from "../delayed_calls.ts";
 import { Mailbox } from "../mailbox.ts";
@@ -164,15 +164,14 @@ export class ActorRunner {
    *
    * @returns Settles as the hook does; `undefined` if it has succeeded without a promise.
    */
-  runHook(
-    hook: (hooks: ActorHooks, context: CellContext) => unknown,
+  runHook<A>(
+    hook: (hooks: ActorHooks, argument: A) => unknown,
+    argument: A,
   ): Promise<unknown> | undefined {
     const { hooks } = this;
     if (hooks === undefined) return undefined;
-    const { hookEnvelope } = this;
-    const context = contextOf(this.cell, hookEnvelope);
     try {
-      const result = runAcrossTurns(hookEnvelope, () => hook(hooks, context));
+      const result = runAcrossTurns(this.hookEnvelope, () => hook(hooks, argument));
       return Object(result) === result ? Promise.resolve(result) : undefined;
     } catch (error) {
       return Promise.reject(error);

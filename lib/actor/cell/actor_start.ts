@@ -7,7 +7,7 @@
 import { endsWithin } from "../../world/clock.ts";
 import type { ActorHooks } from "../actor.ts";
 import { beginWait, type Wait } from "../calls/lifecycle_wait.ts";
-import { type CellContext, currentEnvelope } from "../context.ts";
+import { type CellContext, contextOf, currentEnvelope } from "../context.ts";
 import type { ActorCell } from "./actor_cell.ts";
 import { actorStopped } from "./stopped_target.ts";
 
@@ -63,7 +63,8 @@ export class ActorStart {
     const spawner = this.#cell.state === "starting" ? currentEnvelope() : undefined;
     this.wait = spawner && beginWait(spawner);
     this.#hasHook = true;
-    return this.#cell.runner.runHook(callOnStart);
+    const { runner } = this.#cell;
+    return runner.runHook(callOnStart, contextOf(this.#cell, runner.hookEnvelope));
   }
 }
 
