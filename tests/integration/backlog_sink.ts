@@ -1,6 +1,7 @@
 /** The actor to which more is sent than its link has room for. */
 
 import * as pul from "../../mod.ts";
+import { blockFor } from "./blocking.ts";
 
 /** Notes the last byte of everything that it is given. */
 export class Sink {
@@ -16,7 +17,7 @@ export class Sink {
     return await Array.fromAsync(items);
   }
   block(ms: number): void {
-    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
+    blockFor(ms);
   }
   takeMarks(): unknown[] {
     return this.#marks.splice(0);

@@ -8,6 +8,7 @@
 import { existsSync, writeFileSync } from "node:fs";
 import process from "node:process";
 import * as pul from "../../mod.ts";
+import { blockFor } from "./blocking.ts";
 
 class CpuActor {
   count = 0;
@@ -20,7 +21,7 @@ class CpuActor {
   /** Writes a file when it begins, and never ends. */
   loop(begun: string): never {
     writeFileSync(begun, "");
-    for (;;);
+    for (;;) blockFor(1_000);
   }
   async loopLater(begun: string): Promise<never> {
     await new Promise((resolve) => setTimeout(resolve, 1));

@@ -2,6 +2,7 @@
 
 import { appendFileSync, writeFileSync } from "node:fs";
 import * as pul from "../../mod.ts";
+import { blockFor } from "./blocking.ts";
 
 /** Where code runs, as it sees itself. */
 export interface Whereabouts {
@@ -244,8 +245,7 @@ class FragileActor {
     if (this.file !== undefined) appendFileSync(this.file, `${reason}\n`);
   }
   spin(forMs: number): number {
-    const end = performance.now() + forMs;
-    while (performance.now() < end);
+    blockFor(forMs);
     return forMs;
   }
   /** Makes another one in the same worker, of which nobody else knows. */

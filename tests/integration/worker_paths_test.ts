@@ -4,14 +4,10 @@ import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
 import { Counter, Fragile, Relay } from "./worker_actors.ts";
+import { blockFor } from "./blocking.ts";
 
 const placement = "worker";
 const BLOCKED_MS = 1_500;
-
-/** Keeps this thread from doing anything at all. */
-function block(forMs: number): void {
-  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, forMs);
-}
 
 test("worker paths: calls between workers do not pass the main thread", async () => {
   await using system = await pul.actorSystem({ workers: 2 });
@@ -28,7 +24,7 @@ test("worker paths: calls between workers do not pass the main thread", async ()
     assert.equal((ends[1] as { thread: string }).thread, ends[0]);
     const timing = from.timed(to.$any(), 20); // the channel is there by now
     await new Promise((resolve) => setTimeout(resolve, 1)); // the call leaves
-    block(BLOCKED_MS);
+    blockFor(BLOCKED_MS);
     assert.ok(await timing < BLOCKED_MS * 0.8, "the calls waited for the main thread");
   }
 });
