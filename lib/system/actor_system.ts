@@ -393,16 +393,11 @@ export class ActorSystem implements AsyncDisposable {
       const cell = this.#cellOf(name);
       if (cell === undefined) return Promise.resolve(this.#threads.stop(name));
       const stopped = cell.stop("stopped", currentEnvelope());
-      return cell.path === undefined ? stopped : this.#whenNameIsFree(cell, stopped);
+      if (cell.state !== "stopped") return stopped.then(() => this.#threads.onStopped(cell));
+      return Promise.resolve(this.#threads.onStopped(cell)); // an idle actor stops synchronously
     } catch (error) {
       return Promise.reject(error);
     }
-  }
-
-  /** In a worker, the node has to learn that the name is free. */
-  #whenNameIsFree(cell: ActorCell, stopped: Promise<void>): Promise<void> {
-    if (cell.state !== "stopped") return stopped.then(() => this.#threads.onStopped(cell));
-    return Promise.resolve(this.#threads.onStopped(cell)); // an idle actor stops synchronously
   }
 
   /**
