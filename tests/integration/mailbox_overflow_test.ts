@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
-import { test } from "../harness.ts";
+import { eventually, test } from "../harness.ts";
 import { ManualNodes } from "./manual_nodes.ts";
 
 /** An actor that is held at its first message, on its own node or on another one. */
@@ -64,6 +64,31 @@ test("a burst of tells is taken in order, and none more than 63 places early", a
   assert.deepEqual(log, [...countdown(1_000), "last"]);
   assert.deepEqual(new Set(early.slice(10, 10 + 256)), new Set([0]));
   assert.deepEqual([Math.min(...early.slice(10)), Math.max(...early)], [0, 63]);
+});
+
+test("senders that awaited every tell were refused when they were as many as may wait", async () => {
+  await using system = await pul.actorSystem({ limits: { mailboxWaiters: 1_000 } });
+  let handled = 0;
+  const counter = await system.spawn({ receive: () => Promise.resolve(handled++) });
+  await Promise.all(
+    countdown(1_000).map(async () => {
+      for (const n of countdown(5)) await counter.tell(n);
+    }),
+  );
+  assert.equal(await counter.ask("how many"), 5_000);
+});
+
+test("a stop after a burst of tells logged all their refusals in one turn", async () => {
+  let logged = 0;
+  const logger = { ...pul.silentLogger, debug: () => void logged++ };
+  await using system = await pul.actorSystem({ logger });
+  const idle = await system.spawn({ receive() {} });
+  const before = logged;
+  const told = countdown(10_000).map((n) => idle.tell(n));
+  const stopped = system.stop(idle.actorId);
+  assert.ok(logged - before < 2_000, `${logged - before}`);
+  await Promise.allSettled([stopped, ...told]);
+  await eventually(() => logged - before >= 10_000);
 });
 
 test("every tell of a burst that has no place rejects when its actor stops", async () => {

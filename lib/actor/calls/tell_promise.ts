@@ -15,7 +15,7 @@ export class WaitingTell extends Envelope {
   readonly taken: Promise<void> = new Promise((resolve) => this.#resolve = resolve);
   onRefused: OnRefused | undefined = undefined;
 
-  /** A tell that is resent elsewhere after a refusal resolves, which the others must not. */
+  /** Not shared if this tell has a fallback: it may then resolve although the others are refused. */
   override get sharedWait(): Promise<void> | undefined {
     return this.onRefused === undefined ? this.taken : undefined;
   }

@@ -145,8 +145,8 @@ export class ActorCell implements ActorTarget, Inbox, Runnable, Watcher {
     return this.#mailbox.isFull && this.#mailbox.overflow === "wait";
   }
 
-  get groupLeader(): Envelope | undefined {
-    return this.#mailbox.groupLeader;
+  joinGroup(): Promise<void> | undefined {
+    return this.#mailbox.joinGroup();
   }
 
   /** Whether the next message waits until the current one is answered. */

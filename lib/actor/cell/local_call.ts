@@ -27,8 +27,8 @@ export interface Inbox extends ActorIdentity {
   readonly node: CellNode;
   /** Whether the sender of the next message has to wait for a place in the mailbox. */
   readonly mustWait: boolean;
-  /** A waiting message whose wait the next one may share. */
-  readonly groupLeader: Envelope | undefined;
+  /** Returns the promise of a waiting tell, if the next tell may share it. */
+  joinGroup(): Promise<void> | undefined;
   /**
    * Puts a message in the mailbox.
    *
@@ -76,7 +76,7 @@ export function tellLocally(
   if (clone !== undefined && copy instanceof CopyFailure) return failedTell(copy.error);
   const { mustWait } = inbox;
   // A promise for each tell of a burst would take half of its time (`bench:peers local-tell`).
-  const shared = mustWait && onRefused === undefined ? inbox.groupLeader?.sharedWait : undefined;
+  const shared = mustWait && onRefused === undefined ? inbox.joinGroup() : undefined;
   const waiting = mustWait && shared === undefined ? new WaitingTell(method, copy) : undefined;
   const envelope = waiting ?? new Envelope(method, copy);
   envelope.sentDuring(currentEnvelope());

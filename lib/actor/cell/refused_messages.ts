@@ -6,7 +6,7 @@
 
 import type { PulsingRuntimeError } from "../../errors.ts";
 import { TimeSlice } from "../../world/time_slice.ts";
-import type { Envelope } from "../calls/envelope.ts";
+import { Envelope } from "../calls/envelope.ts";
 import { LocalAsk } from "../calls/local_ask.ts";
 import { lateRefusal } from "../calls/refusal.ts";
 import { WaitingTell } from "../calls/tell_promise.ts";
@@ -42,6 +42,7 @@ export function refuseAll(cell: ActorCell, envelopes: readonly Envelope[], cause
   if (envelopes.length <= AT_ONCE) return envelopes.forEach((one) => refuse(cell, one, error));
   const hasSubstitute = cell.node.hasSubstitute(cell);
   const canWait = (envelope: Envelope) => {
+    if (envelope.constructor === Envelope) return true; // a tell that is never resent
     if (envelope instanceof WaitingTell) return !hasSubstitute;
     if (!(envelope instanceof LocalAsk)) return false;
     // A call by name that has a deadline waits for the next actor of the name.
