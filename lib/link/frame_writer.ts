@@ -111,6 +111,11 @@ export class FrameWriter {
     return this.#bodies.write(FrameKind.item, mark, value);
   }
 
+  /** See {@link Outbox.isInBurst}. */
+  get isInBurst(): boolean {
+    return this.#outbox.isInBurst;
+  }
+
   /** See {@link Outbox.expectItem}. */
   expectItem(): void {
     this.#outbox.expectItem();

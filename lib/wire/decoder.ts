@@ -72,7 +72,7 @@ export class Decoder {
       if (this.#reader.position !== end) throw malformed("bytes are left over");
       return value;
     } finally {
-      // Most calls have one object, their arguments, and need no new array. `pop` would free it.
+      // Most calls have one object, their arguments, and need no new array.
       if (this.#objects > 1) this.#seen = [undefined];
       else this.#seen[0] = undefined;
       this.#depth = 0;

@@ -17,7 +17,7 @@ const NO_ID = -1;
  * call lives in the slot of its id, and only goes into a `Map` when that slot is taken.
  */
 export class CallTable<T> {
-  /** The id of the call in each slot. An object for each entry would be one more for each call. */
+  /** The id of the call in each slot. Kept apart, so that adding a call allocates nothing. */
   #ids: number[] = filled(FIRST_SLOTS, NO_ID);
   #slots: (T | undefined)[] = filled(FIRST_SLOTS, undefined);
   readonly #others = new Map<number, T>();

@@ -41,7 +41,7 @@ const BATCH_BYTES = 8_192;
  * One write costs as much as encoding some twenty frames. So the outbox waits as long as each round
  * of the microtask queue adds frames, for up to eight rounds: an answer resolves a promise, whose
  * owner sends the next call. An async generator needs several rounds for each item, so streams can
- * ask for more with {@link Outbox.expectItem}.
+ * ask for more with {@link Outbox.expectItem}. The first calls of a large burst do not wait.
  *
  * Encoding a message may run code of the user (a getter, an iterable) that sends another message on
  * the same link. Such a nested frame gets a buffer of its own, and follows the outermost frame.
@@ -103,6 +103,11 @@ export class Outbox {
   /** The same without buffers that were handed over, whose memory the peer owns already. */
   get frameBytes(): number {
     return Math.max(0, this.bufferedBytes - this.#handedBytes);
+  }
+
+  /** Whether many items have followed each other without a wait, and are not written yet. */
+  get isInBurst(): boolean {
+    return this.#isInBurst;
   }
 
   /** Whether the current frame is nested in another one. */

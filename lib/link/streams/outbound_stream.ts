@@ -26,11 +26,10 @@ const MAX_RUN_MS = 20;
 const BATCH_MS = 1;
 
 /**
- * Once a batch has this many items, only every fourth one looks at the clock, which takes up to a
- * quarter of the time of an item (`bench:peers stream`). If such a producer then begins to compute
- * for long, up to three more items wait for it, once.
+ * Items of a burst between two looks at the clock. A look costs up to a quarter of an item
+ * (`bench:peers stream`).
  */
-const FAST_BATCH_ITEMS = 64;
+const ITEMS_PER_LOOK = 4;
 
 /** Reads an iterator of this node and sends its items, as fast as the consumer gives credit. */
 export class OutboundStream {
@@ -41,7 +40,6 @@ export class OutboundStream {
   readonly #credit: SendCredit;
   #sequence = 0;
   #batchEndsAt = -Infinity;
-  #batchItems = 0;
   #pausesAt = 0;
   #isPauseDue = false;
   /** The last item, if it is a large one. */
@@ -140,13 +138,12 @@ export class OutboundStream {
       this.fail(error);
     }
     if (this.#isOver || this.#transfer !== undefined) return false;
-    if (++this.#batchItems > FAST_BATCH_ITEMS && this.#batchItems % 4 !== 0) {
-      link.writer.expectItem();
-      return this.#credit.isOpen;
+    if (link.writer.isInBurst && this.#sequence % ITEMS_PER_LOOK !== 1) link.writer.expectItem();
+    else {
+      const now = link.clock.now();
+      this.#batch(now);
+      this.#isPauseDue = now >= this.#pausesAt;
     }
-    const now = link.clock.now();
-    this.#batch(now);
-    this.#isPauseDue = now >= this.#pausesAt;
     return this.#credit.isOpen && !this.#isPauseDue && !link.isCongested;
   }
 
@@ -158,7 +155,6 @@ export class OutboundStream {
     const { writer } = this.#link;
     if (now < this.#batchEndsAt) return writer.expectItem();
     this.#batchEndsAt = now + BATCH_MS;
-    this.#batchItems = 0;
     if (this.#sequence === 1) writer.flush();
     else writer.hurry();
   }

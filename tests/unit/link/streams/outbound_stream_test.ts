@@ -9,12 +9,20 @@ import { systemClock } from "../../../../lib/world/clock.ts";
 import { test } from "../../../harness.ts";
 import { RecordingConnection } from "../../../vectors/recording_connection.ts";
 
+const nextTurn = () => new Promise<void>((resolve) => systemClock.defer(resolve));
+
 /**
- * The number of items in each write of the first turn, from a producer that then hangs.
+ * The number of items in each write, from a producer that hangs after its items.
  *
  * @param ready How many of the first items take no time.
+ * @param pause What the producer waits for after those.
  */
-async function writesOf(count: number, msPerItem: number, ready = 0): Promise<number[]> {
+async function writesOf(
+  count: number,
+  msPerItem: number,
+  ready = 0,
+  pause?: () => Promise<void>,
+): Promise<number[]> {
   const writes: number[] = [];
   const connection = new RecordingConnection();
   connection.write = ({ length }) => writes.push(length / (LENGTH_BYTES + 1)) > 0;
@@ -24,6 +32,9 @@ async function writesOf(count: number, msPerItem: number, ready = 0): Promise<nu
       outbox.end(outbox.begin(FrameKind.item));
       return { bytes: 0 };
     },
+    get isInBurst() {
+      return outbox.isInBurst;
+    },
     expectItem: () => outbox.expectItem(),
     flush: () => outbox.flush(),
     hurry: () => outbox.hurry(),
@@ -31,6 +42,7 @@ async function writesOf(count: number, msPerItem: number, ready = 0): Promise<nu
   let now = 0;
   async function* produce() {
     for (let item = 0; item < count; item++, now += item < ready ? 0 : msPerItem) {
+      if (item === ready && pause !== undefined) await pause();
       yield await Promise.resolve(item);
       assert.ok(writes.length > 0, "the producer went on before its first item was written");
     }
@@ -38,7 +50,8 @@ async function writesOf(count: number, msPerItem: number, ready = 0): Promise<nu
   }
   const link = { clock: { now: () => now }, writer } as unknown as StreamLink;
   new OutboundStream(1, link, produce(), { items: Infinity, bytes: 1 }).start();
-  await new Promise<void>((resolve) => systemClock.defer(resolve));
+  await nextTurn();
+  await nextTurn();
   return writes;
 }
 
@@ -63,8 +76,12 @@ test("a burst of items is written whenever it has 8 KiB", async () => {
   assert.deepEqual(await writesOf(4_000, 0), [1, 1_639, 1_639, 721]);
 });
 
-test("when a fast producer turns slow, at most three more items wait for it", async () => {
-  assert.deepEqual(await writesOf(109, 2, 102), [1, 104, 1, 1, 1, 1]);
+test("a burst waits for at most four slow items of its producer", async () => {
+  assert.deepEqual(await writesOf(208, 2, 201), [1, 204, 1, 1, 1]);
+});
+
+test("slow items that followed a burst and a wait were held back", async () => {
+  assert.deepEqual(await writesOf(205, 2, 201, nextTurn), [1, 200, 1, 1, 1, 1]);
 });
 
 test("a reply waited behind a burst of items for as long as microtasks ran", async () => {
