@@ -33,6 +33,7 @@ export class ThreadShutdown {
   readonly #node: LocalNode;
   /** Loops over queues and topics whose bodies are running; `undefined` when they have ended. */
   #loops: Promise<unknown> | undefined;
+  #hasWaited = false;
 
   /**
    * Begins the shutdown.
@@ -63,6 +64,7 @@ export class ThreadShutdown {
   finishWork(): Promise<unknown> | undefined {
     const running = this.#running();
     if (running.length === 0) return undefined;
+    this.#hasWaited = true;
     let isOver = false;
     const finish = async () => {
       for (let left = running; left.length > 0 && !isOver; left = this.#running()) {
@@ -75,6 +77,7 @@ export class ThreadShutdown {
 
   /** Stops the actors of users; `undefined` if they have all ended at once. */
   stopActors(): Promise<unknown> | undefined {
+    if (this.#hasWaited) this.#warnOfOpenStreams();
     this.deadline.beginStop();
     const stopped = this.#node.stopActors((cell) => !isRuntimeActor(cell));
     return stopped?.then(() => this.#deliver()) ?? this.#deliver();
@@ -89,6 +92,18 @@ export class ThreadShutdown {
   async end(): Promise<void> {
     this.endWaits();
     await this.#node.close();
+  }
+
+  /** A stop logs the calls that it gives up, but ends streams silently. */
+  #warnOfOpenStreams(): void {
+    let streams = 0;
+    for (const cell of this.#node.cells()) {
+      if (isBusyUserActor(cell)) streams += cell.runner.openStreams;
+    }
+    if (streams === 0) return;
+    const { logger, limits: { shutdownTimeoutMs } } = this.#node;
+    const text = "the shutdown cuts streams that did not end in time, raise shutdownTimeoutMs";
+    logger.warn(text, { streams, shutdownTimeoutMs });
   }
 
   /** Waits for the messages that hooks have sent, and leaves time for the steps after it. */

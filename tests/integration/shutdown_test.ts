@@ -45,6 +45,23 @@ test("shutdown: running calls and streams of other nodes end by themselves", asy
   assert.deepEqual(await Promise.all(calls), [30, Array.from({ length: 30 }, (_, n) => n)]);
 });
 
+for (const [seconds, expected] of [[2, []], [30, [2]]] as const) {
+  test(`shutdown: the log says how many streams were cut, of two that take ${seconds} s`, async () => {
+    const cut: unknown[] = [];
+    const warn: pul.Logger["warn"] = (text, fields) => {
+      if (text.includes("cuts streams")) cut.push(fields?.streams);
+    };
+    await using cluster = await TestCluster.start(2, { logger: { ...pul.silentLogger, warn } });
+    const [leaving, other] = [cluster.at(0).system, cluster.at(1).system];
+    await cluster.run(leaving.spawnClass(Steps, { name: "steps" }));
+    const steps = (await cluster.run(other.resolve("steps", { timeoutMs: 5_000 }))).asType(Steps);
+    const reads = [1, 2].map(() => kindOf(Array.fromAsync(steps.count(seconds, 1_000))));
+    await cluster.advance(500);
+    await cluster.run(Promise.all([leaving.shutdown(), ...reads]), LONG);
+    assert.deepEqual(cut, expected);
+  });
+}
+
 test("shutdown: until running calls have ended, topics, queues and other actors work for them", async () => {
   await using all = await someNodes(2);
   const { cluster, systems: [leaving, other] } = all;
