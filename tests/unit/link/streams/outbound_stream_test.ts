@@ -21,7 +21,7 @@ async function writesOf(
   count: number,
   msPerItem: number,
   ready = 0,
-  pause?: () => Promise<void>,
+  pause = () => Promise.resolve(),
 ): Promise<number[]> {
   const writes: number[] = [];
   const connection = new RecordingConnection();
@@ -42,7 +42,7 @@ async function writesOf(
   let now = 0;
   async function* produce() {
     for (let item = 0; item < count; item++, now += item < ready ? 0 : msPerItem) {
-      if (item === ready && pause !== undefined) await pause();
+      if (item === ready) await pause();
       yield await Promise.resolve(item);
       assert.ok(writes.length > 0, "the producer went on before its first item was written");
     }
