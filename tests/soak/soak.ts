@@ -130,6 +130,10 @@ class Soak implements AsyncDisposable {
     await sleep(this.#clock, LAST_REPORTS_MS);
     done.abort();
     await watched;
+    // A short run has few samples, and on a busy machine a node can miss them.
+    for (let tries = 0; tries < 2; tries++) {
+      if (this.#memory.some(({ heap }) => heap.length < 2)) await this.#measure();
+    }
     return this.#result();
   }
 
