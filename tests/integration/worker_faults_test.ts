@@ -95,8 +95,8 @@ test("worker faults: the end of a worker is logged with where it failed and who 
 });
 
 test("worker faults: a worker that a call has started, and its end, are no part of that call", async () => {
-  const ended = Promise.withResolvers<unknown>();
-  const error = () => ended.resolve(currentEnvelope());
+  const loggedDuring: unknown[] = [];
+  const error = () => void loggedDuring.push(currentEnvelope());
   await using system = await pul.actorSystem({
     workers: 1,
     logger: { ...pul.silentLogger, error },
@@ -106,7 +106,8 @@ test("worker faults: a worker that a call has started, and its end, are no part 
   });
   const started = await starter.ask("start");
   await (started as pul.ActorProxy<InstanceType<typeof Fragile>>).crash("exit");
-  assert.equal(await ended.promise, undefined);
+  await eventually(() => loggedDuring.length > 0); // an idle worker does not keep the process alive
+  assert.equal(loggedDuring[0], undefined);
 });
 
 test("worker faults: what waits while the actor is made anew is handled then", async () => {
