@@ -5,6 +5,7 @@ import * as pul from "../../mod.ts";
 import { encodeValue } from "../../lib/wire/codec.ts";
 import { FrameKind } from "../../lib/wire/frame.ts";
 import { eventually, test } from "../harness.ts";
+import { blockFor } from "../integration/blocking.ts";
 import { Arena, askOf } from "./arena.ts";
 import { fields, rawFrame, type RawPeer } from "./raw_peer.ts";
 
@@ -47,9 +48,4 @@ for (const [how, send] of Object.entries(ARRIVALS)) {
       assert.deepEqual([...answer!.payload], [3, ...encodeValue(true)]);
     });
   }
-}
-
-function blockFor(ms: number): void {
-  const end = performance.now() + ms;
-  while (performance.now() < end);
 }
