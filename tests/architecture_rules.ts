@@ -60,7 +60,7 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
   ],
   "lib/dashboard": [
     ...["lib", "lib/world", "lib/actor", "lib/system", "lib/http", "lib/survey"],
-    ...["lib/gateway/plain/json.ts", "lib/gateway/calls/value_shape.ts", "lib/entity/protocol.ts"],
+    ...["lib/gateway/plain/json.ts", "lib/gateway/calls/value_cost.ts", "lib/entity/protocol.ts"],
     "transports/port/listener.ts",
   ],
   "lib/cli": [
@@ -75,7 +75,7 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
   "transports": [
     ...["lib", "lib/world", "lib/wire/frame.ts", "lib/wire/integers.ts"],
     "lib/system/workers/worker_system.ts", // the entry of a thread puts it together, as mod.ts does
-    "lib/queue/workers/stand_in.ts", // the same for the keeper thread
+    "lib/queue/workers/keeper_renewals.ts", // the same for the keeper thread
   ],
 };
 

@@ -7,14 +7,14 @@
 import { isPublicName } from "../actor/classes/methods.ts";
 import { pathOfName } from "../address.ts";
 import { asError } from "../errors.ts";
-import { checkShape } from "../gateway/calls/value_shape.ts";
+import { checkShape } from "../gateway/calls/value_cost.ts";
 import { ClientCall } from "../http/client_call.ts";
 import type { Identity } from "../http/http_app.ts";
 import { badRequest, HttpError } from "../http/http_error.ts";
 import { STREAM_HEADERS } from "../http/long_response.ts";
 import { BODY_LIMITS, readJson } from "../http/request_body.ts";
 import { actorName } from "../survey/actor_rows.ts";
-import { findActor } from "../survey/nodes.ts";
+import { findActor } from "../survey/node_lookup.ts";
 import { errorOf, isStream, plainValue } from "../survey/plain_value.ts";
 import { timeLimit } from "../survey/time_limit.ts";
 import type { ActorSystem } from "../system/actor_system.ts";

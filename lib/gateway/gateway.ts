@@ -14,7 +14,11 @@ import type { Exposure, Target } from "./exposure.ts";
 import { type GatewayOptions, resolveGatewayOptions } from "./gateway_options.ts";
 import { errorJson } from "./plain/json.ts";
 import { answerCall } from "./plain/plain_call.ts";
-import { type BunWebSocketHandler, bunWebSocketHandler, remoteAddressOf } from "./server.ts";
+import {
+  type BunWebSocketHandler,
+  bunWebSocketHandler,
+  remoteAddressOf,
+} from "./server_differences.ts";
 import { CHANGES } from "../actor/classes/methods.ts";
 
 /** @internal `deno doc` would otherwise ask for the class of Hono to be exported. */

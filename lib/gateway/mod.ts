@@ -13,7 +13,7 @@ export type { Exposed } from "./exposure.ts";
 export type { GatewayLimits } from "./gateway_limits.ts";
 export type { GatewayCall, GatewayOptions } from "./gateway_options.ts";
 export type { Schema, SchemaResult } from "./schema.ts";
-export type { BunWebSocketHandler } from "./server.ts";
+export type { BunWebSocketHandler } from "./server_differences.ts";
 export type { AppOptions } from "../http/http_app.ts";
 export type { CorsOptions } from "../http/origins.ts";
 export type { BodyLimits } from "../http/request_body.ts";

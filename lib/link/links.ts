@@ -21,7 +21,7 @@ import { Dialler } from "./dialling/dialler.ts";
 import { startOutsideCalls } from "./dialling/dials.ts";
 import { NodeDialler } from "./dialling/node_dialler.ts";
 import { OpenConnections } from "./dialling/open_connections.ts";
-import { RefusedPeers } from "./dialling/refusals.ts";
+import { RefusedPeers } from "./dialling/refusal_log.ts";
 import { Admission } from "./handshake/admission.ts";
 import { HandshakeRejected, type Introduction, type Rejection } from "./handshake/handshake.ts";
 import { openLink } from "./handshake/link_opening.ts";

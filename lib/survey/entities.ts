@@ -11,8 +11,8 @@ import type { HostStats, InspectedEntity } from "../entity/protocol.ts";
 import { isPulsingError, PulsingRuntimeError } from "../errors.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
 import { loadOutsideCalls } from "../world/async_scope.ts";
-import { sum } from "./figures.ts";
-import { type ActorSearch, findActor } from "./nodes.ts";
+import { sum } from "./number_formats.ts";
+import { type ActorSearch, findActor } from "./node_lookup.ts";
 
 const HOSTS = "system/entities/";
 const MAX_KEYS = 30;

@@ -12,7 +12,7 @@ import type { ActorSystem } from "../system/actor_system.ts";
 import type { NodeReport, ReportQuery } from "../system/node_report.ts";
 import type { SystemActor } from "../system/system_actor.ts";
 import { type ActorRow, isMatch, sortActors } from "./actor_rows.ts";
-import { coreOf } from "./nodes.ts";
+import { coreOf } from "./node_lookup.ts";
 
 const MAX_LOGGED = 50;
 const MAX_FOLLOWED = 200;

@@ -14,7 +14,7 @@ import type {
   WarningReport,
 } from "../system/node_report.ts";
 import { type ActorRow, compareText, sortActors } from "./actor_rows.ts";
-import { sum } from "./figures.ts";
+import { sum } from "./number_formats.ts";
 import type { Findings, NodeWatch } from "./node_watch.ts";
 
 const MAX_LOGGED = 100;

@@ -13,7 +13,7 @@ import type { ActorSystem } from "../system/actor_system.ts";
 import type { ReportQuery } from "../system/node_report.ts";
 import { resourcesOf } from "../system/services/system_resources.ts";
 import { type Clock, endsWithin } from "../world/clock.ts";
-import { sum } from "./figures.ts";
+import { sum } from "./number_formats.ts";
 import { NodeWatch } from "./node_watch.ts";
 import { type Snapshot, snapshotOf, type Totals } from "./snapshot.ts";
 

@@ -1,7 +1,7 @@
 /**
  * The workers of one node: started on demand and shared by its actors.
  *
- * {@link WorkerMonitor} notices workers that do not answer, {@link PoolThreads} ends them.
+ * {@link WorkerMonitor} notices workers that do not answer, {@link ThreadEnds} ends them.
  *
  * @module
  */
@@ -14,7 +14,7 @@ import type { Limits } from "../limits.ts";
 import type { Logger } from "../world/logger.ts";
 import type { LinkHost } from "../link/link_host.ts";
 import { CurrentActor } from "./current_actor.ts";
-import { PoolThreads } from "./pool_threads.ts";
+import { ThreadEnds } from "./thread_ends.ts";
 import { PoolWorker, type RelayedActor } from "./pool_worker.ts";
 import { allStuck, cannotStart, shutDown } from "./start_errors.ts";
 import { linkThreads } from "./thread_link.ts";
@@ -55,7 +55,7 @@ export class WorkerPool {
   readonly #nodePrefix: string;
   /** The workers whose link is up. */
   readonly #workers = new Map<WorkerId, PoolWorker>();
-  readonly #threads: PoolThreads;
+  readonly #threads: ThreadEnds;
   readonly #monitor: WorkerMonitor;
   #launcher: Promise<WorkerLauncher> | undefined = undefined;
   #started = 0;
@@ -65,7 +65,7 @@ export class WorkerPool {
     this.#host = host;
     this.#nodePrefix = host.nodePrefix;
     const { clock, limits, logger, labelOf } = host;
-    this.#threads = new PoolThreads({ logger, labelOf });
+    this.#threads = new ThreadEnds({ logger, labelOf });
     this.#monitor = new WorkerMonitor({
       clock,
       limits,

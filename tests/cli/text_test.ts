@@ -4,7 +4,7 @@ import { Latencies } from "../../lib/cli/latencies.ts";
 import { linesOf } from "../../lib/cli/machine/input_lines.ts";
 import { safeText, textOf, widthOf } from "../../lib/cli/text/style.ts";
 import { type Column, table } from "../../lib/cli/text/table.ts";
-import { age, bytes, count, duration } from "../../lib/survey/figures.ts";
+import { age, bytes, count, duration } from "../../lib/survey/number_formats.ts";
 import { plainValue } from "../../lib/survey/plain_value.ts";
 import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";

@@ -6,7 +6,7 @@ import { connect } from "../../lib/client/mod.ts";
 import { Frame } from "../../lib/client/protocol/frames.ts";
 import { encode } from "../../lib/client/protocol/values.ts";
 import { ResponseSocket } from "../../lib/gateway/connections/response_socket.ts";
-import { Turns } from "../../lib/gateway/connections/turns.ts";
+import { CallOrder } from "../../lib/gateway/connections/call_order.ts";
 import { eventually, test } from "../harness.ts";
 import { head, RawHttp } from "../raw_http.ts";
 import { RawConnection } from "./raw_connection.ts";
@@ -78,7 +78,7 @@ test("gateway: cancelling calls does not start any number of allow callbacks", a
 });
 
 test("gateway: a cancelled call does not wait for its turn, and lets no other call overtake", async () => {
-  const turns = new Turns();
+  const turns = new CallOrder();
   const [first, second, third] = [turns.join(), turns.join(), turns.join()];
   second.leave();
   await Promise.all([first.turn, second.turn]);

@@ -86,7 +86,9 @@ class Keeper {
 
   async #standIn(access: KeeperAccess): Promise<void> {
     const { signal } = this.#relieved = new AbortController();
-    const { standIn } = await loadOutsideCalls(() => import("../../lib/queue/workers/stand_in.ts"));
+    const { standIn } = await loadOutsideCalls(() =>
+      import("../../lib/queue/workers/keeper_renewals.ts")
+    );
     const transport = access.transport === "tcp"
       ? (await loadOutsideCalls(() => import("../tcp.ts"))).tcp()
       : (await loadOutsideCalls(() => import("../websocket.ts"))).websocket();

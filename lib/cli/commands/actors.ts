@@ -7,8 +7,8 @@
 import { isReachable } from "../../cluster/membership/member.ts";
 import { asError } from "../../errors.ts";
 import { type ActorRow, isMatch, sortActors } from "../../survey/actor_rows.ts";
-import { age } from "../../survey/figures.ts";
-import { coreOf, findNode } from "../../survey/nodes.ts";
+import { age } from "../../survey/number_formats.ts";
+import { coreOf, findNode } from "../../survey/node_lookup.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
 import type { Command, Invocation } from "../command.ts";
 import { CommandError } from "../exit_codes.ts";

@@ -5,8 +5,8 @@
  */
 
 import { SYSTEM_ACTOR_PATH } from "../../address.ts";
-import { count, counted, duration } from "../../survey/figures.ts";
-import { findActor } from "../../survey/nodes.ts";
+import { count, counted, duration } from "../../survey/number_formats.ts";
+import { findActor } from "../../survey/node_lookup.ts";
 import { errorOf, isStream, type PlainError } from "../../survey/plain_value.ts";
 import { timeLimit } from "../../survey/time_limit.ts";
 import { sleep } from "../../world/clock.ts";

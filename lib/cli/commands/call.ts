@@ -5,7 +5,7 @@
  */
 
 import { findEntity } from "../../survey/entities.ts";
-import { findActor } from "../../survey/nodes.ts";
+import { findActor } from "../../survey/node_lookup.ts";
 import { isStream } from "../../survey/plain_value.ts";
 import { timeLimit } from "../../survey/time_limit.ts";
 import { parseValue } from "../arguments.ts";

@@ -6,7 +6,7 @@
 
 import type { QueueDeadLetters } from "../../jobs.ts";
 import type { QueueRecord, QueueStats } from "../../queues.ts";
-import { counted, sum } from "../../survey/figures.ts";
+import { counted, sum } from "../../survey/number_formats.ts";
 import { gapIn, type Snapshot } from "../../survey/snapshot.ts";
 import { Survey } from "../../survey/survey.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";

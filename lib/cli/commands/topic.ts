@@ -4,7 +4,7 @@
  * @module
  */
 
-import { counted } from "../../survey/figures.ts";
+import { counted } from "../../survey/number_formats.ts";
 import { gapIn, type Snapshot } from "../../survey/snapshot.ts";
 import { Survey } from "../../survey/survey.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";

@@ -5,7 +5,15 @@
  */
 
 import { actorName, type ActorRow, labelOf } from "../../survey/actor_rows.ts";
-import { age, bytes, count, counted, duration, percent, shortId } from "../../survey/figures.ts";
+import {
+  age,
+  bytes,
+  count,
+  counted,
+  duration,
+  percent,
+  shortId,
+} from "../../survey/number_formats.ts";
 import {
   type GroupRow,
   groupRows,

@@ -5,7 +5,7 @@
  */
 
 import type { ActorSort } from "../../survey/actor_rows.ts";
-import { count } from "../../survey/figures.ts";
+import { count } from "../../survey/number_formats.ts";
 import { type Snapshot, troubledFirst } from "../../survey/snapshot.ts";
 import type { WindowSize } from "../terminal.ts";
 import {

@@ -9,7 +9,7 @@
 
 import type { NodeId } from "../../address.ts";
 import type { Limits } from "../../limits.ts";
-import type { Contacts } from "../membership/contacts.ts";
+import type { Reachability } from "../membership/reachability.ts";
 import { supersedes } from "../membership/member.ts";
 import type { Membership } from "../membership/membership.ts";
 import type { ClusterMessage, OutgoingMessage, Updates } from "../messages.ts";
@@ -26,7 +26,7 @@ const BACKLOG_SPEEDUP = 8;
 /** What the dissemination of updates depends on. */
 export interface DisseminationOptions {
   readonly membership: Membership;
-  readonly contacts: Contacts;
+  readonly contacts: Reachability;
   readonly limits: Limits;
   readonly settings: ClusterSettings;
   /** Sends a message. */

@@ -12,7 +12,7 @@ import { type Random, randomFraction } from "../../world/random.ts";
 import type { Link } from "../../link/link.ts";
 import { isRejected } from "../../link/handshake/handshake.ts";
 import type { Links } from "../../link/links.ts";
-import { RefusingSeeds } from "../../link/dialling/refusals.ts";
+import { RefusingSeeds } from "../../link/dialling/refusal_log.ts";
 import type { ChangeNotifier } from "../change_notifier.ts";
 import type { FirstKnowledge } from "./first_knowledge.ts";
 import { lookUpSeeds } from "./seeds.ts";

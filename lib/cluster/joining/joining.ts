@@ -9,7 +9,7 @@ import type { NodeId } from "../../address.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import type { Random } from "../../world/random.ts";
 import type { Links } from "../../link/links.ts";
-import { lastingRefusal, RefusingSeeds } from "../../link/dialling/refusals.ts";
+import { lastingRefusal, RefusingSeeds } from "../../link/dialling/refusal_log.ts";
 import type { FirstKnowledge } from "./first_knowledge.ts";
 import { SeedDials } from "./seed_dials.ts";
 import { SeedProbing } from "./seed_probing.ts";

@@ -10,7 +10,7 @@ import { asError } from "../../errors.ts";
 import type { Random } from "../../world/random.ts";
 import { isRejected } from "../../link/handshake/handshake.ts";
 import type { Links } from "../../link/links.ts";
-import type { RefusingSeeds } from "../../link/dialling/refusals.ts";
+import type { RefusingSeeds } from "../../link/dialling/refusal_log.ts";
 import type { FirstKnowledge } from "./first_knowledge.ts";
 import { type Candidate, lookUpSeeds } from "./seeds.ts";
 

@@ -11,7 +11,7 @@ import { asError } from "../../errors.ts";
 import { type Random, randomInteger } from "../../world/random.ts";
 import { isRejected } from "../../link/handshake/handshake.ts";
 import type { Links } from "../../link/links.ts";
-import type { RefusingSeeds } from "../../link/dialling/refusals.ts";
+import type { RefusingSeeds } from "../../link/dialling/refusal_log.ts";
 import { type Candidate, lookUpSeeds } from "./seeds.ts";
 
 /** What probing seeds depends on. */

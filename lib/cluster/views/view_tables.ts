@@ -15,7 +15,7 @@ import { NO_UPDATES, type Update } from "../gossip/updates.ts";
 import { Loads } from "../gossip/loads.ts";
 import { isGone, isReachable, type MemberRecord } from "../membership/member.ts";
 import { Membership } from "../membership/membership.ts";
-import { Contacts, type SilenceOf } from "../membership/contacts.ts";
+import { Reachability, type SilenceOf } from "../membership/reachability.ts";
 import { SharedAddresses } from "../membership/shared_addresses.ts";
 import type { Ignored } from "./cluster_view.ts";
 import type { RegistryEntry } from "../gossip/owned_names.ts";
@@ -39,7 +39,7 @@ export interface ViewOptions {
 /** The part of a `ClusterView` that does not depend on how updates reach other nodes. */
 export abstract class ViewTables {
   readonly membership: Membership;
-  readonly contacts: Contacts;
+  readonly contacts: Reachability;
   readonly addresses: SharedAddresses;
   readonly registry: Registry;
   readonly loads: Loads;
@@ -58,7 +58,7 @@ export abstract class ViewTables {
   constructor({ self, limits, settings, random, silenceOf = () => undefined }: ViewOptions) {
     const { maxMembers, maxRegistryEntries } = limits;
     this.membership = new Membership({ self, maxMembers, settings, random });
-    this.contacts = new Contacts(this.membership.ring, settings, silenceOf);
+    this.contacts = new Reachability(this.membership.ring, settings, silenceOf);
     this.addresses = new SharedAddresses(this.membership, settings.probeIntervalMs);
     const isOwnerGone = (owner: NodeId) => isGone(this.member(owner));
     this.registry = new Registry(self.nodeId, maxRegistryEntries, isOwnerGone);

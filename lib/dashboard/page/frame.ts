@@ -4,7 +4,7 @@
  * @module
  */
 
-import { count } from "../../survey/figures.ts";
+import { count } from "../../survey/number_formats.ts";
 import { gapIn, STATE_TONES, stateCounts } from "../../survey/snapshot.ts";
 import { linkTo, TABS } from "../place.ts";
 import type { Scene } from "../view.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { count } from "../../survey/figures.ts";
+import { count } from "../../survey/number_formats.ts";
 import { linkTo, type Place } from "../place.ts";
 import { type Html, markup, type Part } from "./html.ts";
 

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { LOOK } from "../../look.ts";
+import { LOOK } from "../../page_theme.ts";
 import { SCRIPT } from "./script.ts";
 import { STYLE } from "./style.ts";
 

@@ -7,7 +7,7 @@
 import { SYSTEM_NAMESPACE } from "../../address.ts";
 import { actorName, type ActorRow, formOf, labelOf } from "../../survey/actor_rows.ts";
 import { callTrees, type TreeCall } from "../../survey/call_trees.ts";
-import { counted, duration } from "../../survey/figures.ts";
+import { counted, duration } from "../../survey/number_formats.ts";
 import { type Html, markup } from "../page/html.ts";
 import { card, empty, link, table, time, toned } from "../page/parts.ts";
 import type { Scene, View } from "../view.ts";

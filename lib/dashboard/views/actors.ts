@@ -5,7 +5,7 @@
  */
 
 import { actorName, type ActorRow, type ActorSort, labelOf } from "../../survey/actor_rows.ts";
-import { count, duration, shortId } from "../../survey/figures.ts";
+import { count, duration, shortId } from "../../survey/number_formats.ts";
 import { card, type Column, figure, link, search, table, toned } from "../page/parts.ts";
 import type { Place } from "../place.ts";
 import type { View } from "../view.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { count } from "../../survey/figures.ts";
+import { count } from "../../survey/number_formats.ts";
 import { type NodeRow, STATE_TONES } from "../../survey/snapshot.ts";
 import { type Html, markup } from "../page/html.ts";
 import { card } from "../page/parts.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { age, bytes, count, counted, duration, percent, sum } from "../../survey/figures.ts";
+import { age, bytes, count, counted, duration, percent, sum } from "../../survey/number_formats.ts";
 import { type NodeRow, STATE_TONES, type Totals, troubledFirst } from "../../survey/snapshot.ts";
 import { type Html, markup } from "../page/html.ts";
 import { card, type Column, figure, link, table, toned } from "../page/parts.ts";

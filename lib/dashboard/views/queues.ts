@@ -4,7 +4,7 @@
  * @module
  */
 
-import { count } from "../../survey/figures.ts";
+import { count } from "../../survey/number_formats.ts";
 import { type GroupRow, groupRows, type Snapshot } from "../../survey/snapshot.ts";
 import { resourcesOf } from "../../system/services/system_resources.ts";
 import { Waiting } from "../../system/services/waiting.ts";

@@ -20,7 +20,7 @@ import {
 } from "../../errors.ts";
 import { afterFailure, afterRun, earliest, type StoredTimer } from "../timers.ts";
 import type { EntityCell } from "./entity_cell.ts";
-import { type TurnEnd, Turns } from "./turns.ts";
+import { Transactions, type TurnEnd } from "./transactions.ts";
 import type { WorkingState } from "./working_state.ts";
 import { PROBE } from "../protocol.ts";
 
@@ -42,7 +42,7 @@ const HOOK_END: TurnEnd = { succeeded: () => {} };
 export class EntityBody implements ActorBody, TurnEnd {
   readonly hooks: ActorHooks;
   readonly state: WorkingState;
-  readonly turns: Turns;
+  readonly turns: Transactions;
   readonly #cell: EntityCell;
   readonly #instance: ActorHooks & { onIdle?(): unknown };
   readonly #methods: ClassBody;
@@ -54,7 +54,7 @@ export class EntityBody implements ActorBody, TurnEnd {
     this.#instance = instance;
     this.#methods = new ClassBody(instance, methodsOf(cell.home.definition.cls), true);
     this.state = state;
-    this.turns = new Turns(state, cell.writer);
+    this.turns = new Transactions(state, cell.writer);
     this.hooks = {
       onStart: (_id, context) => this.#start(context),
       onStop: (reason) => this.#stop(reason),

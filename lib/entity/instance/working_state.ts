@@ -9,7 +9,7 @@ import { currentEnvelope } from "../../actor/context.ts";
 import { isSameBytes, type RecordCodec, type RecordContent } from "../record_codec.ts";
 import type { StoredTimer, Timers } from "../timers.ts";
 import type { RecordWriter } from "./record_writer.ts";
-import { frozen, refuseChange, Snapshot } from "./snapshot.ts";
+import { frozen, refuseChange, Snapshot } from "./change_check.ts";
 
 /** What a state is stored with. */
 export interface StateStore {

@@ -11,9 +11,9 @@ import { encode } from "../../client/protocol/values.ts";
 import { badRequest, HttpError, notFound, overLimit, toHttpError } from "../../http/http_error.ts";
 import { Operation } from "../calls/operation.ts";
 import type { Caller, Service } from "../calls/service.ts";
-import { checkShape } from "../calls/value_shape.ts";
+import { checkShape } from "../calls/value_cost.ts";
 import { type AttachUpload, decode } from "./client_values.ts";
-import { Turns } from "./turns.ts";
+import { CallOrder } from "./call_order.ts";
 import { type Exposure, hasMethods, type Target } from "../exposure.ts";
 
 /** Streams in the arguments of one call. Each can hold a window of items. */
@@ -42,7 +42,7 @@ export class ConnectionCalls {
     number,
     { readonly call: RunningCall; readonly items: ItemReceiver }
   >();
-  readonly #turns = new Turns();
+  readonly #turns = new CallOrder();
 
   constructor(service: Service, host: CallsHost) {
     this.#service = service;

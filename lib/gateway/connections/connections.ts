@@ -13,7 +13,7 @@ import type { AcceptedSocket } from "../../http_handler.ts";
 import { PendingConnections } from "../../pending_connections.ts";
 import { randomId } from "../../world/random.ts";
 import type { Service } from "../calls/service.ts";
-import { acceptWebSocket, remoteAddressOf } from "../server.ts";
+import { acceptWebSocket, remoteAddressOf } from "../server_differences.ts";
 import { ClientConnection } from "./client_connection.ts";
 import { ResponseSocket } from "./response_socket.ts";
 

@@ -9,7 +9,7 @@ import { badRequest } from "../../http/http_error.ts";
 import { parseJson, readJson } from "../../http/request_body.ts";
 import { Operation } from "../calls/operation.ts";
 import type { Caller, Service } from "../calls/service.ts";
-import { checkShape } from "../calls/value_shape.ts";
+import { checkShape } from "../calls/value_cost.ts";
 import { hasMethods, type Target } from "../exposure.ts";
 import { toJson } from "./json.ts";
 import { EVENTS, LINES, streamResponse } from "./stream_response.ts";

@@ -8,7 +8,7 @@ import { toWebStream } from "../../actor/reply_stream.ts";
 import { HttpError, overLimit } from "../../http/http_error.ts";
 import { inTime, parseJson } from "../../http/request_body.ts";
 import type { Service } from "../calls/service.ts";
-import { checkShape } from "../calls/value_shape.ts";
+import { checkShape } from "../calls/value_cost.ts";
 
 /**
  * Makes a stream of the bytes of a body, or of the values of its JSON lines.

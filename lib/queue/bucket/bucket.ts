@@ -32,12 +32,12 @@ import { Notifier } from "../notifier.ts";
 import { bucketsOf } from "./node_buckets.ts";
 import { Ownership } from "./ownership.ts";
 import { notOwner } from "../ownership_error.ts";
-import { type Attachment, attachmentOf, UNKNOWN_QUEUE } from "./attachment.ts";
+import { type Attachment, attachmentOf, UNKNOWN_QUEUE } from "./open_reply.ts";
 import { statsOf, type StatsReply } from "./bucket_stats.ts";
 import { removeIfIdle } from "./idle_queue.ts";
 import { offer } from "./offer.ts";
 import type { ServedBucket } from "./served_bucket.ts";
-import { type PutReply, type PutRequest, type PutTarget, storeBatch } from "./put_request.ts";
+import { type PutReply, type PutRequest, type PutTarget, storeBatch } from "./store_batch.ts";
 import type { ReadLimits, StoredBatch } from "../storage.ts";
 import type { BucketPart } from "./takeover.ts";
 

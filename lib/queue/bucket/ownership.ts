@@ -35,8 +35,8 @@ import { Mutex } from "../mutex.ts";
 import { notOwner } from "../ownership_error.ts";
 import { resourcesOf } from "../../system/services/system_resources.ts";
 import { keyAfter } from "../state/rows.ts";
-import { likelyFormerOwner } from "./asking.ts";
-import { MergedLog } from "./merged_log.ts";
+import { likelyFormerOwner } from "./peer_timeouts.ts";
+import { LogMerger } from "./log_merger.ts";
 import { ServedBucket } from "./served_bucket.ts";
 import { bucketsOf } from "./node_buckets.ts";
 import { checkDurability, type OpenBucket, openLog } from "./open_bucket.ts";
@@ -159,7 +159,7 @@ export class Ownership {
    */
   async merge(from: NodeId): Promise<void> {
     const { log, definition } = this.owned;
-    const merged = new MergedLog(log, new KnownBatches());
+    const merged = new LogMerger(log, new KnownBatches());
     let isShared = false;
     for await (const [, part] of takeOver(this.#system, this.#find, [from], from)) {
       if (log.volatile === undefined) isShared = true;

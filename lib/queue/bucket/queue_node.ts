@@ -27,7 +27,7 @@ import { runtimeActor } from "../../system/services/runtime_actors.ts";
 import { resourcesOf } from "../../system/services/system_resources.ts";
 import { isComplete, type QueueDefinition, withMissing } from "../definition.ts";
 import { bucketsOf } from "./node_buckets.ts";
-import { askUnlessSuspect } from "./asking.ts";
+import { askUnlessSuspect } from "./peer_timeouts.ts";
 
 /** Answers for all buckets of one node. */
 class Node {

@@ -9,7 +9,7 @@ import { type BucketLog, KnownBatches } from "../bucket_log.ts";
 import type { BucketName } from "../bucket_name.ts";
 import { storageError } from "../storage_error.ts";
 import type { Changes } from "../state/rows.ts";
-import { MergedLog } from "./merged_log.ts";
+import { LogMerger } from "./log_merger.ts";
 import type { OpenBucket } from "./open_bucket.ts";
 import type { BucketPart } from "./takeover.ts";
 
@@ -33,7 +33,7 @@ export async function openFromParts(
   let bucket: OpenBucket | undefined;
   const known = new KnownBatches();
   const state: Changes = new Map();
-  const merged = new Map<NodeId, MergedLog>();
+  const merged = new Map<NodeId, LogMerger>();
   try {
     for await (const [nodeId, part] of parts) {
       first ??= nodeId;
@@ -46,7 +46,7 @@ export async function openFromParts(
       bucket ??= await checkStorage(name, await open(part), part);
       if (nodeId === first) await copyPart(bucket.log, part, state);
       else {
-        if (!merged.has(nodeId)) merged.set(nodeId, new MergedLog(bucket.log, known));
+        if (!merged.has(nodeId)) merged.set(nodeId, new LogMerger(bucket.log, known));
         await merged.get(nodeId)?.add(part);
       }
     }

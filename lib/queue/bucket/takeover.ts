@@ -27,7 +27,7 @@ import type { NodeId } from "../../address.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
 import type { LogPart } from "../bucket_log.ts";
 import type { FullDefinition } from "../definition.ts";
-import { askUnlessSuspect, retryWhileMember } from "./asking.ts";
+import { askUnlessSuspect, retryWhileMember } from "./peer_timeouts.ts";
 import { keyAfter } from "../state/rows.ts";
 import type { TableRow } from "../storage.ts";
 

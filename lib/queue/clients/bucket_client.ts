@@ -13,7 +13,7 @@ import { actorOn } from "../../system/services/key_owners.ts";
 import { runInBackground } from "../../system/services/background_work.ts";
 import { resourcesOf } from "../../system/services/system_resources.ts";
 import { untilAborted } from "../../system/services/waiting.ts";
-import type { Attachment } from "../bucket/attachment.ts";
+import type { Attachment } from "../bucket/open_reply.ts";
 import { bucketActor, type QueueBucket } from "../bucket/bucket.ts";
 import type { BucketName } from "../bucket_name.ts";
 import type { QueueDefinition } from "../definition.ts";

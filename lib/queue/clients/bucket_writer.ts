@@ -10,7 +10,7 @@ import { MAX_WAITING_PUT_BYTES } from "../../fixed_limits.ts";
 import { runInBackground } from "../../system/services/background_work.ts";
 import { RecordWriter } from "../../system/services/encoded_records.ts";
 import { HEADER_BYTES, writeHeader } from "../batch_header.ts";
-import type { PutReply } from "../bucket/put_request.ts";
+import type { PutReply } from "../bucket/store_batch.ts";
 import type { PutLabel } from "../job_messages.ts";
 import type { BucketClient, FoundBucket } from "./bucket_client.ts";
 import { type Batch, halvesOf, kindOf, labelsOf, type PendingPut } from "./outgoing_batch.ts";

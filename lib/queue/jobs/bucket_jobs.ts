@@ -16,7 +16,7 @@ import { HAS_STATE } from "../state/bucket_state.ts";
 import { type Changes, textKey } from "../state/rows.ts";
 import type { BucketStorage, RecordBatch } from "../storage.ts";
 import { storageError, type StorageFailure } from "../storage_error.ts";
-import { deadPage } from "./dead_page.ts";
+import { deadPage } from "./dead_letter_page.ts";
 import { deletedOffsetOf, notesBefore, withNotes } from "./deleted_batches.ts";
 import { backlogOf, type GroupBacklog } from "./group_backlog.ts";
 import { GroupJobs } from "./group_jobs.ts";

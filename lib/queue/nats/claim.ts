@@ -17,7 +17,7 @@
  * A stream may have no room for the claim. The bucket opens all the same, and its first write is the
  * claim. If the former owner writes first, the new one is refused and opens the bucket again.
  *
- * A node that is not known to be gone keeps its bucket until it closes it; see `hold.ts`.
+ * A node that is not known to be gone keeps its bucket until it closes it; see `owner_presence.ts`.
  *
  * @module
  */
@@ -28,7 +28,7 @@ import { problemOf } from "../../nats/failure.ts";
 import type { BucketOpening } from "../storage.ts";
 import { storageError } from "../storage_error.ts";
 import { decodeCommits } from "./commits.ts";
-import { closedName, expectFree, hold } from "./hold.ts";
+import { closedName, expectFree, hold } from "./owner_presence.ts";
 import { endOf } from "./message_header.ts";
 import { type Message, NatsStream } from "./stream.ts";
 import { planStream } from "./stream_plan.ts";

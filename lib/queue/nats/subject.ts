@@ -8,7 +8,7 @@ import { headers } from "@nats-io/transport-node";
 import { publishAfter } from "../../nats/publish.ts";
 import type { Clock } from "../../world/clock.ts";
 import { type Entry, ENTRY_HEADER, formatEntry, NO_ENTRY } from "./message_header.ts";
-import { Room } from "./room.ts";
+import { StreamSpace } from "./stream_space.ts";
 import { type Message, type NatsStream, notCurrent } from "./stream.ts";
 
 /** More than the headers and the server's framing add to a message, apart from names. */
@@ -39,7 +39,7 @@ export type Outcome =
  */
 export class NatsSubject {
   readonly stream: NatsStream;
-  readonly room: Room;
+  readonly room: StreamSpace;
   readonly #writer: string;
   readonly #clock: Clock;
   readonly #overheadBytes: number;
@@ -49,7 +49,7 @@ export class NatsSubject {
 
   constructor(stream: NatsStream, writer: string, clock: Clock) {
     this.stream = stream;
-    this.room = new Room(stream, clock);
+    this.room = new StreamSpace(stream, clock);
     this.#writer = writer;
     this.#clock = clock;
     this.#overheadBytes = OVERHEAD_BYTES + 2 * (writer.length + stream.plan.subject.length);

@@ -5,7 +5,7 @@
  *
  * - For a holder in a worker thread, that is the thread of its node.
  * - For a holder on the node's own thread, it is a small keeper thread. When the heartbeats of the
- *   node stop, it connects to the cluster by itself; see `stand_in.ts`.
+ *   node stop, it connects to the cluster by itself; see `keeper_renewals.ts`.
  *
  * A node that is alone needs neither: its buckets pause with it, see `jobs/group_jobs.ts`.
  *

@@ -11,7 +11,7 @@ import type { ActorCell } from "../../actor/cell/actor_cell.ts";
 import { asError, isPulsingError } from "../../errors.ts";
 import { randomId } from "../../world/random.ts";
 import type { FollowedCall } from "../node_report.ts";
-import { type FollowMark, withNotes } from "./call_notes.ts";
+import { type FollowMark, withNotes } from "./observer_header.ts";
 import { errorType, fullName, knownMethod, type Measurement } from "./measurement.ts";
 import type { OpenSpan } from "./tracing.ts";
 

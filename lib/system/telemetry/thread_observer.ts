@@ -32,7 +32,7 @@ import { InboundCall } from "../../link/calls/inbound_call.ts";
 import type { Clock } from "../../world/clock.ts";
 import { LateModule } from "../../world/late_module.ts";
 import { isRuntimeActor, isRuntimeClass } from "../services/runtime_actors.ts";
-import { type FollowMark, takeNotes, withNotes } from "./call_notes.ts";
+import { type FollowMark, takeNotes, withNotes } from "./observer_header.ts";
 import {
   errorType,
   fullName,

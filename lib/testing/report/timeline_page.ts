@@ -4,7 +4,7 @@
  * @module
  */
 
-import { LOOK } from "../../look.ts";
+import { LOOK } from "../../page_theme.ts";
 import type { TraceEvent } from "../trace/trace.ts";
 import { TIMELINE_SCRIPT } from "./timeline_script.ts";
 import { TIMELINE_STYLE } from "./timeline_style.ts";

@@ -1,5 +1,5 @@
 /**
- * The layout of the timeline. Its colours and fonts are those of `lib/look.ts`.
+ * The layout of the timeline. Its colours and fonts are those of `lib/page_theme.ts`.
  *
  * @module
  */

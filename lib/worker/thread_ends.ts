@@ -12,25 +12,25 @@ import { ANSWERED } from "./probe_state.ts";
 import type { WorkerId } from "./worker_id.ts";
 
 /** What the threads need from their pool. */
-export interface PoolThreadsHost {
+export interface ThreadEndsHost {
   readonly logger: Logger;
   /** What an actor is called in log lines. */
   readonly labelOf: (actorId: ActorId) => string;
 }
 
 /** The threads that have not ended; one may compute long after its link is down. */
-export class PoolThreads {
-  readonly #host: PoolThreadsHost;
+export class ThreadEnds {
+  readonly #host: ThreadEndsHost;
   readonly #running = new Map<WorkerId, PoolWorker>();
   /** Threads without a link that compute for killed actors, until they end. */
   readonly #givenUp = new Map<WorkerId, PoolWorker>();
-  /** Resolve the promises of {@link PoolThreads.close}. */
+  /** Resolve the promises of {@link ThreadEnds.close}. */
   readonly #onEnded = new Map<WorkerId, () => void>();
   /** Known from the first thread on. */
   #endsBusyThreads = true;
   #isShuttingDown = false;
 
-  constructor(host: PoolThreadsHost) {
+  constructor(host: ThreadEndsHost) {
     this.#host = host;
   }
 
@@ -96,7 +96,7 @@ export class PoolThreads {
     await Promise.all([...this.#running.values()].map((worker) => this.#close(worker)));
   }
 
-  /** Probes all threads; {@link PoolThreads.terminate} can then end those that did not answer. */
+  /** Probes all threads; {@link ThreadEnds.terminate} can then end those that did not answer. */
   probe(): void {
     for (const worker of this.#running.values()) {
       worker.probeState = { missed: 0, isPending: true };
@@ -107,7 +107,7 @@ export class PoolThreads {
   /**
    * Ends threads by force; everything pending in them fails.
    *
-   * @param which The threads that have not answered {@link PoolThreads.probe}, or all.
+   * @param which The threads that have not answered {@link ThreadEnds.probe}, or all.
    */
   terminate(which: "silent" | "all"): void {
     for (const { id, probeState, thread, link } of this.#running.values()) {

@@ -19,7 +19,7 @@ import type { StoredBatch } from "../storage.ts";
 import type { BucketPart } from "./takeover.ts";
 
 /** Merges the parts of one node into a log. */
-export class MergedLog {
+export class LogMerger {
   readonly #log: BucketLog;
   readonly #known: KnownBatches;
   readonly #state = new MemoryTable();

@@ -12,7 +12,7 @@ import type { ProbeRing } from "./probe_ring.ts";
 export type SilenceOf = (nodeId: NodeId) => number | undefined;
 
 /** Answers the questions of a view about links. */
-export class Contacts {
+export class Reachability {
   readonly #ring: ProbeRing;
   readonly #silenceOf: SilenceOf;
   readonly #recentMs: number;

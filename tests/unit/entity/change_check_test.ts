@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { frozen, Snapshot } from "../../../lib/entity/instance/snapshot.ts";
+import { frozen, Snapshot } from "../../../lib/entity/instance/change_check.ts";
 import { test } from "../../harness.ts";
 
 function sample() {

@@ -5,7 +5,7 @@
  */
 
 /** A waiting line. Unlike a chain of promises, it keeps nothing for those who have left it early. */
-export class Turns {
+export class CallOrder {
   readonly #waiting = new Set<() => void>();
 
   /** `turn` resolves when all earlier ones have left, or at `leave`, which is idempotent. */

@@ -20,7 +20,7 @@ export interface TurnEnd {
 }
 
 /** The turns of one instance. Its cell makes sure that they do not overlap. */
-export class Turns {
+export class Transactions {
   /** The message whose code may change the state. Cleared when that code has returned. */
   running: Envelope | undefined = undefined;
   readonly #state: WorkingState;
