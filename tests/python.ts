@@ -7,6 +7,7 @@
  */
 
 import { spawnSync } from "node:child_process";
+import { existsSync, writeFileSync } from "node:fs";
 import { homedir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
@@ -38,15 +39,20 @@ export const PYTHON: string = process.env.PULSING_TEST_PYTHON ??
   join(PYTHON_FOLDER, "bin", "python");
 
 /**
- * Whether the interpreter can really import a package. Takes up to some seconds.
+ * Whether the interpreter can really import a package. The first success takes some seconds, and is
+ * noted in the folder of the installed packages.
  *
  * It also stores the bytecode of the modules, even where the environment turns that off. Without
  * it, every Python process of a test compiles them again and needs twice as long to start.
  */
 export function canImport(name: PythonPackage): boolean {
+  const note = PYTHON.startsWith(PYTHON_FOLDER) ? join(PYTHON_FOLDER, `${name}.works`) : undefined;
+  if (note !== undefined && existsSync(note)) return true;
   const env = { ...process.env, PYTHONDONTWRITEBYTECODE: "" };
   const code = `import ${USED_MODULES[name]}`;
-  return spawnSync(PYTHON, ["-c", code], { stdio: "ignore", env }).status === 0;
+  const works = spawnSync(PYTHON, ["-c", code], { stdio: "ignore", env }).status === 0;
+  if (works && note !== undefined) writeFileSync(note, "");
+  return works;
 }
 
 const known = new Map<PythonPackage, boolean>();
