@@ -3,10 +3,12 @@
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
-import { QUICK_GOSSIP } from "./quick_gossip.ts";
 import { ENCRYPTING, failToStart, type LoggedNode, startNode } from "./tls_nodes.ts";
 
 const [OLD, NEW] = ["the old long passphrase", "the new long passphrase"];
+
+/** News spreads quickly, but a busy machine gets no node declared dead, which would cut its links. */
+const GOSSIP = { gossipIntervalMs: 50 };
 
 /** What a node is started with before, during and after the change. */
 const STEPS = [
@@ -29,7 +31,7 @@ for (const transport of ENCRYPTING) {
     const start = async (index: number, step: number) => {
       const addr = nodes[index]?.addr ?? "127.0.0.1:0";
       const seeds = nodes.filter((_, other) => other !== index).map((node) => node.addr);
-      const options = { transport, addr, seeds, gossip: QUICK_GOSSIP };
+      const options = { transport, addr, seeds, gossip: GOSSIP };
       const node = await startNode({ ...STEPS[step], ...options });
       await node.system.spawnClass(Echo, { name: `echo-${index}` });
       nodes[index] = node;
