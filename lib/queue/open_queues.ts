@@ -16,6 +16,7 @@ import type {
 } from "../queues.ts";
 import { fromHex } from "../world/hex.ts";
 import { randomId } from "../world/random.ts";
+import { TimeSlice } from "../world/time_slice.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
 import { resourcesOf } from "../system/services/system_resources.ts";
 import { Waiting } from "../system/services/waiting.ts";
@@ -87,6 +88,7 @@ async function write<T extends object>(
     durability: options.durability ?? "flush",
     writerId,
     clock,
+    slice: new TimeSlice(clock),
     waiting,
     observer,
   });

@@ -34,8 +34,8 @@ export class TimeSlice {
   }
 
   /** Like {@link TimeSlice.pause}, for work that comes in many small steps. */
-  step(): Promise<void> | undefined {
-    if (++this.#steps < STEPS_PER_LOOK) return undefined;
+  step(count = 1): Promise<void> | undefined {
+    if ((this.#steps += count) < STEPS_PER_LOOK) return undefined;
     const pause = this.pause();
     if (pause === undefined) this.#steps = 0;
     return pause;

@@ -157,6 +157,20 @@ test("a loop over the records of a local queue lets the event loop turn", async 
   assert.ok(await atTurn! < 1_000);
 });
 
+for (const size of [1, 100]) {
+  test(`a loop that puts ${size} at a time into a local queue lets the event loop turn`, async () => {
+    await using system = await pul.actorSystem({ clock: hastyClock() });
+    const writer = await system.queue.write("numbers", { numBuckets: 1 });
+    const records = Array.from({ length: size }, (_, id) => ({ id }));
+    let stored = 0;
+    const atTurn = new Promise<number>((resolve) => systemClock.defer(() => resolve(stored)));
+    for (; stored < 1_000; stored += size) {
+      assert.equal((await writer.put(records))[0]?.offset, stored);
+    }
+    assert.ok(await atTurn < 500);
+  });
+}
+
 test("stops of many actors end over several turns, in their order", async () => {
   await using system = await pul.actorSystem({ clock: hastyClock() });
   const stopped: number[] = [];

@@ -5,6 +5,7 @@
  */
 
 import type { Clock } from "../../world/clock.ts";
+import type { TimeSlice } from "../../world/time_slice.ts";
 import { isPulsingError, PulsingRuntimeError } from "../../errors.ts";
 import { MAX_WAITING_PUT_BYTES } from "../../fixed_limits.ts";
 import { runInBackground } from "../../system/services/background_work.ts";
@@ -32,6 +33,8 @@ export interface BucketWriterOptions {
   /** When records must be durable, even if the bucket was opened with another durability. */
   readonly durability: "flush" | "always";
   readonly clock: Clock;
+  /** Buckets of this node answer without I/O, so a loop of puts would hold up timers and sockets. */
+  readonly slice: TimeSlice;
 }
 
 /** A closed batch, with the callers of `settled` that wait for it. */
@@ -168,11 +171,14 @@ export class BucketWriter {
   }
 
   async #send(): Promise<void> {
+    const { clock, slice } = this.#options;
     while (this.#sealed.length > 0 || this.#count > 0) {
       if (this.#sealed.length === 0) this.#seal();
       const batches = this.#sealed;
       this.#sealed = [];
       for (const batch of batches) {
+        const pause = slice.step(batch.count);
+        if (pause !== undefined && batch.deadline > clock.now()) await pause;
         await this.#store(batch);
         this.#waitingBytes -= batch.bytes.length;
         if (this.#last === batch) this.#last = undefined;

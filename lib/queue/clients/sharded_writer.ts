@@ -32,6 +32,16 @@ export interface ShardedWriterOptions extends BucketWriterOptions {
   readonly observer: SystemResources["observer"];
 }
 
+/** The records of one list that go to one bucket. */
+interface ListShare {
+  readonly bucketId: number;
+  readonly bucket: BucketWriter;
+  /** Where the first of them begins in the open batch. */
+  readonly mark: number;
+  /** The offset of the next one, once they are stored. */
+  offset: number;
+}
+
 const PUT_NAMES: ReadonlySet<string> = new Set<keyof QueuePutOptions>([
   "timeoutMs",
   "signal",
@@ -148,29 +158,27 @@ export class ShardedWriter<T extends object> implements QueueWriter<T> {
     label?: PutLabel,
   ): Promise<RecordPlace[]> {
     const bucketIds = records.map((record) => this.#bucketOf(record));
-    const marks = new Map<number, number>();
+    const shares = new Map<number, ListShare>();
+    const shareOfEach: ListShare[] = [];
     try {
-      for (const [index, bucketId] of bucketIds.entries()) {
-        const bucket = this.#bucket(bucketId);
-        if (!marks.has(bucketId)) {
+      for (const bucketId of bucketIds) {
+        let share = shares.get(bucketId);
+        if (share === undefined) {
+          const bucket = this.#bucket(bucketId);
           bucket.begin(label);
-          marks.set(bucketId, bucket.mark);
+          shares.set(bucketId, share = { bucketId, bucket, mark: bucket.mark, offset: 0 });
         }
-        bucket.add(records[index]);
+        share.bucket.add(records[shareOfEach.length]);
+        shareOfEach.push(share);
       }
     } catch (error) {
-      for (const [bucketId, mark] of marks) this.#bucket(bucketId).rewind(mark);
+      for (const { bucket, mark } of shares.values()) bucket.rewind(mark);
       throw error;
     }
-    const offsets = new Map<number, number>();
-    await Promise.all([...marks.keys()].map(async (bucketId) => {
-      offsets.set(bucketId, await this.#bucket(bucketId).put(timeoutMs, label));
+    await Promise.all([...shares.values()].map(async (share) => {
+      share.offset = await share.bucket.put(timeoutMs, label);
     }));
-    return bucketIds.map((bucketId) => {
-      const offset = offsets.get(bucketId) ?? 0; // every bucket has one
-      offsets.set(bucketId, offset + 1);
-      return { bucketId, offset };
-    });
+    return shareOfEach.map((share) => ({ bucketId: share.bucketId, offset: share.offset++ }));
   }
 
   #bucketOf(record: T, jobId?: string): number {

@@ -61,6 +61,8 @@ function writeShort(text: string): number {
  * @param divisor A positive integer below 2²¹, so that all steps are exact in a double.
  */
 export function remainderOf(hash: Md5Hash, divisor: number): number {
+  // The usual numbers of buckets are powers of two, and a remainder of doubles is slow.
+  if ((divisor & divisor - 1) === 0) return hash[3] & divisor - 1;
   let rest = 0;
   for (let index = 0; index < 4; index++) rest = (rest * 2 ** 32 + hash[index]!) % divisor;
   return rest;

@@ -23,7 +23,9 @@ test("md5 agrees with node:crypto for any text (property)", () => {
 });
 
 test("remainderOf agrees with the remainder of the 128-bit number (property)", () => {
-  fc.assert(fc.property(fc.string(), fc.integer({ min: 1, max: 2 ** 21 - 1 }), (text, divisor) => {
+  const powers = fc.nat(20).map((exponent) => 2 ** exponent);
+  const divisors = fc.oneof(powers, fc.integer({ min: 1, max: 2 ** 21 - 1 }));
+  fc.assert(fc.property(fc.string(), divisors, (text, divisor) => {
     const expected = BigInt(`0x${reference(text)}`) % BigInt(divisor);
     assert.equal(remainderOf(md5(text), divisor), Number(expected));
   }));
