@@ -1,5 +1,5 @@
 /**
- * Starts, restarts and stops an actor.
+ * Starts and stops an actor, and decides when {@link ActorRestarts} replaces its object.
  *
  * ```text
  *   starting ──onStart──► running ──stop──► stopping ──onStop──► stopped
@@ -19,15 +19,14 @@ import type { ActorHooks } from "../actor.ts";
 import { unlessInCycle } from "../calls/ask_cycle.ts";
 import type { Envelope } from "../calls/envelope.ts";
 import { beginWait, type Wait } from "../calls/lifecycle_wait.ts";
-import { discardPromise } from "../classes/discarded_promise.ts";
 import type { Terminated, TerminationReason, Watcher } from "../death_watch.ts";
-import { decideRestart, type RestartCause, type Supervision } from "../supervision.ts";
+import type { RestartCause, Supervision } from "../supervision.ts";
 import type { ActorCell } from "./actor_cell.ts";
+import { ActorRestarts } from "./actor_restarts.ts";
 import { ActorStart } from "./actor_start.ts";
 import { Children } from "./children.ts";
 import { Watches } from "./watches.ts";
 
-const NO_RESTARTS: readonly number[] = Object.freeze([]);
 const SETTLED: Promise<void> = Promise.resolve();
 
 /** The state of an actor. */
@@ -51,22 +50,17 @@ export class ActorLifecycle {
   /** Restarts that the worker of the actor has made. They do not concern the policy here. */
   restartsInWorker = 0;
   readonly #cell: ActorCell;
-  readonly #supervision: Supervision | undefined;
+  /** `undefined` without a restart policy. */
+  readonly #restarts: ActorRestarts | undefined;
   readonly #parent: ActorCell | undefined;
-  /** The times of the restarts that count towards `maxRestarts`: those after failures in a row. */
-  #restarts: readonly number[] = NO_RESTARTS;
-  #restartCount = 0;
   /** Whether the object has started, so that its `onStop` has to run. */
   #hasStarted: boolean;
   /** The handlers that wait for the stop. */
   #waits: Wait[] | undefined = undefined;
   #start: ActorStart | undefined = undefined;
-  /** Resolves when the actor runs or no restart is left; `undefined` when it is not restarting. */
-  #restarted: Promise<void> | undefined = undefined;
   /** Resolves when the actor has ended; `undefined` until it is stopped. */
   #stopped: Promise<void> | undefined = undefined;
   #abortOnStop: (() => void) | undefined = undefined;
-  #endBackoff: (() => void) | undefined = undefined;
   /** Set when no restart is left. A later stop does not change it. */
   #ending: Ending | undefined = undefined;
   #notice: Terminated | undefined = undefined;
@@ -80,7 +74,7 @@ export class ActorLifecycle {
     parent: ActorCell | undefined,
   ) {
     this.#cell = cell;
-    this.#supervision = supervision;
+    this.#restarts = supervision && new ActorRestarts(cell, supervision);
     this.#parent = parent;
     this.#hasStarted = cell.state === "running";
   }
@@ -101,12 +95,12 @@ export class ActorLifecycle {
 
   /** Whether the actor has a restart policy. */
   get canRestart(): boolean {
-    return this.#supervision !== undefined;
+    return this.#restarts !== undefined;
   }
 
   /** How often the actor has been restarted. */
   get restartCount(): number {
-    return this.#restartCount;
+    return this.#restarts?.count ?? 0;
   }
 
   /** Children, watchers and watched actors together. */
@@ -145,11 +139,11 @@ export class ActorLifecycle {
       await started;
     } catch (thrown) {
       const error = asActorError(thrown, this.#cell.label);
-      if (this.#cell.state !== "starting" || this.#supervision === undefined) {
+      if (this.#cell.state !== "starting" || !this.canRestart) {
         await this.#endFailedStart(error);
         throw error;
       }
-      return this.#beginRestart(this.#supervision, "failed-start", error);
+      return this.#restart("failed-start", error);
     }
     if (this.#cell.state === "starting") this.#cell.run();
   }
@@ -164,21 +158,9 @@ export class ActorLifecycle {
 
   /** Handles an error of the user's code: the actor restarts if its policy says so. */
   failed(thrown: unknown): void {
-    const spec = this.#supervision;
-    if (spec === undefined || this.#cell.state !== "running") return;
-    try {
-      const isFailure = spec.restartOn(thrown);
-      if (!isFailure) return this.#cell.runner.handledMessage();
-      if (discardPromise(isFailure)) {
-        throw new TypeError("Cannot use restartOn: it gave a promise");
-      }
-    } catch (error) {
-      this.#cell.node.logger.error("an actor's restartOn failed", {
-        actor: this.#cell.label,
-        error,
-      });
-    }
-    this.#beginRestart(spec, "failure", asActorError(thrown, this.#cell.label));
+    if (this.#restarts === undefined || this.#cell.state !== "running") return;
+    if (!this.#restarts.isFailure(thrown)) return this.#cell.runner.handledMessage();
+    this.#restart("failure", asActorError(thrown, this.#cell.label));
   }
 
   /**
@@ -191,8 +173,7 @@ export class ActorLifecycle {
     if (this.#cell.state !== "running") return;
     if (reason === "node-lost" && error !== undefined) {
       this.#cell.runner.failCalls(error);
-      const spec = this.#supervision;
-      if (spec !== undefined) return this.#beginRestart(spec, "failure", error);
+      if (this.canRestart) return this.#restart("failure", error);
     }
     this.#ending = { reason, failure: error };
     this.#stopped ??= this.#stop(reason, error);
@@ -200,15 +181,14 @@ export class ActorLifecycle {
 
   /** Resolves when the actor runs again or is out of restarts; `undefined` if it is running. */
   get restarted(): Promise<void> | undefined {
-    return this.#restarted;
+    return this.#restarts?.current;
   }
 
   /** Stops the actor on its own request; with the policy `"always"` it restarts instead. */
   stopItself(): Promise<void> {
-    const spec = this.#supervision;
-    const { state } = this.#cell;
-    if (spec?.restartPolicy !== "always" || this.#start !== undefined) return this.stop();
-    if (state === "running") this.#beginRestart(spec, "own-stop", undefined);
+    const isRestarted = this.#restarts?.policy.restartPolicy === "always";
+    if (!isRestarted || this.#start !== undefined) return this.stop();
+    if (this.#cell.state === "running") this.#restart("own-stop", undefined);
     return Promise.resolve();
   }
 
@@ -236,7 +216,7 @@ export class ActorLifecycle {
     this.#children?.kill();
     this.#end("killed", undefined);
     this.#start?.abort();
-    this.#endBackoff?.();
+    this.#restarts?.endBackoff();
     this.#abortOnStop?.();
   }
 
@@ -250,9 +230,7 @@ export class ActorLifecycle {
     this.children.delete(child);
     if (failure === undefined || this.watches.isWatching(child)) return;
     const { node, label, state } = this.#cell;
-    if (this.#supervision !== undefined && state === "running") {
-      return this.#beginRestart(this.#supervision, "failure", failure);
-    }
+    if (this.canRestart && state === "running") return this.#restart("failure", failure);
     node.logger.error("a child failed for good and its parent does not watch it", {
       actor: label,
       child,
@@ -288,53 +266,16 @@ export class ActorLifecycle {
     if (this.#cell.state === "starting") this.#end("failed", failure);
   }
 
-  #beginRestart(spec: Supervision, cause: RestartCause, failure: Error | undefined): void {
-    if (this.#cell.runner.hasHandledMessage) this.#restarts = NO_RESTARTS;
-    const restarted = this.#restarted = this.#restart(spec, cause, failure).then(() => {
-      this.#restarted = undefined;
-      const ending = this.#ending;
-      if (ending !== undefined) {
-        void (this.#stopped ??= this.#stop(ending.reason, ending.failure));
-      }
+  #restart(cause: RestartCause, first: Error | undefined): void {
+    this.#restarts?.begin(cause, first, {
+      end: (failure) => this.#endRunner(reasonFor(failure), failure),
+      start: () => this.#startRunner(),
+      giveUp: (failure) => this.#giveUp(failure),
+      onOver: () => {
+        const ending = this.#ending;
+        if (ending !== undefined) this.#stopped ??= this.#stop(ending.reason, ending.failure);
+      },
     });
-    restarted.catch((error) => this.#cell.node.logger.error("a restart failed", { error }));
-  }
-
-  /** Replaces the user's object until a start succeeds or no restart is left. */
-  async #restart(
-    spec: Supervision,
-    firstCause: RestartCause,
-    first: Error | undefined,
-  ): Promise<void> {
-    const cell = this.#cell;
-    const { clock, random, logger } = cell.node;
-    for (let failure = first, cause = firstCause;; cause = "failed-start") {
-      const decision = decideRestart(spec, cause, this.#restarts, clock.now(), random);
-      if (decision.kind === "give-up") {
-        this.#ending = { reason: failure === undefined ? "stopped" : "failed", failure };
-        return this.#giveUp(failure);
-      }
-      cell.enter("restarting");
-      const { delayMs } = decision;
-      this.#restarts = decision.restarts;
-      this.#restartCount++;
-      cell.node.counters.restarts++;
-      cell.node.onRestart?.(cell);
-      const fields = { actor: cell.label, delayMs: Math.round(delayMs), error: failure };
-      logger.warn("actor restarts", fields);
-      await this.#endRunner(failure === undefined ? "stopped" : "failed", failure);
-      await this.#backOff(delayMs);
-      if (cell.state !== "restarting") return;
-      try {
-        await this.#startRunner();
-      } catch (thrown) {
-        if (cell.state !== "restarting") return;
-        failure = asActorError(thrown, cell.label);
-        continue;
-      }
-      if (cell.state === "restarting") cell.run();
-      return;
-    }
   }
 
   /**
@@ -345,17 +286,14 @@ export class ActorLifecycle {
    */
   #giveUp(failure: Error | undefined): void {
     const cell = this.#cell;
+    this.#ending = { reason: reasonFor(failure), failure };
     if (this.#parent === undefined) { // otherwise the parent handles or logs the failure
-      const restarts = this.#restartCount;
-      cell.node.logger.error("actor is out of restarts", {
-        actor: cell.label,
-        restarts,
-        error: failure,
-      });
+      const fields = { actor: cell.label, restarts: this.restartCount, error: failure };
+      cell.node.logger.error("actor is out of restarts", fields);
     }
     const mustWait = failure === undefined || this.#hasChildren ||
       this.#hasStarted && typeof cell.hooks?.onStop === "function";
-    if (mustWait) return cell.enter("stopping"); // `#beginRestart` then stops the actor
+    if (mustWait) return cell.enter("stopping"); // `#restart` then stops the actor
     cell.runner.interruptCalls("failed in another call", failure);
     this.#stopped ??= Promise.resolve();
     this.#end("failed", failure);
@@ -428,35 +366,18 @@ export class ActorLifecycle {
     runner.interruptCalls("was stopped"); // in a worker they still run
   }
 
-  #backOff(delayMs: number): Promise<void> {
-    if (this.#cell.state !== "restarting") return Promise.resolve();
-    const { clock } = this.#cell.node;
-    // A timer of 0 ms takes up to 4 ms.
-    if (delayMs === 0) return new Promise((resolve) => clock.defer(resolve));
-    return new Promise((resolve) => {
-      const timer = clock.setTimer(resolve, delayMs);
-      this.#endBackoff = () => {
-        timer.cancel();
-        resolve();
-      };
-    });
-  }
-
   /** Not an async function, whose frame would double the memory that a waiting stop takes. */
   #stop(reason: TerminationReason, failure: Error | undefined): Promise<void> {
     this.#cell.enter("stopping");
-    this.#endBackoff?.();
-    const ready = this.#start?.finish().then(() => this.#restarted) ?? this.#restarted;
+    this.#restarts?.endBackoff();
+    const ready = this.#start?.finish().then(() => this.restarted) ?? this.restarted;
     const isPaced = reason === "shutdown" && this.#parent === undefined; // by the node
     const turn = ready ?? (isPaced ? undefined : this.#cell.node.dispatcher.ends.step());
     return (turn ?? SETTLED).then(this.#finishStop.bind(this, reason, failure));
   }
 
-  #finishStop(
-    givenReason: TerminationReason,
-    givenFailure: Error | undefined,
-  ): Promise<void> | void {
-    const { reason, failure } = this.#ending ?? { reason: givenReason, failure: givenFailure };
+  #finishStop(given: TerminationReason, cause: Error | undefined): Promise<void> | void {
+    const { reason, failure } = this.#endingOr(given, cause);
     const cell = this.#cell;
     if (cell.state === "stopped") return;
     const released = cell.runner.hasOnlySyncCalls && !this.#hasChildren
@@ -470,9 +391,13 @@ export class ActorLifecycle {
     if (this.#cell.state === "stopping") this.#end(reason, failure);
   }
 
+  #endingOr(reason: TerminationReason, failure: Error | undefined): Ending {
+    return this.#ending ?? { reason, failure };
+  }
+
   /** Ends the actor and tells its parent and its watchers. */
-  #end(givenReason: TerminationReason, givenFailure: Error | undefined): void {
-    const { reason, failure } = this.#ending ?? { reason: givenReason, failure: givenFailure };
+  #end(given: TerminationReason, cause: Error | undefined): void {
+    const { reason, failure } = this.#endingOr(given, cause);
     const { actorId: id, path, node } = this.#cell;
     let notice: Terminated = { id, nodeId: node.nodeId, reason };
     if (path !== undefined) notice = { ...notice, path };
@@ -483,9 +408,13 @@ export class ActorLifecycle {
     this.#cell.end(failure);
     node.ended(notice);
     const watchers = this.#watches?.takeWatchers();
-    this.#parent?.lifecycle.childEnded(id, this.#supervision === undefined ? undefined : failure);
+    this.#parent?.lifecycle.childEnded(id, this.canRestart ? failure : undefined);
     if (watchers !== undefined) notifyLater(watchers, notice);
   }
+}
+
+function reasonFor(failure: Error | undefined): TerminationReason {
+  return failure === undefined ? "stopped" : "failed";
 }
 
 function notifyLater(watchers: Iterable<Watcher>, notice: Terminated): void {
