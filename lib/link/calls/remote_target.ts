@@ -251,11 +251,20 @@ export class RemoteTarget implements ActorTarget, Addressee {
   ): Promise<void> {
     const target = this.#node.nameOf(this);
     const link = this.#node.open(this);
-    if (!(link instanceof Promise)) return link.tell({ target, method, payload }, options);
-    const send = (open: Link, copy: unknown) =>
-      open.tell({ target, method, payload: copy }, options);
+    const message = { target, method, payload };
+    if (link instanceof Promise) return this.#tellWhenOpen(link, message, options, onRefused);
+    return link.tell(message, options);
+  }
+
+  #tellWhenOpen(
+    link: Promise<Link>,
+    message: RemoteMessage,
+    options: CallOptions | undefined,
+    onRefused: OnRefused | undefined,
+  ): Promise<void> {
+    const send = (open: Link, payload: unknown) => open.tell({ ...message, payload }, options);
     const onFailure = onRefused && ((error: Error) => refusedTell(error, onRefused));
-    return tellPromise(this.#whenOpen(link, payload, send, onFailure));
+    return tellPromise(this.#whenOpen(link, message.payload, send, onFailure));
   }
 
   /** Copies the message now and sends the copy when the link is up, for the current actor. */
