@@ -29,6 +29,7 @@ const writer = new ByteWriter();
 report("codec", await compare(values.flatMap(([name, value]) => both(name, value))));
 
 function both(name: string, value: unknown): readonly Comparison[] {
+  const role = Array.isArray(value) ? "arguments" : "value"; // as a link encodes them
   const plain = plainEncoder.encode(value);
   encoder.encode(value, writer);
   const own = writer.take().slice();
@@ -36,7 +37,7 @@ function both(name: string, value: unknown): readonly Comparison[] {
     {
       control: encodeRow(`msgpack encode, ${name}`, () => plainEncoder.encodeSharedRef(value)),
       measured: encodeRow("encode", () => {
-        encoder.encode(value, writer);
+        encoder.encode(value, writer, "inline", role);
         return writer.take();
       }),
     },

@@ -122,7 +122,7 @@ export class NodeParts<N extends Network = Network> {
       ...(threads.nodeId === undefined && { systemActor: () => this.#systemActor() }),
       zeroCopy,
       withTimeout: callTimeoutMs === undefined ? undefined : defaultTimeout(callTimeoutMs),
-      ...(isolate === "clone" && { clone: (message) => this.refs.copy(message) }),
+      ...(isolate === "clone" && { clone: (value, role) => this.refs.copy(value, role) }),
     });
   }
 

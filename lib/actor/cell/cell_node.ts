@@ -20,6 +20,9 @@ import type { MailboxOverflow } from "../mailbox.ts";
 import type { Supervision } from "../supervision.ts";
 import type { CallObserver } from "../call_observer.ts";
 
+/** Copies a value. The list of a call's arguments is copied faster, since it has only items. */
+export type Clone = (value: unknown, role?: "arguments") => unknown;
+
 /** Counters of a node since its start. */
 export interface NodeCounters {
   /** Messages that actors have taken from their mailboxes. */
@@ -73,7 +76,7 @@ export interface CellNode {
   /** The actor system, for `context().system`. */
   readonly system: unknown;
   /** Copies messages and answers; absent when they are passed by reference. */
-  readonly clone?: (message: unknown) => unknown;
+  readonly clone?: Clone;
   /** Called when an actor begins a restart. */
   readonly onRestart?: ((cell: ActorCell) => void) | undefined;
   /** Whether another actor could take the messages that this one refuses. */

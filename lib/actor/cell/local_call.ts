@@ -13,7 +13,7 @@ import {
   NO_CALL_OPTIONS,
   withCallOptions,
 } from "../calls/call_options.ts";
-import type { CellNode } from "./cell_node.ts";
+import type { CellNode, Clone } from "./cell_node.ts";
 import { currentEnvelope } from "../context.ts";
 import { Envelope } from "../calls/envelope.ts";
 import { askThrough, type InterceptedMessage, tellThrough } from "../calls/intercepted_send.ts";
@@ -50,7 +50,7 @@ export function askLocally(
   onRefused: OnRefused | undefined,
 ): Promise<unknown> {
   const { clone } = inbox.node;
-  const copy = clone === undefined ? payload : copyOf(clone, payload);
+  const copy = clone === undefined ? payload : copyOf(clone, method, payload);
   if (clone !== undefined && copy instanceof CopyFailure) return rejectSoon(copy.error);
   const envelope = new LocalAsk(method, copy, onRefused);
   const from = currentEnvelope();
@@ -72,7 +72,7 @@ export function tellLocally(
 ): Promise<void> {
   if (options !== undefined) checkCallOptions(options);
   const { clone } = inbox.node;
-  const copy = clone === undefined ? payload : copyOf(clone, payload);
+  const copy = clone === undefined ? payload : copyOf(clone, method, payload);
   if (clone !== undefined && copy instanceof CopyFailure) return failedTell(copy.error);
   const { mustWait } = inbox;
   // A promise for each tell of a burst would take half of its time (`bench:peers local-tell`).
@@ -146,9 +146,9 @@ class CopyFailure {
 }
 
 /** A function of its own, because `try` would keep the functions above from being inlined. */
-function copyOf(clone: (message: unknown) => unknown, payload: unknown): unknown {
+function copyOf(clone: Clone, method: string | undefined, payload: unknown): unknown {
   try {
-    return clone(payload);
+    return clone(payload, method === undefined ? undefined : "arguments");
   } catch (error) {
     return new CopyFailure(error);
   }

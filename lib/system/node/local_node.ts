@@ -5,7 +5,13 @@
  */
 
 import { ActorCell } from "../../actor/cell/actor_cell.ts";
-import type { CellNode, NodeCounters, StopTime, WithTimeout } from "../../actor/cell/cell_node.ts";
+import type {
+  CellNode,
+  Clone,
+  NodeCounters,
+  StopTime,
+  WithTimeout,
+} from "../../actor/cell/cell_node.ts";
 import type { ActorBody } from "../../actor/cell/actor_body.ts";
 import { withCallOptions } from "../../actor/calls/call_options.ts";
 import { currentEnvelope } from "../../actor/context.ts";
@@ -42,7 +48,7 @@ export interface LocalNodeOptions {
   /** The `ActorSystem` that actors see in their context. */
   readonly system: unknown;
   /** Copies each message between actors of this node; absent: they share the objects. */
-  readonly clone?: (message: unknown) => unknown;
+  readonly clone?: Clone;
   /** Adds the default timeout of the system to a call; absent without one. */
   readonly withTimeout?: WithTimeout | undefined;
   /** How buffers in messages are sent; `"auto"` when absent. */
@@ -95,7 +101,7 @@ export class LocalNode implements CellNode {
   };
   readonly zeroCopy: ZeroCopyMode;
   readonly spawnChild: CellNode["spawnChild"];
-  readonly clone?: (message: unknown) => unknown;
+  readonly clone?: Clone;
   readonly withTimeout: WithTimeout | undefined;
   address: string | undefined = undefined;
   interceptors: Interceptors | undefined = undefined;

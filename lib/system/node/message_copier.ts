@@ -48,20 +48,23 @@ export class MessageCopier {
    * it writes them. Large buffers that were given away are not copied either. The method is not
    * reentrant: a getter of the message must not call it.
    */
-  copy(message: unknown): unknown {
+  copy(message: unknown, role?: "arguments"): unknown {
     const writer = this.#writer;
     try {
-      const buffers = this.#encoder.encode(message, writer, "outOfBand").map((buffer) => {
-        if (isTransferred(buffer.buffer)) return buffer;
-        this.#bytes.bytesCopied += buffer.length;
-        return new Uint8Array(buffer);
-      });
+      const large = this.#encoder.encode(message, writer, "outOfBand", role);
+      const buffers = large.length === 0 ? large : large.map((buffer) => this.#copyBuffer(buffer));
       this.#bytes.bytesCopied += writer.pending;
       return this.#decoder.decode(writer.bytes, writer.indexOf(0), writer.position, buffers);
     } finally {
       writer.rewind(0); // the decoded message has no reference to these bytes
       writer.trim();
-      this.#streams = [];
+      if (this.#streams.length > 0) this.#streams = [];
     }
+  }
+
+  #copyBuffer(buffer: Uint8Array): Uint8Array {
+    if (isTransferred(buffer.buffer)) return buffer;
+    this.#bytes.bytesCopied += buffer.length;
+    return new Uint8Array(buffer);
   }
 }

@@ -90,11 +90,11 @@ export class RefTable {
   }
 
   /** Copies a message as if it had crossed the network; see {@link MessageCopier.copy}. */
-  copy(message: unknown): unknown {
+  copy(message: unknown, role?: "arguments"): unknown {
     const copier = this.#copier ?? this.#newCopier();
     this.#copier = undefined; // a getter of the message may need a copier meanwhile
     try {
-      return copier.copy(message);
+      return copier.copy(message, role);
     } finally {
       this.#copier = copier;
     }
