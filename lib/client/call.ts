@@ -7,7 +7,7 @@
 import { AbortableSource, ReplyStream } from "../actor/reply_stream.ts";
 import { PulsingTimeoutError } from "../errors.ts";
 import type { Clock, Timer } from "../world/clock.ts";
-import { errorOf, tooLarge } from "./client_error.ts";
+import { errorOf, tooLarge } from "./error_conversion.ts";
 import type { ClientCallOptions } from "./client_options.ts";
 import type { Connection, Exchange } from "./connection.ts";
 import { type CallBody, type CallKind, type Failure, Frame } from "./protocol/frames.ts";

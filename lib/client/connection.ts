@@ -6,7 +6,7 @@
 
 import { type Clock, endsWithin, type Timer } from "../world/clock.ts";
 import type { Channel, OpenChannel } from "./channel.ts";
-import { errorOf, retryableError } from "./client_error.ts";
+import { errorOf, retryableError } from "./error_conversion.ts";
 import {
   type Failure,
   Frame,

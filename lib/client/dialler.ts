@@ -8,7 +8,7 @@ import { asError, isPulsingError } from "../errors.ts";
 import { type Clock, sleep } from "../world/clock.ts";
 import { type Random, randomFraction } from "../world/random.ts";
 import { fetchChannel, type OpenChannel, webSocketChannel } from "./channel.ts";
-import { retryableError } from "./client_error.ts";
+import { retryableError } from "./error_conversion.ts";
 import type { ConnectOptions } from "./client_options.ts";
 import { Connection, type ConnectionHost } from "./connection.ts";
 

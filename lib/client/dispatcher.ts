@@ -6,7 +6,7 @@
 
 import type { Clock } from "../world/clock.ts";
 import type { Call, CallHost } from "./call.ts";
-import { retryableError } from "./client_error.ts";
+import { retryableError } from "./error_conversion.ts";
 import type { Connection } from "./connection.ts";
 import type { Dialler } from "./dialler.ts";
 

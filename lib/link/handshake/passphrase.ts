@@ -13,7 +13,7 @@
  * @module
  */
 
-import { derive, deriveSync, hmacOf, keyFor } from "./keys.ts";
+import { derive, deriveSync, hmacOf, keyFor } from "./crypto_primitives.ts";
 import type { Opening, PassphraseProofs, Passphrases, Secret, Side } from "./passphrase_proofs.ts";
 
 /** Number of cached keys, which the systems of one process share, for example in simulations. */
