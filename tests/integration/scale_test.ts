@@ -171,6 +171,20 @@ for (const size of [1, 100]) {
   });
 }
 
+test("puts that yield to the event loop keep short timeouts, and end before a close", async () => {
+  await using system = await pul.actorSystem({ clock: hastyClock() });
+  const writer = await system.queue.write("numbers", { numBuckets: 1 });
+  const records = Array.from({ length: 100 }, (_, id) => ({ id }));
+  let hasTurned = false;
+  systemClock.defer(() => hasTurned = true);
+  for (let put = 0; put < 10; put++) await writer.put(records, { timeoutMs: 1_000 });
+  assert.equal(hasTurned, false);
+  let answers = 0;
+  for (let put = 0; put < 10; put++) void writer.put(records).then(() => answers++);
+  await writer.close();
+  assert.deepEqual([answers, hasTurned], [10, true]);
+});
+
 test("stops of many actors end over several turns, in their order", async () => {
   await using system = await pul.actorSystem({ clock: hastyClock() });
   const stopped: number[] = [];

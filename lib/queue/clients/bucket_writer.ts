@@ -22,6 +22,9 @@ const BATCH_BYTES = 1_048_576;
 /** The share of its timeout that a batch may wait in a full bucket. The rest is for the answer. */
 const WAIT_SHARE = 0.9;
 
+/** The answer to a put may wait for the next turn only if this much of its timeout is left. */
+const AMPLE_MS = 5_000;
+
 /** How a {@link BucketWriter} writes. */
 export interface BucketWriterOptions {
   /** Identifies the batches of this writer, see `batch_header.ts`. */
@@ -33,7 +36,7 @@ export interface BucketWriterOptions {
   /** When records must be durable, even if the bucket was opened with another durability. */
   readonly durability: "flush" | "always";
   readonly clock: Clock;
-  /** Buckets of this node answer without I/O, so a loop of puts would hold up timers and sockets. */
+  /** Paces the answers to puts; all buckets of a writer share it. */
   readonly slice: TimeSlice;
 }
 
@@ -64,6 +67,8 @@ export class BucketWriter {
   #waitingBytes = 0;
   #serial = 0;
   #sending: Promise<void> | undefined = undefined;
+  /** Resolves when the answers that wait for the next turn have been given. */
+  #answered: Promise<void> | undefined = undefined;
   /** The lowest offset at which the current batch can be, and the log for which that holds. */
   #earliest = 0;
   #logId: string | undefined = undefined;
@@ -81,6 +86,7 @@ export class BucketWriter {
     if (this.#count > 0) this.#seal();
     const last = this.#last;
     if (last !== undefined) await new Promise<void>((resolve) => last.waiters.push(resolve));
+    await this.#answered;
   }
 
   /** Begins a `put`, in a new batch if it cannot share the open one. */
@@ -171,14 +177,11 @@ export class BucketWriter {
   }
 
   async #send(): Promise<void> {
-    const { clock, slice } = this.#options;
     while (this.#sealed.length > 0 || this.#count > 0) {
       if (this.#sealed.length === 0) this.#seal();
       const batches = this.#sealed;
       this.#sealed = [];
       for (const batch of batches) {
-        const pause = slice.step(batch.count);
-        if (pause !== undefined && batch.deadline > clock.now()) await pause;
         await this.#store(batch);
         this.#waitingBytes -= batch.bytes.length;
         if (this.#last === batch) this.#last = undefined;
@@ -193,9 +196,10 @@ export class BucketWriter {
     const { count, puts } = batch;
     try {
       const offset = await this.#put(batch);
-      if (Array.isArray(offset)) return offset.forEach((one, index) => puts[index]?.resolve(one));
-      this.#earliest = offset + count;
-      for (const { index, resolve } of puts) resolve(offset + index);
+      if (!Array.isArray(offset)) this.#earliest = offset + count;
+      const pause = this.#pauseAfter(batch);
+      if (pause === undefined) answer(puts, offset);
+      else this.#answered = pause.then(answer.bind(undefined, puts, offset));
     } catch (error) {
       const isTooLarge = isPulsingError(error, "limit-exceeded") && !error.retryable;
       const halves = isTooLarge ? halvesOf(batch) : undefined;
@@ -205,6 +209,17 @@ export class BucketWriter {
         await this.#store(half);
       }
     }
+  }
+
+  /**
+   * Buckets of this node answer without I/O, so a loop of puts would hold up timers and sockets.
+   *
+   * Only the answer waits for the next turn. A batch that waited could be overtaken by a shutdown.
+   */
+  #pauseAfter({ bytes, count, deadline }: Batch): Promise<void> | undefined {
+    const { clock, slice } = this.#options;
+    const pause = slice.step(count + (bytes.length >> 10));
+    return pause !== undefined && deadline - clock.now() > AMPLE_MS ? pause : undefined;
   }
 
   #put({ bytes, count, deadline, puts }: Batch): Promise<PutReply> {
@@ -268,4 +283,10 @@ function mustBeSplit(): PulsingRuntimeError {
   return new PulsingRuntimeError("Cannot store batch: it is larger than the storage takes", {
     kind: "limit-exceeded",
   });
+}
+
+/** Gives each put of a stored batch the offset of its first record. */
+function answer(puts: readonly PendingPut[], offset: PutReply): void {
+  if (Array.isArray(offset)) offset.forEach((one, index) => puts[index]?.resolve(one));
+  else for (const { index, resolve } of puts) resolve(offset + index);
 }
