@@ -39,7 +39,7 @@ const INSTALLERS: Readonly<Record<PythonPackage, (version: string) => void>> = {
 };
 
 const began = performance.now();
-if (!existsSync(PYTHON)) run("python3", ["-m", "venv", PYTHON_FOLDER]);
+if (!existsSync(PYTHON)) run("python3", ["-m", "venv", "--clear", PYTHON_FOLDER]);
 for (const name of ["ray", "torch"] as const) {
   const version = PYTHON_VERSIONS[name];
   if (!canImport(name)) INSTALLERS[name](version);

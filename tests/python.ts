@@ -47,7 +47,7 @@ export const PYTHON: string = process.env.PULSING_TEST_PYTHON ??
  */
 export function canImport(name: PythonPackage): boolean {
   const note = PYTHON.startsWith(PYTHON_FOLDER) ? join(PYTHON_FOLDER, `${name}.works`) : undefined;
-  if (note !== undefined && existsSync(note)) return true;
+  if (note !== undefined && existsSync(note) && existsSync(PYTHON)) return true;
   const env = { ...process.env, PYTHONDONTWRITEBYTECODE: "" };
   const code = `import ${USED_MODULES[name]}`;
   const works = spawnSync(PYTHON, ["-c", code], { stdio: "ignore", env }).status === 0;
