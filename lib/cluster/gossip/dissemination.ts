@@ -26,7 +26,7 @@ const BACKLOG_SPEEDUP = 8;
 /** What the dissemination of updates depends on. */
 export interface DisseminationOptions {
   readonly membership: Membership;
-  readonly contacts: Reachability;
+  readonly reachability: Reachability;
   readonly limits: Limits;
   readonly settings: ClusterSettings;
   /** Sends a message. */
@@ -63,7 +63,7 @@ export class Dissemination {
     const { membership: { ring }, settings: { gossipIntervalMs, gossipFanout } } = this.#options;
     if (ring.size === 0) this.clear();
     if (this.nextRoundAt > now) return;
-    for (const nodeId of this.#options.contacts.sample(gossipFanout, 1)) {
+    for (const nodeId of this.#options.reachability.sample(gossipFanout, 1)) {
       if (!this.#queue.isEmpty) this.send(nodeId, { kind: "gossip" });
     }
     const speedup = this.#queue.hasUnsent ? BACKLOG_SPEEDUP : 1;

@@ -68,7 +68,7 @@ export class FollowerView extends ViewTables implements ClusterView {
     this.#headLinked(head, now, before === undefined);
     if (before?.addr === head.addr) return; // members at this address have shared it with a head
     for (const { nodeId } of this.addresses.linked(head.nodeId, now)) {
-      if (!this.contacts.isHeard(nodeId)) this.#declareDead(nodeId, now);
+      if (!this.reachability.isHeard(nodeId)) this.#declareDead(nodeId, now);
     }
   }
 
@@ -160,7 +160,7 @@ export class FollowerView extends ViewTables implements ClusterView {
     const head = this.#head;
     if (head === undefined) return;
     const maxMs = missedProbes * probeIntervalMs;
-    if (now - this.#heardAt > maxMs && !this.contacts.isHeard(head.nodeId, maxMs)) {
+    if (now - this.#heardAt > maxMs && !this.reachability.isHeard(head.nodeId, maxMs)) {
       this.membership.suspect(head.nodeId, now);
     }
     const known = this.member(head.nodeId);

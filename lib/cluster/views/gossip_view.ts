@@ -57,12 +57,12 @@ export class GossipView extends ViewTables implements ClusterView {
   constructor(options: ViewOptions) {
     super(options);
     const { limits, settings, random, now } = options;
-    const { membership, contacts } = this;
+    const { membership, reachability } = this;
     this.#settings = settings;
     this.#random = random;
     this.#time = new RunningTime(settings.stallThresholdMs);
     const send = this.send.bind(this);
-    this.#dissemination = new Dissemination({ membership, contacts, limits, settings, send });
+    this.#dissemination = new Dissemination({ membership, reachability, limits, settings, send });
     const within = (intervalMs: number) => now + randomInteger(random, intervalMs);
     this.#prober = new Prober(settings, this.#proberHost(), within(settings.probeIntervalMs));
     this.#nextSyncAt = within(settings.pushPullIntervalMs);
@@ -192,7 +192,7 @@ export class GossipView extends ViewTables implements ClusterView {
   /** A member that others call dead is only suspect here as long as its data arrives. */
   #mergeMember(from: NodeId, update: MemberUpdate, now: number): MemberUpdate | undefined {
     const { nodeId, status, incarnation } = update;
-    const isDoubtful = status === "dead" && this.contacts.isHeard(nodeId);
+    const isDoubtful = status === "dead" && this.reachability.isHeard(nodeId);
     if (!isDoubtful) return this.membership.merge(update, now);
     const change = this.membership.mergeCompared(update, from, now);
     if (this.member(nodeId)?.incarnation === incarnation) {
@@ -254,12 +254,12 @@ export class GossipView extends ViewTables implements ClusterView {
     const { ring } = this.membership;
     return {
       nextTarget: () => ring.next(),
-      helpers: (count, target) => this.contacts.sample(count, count, target),
+      helpers: (count, target) => this.reachability.sample(count, count, target),
       send: (to, message) => this.#dissemination.send(to, message, this.#suspicionIn(message)),
       // Only of suspects: a member that can send but not receive has to become one.
       isHeard: (nodeId) =>
         this.member(nodeId)?.status === "suspect" &&
-        this.contacts.isHeard(nodeId, this.#settings.probeTimeoutMs),
+        this.reachability.isHeard(nodeId, this.#settings.probeTimeoutMs),
       onFailed: (nodeId, failure) => {
         const { now } = this.#time;
         const dead = failure === "other-node" ? this.declareDeadIfReplaced(nodeId, now) : undefined;
@@ -268,7 +268,7 @@ export class GossipView extends ViewTables implements ClusterView {
       onFinalFailed: (nodeId, silent) => {
         const { now } = this.#time;
         // This node may be the one that was cut off, and the others may be hearing it again.
-        const isCutOff = silent === "everybody" && this.contacts.isLinked(nodeId);
+        const isCutOff = silent === "everybody" && this.reachability.isLinked(nodeId);
         if (!isCutOff || !this.membership.extendSuspicion(nodeId, now)) {
           this.#declareDead(nodeId, now);
         }
@@ -302,7 +302,7 @@ export class GossipView extends ViewTables implements ClusterView {
     const isHealing = now < this.#healingUntil;
     this.#nextSyncAt = now + (isHealing ? HEALING_INTERVAL_MS : this.#settings.pushPullIntervalMs);
     this.cleanUp(now, this.#settings.deadMemberRetentionMs);
-    const [nodeId] = this.contacts.sample(1, 1);
+    const [nodeId] = this.reachability.sample(1, 1);
     if (nodeId !== undefined) this.#compareWith(nodeId);
   }
 

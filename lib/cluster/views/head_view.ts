@@ -182,7 +182,7 @@ export class HeadView extends ViewTables implements ClusterView {
     this.#nextCheckAt = now + probeIntervalMs;
     const maxMs = missedProbes * probeIntervalMs;
     for (const [nodeId, heardAt] of this.#heardAt) {
-      const isSilent = now - heardAt > maxMs && !this.contacts.isHeard(nodeId, maxMs);
+      const isSilent = now - heardAt > maxMs && !this.reachability.isHeard(nodeId, maxMs);
       if (!isSilent || this.member(nodeId)?.status !== "alive") continue;
       this.#passOn(this.membership.suspect(nodeId, now));
     }

@@ -39,7 +39,7 @@ export interface ViewOptions {
 /** The part of a `ClusterView` that does not depend on how updates reach other nodes. */
 export abstract class ViewTables {
   readonly membership: Membership;
-  readonly contacts: Reachability;
+  readonly reachability: Reachability;
   readonly addresses: SharedAddresses;
   readonly registry: Registry;
   readonly loads: Loads;
@@ -58,7 +58,7 @@ export abstract class ViewTables {
   constructor({ self, limits, settings, random, silenceOf = () => undefined }: ViewOptions) {
     const { maxMembers, maxRegistryEntries } = limits;
     this.membership = new Membership({ self, maxMembers, settings, random });
-    this.contacts = new Reachability(this.membership.ring, settings, silenceOf);
+    this.reachability = new Reachability(this.membership.ring, settings, silenceOf);
     this.addresses = new SharedAddresses(this.membership, settings.probeIntervalMs);
     const isOwnerGone = (owner: NodeId) => isGone(this.member(owner));
     this.registry = new Registry(self.nodeId, maxRegistryEntries, isOwnerGone);
@@ -205,13 +205,13 @@ export abstract class ViewTables {
 
   /** Declares a suspect dead whose time has ended; later, if its data still arrives. */
   declareDeadIfSilent(nodeId: NodeId, now: number): MemberRecord | undefined {
-    if (!this.contacts.isHeard(nodeId)) return this.membership.declareDead(nodeId, now);
+    if (!this.reachability.isHeard(nodeId)) return this.membership.declareDead(nodeId, now);
     return void this.membership.postponeDeath(nodeId, now);
   }
 
   /** Declares a member dead at whose address another node answers, unless both may be alive. */
   declareDeadIfReplaced(nodeId: NodeId, now: number): MemberRecord | undefined {
-    const isReplaced = !this.contacts.isLinked(nodeId) && this.addresses.isReplaced(nodeId);
+    const isReplaced = !this.reachability.isLinked(nodeId) && this.addresses.isReplaced(nodeId);
     return isReplaced ? this.membership.declareReplaced(nodeId, now) : undefined;
   }
 

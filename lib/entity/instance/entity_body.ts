@@ -42,7 +42,7 @@ const HOOK_END: TurnEnd = { succeeded: () => {} };
 export class EntityBody implements ActorBody, TurnEnd {
   readonly hooks: ActorHooks;
   readonly state: WorkingState;
-  readonly turns: Transactions;
+  readonly transactions: Transactions;
   readonly #cell: EntityCell;
   readonly #instance: ActorHooks & { onIdle?(): unknown };
   readonly #methods: ClassBody;
@@ -54,7 +54,7 @@ export class EntityBody implements ActorBody, TurnEnd {
     this.#instance = instance;
     this.#methods = new ClassBody(instance, methodsOf(cell.home.definition.cls), true);
     this.state = state;
-    this.turns = new Transactions(state, cell.writer);
+    this.transactions = new Transactions(state, cell.writer);
     this.hooks = {
       onStart: (_id, context) => this.#start(context),
       onStop: (reason) => this.#stop(reason),
@@ -93,7 +93,7 @@ export class EntityBody implements ActorBody, TurnEnd {
     }
     this.#exclusive = envelope;
     if (envelope instanceof TimerCall) return this.#runTimer(envelope);
-    const result = this.turns.run(envelope, () => this.#methods.run(method, envelope), this);
+    const result = this.transactions.run(envelope, () => this.#methods.run(method, envelope), this);
     if (!(result instanceof Promise)) return this.#opened(result, envelope);
     return result.then((value) => this.#opened(value, envelope));
   }
@@ -145,7 +145,7 @@ export class EntityBody implements ActorBody, TurnEnd {
     const [{ timer }, { state }] = [call, this];
     if (timer === undefined) return undefined;
     const { node: { clock }, home: { logger }, label: actor } = this.#cell;
-    return this.turns.run(call, () => this.#methods.run(this.#methods.lookup(call), call), {
+    return this.transactions.run(call, () => this.#methods.run(this.#methods.lookup(call), call), {
       succeeded: () => void (state.timers = afterRun(state.timers, timer, clock.wallTime())),
       failed: (error) => {
         const fields = { actor, timer: timer.name, failures: timer.failures + 1, error };
@@ -187,7 +187,7 @@ export class EntityBody implements ActorBody, TurnEnd {
   async #stop(reason: TerminationReason): Promise<void> {
     const { writer, isIdling } = this.#cell;
     // A call that was given up has left its changes half done.
-    if (this.turns.running !== undefined) writer.close();
+    if (this.transactions.running !== undefined) writer.close();
     try {
       if (isIdling) await this.#hook(this.#instance.onIdle);
     } finally {
@@ -200,6 +200,6 @@ export class EntityBody implements ActorBody, TurnEnd {
     const { writer, runner } = this.#cell;
     const body = () => hook.apply(this.#instance, args);
     if (!writer.isOpen) return body(); // it can still release what the instance holds
-    return this.turns.run(currentEnvelope() ?? runner.hookEnvelope, body, HOOK_END);
+    return this.transactions.run(currentEnvelope() ?? runner.hookEnvelope, body, HOOK_END);
   }
 }

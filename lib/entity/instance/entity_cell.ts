@@ -106,7 +106,7 @@ export class EntityCell extends ActorCell {
 
   /** A stream, or a method that has returned, can call its own entity without a cycle. */
   override isHandling(serial: number): boolean {
-    return this.body?.turns.running?.serial === serial;
+    return this.body?.transactions.running?.serial === serial;
   }
 
   override post(envelope: Envelope): PulsingRuntimeError | undefined {

@@ -74,7 +74,7 @@ export class Scope implements EntityScope {
   /** The state, if the running code belongs to the turn that may change it. */
   get #ownState(): WorkingState | undefined {
     const { body } = this.#cell;
-    const running = body?.turns.running;
+    const running = body?.transactions.running;
     if (running === undefined || running !== currentEnvelope()) return undefined;
     if (running.isAbandoned) throw running.reason;
     return body?.state;

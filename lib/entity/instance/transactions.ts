@@ -19,7 +19,7 @@ export interface TurnEnd {
   failed?(error: unknown): void;
 }
 
-/** The turns of one instance. Its cell makes sure that they do not overlap. */
+/** The transactions of one instance. Its cell makes sure that they do not overlap. */
 export class Transactions {
   /** The message whose code may change the state. Cleared when that code has returned. */
   running: Envelope | undefined = undefined;

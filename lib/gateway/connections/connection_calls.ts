@@ -42,7 +42,7 @@ export class ConnectionCalls {
     number,
     { readonly call: RunningCall; readonly items: ItemReceiver }
   >();
-  readonly #turns = new CallOrder();
+  readonly #order = new CallOrder();
 
   constructor(service: Service, host: CallsHost) {
     this.#service = service;
@@ -97,7 +97,7 @@ export class ConnectionCalls {
       const full = overLimit(429, "maxStreams", maxStreams);
       return this.#host.send(Frame.failure, id, encodeFailure(full));
     }
-    const { turn, leave: onSent } = this.#turns.join();
+    const { turn, leave: onSent } = this.#order.join();
     const attach: AttachUpload = (uploadId, form) => this.#attach(call, uploadId, form);
     const readArgs = () => readValue(args, hasMethods(kind) ? attach : undefined);
     const request = {

@@ -39,7 +39,7 @@ export type Outcome =
  */
 export class NatsSubject {
   readonly stream: NatsStream;
-  readonly room: StreamSpace;
+  readonly space: StreamSpace;
   readonly #writer: string;
   readonly #clock: Clock;
   readonly #overheadBytes: number;
@@ -49,7 +49,7 @@ export class NatsSubject {
 
   constructor(stream: NatsStream, writer: string, clock: Clock) {
     this.stream = stream;
-    this.room = new StreamSpace(stream, clock);
+    this.space = new StreamSpace(stream, clock);
     this.#writer = writer;
     this.#clock = clock;
     this.#overheadBytes = OVERHEAD_BYTES + 2 * (writer.length + stream.plan.subject.length);
@@ -77,7 +77,7 @@ export class NatsSubject {
   async fetchLast(): Promise<Message | undefined> {
     const message = await this.stream.run(() => this.stream.last());
     this.#last = message?.entry ?? NO_ENTRY;
-    this.room.reset();
+    this.space.reset();
     return message;
   }
 
@@ -118,7 +118,7 @@ export class NatsSubject {
   async #send(entry: Entry, bytes: Uint8Array, streamEnd?: number): Promise<"stored" | undefined> {
     const { client, plan: { subject, holds } } = this.stream;
     const kind = entry.count === 0 && holds !== "commits" ? "marker" : "content";
-    const afterInStream = await this.room.take(bytes.length + this.#overheadBytes, kind);
+    const afterInStream = await this.space.take(bytes.length + this.#overheadBytes, kind);
     const afterName = `${this.#last.writer} ${this.#last.turn}`;
     const condition = streamEnd === undefined
       ? { after: this.#last.sequence, afterName, afterInStream }
@@ -144,7 +144,7 @@ export class NatsSubject {
     // An old message at a new place: this leader numbers the stream differently than the last one.
     if (this.isClaimed && next.turn <= this.#last.turn) return "unknown";
     this.#last = next;
-    this.room.reset();
+    this.space.reset();
     return next.turn === turn ? "stored" : "late";
   }
 
