@@ -40,6 +40,8 @@ const commands: Readonly<Record<string, Command>> = {
   deno: (report, files) => [
     // Types are checked by `deno task check:types`.
     ...[Deno.execPath(), "test", "-A", "--no-check", `--junit-path=${report}`],
+    // The tasks have installed the packages, so no worker thread needs to check them again.
+    "--node-modules-dir=manual",
     // For each file that it is given, `deno test` starts an isolate, which loads all modules.
     ...["tests/several_files.ts", "--", ...files],
   ],

@@ -5,6 +5,7 @@
  */
 
 import * as pul from "../../mod.ts";
+import { repetitions } from "../test_length.ts";
 import { anId, type Case, failureOf, kindOf, type Scene, upTo, wrapped } from "./scene.ts";
 import { make } from "./strange.ts";
 import { Child, Gate, Parent, Sequential, Streams, Subject, Watching } from "./subjects.ts";
@@ -27,10 +28,11 @@ async function noticesOf(
   return (await watching.notices()).map(({ path, reason, error }) => ({ path, reason, error }));
 }
 
-/** Sends 1 000 good and 1 000 bad requests in random order; returns how the good ones ended. */
+/** Sends as many good as bad requests in random order; returns how the good ones ended. */
 async function amongBadRequests(actor: pul.ActorProxy<Subject>): Promise<readonly string[]> {
   const random = pul.seededRandom(18);
-  const left = { good: 1_000, bad: 1_000 };
+  const count = repetitions({ short: 250, long: 1_000 });
+  const left = { good: count, bad: count };
   const answers: Promise<string>[] = [];
   while (left.good + left.bad > 0) {
     const isGood = random.next() % (left.good + left.bad) < left.good;
@@ -240,7 +242,7 @@ export const LIFE_CASES: readonly Case[] = [
     },
   },
   {
-    name: "restart: a sequential actor answers 1 000 good requests among 1 000 bad ones",
+    name: "restart: a sequential actor answers all good requests among many bad ones",
     async act(scene) {
       const options = { restartPolicy: "on-failure", minBackoffMs: 0 } as const;
       return await amongBadRequests(await scene.far(Sequential, options));
@@ -248,7 +250,7 @@ export const LIFE_CASES: readonly Case[] = [
     expected: ["answered"],
   },
   {
-    name: "restart: an interleaved actor answers or interrupts good requests among 1 000 bad ones",
+    name: "restart: an interleaved actor answers or interrupts good requests among many bad ones",
     async act(scene) {
       const options = { restartPolicy: "on-failure", minBackoffMs: 0 } as const;
       const subject = await scene.far(Subject, options);

@@ -82,7 +82,7 @@ class Echo {
 
 for (const transport of [pul.tcp(), pul.websocket()]) {
   test(
-    `1 000 links that come up, are used and go over ${transport.name} leave nothing`,
+    `hundreds of links that come up, are used and go over ${transport.name} leave nothing`,
     async () => {
       await using at = await Arena.open({ transport });
       const id = await at.spawn(Echo, "actors/echo");
@@ -100,7 +100,7 @@ for (const transport of [pul.tcp(), pul.websocket()]) {
         await eventually(() => !link.isOpen, { what: "the end of the link" });
         assert.deepEqual([link.pendingCount, link.load.bytes], [0, 0]);
       };
-      for (let batch = 0; batch < 50; batch++) {
+      for (let batch = 0; batch < repetitions({ short: 15, long: 50 }); batch++) {
         await Promise.all(Array.from({ length: 20 }, round));
       }
       assert.deepEqual([at.node.links.all, at.node.links.openings], [[], 0]);
