@@ -123,7 +123,8 @@ export function withCallOptions(
         const { path, actorId, nodeId } = target;
         giveUp(new PulsingTimeoutError(operation, waitMs, { actor: path ?? actorId, nodeId }));
       },
-      waitMs,
+      // Sending took time. A late timer would let the calls of the handler time out before this one.
+      Math.max(0, waitMs - Math.floor(clock.now() - now)),
     );
     const finish = () => {
       unbind?.();
