@@ -7,7 +7,7 @@
 import type { LocalStream } from "../../actor/cell/local_stream.ts";
 import { outsideCalls } from "../../actor/context.ts";
 import { asActorError } from "../../errors.ts";
-import { sleep } from "../../world/clock.ts";
+import type { Timer } from "../../world/clock.ts";
 import type { BulkTransfer } from "../bulk/sender.ts";
 import { type Credit, SendCredit } from "./credit.ts";
 import type { StreamLink } from "./stream_link.ts";
@@ -42,6 +42,7 @@ export class OutboundStream {
   #batchEndsAt = -Infinity;
   #pausesAt = 0;
   #isPauseDue = false;
+  #pause: Timer | undefined = undefined;
   /** The last item, if it is a large one. */
   #transfer: BulkTransfer | undefined = undefined;
   #isRunning = false;
@@ -99,7 +100,7 @@ export class OutboundStream {
     while (this.#credit.isOpen) {
       if (this.#isPauseDue) {
         // A timer: Deno polls sockets only rarely while deferred callbacks are pending.
-        await sleep(clock, 0);
+        await new Promise<void>((resolve) => this.#pause = clock.setTimer(resolve, 0));
         if (this.#isOver) return;
         this.#beginRun();
       }
@@ -179,6 +180,7 @@ export class OutboundStream {
 
   #end(): void {
     this.#isOver = true;
+    this.#pause?.cancel(); // it would outlive a shutdown
     this.#link.forget(this.id);
   }
 
