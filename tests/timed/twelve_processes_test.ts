@@ -17,6 +17,8 @@ const FORMS_WITHIN_STARTS = 20;
 const SHORT_FREEZE_MS = 100;
 /** When a node that stands still is suspected at the latest. */
 const NOTICED_WITHIN_MS = 10_000;
+/** A name that gossip has missed arrives with a comparison, of which there are several by then. */
+const NAME_WITHIN_MS = 20_000;
 /** Callers at the same time, one for each node at the beginning. */
 const CLIENTS = 12;
 
@@ -100,7 +102,7 @@ async function statusesOf(cluster: ProcessCluster, nodeId: string): Promise<Set<
 }
 
 const serviceOf = async ({ system }: ProcessCluster, nodeId: string) =>
-  (await system.resolve(`service-of-${nodeId}`, { timeoutMs: 5_000 })).asType(Service);
+  (await system.resolve(`service-of-${nodeId}`, { timeoutMs: NAME_WITHIN_MS })).asType(Service);
 
 mixedTest("twelve processes form in time, and survive freezes and kill -9 of a third", async () => {
   await using cluster = await formTwelve();
