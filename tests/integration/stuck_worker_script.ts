@@ -5,8 +5,9 @@
 
 // deno-lint-ignore-file no-console -- a command-line tool
 
-import { existsSync, writeFileSync } from "node:fs";
+import { existsSync, rmSync, writeFileSync } from "node:fs";
 import process from "node:process";
+import { sleep } from "../../lib/world/clock.ts";
 import * as pul from "../../mod.ts";
 import { blockFor } from "./blocking.ts";
 
@@ -22,6 +23,11 @@ class CpuActor {
   loop(begun: string): never {
     writeFileSync(begun, "");
     for (;;) blockFor(1_000);
+  }
+  /** Writes a file when it begins, and ends once the file is gone. */
+  loopWhile(begun: string): void {
+    writeFileSync(begun, "");
+    while (existsSync(begun)) blockFor(20);
   }
   async loopLater(begun: string): Promise<never> {
     await new Promise((resolve) => setTimeout(resolve, 1));
@@ -42,10 +48,11 @@ async function init(limits: Partial<pul.Limits> = {}): Promise<void> {
 let files = 0;
 
 /** Has an actor compute for ever, and waits until it does. */
-async function begun(begin: (file: string) => Promise<unknown>): Promise<void> {
+async function begun(begin: (file: string) => Promise<unknown>): Promise<string> {
   const file = `${folder}/${files++}`;
   begin(file).catch(() => {}); // it is killed
   while (!existsSync(file)) await new Promise((resolve) => setTimeout(resolve, 5));
+  return file;
 }
 
 async function killedInLoop(name: string, method: "loop" | "loopLater" = "loop"): Promise<void> {
@@ -102,6 +109,17 @@ const programs: Readonly<Record<string, () => Promise<void>>> = {
   async forgets() {
     await init({ workerProbeMs: 20, workerSilentProbes: 5 });
     await killedInLoop("cpu", "loopLater");
+  },
+  async "ends after the shutdown"() {
+    await init({ shutdownTimeoutMs: 50 });
+    const cpu = await Cpu.spawn({ placement });
+    const file = await begun((file) => cpu.loopWhile(file));
+    await pul.shutdown();
+    rmSync(file);
+    await sleep(pul.systemClock, 300);
+    const before = process.cpuUsage();
+    await sleep(pul.systemClock, 700);
+    console.log(process.cpuUsage(before).user < 150_000 ? "idle" : "busy");
   },
   async "too many"() {
     await init({ maxStuckWorkers: 1 });

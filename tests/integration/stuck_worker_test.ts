@@ -56,3 +56,7 @@ test("stuck worker: others that live with a killed endless loop go on in another
 test("stuck worker: a program that kills an endless loop and forgets to shut down ends", async () => {
   assert.deepEqual((await run("forgets")).said, ["down"]);
 });
+
+test("stuck worker: one that finished after the shutdown took a core for ever", async () => {
+  assert.deepEqual((await run("ends after the shutdown")).said, ["idle", "down"]);
+});

@@ -11,6 +11,7 @@ import { once } from "node:events";
 import { parentPort, Worker, workerData } from "node:worker_threads";
 import type { Heartbeat, KeeperAccess, KeeperThread } from "../../lib/keeper_thread.ts";
 import { loadOutsideCalls } from "../../lib/world/async_scope.ts";
+import { endThread } from "./end_thread.ts";
 import { startUrl } from "./start_url.ts";
 
 /** After so many intervals without a heartbeat the node counts as blocked. */
@@ -68,7 +69,7 @@ class Keeper {
     clearTimeout(this.#silence);
     this.#relieved.abort();
     await this.#standingIn;
-    globalThis.process.exit(0); // ends this thread only
+    endThread();
   }
 
   #count(missed: number): void {

@@ -14,6 +14,7 @@
 import { type MessagePort, parentPort, workerData } from "node:worker_threads";
 import type { PeerSide, WorkerHost } from "../../lib/worker_thread.ts";
 import { loadOutsideCalls } from "../../lib/world/async_scope.ts";
+import { endThread } from "./end_thread.ts";
 import { PortConnection } from "./message_port.ts";
 import type { WorkerStart } from "./worker_launch.ts";
 
@@ -43,7 +44,7 @@ function runWorker({ settings, port }: WorkerStart): void {
   const host: WorkerHost = {
     connection: new PortConnection(port, "process"),
     onLink: (take) => takeChannel = take,
-    end: () => globalThis.process.exit(0),
+    end: endThread,
   };
 
   // If this fails, the unhandled rejection ends the thread, and the process gets the error.
