@@ -39,7 +39,8 @@ const INSTALLERS: Readonly<Record<PythonPackage, (version: string) => void>> = {
 };
 
 const began = performance.now();
-if (!existsSync(PYTHON)) run("python3", ["-m", "venv", "--clear", PYTHON_FOLDER]);
+const isOwn = PYTHON.startsWith(PYTHON_FOLDER);
+if (isOwn && !existsSync(PYTHON)) run("python3", ["-m", "venv", "--clear", PYTHON_FOLDER]);
 for (const name of ["ray", "torch"] as const) {
   const version = PYTHON_VERSIONS[name];
   if (!canImport(name)) INSTALLERS[name](version);
