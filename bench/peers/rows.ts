@@ -19,8 +19,8 @@ export interface PeerRow {
   /** The ratio to the control that Pulsing aims at. */
   readonly target: { readonly deno: number; readonly bun: number };
   /**
-   * The warm-up of each contestant, as a multiple of the measured time. Bun takes more than a second
-   * to optimize the path of a remote call, and until then runs it at a tenth of its rate.
+   * The warm-up of each contestant, as a multiple of the time of one turn. Bun takes more than a
+   * second to optimize the path of a remote call, and until then runs it at a tenth of its rate.
    */
   readonly warmUp: number;
   /** Runs on one core: on two, most of the time of a single call goes to waking the other core. */

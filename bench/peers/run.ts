@@ -19,7 +19,7 @@ const HELP = `deno task bench:peers [--runtime deno|bun] [--rounds N] [--long] [
 
   --runtime  only this runtime; both when absent
   --rounds   rounds of each row; 5 when absent
-  --long     measures for 0.5 s instead of 0.15 s, with a warm-up that is longer by as much
+  --long     each turn measures for 0.5 s instead of 0.15 s; the warm-up grows by as much
   row        ${NAMES.join(", ")}; all when absent
 
 Each line has the median rate, the median ratio to the control of the same round, and the lowest and
