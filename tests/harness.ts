@@ -78,6 +78,12 @@ export const mixedTest: typeof test = isLong || runtime === "deno" ? test : () =
 export const sourceTest: typeof test = mixedTest;
 
 /**
+ * Registers a test of a checker or a tool of the simulation. The short form runs it once, because a
+ * simulated run is the same on both runtimes, byte for byte.
+ */
+export const simulatorTest: typeof test = mixedTest;
+
+/**
  * Registers a test that is not run, with a reason that shows in the output.
  *
  * @param name The test's name.

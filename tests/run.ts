@@ -57,6 +57,8 @@ if (unknown !== undefined) {
   console.error(`Cannot run tests on "${unknown}": expected ${Object.keys(commands).join(" or ")}`);
   Deno.exit(2);
 }
+// Bun returns free memory to the system at once, and takes a tenth of its time to get it back.
+Deno.env.set("MIMALLOC_PURGE_DELAY", "10000");
 const folder = await Deno.makeTempDir();
 const skipped: string[] = [];
 const failed: string[] = [];

@@ -27,21 +27,33 @@ for (const distance of NEAR.filter((one) => one !== IN_ISOLATE)) {
   });
 }
 
-for (const distance of distancesTo(otherRuntime)) {
+// Deno and Bun both run this file. In the short form, each takes half of the cases over each link,
+// and the halves change from link to link. So each case crosses each link, and goes both ways.
+for (const [link, distance] of distancesTo(otherRuntime).entries()) {
+  const half = (link + (runtime === "deno" ? 0 : 1)) % 2;
   test(
-    `${distance.name} to ${otherRuntime}: every case ends as in one isolate`,
-    () => check(distance),
-    { timeoutMs: TIMEOUT_MS },
+    `${distance.name} to ${otherRuntime}: cases end as in one isolate`,
+    () => check(distance, shareOfCases(half, 2)),
+    {
+      timeoutMs: TIMEOUT_MS,
+    },
   );
 }
 
-// Above, each runtime is both ends of every link with all cases. So between two processes of one
-// runtime, the short form divides the cases among the links.
-for (const [share, distance] of distancesTo(runtime).entries()) {
-  const cases = CASES.filter((_, index) => isLong || index % LINKS.length === share);
-  test(`${distance.name}: cases end as in one isolate`, () => check(distance, cases), {
-    timeoutMs: TIMEOUT_MS,
-  });
+// Between two processes of one runtime, the short form divides the cases among the links.
+for (const [link, distance] of distancesTo(runtime).entries()) {
+  test(
+    `${distance.name}: cases end as in one isolate`,
+    () => check(distance, shareOfCases(link, LINKS.length)),
+    {
+      timeoutMs: TIMEOUT_MS,
+    },
+  );
+}
+
+/** One of several shares of the cases; in the long form, all cases. Each ends with the last case. */
+function shareOfCases(share: number, shares: number): readonly Case[] {
+  return CASES.filter((one, index) => isLong || index % shares === share || one === CASES.at(-1));
 }
 
 test("the names of cases are all different", () => {

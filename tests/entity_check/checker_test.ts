@@ -1,7 +1,7 @@
 /** The checker finds faults that are planted in a running cluster, and in its history. */
 
 import assert from "node:assert/strict";
-import { test } from "../harness.ts";
+import { simulatorTest, test } from "../harness.ts";
 import { underFaults } from "../simulation/entity_scenarios.ts";
 import { runScenario } from "../simulation/scenario.ts";
 import type { Trial } from "../simulation/trial.ts";
@@ -34,7 +34,7 @@ const PLANTED: Readonly<Record<string, readonly [promise: RegExp, Tamper]>> = {
 };
 
 for (const [fault, [promise, tamper]] of Object.entries(PLANTED)) {
-  test(`the entity simulation finds ${fault}`, async () => {
+  simulatorTest(`the entity simulation finds ${fault}`, async () => {
     let isFound = false;
     const run = async (trial: Trial) => {
       isFound = (await underFaults(trial, tamper)).some((violation) => promise.test(violation));

@@ -7,6 +7,7 @@ import type { Link } from "../../lib/link/link.ts";
 import { encodeValue } from "../../lib/wire/codec.ts";
 import { FrameKind } from "../../lib/wire/frame.ts";
 import { eventually, test } from "../harness.ts";
+import { repetitions } from "../test_length.ts";
 import { BareNode, recordingLogger } from "../leak/bare_node.ts";
 import { fields, rawFrame, RawPeer } from "./raw_peer.ts";
 
@@ -318,7 +319,7 @@ async function fuzz(frames: (actorId: string) => fc.Arbitrary<Uint8Array[]>, num
   disposables.use(at.friend);
   await fc.assert(
     fc.asyncProperty(frames(at.victim.actorId), (pieces) => attack(at, pieces)),
-    { numRuns, endOnFailure: true },
+    { numRuns: repetitions({ short: numRuns / 2, long: numRuns }), endOnFailure: true },
   );
   await eventually(() => at.node.pendingCount + at.friend.pendingCount === 0);
 }

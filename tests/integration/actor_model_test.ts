@@ -6,6 +6,7 @@ import type { ActorRef } from "../../lib/actor/actor_ref.ts";
 import { ManualClock } from "../../lib/testing/mod.ts";
 import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
+import { repetitions } from "../test_length.ts";
 import { BareNode } from "../leak/bare_node.ts";
 import { Observer } from "./one_node.ts";
 
@@ -485,6 +486,6 @@ test("case 34 an actor's life is that of the model, for any calls, crashes, stop
       await fc.asyncModelRun(() => ({ model: new Model(), real }), program);
       await real.close();
     }),
-    { numRuns: 300 },
+    { numRuns: repetitions({ short: 150, long: 300 }) },
   );
 });

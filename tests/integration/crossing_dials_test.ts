@@ -8,6 +8,7 @@ import type { Link } from "../../lib/link/link.ts";
 import { proofsWith } from "../../lib/link/handshake/passphrase.ts";
 import { ManualClock } from "../../lib/testing/mod.ts";
 import { test } from "../harness.ts";
+import { repetitions } from "../test_length.ts";
 import { BareNode } from "../leak/bare_node.ts";
 
 class Subject {
@@ -96,7 +97,9 @@ for (const [how, proofs] of Object.entries(VARIANTS)) {
       await ended;
       assert.equal(clock.pendingTimers, 0);
     };
-    await fc.assert(fc.asyncProperty(STEPS, fc.tuple(DELAYS, DELAYS), run), { numRuns: 200 });
+    await fc.assert(fc.asyncProperty(STEPS, fc.tuple(DELAYS, DELAYS), run), {
+      numRuns: repetitions({ short: 100, long: 200 }),
+    });
   });
 
   test(`a second dial replaced the link of a slow first one${how}`, async () => {

@@ -7,6 +7,7 @@ import { isRejected } from "../../lib/link/handshake/handshake.ts";
 import { proofsWith } from "../../lib/link/handshake/passphrase.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
 import { test } from "../harness.ts";
+import { repetitions } from "../test_length.ts";
 import { ManualNodes } from "./manual_nodes.ts";
 import { assertJoined, systemOf, Town } from "./town.ts";
 
@@ -61,7 +62,7 @@ for (const [what, [ofSeed, ofDialler, message]] of Object.entries(STRANGERS)) {
 }
 
 test("clusters of one name with different passphrases never merge, though their seeds name each other", async () => {
-  for (const seed of [1, 2, 3]) {
+  for (let seed = 1; seed <= repetitions({ short: 1, long: 3 }); seed++) {
     await using town = new Town(seed);
     const seeds = ["a:1", "b:1", "c:1", "d:1"];
     const options = { seeds, joinTimeoutMs: 0, gossip: { seedProbeIntervalMs: 500 } };

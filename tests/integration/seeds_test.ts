@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import { resolveClusterSettings } from "../../lib/cluster/settings.ts";
 import { eventually, test } from "../harness.ts";
+import { repetitions } from "../test_length.ts";
 import { assertAlive, assertJoined, membersOf, type Started, systemOf, Town } from "./town.ts";
 
 const RANDOM_SEEDS = [1, 2, 3, 4, 5, 6, 7, 8]; // either node has the smaller id in some of them
@@ -119,7 +120,7 @@ test("two nodes behind a load balancer that answers each with itself end as one 
 });
 
 test("a load balancer is probed for ever, and no link gives way to what it leads to", async () => {
-  for (const seed of RANDOM_SEEDS) {
+  for (const seed of RANDOM_SEEDS.slice(0, repetitions({ short: 2, long: Infinity }))) {
     await using town = new Town(seed);
     const nodes = ["a:1", "b:1", "c:1"];
     let dials = 0;

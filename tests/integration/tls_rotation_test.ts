@@ -62,7 +62,8 @@ for (const transport of ENCRYPTING) {
   });
 
   test(`rotation over ${transport}: neighbours in time link in both directions, others in none`, async () => {
-    for (const [ofSeed, seed] of STEPS.entries()) {
+    // All at once, because each refusal takes the time of a join.
+    await Promise.all(STEPS.map(async (seed, ofSeed) => {
       await using one = await startNode({ ...seed, transport });
       for (const [ofDialler, dialler] of STEPS.entries()) {
         const options = { ...dialler, transport, seeds: [one.addr] };
@@ -78,7 +79,7 @@ for (const transport of ENCRYPTING) {
           assert.match(error.message, /the two nodes have different passphrases/);
         }
       }
-    }
+    }));
   });
 }
 

@@ -5,7 +5,7 @@ import { MISTAKES } from "../../examples/bank/mistakes.ts";
 import { bankScenario } from "../../examples/bank/scenario.ts";
 import { simulateGlobals } from "../../lib/testing/machine/globals.ts";
 import { SeedRun } from "../../lib/testing/series/seed_run.ts";
-import { test } from "../harness.ts";
+import { simulatorTest, test } from "../harness.ts";
 import { isLong, repetitions } from "../test_length.ts";
 import { reportOf } from "../unit/testing/counter.ts";
 
@@ -18,12 +18,15 @@ const CAUSES: Record<typeof MISTAKES[number], RegExp> = {
 };
 
 for (const mistake of isLong ? MISTAKES : MISTAKES.slice(0, 1)) {
-  test(`bank: the report shows the mistake "${mistake}" with two faults at most`, async () => {
-    const options = { seeds: 100, maxFailures: 1 };
-    const report = await reportOf((run) => bankScenario(run, new Set([mistake])), options);
-    assert.match(report, /Smallest failing schedule \([12] of \d+ faults/);
-    assert.match(report, CAUSES[mistake]);
-  });
+  simulatorTest(
+    `bank: the report shows the mistake "${mistake}" with two faults at most`,
+    async () => {
+      const options = { seeds: 100, maxFailures: 1 };
+      const report = await reportOf((run) => bankScenario(run, new Set([mistake])), options);
+      assert.match(report, /Smallest failing schedule \([12] of \d+ faults/);
+      assert.match(report, CAUSES[mistake]);
+    },
+  );
 }
 
 test("bank: the mended one passes, and recording changes no byte of its history", async () => {

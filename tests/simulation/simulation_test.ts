@@ -3,7 +3,7 @@ import process from "node:process";
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import { fileURLToPath } from "node:url";
-import { mixedTest, test } from "../harness.ts";
+import { mixedTest, simulatorTest, test } from "../harness.ts";
 import { repetitions } from "../test_length.ts";
 import { otherRuntime, startScript } from "../other_runtime.ts";
 import { Belongings } from "./belongings.ts";
@@ -108,26 +108,32 @@ function run(...args: readonly string[]): Promise<{ code: number; text: string }
   );
 }
 
-test("the runner prints a table and ends with 0, or tells its usage and ends with 2", async () => {
-  const held = await run("--seeds", "2", "--first", "7", "--scenario", "black hole");
-  assert.equal(held.code, 0, held.text);
-  assert.match(held.text, /^black hole +2 +\d+\.\d +\d+\.\d$/m);
-  assert.match(held.text, /\nall scenarios held\n$/);
-  assert.match((await run("--list")).text, /^swizzle-clog: /m);
-  for (const wrong of [["--seeds", "0"], ["--scenario", "none"], ["--sedes", "1"]]) {
-    const { code, text } = await run(...wrong);
-    assert.equal(code, 2);
-    assert.match(text, /^[^\n]+\nSee --help for all options\n$/);
-  }
-  assert.match((await run("-h")).text, /--seeds N/);
-});
+simulatorTest(
+  "the runner prints a table and ends with 0, or tells its usage and ends with 2",
+  async () => {
+    const held = await run("--seeds", "2", "--first", "7", "--scenario", "black hole");
+    assert.equal(held.code, 0, held.text);
+    assert.match(held.text, /^black hole +2 +\d+\.\d +\d+\.\d$/m);
+    assert.match(held.text, /\nall scenarios held\n$/);
+    assert.match((await run("--list")).text, /^swizzle-clog: /m);
+    for (const wrong of [["--seeds", "0"], ["--scenario", "none"], ["--sedes", "1"]]) {
+      const { code, text } = await run(...wrong);
+      assert.equal(code, 2);
+      assert.match(text, /^[^\n]+\nSee --help for all options\n$/);
+    }
+    assert.match((await run("-h")).text, /--seeds N/);
+  },
+);
 
-test("the runner takes a line of its list for a name, and suggests names that are close", async () => {
-  const scenario = SCENARIOS.find(({ name }) => name === "black hole")!;
-  const line = `${scenario.name}: ${scenario.promise}`;
-  const held = await run("--seeds", "1", "--scenario", line);
-  assert.equal(held.code, 0, held.text);
-  const { code, text } = await run("--scenario", "black holes");
-  assert.equal(code, 2);
-  assert.match(text, /^Cannot find scenario "black holes": did you mean "black hole"/);
-});
+simulatorTest(
+  "the runner takes a line of its list for a name, and suggests names that are close",
+  async () => {
+    const scenario = SCENARIOS.find(({ name }) => name === "black hole")!;
+    const line = `${scenario.name}: ${scenario.promise}`;
+    const held = await run("--seeds", "1", "--scenario", line);
+    assert.equal(held.code, 0, held.text);
+    const { code, text } = await run("--scenario", "black holes");
+    assert.equal(code, 2);
+    assert.match(text, /^Cannot find scenario "black holes": did you mean "black hole"/);
+  },
+);

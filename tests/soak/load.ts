@@ -17,6 +17,8 @@ export interface LoadParts {
   readonly clock: Clock;
   readonly random: Random;
   readonly ledger: Ledger;
+  /** The longest pause of a client between two rounds. */
+  readonly pauseMs: number;
 }
 
 /** The names under which every node serves. */
@@ -71,10 +73,10 @@ export class Load {
 
   /** Rounds without an end; a round tells whether all of it went well. */
   async #client(round: () => Promise<boolean>, signal: AbortSignal): Promise<void> {
-    const { clock, random } = this.#parts;
+    const { clock, random, pauseMs } = this.#parts;
     while (!signal.aborted) {
       const isFine = await round();
-      await sleep(clock, isFine ? randomInteger(random, 5) : AFTER_FAILURE_MS);
+      await sleep(clock, isFine ? randomInteger(random, pauseMs) : AFTER_FAILURE_MS);
     }
   }
 

@@ -25,6 +25,8 @@ export interface SoakOptions {
   readonly seed: number;
   /** Processes, Deno and Bun in turn; the first {@link SPARED_NODES} live through. */
   readonly nodes: number;
+  /** The longest pause of a client between two rounds of calls; 5 if absent. */
+  readonly pauseMs?: number;
   /** How long streams last while workers are restarted at the end; absent: no such restart. */
   readonly rollingStreamMs?: number;
   /** Takes what is known now and then. */
@@ -94,7 +96,8 @@ class Soak implements AsyncDisposable {
     this.#ledger = ledger;
     const { system } = cluster;
     const random = seededRandom(options.seed + 1); // not the numbers of the faults
-    this.#load = new Load({ system, clock: this.#clock, random, ledger });
+    const { pauseMs = 5 } = options;
+    this.#load = new Load({ system, clock: this.#clock, random, ledger, pauseMs });
     this.#faults = new Faulting({
       ...{ cluster, clock: this.#clock, seed: options.seed },
       cut: async (node) => await (await this.#host(node)).cut(),

@@ -7,9 +7,11 @@ import { soak } from "./soak.ts";
 import { faultsOf, summary } from "./summary.ts";
 
 const DURATION_MS = repetitions({ short: 10_000, long: 20_000 });
+/** Without pauses, the soak takes all the processor time that it can get. */
+const PAUSE_MS = repetitions({ short: 200, long: 5 });
 
 mixedTest("a short soak: nothing is lost, handled twice or mixed up", async () => {
-  const result = await soak({ durationMs: DURATION_MS, seed: 11, nodes: 4 });
+  const result = await soak({ durationMs: DURATION_MS, seed: 11, nodes: 4, pauseMs: PAUSE_MS });
   // deno-lint-ignore no-console -- the figures are what the test is for
   console.log(summary(result));
   assert.deepEqual(faultsOf(result), []);
