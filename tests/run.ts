@@ -24,9 +24,16 @@
 import { type Part, partsOf, testFiles, TIMED } from "./parts.ts";
 import { type Counts, readReport, readStrayErrors } from "./report.ts";
 import { putRuntimesOnPath } from "./runtime_path.ts";
+import { isLong } from "./test_length.ts";
 
 /** Processes that run tests at the same time: more than two, as most of their time they wait. */
-const PROCESSES = 5;
+const PROCESSES = 6;
+
+/**
+ * Each of these saves a tenth of Bun's processor time in the short form: it keeps free memory for ten
+ * seconds, and leaves out its last compiler tier, which does not pay off in processes this short.
+ */
+const THRIFTY_BUN = { MIMALLOC_PURGE_DELAY: "10000", BUN_JSC_useFTLJIT: "0" };
 
 /** A part on a runtime. */
 interface Job extends Part {
@@ -57,8 +64,7 @@ if (unknown !== undefined) {
   console.error(`Cannot run tests on "${unknown}": expected ${Object.keys(commands).join(" or ")}`);
   Deno.exit(2);
 }
-// Bun returns free memory to the system at once, and takes a tenth of its time to get it back.
-Deno.env.set("MIMALLOC_PURGE_DELAY", "10000");
+if (!isLong) { for (const [name, value] of Object.entries(THRIFTY_BUN)) Deno.env.set(name, value); }
 const folder = await Deno.makeTempDir();
 const skipped: string[] = [];
 const failed: string[] = [];

@@ -110,10 +110,7 @@ export function helloOf(peer: RawPeer, more: Partial<Introduction> = {}): Uint8A
 
 /** The part of a call from its flags on: a method of an actor, with arguments in a list. */
 export function callOf(actorId: string, method: string, args: readonly unknown[] = []): Uint8Array {
-  return Uint8Array.of(
-    1,
-    ...fields(actorId, method, args.length === 0 ? EMPTY : encodeValue(args)),
-  );
+  return fields(1, actorId, method, args.length === 0 ? EMPTY : encodeValue(args));
 }
 
 /** A whole `ask`. */
