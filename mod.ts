@@ -40,7 +40,7 @@
 
 import { loadOutsideCalls } from "./lib/world/async_scope.ts";
 import { setWorkerLauncher } from "./lib/system/workers/default_launcher.ts";
-import { setNamedTransports } from "./lib/system/options/default_transport.ts";
+import { setNamedTransports } from "./lib/system/options/named_transports.ts";
 import { setServiceLoaders } from "./lib/system/services/lazy_services.ts";
 import { tcp } from "./transports/tcp.ts";
 import { websocket } from "./transports/websocket.ts";
@@ -48,8 +48,8 @@ import { websocket } from "./transports/websocket.ts";
 setNamedTransports({ tcp, websocket });
 setEntityRefs(attachEntity);
 setServiceLoaders(
-  async () => (await loadOutsideCalls(() => import("./lib/queue/open_queues.ts"))).queuesOf,
-  async () => (await loadOutsideCalls(() => import("./lib/topic/open_topics.ts"))).topicsOf,
+  async () => (await loadOutsideCalls(() => import("./lib/queue/system_queues.ts"))).queuesOf,
+  async () => (await loadOutsideCalls(() => import("./lib/topic/system_topics.ts"))).topicsOf,
 );
 setWorkerLauncher(async () =>
   (await loadOutsideCalls(() => import("./transports/threads/worker_launch.ts"))).workerLauncher()
@@ -74,7 +74,7 @@ export type {
   EntityOptions,
   EntityProxy,
   StateOf,
-} from "./lib/entity/declaration.ts";
+} from "./lib/entity/entity_types.ts";
 export type {
   EntityContext,
   EntityKey,
@@ -117,7 +117,7 @@ export type {
   SocketEvents,
 } from "./lib/http_handler.ts";
 export type { HttpHandler, InitOptions } from "./lib/system/options/init_options.ts";
-export type { TransportName } from "./lib/system/options/default_transport.ts";
+export type { TransportName } from "./lib/system/options/named_transports.ts";
 export { DEFAULT_LIMITS, type Limits } from "./lib/limits.ts";
 export type { ClusterPreset, ClusterSettings, GossipOptions } from "./lib/cluster/settings.ts";
 export {
@@ -163,7 +163,12 @@ export { type AnyCall, StreamCall } from "./lib/actor/classes/stream_call.ts";
 export { transfer } from "./lib/wire/transfer.ts";
 
 // Actors with a `receive` method, hooks, references and watching.
-export { Actor, type ActorHooks, type CallMessage, type Receiver } from "./lib/actor/actor.ts";
+export {
+  Actor,
+  type ActorHooks,
+  type CallMessage,
+  type Receiver,
+} from "./lib/actor/actor_interfaces.ts";
 export { type ActorOperations, ActorRef, type ActorTarget } from "./lib/actor/actor_ref.ts";
 export type { CellContext } from "./lib/actor/context.ts";
 export type { DelayedCalls } from "./lib/actor/delayed_calls.ts";
@@ -243,7 +248,11 @@ export {
   type BootstrapReport,
 } from "./lib/bootstrap/bootstrap.ts";
 export type { FailedTry, Launcher } from "./lib/bootstrap/bootstrap_run.ts";
-export { cleanupRay, initInsideRay, initInsideTorchrun } from "./lib/bootstrap/inside_launcher.ts";
+export {
+  cleanupRay,
+  initInsideRay,
+  initInsideTorchrun,
+} from "./lib/bootstrap/init_inside_launcher.ts";
 export type { RayOptions } from "./lib/bootstrap/ray/ray.ts";
 export type { RayHeadOptions } from "./lib/bootstrap/ray/head.ts";
 export type { MeetingPoint, Newcomer } from "./lib/system/meeting_point.ts";
@@ -316,7 +325,7 @@ export {
   type ZeroCopyMode,
   type ZeroCopyOptions,
 } from "./lib/wire/zero_copy.ts";
-export type { BufferLayout, DType } from "./lib/wire/buffer_layout.ts";
+export type { BufferLayout, DType } from "./lib/wire/tensor_layout.ts";
 
 // Storage backends for queues.
 export { listBackends, registerBackend } from "./lib/queue/backends.ts";
@@ -352,6 +361,6 @@ export type {
   Credentials,
   Trust,
   TrustFault,
-} from "./lib/credentials.ts";
+} from "./lib/tls_credentials.ts";
 import { attachEntity } from "./lib/entity/entity.ts";
 import { setEntityRefs } from "./lib/system/node/ref_table.ts";

@@ -6,7 +6,7 @@
 
 import process from "node:process";
 import { makeSecret } from "../lib/link/handshake/passphrase_proofs.ts";
-import { encodeIntroduction, PROTOCOL } from "../lib/link/handshake/handshake.ts";
+import { encodeIntroduction, PROTOCOL } from "../lib/link/handshake/handshake_messages.ts";
 import { FrameKind, frameOf, MAGIC } from "../lib/wire/frame.ts";
 import * as pul from "../mod.ts";
 import { compare, type Comparison, oneAtATime, report, type Row } from "./harness.ts";

@@ -18,7 +18,7 @@
  * @module
  */
 
-import type { Certifier, Credentials, Trust, TrustFault } from "./credentials.ts";
+import type { Certifier, Credentials, Trust, TrustFault } from "./tls_credentials.ts";
 import type { HttpApplication } from "./http_handler.ts";
 
 /** The callbacks of a connection's owner. They must not throw. */

@@ -12,7 +12,7 @@
  * @module
  */
 
-import type { KeeperThread } from "./keeper_thread.ts";
+import type { KeeperThread } from "./lease_keeper_contract.ts";
 import type { NodeId } from "./address.ts";
 import type { Limits } from "./limits.ts";
 import type { Connection } from "./transport.ts";

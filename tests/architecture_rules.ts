@@ -60,7 +60,7 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
   ],
   "lib/dashboard": [
     ...["lib", "lib/world", "lib/actor", "lib/system", "lib/http", "lib/survey"],
-    ...["lib/gateway/plain/json.ts", "lib/gateway/calls/value_cost.ts", "lib/entity/protocol.ts"],
+    ...["lib/gateway/plain/json.ts", "lib/gateway/calls/shape_check.ts", "lib/entity/protocol.ts"],
     "transports/port/listener.ts",
   ],
   "lib/cli": [
@@ -73,7 +73,7 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
     "lib/entity/storage.ts",
   ],
   "transports": [
-    ...["lib", "lib/world", "lib/wire/frame.ts", "lib/wire/integers.ts"],
+    ...["lib", "lib/world", "lib/wire/frame.ts", "lib/wire/big_endian.ts"],
     "lib/system/workers/worker_system.ts", // the entry of a thread puts it together, as mod.ts does
     "lib/queue/workers/keeper_renewals.ts", // the same for the keeper thread
   ],
@@ -175,7 +175,7 @@ const PACKAGES: Readonly<Record<string, string | readonly string[]>> = {
  * the sockets, the files of queues and entities, and both ends of a process.
  */
 const WORLD_READERS =
-  /^(?:lib\/world\/|transports\/|lib\/(?:cli\/(?:arguments|machine\/\w+)|link\/handshake\/crypto_primitives|testing\/(?:processes\/(?:child|parent)_process|machine\/(?:globals|outside_world|replacement|timers)|series\/(?:rejections|test_process)|time\/real_time)|bootstrap\/ray\/(?:http2_connection|read_text)|nats\/transport|queue\/sqlite\/files|entity\/sqlite\/(?:file|write_counter))\.ts$)/;
+  /^(?:lib\/world\/|transports\/|lib\/(?:cli\/(?:arguments|machine\/\w+)|link\/handshake\/crypto_primitives|testing\/(?:processes\/(?:child|parent)_process|machine\/(?:globals|outside_world|global_patching|timers)|series\/(?:rejections|test_process)|time\/real_time)|bootstrap\/ray\/(?:http2_connection|read_text)|nats\/transport|queue\/sqlite\/files|entity\/sqlite\/(?:file|write_counter))\.ts$)/;
 
 /**
  * What a room loads only when it is used: whoever simulates starts no process, who has no
@@ -183,7 +183,7 @@ const WORLD_READERS =
  * queue in memory no database. Most programs use neither queues nor topics.
  */
 const LOADED_LATE: Readonly<Record<string, RegExp>> = {
-  "mod.ts": /^lib\/(?:queue|topic)\/open_\w+\.ts$/,
+  "mod.ts": /^lib\/(?:queue|topic)\/system_\w+\.ts$/,
   "lib/entity": /^lib\/(?:entity\/)?(?:(?:sqlite|nats)\/\w+|node_entities)\.ts$/,
   "lib/link": /^lib\/link\/handshake\/passphrase\.ts$/,
   "lib/queue": /^lib\/(?:queue\/)?(?:sqlite|nats)\/\w+\.ts$/,

@@ -50,7 +50,7 @@ const cases: Readonly<Record<string, Case>> = {
     path: "transports/tcp.ts",
     bad: [
       'import { a } from "../lib/wire/codec.ts";',
-      'import { a } from "../lib/actor/actor.ts";',
+      'import { a } from "../lib/actor/actor_interfaces.ts";',
     ],
     good: ['import { a } from "../lib/wire/frame.ts"; import { b } from "../lib/transport.ts";'],
   },
@@ -97,9 +97,9 @@ const cases: Readonly<Record<string, Case>> = {
   "queues and topics are loaded late": {
     rule: lateImports,
     path: "mod.ts",
-    bad: ['export { a } from "./lib/queue/open_queues.ts";'],
+    bad: ['export { a } from "./lib/queue/system_queues.ts";'],
     good: [
-      'const { a } = await import("./lib/topic/open_topics.ts");',
+      'const { a } = await import("./lib/topic/system_topics.ts");',
       'export { a } from "./lib/queue/backends.ts";',
     ],
   },
@@ -281,7 +281,7 @@ test("architecture: importing the package loads no links, gossip, pool, sockets 
   const loaded = new Set(["mod.ts"]);
   for (const path of loaded) for (const next of imports.get(path) ?? []) loaded.add(next);
   assert.ok(loaded.has("lib/actor/cell/actor_cell.ts"));
-  const heavy = /\/(?:links?|handshake|cluster|view_tables|worker_pool|listener)\.ts$/;
+  const heavy = /\/(?:links?|handshake_messages|cluster|view_tables|worker_pool|listener)\.ts$/;
   assert.deepEqual([...loaded].filter((path) => heavy.test(path)), []);
   // On Deno, "node:process" alone takes two thirds of the time of an empty script.
   assert.deepEqual([...loaded].filter((path) => !imports.has(path)), ["node:async_hooks"]);

@@ -9,7 +9,7 @@
 
 import type { Transport } from "../lib/transport.ts";
 import { LateModule } from "../lib/world/late_module.ts";
-import { loadCertifier } from "./sockets/certifier.ts";
+import { loadCertifier } from "./sockets/certifier_loader.ts";
 
 /** A system without an address needs no sockets, and `node:net` is slow to load. */
 const sockets = new LateModule(() => import("./tcp_sockets.ts"));

@@ -4,9 +4,9 @@
  * @module
  */
 
-import type { Receiver } from "./actor.ts";
+import type { Receiver } from "./actor_interfaces.ts";
 import type { CellContext } from "./context.ts";
-import { discardPromise } from "./classes/discarded_promise.ts";
+import { discardPromise } from "./classes/unexpected_promise.ts";
 import { initialStateFactory } from "./initial_state.ts";
 
 /**

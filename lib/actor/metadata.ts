@@ -5,8 +5,8 @@
  */
 
 import { asActorError } from "../errors.ts";
-import type { ActorHooks } from "./actor.ts";
-import { hasHook } from "./hooks.ts";
+import type { ActorHooks } from "./actor_interfaces.ts";
+import { hasHook } from "./has_hook.ts";
 
 const MAX_ENTRIES = 32;
 const MAX_TEXT = 256;

@@ -4,8 +4,8 @@
  * @module
  */
 
-import { isCollectionIterator } from "../collection_iterator.ts";
-import { refuseClones, showAs } from "./inspection.ts";
+import { isCollectionIterator } from "../is_collection_iterator.ts";
+import { refuseClones, showAs } from "./inspect_hooks.ts";
 
 const UNCLONEABLE = Symbol("a stream of an actor, which only messages to actors can carry");
 

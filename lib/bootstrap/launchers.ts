@@ -12,7 +12,7 @@ import { isPulsingError } from "../errors.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
 import { init } from "../system/global.ts";
 import type { Launcher, Start } from "./bootstrap_run.ts";
-import { isInsideRay } from "./ray/location.ts";
+import { isInsideRay } from "./ray/find_ray.ts";
 import { isInsideTorchrun } from "./torchrun/settings.ts";
 
 /** Which launchers to look for. */

@@ -9,7 +9,7 @@ import { isPulsingError } from "../errors.ts";
 import { Arguments, tokensOf } from "./arguments.ts";
 import type { Command } from "./command.ts";
 import { COMMANDS } from "./commands/all_commands.ts";
-import { COMMON_FLAGS, DEFAULT_TIMEOUT_MS, visitorOptions } from "./connection.ts";
+import { COMMON_FLAGS, DEFAULT_TIMEOUT_MS, visitorOptions } from "./cluster_options.ts";
 import { CommandError, EXIT, type Outcome, outcomeOf, OUTPUT_CLOSED } from "./exit_codes.ts";
 import { helpOf, overview } from "./help.ts";
 import { Output } from "./output.ts";

@@ -9,7 +9,7 @@ import type { CallOptions } from "../actor/calls/call_options.ts";
 import { LIST_METHODS } from "../actor/classes/methods.ts";
 import { isPulsingError, PulsingActorError } from "../errors.ts";
 import { actorName } from "../survey/actor_rows.ts";
-import { ownerOf } from "../survey/entities.ts";
+import { ownerOf } from "../survey/entity_queries.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
 
 /** The fields that `call` adds to an error. */

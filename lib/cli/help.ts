@@ -6,7 +6,7 @@
 
 import type { Flags } from "./arguments.ts";
 import type { Command } from "./command.ts";
-import { COMMON_FLAGS } from "./connection.ts";
+import { COMMON_FLAGS } from "./cluster_options.ts";
 import { EXIT } from "./exit_codes.ts";
 import { type Line, toned, wrap } from "./text/style.ts";
 

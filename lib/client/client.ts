@@ -25,7 +25,7 @@ import {
   clientProxy,
 } from "./client_proxy.ts";
 import { Dialler } from "./dialler.ts";
-import { Dispatcher } from "./dispatcher.ts";
+import { CallSender } from "./call_sender.ts";
 
 /** The actors, entities, topics and queues that a gateway exposes. All calls share one connection. */
 export interface Client extends AsyncDisposable {
@@ -116,7 +116,7 @@ export async function connect(
   const onAbort = () => void dialler.close(signal?.reason);
   signal?.addEventListener("abort", onAbort);
   try {
-    return clientOf(new Dispatcher(dialler, await dialler.dial(), systemClock, reconnectMs));
+    return clientOf(new CallSender(dialler, await dialler.dial(), systemClock, reconnectMs));
   } catch (error) {
     await dialler.close(error);
     throw signal?.aborted ? signal.reason : error;
@@ -125,7 +125,7 @@ export async function connect(
   }
 }
 
-function clientOf(dispatcher: Dispatcher): Client {
+function clientOf(dispatcher: CallSender): Client {
   const call = (target: CallTarget, args: unknown[], options?: ClientCallOptions) => {
     if (typeof target[1] !== "string") {
       throw new TypeError("Cannot use the name: expected a string");

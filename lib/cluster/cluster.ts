@@ -25,7 +25,7 @@ import { PulsingRuntimeError } from "../errors.ts";
 import type { Random } from "../world/random.ts";
 import { RateLimitedWarnings } from "../world/rate_limited_warnings.ts";
 import type { Link } from "../link/link.ts";
-import type { Introduction, NodeRole, Rejection } from "../link/handshake/handshake.ts";
+import type { Introduction, NodeRole, Rejection } from "../link/handshake/handshake_messages.ts";
 import {
   firstRecord,
   type NodeRecord,
@@ -36,11 +36,11 @@ import type { Links } from "../link/links.ts";
 import type { NodeStanding } from "../link/remote_watches.ts";
 import { ChangeNotifier } from "./change_notifier.ts";
 import type { RegistryEntry } from "./gossip/owned_names.ts";
-import { FirstKnowledge } from "./joining/first_knowledge.ts";
+import { InitialSync } from "./joining/initial_sync.ts";
 import { HeadLink } from "./joining/head_link.ts";
 import { Joining } from "./joining/joining.ts";
 import { isReachable, MAX_INCARNATION, memberOf, type MemberRecord } from "./membership/member.ts";
-import { judgePeer } from "./membership/peer_judgement.ts";
+import { judgePeer } from "./membership/peer_admission.ts";
 import { membersAt } from "./membership/shared_addresses.ts";
 import { NameLookup } from "./name_lookup.ts";
 import type { ClusterSettings } from "./settings.ts";
@@ -79,7 +79,7 @@ export class Cluster {
   readonly #random: Random;
   readonly #createView: (() => ClusterView) | undefined;
   readonly #changes: ChangeNotifier;
-  readonly #knowledge: FirstKnowledge;
+  readonly #knowledge: InitialSync;
   readonly #joining: Joining;
   /** Aborts when this node leaves. */
   readonly #left = new AbortController();
@@ -102,7 +102,7 @@ export class Cluster {
     const { signal } = this.#left;
     const names = new NameLookup({ changes, signal, view: () => this.#view });
     this.names = names;
-    const knowledge = this.#knowledge = new FirstKnowledge({
+    const knowledge = this.#knowledge = new InitialSync({
       clock: node.clock,
       links,
       changes,

@@ -13,7 +13,7 @@ import { keepOpen } from "../http/long_response.ts";
 import { checkNames } from "../option_names.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
 import { randomId, systemRandom } from "../world/random.ts";
-import { Contents } from "./contents.ts";
+import { ContentCache } from "./content_cache.ts";
 import type { DashboardOptions } from "./dashboard_options.ts";
 import { answerCall } from "./manual_call.ts";
 import { shell } from "./page/shell.ts";
@@ -66,13 +66,13 @@ export function pageApp(
     throw new TypeError('Cannot set option "allow": expected a function');
   }
   const app = new HttpApp(options, errorJson);
-  const systems = new WeakMap<ActorSystem, Contents>();
+  const systems = new WeakMap<ActorSystem, ContentCache>();
   app.route("GET", "/", async ({ req }, system) => {
     const query = new URL(req.url).searchParams;
     if (!query.has("known")) return shellResponse();
     await app.identify(req.raw);
     const contents = systems.get(system) ??
-      new Contents(system, { canCall: allow !== undefined, failure });
+      new ContentCache(system, { canCall: allow !== undefined, failure });
     systems.set(system, contents);
     const { version, text } = await contents.of(
       placeOf(query),

@@ -5,7 +5,7 @@
  */
 
 import { LateModule } from "../world/late_module.ts";
-import type { EntityDefinition } from "./declaration.ts";
+import type { EntityDefinition } from "./entity_types.ts";
 import { MemoryStorage } from "./memory_storage.ts";
 import type { EntityBackend } from "./storage.ts";
 

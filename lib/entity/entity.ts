@@ -32,7 +32,7 @@ import type {
   EntityOptions,
   EntityProxy,
   StateOf,
-} from "./declaration.ts";
+} from "./entity_types.ts";
 import type { Router } from "./calls/router.ts";
 
 /** With the name of a class, the path of the actor that hosts its entities on each node. */

@@ -4,7 +4,7 @@
  * ```text
  * proxy ─► Router ─► Lane ══ link ══► EntityHost ─► Slot ─► EntityCell ─► the method
  *            │                          │   │                   │
- *            └──────── Owners ──────────┘   Handover, Alarms    RecordWriter ─► EntityStorage
+ *            └────── KnownHosts ────────┘   Handover, Alarms    RecordWriter ─► EntityStorage
  * ```
  *
  * @module
@@ -13,11 +13,11 @@
 import type { ActorSystem } from "../system/actor_system.ts";
 import { resourcesOf, runningNodes } from "../system/services/system_resources.ts";
 import { Router } from "./calls/router.ts";
-import type { EntityDefinition } from "./declaration.ts";
-import { Hosting } from "./host/hosting.ts";
+import type { EntityDefinition } from "./entity_types.ts";
+import { HostLifecycle } from "./host/host_lifecycle.ts";
 
 const routers = new WeakMap<ActorSystem, Map<string, Router>>();
-const hostings = new WeakMap<Router, Hosting>();
+const hostings = new WeakMap<Router, HostLifecycle>();
 
 /** The router of a system for one class. */
 export function routerOf(system: ActorSystem, name: string): Router {
@@ -32,7 +32,12 @@ export function routerOf(system: ActorSystem, name: string): Router {
 export function host(system: ActorSystem, definition: EntityDefinition): void {
   if (resourcesOf(system).draining.aborted) return;
   const router = routerOf(system, definition.name);
-  const hosting = new Hosting(system, definition, router.owners, hostings.get(router)?.close());
+  const hosting = new HostLifecycle(
+    system,
+    definition,
+    router.owners,
+    hostings.get(router)?.close(),
+  );
   hostings.set(router, hosting);
 }
 

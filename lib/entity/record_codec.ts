@@ -17,7 +17,7 @@ import { ByteWriter } from "../wire/byte_writer.ts";
 import { type CodecHooks, Decoder, Encoder } from "../wire/codec.ts";
 import { checksumOf } from "../world/checksum.ts";
 import type { EntityRecord } from "./storage.ts";
-import { earliest, type Timers } from "./timers.ts";
+import { earliest, type Timers } from "./timer_schedule.ts";
 
 const FORMAT = 1;
 const HEAD_BYTES = 5;

@@ -8,7 +8,7 @@ import { type Context, type Hono, HttpApp } from "../http/http_app.ts";
 import { notFound } from "../http/http_error.ts";
 import { keepOpen } from "../http/long_response.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
-import { type Caller, Service } from "./calls/service.ts";
+import { type Caller, GatewayState } from "./calls/gateway_state.ts";
 import { Connections } from "./connections/connections.ts";
 import type { Exposure, Target } from "./exposure.ts";
 import { type GatewayOptions, resolveGatewayOptions } from "./gateway_options.ts";
@@ -29,7 +29,7 @@ export type Gateway = HonoApp & { readonly websocket: BunWebSocketHandler };
 
 /** What a gateway has for each system that it serves. */
 interface Served {
-  readonly service: Service;
+  readonly service: GatewayState;
   readonly connections: Connections;
 }
 
@@ -88,7 +88,7 @@ export function gateway<User = undefined>(options: GatewayOptions<User>): Gatewa
   addRoutes(app, (system) => {
     let served = systems.get(system);
     if (served === undefined) {
-      const service = new Service(app, system, settings);
+      const service = new GatewayState(app, system, settings);
       systems.set(system, served = { service, connections: new Connections(service) });
     }
     return served;
@@ -128,7 +128,7 @@ function addRoutes(app: HttpApp, servedOf: (system: ActorSystem) => Served): voi
   );
 }
 
-function identify(service: Service, { req, env }: Context): Promise<Caller> {
+function identify(service: GatewayState, { req, env }: Context): Promise<Caller> {
   return service.identify(req.raw, () => remoteAddressOf(req.raw, env));
 }
 

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { resolveAppLimits } from "../http/app_limits.ts";
+import { resolveAppLimits } from "../http/app_limit_checks.ts";
 import { APP_OPTION_NAMES, type AppOptions } from "../http/http_app.ts";
 import { checkNames } from "../option_names.ts";
 import type { QueueWriteOptions } from "../queues.ts";

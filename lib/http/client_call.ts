@@ -5,7 +5,7 @@
  */
 
 import type { ActorRef } from "../actor/actor_ref.ts";
-import { CallChain, parseTraceparent } from "../actor/calls/call_chain.ts";
+import { parseTraceparent, TraceChain } from "../actor/calls/trace_chain.ts";
 import type { CallOptions } from "../actor/calls/call_options.ts";
 import { GATEWAY_HEADER } from "../actor/calls/call_user.ts";
 import { Envelope } from "../actor/calls/envelope.ts";
@@ -23,7 +23,7 @@ export class ClientCall extends Envelope {
   /** @param userJson The user that `identify` returned. */
   constructor(userJson: string | undefined, traceparent?: string | null) {
     super(undefined, undefined);
-    this.chain = new CallChain(traceparent ? parseTraceparent(traceparent) : undefined, userJson);
+    this.chain = new TraceChain(traceparent ? parseTraceparent(traceparent) : undefined, userJson);
     this.allowCancel();
   }
 

@@ -8,7 +8,7 @@ import { PulsingRuntimeError } from "../errors.ts";
 import type { Limits } from "../limits.ts";
 import { type CodecHooks, Encoder } from "../wire/codec.ts";
 import { FrameKind, LENGTH_BYTES } from "../wire/frame.ts";
-import { copyBytes } from "../world/memory.ts";
+import { copyBytes } from "../world/byte_allocation.ts";
 import type { Backlog } from "./backlog.ts";
 import type { BulkMessage, BulkSender, BulkTransfer } from "./bulk/sender.ts";
 import type { ByteCounters } from "./byte_counters.ts";

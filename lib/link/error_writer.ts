@@ -9,7 +9,7 @@ import type { Limits } from "../limits.ts";
 import { type CodecHooks, Encoder } from "../wire/codec.ts";
 import { FrameKind } from "../wire/frame.ts";
 import { type ErrorRecord, toErrorRecord } from "../wire/wire_error.ts";
-import { copyBytes } from "../world/memory.ts";
+import { copyBytes } from "../world/byte_allocation.ts";
 import type { BodyWriter } from "./body_writer.ts";
 import type { Outbox } from "./frames/outbox.ts";
 

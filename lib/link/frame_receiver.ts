@@ -20,7 +20,7 @@ import type { Goodbye } from "./goodbye.ts";
 import type { Link } from "./link.ts";
 import type { LinkHost } from "./link_host.ts";
 import type { LinkIds } from "./link_ids.ts";
-import { LinkWatches } from "./link_watches.ts";
+import { InboundWatches } from "./inbound_watches.ts";
 import { ItemReceiver } from "./streams/item_receiver.ts";
 import type { StreamTable } from "./streams/stream_table.ts";
 
@@ -51,7 +51,7 @@ export class FrameReceiver {
   readonly #bulk: BulkReceiver;
   readonly #calls: CallReceiver;
   readonly #items: ItemReceiver;
-  readonly #watches: LinkWatches;
+  readonly #watches: InboundWatches;
 
   constructor(parts: FrameReceiverParts) {
     this.#parts = parts;
@@ -62,7 +62,7 @@ export class FrameReceiver {
     this.#bulk = new BulkReceiver(host.limits, (bytes) => writer.taken(bytes));
     this.#calls = new CallReceiver({ host, link, writer, bodies, load, ids, names, order });
     this.#items = new ItemReceiver({ writer, bodies, streams, load, order });
-    this.#watches = new LinkWatches({
+    this.#watches = new InboundWatches({
       cellWithId: (actorId) => host.cellWithId(actorId),
       endOf: (actorId) => host.endOf(actorId),
       terminated: (notice) => writer.terminated(notice),

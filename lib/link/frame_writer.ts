@@ -8,7 +8,7 @@ import { type Terminated, TERMINATION_REASONS } from "../actor/death_watch.ts";
 import { FrameKind } from "../wire/frame.ts";
 import { BodyWriter, type BodyWriterParts, type Sent } from "./body_writer.ts";
 import { internNames, writeCallHead } from "./calls/call_head.ts";
-import type { OutboundCall } from "./calls/outbound_call.ts";
+import type { OutboundCall } from "./calls/outbound_call_data.ts";
 import { ErrorWriter } from "./error_writer.ts";
 import type { SentNames } from "./frames/interned_names.ts";
 import type { Outbox } from "./frames/outbox.ts";

@@ -11,7 +11,7 @@
  */
 
 import type { NodeId } from "../address.ts";
-import type { TrustFault } from "../credentials.ts";
+import type { TrustFault } from "../tls_credentials.ts";
 import { PulsingRuntimeError } from "../errors.ts";
 import type { Limits } from "../limits.ts";
 import { PendingConnections } from "../pending_connections.ts";
@@ -23,7 +23,11 @@ import { NodeDialler } from "./dialling/node_dialler.ts";
 import { OpenConnections } from "./dialling/open_connections.ts";
 import { RefusedPeers } from "./dialling/refusal_log.ts";
 import { Admission } from "./handshake/admission.ts";
-import { HandshakeRejected, type Introduction, type Rejection } from "./handshake/handshake.ts";
+import {
+  HandshakeRejected,
+  type Introduction,
+  type Rejection,
+} from "./handshake/handshake_messages.ts";
 import { openLink } from "./handshake/link_opening.ts";
 import { drawNonce } from "./handshake/passphrase_proofs.ts";
 import { rejectionFor } from "./handshake/trust.ts";

@@ -18,7 +18,7 @@ import { hasNoResponders, type NatsFailure, natsFailure, problemOf } from "./fai
 import { installedVersion, internals, warnIfUntested } from "./internals.ts";
 import type { NatsOptions } from "./options.ts";
 import { type LoggingNode, outageLog } from "./outage_log.ts";
-import { connectGuarded, type GuardedConnection } from "./protocol.ts";
+import { connectGuarded, type GuardedConnection } from "./connection_assembly.ts";
 
 /** The first and the longest wait between two tries. */
 const [FIRST_RETRY_MS, LAST_RETRY_MS] = [10, 250];

@@ -7,7 +7,7 @@
 import type { NodeId } from "../address.ts";
 import type { Logger } from "../world/logger.ts";
 import { natsFailure } from "./failure.ts";
-import type { ConnectionWatcher } from "./protocol.ts";
+import type { ConnectionWatcher } from "./connection_assembly.ts";
 
 /** The node that owns a connection. */
 export interface LoggingNode {

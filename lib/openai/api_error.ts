@@ -5,7 +5,7 @@
  */
 
 import { HttpError } from "../http/http_error.ts";
-import { isFields, isText } from "./shapes.ts";
+import { isFields, isText } from "./type_guards.ts";
 
 const TYPES: Readonly<Record<number, string>> = {
   401: "authentication_error",

@@ -11,7 +11,7 @@ import { resourcesOf } from "../system/services/system_resources.ts";
 import { errorBody } from "./api_error.ts";
 import { Catalog } from "./catalog.ts";
 import { beginChat, streamedResponse, wholeResponse } from "./chat.ts";
-import { embeddingList } from "./embeddings.ts";
+import { embeddingList } from "./embedding_list.ts";
 import { type OpenaiLimits, type OpenaiOptions, settingsOf } from "./options.ts";
 import { chatRequestOf, embeddingRequestOf } from "./requests.ts";
 import { RoutedRequest, type Visit } from "./routed_request.ts";

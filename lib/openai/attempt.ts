@@ -8,7 +8,7 @@ import { ReplyStream } from "../actor/reply_stream.ts";
 import { PulsingTimeoutError } from "../errors.ts";
 import type { ClientCall } from "../http/client_call.ts";
 import type { Clock, Timer } from "../world/clock.ts";
-import type { Slot } from "./served_model.ts";
+import type { Slot } from "./model_instances.ts";
 
 /** Holds a place at an instance until {@link Attempt.end}. */
 export class Attempt {

@@ -10,11 +10,11 @@ import { resourcesOf } from "../system/services/system_resources.ts";
 import { unknownModel } from "./api_error.ts";
 import type { OpenaiOptions, Settings } from "./options.ts";
 import type { Visit } from "./routed_request.ts";
-import { ServedModel } from "./served_model.ts";
+import { ModelInstances } from "./model_instances.ts";
 
 /** Finds models by their public names. */
 export class Catalog<User> {
-  readonly #models = new Map<string, ServedModel>();
+  readonly #models = new Map<string, ModelInstances>();
   readonly #allow: OpenaiOptions<User>["allow"];
   /** When a model was first described, in Unix seconds. An app has no clock before a request. */
   #created: number | undefined;
@@ -23,12 +23,12 @@ export class Catalog<User> {
     this.#allow = allow;
     const open = new InFlightCalls();
     for (const [name, options] of models) {
-      this.#models.set(name, new ServedModel(name, options, limits, open));
+      this.#models.set(name, new ModelInstances(name, options, limits, open));
     }
   }
 
   /** @throws {HttpError} 404: there is no such model. 403: the user may not use it. */
-  async find(name: string, visit: Visit): Promise<ServedModel> {
+  async find(name: string, visit: Visit): Promise<ModelInstances> {
     const model = this.#models.get(name);
     if (model === undefined) throw unknownModel(name);
     if (await this.#allows(name, visit)) return model;
@@ -44,7 +44,7 @@ export class Catalog<User> {
   }
 
   /** One entry of that list. */
-  describe({ name }: ServedModel, { system }: Visit): object {
+  describe({ name }: ModelInstances, { system }: Visit): object {
     this.#created ??= Math.floor(resourcesOf(system).clock.wallTime() / 1_000);
     return { id: name, object: "model", created: this.#created, owned_by: "pulsing" };
   }

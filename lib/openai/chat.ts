@@ -11,7 +11,7 @@ import { randomId } from "../world/random.ts";
 import { errorBody } from "./api_error.ts";
 import type { Attempt } from "./attempt.ts";
 import { Chunks, event } from "./chunks.ts";
-import { Completion, type CompletionHead, type Piece } from "./completion.ts";
+import { Completion, type CompletionHead, type Piece } from "./completion_pieces.ts";
 import type { ChatRequest } from "./model.ts";
 import type { RoutedRequest } from "./routed_request.ts";
 import { WholeAnswer } from "./whole_answer.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { Completion, CompletionHead, Piece } from "./completion.ts";
+import type { Completion, CompletionHead, Piece } from "./completion_pieces.ts";
 import type { ChatRequest } from "./model.ts";
 
 /** Formats the events of one completion. */

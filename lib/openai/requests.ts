@@ -6,7 +6,7 @@
 
 import { invalidField } from "./api_error.ts";
 import type { ChatRequest, EmbedOptions } from "./model.ts";
-import { type Fields, isAbsent, isCount, isFields, isListOf, isText } from "./shapes.ts";
+import { type Fields, isAbsent, isCount, isFields, isListOf, isText } from "./type_guards.ts";
 
 /** A checked request for embeddings. */
 export interface EmbeddingRequest {

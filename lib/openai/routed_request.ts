@@ -11,9 +11,9 @@ import type { ActorSystem } from "../system/actor_system.ts";
 import { addWork, resourcesOf } from "../system/services/system_resources.ts";
 import { DrainingError } from "./api_error.ts";
 import { Attempt } from "./attempt.ts";
-import { type Failure, failureOf } from "./failure.ts";
+import { type Failure, failureOf } from "./failover_decision.ts";
 import type { ChatMessage } from "./model.ts";
-import type { Demand, ServedModel, Slot } from "./served_model.ts";
+import type { Demand, ModelInstances, Slot } from "./model_instances.ts";
 
 /** Who asks, and on which node. */
 export interface Visit {
@@ -34,7 +34,7 @@ export interface Job<T> {
 
 /** A request that a shutdown waits for. It ends by itself if it fails or its client leaves. */
 export class RoutedRequest {
-  readonly #model: ServedModel;
+  readonly #model: ModelInstances;
   readonly #visit: Visit;
   readonly #ended = new AbortController();
   readonly #work: Disposable;
@@ -42,7 +42,7 @@ export class RoutedRequest {
   #attempt: Attempt | undefined;
 
   /** @throws {HttpError} 503: the system is shutting down. */
-  constructor(model: ServedModel, visit: Visit) {
+  constructor(model: ModelInstances, visit: Visit) {
     const { system, request } = visit;
     if (resourcesOf(system).draining.aborted) throw new DrainingError();
     this.#model = model;

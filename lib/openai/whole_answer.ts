@@ -5,8 +5,8 @@
  */
 
 import { invalidAnswer } from "./api_error.ts";
-import type { Completion, CompletionHead, Piece, ToolCallPiece } from "./completion.ts";
-import { isAbsent, isText } from "./shapes.ts";
+import type { Completion, CompletionHead, Piece, ToolCallPiece } from "./completion_pieces.ts";
+import { isAbsent, isText } from "./type_guards.ts";
 
 type ToolCall = Pick<ToolCallPiece, "function">;
 

@@ -21,7 +21,7 @@ import type {
 import { Mutex } from "./mutex.ts";
 import { BucketState } from "./state/bucket_state.ts";
 import { NO_UPKEEP, storageError } from "./storage_error.ts";
-import { batchesOf, findBatch, PART_LIMITS } from "./stored_batches.ts";
+import { batchesOf, findBatch, PART_LIMITS } from "./batch_scan.ts";
 
 /** What a log needs. */
 export interface BucketLogOptions {

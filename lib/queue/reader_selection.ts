@@ -5,7 +5,7 @@
  */
 
 import type { QueueReadOptions } from "../queues.ts";
-import { checkInteger } from "./queue_options.ts";
+import { checkInteger } from "./queue_option_checks.ts";
 
 /**
  * Lists the selected buckets, all of them if the options select none.

@@ -15,7 +15,7 @@ import type {
 } from "../system/node_report.ts";
 import { type ActorRow, compareText, sortActors } from "./actor_rows.ts";
 import { sum } from "./number_formats.ts";
-import type { Findings, NodeWatch } from "./node_watch.ts";
+import type { Findings, NodePoller } from "./node_poller.ts";
 
 const MAX_LOGGED = 100;
 
@@ -76,7 +76,7 @@ export interface GroupRow {
   readonly group: QueueFigures["groups"][number] | undefined;
 }
 
-type Watch = Pick<NodeWatch, "findings" | "problem">;
+type Watch = Pick<NodePoller, "findings" | "problem">;
 
 export function snapshotOf(
   members: readonly MemberRecord[],

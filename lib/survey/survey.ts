@@ -14,7 +14,7 @@ import type { ReportQuery } from "../system/node_report.ts";
 import { resourcesOf } from "../system/services/system_resources.ts";
 import { type Clock, endsWithin } from "../world/clock.ts";
 import { sum } from "./number_formats.ts";
-import { NodeWatch } from "./node_watch.ts";
+import { NodePoller } from "./node_poller.ts";
 import { type Snapshot, snapshotOf, type Totals } from "./snapshot.ts";
 
 /** The time between two rounds grows with their cost; see `bench/dashboard_bench.ts`. */
@@ -56,7 +56,7 @@ export class Survey {
   readonly #system: ActorSystem;
   readonly #clock: Clock;
   readonly #options: SurveyOptions;
-  readonly #watches = new Map<NodeId, NodeWatch>();
+  readonly #watches = new Map<NodeId, NodePoller>();
   #members: readonly Member[] = [];
   #snapshot: Snapshot | undefined = undefined;
   #rounds = 0;
@@ -157,7 +157,7 @@ export class Survey {
 
   async #ask(member: Member, changes: ReportQuery): Promise<void> {
     const { query, nodeId = member.nodeId, timeoutMs, signal } = this.#options;
-    const watch = this.#watches.get(member.nodeId) ?? new NodeWatch(this.#system);
+    const watch = this.#watches.get(member.nodeId) ?? new NodePoller(this.#system);
     this.#watches.set(member.nodeId, watch);
     if (watch.isAsking) return;
     const own = { ...query, ...changes, ...(nodeId !== member.nodeId && { actors: 0 }) };

@@ -6,7 +6,7 @@
 
 import { observeWait } from "../actor/calls/lifecycle_wait.ts";
 import { type CellContext, currentEnvelope } from "../actor/context.ts";
-import type { Receiver } from "../actor/actor.ts";
+import type { Receiver } from "../actor/actor_interfaces.ts";
 import type { ActorCell } from "../actor/cell/actor_cell.ts";
 import type { ActorRef } from "../actor/actor_ref.ts";
 import type { DeadLetters } from "../actor/dead_letters.ts";
@@ -29,7 +29,7 @@ import { NodeLifecycle } from "./node_lifecycle.ts";
 import { NodeParts } from "./node_parts.ts";
 import type { InitOptions } from "./options/init_options.ts";
 import { resolveOptions, type SystemOptions } from "./options/system_options.ts";
-import { defaultTransport, namedTransport } from "./options/default_transport.ts";
+import { defaultTransport, namedTransport } from "./options/named_transports.ts";
 import { Placement } from "./placement.ts";
 import { Resolver } from "./resolving/resolver.ts";
 import { lazyQueues, lazyTopics } from "./services/lazy_services.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { Receiver } from "../actor/actor.ts";
+import type { Receiver } from "../actor/actor_interfaces.ts";
 import type { ActorRef } from "../actor/actor_ref.ts";
 import { currentContext, currentEnvelope } from "../actor/context.ts";
 import type { ActorClass, ActorProxy, AnyProxy } from "../actor/classes/proxy.ts";
@@ -12,12 +12,12 @@ import type { ActorId } from "../address.ts";
 import { PulsingRuntimeError } from "../errors.ts";
 import { type ActorContext, ActorSystem } from "./actor_system.ts";
 import type { MountOptions } from "./mounted_actors.ts";
-import { defaultTransport } from "./options/default_transport.ts";
+import { defaultTransport } from "./options/named_transports.ts";
 import { type InitOptions, isSameOptions } from "./options/init_options.ts";
 import type { SpawnOptions } from "../actor/spawn_options.ts";
 import type { ResolveOptions } from "./resolving/resolve_options.ts";
 import { resourcesOf } from "./services/system_resources.ts";
-import { withVariables } from "./options/variable_options.ts";
+import { withVariables } from "./options/environment_options.ts";
 
 /** Options of {@link resolve}. */
 export interface TypedResolveOptions<C extends ActorClass> extends ResolveOptions {

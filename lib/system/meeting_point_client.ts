@@ -6,7 +6,7 @@
 
 import type { NodeId } from "../address.ts";
 import { isPulsingError, PulsingRuntimeError } from "../errors.ts";
-import { HandshakeRejected } from "../link/handshake/handshake.ts";
+import { HandshakeRejected } from "../link/handshake/handshake_messages.ts";
 import type { Links } from "../link/links.ts";
 import { endsWithin } from "../world/clock.ts";
 import type { MeetingPoint, Newcomer } from "./meeting_point.ts";

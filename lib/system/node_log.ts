@@ -4,7 +4,7 @@
  * @module
  */
 
-import { formatTraceparent, type TracePoint } from "../actor/calls/call_chain.ts";
+import { formatTraceparent, type TracePoint } from "../actor/calls/trace_chain.ts";
 import { currentEnvelope } from "../actor/context.ts";
 import type { DeadLetter } from "../actor/dead_letters.ts";
 import type { NodeId } from "../address.ts";

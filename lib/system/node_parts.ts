@@ -17,8 +17,8 @@ import type { MakeNetwork, Network } from "./network.ts";
 import { LocalNode } from "./node/local_node.ts";
 import type { SystemOptions } from "./options/system_options.ts";
 import { RefTable } from "./node/ref_table.ts";
-import { RemoteAccess } from "./node/remote_access.ts";
-import { isRuntimeActor, isRuntimeClass } from "./services/runtime_actors.ts";
+import { RemoteTargetHost } from "./node/remote_target_host.ts";
+import { isRuntimeActor, isRuntimeClass } from "./services/runtime_actor_marks.ts";
 import { Spawning } from "./spawning.ts";
 import { observe, type ObservedNode, SystemActor } from "./system_actor.ts";
 import type { OtherThreads, ThreadParts } from "./workers/other_threads.ts";
@@ -66,7 +66,7 @@ export class NodeParts<N extends Network = Network> {
       links: () => this.links,
       standing: (nodeId) => this.cluster.standing(nodeId),
     });
-    const side = new RemoteAccess(node, watches, () => this.links);
+    const side = new RemoteTargetHost(node, watches, () => this.links);
     const refs = this.refs = new RefTable(
       node,
       () => threads.remoteTargetNode(side),

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { isReceiver, type Receiver } from "../actor/actor.ts";
+import { isReceiver, type Receiver } from "../actor/actor_interfaces.ts";
 import { ClassBody, ReceiverBody } from "../actor/cell/actor_body.ts";
 import { Behavior } from "../actor/behavior.ts";
 import type { ActorCell } from "../actor/cell/actor_cell.ts";
@@ -12,7 +12,7 @@ import type { ActorRef } from "../actor/actor_ref.ts";
 import type { MethodTable } from "../actor/classes/methods.ts";
 import { type ActorClass, type ActorProxy, typedProxy } from "../actor/classes/proxy.ts";
 import type { ActorId } from "../address.ts";
-import { discardPromise } from "../actor/classes/discarded_promise.ts";
+import { discardPromise } from "../actor/classes/unexpected_promise.ts";
 import { definitionOf, type RemoteClassDefinition } from "../actor/classes/remote_class.ts";
 import {
   cellOptionsOf,
@@ -21,7 +21,7 @@ import {
   type SpawnOptions,
 } from "../actor/spawn_options.ts";
 import type { LocalNode } from "./node/local_node.ts";
-import { isDeclaredRuntimeActor } from "./services/runtime_actors.ts";
+import { isDeclaredRuntimeActor } from "./services/runtime_actor_marks.ts";
 import { MountedBody } from "./mounted_body.ts";
 
 /** Spawn options for an actor of any class. */

@@ -19,7 +19,7 @@ import { type ActorId, type ActorPath, lookupPath, type NodeId } from "../addres
 import type { Member } from "../cluster/membership/member.ts";
 import { asError, PulsingRuntimeError } from "../errors.ts";
 import type { LocalNode } from "./node/local_node.ts";
-import { isDeclaredRuntimeActor, runtimeActor } from "./services/runtime_actors.ts";
+import { isDeclaredRuntimeActor, runtimeActor } from "./services/runtime_actor_marks.ts";
 import type { Spawning } from "./spawning.ts";
 import { loadServices } from "./services/lazy_services.ts";
 import type { OtherThreads } from "./workers/other_threads.ts";

@@ -17,7 +17,7 @@ import { endsWithin } from "../world/clock.ts";
 import type { ActorSystem } from "./actor_system.ts";
 import type { LocalNode } from "./node/local_node.ts";
 import { ShutdownDeadline } from "./node/shutdown_deadline.ts";
-import { isRuntimeActor, isRuntimeClass } from "./services/runtime_actors.ts";
+import { isRuntimeActor, isRuntimeClass } from "./services/runtime_actor_marks.ts";
 import {
   abortWaits,
   beginDraining,

@@ -9,14 +9,14 @@
 import { SYSTEM_ACTOR_PATH } from "../address.ts";
 import { memberOf } from "../cluster/membership/member.ts";
 import { VisitorView } from "../cluster/views/visitor_view.ts";
-import { Visit } from "../cluster/visit.ts";
+import { VisitorPolling } from "../cluster/visitor_polling.ts";
 import { isPulsingError } from "../errors.ts";
-import { isRejected } from "../link/handshake/handshake.ts";
+import { isRejected } from "../link/handshake/handshake_messages.ts";
 import { firstRecord } from "../link/handshake/node_record.ts";
 import { ActorSystem } from "./actor_system.ts";
 import type { NetworkAccess, NetworkParts } from "./network.ts";
 import { ClusterNetwork, createAuthentication } from "./network/cluster_network.ts";
-import { namedTransport } from "./options/default_transport.ts";
+import { namedTransport } from "./options/named_transports.ts";
 import type { InitOptions } from "./options/init_options.ts";
 import { resolveOptions, type SystemOptions } from "./options/system_options.ts";
 import { untilAborted } from "./services/waiting.ts";
@@ -67,7 +67,7 @@ async function begin(
   signal: AbortSignal,
 ): Promise<Visitor> {
   const ended = new AbortController();
-  const made = Promise.withResolvers<Visit>();
+  const made = Promise.withResolvers<VisitorPolling>();
   const system = new ActorSystem(options, (parts) => {
     const [network, contact] = visitingNetwork(parts, access, ended.signal);
     made.resolve(contact);
@@ -87,13 +87,13 @@ function visitingNetwork(
   parts: NetworkParts,
   access: NetworkAccess,
   signal: AbortSignal,
-): [ClusterNetwork, Visit] {
+): [ClusterNetwork, VisitorPolling] {
   const { node, refs, options: { limits, gossip: settings, random, seeds, headAddr } } = parts;
   const self = memberOf(firstRecord(node.nodeId, undefined), "alive");
   const view = new VisitorView({ self, limits, settings, random, now: node.clock.now() });
   const network = new ClusterNetwork(parts, access, () => view);
   const { links, cluster } = network;
-  const contact = new Visit({
+  const contact = new VisitorPolling({
     ...{ node, links, random, cluster, view, signal },
     seeds: headAddr === undefined ? seeds : [headAddr],
     membersOf({ nodeId, peer }, signal) {

@@ -14,7 +14,7 @@ import { ClusterTime } from "./cluster_time.ts";
 import { derivedRandom, PART } from "./derived_random.ts";
 import { History } from "./history/history.ts";
 import { simulateGlobals } from "./machine/globals.ts";
-import { runAs } from "./owner.ts";
+import { runAs } from "./code_owner.ts";
 import { NetworkFaults } from "./network/network_faults.ts";
 import { VirtualNetwork } from "./network/virtual_network.ts";
 import { Stage } from "./stage.ts";

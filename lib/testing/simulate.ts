@@ -10,7 +10,7 @@ import { simulateGlobals } from "./machine/globals.ts";
 import { abridged, counted, section } from "./report/wording.ts";
 import { divergenceOf } from "./series/divergence.ts";
 import { explain, type Explanation, type FailedSeed } from "./series/explanation.ts";
-import { parseReplay, type Replay, REPLAY_VARIABLE } from "./series/schedule.ts";
+import { parseReplay, type Replay, REPLAY_VARIABLE } from "./series/replay_schedule.ts";
 import { type Scenario, SeedRun } from "./series/seed_run.ts";
 import { checkSimulateOptions, type SimulateOptions } from "./series/simulate_options.ts";
 import type { SimulationRun } from "./series/simulation_run.ts";

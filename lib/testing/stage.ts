@@ -6,8 +6,8 @@
 
 import type { ClusterTime } from "./cluster_time.ts";
 import { SqliteVolume } from "./disk/sqlite_volume.ts";
-import type { RunHooks } from "./owner.ts";
-import { TestCalls } from "./machine/test_calls.ts";
+import type { RunHooks } from "./code_owner.ts";
+import { PendingTestCalls } from "./machine/pending_test_calls.ts";
 import type { TestClusterOptions } from "./test_cluster_options.ts";
 import type { ManualClock } from "./time/manual_clock.ts";
 import { Recorder } from "./trace/recorder.ts";
@@ -26,7 +26,7 @@ export interface TrailEntry {
 export class Stage {
   readonly clock: ManualClock;
   readonly time: ClusterTime;
-  readonly calls: TestCalls;
+  readonly calls: PendingTestCalls;
   readonly volume: SqliteVolume = new SqliteVolume();
   /** `undefined` unless the run is recorded; so is `recorder`. */
   readonly trace: Trace | undefined;
@@ -47,7 +47,7 @@ export class Stage {
   constructor(clock: ManualClock, time: ClusterTime, options: TestClusterOptions) {
     this.clock = clock;
     this.time = time;
-    this.calls = new TestCalls(clock, time);
+    this.calls = new PendingTestCalls(clock, time);
     time.demand = this.calls;
     this.trace = options.trace ? new Trace(() => clock.now()) : undefined;
     this.recorder = this.trace && new Recorder(this.trace);

@@ -9,7 +9,7 @@ import { ClusterParts, registerParts } from "./cluster_parts.ts";
 import type { ClusterNode } from "./cluster_node.ts";
 import type { History } from "./history/history.ts";
 import type { Delay } from "./network/route.ts";
-import { eventsOf } from "./report/events.ts";
+import { eventsOf } from "./report/merged_events.ts";
 import { timelinePage } from "./report/timeline_page.ts";
 import type { TestClusterOptions } from "./test_cluster_options.ts";
 import type { UntilOptions, WithinOptions } from "./time/until.ts";

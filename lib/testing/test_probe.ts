@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { Receiver } from "../actor/actor.ts";
+import type { Receiver } from "../actor/actor_interfaces.ts";
 import type { ActorRef } from "../actor/actor_ref.ts";
 import type { CellContext } from "../actor/context.ts";
 import type { Terminated } from "../actor/death_watch.ts";
@@ -15,7 +15,7 @@ import { checkMs } from "./argument_checks.ts";
 import type { ManualClock } from "./time/manual_clock.ts";
 import { isSameValue } from "./same_value.ts";
 import { checkWithin } from "./time/until.ts";
-import { type TimeControl, timeControlOf } from "./clock_registry.ts";
+import { type TimeControl, timeControlOf } from "./time_control.ts";
 
 /** A message that a {@link TestProbe} has received. */
 export interface ProbeMessage {

@@ -11,7 +11,7 @@ import { checkMs } from "./argument_checks.ts";
 import type { ClusterNode } from "./cluster_node.ts";
 import { derivedRandom, PART } from "./derived_random.ts";
 import { VirtualDisk } from "./disk/virtual_disk.ts";
-import { runAs } from "./owner.ts";
+import { runAs } from "./code_owner.ts";
 import { VirtualMachine } from "./machine/virtual_machine.ts";
 import type { Stage } from "./stage.ts";
 import type { History, NodeState } from "./history/history.ts";

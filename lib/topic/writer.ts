@@ -16,7 +16,7 @@ import type {
 import { checkWait, type Waiting } from "../system/services/waiting.ts";
 import type { TopicSession } from "./session/topic_session.ts";
 import type { SystemResources } from "../system/services/system_resources.ts";
-import { currentGate } from "../system/services/background_work.ts";
+import { currentGate } from "../system/services/run_in_background.ts";
 
 const OPTION_NAMES: ReadonlySet<string> = new Set<keyof PublishOptions>([
   "mode",

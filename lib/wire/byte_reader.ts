@@ -4,8 +4,8 @@
  * @module
  */
 
-import { copyOf } from "./buffer_views.ts";
-import { uint32At } from "./integers.ts";
+import { copyOf } from "./typed_array_decoding.ts";
+import { uint32At } from "./big_endian.ts";
 import { malformed } from "./malformed.ts";
 
 /** Up to this length, a loop decodes a string faster than `TextDecoder`. */

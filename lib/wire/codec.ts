@@ -22,11 +22,11 @@ import { DEFAULT_LIMITS, type Limits } from "../limits.ts";
 import { ByteWriter } from "./byte_writer.ts";
 import { Decoder } from "./decoder.ts";
 import { Encoder } from "./encoder.ts";
-import { setMessageCodec } from "./message.ts";
+import { setMessageCodec } from "./typed_message.ts";
 
 export { Decoder } from "./decoder.ts";
 export { Encoder } from "./encoder.ts";
-export { Message, type MessageContent, type MessageStream } from "./message.ts";
+export { Message, type MessageContent, type MessageStream } from "./typed_message.ts";
 export type { CodecHooks, Detached, RefRecord } from "./codec_hooks.ts";
 
 /**

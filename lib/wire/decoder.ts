@@ -6,7 +6,7 @@
 
 import { asError } from "../errors.ts";
 import type { Limits } from "../limits.ts";
-import { toView } from "./buffer_views.ts";
+import { toView } from "./typed_array_decoding.ts";
 import { ByteReader } from "./byte_reader.ts";
 import {
   type CodecHooks,
@@ -17,7 +17,7 @@ import {
   UINT8_VIEW,
 } from "./codec_hooks.ts";
 import { malformed } from "./malformed.ts";
-import { Message, type MessageStream } from "./message.ts";
+import { Message, type MessageStream } from "./typed_message.ts";
 import { toMatch } from "./array_properties.ts";
 import { fromErrorValue } from "./wire_error.ts";
 import { fromFields, type ZeroCopyDescriptor } from "./zero_copy.ts";

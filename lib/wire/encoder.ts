@@ -4,7 +4,7 @@
  * @module
  */
 
-import { isCollectionIterator } from "../collection_iterator.ts";
+import { isCollectionIterator } from "../is_collection_iterator.ts";
 import { isPulsingError, PulsingRuntimeError } from "../errors.ts";
 import type { Limits } from "../limits.ts";
 import { isNodeBuffer } from "../world/node_buffer.ts";
@@ -19,8 +19,8 @@ import {
   UINT8_VIEW,
   VIEWS,
 } from "./codec_hooks.ts";
-import { itemsOf } from "./iterator_items.ts";
-import { Message } from "./message.ts";
+import { itemsOf } from "./drained_iterators.ts";
+import { Message } from "./typed_message.ts";
 import { isMatch, matchNames, namesOf } from "./array_properties.ts";
 import {
   writeBigint,
@@ -33,7 +33,7 @@ import {
   writeString,
   writeUndefined,
 } from "./primitives.ts";
-import { adviceFor } from "./unsendable.ts";
+import { adviceFor } from "./unsendable_advice.ts";
 import { toErrorRecord } from "./wire_error.ts";
 import {
   fieldsOf,

@@ -10,7 +10,7 @@
  */
 
 import { PulsingRuntimeError } from "../errors.ts";
-import { uint32At } from "./integers.ts";
+import { uint32At } from "./big_endian.ts";
 
 /**
  * The first bytes that a dialling node sends.

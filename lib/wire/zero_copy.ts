@@ -5,7 +5,7 @@
  */
 
 import { checksumOf } from "../world/checksum.ts";
-import { type BufferLayout, checkLayout, type DType } from "./buffer_layout.ts";
+import { type BufferLayout, checkLayout, type DType } from "./tensor_layout.ts";
 import { shownValue } from "./shown_value.ts";
 
 /**

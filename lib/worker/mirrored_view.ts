@@ -5,7 +5,7 @@
  */
 
 import type { ActorId, ActorPath, NodeId } from "../address.ts";
-import { ChangedPaths } from "../cluster/gossip/changed_paths.ts";
+import { ChangedNames } from "../cluster/gossip/changed_names.ts";
 import { type ClusterMessage, type OutgoingMessage, readMessage } from "../cluster/messages.ts";
 import { isReachable, type MemberRecord, type MemberUpdate } from "../cluster/membership/member.ts";
 import type { ClusterView, Ignored } from "../cluster/views/cluster_view.ts";
@@ -22,7 +22,7 @@ export class MirroredView implements ClusterView {
   readonly #members = new Map<NodeId, MemberRecord>();
   readonly #byPath = new Map<ActorPath, Map<NodeId, RegistryEntry>>();
   readonly #byId = new Map<ActorId, RegistryEntry>();
-  readonly #changed = new ChangedPaths();
+  readonly #changed = new ChangedNames();
   #list: readonly MemberRecord[] | undefined = undefined;
   #revision = 0;
 

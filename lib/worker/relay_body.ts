@@ -8,7 +8,7 @@
  * @module
  */
 
-import type { ActorHooks } from "../actor/actor.ts";
+import type { ActorHooks } from "../actor/actor_interfaces.ts";
 import type { ActorBody } from "../actor/cell/actor_body.ts";
 import type { ActorCell } from "../actor/cell/actor_cell.ts";
 import type { Terminated, TerminationReason } from "../actor/death_watch.ts";

@@ -8,7 +8,7 @@
 
 import { asError } from "../errors.ts";
 import { Link } from "../link/link.ts";
-import { FEATURES, type Introduction, PROTOCOL } from "../link/handshake/handshake.ts";
+import { FEATURES, type Introduction, PROTOCOL } from "../link/handshake/handshake_messages.ts";
 import { firstRecord } from "../link/handshake/node_record.ts";
 import type { LinkHost } from "../link/link_host.ts";
 import type { Connection, ConnectionHandler } from "../transport.ts";

@@ -7,7 +7,7 @@
  * @module
  */
 
-import type { SimulatedMachine } from "./machine.ts";
+import type { SimulatedMachine } from "./simulated_machine.ts";
 
 /** A timer that has not fired yet. */
 export interface Timer {

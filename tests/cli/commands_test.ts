@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { Arguments } from "../../lib/cli/arguments.ts";
 import { COMMANDS } from "../../lib/cli/commands/all_commands.ts";
-import { COMMON_FLAGS } from "../../lib/cli/connection.ts";
+import { COMMON_FLAGS } from "../../lib/cli/cluster_options.ts";
 import { hostedPaths, parseSpawn, spawnExports } from "../../lib/cli/hosted_actors.ts";
 import { ManualClock } from "../../lib/testing/time/manual_clock.ts";
 import { systemClock } from "../../lib/world/clock.ts";

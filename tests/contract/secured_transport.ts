@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { CertificateRequest, Credentials } from "../../lib/credentials.ts";
+import type { CertificateRequest, Credentials } from "../../lib/tls_credentials.ts";
 import { randomId, systemRandom } from "../../lib/world/random.ts";
 import type { Transport } from "../../lib/transport.ts";
 import { tcp } from "../../transports/tcp.ts";

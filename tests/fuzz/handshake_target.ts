@@ -11,7 +11,7 @@ import {
   HandshakeRejected,
   type Introduction,
   PROTOCOL,
-} from "../../lib/link/handshake/handshake.ts";
+} from "../../lib/link/handshake/handshake_messages.ts";
 import { openLink } from "../../lib/link/handshake/link_opening.ts";
 import { proofsWith } from "../../lib/link/handshake/passphrase.ts";
 import { ManualClock } from "../../lib/testing/mod.ts";

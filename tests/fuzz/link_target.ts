@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import { isPulsingError } from "../../lib/errors.ts";
 import { Link } from "../../lib/link/link.ts";
-import { PROTOCOL } from "../../lib/link/handshake/handshake.ts";
+import { PROTOCOL } from "../../lib/link/handshake/handshake_messages.ts";
 import { ManualClock } from "../../lib/testing/mod.ts";
 import { FrameKind, FrameReader } from "../../lib/wire/frame.ts";
 import { rawFrame } from "../hostile/raw_peer.ts";

@@ -6,7 +6,7 @@ import { isPulsingError } from "../../lib/errors.ts";
 import { DEFAULT_LIMITS, resolveLimits } from "../../lib/limits.ts";
 import { Decoder, decodeValue, encodeValue } from "../../lib/wire/codec.ts";
 import { FrameReader } from "../../lib/wire/frame.ts";
-import { Message } from "../../lib/wire/message.ts";
+import { Message } from "../../lib/wire/typed_message.ts";
 import { FrameCollector } from "../frame_collector.ts";
 import { test } from "../harness.ts";
 

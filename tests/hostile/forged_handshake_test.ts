@@ -7,7 +7,7 @@ import {
   decodeRejection,
   encodeIntroduction,
   type Introduction,
-} from "../../lib/link/handshake/handshake.ts";
+} from "../../lib/link/handshake/handshake_messages.ts";
 import { proofsWith } from "../../lib/link/handshake/passphrase.ts";
 import { FrameKind, MAGIC } from "../../lib/wire/frame.ts";
 import { eventually, test } from "../harness.ts";

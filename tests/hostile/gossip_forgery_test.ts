@@ -5,7 +5,7 @@
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
-import { encodeRejection } from "../../lib/link/handshake/handshake.ts";
+import { encodeRejection } from "../../lib/link/handshake/handshake_messages.ts";
 import { decodeValue } from "../../lib/wire/codec.ts";
 import { FrameKind } from "../../lib/wire/frame.ts";
 import { eventually, test } from "../harness.ts";

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
-import { encodeRejection, type Rejection } from "../../lib/link/handshake/handshake.ts";
+import { encodeRejection, type Rejection } from "../../lib/link/handshake/handshake_messages.ts";
 import { proofsWith } from "../../lib/link/handshake/passphrase.ts";
 import { FrameKind } from "../../lib/wire/frame.ts";
 import { eventually, test } from "../harness.ts";

@@ -9,7 +9,7 @@ import {
   encodeRejection,
   type Introduction,
   isRejected,
-} from "../../lib/link/handshake/handshake.ts";
+} from "../../lib/link/handshake/handshake_messages.ts";
 import { proofsWith } from "../../lib/link/handshake/passphrase.ts";
 import { encodeValue } from "../../lib/wire/codec.ts";
 import { FrameKind, MAGIC } from "../../lib/wire/frame.ts";

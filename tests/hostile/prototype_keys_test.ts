@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
-import { decodeIntroduction } from "../../lib/link/handshake/handshake.ts";
+import { decodeIntroduction } from "../../lib/link/handshake/handshake_messages.ts";
 import { readMessage } from "../../lib/cluster/messages.ts";
 import { decodeValue, encodeValue } from "../../lib/wire/codec.ts";
 import { FrameKind } from "../../lib/wire/frame.ts";

@@ -10,7 +10,7 @@ import {
   encodeIntroduction,
   type Introduction,
   PROTOCOL,
-} from "../../lib/link/handshake/handshake.ts";
+} from "../../lib/link/handshake/handshake_messages.ts";
 import type { Connection, ConnectionHandler, Transport } from "../../lib/transport.ts";
 import { ByteWriter } from "../../lib/wire/byte_writer.ts";
 import { FrameKind, FrameReader, type FrameSink, MAGIC } from "../../lib/wire/frame.ts";

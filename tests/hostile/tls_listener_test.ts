@@ -4,8 +4,11 @@ import assert from "node:assert/strict";
 import { connect, type Socket } from "node:net";
 import { connect as connectTls } from "node:tls";
 import { parseHostPort } from "../../lib/address.ts";
-import type { Credentials } from "../../lib/credentials.ts";
-import { decodeRejection, encodeIntroduction } from "../../lib/link/handshake/handshake.ts";
+import type { Credentials } from "../../lib/tls_credentials.ts";
+import {
+  decodeRejection,
+  encodeIntroduction,
+} from "../../lib/link/handshake/handshake_messages.ts";
 import { secretOf } from "../../lib/link/handshake/passphrase.ts";
 import type { Transport } from "../../lib/transport.ts";
 import { FrameKind, MAGIC } from "../../lib/wire/frame.ts";

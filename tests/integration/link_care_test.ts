@@ -3,7 +3,10 @@
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import type { ActorCell } from "../../lib/actor/cell/actor_cell.ts";
-import { encodeIntroduction, type Introduction } from "../../lib/link/handshake/handshake.ts";
+import {
+  encodeIntroduction,
+  type Introduction,
+} from "../../lib/link/handshake/handshake_messages.ts";
 import { ManualClock } from "../../lib/testing/mod.ts";
 import { FrameKind, MAGIC } from "../../lib/wire/frame.ts";
 import { test } from "../harness.ts";

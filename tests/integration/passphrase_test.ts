@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import { loadCryptography } from "../../lib/link/handshake/passphrase_proofs.ts";
-import { isRejected } from "../../lib/link/handshake/handshake.ts";
+import { isRejected } from "../../lib/link/handshake/handshake_messages.ts";
 import { proofsWith } from "../../lib/link/handshake/passphrase.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
 import { test } from "../harness.ts";

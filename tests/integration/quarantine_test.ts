@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import type { MemberStatus } from "../../lib/cluster/membership/member.ts";
-import { isRejected } from "../../lib/link/handshake/handshake.ts";
+import { isRejected } from "../../lib/link/handshake/handshake_messages.ts";
 import { test } from "../harness.ts";
 import type { BareNode } from "../leak/bare_node.ts";
 import { ManualNodes } from "./manual_nodes.ts";

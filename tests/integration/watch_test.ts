@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import type { ActorCell } from "../../lib/actor/cell/actor_cell.ts";
 import type { Link } from "../../lib/link/link.ts";
-import { LinkWatches } from "../../lib/link/link_watches.ts";
+import { InboundWatches } from "../../lib/link/inbound_watches.ts";
 import type { Links } from "../../lib/link/links.ts";
 import type { RemoteActor } from "../../lib/link/calls/remote_target.ts";
 import { RemoteWatches } from "../../lib/link/remote_watches.ts";
@@ -345,12 +345,12 @@ test("a node that is shut down says so of its actors", async () => {
   assert.deepEqual(await observer.reasons(), ["shutdown"]);
 });
 
-test("LinkWatches counts back to 0, whoever ends the watch", async () => {
+test("InboundWatches counts back to 0, whoever ends the watch", async () => {
   const clock = new ManualClock();
   const transport = pul.memory(new pul.MemoryNetwork(clock));
   await using node = new BareNode({ clock, transport });
   const told: string[] = [];
-  const watches = new LinkWatches({
+  const watches = new InboundWatches({
     cellWithId: (id) => node.node.cellWithId(id),
     endOf: (id) => node.node.endOf(id),
     terminated: ({ reason }) => void told.push(reason),

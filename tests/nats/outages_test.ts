@@ -1,7 +1,7 @@
 /** What becomes of a bucket whose NATS server is killed, frozen, or loses answers. */
 
 import assert from "node:assert/strict";
-import { publishAfter } from "../../lib/nats/publish.ts";
+import { publishAfter } from "../../lib/nats/conditional_publish.ts";
 import { systemClock } from "../../lib/world/clock.ts";
 import * as pul from "../../mod.ts";
 import { eventually } from "../harness.ts";

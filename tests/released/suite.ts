@@ -22,7 +22,7 @@ const PROBES: Readonly<Record<string, string>> = {
   "lib/actor/proxy.ts": "lib/actor/classes/proxy.ts",
   "lib/system/key_owners.ts": "lib/system/services/key_owners.ts",
   "lib/system/spawning.ts": "lib/system/spawning.ts",
-  "lib/wire/message.ts": "lib/wire/message.ts",
+  "lib/wire/message.ts": "lib/wire/typed_message.ts",
   "tests/leak/bare_node.ts": "tests/leak/bare_node.ts",
 };
 

@@ -5,7 +5,7 @@ import { sleep, systemClock } from "../../lib/world/clock.ts";
 import { findOn, ownerOf } from "../../lib/system/services/key_owners.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
 import { TopicBroker } from "../../lib/topic/broker/topic_broker.ts";
-import { brokerPath, topicKey } from "../../lib/topic/topic_name.ts";
+import { brokerPath, topicKey } from "../../lib/topic/broker_address.ts";
 import "../../mod.ts";
 import type { InitOptions, PublishOptions, TopicReader } from "../../mod.ts";
 import { test } from "../harness.ts";

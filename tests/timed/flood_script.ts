@@ -10,7 +10,7 @@ import { connect } from "node:net";
 import process from "node:process";
 import { parseHostPort } from "../../lib/address.ts";
 import { randomId, systemRandom } from "../../lib/world/random.ts";
-import { encodeIntroduction, PROTOCOL } from "../../lib/link/handshake/handshake.ts";
+import { encodeIntroduction, PROTOCOL } from "../../lib/link/handshake/handshake_messages.ts";
 import { FrameKind, MAGIC } from "../../lib/wire/frame.ts";
 import { askOf, EMPTY, tellOf } from "../hostile/arena.ts";
 import { rawFrame } from "../hostile/raw_peer.ts";

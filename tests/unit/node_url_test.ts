@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { parseHostPort } from "../../lib/address.ts";
 import { fromWireAddress, toWireAddress, upgradeUrlOf } from "../../lib/node_url.ts";
 import { resolveOptions } from "../../lib/system/options/system_options.ts";
-import { variableOptions } from "../../lib/system/options/variable_options.ts";
+import { variableOptions } from "../../lib/system/options/environment_options.ts";
 import { test } from "../harness.ts";
 
 test("the URL of a node is requested as it is, and /pulsing if it has no path", () => {

@@ -13,7 +13,7 @@ import {
   Encoder,
   encodeValue,
 } from "../../lib/wire/codec.ts";
-import { Message } from "../../lib/wire/message.ts";
+import { Message } from "../../lib/wire/typed_message.ts";
 import { ZeroCopyDescriptor } from "../../lib/wire/zero_copy.ts";
 import { test } from "../harness.ts";
 import vectors from "./codec.json" with { type: "json" };

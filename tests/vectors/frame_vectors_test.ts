@@ -1,7 +1,7 @@
 /** The bytes of every frame kind are frozen; a change is a change of the protocol. */
 
 import assert from "node:assert/strict";
-import { formatTraceparent, parseTraceparent } from "../../lib/actor/calls/call_chain.ts";
+import { formatTraceparent, parseTraceparent } from "../../lib/actor/calls/trace_chain.ts";
 import { systemClock } from "../../lib/world/clock.ts";
 import {
   PulsingBusinessError,
@@ -13,7 +13,7 @@ import { Backlog } from "../../lib/link/backlog.ts";
 import { BulkSender } from "../../lib/link/bulk/sender.ts";
 import { type CallHead, readCallHead } from "../../lib/link/calls/call_head.ts";
 import { FrameWriter } from "../../lib/link/frame_writer.ts";
-import type { OutboundCall } from "../../lib/link/calls/outbound_call.ts";
+import type { OutboundCall } from "../../lib/link/calls/outbound_call_data.ts";
 import { HeadReader } from "../../lib/link/frames/head_reader.ts";
 import { ReceivedNames, SentNames } from "../../lib/link/frames/interned_names.ts";
 import { Outbox } from "../../lib/link/frames/outbox.ts";

@@ -14,7 +14,7 @@ import {
   isRejected,
   type Rejection,
   WRONG_PASSPHRASE,
-} from "../../lib/link/handshake/handshake.ts";
+} from "../../lib/link/handshake/handshake_messages.ts";
 import { openLink } from "../../lib/link/handshake/link_opening.ts";
 import { deriveKey, proofsWith, secretOf } from "../../lib/link/handshake/passphrase.ts";
 import { ManualClock } from "../../lib/testing/mod.ts";

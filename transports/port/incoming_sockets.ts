@@ -7,7 +7,7 @@
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { loadOutsideCalls } from "../../lib/world/async_scope.ts";
-import { isTrusted, type Trust, type TrustFault } from "../../lib/credentials.ts";
+import { isTrusted, type Trust, type TrustFault } from "../../lib/tls_credentials.ts";
 import { asError } from "../../lib/errors.ts";
 import type { ListenOptions } from "../../lib/transport.ts";
 import type { HttpSockets } from "./http_sockets.ts";

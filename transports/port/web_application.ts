@@ -10,7 +10,7 @@ import type { AcceptedSocket, HttpApplication, SocketEvents } from "../../lib/ht
 import { PendingConnections } from "../../lib/pending_connections.ts";
 import { endsWithin, systemClock } from "../../lib/world/clock.ts";
 import { makeUpgradeServer, type UpgradeServer, type WebSocketLike } from "../websockets/ws.ts";
-import { answerOnSocket, toRequest } from "./http.ts";
+import { answerOnSocket, toRequest } from "./fetch_handler_adapter.ts";
 import { refuse } from "./refusal.ts";
 import { exchange } from "./web_exchange.ts";
 

@@ -9,7 +9,7 @@ import type { Duplex } from "node:stream";
 import { WEBSOCKET_PATH } from "../../lib/node_url.ts";
 import type { ListenOptions } from "../../lib/transport.ts";
 import type { HttpSocket } from "./http_sockets.ts";
-import { answerWith, notFound } from "./http.ts";
+import { answerWith, notFound } from "./fetch_handler_adapter.ts";
 import { WebApplication } from "./web_application.ts";
 import { acceptUpgrades } from "./websocket_server.ts";
 

@@ -7,7 +7,7 @@
 import { connect, type Socket } from "node:net";
 import { parseHostPort } from "../../lib/address.ts";
 import { loadOutsideCalls } from "../../lib/world/async_scope.ts";
-import type { Trust } from "../../lib/credentials.ts";
+import type { Trust } from "../../lib/tls_credentials.ts";
 import type { DialOptions } from "../../lib/transport.ts";
 import { unreachable } from "./unreachable.ts";
 

@@ -5,8 +5,8 @@
  */
 
 import type { Duplex } from "node:stream";
-import type { Trust } from "../../lib/credentials.ts";
-import { freeBytes } from "../../lib/world/memory.ts";
+import type { Trust } from "../../lib/tls_credentials.ts";
+import { freeBytes } from "../../lib/world/byte_allocation.ts";
 import type { Connection, ConnectionHandler } from "../../lib/transport.ts";
 
 /** How many bytes may be in the send buffer before a writer should wait. */

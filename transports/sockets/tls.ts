@@ -13,7 +13,11 @@
 
 import { Duplex } from "node:stream";
 import { connect, createServer, type SecureContextOptions, type TLSSocket } from "node:tls";
-import { type Credentials, PeerWithoutPassphraseError, type Trust } from "../../lib/credentials.ts";
+import {
+  type Credentials,
+  PeerWithoutPassphraseError,
+  type Trust,
+} from "../../lib/tls_credentials.ts";
 import { asError, PulsingRuntimeError } from "../../lib/errors.ts";
 import { unreachable } from "./unreachable.ts";
 import { toHex } from "../../lib/world/hex.ts";

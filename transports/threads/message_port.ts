@@ -22,7 +22,7 @@
  */
 
 import type { MessagePort } from "node:worker_threads";
-import { uint32At } from "../../lib/wire/integers.ts";
+import { uint32At } from "../../lib/wire/big_endian.ts";
 import type { Connection, ConnectionHandler } from "../../lib/transport.ts";
 import { bytesOf, DRAFT, draftAsText, MAX_TEXT_BYTES } from "./byte_text.ts";
 

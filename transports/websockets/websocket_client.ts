@@ -5,7 +5,7 @@
  */
 
 import { parseHostPort } from "../../lib/address.ts";
-import { type Credentials, isTrusted } from "../../lib/credentials.ts";
+import { type Credentials, isTrusted } from "../../lib/tls_credentials.ts";
 import { isNodeUrl, upgradeUrlOf } from "../../lib/node_url.ts";
 import { loadOutsideCalls } from "../../lib/world/async_scope.ts";
 import type { Connection, DialOptions } from "../../lib/transport.ts";

@@ -8,7 +8,7 @@ import type { Random } from "../../world/random.ts";
 import type { ActorRef } from "../actor_ref.ts";
 import type { ActorCell } from "../cell/actor_cell.ts";
 import type { WaitingActor } from "./ask_cycle.ts";
-import { CallChain, type TracePoint } from "./call_chain.ts";
+import { TraceChain, type TracePoint } from "./trace_chain.ts";
 import { ReplyStream } from "../reply_stream.ts";
 import type { ObservedCall } from "../call_observer.ts";
 
@@ -54,7 +54,7 @@ export class Envelope {
   from: Envelope | undefined = undefined;
   /** Whether the actor has finished with the message. */
   isDone = false;
-  #chain: CallChain | undefined = undefined;
+  #chain: TraceChain | undefined = undefined;
   /** State that most messages do not need. Kept apart, so that a `tell` stays a small object. */
   #rare: RareState | undefined = undefined;
 
@@ -93,11 +93,11 @@ export class Envelope {
   }
 
   /** The call chain that the message belongs to; begins one if there is none. */
-  get chain(): CallChain {
-    return this.#chain ??= new CallChain();
+  get chain(): TraceChain {
+    return this.#chain ??= new TraceChain();
   }
 
-  set chain(chain: CallChain) {
+  set chain(chain: TraceChain) {
     this.#chain = chain;
   }
 
@@ -118,7 +118,7 @@ export class Envelope {
 
   /** Sets the position of the message, and so the trace of the calls that its handler makes. */
   setTracePoint(point: TracePoint): void {
-    this.#chain = new CallChain(point, this.userJson);
+    this.#chain = new TraceChain(point, this.userJson);
     this.#state.point = point;
   }
 

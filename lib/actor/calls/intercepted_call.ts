@@ -8,7 +8,7 @@ import type { ActorId, NodeId } from "../../address.ts";
 import { checkNames } from "../../option_names.ts";
 import type { Random } from "../../world/random.ts";
 import type { ActorRef, ActorTarget } from "../actor_ref.ts";
-import { CallChain, formatTraceparent, parseTraceparent } from "./call_chain.ts";
+import { formatTraceparent, parseTraceparent, TraceChain } from "./trace_chain.ts";
 import type { CallOptions } from "./call_options.ts";
 import { currentEnvelope } from "../context.ts";
 import type { CallHeaders, Envelope } from "./envelope.ts";
@@ -70,7 +70,7 @@ export function outgoingCall(
   const from = currentEnvelope();
   const trace = new LazyTrace(() =>
     wellFormed(options?.traceparent) ??
-      formatTraceparent(from?.tracePoint(random) ?? new CallChain().point(random))
+      formatTraceparent(from?.tracePoint(random) ?? new TraceChain().point(random))
   );
   const about = {
     direction: "outgoing",

@@ -11,7 +11,7 @@ import {
   callMessage,
   isCallMessage,
   type Receiver,
-} from "../actor.ts";
+} from "../actor_interfaces.ts";
 import { type CellContext, contextOf } from "../context.ts";
 import { GATEWAY_HEADER } from "../calls/call_user.ts";
 import type { Envelope } from "../calls/envelope.ts";
@@ -24,7 +24,7 @@ import {
   READ_ATTRIBUTE,
   replacementOf,
 } from "../classes/methods.ts";
-import { hasHook } from "../hooks.ts";
+import { hasHook } from "../has_hook.ts";
 
 /** The user's object in the form in which {@link ActorRunner} calls it. */
 export interface ActorBody {

@@ -14,7 +14,7 @@
 import type { ActorId, ActorPath, NodeId } from "../../address.ts";
 import { machineOf, type Timer } from "../../world/clock.ts";
 import { asActorError, type PulsingRuntimeError } from "../../errors.ts";
-import type { ActorHooks } from "../actor.ts";
+import type { ActorHooks } from "../actor_interfaces.ts";
 import { ActorRef, type ActorTarget } from "../actor_ref.ts";
 import { breakCycle } from "../calls/ask_cycle.ts";
 import type { CallOptions } from "../calls/call_options.ts";

@@ -15,7 +15,7 @@
 import type { ActorId } from "../../address.ts";
 import { endsWithin } from "../../world/clock.ts";
 import { asActorError } from "../../errors.ts";
-import type { ActorHooks } from "../actor.ts";
+import type { ActorHooks } from "../actor_interfaces.ts";
 import { unlessInCycle } from "../calls/ask_cycle.ts";
 import type { Envelope } from "../calls/envelope.ts";
 import { beginWait, type Wait } from "../calls/lifecycle_wait.ts";

@@ -7,9 +7,9 @@
  * @module
  */
 
-import { isCollectionIterator } from "../../collection_iterator.ts";
+import { isCollectionIterator } from "../../is_collection_iterator.ts";
 import type { Timer } from "../../world/clock.ts";
-import type { ActorHooks } from "../actor.ts";
+import type { ActorHooks } from "../actor_interfaces.ts";
 import { Envelope } from "../calls/envelope.ts";
 import { incomingCall } from "../calls/intercepted_call.ts";
 import type { Interceptors } from "../calls/interceptors.ts";

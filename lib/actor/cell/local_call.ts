@@ -6,7 +6,7 @@
 
 import { rejectSoon } from "../../world/microtask.ts";
 import type { ActorIdentity, ActorTarget } from "../actor_ref.ts";
-import { CallChain, parseTraceparent } from "../calls/call_chain.ts";
+import { parseTraceparent, TraceChain } from "../calls/trace_chain.ts";
 import {
   type CallOptions,
   checkCallOptions,
@@ -159,5 +159,5 @@ const SETTLED: Promise<void> = Promise.resolve();
 function setOptions(envelope: Envelope, { headers, traceparent }: CallOptions): void {
   envelope.headers = headers;
   const origin = traceparent === undefined ? undefined : parseTraceparent(traceparent);
-  if (origin !== undefined) envelope.chain = new CallChain(origin, envelope.userJson);
+  if (origin !== undefined) envelope.chain = new TraceChain(origin, envelope.userJson);
 }

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { hasHook } from "../hooks.ts";
+import { hasHook } from "../has_hook.ts";
 
 /** How a method returns its result. */
 export type MethodForm =

@@ -9,8 +9,8 @@
  */
 
 import type { ActorRef, ActorTarget } from "../actor_ref.ts";
-import type { ActorHooks } from "../actor.ts";
-import { inspectAsString, showAs } from "../inspection.ts";
+import type { ActorHooks } from "../actor_interfaces.ts";
+import { inspectAsString, showAs } from "../inspect_hooks.ts";
 import { type CallOptions, checkCallOptions } from "../calls/call_options.ts";
 import {
   CHANGES,

@@ -17,7 +17,7 @@
 
 import type { NodeId } from "../../address.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
-import type { NodeAddress } from "./node_address.ts";
+import type { NodeAddress } from "./dialable_node.ts";
 import { MAX_FALLBACKS, type SeedRecord } from "./seed_log.ts";
 
 /** The members that a node sees. */

@@ -8,7 +8,7 @@ import type { MeetingPoint, Newcomer } from "../../system/meeting_point.ts";
 import { countFailedRound, newcomerStep, NO_FAILED_ROUNDS } from "./election.ts";
 import { joinWithin } from "./join_retries.ts";
 import { linkToAny } from "./link_to_any.ts";
-import { reachableAt } from "./node_address.ts";
+import { reachableAt } from "./dialable_node.ts";
 import { SeedKeeper } from "./seed_keeper.ts";
 import type { SeedLog, SeedRecord } from "./seed_log.ts";
 

@@ -7,7 +7,7 @@
 import { asError, isPulsingError, PulsingRuntimeError } from "../../errors.ts";
 import type { Newcomer } from "../../system/meeting_point.ts";
 import { type Clock, sleep } from "../../world/clock.ts";
-import type { NodeAddress } from "./node_address.ts";
+import type { NodeAddress } from "./dialable_node.ts";
 
 /** How long the dialled nodes have to answer, in milliseconds. */
 const ROUND_MS = 1_500;

@@ -9,7 +9,7 @@ import { asError, PulsingTimeoutError } from "../../errors.ts";
 import type { Newcomer } from "../../system/meeting_point.ts";
 import { checkIntervalMs, handover, isCheckDue, memberStep, nextRecord } from "./election.ts";
 import { linkToAny } from "./link_to_any.ts";
-import type { NodeAddress } from "./node_address.ts";
+import type { NodeAddress } from "./dialable_node.ts";
 import type { SeedLog, SeedRecord } from "./seed_log.ts";
 
 /** The pause after each check, in milliseconds. Several changes often come at the same time. */

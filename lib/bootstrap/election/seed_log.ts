@@ -4,7 +4,7 @@
  * @module
  */
 
-import { type NodeAddress, readNodeAddress } from "./node_address.ts";
+import { type NodeAddress, readNodeAddress } from "./dialable_node.ts";
 
 /** The most nodes that a record names besides the seed. */
 export const MAX_FALLBACKS = 16;

@@ -7,7 +7,7 @@
 import type { Environment } from "../../world/environment.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import type { Http2Credentials } from "./http2_connection.ts";
-import type { ReadText } from "./location.ts";
+import type { ReadText } from "./find_ray.ts";
 
 /** The file in which Kubernetes provides the token of a pod. */
 const POD_TOKEN = "/var/run/secrets/kubernetes.io/serviceaccount/token";

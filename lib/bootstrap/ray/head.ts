@@ -11,7 +11,7 @@ import { isPulsingError, PulsingRuntimeError } from "../../errors.ts";
 import { GcsClient, type GcsOptions } from "./gcs_client.ts";
 import { rayCertificates, rayToken } from "./credentials.ts";
 import { readText } from "./read_text.ts";
-import { findRay, type RayLocation } from "./location.ts";
+import { findRay, type RayLocation } from "./find_ray.ts";
 
 /** How to find the head of a Ray cluster. */
 export interface RayHeadOptions {

@@ -11,7 +11,7 @@ import { systemRandom } from "../../world/random.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
 import { init, shutdownSignal } from "../../system/global.ts";
 import type { InitOptions } from "../../system/options/init_options.ts";
-import { variableOptions } from "../../system/options/variable_options.ts";
+import { variableOptions } from "../../system/options/environment_options.ts";
 import { shutDownOnSigterm } from "../shutdown_on_signal.ts";
 import { Elector } from "../election/elector.ts";
 import { joinWithin } from "../election/join_retries.ts";

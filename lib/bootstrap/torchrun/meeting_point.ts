@@ -13,7 +13,7 @@ import { PulsingRuntimeError } from "../../errors.ts";
 import type { MeetingPoint, Newcomer } from "../../system/meeting_point.ts";
 import type { Transport } from "../../transport.ts";
 import { linkToAny } from "../election/link_to_any.ts";
-import { reachableAt } from "../election/node_address.ts";
+import { reachableAt } from "../election/dialable_node.ts";
 import { nextRecord } from "../election/election.ts";
 import { joinWithin } from "../election/join_retries.ts";
 import { SeedKeeper } from "../election/seed_keeper.ts";

@@ -7,10 +7,10 @@
 import { formatHostPort } from "../../address.ts";
 import { systemEnvironment } from "../../world/environment.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
-import { defaultTransport } from "../../system/options/default_transport.ts";
+import { defaultTransport } from "../../system/options/named_transports.ts";
 import { init, shutdown, shutdownSignal } from "../../system/global.ts";
 import type { InitOptions } from "../../system/options/init_options.ts";
-import { variableOptions } from "../../system/options/variable_options.ts";
+import { variableOptions } from "../../system/options/environment_options.ts";
 import { shutDownOnSigterm } from "../shutdown_on_signal.ts";
 import { SharedStart } from "../shared_start.ts";
 import { TorchrunMeetingPoint } from "./meeting_point.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { findEntity } from "../../survey/entities.ts";
+import { findEntity } from "../../survey/entity_queries.ts";
 import { findActor } from "../../survey/node_lookup.ts";
 import { isStream } from "../../survey/plain_value.ts";
 import { timeLimit } from "../../survey/time_limit.ts";

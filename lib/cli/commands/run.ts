@@ -11,7 +11,7 @@ import { untilAborted } from "../../system/services/waiting.ts";
 import { resourcesOf } from "../../system/services/system_resources.ts";
 import { sleep } from "../../world/clock.ts";
 import type { Command, Invocation } from "../command.ts";
-import { clusterOptions, DEFAULT_ADDRESS } from "../connection.ts";
+import { clusterOptions, DEFAULT_ADDRESS } from "../cluster_options.ts";
 import { hostedPaths, parseSpawn, spawnExports } from "../hosted_actors.ts";
 import { checkModule, importModule } from "../machine/user_module.ts";
 import { isWatched, startWatched, watchSources } from "../machine/watched_process.ts";

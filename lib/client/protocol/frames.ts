@@ -12,7 +12,7 @@
  */
 
 import { type ErrorKind, PulsingRuntimeError } from "../../errors.ts";
-import { uint32At } from "../../wire/integers.ts";
+import { uint32At } from "../../wire/big_endian.ts";
 
 /** The version of this protocol. A gateway refuses all others. */
 export const VERSION = 1;

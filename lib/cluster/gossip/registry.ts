@@ -9,7 +9,7 @@
 
 import { isMetadata } from "../../actor/metadata.ts";
 import { type ActorId, type ActorPath, isId, type NodeId, parsePath } from "../../address.ts";
-import { ChangedPaths } from "./changed_paths.ts";
+import { ChangedNames } from "./changed_names.ts";
 import { type NameList, OwnedNames, type RegistryEntry } from "./owned_names.ts";
 
 /** A named actor of this node that is added to the registry. */
@@ -24,7 +24,7 @@ const MAX_TEXT = 256;
 
 /** The names that one node knows. */
 export class Registry {
-  readonly changed: ChangedPaths = new ChangedPaths();
+  readonly changed: ChangedNames = new ChangedNames();
   readonly #self: NodeId;
   readonly #maxEntries: number;
   readonly #isGone: (owner: NodeId) => boolean;

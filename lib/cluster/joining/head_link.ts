@@ -10,11 +10,11 @@ import { sleep } from "../../world/clock.ts";
 import { asError, PulsingRuntimeError } from "../../errors.ts";
 import { type Random, randomFraction } from "../../world/random.ts";
 import type { Link } from "../../link/link.ts";
-import { isRejected } from "../../link/handshake/handshake.ts";
+import { isRejected } from "../../link/handshake/handshake_messages.ts";
 import type { Links } from "../../link/links.ts";
 import { RefusingSeeds } from "../../link/dialling/refusal_log.ts";
 import type { ChangeNotifier } from "../change_notifier.ts";
-import type { FirstKnowledge } from "./first_knowledge.ts";
+import type { InitialSync } from "./initial_sync.ts";
 import { lookUpSeeds } from "./seeds.ts";
 
 /** What a {@link HeadLink} depends on. */
@@ -33,7 +33,7 @@ export interface HeadLinkOptions {
   /** The head is linked; it may be another node than before. */
   onHead(link: Link): void;
   /** Gets what the head knows. */
-  readonly knowledge: FirstKnowledge;
+  readonly knowledge: InitialSync;
 }
 
 /** How long to dial the head. */

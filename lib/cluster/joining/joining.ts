@@ -10,7 +10,7 @@ import { PulsingRuntimeError } from "../../errors.ts";
 import type { Random } from "../../world/random.ts";
 import type { Links } from "../../link/links.ts";
 import { lastingRefusal, RefusingSeeds } from "../../link/dialling/refusal_log.ts";
-import type { FirstKnowledge } from "./first_knowledge.ts";
+import type { InitialSync } from "./initial_sync.ts";
 import { SeedDials } from "./seed_dials.ts";
 import { SeedProbing } from "./seed_probing.ts";
 
@@ -26,7 +26,7 @@ export interface JoiningOptions {
   readonly links: Links;
   readonly random: Random;
   /** Gets what linked members know. */
-  readonly knowledge: FirstKnowledge;
+  readonly knowledge: InitialSync;
   /** Aborts when the node leaves the cluster. */
   readonly signal: AbortSignal;
   /** Time between two dials of seeds after this node has joined, in milliseconds. */

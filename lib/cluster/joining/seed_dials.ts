@@ -8,10 +8,10 @@ import type { NodeBasics } from "../../actor/cell/cell_node.ts";
 import { endsWithin } from "../../world/clock.ts";
 import { asError } from "../../errors.ts";
 import type { Random } from "../../world/random.ts";
-import { isRejected } from "../../link/handshake/handshake.ts";
+import { isRejected } from "../../link/handshake/handshake_messages.ts";
 import type { Links } from "../../link/links.ts";
 import type { RefusingSeeds } from "../../link/dialling/refusal_log.ts";
-import type { FirstKnowledge } from "./first_knowledge.ts";
+import type { InitialSync } from "./initial_sync.ts";
 import { type Candidate, lookUpSeeds } from "./seeds.ts";
 
 /** Time until the next dial starts if the one before it has not ended, in milliseconds. */
@@ -29,7 +29,7 @@ export interface SeedDialsOptions {
   /** Warns of seeds that refuse this node. */
   readonly refusing: RefusingSeeds;
   /** Gets what a linked seed knows. */
-  readonly knowledge: FirstKnowledge;
+  readonly knowledge: InitialSync;
 }
 
 interface Failure {

@@ -9,7 +9,7 @@ import type { NodeId } from "../../address.ts";
 import { sleep } from "../../world/clock.ts";
 import { asError } from "../../errors.ts";
 import { type Random, randomInteger } from "../../world/random.ts";
-import { isRejected } from "../../link/handshake/handshake.ts";
+import { isRejected } from "../../link/handshake/handshake_messages.ts";
 import type { Links } from "../../link/links.ts";
 import type { RefusingSeeds } from "../../link/dialling/refusal_log.ts";
 import { type Candidate, lookUpSeeds } from "./seeds.ts";

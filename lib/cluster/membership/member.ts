@@ -5,7 +5,7 @@
  */
 
 import { isId, type NodeId } from "../../address.ts";
-import { isAddress } from "../../link/calls/ref_record.ts";
+import { isAddress } from "../../link/calls/ref_checks.ts";
 import { type NodeRecord, readNodeRecord } from "../../link/handshake/node_record.ts";
 
 /** The status of a member, as one node sees it. */

@@ -12,7 +12,7 @@ import type { NodeId } from "../../address.ts";
 import type { Timer } from "../../world/clock.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import { RateLimitedWarnings } from "../../world/rate_limited_warnings.ts";
-import { isRejected } from "../../link/handshake/handshake.ts";
+import { isRejected } from "../../link/handshake/handshake_messages.ts";
 import type { Link } from "../../link/link.ts";
 import type { Links } from "../../link/links.ts";
 import { type ClusterMessage, type OutgoingMessage, wireMessageOf } from "../messages.ts";

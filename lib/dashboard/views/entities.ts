@@ -6,7 +6,12 @@
 
 import type { InspectedEntity } from "../../entity/protocol.ts";
 import { asError } from "../../errors.ts";
-import { awakeKeys, type EntityClass, entityClasses, storedEntity } from "../../survey/entities.ts";
+import {
+  awakeKeys,
+  type EntityClass,
+  entityClasses,
+  storedEntity,
+} from "../../survey/entity_queries.ts";
 import { bytes } from "../../survey/number_formats.ts";
 import { plainValue } from "../../survey/plain_value.ts";
 import { type Html, markup } from "../page/html.ts";

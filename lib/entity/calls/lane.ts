@@ -17,7 +17,7 @@ import { isPulsingError, PulsingRuntimeError, PulsingTimeoutError } from "../../
 import type { NodeParts } from "../../system/node_parts.ts";
 import { isActorGone } from "../../system/resolving/named_target.ts";
 import { labelOf } from "../errors.ts";
-import type { Owners } from "../owners.ts";
+import type { KnownHosts } from "../known_hosts.ts";
 import { KEY_HEADER, KEY_MARK, remembering } from "../protocol.ts";
 import type { TraceScope } from "../../actor/call_observer.ts";
 
@@ -28,7 +28,7 @@ export const LAST_PAUSE_MS = 250;
 /** What a lane needs of its router. */
 export interface LaneHost {
   readonly parts: NodeParts;
-  readonly owners: Owners;
+  readonly owners: KnownHosts;
   /** Aborts when the system has shut down. */
   readonly ended: AbortSignal;
   /** See {@link KEY_HEADER}. */

@@ -14,7 +14,7 @@ import type { ActorSystem } from "../../system/actor_system.ts";
 import type { NodeParts } from "../../system/node_parts.ts";
 import { addSender, partsOf, resourcesOf } from "../../system/services/system_resources.ts";
 import { labelOf } from "../errors.ts";
-import { Owners } from "../owners.ts";
+import { KnownHosts } from "../known_hosts.ts";
 import { RecordCodec } from "../record_codec.ts";
 import { openChanges } from "./changes.ts";
 import { Lane, type LaneHost, LAST_PAUSE_MS } from "./lane.ts";
@@ -27,7 +27,7 @@ const KEPT_LANES = 256;
 /** Has a lane for each key with calls under way. */
 export class Router implements LaneHost {
   readonly parts: NodeParts;
-  readonly owners: Owners;
+  readonly owners: KnownHosts;
   readonly ended: AbortSignal;
   heldCalls = 0;
   readonly #lanes = new Map<string, Lane>();
@@ -40,7 +40,7 @@ export class Router implements LaneHost {
 
   constructor(system: ActorSystem, name: string) {
     this.parts = partsOf(system);
-    this.owners = new Owners(this.parts, name);
+    this.owners = new KnownHosts(this.parts, name);
     this.ended = resourcesOf(system).ended;
     this.renewTicket();
     addSender(system, () => this.#whenAnswered());

@@ -10,7 +10,7 @@
 import { outsideCalls } from "../../actor/context.ts";
 import type { Timer } from "../../world/clock.ts";
 import { TimerCall } from "../instance/entity_body.ts";
-import { backoffMs, earliest } from "../timers.ts";
+import { backoffMs, earliest } from "../timer_schedule.ts";
 import type { EntityHost } from "./entity_host.ts";
 
 /** How far ahead alarms are set. It is longer than the time between two scans. */

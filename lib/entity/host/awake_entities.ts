@@ -7,7 +7,7 @@
 
 import { outsideCalls } from "../../actor/context.ts";
 import type { Clock, Timer } from "../../world/clock.ts";
-import type { EntityDefinition } from "../declaration.ts";
+import type { EntityDefinition } from "../entity_types.ts";
 
 /** The shortest time between two looks for idle entities. */
 const MIN_PAUSE_MS = 10;

@@ -13,22 +13,22 @@ import { partsOf, resourcesOf } from "../../system/services/system_resources.ts"
 import type { Timer } from "../../world/clock.ts";
 import type { LogFields, Logger } from "../../world/logger.ts";
 import { RateLimitedWarnings } from "../../world/rate_limited_warnings.ts";
-import type { EntityDefinition } from "../declaration.ts";
+import type { EntityDefinition } from "../entity_types.ts";
 import { keyText } from "../entity.ts";
 import { notHere } from "../errors.ts";
 import type { EntityHome } from "../instance/entity_cell.ts";
 import { MemoryStorage } from "../memory_storage.ts";
-import type { KnownHost, Owners } from "../owners.ts";
+import type { KnownHost, KnownHosts } from "../known_hosts.ts";
 import { KEY_HEADER } from "../protocol.ts";
 import { RecordCodec, type RecordContent } from "../record_codec.ts";
 import type { EntityStorage } from "../storage.ts";
-import { earliest } from "../timers.ts";
+import { earliest } from "../timer_schedule.ts";
 import { Alarms } from "./alarms.ts";
 import { AwakeEntities } from "./awake_entities.ts";
 import { Handover } from "./handover.ts";
 import { maxMovedBytes, RecordMover } from "./record_mover.ts";
 import { Slot } from "./slot.ts";
-import { Watchers } from "./watchers.ts";
+import { ChangeWatchers } from "./change_watchers.ts";
 
 /** The time between two looks for due timers. */
 const TICK_MS = 1_000;
@@ -43,11 +43,11 @@ export class EntityHost implements EntityHome {
   readonly storage: EntityStorage;
   readonly codec: RecordCodec;
   readonly logger: Logger;
-  readonly owners: Owners;
+  readonly owners: KnownHosts;
   readonly slots: Map<string, Slot> = new Map();
   readonly awake: AwakeEntities;
   readonly handover: Handover;
-  readonly watchers: Watchers = new Watchers(this);
+  readonly watchers: ChangeWatchers = new ChangeWatchers(this);
   /** Set for the backend `"memory"`. */
   readonly mover: RecordMover | undefined;
   readonly counts = { wakes: 0, writes: 0, conflicts: 0 };
@@ -63,7 +63,7 @@ export class EntityHost implements EntityHome {
   constructor(
     system: ActorSystem,
     definition: EntityDefinition,
-    owners: Owners,
+    owners: KnownHosts,
     storage: EntityStorage,
   ) {
     const { node, refs } = this.parts = partsOf(system);

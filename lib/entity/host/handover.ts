@@ -12,9 +12,9 @@ import { ActorRef, type ActorTarget } from "../../actor/actor_ref.ts";
 import { type NodeId, SYSTEM_ACTOR_PATH } from "../../address.ts";
 import { isPulsingError } from "../../errors.ts";
 import type { NodeParts } from "../../system/node_parts.ts";
-import { startInBackground } from "../../system/services/background_work.ts";
+import { startInBackground } from "../../system/services/run_in_background.ts";
 import { sleep } from "../../world/clock.ts";
-import type { KnownHost, Owners } from "../owners.ts";
+import type { KnownHost, KnownHosts } from "../known_hosts.ts";
 import { ownerAmong } from "../placement.ts";
 import type { HandoverStatus } from "../protocol.ts";
 
@@ -30,7 +30,7 @@ type Kept = ReadonlySet<string> | "any";
 /** The side of the host that takes keys over. */
 export class Handover {
   readonly #parts: NodeParts;
-  readonly #owners: Owners;
+  readonly #owners: KnownHosts;
   readonly #isInMemory: boolean;
   /** All hosts that were seen and may still run. A draining one is no longer in the registry. */
   readonly #peers = new Map<NodeId, ActorTarget>();
@@ -41,7 +41,7 @@ export class Handover {
   #progress = Promise.withResolvers<void>();
   #phase: "searching" | "open" | "closed" = "searching";
 
-  constructor(parts: NodeParts, owners: Owners, records: "shared" | "in-memory") {
+  constructor(parts: NodeParts, owners: KnownHosts, records: "shared" | "in-memory") {
     this.#parts = parts;
     this.#owners = owners;
     this.#isInMemory = records === "in-memory";

@@ -13,7 +13,7 @@ import type { EntityKey } from "../../actor/entity_context.ts";
 import type { Metadata } from "../../actor/metadata.ts";
 import type { SpawnCellOptions } from "../../actor/spawn_options.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
-import { runtimeActor } from "../../system/services/runtime_actors.ts";
+import { runtimeActor } from "../../system/services/runtime_actor_marks.ts";
 import { keyText } from "../entity.ts";
 import {
   type HandoverStatus,

@@ -5,10 +5,10 @@
  */
 
 import type { Limits } from "../../limits.ts";
-import { runInBackground } from "../../system/services/background_work.ts";
+import { runInBackground } from "../../system/services/run_in_background.ts";
 import { sleep } from "../../world/clock.ts";
 import type { MemoryStorage } from "../memory_storage.ts";
-import type { KnownHost } from "../owners.ts";
+import type { KnownHost } from "../known_hosts.ts";
 import type { MovedRecord } from "../protocol.ts";
 import type { EntityHost } from "./entity_host.ts";
 

@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { ActorHooks } from "../../actor/actor.ts";
+import type { ActorHooks } from "../../actor/actor_interfaces.ts";
 import type { Envelope } from "../../actor/calls/envelope.ts";
 import { LocalAsk } from "../../actor/calls/local_ask.ts";
 import { type ActorBody, ClassBody } from "../../actor/cell/actor_body.ts";
@@ -18,7 +18,7 @@ import {
   PulsingBusinessError,
   PulsingRuntimeError,
 } from "../../errors.ts";
-import { afterFailure, afterRun, earliest, type StoredTimer } from "../timers.ts";
+import { afterFailure, afterRun, earliest, type StoredTimer } from "../timer_schedule.ts";
 import type { EntityCell } from "./entity_cell.ts";
 import { Transactions, type TurnEnd } from "./transactions.ts";
 import type { WorkingState } from "./working_state.ts";

@@ -12,13 +12,13 @@ import type { ActorId } from "../../address.ts";
 import type { PulsingRuntimeError } from "../../errors.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
 import type { NodeParts } from "../../system/node_parts.ts";
-import type { EntityDefinition } from "../declaration.ts";
+import type { EntityDefinition } from "../entity_types.ts";
 import { labelOf } from "../errors.ts";
 import type { RecordCodec, RecordContent } from "../record_codec.ts";
 import type { EntityStorage } from "../storage.ts";
 import { EntityBody } from "./entity_body.ts";
 import { RecordWriter } from "./record_writer.ts";
-import { Scope } from "./scope.ts";
+import { InstanceContext } from "./instance_context.ts";
 import { WorkingState } from "./working_state.ts";
 import { LocalAsk } from "../../actor/calls/local_ask.ts";
 import type { Logger } from "../../world/logger.ts";
@@ -57,7 +57,7 @@ export class EntityCell extends ActorCell {
   /** Whether it stops because it was not used. */
   isIdling = false;
   readonly #slot: CellSlot;
-  #scope: Scope | undefined = undefined;
+  #scope: InstanceContext | undefined = undefined;
 
   constructor(
     slot: CellSlot,
@@ -92,8 +92,8 @@ export class EntityCell extends ActorCell {
     return this.body = new EntityBody(this, instance, new WorkingState(instance, store, loaded));
   }
 
-  override get entity(): Scope {
-    return this.#scope ??= new Scope(this);
+  override get entity(): InstanceContext {
+    return this.#scope ??= new InstanceContext(this);
   }
 
   override get label(): string {

@@ -10,7 +10,7 @@ import { bindTurn, currentEnvelope, withoutGate } from "../../actor/context.ts";
 import type { OutputGate } from "../../actor/entity_context.ts";
 import type { RefTable } from "../../system/node/ref_table.ts";
 import type { RecordWriter } from "./record_writer.ts";
-import { CallBack, waitsFor } from "./call_back.ts";
+import { CyclicCall, waitsFor } from "./cyclic_call.ts";
 
 /** The gate of one instance. After a failed write it lets nothing through. */
 export class Gate implements OutputGate {
@@ -49,7 +49,7 @@ export class Gate implements OutputGate {
     ...[method, payload, options, onRefused]: Parameters<ActorOperations["ask"]>
   ): Promise<unknown> {
     const from = currentEnvelope();
-    const back = from && waitsFor(target, from) ? new CallBack(target, from) : undefined;
+    const back = from && waitsFor(target, from) ? new CyclicCall(target, from) : undefined;
     const reply = this.pass(
       payload,
       (copy) => (back ?? target).ask(method, copy, options, onRefused),

@@ -10,7 +10,7 @@ import { isPulsingError, PulsingRuntimeError } from "../../errors.ts";
 import { NatsClient } from "../../nats/client.ts";
 import { type NatsFailure, natsFailure } from "../../nats/failure.ts";
 import { natsOptions } from "../../nats/options.ts";
-import { publishAfter } from "../../nats/publish.ts";
+import { publishAfter } from "../../nats/conditional_publish.ts";
 import { sleep } from "../../world/clock.ts";
 import { randomId } from "../../world/random.ts";
 import { dueAmong } from "../memory_storage.ts";

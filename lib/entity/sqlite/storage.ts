@@ -18,7 +18,7 @@ import type {
   StoredEntity,
 } from "../storage.ts";
 import { type Database, openFile, pathOf, type Statement } from "./file.ts";
-import { Revisions } from "./revisions.ts";
+import { RevisionCache } from "./revision_cache.ts";
 import { WriteCounter } from "./write_counter.ts";
 import { inTransaction } from "../../world/sqlite_transaction.ts";
 
@@ -53,7 +53,7 @@ class SqliteStorage implements EntityStorage {
   >;
   /** Simulated nodes have no real file. */
   readonly #counter: WriteCounter | undefined;
-  readonly #revisions: Revisions;
+  readonly #revisions: RevisionCache;
   #writes: Write[] = [];
   #isClosed = false;
 
@@ -75,7 +75,7 @@ class SqliteStorage implements EntityStorage {
       count: database.prepare("SELECT count(*) AS count FROM entities"),
     };
     this.#counter = machineOf(opening.clock) ? undefined : new WriteCounter(pathOf(opening));
-    this.#revisions = new Revisions(database, this.#counter, opening.clock);
+    this.#revisions = new RevisionCache(database, this.#counter, opening.clock);
   }
 
   load(key: string): StoredEntity | undefined | Promise<StoredEntity | undefined> {

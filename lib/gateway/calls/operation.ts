@@ -14,7 +14,7 @@ import type { Timer } from "../../world/clock.ts";
 import { hasMethods, type Target } from "../exposure.ts";
 import { validate } from "../schema.ts";
 import { type Encoded, expired, type Items } from "./resumable_stream.ts";
-import type { Caller, Service, Work } from "./service.ts";
+import type { Caller, GatewayState, Work } from "./gateway_state.ts";
 import type { ObservedWork } from "../../actor/call_observer.ts";
 import { CHANGES } from "../../actor/classes/methods.ts";
 
@@ -56,7 +56,7 @@ export type Outcome<T extends Encoded> = { readonly value: T } | OpenStream<T>;
 
 /** A call. It holds its places in the quotas until its result or its stream has ended. */
 export class Operation<T extends Encoded> implements Work {
-  readonly #service: Service;
+  readonly #service: GatewayState;
   readonly #request: OperationRequest<T>;
   readonly #call: ClientCall;
   readonly #observed: ObservedWork | undefined;
@@ -70,7 +70,7 @@ export class Operation<T extends Encoded> implements Work {
   #check: Promise<unknown> | undefined = undefined;
   #isOver = false;
 
-  constructor(service: Service, request: OperationRequest<T>) {
+  constructor(service: GatewayState, request: OperationRequest<T>) {
     this.#service = service;
     this.#request = request;
     const { caller, target, traceparent } = request;

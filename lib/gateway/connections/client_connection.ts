@@ -18,8 +18,8 @@ import { HttpError } from "../../http/http_error.ts";
 import { tooSlow } from "../../http/request_body.ts";
 import type { AcceptedSocket, SocketEvents } from "../../http_handler.ts";
 import type { Timer } from "../../world/clock.ts";
-import type { Caller, Service, Work } from "../calls/service.ts";
-import { decode } from "./client_values.ts";
+import type { Caller, GatewayState, Work } from "../calls/gateway_state.ts";
+import { decode } from "./restricted_decoder.ts";
 import { ConnectionCalls, encodeFailure } from "./connection_calls.ts";
 
 /** The longest frame before the user is known. */
@@ -43,7 +43,7 @@ export interface Opening {
 
 /** One connection of the client library. */
 export class ClientConnection implements SocketEvents, Work {
-  readonly #service: Service;
+  readonly #service: GatewayState;
   readonly #socket: AcceptedSocket;
   readonly #opening: Opening;
   readonly #calls: ConnectionCalls;
@@ -57,7 +57,7 @@ export class ClientConnection implements SocketEvents, Work {
   #flushAt = 0;
   #isClosed = false;
 
-  constructor(service: Service, socket: AcceptedSocket, opening: Opening) {
+  constructor(service: GatewayState, socket: AcceptedSocket, opening: Opening) {
     this.#service = service;
     this.#socket = socket;
     this.#opening = opening;

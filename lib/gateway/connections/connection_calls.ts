@@ -10,9 +10,9 @@ import { ItemReceiver, ItemSender, WINDOW_BYTES } from "../../client/protocol/it
 import { encode } from "../../client/protocol/values.ts";
 import { badRequest, HttpError, notFound, overLimit, toHttpError } from "../../http/http_error.ts";
 import { Operation } from "../calls/operation.ts";
-import type { Caller, Service } from "../calls/service.ts";
-import { checkShape } from "../calls/value_cost.ts";
-import { type AttachUpload, decode } from "./client_values.ts";
+import type { Caller, GatewayState } from "../calls/gateway_state.ts";
+import { checkShape } from "../calls/shape_check.ts";
+import { type AttachUpload, decode } from "./restricted_decoder.ts";
 import { CallOrder } from "./call_order.ts";
 import { type Exposure, hasMethods, type Target } from "../exposure.ts";
 
@@ -35,7 +35,7 @@ interface RunningCall {
 
 /** Runs the calls of a connection. They are checked concurrently, and reach their actors in order. */
 export class ConnectionCalls {
-  readonly #service: Service;
+  readonly #service: GatewayState;
   readonly #host: CallsHost;
   readonly #calls = new Map<number, RunningCall>();
   readonly #uploads = new Map<
@@ -44,7 +44,7 @@ export class ConnectionCalls {
   >();
   readonly #order = new CallOrder();
 
-  constructor(service: Service, host: CallsHost) {
+  constructor(service: GatewayState, host: CallsHost) {
     this.#service = service;
     this.#host = host;
   }

@@ -12,7 +12,7 @@ import { readBytes } from "../../http/request_body.ts";
 import type { AcceptedSocket } from "../../http_handler.ts";
 import { PendingConnections } from "../../pending_connections.ts";
 import { randomId } from "../../world/random.ts";
-import type { Service } from "../calls/service.ts";
+import type { GatewayState } from "../calls/gateway_state.ts";
 import { acceptWebSocket, remoteAddressOf } from "../server_differences.ts";
 import { ClientConnection } from "./client_connection.ts";
 import { ResponseSocket } from "./response_socket.ts";
@@ -22,12 +22,12 @@ const MAX_UNIDENTIFIED = 1_024;
 
 /** The endpoint `/connect` for one system. */
 export class Connections {
-  readonly #service: Service;
+  readonly #service: GatewayState;
   readonly #unidentified = new PendingConnections(MAX_UNIDENTIFIED);
   /** The connections without a WebSocket. The random id is the proof of having opened one. */
   readonly #byId = new Map<string, ClientConnection>();
 
-  constructor(service: Service) {
+  constructor(service: GatewayState) {
     this.#service = service;
   }
 

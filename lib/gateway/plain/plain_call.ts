@@ -8,8 +8,8 @@ import { wantsWebSocket } from "../../http/http_app.ts";
 import { badRequest } from "../../http/http_error.ts";
 import { parseJson, readJson } from "../../http/request_body.ts";
 import { Operation } from "../calls/operation.ts";
-import type { Caller, Service } from "../calls/service.ts";
-import { checkShape } from "../calls/value_cost.ts";
+import type { Caller, GatewayState } from "../calls/gateway_state.ts";
+import { checkShape } from "../calls/shape_check.ts";
 import { hasMethods, type Target } from "../exposure.ts";
 import { toJson } from "./json.ts";
 import { EVENTS, LINES, streamResponse } from "./stream_response.ts";
@@ -22,7 +22,7 @@ const JSON_RESPONSE = { headers: { "content-type": "application/json" } };
 
 /** @throws {HttpError} The call was refused, or has failed before its stream was open. */
 export async function answerCall(
-  service: Service,
+  service: GatewayState,
   caller: Caller,
   target: Target,
 ): Promise<Response> {
@@ -63,7 +63,7 @@ function timeoutOf(header: string | null): number | undefined {
 async function readArgs(
   request: Request,
   { kind }: Target,
-  service: Service,
+  service: GatewayState,
   abort: (reason: unknown) => unknown,
 ): Promise<unknown> {
   if (request.method === "GET") return [];

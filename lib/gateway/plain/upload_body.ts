@@ -7,8 +7,8 @@
 import { toWebStream } from "../../actor/reply_stream.ts";
 import { HttpError, overLimit } from "../../http/http_error.ts";
 import { inTime, parseJson } from "../../http/request_body.ts";
-import type { Service } from "../calls/service.ts";
-import { checkShape } from "../calls/value_cost.ts";
+import type { GatewayState } from "../calls/gateway_state.ts";
+import { checkShape } from "../calls/shape_check.ts";
 
 /**
  * Makes a stream of the bytes of a body, or of the values of its JSON lines.
@@ -19,7 +19,7 @@ import { checkShape } from "../calls/value_cost.ts";
 export function uploadOf(
   request: Request,
   form: "bytes" | "lines",
-  service: Service,
+  service: GatewayState,
   abort: (reason: unknown) => unknown,
 ): ReadableStream<unknown> {
   const { maxUploadBytes, maxBodyBytes } = service.settings.limits;
@@ -43,7 +43,7 @@ export function uploadOf(
 
 async function* chunksOf(
   reader: Pick<ReadableStreamDefaultReader<Uint8Array>, "read" | "cancel"> | undefined,
-  service: Service,
+  service: GatewayState,
 ): AsyncGenerator<Uint8Array, undefined> {
   const { maxUploadBytes, bodyTimeoutMs } = service.settings.limits;
   for (let length = 0; reader !== undefined;) {

@@ -6,7 +6,7 @@
 
 import { PulsingRuntimeError } from "../../errors.ts";
 import type { Limits } from "../../limits.ts";
-import { uninitializedBytes } from "../../world/memory.ts";
+import { uninitializedBytes } from "../../world/byte_allocation.ts";
 import type { HeadReader } from "../frames/head_reader.ts";
 
 interface Receiving {

@@ -9,7 +9,7 @@
  */
 
 import type { WaitingActor } from "../../actor/calls/ask_cycle.ts";
-import type { TracePoint } from "../../actor/calls/call_chain.ts";
+import type { TracePoint } from "../../actor/calls/trace_chain.ts";
 import type { CallHeaders } from "../../actor/calls/envelope.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import { MAX_HEADER_LENGTH, MAX_HEADERS, MAX_WAITING_ACTORS } from "../../fixed_limits.ts";

@@ -30,9 +30,9 @@ import {
   outboundTell,
   relayedCall,
   type RemoteMessage,
-} from "./outbound_call.ts";
+} from "./outbound_call_data.ts";
 import { PendingCalls, refuse, tooManyCalls } from "./pending_calls.ts";
-import { askWaiting, isWaiting } from "./waiting_target.ts";
+import { askWaiting, isWaiting } from "./cyclic_ask.ts";
 
 /** The link on which calls are sent. */
 export interface CallLink {

@@ -11,7 +11,7 @@
 import type { ActorRef, ActorTarget } from "../../actor/actor_ref.ts";
 import { toWireAddress } from "../../node_url.ts";
 import type { RefRecord } from "../../wire/codec.ts";
-import { faultOf } from "./ref_record.ts";
+import { faultOf } from "./ref_checks.ts";
 
 /** Writes the actor of a reference. */
 export function writeCaller(ref: ActorRef): string {

@@ -6,12 +6,12 @@
 
 import type { ActorRef } from "../../actor/actor_ref.ts";
 import type { WaitingActor } from "../../actor/calls/ask_cycle.ts";
-import { CallChain } from "../../actor/calls/call_chain.ts";
+import { TraceChain } from "../../actor/calls/trace_chain.ts";
 import { USER_HEADER, withoutUser } from "../../actor/calls/call_user.ts";
 import { Envelope } from "../../actor/calls/envelope.ts";
 import { PulsingTimeoutError } from "../../errors.ts";
 import type { Clock, Timer } from "../../world/clock.ts";
-import type { InboundLoad } from "../inbound_load.ts";
+import type { InboundMemory } from "../inbound_memory.ts";
 import { cancelUnread, type InboundStream } from "../streams/inbound_stream.ts";
 import type { CallHead } from "./call_head.ts";
 
@@ -38,7 +38,7 @@ export class InboundCall extends Envelope {
   #timer: Timer | undefined = undefined;
   #isAnswered = false;
   #isLate = false;
-  #load: InboundLoad | undefined = undefined;
+  #load: InboundMemory | undefined = undefined;
   #cost = 0;
 
   /**
@@ -58,7 +58,7 @@ export class InboundCall extends Envelope {
     this.#head = head;
     this.#streams = streams;
     if (head.trace !== undefined) {
-      this.chain = new CallChain(head.trace, head.headers?.[USER_HEADER]);
+      this.chain = new TraceChain(head.trace, head.headers?.[USER_HEADER]);
     }
     this.headers = withoutUser(head.headers);
   }
@@ -77,7 +77,7 @@ export class InboundCall extends Envelope {
   }
 
   /** Adds the call to the load of its link until {@link InboundCall.release}. */
-  hold(load: InboundLoad, cost: number): void {
+  hold(load: InboundMemory, cost: number): void {
     load.add(cost);
     this.#load = load;
     this.#cost = cost;

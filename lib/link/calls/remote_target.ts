@@ -29,7 +29,7 @@ import { asError } from "../../errors.ts";
 import type { Random } from "../../world/random.ts";
 import type { Link } from "../link.ts";
 import type { Addressee } from "../link_host.ts";
-import type { RemoteMessage } from "./outbound_call.ts";
+import type { RemoteMessage } from "./outbound_call_data.ts";
 import type { CallObserver } from "../../actor/call_observer.ts";
 
 /** An actor that is not on this node, and how to reach it. */

@@ -26,7 +26,7 @@ import type { NodeId } from "../../address.ts";
 import { PulsingError, PulsingRuntimeError } from "../../errors.ts";
 import type { Limits } from "../../limits.ts";
 import type { Clock } from "../../world/clock.ts";
-import { HandshakeRejected, isRejected } from "../handshake/handshake.ts";
+import { HandshakeRejected, isRejected } from "../handshake/handshake_messages.ts";
 
 /** The state of the path to one node. */
 export type Circuit =

@@ -9,7 +9,7 @@ import { asError } from "../../errors.ts";
 import type { Limits } from "../../limits.ts";
 import { type Clock, sleep } from "../../world/clock.ts";
 import type { Logger } from "../../world/logger.ts";
-import { isRejected } from "../handshake/handshake.ts";
+import { isRejected } from "../handshake/handshake_messages.ts";
 import type { Link } from "../link.ts";
 import type { NodeStanding } from "../remote_watches.ts";
 import { CircuitBreakers, isTransportFailure } from "./circuit_breaker.ts";

@@ -4,11 +4,11 @@
  * @module
  */
 
-import { PeerWithoutPassphraseError } from "../../credentials.ts";
+import { PeerWithoutPassphraseError } from "../../tls_credentials.ts";
 import { asError, isPulsingError } from "../../errors.ts";
 import type { Logger } from "../../world/logger.ts";
 import type { RateLimitedWarnings } from "../../world/rate_limited_warnings.ts";
-import { HandshakeRejected } from "../handshake/handshake.ts";
+import { HandshakeRejected } from "../handshake/handshake_messages.ts";
 
 /**
  * Reasons of rejections that get a kind of warning of their own.

@@ -6,7 +6,7 @@
 
 import { PulsingRuntimeError } from "../../errors.ts";
 import { ByteReader } from "../../wire/byte_reader.ts";
-import { uint32At } from "../../wire/integers.ts";
+import { uint32At } from "../../wire/big_endian.ts";
 
 /** A cursor over the payload of a frame; one object is reused for all frames of a link. */
 export class HeadReader {

@@ -8,7 +8,7 @@ import type { Connection } from "../../transport.ts";
 import { ByteWriter } from "../../wire/byte_writer.ts";
 import { FrameKind, LENGTH_BYTES } from "../../wire/frame.ts";
 import { inMicrotask } from "../../world/microtask.ts";
-import { afterMicrotasks } from "../../world/tick.ts";
+import { afterMicrotasks } from "../../world/after_microtasks.ts";
 import { HEAD_ROOM } from "./slab_pool.ts";
 
 /** Bytes that are written without waiting for the end of the turn. */

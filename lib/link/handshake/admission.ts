@@ -10,7 +10,7 @@
 import type { NodeId } from "../../address.ts";
 import type { Limits } from "../../limits.ts";
 import type { Link } from "../link.ts";
-import type { Introduction, Rejection } from "./handshake.ts";
+import type { Introduction, Rejection } from "./handshake_messages.ts";
 import { refuseConfirm, refuseHello, refuseWelcome } from "./precedence.ts";
 
 /** What decisions depend on. */

@@ -8,7 +8,7 @@
  * @module
  */
 
-import type { Introduction, Rejection } from "./handshake.ts";
+import type { Introduction, Rejection } from "./handshake_messages.ts";
 
 /** Compares protocol versions, clusters, roles and identities. */
 export function judge(dialler: Introduction, listener: Introduction): Rejection | undefined {

@@ -21,7 +21,7 @@ import {
   needsProof,
   type Rejection,
   WRONG_PASSPHRASE,
-} from "./handshake.ts";
+} from "./handshake_messages.ts";
 import type { LinkHost } from "../link_host.ts";
 import type { Side } from "./passphrase_proofs.ts";
 import { dialableAddress, hostOf, isOtherFamily } from "./peer_address.ts";

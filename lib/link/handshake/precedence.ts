@@ -14,7 +14,7 @@
 
 import type { NodeId } from "../../address.ts";
 import type { Link } from "../link.ts";
-import type { Introduction, Rejection } from "./handshake.ts";
+import type { Introduction, Rejection } from "./handshake_messages.ts";
 
 type OpenLink = Pick<Link, "isDialler"> | undefined;
 type Hello = Pick<Introduction, "nodeId" | "isOnlyLink" | "nonce">;

@@ -4,9 +4,9 @@
  * @module
  */
 
-import { isTrusted, type Trust, type TrustFault } from "../../credentials.ts";
+import { isTrusted, type Trust, type TrustFault } from "../../tls_credentials.ts";
 import type { Side } from "./passphrase_proofs.ts";
-import { type Rejection, WRONG_PASSPHRASE } from "./handshake.ts";
+import { type Rejection, WRONG_PASSPHRASE } from "./handshake_messages.ts";
 
 /** The rejection for each fault of a connection; the messages are shown on both sides. */
 const REJECTIONS: Readonly<Record<TrustFault, Rejection>> = Object.freeze({

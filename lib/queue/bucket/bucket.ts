@@ -18,9 +18,9 @@ import {
   onOwnersChange,
   type OwnersChange,
 } from "../../system/services/key_owners.ts";
-import { runInBackground } from "../../system/services/background_work.ts";
+import { runInBackground } from "../../system/services/run_in_background.ts";
 import { remote, type RemoteClass } from "../../system/remote.ts";
-import { runtimeActor } from "../../system/services/runtime_actors.ts";
+import { runtimeActor } from "../../system/services/runtime_actor_marks.ts";
 import { resourcesOf } from "../../system/services/system_resources.ts";
 import type { GroupUpdate, SeatTerms } from "../groups/bucket_group.ts";
 import type { ShareRequest } from "../groups/group_shares.ts";
@@ -34,8 +34,8 @@ import { Ownership } from "./ownership.ts";
 import { notOwner } from "../ownership_error.ts";
 import { type Attachment, attachmentOf, UNKNOWN_QUEUE } from "./open_reply.ts";
 import { statsOf, type StatsReply } from "./bucket_stats.ts";
-import { removeIfIdle } from "./idle_queue.ts";
-import { offer } from "./offer.ts";
+import { removeIfIdle } from "./idle_queue_removal.ts";
+import { offer } from "./handover_request.ts";
 import type { ServedBucket } from "./served_bucket.ts";
 import { type PutReply, type PutRequest, type PutTarget, storeBatch } from "./store_batch.ts";
 import type { ReadLimits, StoredBatch } from "../storage.ts";

@@ -10,7 +10,7 @@ import type { QueueFigures } from "../../system/node_report.ts";
 import { endsWithin } from "../../world/clock.ts";
 import { putTimeOf } from "../batch_header.ts";
 import { groupsIn } from "../group_offsets.ts";
-import { ONE_BATCH } from "../stored_batches.ts";
+import { ONE_BATCH } from "../batch_scan.ts";
 import type { ServedBucket } from "./served_bucket.ts";
 
 /** How long to wait for the age of a record. Stats matter most when the storage is in trouble. */

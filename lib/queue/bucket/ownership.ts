@@ -27,7 +27,7 @@
 import type { NodeId } from "../../address.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
 import { otherOwners, possibleOwners } from "../../system/services/key_owners.ts";
-import { runInBackground } from "../../system/services/background_work.ts";
+import { runInBackground } from "../../system/services/run_in_background.ts";
 import { KnownBatches, type LogPart } from "../bucket_log.ts";
 import type { BucketName } from "../bucket_name.ts";
 import { isComplete, isEnoughToOpen, type QueueDefinition, withMissing } from "../definition.ts";
@@ -41,8 +41,8 @@ import { ServedBucket } from "./served_bucket.ts";
 import { bucketsOf } from "./node_buckets.ts";
 import { checkDurability, type OpenBucket, openLog } from "./open_bucket.ts";
 import { decideStep, type OwnershipStep } from "./ownership_step.ts";
-import { findDefinition, startQueueNode } from "./queue_node.ts";
-import { openFromParts } from "./received_parts.ts";
+import { findDefinition, startQueueNode } from "./node_query_actor.ts";
+import { openFromParts } from "./open_from_parts.ts";
 import { withStoredDefinition } from "./stored_definition.ts";
 import { type BucketPart, type FormerOwner, takeOver } from "./takeover.ts";
 

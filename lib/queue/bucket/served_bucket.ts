@@ -18,7 +18,7 @@ import { BucketGroups } from "../groups/bucket_groups.ts";
 import { GroupShares } from "../groups/group_shares.ts";
 import { BucketJobs } from "../jobs/bucket_jobs.ts";
 import { Mutex } from "../mutex.ts";
-import { BucketUsage, idleKeyOf, usedKeyOf } from "../upkeep/bucket_usage.ts";
+import { BucketIdleness, idleKeyOf, usedKeyOf } from "../upkeep/bucket_idleness.ts";
 import type { Removal } from "../upkeep/queue_removal.ts";
 import { retentionIn, storeRetention } from "../upkeep/stored_retention.ts";
 import { startSweeper } from "../upkeep/sweeper.ts";
@@ -35,7 +35,7 @@ export class ServedBucket {
   readonly groups: BucketGroups;
   readonly shares: GroupShares = new GroupShares();
   readonly jobs: BucketJobs;
-  readonly usage: BucketUsage;
+  readonly usage: BucketIdleness;
   readonly onIdle: () => Promise<unknown>;
   readonly #retaining = new Mutex();
   #sweeper = new AbortController();
@@ -55,7 +55,7 @@ export class ServedBucket {
     this.onIdle = onIdle;
     this.groups = new BucketGroups({ bucketId: name.bucketId, log, resources });
     this.jobs = new BucketJobs(name, log, resources);
-    this.usage = new BucketUsage(log);
+    this.usage = new BucketIdleness(log);
     const figures = addFigures(system, () => ({ queues: log.isOpen ? [figuresOf(this)] : [] }));
     log.ended.addEventListener("abort", () => {
       figures[Symbol.dispose]();

@@ -10,7 +10,7 @@ import { TurnQuota } from "../../world/time_slice.ts";
 import { isPulsingError, PulsingTimeoutError } from "../../errors.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
 import { actorOn } from "../../system/services/key_owners.ts";
-import { runInBackground } from "../../system/services/background_work.ts";
+import { runInBackground } from "../../system/services/run_in_background.ts";
 import { resourcesOf } from "../../system/services/system_resources.ts";
 import { untilAborted } from "../../system/services/waiting.ts";
 import type { Attachment } from "../bucket/open_reply.ts";

@@ -12,7 +12,7 @@
 
 import { endsWithin } from "../../world/clock.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
-import { runInBackground } from "../../system/services/background_work.ts";
+import { runInBackground } from "../../system/services/run_in_background.ts";
 import {
   addWork,
   resourcesOf,

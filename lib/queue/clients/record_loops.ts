@@ -14,7 +14,7 @@ import {
   isWithinWork,
   leaveWork,
   type ScopedWork,
-} from "../../system/services/work_scope.ts";
+} from "../../system/services/within_work.ts";
 import { TimeSlice } from "../../world/time_slice.ts";
 
 /** Gives a loop its next record; `undefined` ends the loop. */

@@ -15,8 +15,8 @@ import type { BucketCursor } from "./bucket_cursor.ts";
 import { BucketWatches } from "./bucket_watches.ts";
 import { DEFAULT_TIMEOUT_MS } from "./default_timeout.ts";
 import { FilledCursors } from "./filled_cursors.ts";
-import type { QueueHandle } from "./queue_handle.ts";
-import type { RecordTaker } from "./record_taker.ts";
+import type { SharedClientState } from "./shared_client_state.ts";
+import type { JobTaker } from "./job_taker.ts";
 import { inNoGroup, type ReaderBuckets } from "./reader_buckets.ts";
 import { ReaderEnd } from "./reader_end.ts";
 import { RecordLoops } from "./record_loops.ts";
@@ -25,11 +25,11 @@ import { shares } from "./limit_shares.ts";
 /** What a reader needs. */
 export interface ShardedReaderOptions<T> {
   readonly system: ActorSystem;
-  readonly handle: QueueHandle;
+  readonly handle: SharedClientState;
   readonly buckets: ReaderBuckets;
   readonly group: string | undefined;
   /** Called when the reader first takes records as jobs. */
-  readonly openTaker: () => RecordTaker<T>;
+  readonly openTaker: () => JobTaker<T>;
 }
 
 const GET_NAMES: ReadonlySet<string> = new Set<keyof QueueGetOptions>([
@@ -49,7 +49,7 @@ const SLOW_BUCKET_MS = 250;
 
 /** Reads any number of buckets. */
 export class ShardedReader<T extends object> implements QueueReader<T> {
-  readonly #handle: QueueHandle;
+  readonly #handle: SharedClientState;
   readonly #buckets: ReaderBuckets;
   readonly #resources: SystemResources;
   /** Offsets that were set before the queue was defined, by bucket; `undefined` stands for all. */
@@ -60,8 +60,8 @@ export class ShardedReader<T extends object> implements QueueReader<T> {
   readonly #end: ReaderEnd;
   readonly #watches: BucketWatches;
   readonly #group: string | undefined;
-  readonly #openTaker: () => RecordTaker<T>;
-  #taker: RecordTaker<T> | undefined = undefined;
+  readonly #openTaker: () => JobTaker<T>;
+  #taker: JobTaker<T> | undefined = undefined;
   /** The bucket that may give one record more than the others. */
   #turn = 0;
   #index: FilledCursors = new FilledCursors([]);

@@ -20,12 +20,12 @@ import type { PutLabel } from "../job_messages.ts";
 import { checkDelay, checkJobId } from "../job_options.ts";
 import { BucketWriter, type BucketWriterOptions } from "./bucket_writer.ts";
 import { DEFAULT_TIMEOUT_MS } from "./default_timeout.ts";
-import type { QueueHandle } from "./queue_handle.ts";
-import { currentGate } from "../../system/services/background_work.ts";
+import type { SharedClientState } from "./shared_client_state.ts";
+import { currentGate } from "../../system/services/run_in_background.ts";
 
 /** What a writer needs. */
 export interface ShardedWriterOptions extends BucketWriterOptions {
-  readonly handle: QueueHandle;
+  readonly handle: SharedClientState;
   readonly bucketColumn: string;
   readonly numBuckets: number;
   readonly waiting: Waiting;

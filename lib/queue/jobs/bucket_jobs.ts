@@ -16,8 +16,8 @@ import { HAS_STATE } from "../state/bucket_state.ts";
 import { type Changes, textKey } from "../state/rows.ts";
 import type { BucketStorage, RecordBatch } from "../storage.ts";
 import { storageError, type StorageFailure } from "../storage_error.ts";
-import { deadPage } from "./dead_letter_page.ts";
-import { deletedOffsetOf, notesBefore, withNotes } from "./deleted_batches.ts";
+import { deadPage } from "./dead_letter_requests.ts";
+import { deletedOffsetOf, notesBefore, withNotes } from "./deduplication_notes.ts";
 import { backlogOf, type GroupBacklog } from "./group_backlog.ts";
 import { GroupJobs } from "./group_jobs.ts";
 import { GroupRows, progressRows } from "./group_rows.ts";
@@ -88,7 +88,7 @@ export class BucketJobs implements Disposable {
     return this.#use((store) => putLabelled(store, { bytes, count }, kept, from));
   }
 
-  /** Call it before the records up to an offset are deleted; see `deleted_batches.ts`. */
+  /** Call it before the records up to an offset are deleted; see `deduplication_notes.ts`. */
   async beforeTrim(offset: number): Promise<void> {
     const now = this.#resources.clock.wallTime();
     const notes = await notesBefore(this.#log, offset, now);

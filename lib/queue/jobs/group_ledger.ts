@@ -18,7 +18,7 @@ import {
 } from "../job_messages.ts";
 import { numberKey, textKey } from "../state/rows.ts";
 import type { ReadLimits } from "../storage.ts";
-import { ONE_BATCH } from "../stored_batches.ts";
+import { ONE_BATCH } from "../batch_scan.ts";
 import {
   GroupRows,
   type Lease,
@@ -29,7 +29,7 @@ import {
 } from "./group_rows.ts";
 import { decideFate } from "./job_decision.ts";
 import { type JobStore, writeState } from "./job_store.ts";
-import { RecordWindow } from "./record_window.ts";
+import { RecordCache } from "./record_cache.ts";
 
 const READ_AHEAD: ReadLimits = { records: 64, bytes: 262_144 };
 
@@ -42,8 +42,8 @@ export class GroupLedger {
   readonly #store: JobStore;
   readonly #leases: Map<number, Lease>;
   /** Two windows, so that a retried job does not discard what was read ahead. */
-  readonly #ahead: RecordWindow;
-  readonly #behind: RecordWindow;
+  readonly #ahead: RecordCache;
+  readonly #behind: RecordCache;
   #progress: Progress;
   #dueAt: number;
 
@@ -52,8 +52,8 @@ export class GroupLedger {
     this.#store = store;
     this.rows = new GroupRows(table, group);
     this.#leases = new Map(this.rows.leases.values(Infinity).map((lease) => [lease.offset, lease]));
-    this.#ahead = new RecordWindow(storage, READ_AHEAD);
-    this.#behind = new RecordWindow(storage, ONE_BATCH);
+    this.#ahead = new RecordCache(storage, READ_AHEAD);
+    this.#behind = new RecordCache(storage, ONE_BATCH);
     const stored = progressRows(table).get(textKey(group)) ??
       { group, next: 0, pending: 0, dead: 0 };
     // A power failure may have taken the end of the log, but not of the state.

@@ -14,7 +14,7 @@ import { HEADER_BYTES, headerOf } from "../batch_header.ts";
 import type { BatchLabel } from "../job_messages.ts";
 import { type Changes, Rows } from "../state/rows.ts";
 import type { RecordBatch } from "../storage.ts";
-import { findBatch, ONE_BATCH } from "../stored_batches.ts";
+import { findBatch, ONE_BATCH } from "../batch_scan.ts";
 import { type JobStore, writeState } from "./job_store.ts";
 
 /** The batch that the newest labels belong to. */

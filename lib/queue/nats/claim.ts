@@ -27,20 +27,20 @@ import type { NatsClient } from "../../nats/client.ts";
 import { problemOf } from "../../nats/failure.ts";
 import type { BucketOpening } from "../storage.ts";
 import { storageError } from "../storage_error.ts";
-import { decodeCommits } from "./commits.ts";
+import { decodeCommits } from "./commit_codec.ts";
 import { closedName, expectFree, hold } from "./owner_presence.ts";
 import { endOf } from "./message_header.ts";
-import { type Message, NatsStream } from "./stream.ts";
+import { type Message, StreamClient } from "./stream_client.ts";
 import { planStream } from "./stream_plan.ts";
-import { NatsSubject } from "./subject.ts";
+import { SubjectWriter } from "./subject_writer.ts";
 
 /** How often to try to take over a subject to which its former owner still writes. */
 const MAX_CLAIMS = 100;
 
 /** The subjects of a bucket that this node has taken over. */
 export interface Claim {
-  readonly log: NatsSubject;
-  readonly groups: NatsSubject;
+  readonly log: SubjectWriter;
+  readonly groups: SubjectWriter;
   /** How far each group had committed. */
   readonly committed: ReadonlyMap<string, number>;
   /**
@@ -61,7 +61,7 @@ export async function claimSubjects(client: NatsClient, opening: BucketOpening):
   const writer = `${opening.nodeId}.${nuid.next()}`;
   const subjectOf = async (what: "log" | "groups") => {
     const plan = planStream(opening, client.options, what);
-    return new NatsSubject(await NatsStream.open(client, plan, opening), writer, opening.clock);
+    return new SubjectWriter(await StreamClient.open(client, plan, opening), writer, opening.clock);
   };
   const held = hold(client, opening, writer);
   const [log, groups] = [await subjectOf("log"), await subjectOf("groups")];
@@ -99,7 +99,7 @@ export async function unlessFull<T>(write: Promise<T>): Promise<T | undefined> {
  * @returns That content.
  */
 async function claim(
-  subject: NatsSubject,
+  subject: SubjectWriter,
   opening: BucketOpening,
   contentOf: (last: Message) => Uint8Array | Promise<Uint8Array>,
 ): Promise<Uint8Array> {

@@ -6,19 +6,19 @@
 
 import type { ReadLimits, StoredBatch } from "../storage.ts";
 import { endOf, type Entry, sequenceOf } from "./message_header.ts";
-import { type Message, notCurrent, type Source } from "./stream.ts";
-import type { NatsSubject } from "./subject.ts";
+import { type Message, notCurrent, type Source } from "./stream_client.ts";
+import type { SubjectWriter } from "./subject_writer.ts";
 
 /** How many positions at which reads ended are remembered. */
 const MAX_PLACES = 1_024;
 
 /** Reads from any replica, and asks the leader before it skips an offset. */
 export class LogReader {
-  readonly #log: NatsSubject;
+  readonly #log: SubjectWriter;
   /** The sequence number at which to continue, for offsets at which a read has ended. */
   readonly #places = new Map<number, number>();
 
-  constructor(log: NatsSubject) {
+  constructor(log: SubjectWriter) {
     this.#log = log;
   }
 

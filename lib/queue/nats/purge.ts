@@ -9,7 +9,7 @@
 
 import { asError } from "../../errors.ts";
 import type { Entry } from "./message_header.ts";
-import type { NatsStream } from "./stream.ts";
+import type { StreamClient } from "./stream_client.ts";
 
 /** The most messages that one call deletes one by one. Puts and reads of the bucket wait for it. */
 const MAX_DELETIONS = 1_024;
@@ -19,7 +19,7 @@ const MAX_DELETIONS = 1_024;
  *
  * @returns The oldest message that is left, if there were too many for one call.
  */
-export async function purge(stream: NatsStream, before: number): Promise<Entry | undefined> {
+export async function purge(stream: StreamClient, before: number): Promise<Entry | undefined> {
   if (before <= 1) return undefined; // the server would take that for "everything"
   if (await stream.run(() => purgeIfSafe(stream, before))) return undefined;
   for (let [from, deleted] = [1, 0];; deleted++) {
@@ -31,14 +31,14 @@ export async function purge(stream: NatsStream, before: number): Promise<Entry |
   }
 }
 
-async function purgeIfSafe(stream: NatsStream, before: number): Promise<boolean> {
+async function purgeIfSafe(stream: StreamClient, before: number): Promise<boolean> {
   const { client, plan } = stream;
   if (client.mayBeOldCluster && (await stream.info()).config.num_replicas > 1) return false;
   await client.manager.streams.purge(plan.name, { filter: plan.subject, seq: before });
   return true;
 }
 
-async function deleteMessage({ client, plan }: NatsStream, sequence: number): Promise<void> {
+async function deleteMessage({ client, plan }: StreamClient, sequence: number): Promise<void> {
   try {
     await client.manager.streams.deleteMessage(plan.name, sequence, false); // without overwriting
   } catch (error) {

@@ -32,11 +32,11 @@ import type {
 } from "../storage.ts";
 import { NOT_OWNER, storageError, type StorageFailure } from "../storage_error.ts";
 import { type Claim, claimSubjects, unlessFull } from "./claim.ts";
-import { encodeCommits } from "./commits.ts";
+import { encodeCommits } from "./commit_codec.ts";
 import { LogReader } from "./log_reader.ts";
 import { endOf } from "./message_header.ts";
 import { purge } from "./purge.ts";
-import type { NatsSubject, Outcome } from "./subject.ts";
+import type { Outcome, SubjectWriter } from "./subject_writer.ts";
 
 const NO_BYTES = new Uint8Array();
 
@@ -222,7 +222,7 @@ class NatsStorage implements BucketStorage {
   }
 
   /** Adds a message without records. */
-  async #write(verb: string, subject: NatsSubject, bytes: Uint8Array): Promise<void> {
+  async #write(verb: string, subject: SubjectWriter, bytes: Uint8Array): Promise<void> {
     const publish = () => subject.publish(endOf(subject.last), 0, bytes);
     let outcome = await publish();
     if (outcome === "late") outcome = await publish();
@@ -243,6 +243,6 @@ class NatsStorage implements BucketStorage {
   }
 }
 
-async function purgeAll({ stream }: NatsSubject, before: number): Promise<void> {
+async function purgeAll({ stream }: SubjectWriter, before: number): Promise<void> {
   while (await purge(stream, before) !== undefined) continue;
 }

@@ -6,7 +6,7 @@
 
 import { DiscardPolicy, RetentionPolicy, type StreamConfig } from "@nats-io/jetstream";
 import type { NatsOptions } from "../../nats/options.ts";
-import { safeName } from "../bucket_path.ts";
+import { safeName } from "../bucket_file_path.ts";
 import type { BucketOpening } from "../storage.ts";
 
 /** The smallest limits for streams without records, in accounts that require a limit. */

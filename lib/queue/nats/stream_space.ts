@@ -21,7 +21,7 @@
 import { DiscardPolicy, JetStreamApiError, type StreamConfig } from "@nats-io/jetstream";
 import { MAX_BUCKETS } from "../../fixed_limits.ts";
 import type { Clock } from "../../world/clock.ts";
-import type { NatsStream } from "./stream.ts";
+import type { StreamClient } from "./stream_client.ts";
 
 const PART = 1 / 32;
 
@@ -58,12 +58,12 @@ export function admit(usage: Usage, size: number, kind: MessageKind): Admission 
 export class StreamSpace {
   /** See {@link Usage.numBuckets}. */
   numBuckets: number = MAX_BUCKETS;
-  readonly #stream: NatsStream;
+  readonly #stream: StreamClient;
   readonly #clock: Clock;
   #bytesLeft = 0;
   #seenAt: number;
 
-  constructor(stream: NatsStream, clock: Clock) {
+  constructor(stream: StreamClient, clock: Clock) {
     this.#stream = stream;
     this.#clock = clock;
     this.#seenAt = clock.now();

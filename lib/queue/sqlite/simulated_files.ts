@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { SimulatedStorage } from "../../world/machine.ts";
+import type { SimulatedStorage } from "../../world/simulated_machine.ts";
 import { type BucketFiles, memoryDatabase } from "./files.ts";
 
 /**

@@ -14,12 +14,12 @@
 import { isPulsingError } from "../../errors.ts";
 import { machineOf } from "../../world/clock.ts";
 import { checkNames } from "../../option_names.ts";
-import { bucketPath } from "../bucket_path.ts";
+import { bucketPath } from "../bucket_file_path.ts";
 import type { Backend, BucketOpening } from "../storage.ts";
 import { claimBucket } from "./claim.ts";
 import { absolutePath, SqliteFiles } from "./files.ts";
 import { simulatedFiles } from "./simulated_files.ts";
-import { afterOthers, explained, SqliteStorage } from "./open_storage.ts";
+import { afterOthers, explained, SqliteStorage } from "./bucket_storage.ts";
 
 /** The folder of queues that set none, relative to the one in which the process runs. */
 const DEFAULT_FOLDER = "queue_storage";

@@ -8,7 +8,7 @@
  * @module
  */
 
-import { batchesOf } from "../stored_batches.ts";
+import { batchesOf } from "../batch_scan.ts";
 import type { BucketStorage, StateTable, TableChanges, TableRow } from "../storage.ts";
 import type { MemoryTable } from "./memory_table.ts";
 import { keyAfter } from "./rows.ts";

@@ -9,7 +9,7 @@ import { putTimeOf } from "../batch_header.ts";
 import type { BucketLog } from "../bucket_log.ts";
 import { committedByAll } from "../group_offsets.ts";
 import type { ReadLimits, StoredBatch } from "../storage.ts";
-import { batchesOf } from "../stored_batches.ts";
+import { batchesOf } from "../batch_scan.ts";
 
 /** Small, since puts wait during each read. */
 const READ_LIMITS: ReadLimits = { records: 64, bytes: 262_144 };

@@ -5,14 +5,14 @@
  */
 
 import type { QueueRetention } from "../../queues.ts";
-import { startInBackground } from "../../system/services/background_work.ts";
+import { startInBackground } from "../../system/services/run_in_background.ts";
 import type { SystemResources } from "../../system/services/system_resources.ts";
 import { sleep } from "../../world/clock.ts";
 import type { BucketLog } from "../bucket_log.ts";
 import type { BucketName } from "../bucket_name.ts";
 import { effectOfFailedCall } from "../failed_call.ts";
 import { groupsIn } from "../group_offsets.ts";
-import type { BucketUsage } from "./bucket_usage.ts";
+import type { BucketIdleness } from "./bucket_idleness.ts";
 import { ExpiredRecords } from "./expired_records.ts";
 import type { Removal } from "./queue_removal.ts";
 
@@ -22,7 +22,7 @@ const [SHORTEST_MS, SIZE_MS, LONGEST_MS] = [50, 1_000, 60_000];
 export interface SweptBucket {
   readonly name: BucketName;
   readonly log: BucketLog;
-  readonly usage: BucketUsage;
+  readonly usage: BucketIdleness;
   readonly resources: SystemResources;
   trim(offset: number): Promise<void>;
   remove(removal: Removal): Promise<boolean>;

@@ -6,10 +6,10 @@
 
 import type { DeadJob, QueueDeadLetters } from "../../jobs.ts";
 import { checkNames } from "../../option_names.ts";
-import type { QueueHandle } from "../clients/queue_handle.ts";
+import type { SharedClientState } from "../clients/shared_client_state.ts";
 import type { DeadReply, DeadRequest, JobRecord } from "../job_messages.ts";
 import { checkJobId } from "../job_options.ts";
-import { valueOf } from "./job_values.ts";
+import { valueOf } from "./job_conversion.ts";
 
 const LIST_NAMES: ReadonlySet<string> = new Set(["limit"]);
 
@@ -17,10 +17,10 @@ type Page = DeadReply & { readonly bucketId: number; readonly group: string };
 
 /** Goes through the buckets page by page. It holds nothing that must be closed. */
 export class DeadJobs<T extends object> implements QueueDeadLetters<T> {
-  readonly #handle: QueueHandle;
+  readonly #handle: SharedClientState;
   readonly #group: string | undefined;
 
-  constructor(handle: QueueHandle, group: string | undefined) {
+  constructor(handle: SharedClientState, group: string | undefined) {
     this.#handle = handle;
     this.#group = group;
   }

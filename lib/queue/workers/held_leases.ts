@@ -8,7 +8,7 @@
  */
 
 import { PulsingRuntimeError } from "../../errors.ts";
-import { runInBackground } from "../../system/services/background_work.ts";
+import { runInBackground } from "../../system/services/run_in_background.ts";
 import type { Timer } from "../../world/clock.ts";
 import {
   jobIdOf,

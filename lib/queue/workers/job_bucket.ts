@@ -6,7 +6,7 @@
  * @module
  */
 
-import { runInBackground, startInBackground } from "../../system/services/background_work.ts";
+import { runInBackground, startInBackground } from "../../system/services/run_in_background.ts";
 import { type HeldJob, HeldLeases } from "./held_leases.ts";
 import type { JobChannel } from "./job_channel.ts";
 

@@ -6,11 +6,11 @@
 
 import { isPulsingError } from "../../errors.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
-import { runInBackground } from "../../system/services/background_work.ts";
+import { runInBackground } from "../../system/services/run_in_background.ts";
 import { resourcesOf } from "../../system/services/system_resources.ts";
 import { endsWithin, sleep } from "../../world/clock.ts";
 import { randomId } from "../../world/random.ts";
-import type { QueueHandle } from "../clients/queue_handle.ts";
+import type { SharedClientState } from "../clients/shared_client_state.ts";
 import type { JobOutcome } from "../job_messages.ts";
 import type { LeaseTerms } from "../job_options.ts";
 import { Notifier } from "../notifier.ts";
@@ -32,7 +32,7 @@ const GIVEN_BACK: JobOutcome = {
 
 /** Asks the buckets that have jobs, in turn. */
 export class JobSource {
-  readonly #handle: QueueHandle;
+  readonly #handle: SharedClientState;
   readonly #holder: Holder;
   readonly #closed = new AbortController();
   readonly #changes = new Notifier();
@@ -45,7 +45,7 @@ export class JobSource {
   #turn = 0;
   #hasWarnedOfVersion = false;
 
-  constructor(system: ActorSystem, handle: QueueHandle, terms: LeaseTerms) {
+  constructor(system: ActorSystem, handle: SharedClientState, terms: LeaseTerms) {
     const resources = resourcesOf(system, "queue");
     this.#handle = handle;
     this.#holder = {

@@ -7,7 +7,7 @@
 import type { JobHandler, QueueWorker } from "../../jobs.ts";
 import type { QueueWaitOptions } from "../../queues.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
-import { runInBackground } from "../../system/services/background_work.ts";
+import { runInBackground } from "../../system/services/run_in_background.ts";
 import {
   addWork,
   type ObservedWork,
@@ -15,14 +15,14 @@ import {
   type SystemResources,
 } from "../../system/services/system_resources.ts";
 import { checkWait, Waiting } from "../../system/services/waiting.ts";
-import { isWithinWork, runWithinWork } from "../../system/services/work_scope.ts";
+import { isWithinWork, runWithinWork } from "../../system/services/within_work.ts";
 import { randomFraction } from "../../world/random.ts";
 import type { JobOutcome } from "../job_messages.ts";
 import { backoffMs, checkDelay, SHUTDOWN_SHARE, type WorkTerms } from "../job_options.ts";
 import { Notifier } from "../notifier.ts";
 import type { HeldJob } from "./held_leases.ts";
 import type { JobSource } from "./job_source.ts";
-import { failureOf, jobOf, valueOf } from "./job_values.ts";
+import { failureOf, jobOf, valueOf } from "./job_conversion.ts";
 
 /** What a worker needs. It closes the source. */
 export interface JobWorkerOptions<T> {

@@ -6,13 +6,13 @@
  * @module
  */
 
-import type { Heartbeat, KeeperAccess } from "../../keeper_thread.ts";
+import type { Heartbeat, KeeperAccess } from "../../lease_keeper_contract.ts";
 import { visit } from "../../system/visitor.ts";
 import { resourcesOf } from "../../system/services/system_resources.ts";
 import type { Transport } from "../../transport.ts";
 import { sleep } from "../../world/clock.ts";
 import { silentLogger } from "../../world/logger.ts";
-import { keepAtOwners } from "../bucket/queue_node.ts";
+import { keepAtOwners } from "../bucket/node_query_actor.ts";
 
 /**
  * Renews the leases of the holders in the last heartbeat, until the signal aborts.

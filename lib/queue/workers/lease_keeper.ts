@@ -12,14 +12,14 @@
  * @module
  */
 
-import type { KeeperAccess, KeeperThread, LeaseHolder } from "../../keeper_thread.ts";
+import type { KeeperAccess, KeeperThread, LeaseHolder } from "../../lease_keeper_contract.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
-import { isTransportName } from "../../system/options/default_transport.ts";
+import { isTransportName } from "../../system/options/named_transports.ts";
 import type { SystemOptions } from "../../system/options/system_options.ts";
 import { resourcesOf } from "../../system/services/system_resources.ts";
 import { workerLauncher } from "../../system/workers/default_launcher.ts";
 import { systemClock, type Timer } from "../../world/clock.ts";
-import { keepFromNode } from "../bucket/queue_node.ts";
+import { keepFromNode } from "../bucket/node_query_actor.ts";
 
 const BEATS_PER_LEASE = 12;
 const MAX_SEEDS = 5;

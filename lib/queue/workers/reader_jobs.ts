@@ -12,27 +12,27 @@ import { addWork, resourcesOf } from "../../system/services/system_resources.ts"
 import { Waiting } from "../../system/services/waiting.ts";
 import { endsWithin } from "../../world/clock.ts";
 import { DEFAULT_TIMEOUT_MS } from "../clients/default_timeout.ts";
-import type { QueueHandle } from "../clients/queue_handle.ts";
-import type { RecordTaker } from "../clients/record_taker.ts";
+import type { SharedClientState } from "../clients/shared_client_state.ts";
+import type { JobTaker } from "../clients/job_taker.ts";
 import type { JobOutcome } from "../job_messages.ts";
 import { checkDelay, type LeaseTerms, SHUTDOWN_SHARE } from "../job_options.ts";
 import { type HeldJob, leaseEnded } from "./held_leases.ts";
 import { JobSource } from "./job_source.ts";
-import { failureOf, jobOf, valueOf } from "./job_values.ts";
+import { failureOf, jobOf, valueOf } from "./job_conversion.ts";
 
 const RETRY_NAMES: ReadonlySet<string> = new Set(["delayMs"]);
 const RETRIED = { name: "Retried", message: "the job was given back in its last attempt" };
 
 /** Made when a reader first takes records. */
-export class ReaderJobs<T> implements RecordTaker<T> {
+export class ReaderJobs<T> implements JobTaker<T> {
   readonly #system: ActorSystem;
-  readonly #handle: QueueHandle;
+  readonly #handle: SharedClientState;
   readonly #source: JobSource;
   readonly #work: Disposable;
   readonly #closed = new AbortController();
   #closing: Promise<void> | undefined = undefined;
 
-  constructor(system: ActorSystem, handle: QueueHandle, terms: LeaseTerms) {
+  constructor(system: ActorSystem, handle: SharedClientState, terms: LeaseTerms) {
     const { clock, limits } = resourcesOf(system);
     const source = this.#source = new JobSource(system, handle, terms);
     this.#system = system;

@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { Receiver } from "../../actor/actor.ts";
+import type { Receiver } from "../../actor/actor_interfaces.ts";
 import type { ActorRef } from "../../actor/actor_ref.ts";
 import type { MailboxOverflow } from "../../actor/mailbox.ts";
 import type { SpawnOptions } from "../../actor/spawn_options.ts";

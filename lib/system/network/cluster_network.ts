@@ -21,7 +21,7 @@ import {
   type Readiness,
 } from "../node/http_endpoints.ts";
 import type { LocalNode } from "../node/local_node.ts";
-import { nodeLinksHost } from "../node/node_links.ts";
+import { nodeLinksHost } from "../node/node_links_host.ts";
 import type { SystemOptions } from "../options/system_options.ts";
 import { inRoom } from "../../world/logger.ts";
 import type { NodeBasics } from "../../actor/cell/cell_node.ts";

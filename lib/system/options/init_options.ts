@@ -15,7 +15,7 @@ import type { Logger } from "../../world/logger.ts";
 import type { Random } from "../../world/random.ts";
 import type { ActorSystem } from "../actor_system.ts";
 import type { MeetingPoint } from "../meeting_point.ts";
-import type { TransportName } from "./default_transport.ts";
+import type { TransportName } from "./named_transports.ts";
 
 /** Options of `init` and `actorSystem`. All are optional: a single process needs none. */
 export interface InitOptions {

@@ -6,7 +6,7 @@
 
 import type { ActorTarget } from "../../actor/actor_ref.ts";
 import { type CallOptions, checkCallOptions } from "../../actor/calls/call_options.ts";
-import { discardPromise } from "../../actor/classes/discarded_promise.ts";
+import { discardPromise } from "../../actor/classes/unexpected_promise.ts";
 import { currentEnvelope, currentGate, runAcrossTurns, withoutGate } from "../../actor/context.ts";
 import type { Watcher } from "../../actor/death_watch.ts";
 import { Envelope } from "../../actor/calls/envelope.ts";

@@ -11,7 +11,7 @@ import type { LocatedActor, ResolveRequest } from "../../cluster/name_lookup.ts"
 import { type Candidate, RandomPolicy, RoundRobinPolicy } from "../../cluster/policies/policies.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import type { RemoteActor } from "../../link/calls/remote_target.ts";
-import { hasEmptiedIterator } from "../../wire/iterator_items.ts";
+import { hasEmptiedIterator } from "../../wire/drained_iterators.ts";
 import type { ResolveSteps, Resolving } from "../builders/resolve_builder.ts";
 import type { LocalNode } from "../node/local_node.ts";
 import { InFlightCalls } from "./in_flight_calls.ts";

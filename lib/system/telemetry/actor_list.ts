@@ -7,7 +7,7 @@
 import type { ActorCell } from "../../actor/cell/actor_cell.ts";
 import type { LocalNode } from "../node/local_node.ts";
 import type { ActorReport, CallFigures, NodeReport, ReportQuery } from "../node_report.ts";
-import { isRuntimeActor } from "../services/runtime_actors.ts";
+import { isRuntimeActor } from "../services/runtime_actor_marks.ts";
 import { statusOf } from "../system_actor.ts";
 import { CallTally } from "./call_tally.ts";
 import type { HandledCall } from "./measurement.ts";

@@ -34,12 +34,12 @@ import { FollowedActors } from "./followed_actors.ts";
 import type { Measurement } from "./measurement.ts";
 import type { Instruments, Reading } from "./metric.ts";
 import { prometheusText } from "./prometheus.ts";
-import { checkQuery } from "./report_query.ts";
+import { checkQuery } from "./report_query_check.ts";
 import type { MeasurementSink } from "./served_call.ts";
 import { readFigures } from "./service_figures.ts";
 import { classStates, readState, STATE_METRICS } from "./state_metrics.ts";
 import { openTelemetry, ThreadObserver } from "./thread_observer.ts";
-import type { Tracing } from "./tracing.ts";
+import type { Tracing } from "./tracer_contract.ts";
 import { WorkMetrics } from "./work_metrics.ts";
 
 /** How long calls are measured after a report, in milliseconds. */

@@ -12,11 +12,11 @@ import {
   formatTraceparent,
   parseTraceparent,
   type TracePoint,
-} from "../../actor/calls/call_chain.ts";
+} from "../../actor/calls/trace_chain.ts";
 import { asError } from "../../errors.ts";
 import type { Instruments, Metric, Reading, Recorder } from "./metric.ts";
 import { errorType } from "./measurement.ts";
-import type { OpenSpan, SpanStart, Tracing } from "./tracing.ts";
+import type { OpenSpan, SpanStart, Tracing } from "./tracer_contract.ts";
 import type { TraceScope } from "../../actor/call_observer.ts";
 import { logActiveSpan } from "../node_log.ts";
 

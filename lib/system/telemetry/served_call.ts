@@ -5,15 +5,15 @@
  */
 
 import type { Callee, ObservedCall, Producer } from "../../actor/call_observer.ts";
-import { formatTraceparent } from "../../actor/calls/call_chain.ts";
+import { formatTraceparent } from "../../actor/calls/trace_chain.ts";
 import type { Envelope } from "../../actor/calls/envelope.ts";
 import type { ActorCell } from "../../actor/cell/actor_cell.ts";
 import { asError, isPulsingError } from "../../errors.ts";
 import { randomId } from "../../world/random.ts";
 import type { FollowedCall } from "../node_report.ts";
-import { type FollowMark, withNotes } from "./observer_header.ts";
+import { type FollowMark, withNotes } from "./call_notes.ts";
 import { errorType, fullName, knownMethod, type Measurement } from "./measurement.ts";
-import type { OpenSpan } from "./tracing.ts";
+import type { OpenSpan } from "./tracer_contract.ts";
 
 /** Actors that tell each other in a circle would be followed forever. */
 const MAX_FOLLOW_DEPTH = 32;

@@ -21,7 +21,7 @@ import {
   formatTraceparent,
   parseTraceparent,
   type TracePoint,
-} from "../../actor/calls/call_chain.ts";
+} from "../../actor/calls/trace_chain.ts";
 import type { CallOptions } from "../../actor/calls/call_options.ts";
 import type { Envelope } from "../../actor/calls/envelope.ts";
 import type { OnRefused } from "../../actor/calls/refusal.ts";
@@ -31,8 +31,8 @@ import { ReplyStream, whenStreamEnds } from "../../actor/reply_stream.ts";
 import { InboundCall } from "../../link/calls/inbound_call.ts";
 import type { Clock } from "../../world/clock.ts";
 import { LateModule } from "../../world/late_module.ts";
-import { isRuntimeActor, isRuntimeClass } from "../services/runtime_actors.ts";
-import { type FollowMark, takeNotes, withNotes } from "./observer_header.ts";
+import { isRuntimeActor, isRuntimeClass } from "../services/runtime_actor_marks.ts";
+import { type FollowMark, takeNotes, withNotes } from "./call_notes.ts";
 import {
   errorType,
   fullName,
@@ -43,7 +43,7 @@ import {
   rpcAttributes,
 } from "./measurement.ts";
 import { type MeasurementSink, ServedCall } from "./served_call.ts";
-import type { OpenSpan, Tracing } from "./tracing.ts";
+import type { OpenSpan, Tracing } from "./tracer_contract.ts";
 
 /** Loads `@opentelemetry/api`. */
 export const openTelemetry: LateModule<typeof import("./open_telemetry.ts")> = new LateModule(() =>

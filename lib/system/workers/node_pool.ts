@@ -18,7 +18,7 @@ import { WorkerPool } from "../../worker/worker_pool.ts";
 import { SERVICE, type SpawnOrder } from "../../worker/worker_requests.ts";
 import { workerLauncher } from "./default_launcher.ts";
 import type { ThreadParts } from "./other_threads.ts";
-import { threadHost } from "./thread_host.ts";
+import { threadHost } from "./thread_link_host.ts";
 import { WorkerRequestHandler } from "./worker_request_handler.ts";
 import type { Workers } from "./workers.ts";
 import { inRoom } from "../../world/logger.ts";

@@ -41,7 +41,7 @@ import { newActorId, workerIdIn } from "../../worker/worker_id.ts";
 import type { PeerSide, WorkerHost, WorkerSettings } from "../../worker_thread.ts";
 import type { AnyClassSpawnOptions } from "../spawning.ts";
 import { ThreadShutdown } from "../thread_shutdown.ts";
-import { threadHost } from "./thread_host.ts";
+import { threadHost } from "./thread_link_host.ts";
 import type { OtherThreads, ThreadParts, WorkerCounts } from "./other_threads.ts";
 import { loadOutsideCalls } from "../../world/async_scope.ts";
 

@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { SqliteDatabase } from "../../world/machine.ts";
+import type { SqliteDatabase } from "../../world/simulated_machine.ts";
 
 /** One use of a database. */
 export interface Command {

@@ -8,7 +8,7 @@ import { PulsingRuntimeError } from "../../errors.ts";
 import { sleep } from "../../world/clock.ts";
 import { type Random, randomInteger } from "../../world/random.ts";
 import { checkMs } from "../argument_checks.ts";
-import { currentOwner } from "../owner.ts";
+import { currentOwner } from "../code_owner.ts";
 import type { Stage } from "../stage.ts";
 import { describe } from "../trace/describe.ts";
 import type { NodeDisk } from "./node_disk.ts";

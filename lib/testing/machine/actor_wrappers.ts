@@ -12,11 +12,11 @@ import { LocalStream } from "../../actor/cell/local_stream.ts";
 import { ReplyStream } from "../../actor/reply_stream.ts";
 import { SYSTEM_ACTOR_PATH } from "../../address.ts";
 import { InboundCall } from "../../link/calls/inbound_call.ts";
-import { isRuntimeActor } from "../../system/services/runtime_actors.ts";
+import { isRuntimeActor } from "../../system/services/runtime_actor_marks.ts";
 import { describe, describeCall, describeError, shortPath } from "../trace/describe.ts";
 import type { Departure, Outcome, Recorder, ShownActor } from "../trace/recorder.ts";
 import type { Place, TracedCall } from "../trace/trace.ts";
-import { currentOwner, type Owner, runAs, setOwner } from "../owner.ts";
+import { currentOwner, type Owner, runAs, setOwner } from "../code_owner.ts";
 import type { VirtualMachine } from "./virtual_machine.ts";
 import { observe, wrap } from "./wrap.ts";
 

@@ -9,7 +9,7 @@
 
 import { setSimulatedCode } from "../../system/global.ts";
 import { randomFraction, randomId } from "../../world/random.ts";
-import { currentOwner } from "../owner.ts";
+import { currentOwner } from "../code_owner.ts";
 import { describe } from "../trace/describe.ts";
 import { replaceSockets, watchRealWork } from "./outside_world.ts";
 import {
@@ -19,7 +19,7 @@ import {
   replace,
   replaceTimed,
   restoreAll,
-} from "./replacement.ts";
+} from "./global_patching.ts";
 import { SimulatedTimer } from "./simulated_timer.ts";
 import { replaceTimers } from "./timers.ts";
 

@@ -9,9 +9,15 @@ import fsPromises, * as fsPromisesByName from "node:fs/promises";
 import net from "node:net";
 import process from "node:process";
 import { PulsingRuntimeError } from "../../errors.ts";
-import { currentOwner, type Owner } from "../owner.ts";
+import { currentOwner, type Owner } from "../code_owner.ts";
 import type { Stage } from "../stage.ts";
-import { isMocked, onRestore, replace, replaceEvenMock, replaceImports } from "./replacement.ts";
+import {
+  isMocked,
+  onRestore,
+  replace,
+  replaceEvenMock,
+  replaceImports,
+} from "./global_patching.ts";
 
 const PASS_A_FAKE = 'pass your code a fake client, for example in "onStart"';
 const FILE_FUNCTIONS = [

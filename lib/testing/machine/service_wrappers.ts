@@ -7,7 +7,7 @@
 import type { ActorSystem } from "../../system/actor_system.ts";
 import { describe, describeError } from "../trace/describe.ts";
 import type { Channel } from "../trace/recorder.ts";
-import { currentOwner, type Owner, runAs } from "../owner.ts";
+import { currentOwner, type Owner, runAs } from "../code_owner.ts";
 import type { VirtualMachine } from "./virtual_machine.ts";
 import { type AnyFunction, observe, wrap } from "./wrap.ts";
 

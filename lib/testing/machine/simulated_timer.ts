@@ -6,7 +6,7 @@
 
 import { captureScopes } from "../../world/async_scope.ts";
 import type { Clock, Timer } from "../../world/clock.ts";
-import { type Owner, runAs } from "../owner.ts";
+import { type Owner, runAs } from "../code_owner.ts";
 
 /** The runtimes take a longer delay as 1 ms, like one that is no positive number. */
 const LONGEST_MS = 2 ** 31 - 1;

@@ -7,7 +7,7 @@
 import timers, * as timersByName from "node:timers";
 import timerPromises, * as timerPromisesByName from "node:timers/promises";
 import { type Clock, sleep } from "../../world/clock.ts";
-import { currentOwner } from "../owner.ts";
+import { currentOwner } from "../code_owner.ts";
 import { wantsRealTimers, withRealTimers } from "../time/real_time.ts";
 import {
   intercept,
@@ -16,7 +16,7 @@ import {
   replace,
   replaceImports,
   replaceTimed,
-} from "./replacement.ts";
+} from "./global_patching.ts";
 import { SimulatedTimer, type TimerKind, usualDelay } from "./simulated_timer.ts";
 import type { AnyFunction } from "./wrap.ts";
 

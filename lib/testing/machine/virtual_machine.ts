@@ -8,7 +8,7 @@ import type { ActorTarget } from "../../actor/actor_ref.ts";
 import { ActorCell } from "../../actor/cell/actor_cell.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
 import type { Logger } from "../../world/logger.ts";
-import type { SimulatedMachine, SimulatedStorage } from "../../world/machine.ts";
+import type { SimulatedMachine, SimulatedStorage } from "../../world/simulated_machine.ts";
 import type { Random } from "../../world/random.ts";
 import type { VirtualDisk } from "../disk/virtual_disk.ts";
 import type { Stage } from "../stage.ts";
@@ -16,7 +16,7 @@ import type { NodeClock } from "../time/node_clock.ts";
 import { describe } from "../trace/describe.ts";
 import type { Place } from "../trace/trace.ts";
 import { wrapCell, wrapTarget } from "./actor_wrappers.ts";
-import { currentOwner, type Owner, runAs } from "../owner.ts";
+import { currentOwner, type Owner, runAs } from "../code_owner.ts";
 import { wrapService, wrapSystem } from "./service_wrappers.ts";
 
 /** What a {@link VirtualMachine} is made of. */

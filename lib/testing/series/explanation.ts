@@ -7,14 +7,20 @@
 import { DISPOSED } from "../cluster_parts.ts";
 import { type History, lineOf } from "../history/history.ts";
 import { cluesOf } from "../report/clues.ts";
-import { eventsOf, nodeNames } from "../report/events.ts";
+import { eventsOf, nodeNames } from "../report/merged_events.ts";
 import { storyOf } from "../report/story.ts";
 import { type Timeline, timelinePage } from "../report/timeline_page.ts";
 import { abridged, counted, seconds, section } from "../report/wording.ts";
 import { messageOf } from "../trace/describe.ts";
 import type { TraceEvent } from "../trace/trace.ts";
 import { faultText } from "./fault_plan.ts";
-import { formatReplay, type Replay, REPLAY_VARIABLE, type Schedule, slugOf } from "./schedule.ts";
+import {
+  formatReplay,
+  type Replay,
+  REPLAY_VARIABLE,
+  type Schedule,
+  slugOf,
+} from "./replay_schedule.ts";
 import { type Scenario, SeedRun } from "./seed_run.ts";
 import { shrink, type Shrunk } from "./shrink.ts";
 import type { SimulateOptions } from "./simulate_options.ts";

@@ -7,7 +7,7 @@
  */
 
 import process from "node:process";
-import { currentOwner, type RunHooks } from "../owner.ts";
+import { currentOwner, type RunHooks } from "../code_owner.ts";
 import { realClock } from "../time/real_time.ts";
 import { messageOf } from "../trace/describe.ts";
 

@@ -12,7 +12,7 @@ import { type ClusterParts, partsOf } from "../cluster_parts.ts";
 import { derivedRandom, PART } from "../derived_random.ts";
 import type { History } from "../history/history.ts";
 import { lookForFileWork } from "../machine/outside_world.ts";
-import { type Owner, runAs, type RunHooks } from "../owner.ts";
+import { type Owner, runAs, type RunHooks } from "../code_owner.ts";
 import { TestCluster } from "../test_cluster.ts";
 import type { TestClusterOptions } from "../test_cluster_options.ts";
 import { NodeClock } from "../time/node_clock.ts";
@@ -20,7 +20,7 @@ import { realClock } from "../time/real_time.ts";
 import { causeFault, type FaultScene } from "./fault_effects.ts";
 import { FOR_MS, planFaults, type PlannedFault } from "./fault_plan.ts";
 import { watchRejections } from "./rejections.ts";
-import type { Replay } from "./schedule.ts";
+import type { Replay } from "./replay_schedule.ts";
 import type { ChaosOptions, SimulationRun, StepsOptions } from "./simulation_run.ts";
 import { Verdict } from "./verdict.ts";
 

@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { Schedule } from "./schedule.ts";
+import type { Schedule } from "./replay_schedule.ts";
 
 /** So many of the last faults are each tried alone. */
 const MAX_ALONE = 16;

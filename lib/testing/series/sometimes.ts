@@ -4,7 +4,7 @@
  * @module
  */
 
-import { currentOwner } from "../owner.ts";
+import { currentOwner } from "../code_owner.ts";
 
 /**
  * Fails a series of seeds in which the condition was never truthy.

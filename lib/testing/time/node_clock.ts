@@ -5,7 +5,7 @@
  */
 
 import type { Clock, Timer } from "../../world/clock.ts";
-import type { SimulatedMachine } from "../../world/machine.ts";
+import type { SimulatedMachine } from "../../world/simulated_machine.ts";
 
 /** What a node does in one turn of its event loop. */
 type Work = () => void;

@@ -8,7 +8,7 @@ import { type Clock, sleep } from "../../world/clock.ts";
 import { isPulsingError } from "../../errors.ts";
 import type { ActorContext } from "../../system/actor_system.ts";
 import type { Delivery } from "../broker_protocol.ts";
-import { isRefusal } from "../topic_error.ts";
+import { isRefusal } from "../topic_errors.ts";
 import type { SessionState } from "./session_state.ts";
 
 /** The actor of a session that receives deliveries. */

@@ -21,9 +21,9 @@ import {
   ownerOf,
   possibleOwners,
 } from "../../system/services/key_owners.ts";
-import { startInBackground } from "../../system/services/background_work.ts";
+import { startInBackground } from "../../system/services/run_in_background.ts";
 import { remote, type RemoteClass } from "../../system/remote.ts";
-import { runtimeActor } from "../../system/services/runtime_actors.ts";
+import { runtimeActor } from "../../system/services/runtime_actor_marks.ts";
 import {
   addFigures,
   resourcesOf,
@@ -46,8 +46,8 @@ import { FanOut, HISTORY_MS } from "./fan_out.ts";
 import { DELIVERY_BYTES, type SessionState } from "./session_state.ts";
 import { meetOthers } from "./other_brokers.ts";
 import { type DeliveryReceiver, DeliverySender } from "./delivery_sender.ts";
-import { notAttached, notOwner } from "../topic_error.ts";
-import { brokerPath, topicKey } from "../topic_name.ts";
+import { notAttached, notOwner } from "../topic_errors.ts";
+import { brokerPath, topicKey } from "../broker_address.ts";
 
 /** How long a broker may take to send its last messages when it is stopped, in milliseconds. */
 const PASS_ON_MS = 2_000;

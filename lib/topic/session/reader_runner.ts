@@ -4,8 +4,8 @@
  * @module
  */
 
-import { startInBackground } from "../../system/services/background_work.ts";
-import { isWithinWork, runWithinWork } from "../../system/services/work_scope.ts";
+import { startInBackground } from "../../system/services/run_in_background.ts";
+import { isWithinWork, runWithinWork } from "../../system/services/within_work.ts";
 import type { Delivery, Progress } from "../broker_protocol.ts";
 import type { Inbox } from "./inbox.ts";
 import { SessionReaders } from "./session_readers.ts";

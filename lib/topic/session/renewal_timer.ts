@@ -5,7 +5,7 @@
  */
 
 import type { Clock, Timer } from "../../world/clock.ts";
-import { startInBackground } from "../../system/services/background_work.ts";
+import { startInBackground } from "../../system/services/run_in_background.ts";
 
 /** The time between two calls, in milliseconds. */
 const RENEW_MS = 5_000;

@@ -9,8 +9,8 @@ import { randomId } from "../../world/random.ts";
 import { RateLimitedWarnings } from "../../world/rate_limited_warnings.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
 import { onOwnersChange, possibleOwners } from "../../system/services/key_owners.ts";
-import { startInBackground } from "../../system/services/background_work.ts";
-import { runtimeActor } from "../../system/services/runtime_actors.ts";
+import { startInBackground } from "../../system/services/run_in_background.ts";
+import { runtimeActor } from "../../system/services/runtime_actor_marks.ts";
 import { resourcesOf, type SystemResources } from "../../system/services/system_resources.ts";
 import type { PublishOptions, PublishResult, TopicStats } from "../../topics.ts";
 import { ANSWER_MS, BrokerFinder } from "./broker_finder.ts";
@@ -24,7 +24,7 @@ import { ReaderChanges } from "./reader_changes.ts";
 import { RenewalTimer } from "./renewal_timer.ts";
 import type { DeliveryReceiver } from "../broker/delivery_sender.ts";
 import { type BrokerProxy, findBroker, TopicBroker } from "../broker/topic_broker.ts";
-import { brokerEnded, isRefusal, shutDown } from "../topic_error.ts";
+import { brokerEnded, isRefusal, shutDown } from "../topic_errors.ts";
 
 /** The wait before batches are sent again that no reader had room for, in milliseconds. */
 const FULL_RETRY_MS = 5;

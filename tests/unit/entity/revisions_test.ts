@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { symlinkSync } from "node:fs";
 import { DatabaseSync } from "node:sqlite";
-import { Revisions } from "../../../lib/entity/sqlite/revisions.ts";
+import { RevisionCache } from "../../../lib/entity/sqlite/revision_cache.ts";
 import { WriteCounter } from "../../../lib/entity/sqlite/write_counter.ts";
 import { ManualClock } from "../../../lib/testing/time/manual_clock.ts";
 import { test } from "../../harness.ts";
@@ -13,7 +13,7 @@ function open(path: string) {
   database.exec(`PRAGMA synchronous = OFF; PRAGMA journal_mode = WAL;
     CREATE TABLE IF NOT EXISTS entities AS SELECT 'a' AS key, 1 AS revision`);
   const [counter, clock] = [new WriteCounter(path), new ManualClock()];
-  const revisions = new Revisions(database, counter, clock);
+  const revisions = new RevisionCache(database, counter, clock);
   return {
     ...{ database, counter, clock },
     read: () => revisions.of("a"),
@@ -23,7 +23,7 @@ function open(path: string) {
   };
 }
 
-test("Revisions: what is read during a write is not kept, also through a link to the file", async () => {
+test("RevisionCache: what is read during a write is not kept, also through a link to the file", async () => {
   await using folder = await temporaryFolder();
   using reader = open(`${folder.path}/file`);
   symlinkSync(`${folder.path}/file`, `${folder.path}/link`);
@@ -35,7 +35,7 @@ test("Revisions: what is read during a write is not kept, also through a link to
   }
 });
 
-test("Revisions: a commit is seen although its writer dies right after it", async () => {
+test("RevisionCache: a commit is seen although its writer dies right after it", async () => {
   await using folder = await temporaryFolder();
   using reader = open(`${folder.path}/file`), writer = open(`${folder.path}/file`);
   const seen = [reader.read()];
@@ -51,7 +51,7 @@ test("Revisions: a commit is seen although its writer dies right after it", asyn
   assert.deepEqual([reader.read(), reader.counter.settled()], [3, 2]);
 });
 
-test("Revisions: the write of another program is seen after 100 ms", async () => {
+test("RevisionCache: the write of another program is seen after 100 ms", async () => {
   await using folder = await temporaryFolder();
   using reader = open(`${folder.path}/file`), shell = open(`${folder.path}/file`);
   reader.read();

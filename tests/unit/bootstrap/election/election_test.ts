@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import type { NodeAddress } from "../../../../lib/bootstrap/election/node_address.ts";
+import type { NodeAddress } from "../../../../lib/bootstrap/election/dialable_node.ts";
 import {
   countFailedRound,
   handover,

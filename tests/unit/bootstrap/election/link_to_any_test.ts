@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { linkToAny } from "../../../../lib/bootstrap/election/link_to_any.ts";
-import type { NodeAddress } from "../../../../lib/bootstrap/election/node_address.ts";
+import type { NodeAddress } from "../../../../lib/bootstrap/election/dialable_node.ts";
 import { PulsingRuntimeError } from "../../../../lib/errors.ts";
 import { ManualClock } from "../../../../lib/testing/mod.ts";
 import { test } from "../../../harness.ts";

@@ -18,7 +18,7 @@ import {
   HandshakeRejected,
   isRejected,
   type Rejection,
-} from "../../../../lib/link/handshake/handshake.ts";
+} from "../../../../lib/link/handshake/handshake_messages.ts";
 import { ManualClock } from "../../../../lib/testing/mod.ts";
 import { test } from "../../../harness.ts";
 

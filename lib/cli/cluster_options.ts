@@ -1,0 +1,94 @@
+/**
+ * Which cluster a command uses: flags first, then the variables that nodes read too.
+ *
+ * @module
+ */
+
+import { formatHostPort, isWildcardHost, parseHostPort, withListenHost } from "../address.ts";
+import { asError } from "../errors.ts";
+import { looksLikeUrl } from "../node_url.ts";
+import { TRANSPORT_NAMES } from "../system/options/named_transports.ts";
+import type { InitOptions } from "../system/options/init_options.ts";
+import { variableOptions } from "../system/options/environment_options.ts";
+import { consoleLogger } from "../world/logger.ts";
+import type { Arguments, Flags } from "./arguments.ts";
+import { CommandError } from "./exit_codes.ts";
+import type { Terminal } from "./terminal.ts";
+
+/** Where `run` starts a new cluster, and where the other commands look for one. */
+export const DEFAULT_ADDRESS = "127.0.0.1:7700";
+
+/** The default of `--timeout`. */
+export const DEFAULT_TIMEOUT_MS = 10_000;
+
+/** The flags of all commands. */
+export const COMMON_FLAGS: Flags = {
+  seed: {
+    value: "address",
+    short: "s",
+    help: `A node; default PULSING_SEEDS, else ${DEFAULT_ADDRESS}`,
+  },
+  head: { value: "address", help: "The head, in a cluster that has one" },
+  cluster: { value: "name", help: "The name of the cluster, if its nodes set one" },
+  "passphrase-file": {
+    value: "path",
+    help: "The file with the passphrase; or set PULSING_PASSPHRASE",
+  },
+  transport: { value: "name", help: "tcp or websocket; a ws:// or wss:// seed means websocket" },
+  timeout: { value: "time", help: "How long to wait for the cluster; default 10s" },
+  json: { help: "Print JSON, one value per line; the default in a pipe" },
+  text: { help: "Print for people; the default on a terminal" },
+  verbose: { help: "Log what the runtime does to the standard error" },
+  help: { short: "h", help: "Show the options and examples of a command" },
+};
+
+/** The options that members and visitors share. */
+export async function clusterOptions(args: Arguments, terminal: Terminal): Promise<InitOptions> {
+  const { environment, clock } = terminal;
+  const variables = variableOptions(environment);
+  const [headAddr, cluster, file] = ["head", "cluster", "passphrase-file"].map((name) =>
+    args.text(name)
+  );
+  const named = args.all("seed").flatMap((list) => list.split(","));
+  const seeds = named.length > 0 || headAddr !== undefined ? named : [...variables.seeds ?? []];
+  const passphrase = file === undefined
+    ? variables.passphrase
+    : await readPassphrase(file, terminal);
+  const hasUrl = [...seeds, headAddr ?? ""].some(looksLikeUrl);
+  return {
+    environment,
+    clock,
+    transport: args.choice("transport", TRANSPORT_NAMES) ?? (hasUrl ? "websocket" : "tcp"),
+    joinTimeoutMs: args.durationMs("timeout", DEFAULT_TIMEOUT_MS),
+    ...(seeds.length > 0 && { seeds }),
+    ...(headAddr !== undefined && { headAddr }),
+    ...(cluster !== undefined && { cluster }),
+    ...(passphrase !== undefined && { passphrase }),
+    ...(args.has("verbose") && { logger: consoleLogger("debug") }),
+  };
+}
+
+/** Without seeds, a visitor looks for the node of its own machine or container. */
+export async function visitorOptions(args: Arguments, terminal: Terminal): Promise<InitOptions> {
+  const options = {
+    logger: consoleLogger("silent"),
+    telemetry: false, // in a pod, the command would report under the name of the service
+    limits: { shutdownTimeoutMs: 1_000 }, // a frozen node must not hold up the prompt
+    ...await clusterOptions(args, terminal),
+  };
+  if (options.seeds !== undefined || options.headAddr !== undefined) return options;
+  const { addr = DEFAULT_ADDRESS } = variableOptions(terminal.environment);
+  const { host, port } = parseHostPort(withListenHost(addr));
+  const seed = formatHostPort({ host: isWildcardHost(host) ? "localhost" : host, port });
+  return { ...options, seeds: [port === 0 ? DEFAULT_ADDRESS : seed] };
+}
+
+async function readPassphrase(path: string, terminal: Terminal): Promise<string> {
+  const unreadable = (why: string) =>
+    new CommandError("usage", `Cannot read the passphrase from "${path}": ${why}`);
+  const text = await terminal.readFile(path).catch((error) => {
+    throw unreadable(asError(error).message);
+  });
+  if (text.trim() === "") throw unreadable("the file is empty");
+  return text.replace(/\r?\n$/, "");
+}

@@ -1,0 +1,110 @@
+/**
+ * Gets the members and names that others know, before a node has joined.
+ *
+ * @module
+ */
+
+import type { NodeId } from "../../address.ts";
+import { PulsingRuntimeError } from "../../errors.ts";
+import type { Links } from "../../link/links.ts";
+import type { Clock } from "../../world/clock.ts";
+import type { ChangeNotifier } from "../change_notifier.ts";
+
+/** Time between two looks at a member that answers nothing, in milliseconds. */
+const LOOK_AGAIN_MS = 1_000;
+
+/** Maximum number of members that are asked at the same time; one answer is enough. */
+const MAX_ASKED = 3;
+
+/** What {@link InitialSync} depends on. */
+export interface InitialSyncOptions {
+  readonly clock: Clock;
+  readonly links: Links;
+  /** Notifies of links, and of members that have told everything. */
+  readonly changes: ChangeNotifier;
+  /** Asks a linked member for everything that it knows, unless that was asked a moment ago. */
+  askAll(nodeId: NodeId): void;
+  /** Whether a member has told everything that it knows. */
+  hasToldAll(nodeId: NodeId): boolean;
+}
+
+/** Asks linked members for everything that they know, and waits for their answers. */
+export class InitialSync {
+  readonly #options: InitialSyncOptions;
+
+  constructor(options: InitialSyncOptions) {
+    this.#options = options;
+  }
+
+  /**
+   * Waits until a linked member has told everything.
+   *
+   * @throws {PulsingRuntimeError} kind `"node-lost"`, retryable: the link has ended before.
+   * @throws The signal's reason.
+   */
+  async of(nodeId: NodeId, signal: AbortSignal): Promise<void> {
+    const { links, changes, askAll, hasToldAll } = this.#options;
+    while (!hasToldAll(nodeId)) {
+      if (links.get(nodeId) === undefined) throw lostTooEarly(nodeId);
+      askAll(nodeId);
+      await changes.next(LOOK_AGAIN_MS, signal);
+    }
+  }
+
+  /**
+   * Waits until one of the linked members has told everything, whichever side has dialled.
+   *
+   * @returns Whether one has within `waitMs`.
+   * @throws The signal's reason.
+   */
+  async ofAny(waitMs: number, signal: AbortSignal): Promise<boolean> {
+    const { clock, changes, askAll, hasToldAll } = this.#options;
+    const end = clock.now() + waitMs;
+    for (;;) {
+      const members = this.#linkedMembers;
+      if (members.some((nodeId) => hasToldAll(nodeId))) return true;
+      for (const nodeId of members.slice(0, MAX_ASKED)) askAll(nodeId);
+      const remainingMs = end - clock.now();
+      if (remainingMs <= 0) return false;
+      await changes.next(Math.min(remainingMs, LOOK_AGAIN_MS), signal);
+    }
+  }
+
+  /**
+   * The same as {@link InitialSync.ofAny} for a node that may be the first of its cluster.
+   *
+   * @throws {PulsingRuntimeError} kind `"join-failed"`, retryable: members are linked, and none has
+   * told everything within `timeoutMs`.
+   * @throws The signal's reason.
+   */
+  async ofAnyLinked(timeoutMs: number, signal: AbortSignal): Promise<void> {
+    const { clock, changes } = this.#options;
+    const end = clock.now() + timeoutMs;
+    while (!await this.ofAny(0, signal) && this.#linkedMembers.length > 0) {
+      const remainingMs = end - clock.now();
+      if (remainingMs <= 0) throw notTold(timeoutMs);
+      await changes.next(Math.min(remainingMs, LOOK_AGAIN_MS), signal);
+    }
+  }
+
+  /** The linked members; nodes without an address are no members. */
+  get #linkedMembers(): readonly NodeId[] {
+    return this.#options.links.all
+      .filter((link) => link.isOpen && link.peer.addr !== "")
+      .map(({ nodeId }) => nodeId);
+  }
+}
+
+function notTold(timeoutMs: number): PulsingRuntimeError {
+  return new PulsingRuntimeError(
+    `Cannot join the cluster: no linked node has told what it knows within ${timeoutMs} ms`,
+    { kind: "join-failed", retryable: true },
+  );
+}
+
+function lostTooEarly(nodeId: NodeId): PulsingRuntimeError {
+  return new PulsingRuntimeError(
+    `Cannot join through node ${nodeId}: the link ended before it had told what it knows`,
+    { kind: "node-lost", retryable: true, nodeId },
+  );
+}

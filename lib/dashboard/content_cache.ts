@@ -1,0 +1,97 @@
+/**
+ * The content of each place that somebody looks at. Viewers of one place share its survey and HTML.
+ *
+ * @module
+ */
+
+import { asError } from "../errors.ts";
+import type { Snapshot } from "../survey/snapshot.ts";
+import { Survey } from "../survey/survey.ts";
+import type { ActorSystem } from "../system/actor_system.ts";
+import { resourcesOf } from "../system/services/system_resources.ts";
+import { randomId, systemRandom } from "../world/random.ts";
+import { frame } from "./page/view_layout.ts";
+import { empty } from "./page/parts.ts";
+import { linkTo, type Place } from "./place.ts";
+import type { Scene, View } from "./view.ts";
+import { VIEWS } from "./views/all_views.ts";
+
+/** Above this, the place that was used least recently is forgotten. */
+const MAX_PLACES = 32;
+
+/** Nodes stop measuring after this time without a question, so a survey has to start again. */
+const FORGET_AFTER_MS = 60_000;
+
+/** The refresh button does not ask again for reports that are younger. */
+const FRESH_MS = 500;
+
+const TIMEOUT_MS = 3_000;
+
+/** The HTML of a place at one time. */
+export interface Content {
+  readonly version: string;
+  readonly text: Promise<string>;
+}
+
+interface Entry {
+  readonly survey: Survey;
+  usedAt: number;
+  last?: Content & { readonly snapshot: Snapshot; readonly failure: string | undefined };
+}
+
+/** What all contents of a page depend on. */
+export interface ContentCacheOptions {
+  readonly canCall: boolean;
+  readonly failure: (() => Error | undefined) | undefined;
+}
+
+/** Renders a place again only when its snapshot has changed. */
+export class ContentCache {
+  readonly #system: ActorSystem;
+  readonly #options: ContentCacheOptions;
+  readonly #entries = new Map<string, Entry>();
+
+  constructor(system: ActorSystem, options: ContentCacheOptions) {
+    this.#system = system;
+    this.#options = options;
+  }
+
+  async of(place: Place, age: "fresh" | "paced"): Promise<Content> {
+    const entry = this.#entryOf(place);
+    const { survey } = entry;
+    const snapshot = await survey.latest(age === "fresh" ? FRESH_MS : undefined);
+    const failure = this.#options.failure?.()?.message;
+    if (entry.last?.snapshot === snapshot && entry.last.failure === failure) return entry.last;
+    const text = render(VIEWS[place.view], {
+      ...{ place, snapshot, survey, failure },
+      system: this.#system,
+      canCall: this.#options.canCall,
+      timeoutMs: TIMEOUT_MS,
+    });
+    entry.last = { snapshot, failure, text, version: randomId(systemRandom) };
+    return entry.last;
+  }
+
+  #entryOf(place: Place): Entry {
+    const [key, now] = [linkTo(place), resourcesOf(this.#system).clock.now()];
+    for (const [oldest, { usedAt }] of this.#entries) {
+      if (this.#entries.size < MAX_PLACES && now - usedAt < FORGET_AFTER_MS) break;
+      this.#entries.delete(oldest);
+    }
+    const options = { ...VIEWS[place.view].survey(place), timeoutMs: TIMEOUT_MS };
+    const entry = this.#entries.get(key) ??
+      { survey: new Survey(this.#system, options), usedAt: now };
+    entry.usedAt = now;
+    this.#entries.delete(key);
+    this.#entries.set(key, entry);
+    return entry;
+  }
+}
+
+async function render(view: View, scene: Scene): Promise<string> {
+  try {
+    return frame(scene, await view.render(scene)).text;
+  } catch (error) {
+    return frame(scene, empty(asError(error).message)).text;
+  }
+}

@@ -1,0 +1,142 @@
+/**
+ * The life of a host: it opens the storage, takes keys, hands them over, and closes.
+ *
+ * A node announces its host only when the storage is open, so a node that cannot reach it gets no keys.
+ *
+ * @module
+ */
+
+import type { ActorCell } from "../../actor/cell/actor_cell.ts";
+import type { ActorSystem } from "../../system/actor_system.ts";
+import type { EntityFigures } from "../../system/node_report.ts";
+import { runInBackground } from "../../system/services/run_in_background.ts";
+import {
+  addFigures,
+  addWork,
+  partsOf,
+  resourcesOf,
+} from "../../system/services/system_resources.ts";
+import { endsWithin, sleep } from "../../world/clock.ts";
+import { RateLimitedWarnings } from "../../world/rate_limited_warnings.ts";
+import { backendOf } from "../backends.ts";
+import type { EntityDefinition } from "../entity_types.ts";
+import { storageFailed } from "../errors.ts";
+import type { KnownHosts } from "../known_hosts.ts";
+import type { EntityStorage } from "../storage.ts";
+import { EntityHost } from "./entity_host.ts";
+import { spawnHostActor } from "./host_actor.ts";
+
+const [FIRST_RETRY_MS, LAST_RETRY_MS] = [100, 5_000];
+
+/** One class on one system. It ends with the system, or when it is closed. */
+export class HostLifecycle {
+  readonly definition: EntityDefinition;
+  readonly #system: ActorSystem;
+  readonly #owners: KnownHosts;
+  readonly #leaving = new AbortController();
+  readonly #registrations: Disposable[] = [];
+  readonly #started: Promise<void>;
+  #host: EntityHost | undefined = undefined;
+  #closing: Promise<void> | undefined = undefined;
+  #actor: ActorCell | undefined = undefined;
+
+  /** @param earlier Resolves when the host that this one replaces has ended. */
+  constructor(
+    system: ActorSystem,
+    definition: EntityDefinition,
+    owners: KnownHosts,
+    earlier: Promise<void> | undefined,
+  ) {
+    this.#system = system;
+    this.definition = definition;
+    this.#owners = owners;
+    this.#registrations.push(addWork(system, () => this.#leave()));
+    this.#started = runInBackground(() => this.#start(earlier));
+  }
+
+  /** Hands the keys over while the system goes on. */
+  close(): Promise<void> {
+    return this.#closing ??= runInBackground(() => this.#close());
+  }
+
+  async #close(): Promise<void> {
+    const { clock, limits } = resourcesOf(this.#system);
+    await endsWithin(clock, this.#leave(), limits.shutdownTimeoutMs);
+    void this.#host?.close();
+    await this.#actor?.stop();
+  }
+
+  async #leave(): Promise<void> {
+    this.#leaving.abort();
+    await Promise.all([this.#host?.leave(), this.#started]);
+  }
+
+  async #start(earlier: Promise<void> | undefined): Promise<void> {
+    await earlier;
+    const storage = await this.#openStorage();
+    if (storage === undefined || this.#leaving.signal.aborted) return await this.#end(storage);
+    const { ended, logger } = resourcesOf(this.#system, "entity");
+    const host = this.#host = new EntityHost(this.#system, this.definition, this.#owners, storage);
+    ended.addEventListener("abort", () => void host.close(), { signal: host.closed });
+    this.#registrations.push(addFigures(this.#system, () => ({ entities: [figuresOf(host)] })));
+    try {
+      this.#actor = await spawnHostActor(host, () => this.#end(storage));
+      if (!host.closed.aborted) host.open();
+    } catch (error) {
+      logger.error("entities cannot run on this node", { entity: this.definition.name, error });
+      await this.#end(storage);
+    }
+  }
+
+  async #openStorage(): Promise<EntityStorage | undefined> {
+    const { name, backend, storagePath, backendOptions } = this.definition;
+    const { clock, random, logger } = resourcesOf(this.#system, "entity");
+    const { nodeId } = this.#system;
+    const opening = { name, storagePath, backendOptions, nodeId, clock, random, logger };
+    const warnings = new RateLimitedWarnings(clock, logger);
+    const { signal } = this.#leaving;
+    this.#owners.failure = undefined;
+    for (
+      let waitMs = FIRST_RETRY_MS;
+      !signal.aborted;
+      waitMs = Math.min(2 * waitMs, LAST_RETRY_MS)
+    ) {
+      try {
+        const storage = checked(await (await backendOf(backend))(opening));
+        this.#owners.failure = undefined;
+        return storage;
+      } catch (thrown) {
+        const error = this.#owners.failure = storageFailed("open", `"${name}"`, thrown);
+        warnings.warn("open", "the storage of entities cannot be opened", { entity: name, error });
+        await sleep(clock, waitMs, signal).catch(() => {}); // ends the loop
+      }
+    }
+    return undefined;
+  }
+
+  async #end(storage: EntityStorage | undefined): Promise<void> {
+    const { clock, logger, stopTime } = partsOf(this.#system).node;
+    // Closing the storage ends the waits of instances for one that does not answer.
+    if (this.#host) await endsWithin(clock, this.#host.close(), stopTime.hookMs / 2);
+    try {
+      await storage?.close();
+    } catch (error) {
+      logger.warn("the storage of entities cannot be closed", { error });
+    }
+    for (const registration of this.#registrations) registration[Symbol.dispose]();
+  }
+}
+
+function checked(storage: EntityStorage): EntityStorage {
+  for (const method of ["load", "store", "due", "count", "close"] as const) {
+    if (typeof storage?.[method] === "function") continue;
+    throw new TypeError(`Cannot use the backend: its storage has no method "${method}"`);
+  }
+  return storage;
+}
+
+/** Only in memory does a node know how many of its own keys sleep. */
+function figuresOf({ definition: { name }, awake, storage, mover }: EntityHost): EntityFigures {
+  const asleep = mover && { asleep: Math.max(0, Number(storage.count()) - awake.size) };
+  return { name, awake: awake.size, ...asleep };
+}

@@ -1,0 +1,116 @@
+/**
+ * What the calls of one gateway on one system share.
+ *
+ * @module
+ */
+
+import type { HttpApp, Identity } from "../../http/http_app.ts";
+import { type HttpError, notHandled } from "../../http/http_error.ts";
+import { originOf } from "../../pending_connections.ts";
+import type { ActorSystem } from "../../system/actor_system.ts";
+import {
+  addWork,
+  resourcesOf,
+  type SystemResources,
+} from "../../system/services/system_resources.ts";
+import type { Rule, Target } from "../exposure.ts";
+import type { GatewaySettings } from "../gateway_options.ts";
+import { AbandonedChecks } from "./abandoned_checks.ts";
+import { Destinations } from "./destinations.ts";
+import { Quota } from "./quota.ts";
+import { StreamStore } from "./stream_store.ts";
+
+/** Who makes a call. */
+export interface Caller extends Identity {
+  readonly request: Request;
+  /** Stays the same when the user gets a new token. */
+  readonly userKey: string | undefined;
+  /** Whom the limits count the call for. */
+  readonly clientKey: string;
+}
+
+/** A call or a connection that a shutdown waits for. */
+export interface Work {
+  /** The shutdown has begun. */
+  drain?(): void;
+  /** The time for the shutdown is over. */
+  abort(reason: unknown): void;
+}
+
+/** The state of a gateway for one system. It ends with the system. */
+export class GatewayState {
+  readonly settings: GatewaySettings;
+  readonly resources: SystemResources;
+  readonly destinations: Destinations;
+  readonly store: StreamStore;
+  readonly abandoned: AbandonedChecks;
+  readonly quotas: Readonly<Record<"calls" | "streams" | "resumable" | "connections", Quota>>;
+  /** The methods that have returned a stream. A gateway does not know the classes of its actors. */
+  readonly streaming: Set<Rule> = new Set();
+  readonly #app: HttpApp;
+  readonly #system: ActorSystem;
+  readonly #work = new Set<Work>();
+  #onIdle: (() => void) | undefined = undefined;
+
+  constructor(app: HttpApp, system: ActorSystem, settings: GatewaySettings) {
+    const { limits } = this.settings = settings;
+    const { ended } = this.resources = resourcesOf(system, "http");
+    this.#app = app;
+    this.#system = system;
+    this.destinations = new Destinations(system, settings);
+    this.store = new StreamStore(settings, this.resources);
+    this.abandoned = new AbandonedChecks(limits, this.resources);
+    this.quotas = {
+      calls: new Quota(limits, "maxCalls"),
+      streams: new Quota(limits, "maxStreams"),
+      resumable: new Quota(limits, "maxResumableStreams"),
+      connections: new Quota(limits, "maxConnections"),
+    };
+    addWork(system, () => this.#drain());
+    ended.addEventListener("abort", () => {
+      for (const work of this.#work) work.abort(ended.reason);
+      this.store.cancelAll();
+    });
+  }
+
+  /** @throws {HttpError} 401. */
+  async identify(request: Request, remoteAddress: () => string): Promise<Caller> {
+    const { user, userJson } = await this.#app.identify(request);
+    const { id, sub } = typeof user === "object" ? Object(user) : NO_FIELDS;
+    const userKey = JSON.stringify(id ?? sub ?? undefined) ?? userJson;
+    const clientKey = this.settings.clientKey?.(request, user) ?? userKey ??
+      originOf(remoteAddress());
+    return { request, user, userJson, userKey, clientKey };
+  }
+
+  /** What the client is told about an error. */
+  report(error: unknown, target?: Target): HttpError {
+    const fields = target && { [target.kind]: target.name, method: target.method };
+    return this.#app.report(error, this.#system, fields);
+  }
+
+  /** @throws {HttpError} 503: the system is shutting down. */
+  checkOpen(): void {
+    const { draining } = this.resources;
+    if (draining.aborted) throw notHandled(draining.reason);
+  }
+
+  /** @throws {HttpError} 503: the system is shutting down. */
+  begin(work: Work): void {
+    this.checkOpen();
+    this.#work.add(work);
+  }
+
+  end(work: Work): void {
+    this.#work.delete(work);
+    if (this.#work.size === 0) this.#onIdle?.();
+  }
+
+  #drain(): Promise<void> | undefined {
+    this.store.cancelDetached();
+    for (const work of this.#work) work.drain?.();
+    return this.#work.size === 0 ? undefined : new Promise((resolve) => this.#onIdle = resolve);
+  }
+}
+
+const NO_FIELDS = {};

@@ -1,0 +1,58 @@
+/**
+ * Turns a model's vectors into the answer of `/v1/embeddings`.
+ *
+ * @module
+ */
+
+import { invalidAnswer, invalidField } from "./api_error.ts";
+import { isUsage } from "./delta_checks.ts";
+import type { EmbeddingRequest } from "./requests.ts";
+import { isFields } from "./type_guards.ts";
+
+/**
+ * The body of the response. Both encodings hold the same 32-bit floats.
+ *
+ * @throws {HttpError} 500: the answer is malformed. 400: the client asked for vectors
+ * of another length.
+ */
+export function embeddingList(answer: unknown, request: EmbeddingRequest): object {
+  const { vectors, usage = {} } = isFields(answer) ? answer : { vectors: answer };
+  if (!isUsage(usage)) throw invalidAnswer('"usage" is malformed');
+  const data = checkedVectors(vectors, request).map((vector, index) => {
+    const embedding = request.encoding === "base64" ? base64Of(vector) : [...vector];
+    return { object: "embedding", index, embedding };
+  });
+  const tokens = usage.prompt_tokens ?? 0;
+  const counts = { ...usage, prompt_tokens: tokens, total_tokens: tokens };
+  return { object: "list", data, model: request.options.model, usage: counts };
+}
+
+function checkedVectors(given: unknown, { texts, options }: EmbeddingRequest): Float32Array[] {
+  if (!Array.isArray(given) || given.length !== texts.length) {
+    throw invalidAnswer("expected a list with one vector for each text");
+  }
+  const vectors = Array.from(given, floatsOf);
+  const length = vectors[0]?.length;
+  if (vectors.some((vector) => vector.length !== length)) {
+    throw invalidAnswer("its vectors differ in length");
+  }
+  if ((options.dimensions ?? length) === length) return vectors;
+  throw invalidField("dimensions", `${length}, the length of this model's vectors`);
+}
+
+function floatsOf(vector: unknown): Float32Array {
+  const isVector = vector instanceof Float32Array || vector instanceof Float64Array ||
+    Array.isArray(vector) && vector.every(Number.isFinite);
+  const floats = new Float32Array(isVector ? vector : []);
+  if (floats.length > 0 && floats.every(Number.isFinite)) return floats;
+  throw invalidAnswer("a vector is not a list of finite numbers");
+}
+
+/** The floats in little-endian order. Node 24 has no `Uint8Array.toBase64`. */
+function base64Of(vector: Float32Array): string {
+  let bytes = "";
+  for (const bits of new Uint32Array(vector.buffer)) {
+    bytes += String.fromCharCode(bits & 255, bits >>> 8 & 255, bits >>> 16 & 255, bits >>> 24);
+  }
+  return btoa(bytes);
+}

@@ -1,0 +1,50 @@
+/**
+ * Decides what follows when an instance fails before its first token.
+ *
+ * @module
+ */
+
+import { isPulsingError, PulsingBusinessError } from "../errors.ts";
+import { HttpError } from "../http/http_error.ts";
+import { invalidField } from "./api_error.ts";
+import { isCount } from "./type_guards.ts";
+
+/** A failed attempt. */
+export interface Failure {
+  /** What the request fails with if no other instance answers it. */
+  readonly error: unknown;
+  /** Whether another instance may get the request. */
+  readonly canRetry: boolean;
+  /** Whether the instance may have worked on it, so that it counts as an attempt. */
+  readonly hasRun: boolean;
+  /** Whether the instance has ended, so that a replacement is worth waiting for. */
+  readonly isGone: boolean;
+}
+
+/**
+ * Classifies what a call of `method` threw.
+ *
+ * An ordinary error of the model is final: a request that crashes one instance must not get the
+ * chance to crash the others.
+ */
+export function failureOf(thrown: unknown, method: string): Failure {
+  const error = translated(thrown, method);
+  if (error instanceof HttpError) {
+    const isRefused = error.status === 429 || error.status === 503;
+    return { error, canRetry: isRefused, hasRun: !isRefused, isGone: error.status === 503 };
+  }
+  const isGone = isPulsingError(error, "node-lost") || isPulsingError(error, "actor-stopped");
+  const canRetry = isGone || isPulsingError(error) && error.retryable;
+  return { error, canRetry, hasRun: true, isGone };
+}
+
+function translated(thrown: unknown, method: string): unknown {
+  if (thrown instanceof PulsingBusinessError) {
+    const { code, message, details } = thrown;
+    const isStatus = isCount(code) && code >= 400 && code < 500;
+    return isStatus ? new HttpError(code, "business", message, { code, details }) : thrown;
+  }
+  const cause = thrown instanceof HttpError ? thrown.cause : thrown;
+  const isMissing = isPulsingError(cause, "method-not-found") && cause.method === method;
+  return isMissing ? invalidField("model", `a model that can ${method}`) : thrown;
+}

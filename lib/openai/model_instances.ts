@@ -1,0 +1,97 @@
+/**
+ * The instances of one model, as a router sees them.
+ *
+ * @module
+ */
+
+import type { ActorRef } from "../actor/actor_ref.ts";
+import type { ActorId } from "../address.ts";
+import { HttpError } from "../http/http_error.ts";
+import type { ActorSystem } from "../system/actor_system.ts";
+import type { InFlightCall, InFlightCalls } from "../system/resolving/in_flight_calls.ts";
+import { resourcesOf } from "../system/services/system_resources.ts";
+import { Balancer } from "./balancer.ts";
+import type { ChatMessage } from "./model.ts";
+import type { ModelOptions, OpenaiLimits } from "./options.ts";
+
+/** What a request needs an instance for. */
+export interface Demand {
+  readonly system: ActorSystem;
+  /** The instances that have failed it. */
+  readonly tried: ReadonlySet<ActorId>;
+  readonly messages: readonly ChatMessage[] | undefined;
+  readonly signal: AbortSignal;
+}
+
+/** A place at an instance. It counts as load until `call.end()`. */
+export interface Slot {
+  readonly instance: ActorRef;
+  readonly call: InFlightCall;
+}
+
+/** Hands out places at the instances of a model. */
+export class ModelInstances {
+  readonly name: string;
+  readonly limits: OpenaiLimits;
+  readonly #actor: string;
+  readonly #open: InFlightCalls;
+  readonly #balancer: Balancer;
+  #waiting = 0;
+
+  /** @param open Shared by the models of an app, since one actor can serve several of them. */
+  constructor(
+    name: string,
+    options: Required<ModelOptions>,
+    limits: OpenaiLimits,
+    open: InFlightCalls,
+  ) {
+    this.name = name;
+    this.limits = limits;
+    this.#actor = options.actor;
+    this.#open = open;
+    this.#balancer = new Balancer(options, open);
+  }
+
+  /**
+   * Takes a place at an instance that was not tried. Instances on suspect nodes come last.
+   *
+   * @returns `undefined` if there is no such instance.
+   * @throws {HttpError} 429: they are all full.
+   */
+  async take({ system, tried, messages }: Demand): Promise<Slot | undefined> {
+    const [all, alive] = await Promise.all([
+      system.resolving().list(this.#actor),
+      system.resolving().filterAlive(true).list(this.#actor),
+    ]);
+    if (all.every(({ actorId }) => tried.has(actorId))) return undefined;
+    const preferred = new Set(alive.map(({ actorId }) => actorId)).difference(tried);
+    const instance = this.#balancer.choose(all, (id) => preferred.has(id), messages) ??
+      this.#balancer.choose(all, (id) => !tried.has(id), messages);
+    // Counted in the same turn as the choice, or a burst would go to one instance.
+    if (instance !== undefined) return { instance, call: this.#open.begin(instance.actorId) };
+    const message = `Cannot serve model "${this.name}": all its instances are busy`;
+    throw new HttpError(429, "limit-exceeded", message, { code: "rate_limit_exceeded" });
+  }
+
+  /** Waits for a new instance within the limits, and then does the same as `take`. */
+  async takeLater(demand: Demand): Promise<Slot | undefined> {
+    const { clock, draining } = resourcesOf(demand.system);
+    if (draining.aborted || this.#waiting >= this.limits.maxWaitingRequests) return undefined;
+    const late = new AbortController();
+    const timer = clock.setTimer(() => late.abort(), this.limits.instanceWaitMs);
+    const signal = AbortSignal.any([late.signal, demand.signal]);
+    this.#waiting++;
+    try {
+      for await (const _change of demand.system.subscribe(this.#actor, { signal })) {
+        const slot = await this.take(demand);
+        if (slot !== undefined) return slot;
+      }
+    } catch (error) {
+      if (error !== late.signal.reason) throw error;
+    } finally {
+      this.#waiting--;
+      timer.cancel();
+    }
+    return undefined;
+  }
+}

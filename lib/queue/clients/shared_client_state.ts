@@ -1,0 +1,124 @@
+/**
+ * What writers and readers of a queue have in common.
+ *
+ * @module
+ */
+
+import { isPulsingError, PulsingActorError } from "../../errors.ts";
+import type { QueueRetention, QueueStats, QueueWaitOptions } from "../../queues.ts";
+import type { ActorSystem } from "../../system/actor_system.ts";
+import { checkWait } from "../../system/services/waiting.ts";
+import { BucketClient, type FoundBucket, type KnownQueue } from "./bucket_client.ts";
+import { checkAgreement, type QueueDefinition, withMissing } from "../definition.ts";
+import { DEFAULT_TIMEOUT_MS } from "./default_timeout.ts";
+import { queueStatsOf } from "./queue_stats.ts";
+
+/** A queue, as one writer or reader knows it. */
+export class SharedClientState implements KnownQueue {
+  readonly queue: string;
+  readonly #system: ActorSystem;
+  readonly #clients: BucketClient[] = [];
+  #definition: QueueDefinition;
+
+  /** @param requested What the writer or reader requests for the queue. */
+  constructor(system: ActorSystem, queue: string, requested: QueueDefinition) {
+    this.#system = system;
+    this.queue = queue;
+    this.#definition = requested;
+  }
+
+  get definition(): QueueDefinition {
+    return this.#definition;
+  }
+
+  learn(definition: QueueDefinition): void {
+    checkAgreement(this.queue, definition, this.#definition);
+    this.#definition = withMissing(definition, this.#definition);
+  }
+
+  /** The client of a bucket. */
+  bucket(bucketId: number): BucketClient {
+    const name = { queue: this.queue, bucketId };
+    return this.#clients[bucketId] ??= new BucketClient(this.#system, name, this);
+  }
+
+  /** Opens bucket 0, which knows the definition of the queue as soon as any node does. */
+  async open(signal?: AbortSignal): Promise<FoundBucket> {
+    const call = (bucket: FoundBucket) => Promise.resolve(bucket);
+    const operation = `open queue "${this.queue}"`;
+    try {
+      return await this.bucket(0).run({ call, operation, timeoutMs: DEFAULT_TIMEOUT_MS, signal });
+    } catch (error) {
+      throw asMisuse(error);
+    }
+  }
+
+  /** Waits until the number of buckets is known, see `Bucket.defined`. */
+  async defined(signal: AbortSignal): Promise<void> {
+    while (this.#definition.numBuckets === undefined && !signal.aborted) {
+      await this.bucket(0).run({
+        call: ({ actor }) => actor.$with({ signal }).defined(),
+        operation: `wait for queue "${this.queue}"`,
+        timeoutMs: Infinity,
+        signal,
+      });
+      this.bucket(0).forget();
+      await this.open(signal);
+    }
+  }
+
+  /** Calls all buckets at the same time. Fails with the first call that fails. */
+  async each<R>(
+    operation: string,
+    call: (bucket: FoundBucket) => Promise<R>,
+    { timeoutMs = DEFAULT_TIMEOUT_MS, signal }: QueueWaitOptions = {},
+  ): Promise<R[]> {
+    const { numBuckets = 0 } = this.#definition;
+    const all = Array.from({ length: numBuckets }, (_, bucketId) => {
+      return this.bucket(bucketId).run({ call, operation, timeoutMs, signal });
+    });
+    return await Promise.all(all);
+  }
+
+  /** Statistics of the queue and all its buckets. */
+  async stats(options: QueueWaitOptions = {}): Promise<QueueStats> {
+    checkWait("stats", options);
+    const { signal, timeoutMs = DEFAULT_TIMEOUT_MS } = options;
+    const operation = `read the stats of queue "${this.queue}"`;
+    const call = ({ actor }: FoundBucket) => actor.$with({ signal, timeoutMs }).stats();
+    const all = await this.each(operation, call, { signal, timeoutMs });
+    return queueStatsOf(this.queue, this.#definition, all);
+  }
+
+  /** The number of buckets, asked for again if it is not known; 0 before the first writer. */
+  async countBuckets(): Promise<number> {
+    if (this.#definition.numBuckets === undefined) {
+      this.bucket(0).forget();
+      await this.open();
+    }
+    return this.#definition.numBuckets ?? 0;
+  }
+
+  /** Replaces the retention of all buckets. */
+  async retain(retention: QueueRetention, signal?: AbortSignal): Promise<void> {
+    await Promise.all(Array.from({ length: this.#definition.numBuckets ?? 0 }, (_, bucketId) => {
+      return this.bucket(bucketId).runNew(
+        "set the retention of",
+        (actor) => actor.retain(retention),
+        signal,
+      ).catch((error) => {
+        if (!isPulsingError(error, "unsupported") || !error.retryable) throw error;
+        // Its owner is too old. The next one gets the retention with the definition.
+      });
+    }));
+    this.learn({ retention });
+  }
+}
+
+/** Turns an error about options, thrown by the bucket, into that of a local check. */
+function asMisuse(error: unknown): unknown {
+  if (!(error instanceof PulsingActorError)) return error;
+  const { message, errorName } = error;
+  if (errorName === "TypeError") return new TypeError(message, { cause: error });
+  return errorName === "RangeError" ? new RangeError(message, { cause: error }) : error;
+}

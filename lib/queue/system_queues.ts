@@ -1,0 +1,178 @@
+/**
+ * Opens writers, readers and workers of queues: the implementation of `system.queue`.
+ *
+ * @module
+ */
+
+import { PulsingRuntimeError } from "../errors.ts";
+import type { JobHandler, QueueWorker, QueueWorkOptions } from "../jobs.ts";
+import { endsWithin } from "../world/clock.ts";
+import type {
+  QueueReader,
+  QueueReadOptions,
+  Queues,
+  QueueWriteOptions,
+  QueueWriter,
+} from "../queues.ts";
+import { fromHex } from "../world/hex.ts";
+import { randomId } from "../world/random.ts";
+import { TimeSlice } from "../world/time_slice.ts";
+import type { ActorSystem } from "../system/actor_system.ts";
+import { resourcesOf } from "../system/services/system_resources.ts";
+import { Waiting } from "../system/services/waiting.ts";
+import { withStorageFolder } from "./backends.ts";
+import { SelectedBuckets } from "./clients/selected_buckets.ts";
+import { GroupBuckets } from "./clients/group_buckets.ts";
+import { SharedClientState } from "./clients/shared_client_state.ts";
+import {
+  checkGroup,
+  checkQueueName,
+  definitionIn,
+  resolveReadOptions,
+  resolveWriteOptions,
+} from "./queue_option_checks.ts";
+import { ShardedReader } from "./clients/sharded_reader.ts";
+import { ShardedWriter } from "./clients/sharded_writer.ts";
+import { listQueues } from "./bucket/node_query_actor.ts";
+import { remove } from "./clients/removal.ts";
+import { leaseTermsOf, workTermsOf } from "./job_options.ts";
+import { DeadJobs } from "./workers/dead_jobs.ts";
+import { JobSource } from "./workers/job_source.ts";
+import { JobWorker } from "./workers/job_worker.ts";
+import { ReaderJobs } from "./workers/reader_jobs.ts";
+
+/** How long `work` waits for all buckets to know its group, before it starts with the others. */
+const JOIN_MS = 5_000;
+
+/** The queues of a cluster, reached through one system. */
+export function queuesOf(system: ActorSystem): Queues {
+  const { clock } = resourcesOf(system);
+  return {
+    write: (name, options) => write(system, name, options),
+    read: (name, options) => read(system, name, options),
+    work: (name, handler, options) => work(system, name, handler, options),
+    deadLetters: async (name, options) =>
+      new DeadJobs(await openKnown(system, name, options), options?.group),
+    list: () => listQueues(system),
+    stats: async (name, options) => await (await openKnown(system, name, options)).stats(),
+    remove: async (name, options) => await remove(await open(system, name, options), clock),
+    removeGroup: async (name, group, options) => {
+      checkGroup(name, group);
+      await remove(await open(system, name, options), clock, group);
+    },
+  };
+}
+
+async function write<T extends object>(
+  system: ActorSystem,
+  queue: string,
+  options: QueueWriteOptions = {},
+): Promise<QueueWriter<T>> {
+  checkQueueName(queue);
+  const { definition, batchSize } = resolveWriteOptions(queue, options);
+  const handle = new SharedClientState(system, queue, await withStorageFolder(definition));
+  await handle.open(options.signal);
+  if (options.retention !== undefined) {
+    await handle.retain({ ...options.retention }, options.signal);
+  }
+  const { bucketColumn = "", numBuckets = 0 } = handle.definition; // `open` has learnt both
+  const { clock, random, observer, limits: { maxMessageBytes } } = resourcesOf(system);
+  const waiting = new Waiting(clock);
+  const writerId = fromHex(randomId(random));
+  return new ShardedWriter({
+    handle,
+    bucketColumn,
+    numBuckets,
+    batchSize,
+    maxMessageBytes,
+    durability: options.durability ?? "flush",
+    writerId,
+    clock,
+    slice: new TimeSlice(clock),
+    waiting,
+    observer,
+  });
+}
+
+async function read<T extends object>(
+  system: ActorSystem,
+  queue: string,
+  options: QueueReadOptions = {},
+): Promise<QueueReader<T>> {
+  const terms = leaseTermsOf(queue, options);
+  const handle = await open(system, queue, options);
+  const resources = resourcesOf(system, "queue");
+  const waiting = new Waiting(resources.clock);
+  const { group } = options;
+  const buckets = group === undefined ? new SelectedBuckets(handle, options) : new GroupBuckets({
+    handle,
+    group,
+    leaseMs: terms.leaseMs,
+    reader: randomId(resources.random),
+    resources,
+    waiting,
+  });
+  try {
+    await buckets.begin(options.signal);
+  } catch (error) {
+    await buckets.close();
+    throw error;
+  }
+  const openTaker = () => new ReaderJobs<T>(system, handle, terms);
+  return new ShardedReader({ system, handle, buckets, group, openTaker });
+}
+
+async function work<T extends object>(
+  system: ActorSystem,
+  queue: string,
+  handler: JobHandler<T>,
+  options: QueueWorkOptions = {},
+): Promise<QueueWorker> {
+  checkQueueName(queue);
+  if (typeof handler !== "function") {
+    throw new TypeError(`Cannot work on queue "${queue}": expected a function that does a job`);
+  }
+  const terms = workTermsOf(queue, options);
+  const handle = new SharedClientState(
+    system,
+    queue,
+    await withStorageFolder(definitionIn(queue, options)),
+  );
+  await handle.open(options.signal);
+  const { clock, draining } = resourcesOf(system);
+  draining.throwIfAborted();
+  const source = new JobSource(system, handle, terms);
+  await endsWithin(clock, source.until(() => !source.isAwaited), JOIN_MS);
+  const { failure } = source;
+  if (failure === undefined) return new JobWorker({ system, queue, source, handler, terms });
+  await source.close();
+  throw failure;
+}
+
+/** Refuses an unknown queue. It would look empty, although it may have records on a disk. */
+async function openKnown(
+  system: ActorSystem,
+  queue: string,
+  options?: QueueReadOptions,
+): Promise<SharedClientState> {
+  const handle = await open(system, queue, options);
+  const { backend, numBuckets } = handle.definition;
+  if (backend !== undefined || numBuckets !== undefined) return handle;
+  throw new PulsingRuntimeError(
+    `Cannot find queue "${queue}": no node has it open, check its name or pass its storage options`,
+    { kind: "actor-not-found" },
+  );
+}
+
+/** Opens a queue without deciding on its buckets, which is up to its first writer. */
+async function open(
+  system: ActorSystem,
+  queue: string,
+  options: QueueReadOptions = {},
+): Promise<SharedClientState> {
+  checkQueueName(queue);
+  const definition = await withStorageFolder(resolveReadOptions(queue, options));
+  const handle = new SharedClientState(system, queue, definition);
+  await handle.open(options.signal);
+  return handle;
+}

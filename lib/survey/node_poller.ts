@@ -1,0 +1,104 @@
+/**
+ * What one node has reported so far.
+ *
+ * @module
+ */
+
+import type { CallOptions } from "../actor/calls/call_options.ts";
+import type { ActorProxy } from "../actor/classes/proxy.ts";
+import type { Member } from "../cluster/membership/member.ts";
+import { asError, isPulsingError } from "../errors.ts";
+import type { ActorSystem } from "../system/actor_system.ts";
+import type { NodeReport, ReportQuery } from "../system/node_report.ts";
+import type { SystemActor } from "../system/system_actor.ts";
+import { type ActorRow, isMatch, sortActors } from "./actor_rows.ts";
+import { coreOf } from "./node_lookup.ts";
+
+const MAX_LOGGED = 50;
+const MAX_FOLLOWED = 200;
+
+/** A report whose lists continue those before it. A node of version 0.1 fills only a few fields. */
+export interface Findings extends Partial<Omit<NodeReport, "actors">> {
+  readonly actors: readonly ActorRow[];
+  /** The cores that the process has used since the report before. */
+  readonly cpu?: number | undefined;
+}
+
+/** Asks one node for reports, one at a time. */
+export class NodePoller {
+  /** The last answer. It stays when the node dies: its last warnings may say why. */
+  findings: Findings | undefined = undefined;
+  /** Why the last question got no answer. */
+  problem: string | undefined = undefined;
+  isAsking = false;
+  readonly #system: ActorSystem;
+  #canReport = true;
+
+  constructor(system: ActorSystem) {
+    this.#system = system;
+  }
+
+  /** Never rejects: a failure becomes the {@link NodePoller.problem}. */
+  async ask(member: Member, query: ReportQuery, options: CallOptions): Promise<void> {
+    this.isAsking = true;
+    try {
+      const core = await coreOf(this.#system, member.nodeId, options);
+      const report = this.#canReport ? await this.#report(core, query) : undefined;
+      this.findings = report
+        ? continued(this.findings, report, member, query)
+        : await listed(core, member, query);
+      this.problem = undefined;
+    } catch (error) {
+      this.problem = asError(error).message;
+    }
+    this.isAsking = false;
+  }
+
+  async #report(
+    core: ActorProxy<SystemActor>,
+    query: ReportQuery,
+  ): Promise<NodeReport | undefined> {
+    const after = this.findings?.cursor;
+    try {
+      return await core.report({ ...query, ...(after !== undefined && { after }) });
+    } catch (error) {
+      if (!isPulsingError(error, "method-not-found")) throw error;
+      this.#canReport = false;
+      return undefined;
+    }
+  }
+}
+
+function continued(
+  before: Findings | undefined,
+  report: NodeReport,
+  { nodeId, addr }: Member,
+  query: ReportQuery,
+): Findings {
+  const { warnings = [], deadLetters = [], followed = [], links = [], at = Infinity } = before ??
+    {};
+  const cpuMs = report.process && before?.process && report.process.cpuMs - before.process.cpuMs;
+  return {
+    ...report,
+    actors: report.actors.map((actor) => ({ ...actor, nodeId, addr })),
+    cpu: cpuMs !== undefined && report.at > at ? cpuMs / (report.at - at) : undefined,
+    links: query.links ? report.links : links,
+    warnings: [...warnings, ...report.warnings].slice(-MAX_LOGGED),
+    deadLetters: [...deadLetters, ...report.deadLetters].slice(-MAX_LOGGED),
+    followed: [...followed, ...report.followed].slice(-MAX_FOLLOWED),
+  };
+}
+
+async function listed(
+  core: ActorProxy<SystemActor>,
+  { nodeId, addr }: Member,
+  query: ReportQuery,
+): Promise<Findings> {
+  const [metrics, all] = await Promise.all([core.metrics(), core.actors()]);
+  const rows = all.filter((one) => isMatch(one, query)).map((one) => ({ ...one, nodeId, addr }));
+  return {
+    metrics,
+    matched: rows.length,
+    actors: sortActors(rows, query.sort).slice(0, query.actors ?? 0),
+  };
+}

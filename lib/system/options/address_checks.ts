@@ -1,0 +1,81 @@
+/**
+ * Checks of the options that contain addresses, or replace them.
+ *
+ * @module
+ */
+
+import { type HostPort, parseHostPort, withListenHost } from "../../address.ts";
+import type { NodeRole } from "../../link/handshake/handshake_messages.ts";
+import { faultOfNodeUrl, looksLikeUrl } from "../../node_url.ts";
+import type { InitOptions } from "./init_options.ts";
+
+/**
+ * Checks all addresses in the options.
+ *
+ * @throws {TypeError} An address is malformed or cannot be dialled, or `addr` is missing.
+ */
+export function checkAddresses(options: InitOptions, role: NodeRole | undefined): void {
+  const { addr, seeds = [], headAddr, advertise } = options;
+  if (addr !== undefined) {
+    endpointOf("addr", typeof addr === "string" ? withListenHost(addr) : addr);
+  }
+  for (const seed of seeds) checkDialable("seeds", seed);
+  for (const [name, address] of Object.entries({ headAddr, advertise })) {
+    if (address !== undefined) checkDialable(name, address);
+  }
+  const isAlone = seeds.length === 0 && advertise === undefined && role === undefined &&
+    options.meetingPoint === undefined;
+  if (addr !== undefined || isAlone) return;
+  throw new TypeError(
+    'Cannot join a cluster without "addr": the other nodes must reach this one, set for ' +
+      'example "127.0.0.1:0"',
+  );
+}
+
+/** Parses the address in an option. */
+function endpointOf(name: string, address: unknown): HostPort {
+  if (typeof address === "string") return parseHostPort(address);
+  throw new TypeError(
+    `Cannot set option "${name}" to "${String(address)}": expected "host:port", for example ` +
+      '"127.0.0.1:7000"',
+  );
+}
+
+function checkDialable(name: string, address: unknown): void {
+  if (typeof address === "string" && looksLikeUrl(address)) {
+    const fault = faultOfNodeUrl(address);
+    if (fault === undefined) return;
+    throw new TypeError(`Cannot set option "${name}": ${fault}`); // the URL may contain a secret
+  }
+  if (endpointOf(name, address).port > 0) return;
+  throw new TypeError(`Cannot set option "${name}" to "${address}": nobody listens on port 0`);
+}
+
+/** @throws {TypeError} The node is to follow itself. */
+export function checkHead({ addr, advertise, headAddr }: InitOptions): void {
+  if (headAddr === undefined || (headAddr !== addr && headAddr !== advertise)) return;
+  throw new TypeError(
+    `Cannot set option "headAddr" to "${headAddr}": it is the address of this node itself, set ` +
+      '"isHeadNode" to be the head',
+  );
+}
+
+/** @throws {TypeError} The meeting point is malformed, or another option contradicts it. */
+export function checkMeetingPoint(options: InitOptions): void {
+  const { meetingPoint, seeds = [], headAddr, isHeadNode, joinTimeoutMs } = options;
+  if (meetingPoint === undefined) return;
+  if (typeof meetingPoint?.join !== "function") {
+    throw new TypeError('Cannot set option "meetingPoint": expected an object with "join"');
+  }
+  if (seeds.length > 0 || headAddr !== undefined || isHeadNode) {
+    const other = seeds.length > 0 ? "seeds" : isHeadNode ? "isHeadNode" : "headAddr";
+    throw new TypeError(
+      `Cannot set both "meetingPoint" and "${other}": each says where the others are`,
+    );
+  }
+  if (joinTimeoutMs !== 0) return;
+  throw new TypeError(
+    'Cannot set option "joinTimeoutMs" to 0 with "meetingPoint": a node that meets others there ' +
+      "never starts alone by accident",
+  );
+}

@@ -1,0 +1,41 @@
+/**
+ * What the observer needs of a tracer. `open_telemetry.ts` implements it.
+ *
+ * @module
+ */
+
+import type { TracePoint } from "../../actor/calls/trace_chain.ts";
+import type { TraceScope } from "../../actor/call_observer.ts";
+
+/** How a span begins. */
+export interface SpanStart {
+  readonly name: string;
+  readonly kind: "SERVER" | "CLIENT" | "PRODUCER" | "CONSUMER" | "INTERNAL";
+  /** `undefined` begins a new trace. */
+  readonly parent: TracePoint | undefined;
+  readonly attributes: Readonly<Record<string, string | number | undefined>>;
+}
+
+/** A span that has begun. */
+export interface OpenSpan {
+  /** The parent of its children. In a thread without an SDK this is its own parent. */
+  readonly point: TracePoint | undefined;
+  /** Runs code with the span as the active one. */
+  run<R>(body: () => R): R;
+  set(attribute: string, value: string | number): void;
+  /** Replaces the name of a call's span, and its `rpc.method`. */
+  rename(method: string): void;
+  end(error?: unknown): void;
+}
+
+/** Makes spans. */
+export interface Tracing {
+  /** The span of the running code. */
+  active(): TracePoint | undefined;
+  /** The same, unless it has ended. */
+  recording(): TracePoint | undefined;
+  scope(): TraceScope;
+  start(start: SpanStart): OpenSpan;
+  /** Records nothing, and hands its parent on to its children. */
+  pass(parent: TracePoint | undefined): OpenSpan;
+}

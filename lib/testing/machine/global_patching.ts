@@ -1,0 +1,120 @@
+/**
+ * Replaces functions of the runtime for simulated code, and puts them back.
+ *
+ * @module
+ */
+
+import { syncBuiltinESMExports } from "node:module";
+import process from "node:process";
+import type { Clock } from "../../world/clock.ts";
+import { currentOwner, type Owner } from "../code_owner.ts";
+
+/** Functions that tests often mock, as they were when this module was loaded. */
+const ORIGINALS = ([
+  [globalThis, ["fetch", "WebSocket", "Date", "setTimeout", "setInterval"]],
+  [Date, ["now"]],
+  [performance, ["now"]],
+  [Math, ["random"]],
+  [crypto, ["randomUUID"]],
+] as const).flatMap(([object, names]) =>
+  names.map((name) => ({ object, name, value: Reflect.get(object, name) }))
+);
+
+/** Does for simulated code what a function of the runtime does; `real` calls that function. */
+export type Replacement = (owner: Owner, args: unknown[], real: () => unknown) => unknown;
+
+const undos: (() => void)[] = [];
+/** The function behind each replacement. A test that restores a mock may put a replacement back. */
+const behind = new WeakMap<object, unknown>();
+
+/** Whether the test has put a function of its own in the place of the runtime's. */
+export function isMocked(object: object | undefined, name: string): boolean {
+  const original = ORIGINALS.find((one) => one.object === object && one.name === name);
+  if (original === undefined) return false;
+  let value = Reflect.get(original.object, name);
+  while (behind.has(value)) value = behind.get(value);
+  return value !== original.value;
+}
+
+/** Adds a step to {@link restoreAll}. */
+export function onRestore(undo: () => void): void {
+  undos.push(undo);
+}
+
+/** Undoes all replacements, the last one first. */
+export function restoreAll(): void {
+  for (const undo of undos.splice(0).reverse()) undo();
+  syncBuiltinESMExports();
+}
+
+/**
+ * Makes the named imports of a built-in module follow the replacements in its default export.
+ *
+ * Deno has no way to do that.
+ */
+export function replaceImports(
+  specifier: string,
+  module: object,
+  names: readonly string[],
+): void {
+  if (!("Bun" in globalThis)) return syncBuiltinESMExports();
+  const { mock } = Object(process.getBuiltinModule("bun:test")); // also outside of `bun test`
+  for (const name of names) {
+    const [real, value] = [Reflect.get(module, name), Reflect.get(module, "default")?.[name]];
+    if (real === undefined || behind.get(value) !== real) continue; // the test has mocked it
+    const bind = (to: unknown) => mock.module(specifier, () => ({ [name]: to }));
+    bind(value);
+    onRestore(() => Reflect.get(module, name) === value && bind(real));
+  }
+}
+
+/** Like {@link replace}, for code that has a simulated clock. */
+export function replaceTimed(
+  object: object | undefined,
+  name: string,
+  timed: (clock: Clock, args: unknown[], real: () => unknown) => unknown,
+): void {
+  replace(object, name, ({ clock }, args, real) => clock ? timed(clock, args, real) : real());
+}
+
+/** Replaces a function for simulated code. A mock that the test has put there stays in charge. */
+export function replace(object: object | undefined, name: string, replacement: Replacement): void {
+  if (!isMocked(object, name)) replaceEvenMock(object, name, replacement);
+}
+
+/** Replaces a function for simulated code, whoever has put it there. */
+export function replaceEvenMock(
+  object: object | undefined,
+  name: string,
+  replacement: Replacement,
+): void {
+  const choose = (args: unknown[], real: () => unknown) => {
+    const owner = currentOwner();
+    return owner === undefined ? real() : replacement(owner, args, real);
+  };
+  intercept(object, name, {
+    apply: (real, self, args) => choose(args, () => Reflect.apply(real, self, args)),
+    construct: (real, args, target) =>
+      Object(choose(args, () => Reflect.construct(real, args, target))),
+  });
+}
+
+/** Puts a proxy in the place of a function, if this runtime has it. A proxy keeps its properties. */
+export function intercept(
+  object: object | undefined,
+  name: string,
+  handler: ProxyHandler<() => unknown>,
+): void {
+  const real = object && Reflect.get(object, name);
+  if (object === undefined || typeof real !== "function") return;
+  const before = Object.getOwnPropertyDescriptor(object, name);
+  const value = new Proxy(real, handler);
+  behind.set(value, real);
+  const configurable = before?.configurable ?? true;
+  Reflect.defineProperty(object, name, { value, writable: true, configurable });
+  onRestore(() => {
+    if (Reflect.get(object, name) !== value) return; // the test has put a mock of its own there
+    if (before === undefined) Reflect.deleteProperty(object, name);
+    else Reflect.defineProperty(object, name, before);
+  });
+}

@@ -1,0 +1,84 @@
+/** Which nodes refuse each other, and how introductions are read. */
+
+import assert from "node:assert/strict";
+import { isPulsingError } from "../../../../lib/errors.ts";
+import { judge } from "../../../../lib/link/handshake/compatibility.ts";
+import {
+  decodeIntroduction,
+  decodeRejection,
+  encodeIntroduction,
+  type Introduction,
+  type NodeRole,
+} from "../../../../lib/link/handshake/handshake_messages.ts";
+import { encodeValue } from "../../../../lib/wire/codec.ts";
+import { test } from "../../../harness.ts";
+
+function introductionOf(digit: string, role: NodeRole | undefined): Introduction {
+  return {
+    protocol: { oldest: 1, newest: 1 },
+    cluster: "pulsing",
+    nodeId: digit.repeat(32),
+    incarnation: 0,
+    addr: "",
+    features: [],
+    window: { items: 1, bytes: 1 },
+    isOnlyLink: false,
+    ...(role !== undefined && { role }),
+  };
+}
+
+test("judge: a head links to followers, they to each other, and those that gossip to none", () => {
+  const accepted: readonly (readonly [NodeRole | undefined, NodeRole | undefined, boolean])[] = [
+    [undefined, undefined, true],
+    ["head", "follower", true],
+    ["follower", "follower", true],
+    ["head", "head", false],
+    ["head", undefined, false],
+    ["follower", undefined, false],
+  ];
+  for (const [one, other, isAccepted] of accepted) {
+    for (const [a, b] of [[one, other], [other, one]]) {
+      const rejection = judge(introductionOf("a", a), introductionOf("b", b));
+      assert.equal(rejection?.reason, isAccepted ? undefined : "cluster", `${a} and ${b}`);
+    }
+  }
+});
+
+test("a role is read as it was written, and an unknown one is skipped", () => {
+  for (const role of ["head", "follower", undefined] as const) {
+    const introduction = introductionOf("a", role);
+    const read = decodeIntroduction(encodeIntroduction(introduction));
+    assert.deepEqual(read, introduction);
+  }
+  for (const role of ["deputy", "follower"]) { // the wire says "worker"
+    const later = { ...introductionOf("a", undefined), role };
+    assert.equal(decodeIntroduction(encodeValue(later)).role, undefined);
+  }
+});
+
+// The listener writes the message and the dialler shows it, so "this node" would be wrong.
+test("judge: a message speaks of the dialling and the listening node, for both to show", () => {
+  const dialler = { ...introductionOf("a", undefined), cluster: "two" };
+  const listener = { ...introductionOf("b", undefined), cluster: "one" };
+  assert.equal(
+    judge(dialler, listener)?.message,
+    'the dialling node is in cluster "two", the listening one in "one"',
+  );
+  const newer = { ...dialler, protocol: { oldest: 2, newest: 3 } };
+  assert.equal(
+    judge(newer, listener)?.message,
+    "the dialling node speaks versions 2 to 3, the listening one 1 to 1",
+  );
+});
+
+// A dial promises "handshake-failed", not the "not-decodable" of the codec.
+test("a hello or a rejection that cannot be decoded is a failed handshake", () => {
+  for (const bytes of [[], [0xc1], [0x81, 0xa1], [0x91, 1, 1], [0xd7, 2, 0]]) {
+    for (const decode of [decodeIntroduction, decodeRejection]) {
+      assert.throws(
+        () => decode(Uint8Array.from(bytes)),
+        (error) => isPulsingError(error, "handshake-failed"),
+      );
+    }
+  }
+});
