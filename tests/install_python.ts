@@ -39,7 +39,7 @@ const INSTALLERS: Readonly<Record<PythonPackage, (version: string) => void>> = {
 };
 
 const began = performance.now();
-const isOwn = PYTHON.startsWith(PYTHON_FOLDER);
+const isOwn = process.env.PULSING_TEST_PYTHON === undefined;
 if (isOwn && !existsSync(PYTHON)) run("python3", ["-m", "venv", "--clear", PYTHON_FOLDER]);
 for (const name of ["ray", "torch"] as const) {
   const version = PYTHON_VERSIONS[name];

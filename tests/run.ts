@@ -78,6 +78,7 @@ try {
     for (const job of waiting) await run(job);
   };
   await Promise.all(Array.from({ length: PROCESSES }, runJobs));
+  for (const name of Object.keys(THRIFTY_BUN)) Deno.env.delete(name);
   const timed = { name: TIMED, files: files.filter((file) => file.startsWith(TIMED)) };
   for (const runtime of names) await run({ ...timed, runtime });
 } finally {

@@ -27,10 +27,10 @@ for (const distance of NEAR.filter((one) => one !== IN_ISOLATE)) {
   });
 }
 
-// Deno and Bun both run this file. In the short form, each takes half of the cases over each link,
-// and the halves change from link to link. So each case crosses each link, and goes both ways.
+// Deno and Bun both run this file. In the short form, each takes half of the cases over each link.
+// So each case crosses each link, and each runtime sends it both with and without TLS.
 for (const [link, distance] of distancesTo(otherRuntime).entries()) {
-  const half = (link + (runtime === "deno" ? 0 : 1)) % 2;
+  const half = (link + (link >> 1) + (runtime === "deno" ? 0 : 1)) % 2;
   test(
     `${distance.name} to ${otherRuntime}: cases end as in one isolate`,
     () => check(distance, shareOfCases(half, 2)),

@@ -119,7 +119,7 @@ const programs: Readonly<Record<string, () => Promise<void>>> = {
     await sleep(pul.systemClock, 300);
     const before = process.cpuUsage();
     await sleep(pul.systemClock, 700);
-    console.log(process.cpuUsage(before).user < 150_000 ? "idle" : "busy");
+    console.log(process.cpuUsage(before).user < 70_000 ? "idle" : "busy");
   },
   async "too many"() {
     await init({ maxStuckWorkers: 1 });

@@ -125,15 +125,12 @@ simulatorTest(
   },
 );
 
-simulatorTest(
-  "the runner takes a line of its list for a name, and suggests names that are close",
-  async () => {
-    const scenario = SCENARIOS.find(({ name }) => name === "black hole")!;
-    const line = `${scenario.name}: ${scenario.promise}`;
-    const held = await run("--seeds", "1", "--scenario", line);
-    assert.equal(held.code, 0, held.text);
-    const { code, text } = await run("--scenario", "black holes");
-    assert.equal(code, 2);
-    assert.match(text, /^Cannot find scenario "black holes": did you mean "black hole"/);
-  },
-);
+test("the runner takes a line of its list for a name, and suggests names that are close", async () => {
+  const scenario = SCENARIOS.find(({ name }) => name === "black hole")!;
+  const line = `${scenario.name}: ${scenario.promise}`;
+  const held = await run("--seeds", "1", "--scenario", line);
+  assert.equal(held.code, 0, held.text);
+  const { code, text } = await run("--scenario", "black holes");
+  assert.equal(code, 2);
+  assert.match(text, /^Cannot find scenario "black holes": did you mean "black hole"/);
+});

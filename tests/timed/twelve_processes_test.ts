@@ -108,8 +108,7 @@ mixedTest("twelve processes form in time, and survive freezes and kill -9 of a t
   await using cluster = await formTwelve();
   assert.ok(await allAgree(cluster));
   for (const index of [2, 7]) await freezeShortly(cluster, index);
-  const suspects = [4, 5].slice(0, repetitions({ short: 1, long: 2 }));
-  for (const index of suspects) await freezeUntilSuspected(cluster, index);
+  for (const index of [4, 5]) await freezeUntilSuspected(cluster, index);
   await killThird(cluster);
 });
 
