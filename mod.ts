@@ -172,7 +172,7 @@ export {
 export { type ActorOperations, ActorRef, type ActorTarget } from "./lib/actor/actor_ref.ts";
 export type { CellContext } from "./lib/actor/context.ts";
 export type { DelayedCalls } from "./lib/actor/delayed_calls.ts";
-export type { Terminated, TerminationReason, Watcher } from "./lib/actor/death_watch.ts";
+export type { Terminated, TerminationReason, Watcher } from "./lib/actor/termination_notice.ts";
 export { type DeadLetter, DeadLetters } from "./lib/actor/dead_letters.ts";
 
 // Queues and topics in detail.
@@ -247,7 +247,7 @@ export {
   type BootstrapOptions,
   type BootstrapReport,
 } from "./lib/bootstrap/bootstrap.ts";
-export type { FailedTry, Launcher } from "./lib/bootstrap/bootstrap_run.ts";
+export type { FailedTry, Launcher } from "./lib/bootstrap/bootstrap_retries.ts";
 export {
   cleanupRay,
   initInsideRay,
@@ -279,7 +279,7 @@ export type {
   TopicFigures,
   WarningReport,
 } from "./lib/system/node_report.ts";
-export type { ByteCounters } from "./lib/link/byte_counters.ts";
+export type { ByteCounters } from "./lib/link/sent_byte_counters.ts";
 export type { CellState } from "./lib/actor/cell/actor_lifecycle.ts";
 export type { Interceptor, NextCall } from "./lib/actor/calls/interceptors.ts";
 export type { CallChanges, InterceptedCall } from "./lib/actor/calls/intercepted_call.ts";

@@ -8,7 +8,7 @@
 
 import type { ActorId } from "../address.ts";
 import type { CellContext } from "./context.ts";
-import type { Terminated, TerminationReason } from "./death_watch.ts";
+import type { Terminated, TerminationReason } from "./termination_notice.ts";
 
 /** Optional hooks of an actor; each may be sync or async. */
 export interface ActorHooks {

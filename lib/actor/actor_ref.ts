@@ -7,7 +7,7 @@
 import type { ActorId, ActorPath, NodeId } from "../address.ts";
 import { compareBy, refuseClones, showAs } from "./inspect_hooks.ts";
 import type { CallOptions } from "./calls/call_options.ts";
-import type { Watcher } from "./death_watch.ts";
+import type { Watcher } from "./termination_notice.ts";
 import type { OnRefused } from "./calls/refusal.ts";
 import {
   type ActorClass,

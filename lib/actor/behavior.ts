@@ -6,8 +6,8 @@
 
 import type { Receiver } from "./actor_interfaces.ts";
 import type { CellContext } from "./context.ts";
-import { discardPromise } from "./classes/unexpected_promise.ts";
-import { initialStateFactory } from "./initial_state.ts";
+import { discardPromise } from "./classes/discard_promise.ts";
+import { initialStateFactory } from "./behavior_initial_state.ts";
 
 /**
  * The context of a behaviour's handler: the actor, the message, and how to reply.

@@ -11,7 +11,7 @@ import type { ActorCell } from "./cell/actor_cell.ts";
 import type { Receiver } from "./actor_interfaces.ts";
 import { ActorRef, type ActorTarget } from "./actor_ref.ts";
 import { formatTraceparent } from "./calls/trace_chain.ts";
-import { observeWait } from "./calls/lifecycle_wait.ts";
+import { observeWait } from "./calls/await_detection.ts";
 import { type DelayedCalls, delayedCalls } from "./delayed_calls.ts";
 import type { CallHeaders, Envelope } from "./calls/envelope.ts";
 import { type ActorClass, type ActorProxy, refOfProxy } from "./classes/proxy.ts";

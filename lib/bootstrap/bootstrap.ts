@@ -18,7 +18,7 @@ import { variableLogger } from "../system/node_log.ts";
 import { checkNames } from "../option_names.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
 import { getSystem, isInitialized, shutdownSignal } from "../system/global.ts";
-import { BootstrapRun, type FailedTry, type Launcher } from "./bootstrap_run.ts";
+import { BootstrapRetries, type FailedTry, type Launcher } from "./bootstrap_retries.ts";
 import { findStart } from "./launchers.ts";
 
 /** Options of {@link bootstrap}. */
@@ -116,9 +116,9 @@ const NAMES: ReadonlySet<string> = new Set<keyof BootstrapOptions>([
 /** Handles all calls of `bootstrap` in one process. Calls at the same time share the same tries. */
 export class Bootstrapper {
   readonly #options: BootstrapperOptions;
-  #run: BootstrapRun | undefined = undefined;
+  #run: BootstrapRetries | undefined = undefined;
   /** The run of the last call. `"nothing"`: neither Ray nor torchrun has started the process. */
-  #last: BootstrapRun | "existing" | "nothing" | undefined = undefined;
+  #last: BootstrapRetries | "existing" | "nothing" | undefined = undefined;
 
   constructor(options: BootstrapperOptions) {
     this.#options = options;
@@ -140,24 +140,24 @@ export class Bootstrapper {
     signal.throwIfAborted();
     const run = isInitialized() ? "existing" : await this.#runFor(options);
     this.#last = run;
-    if (run instanceof BootstrapRun) return await this.#waitFor(run, options, signal);
+    if (run instanceof BootstrapRetries) return await this.#waitFor(run, options, signal);
     if (run === "existing") this.#callOnReady(getSystem(), options);
     return waitTimeoutMs === undefined ? null : run === "existing";
   }
 
   /** Returns the current run, or a new one if there is none that this call can share. */
-  async #runFor(options: BootstrapOptions): Promise<BootstrapRun | "nothing"> {
+  async #runFor(options: BootstrapOptions): Promise<BootstrapRetries | "nothing"> {
     const until = shutdownSignal();
     const wanted = { ray: choiceOf(options.ray), torchrun: choiceOf(options.torchrun) };
     const { clock, environment } = this.#options;
     const start = await this.#options.findStart(environment, wanted);
     if (start === undefined) return "nothing";
     if (this.#run?.isOpen && this.#run.launcher === start.launcher) return this.#run;
-    return this.#run = new BootstrapRun(start, clock, until, this.#run);
+    return this.#run = new BootstrapRetries(start, clock, until, this.#run);
   }
 
   async #waitFor(
-    run: BootstrapRun,
+    run: BootstrapRetries,
     options: BootstrapOptions,
     signal: AbortSignal,
   ): Promise<boolean | null> {
@@ -183,7 +183,7 @@ export class Bootstrapper {
   }
 
   /** Logs that the tries go on, because they keep the process alive. */
-  #warnOfRetries({ launcher: via, failures, isEnded }: BootstrapRun): void {
+  #warnOfRetries({ launcher: via, failures, isEnded }: BootstrapRetries): void {
     const error = failures.at(-1)?.error;
     if (isEnded || !isPulsingError(error) || !error.retryable) return;
     const text = "no other process was joined yet, it is tried for ten minutes or until shutdown()";
@@ -191,7 +191,7 @@ export class Bootstrapper {
   }
 
   async #inBackground(
-    run: BootstrapRun,
+    run: BootstrapRetries,
     options: BootstrapOptions,
     signal: AbortSignal,
   ): Promise<void> {

@@ -11,7 +11,7 @@ import type { Environment } from "../world/environment.ts";
 import { isPulsingError } from "../errors.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
 import { init } from "../system/global.ts";
-import type { Launcher, Start } from "./bootstrap_run.ts";
+import type { Launcher, Start } from "./bootstrap_retries.ts";
 import { isInsideRay } from "./ray/find_ray.ts";
 import { isInsideTorchrun } from "./torchrun/settings.ts";
 

@@ -9,7 +9,7 @@ import { PulsingTimeoutError } from "../errors.ts";
 import type { Clock, Timer } from "../world/clock.ts";
 import { errorOf, tooLarge } from "./error_conversion.ts";
 import type { ClientCallOptions } from "./client_options.ts";
-import type { Connection, Exchange } from "./connection.ts";
+import type { Connection, Exchange } from "./single_connection.ts";
 import { type CallBody, type CallKind, type Failure, Frame } from "./protocol/frames.ts";
 import { ItemReceiver, WINDOW_BYTES } from "./protocol/item_flow.ts";
 import { decode, encode } from "./protocol/values.ts";

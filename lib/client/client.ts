@@ -25,7 +25,7 @@ import {
   clientProxy,
 } from "./client_proxy.ts";
 import { Dialler } from "./dialler.ts";
-import { CallSender } from "./call_sender.ts";
+import { ClientCalls } from "./client_calls.ts";
 
 /** The actors, entities, topics and queues that a gateway exposes. All calls share one connection. */
 export interface Client extends AsyncDisposable {
@@ -116,7 +116,7 @@ export async function connect(
   const onAbort = () => void dialler.close(signal?.reason);
   signal?.addEventListener("abort", onAbort);
   try {
-    return clientOf(new CallSender(dialler, await dialler.dial(), systemClock, reconnectMs));
+    return clientOf(new ClientCalls(dialler, await dialler.dial(), systemClock, reconnectMs));
   } catch (error) {
     await dialler.close(error);
     throw signal?.aborted ? signal.reason : error;
@@ -125,22 +125,22 @@ export async function connect(
   }
 }
 
-function clientOf(dispatcher: CallSender): Client {
+function clientOf(clientCalls: ClientCalls): Client {
   const call = (target: CallTarget, args: unknown[], options?: ClientCallOptions) => {
     if (typeof target[1] !== "string") {
       throw new TypeError("Cannot use the name: expected a string");
     }
     // The protocol gives each kind of call the result that `Client` declares.
-    return new Call(dispatcher, target, args, checkCallOptions(options)).reply as Promise<never>;
+    return new Call(clientCalls, target, args, checkCallOptions(options)).reply as Promise<never>;
   };
   const close = () =>
-    dispatcher.close(
+    clientCalls.close(
       new PulsingRuntimeError("Cannot use the client: it is closed", { kind: "shutdown" }),
     );
   return {
     async resolve(name: string, options?: ClientCallOptions) {
       await call(["resolve", name, "resolve"], [], options);
-      return clientProxy(dispatcher, name, {});
+      return clientProxy(clientCalls, name, {});
     },
     entity: (name: string) => ({
       at(key) {
@@ -151,7 +151,7 @@ function clientOf(dispatcher: CallSender): Client {
           );
         }
         // The proxy has every method, so it fits any class.
-        return clientProxy(dispatcher, `${name}/${JSON.stringify(key)}`, {}, "entity") as never;
+        return clientProxy(clientCalls, `${name}/${JSON.stringify(key)}`, {}, "entity") as never;
       },
     } satisfies ClientEntities<never>),
     read: (topic, options) => call(["topic", topic, "read"], [], options),

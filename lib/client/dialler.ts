@@ -10,7 +10,7 @@ import { type Random, randomFraction } from "../world/random.ts";
 import { fetchChannel, type OpenChannel, webSocketChannel } from "./channel.ts";
 import { retryableError } from "./error_conversion.ts";
 import type { ConnectOptions } from "./client_options.ts";
-import { Connection, type ConnectionHost } from "./connection.ts";
+import { Connection, type ConnectionHost } from "./single_connection.ts";
 
 const FIRST_PAUSE_MS = 100;
 const LONGEST_PAUSE_MS = 3_000;

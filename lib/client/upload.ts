@@ -6,7 +6,7 @@
 
 import { iteratorOf, IteratorSource, type StreamSource } from "../actor/reply_stream.ts";
 import { tooLarge } from "./error_conversion.ts";
-import type { Connection } from "./connection.ts";
+import type { Connection } from "./single_connection.ts";
 import { Frame } from "./protocol/frames.ts";
 import { ItemSender } from "./protocol/item_flow.ts";
 import { decode, encode } from "./protocol/values.ts";

@@ -79,7 +79,7 @@ export class Cluster {
   readonly #random: Random;
   readonly #createView: (() => ClusterView) | undefined;
   readonly #changes: ChangeNotifier;
-  readonly #knowledge: InitialSync;
+  readonly #initialSync: InitialSync;
   readonly #joining: Joining;
   /** Aborts when this node leaves. */
   readonly #left = new AbortController();
@@ -102,7 +102,7 @@ export class Cluster {
     const { signal } = this.#left;
     const names = new NameLookup({ changes, signal, view: () => this.#view });
     this.names = names;
-    const knowledge = this.#knowledge = new InitialSync({
+    const initialSync = this.#initialSync = new InitialSync({
       clock: node.clock,
       links,
       changes,
@@ -113,7 +113,7 @@ export class Cluster {
       node,
       links,
       random,
-      knowledge,
+      initialSync,
       signal,
       probeIntervalMs: settings.seedProbeIntervalMs,
       isKnown: (address) => this.#isKnown(address),
@@ -283,7 +283,7 @@ export class Cluster {
       headAddr,
       isAlive: (nodeId) => this.isAlive(nodeId),
       onHead: (link) => this.#follow(link),
-      knowledge: this.#knowledge,
+      initialSync: this.#initialSync,
     }).open(timeoutMs);
   }
 
@@ -293,7 +293,7 @@ export class Cluster {
    * @throws {PulsingRuntimeError} kind `"join-failed"`: no member has told them in time.
    */
   learn(timeoutMs: number): Promise<void> {
-    return this.#knowledge.ofAnyLinked(timeoutMs, this.#left.signal);
+    return this.#initialSync.ofAnyLinked(timeoutMs, this.#left.signal);
   }
 
   /** Refuses a node that introduces itself, because of its status as a member. */

@@ -26,7 +26,7 @@ const HEAD_START_MS = 250;
 /** Without any answer for this time, the cluster counts as lost. */
 const LOST_AFTER_MS = 5_000;
 
-/** What a visit depends on. */
+/** What {@link VisitorPolling} depends on. */
 export interface VisitorPollingOptions {
   readonly node: CellNode;
   readonly links: Links;

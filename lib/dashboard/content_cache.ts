@@ -8,7 +8,7 @@ import { asError } from "../errors.ts";
 import type { Snapshot } from "../survey/snapshot.ts";
 import { Survey } from "../survey/survey.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
-import { resourcesOf } from "../system/services/system_resources.ts";
+import { resourcesOf } from "../system/services/system_internals.ts";
 import { randomId, systemRandom } from "../world/random.ts";
 import { frame } from "./page/view_layout.ts";
 import { empty } from "./page/parts.ts";

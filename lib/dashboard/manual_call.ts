@@ -11,14 +11,14 @@ import { checkShape } from "../gateway/calls/shape_check.ts";
 import { ClientCall } from "../http/client_call.ts";
 import type { Identity } from "../http/http_app.ts";
 import { badRequest, HttpError } from "../http/http_error.ts";
-import { STREAM_HEADERS } from "../http/long_response.ts";
+import { STREAM_HEADERS } from "../http/long_response_settings.ts";
 import { BODY_LIMITS, readJson } from "../http/request_body.ts";
 import { actorName } from "../survey/actor_rows.ts";
 import { findActor } from "../survey/node_lookup.ts";
 import { errorOf, isStream, plainValue } from "../survey/plain_value.ts";
-import { timeLimit } from "../survey/time_limit.ts";
+import { timeLimit } from "../survey/timeout_signal.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
-import { resourcesOf } from "../system/services/system_resources.ts";
+import { resourcesOf } from "../system/services/system_internals.ts";
 import type { DashboardCall, DashboardOptions } from "./dashboard_options.ts";
 
 /** Ends a call or a stream that was forgotten in a tab. */

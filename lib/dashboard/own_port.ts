@@ -7,7 +7,7 @@
 import { listenOnSharedPort } from "../../transports/port/listener.ts";
 import { parseHostPort } from "../address.ts";
 import { getSystem } from "../system/global.ts";
-import { resourcesOf } from "../system/services/system_resources.ts";
+import { resourcesOf } from "../system/services/system_internals.ts";
 import { pageApp } from "./dashboard.ts";
 import type { ServeDashboardOptions } from "./dashboard_options.ts";
 

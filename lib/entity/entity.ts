@@ -20,7 +20,7 @@ import { checkNames } from "../option_names.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
 import { getSystem } from "../system/global.ts";
 import { ENTITY_ID } from "../system/node/ref_table.ts";
-import { onEachNode, partsOf, resourcesOf } from "../system/services/system_resources.ts";
+import { onEachNode, partsOf, resourcesOf } from "../system/services/system_internals.ts";
 import type { RefRecord } from "../wire/codec_hooks.ts";
 import { LateModule } from "../world/late_module.ts";
 import type {

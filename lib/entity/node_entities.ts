@@ -11,13 +11,13 @@
  */
 
 import type { ActorSystem } from "../system/actor_system.ts";
-import { resourcesOf, runningNodes } from "../system/services/system_resources.ts";
+import { resourcesOf, runningNodes } from "../system/services/system_internals.ts";
 import { Router } from "./calls/router.ts";
 import type { EntityDefinition } from "./entity_types.ts";
 import { HostLifecycle } from "./host/host_lifecycle.ts";
 
 const routers = new WeakMap<ActorSystem, Map<string, Router>>();
-const hostings = new WeakMap<Router, HostLifecycle>();
+const lifecycles = new WeakMap<Router, HostLifecycle>();
 
 /** The router of a system for one class. */
 export function routerOf(system: ActorSystem, name: string): Router {
@@ -32,13 +32,13 @@ export function routerOf(system: ActorSystem, name: string): Router {
 export function host(system: ActorSystem, definition: EntityDefinition): void {
   if (resourcesOf(system).draining.aborted) return;
   const router = routerOf(system, definition.name);
-  const hosting = new HostLifecycle(
+  const lifecycle = new HostLifecycle(
     system,
     definition,
     router.owners,
-    hostings.get(router)?.close(),
+    lifecycles.get(router)?.close(),
   );
-  hostings.set(router, hosting);
+  lifecycles.set(router, lifecycle);
 }
 
 /** Undoes {@link host} on all systems. */
@@ -46,8 +46,8 @@ export async function unhost(definition: EntityDefinition): Promise<void> {
   await Promise.all(
     runningNodes().map((system) => {
       const router = routers.get(system)?.get(definition.name);
-      const hosting = router && hostings.get(router);
-      return hosting?.definition === definition ? hosting.close() : undefined;
+      const lifecycle = router && lifecycles.get(router);
+      return lifecycle?.definition === definition ? lifecycle.close() : undefined;
     }),
   );
 }

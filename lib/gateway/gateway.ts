@@ -6,7 +6,7 @@
 
 import { type Context, type Hono, HttpApp } from "../http/http_app.ts";
 import { notFound } from "../http/http_error.ts";
-import { keepOpen } from "../http/long_response.ts";
+import { keepOpen } from "../http/long_response_settings.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
 import { type Caller, GatewayState } from "./calls/gateway_state.ts";
 import { Connections } from "./connections/connections.ts";
@@ -29,7 +29,7 @@ export type Gateway = HonoApp & { readonly websocket: BunWebSocketHandler };
 
 /** What a gateway has for each system that it serves. */
 interface Served {
-  readonly service: GatewayState;
+  readonly gatewayState: GatewayState;
   readonly connections: Connections;
 }
 
@@ -88,8 +88,8 @@ export function gateway<User = undefined>(options: GatewayOptions<User>): Gatewa
   addRoutes(app, (system) => {
     let served = systems.get(system);
     if (served === undefined) {
-      const service = new GatewayState(app, system, settings);
-      systems.set(system, served = { service, connections: new Connections(service) });
+      const gatewayState = new GatewayState(app, system, settings);
+      systems.set(system, served = { gatewayState, connections: new Connections(gatewayState) });
     }
     return served;
   });
@@ -99,21 +99,21 @@ export function gateway<User = undefined>(options: GatewayOptions<User>): Gatewa
 function addRoutes(app: HttpApp, servedOf: (system: ActorSystem) => Served): void {
   for (const [method, prefix, find] of CALL_ROUTES) {
     app.route(method, `${prefix}/:path{.+}`, async (context, system) => {
-      const { service } = servedOf(system);
-      const caller = await identify(service, context);
+      const { gatewayState } = servedOf(system);
+      const caller = await identify(gatewayState, context);
       keepOpen(caller.request, context.env);
       const path = context.req.param("path") ?? "";
-      const target = find(service.settings.exposure, path, caller.request);
+      const target = find(gatewayState.settings.exposure, path, caller.request);
       // Hono answers HEAD with the handler of GET, and would drop the stream without closing it.
       if (target === undefined || caller.request.method === "HEAD") throw notFound(path);
-      return await answerCall(service, caller, target);
+      return await answerCall(gatewayState, caller, target);
     });
   }
   app.route("DELETE", "/streams/:id", async (context, system) => {
-    const { service } = servedOf(system);
-    const { userKey } = await identify(service, context);
+    const { gatewayState } = servedOf(system);
+    const { userKey } = await identify(gatewayState, context);
     const id = context.req.param("id") ?? "";
-    if (!service.store.cancel(id, userKey)) throw notFound(id, "the user has no such stream");
+    if (!gatewayState.store.cancel(id, userKey)) throw notFound(id, "the user has no such stream");
     return new Response(null, { status: 204 });
   });
   app.route(
@@ -128,8 +128,8 @@ function addRoutes(app: HttpApp, servedOf: (system: ActorSystem) => Served): voi
   );
 }
 
-function identify(service: GatewayState, { req, env }: Context): Promise<Caller> {
-  return service.identify(req.raw, () => remoteAddressOf(req.raw, env));
+function identify(gatewayState: GatewayState, { req, env }: Context): Promise<Caller> {
+  return gatewayState.identify(req.raw, () => remoteAddressOf(req.raw, env));
 }
 
 /** Splits the URL before it is decoded, so that a `%2F` stays within its part of the key. */

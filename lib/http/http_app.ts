@@ -8,7 +8,7 @@ import { type Context, Hono } from "hono";
 import { cors } from "hono/cors";
 import { ActorSystem } from "../system/actor_system.ts";
 import { getSystem } from "../system/global.ts";
-import { resourcesOf } from "../system/services/system_resources.ts";
+import { resourcesOf } from "../system/services/system_internals.ts";
 import { HttpError, notFound, notHandled, toHttpError, withCauseShown } from "./http_error.ts";
 import { type CorsOptions, foreignOrigin, originTest } from "./origins.ts";
 

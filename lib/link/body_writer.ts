@@ -11,7 +11,7 @@ import { FrameKind, LENGTH_BYTES } from "../wire/frame.ts";
 import { copyBytes } from "../world/byte_allocation.ts";
 import type { Backlog } from "./backlog.ts";
 import type { BulkMessage, BulkSender, BulkTransfer } from "./bulk/sender.ts";
-import type { ByteCounters } from "./byte_counters.ts";
+import type { ByteCounters } from "./sent_byte_counters.ts";
 import type { CallHead } from "./calls/call_head.ts";
 import type { Outbox } from "./frames/outbox.ts";
 import type { OutboundStream } from "./streams/outbound_stream.ts";

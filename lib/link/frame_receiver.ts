@@ -4,7 +4,7 @@
  * @module
  */
 
-import { TERMINATION_REASONS } from "../actor/death_watch.ts";
+import { TERMINATION_REASONS } from "../actor/termination_notice.ts";
 import { PulsingRuntimeError } from "../errors.ts";
 import { FrameKind } from "../wire/frame.ts";
 import type { Body, BodyReader } from "./body_reader.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { type Terminated, TERMINATION_REASONS } from "../actor/death_watch.ts";
+import { type Terminated, TERMINATION_REASONS } from "../actor/termination_notice.ts";
 import { FrameKind } from "../wire/frame.ts";
 import { BodyWriter, type BodyWriterParts, type Sent } from "./body_writer.ts";
 import { internNames, writeCallHead } from "./calls/call_head.ts";

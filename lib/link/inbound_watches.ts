@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { Terminated, Watcher } from "../actor/death_watch.ts";
+import type { Terminated, Watcher } from "../actor/termination_notice.ts";
 import { type ActorId, idIn } from "../address.ts";
 import type { Addressee } from "./link_host.ts";
 

@@ -38,7 +38,7 @@ import { SentNames } from "./frames/interned_names.ts";
 import { Outbox } from "./frames/outbox.ts";
 import { Goodbye } from "./goodbye.ts";
 import { type Introduction, VALUE_FORMS } from "./handshake/handshake_messages.ts";
-import { InboundMemory } from "./inbound_memory.ts";
+import { InboundLoad } from "./inbound_load.ts";
 import { type KeptLink, Silence } from "./keep_alive.ts";
 import type { LinkHost } from "./link_host.ts";
 import { LinkIds } from "./link_ids.ts";
@@ -60,7 +60,7 @@ export class Link implements StreamLink, KeptLink {
   readonly isDialler: boolean;
   readonly writer: FrameWriter;
   /** Counts the messages of the peer that this node holds. */
-  readonly load: InboundMemory;
+  readonly load: InboundLoad;
   readonly #host: LinkHost;
   readonly #connection: Connection;
   readonly #outbox: Outbox;
@@ -96,7 +96,7 @@ export class Link implements StreamLink, KeptLink {
     this.isDialler = isDialler;
     this.#peerName = peerName;
     this.#heardAt = clock.now();
-    this.load = new InboundMemory(limits.maxHeldBytes);
+    this.load = new InboundLoad(limits.maxHeldBytes);
     const outbox = this.#outbox = new Outbox(connection, () => this.#onRoom());
     const bulk = this.#bulk = new BulkSender({ ...host, outbox });
     const backlog = this.#backlog = new Backlog(outbox, bulk, limits);

@@ -6,7 +6,7 @@
 
 import type { Envelope } from "../actor/calls/envelope.ts";
 import type { DeadLetters } from "../actor/dead_letters.ts";
-import type { Terminated, Watcher } from "../actor/death_watch.ts";
+import type { Terminated, Watcher } from "../actor/termination_notice.ts";
 import type { ActorId, NodeId } from "../address.ts";
 import type { Limits } from "../limits.ts";
 import type { RefRecord } from "../wire/codec.ts";
@@ -15,7 +15,7 @@ import type { Clock } from "../world/clock.ts";
 import type { Logger } from "../world/logger.ts";
 import type { Random } from "../world/random.ts";
 import type { RateLimitedWarnings } from "../world/rate_limited_warnings.ts";
-import type { ByteCounters } from "./byte_counters.ts";
+import type { ByteCounters } from "./sent_byte_counters.ts";
 import type { SlabPool } from "./frames/slab_pool.ts";
 import type { NodeCertificates } from "./handshake/node_certificates.ts";
 import type { PassphraseProofs } from "./handshake/passphrase_proofs.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { Terminated, Watcher } from "../actor/death_watch.ts";
+import type { Terminated, Watcher } from "../actor/termination_notice.ts";
 import type { ActorId, NodeId } from "../address.ts";
 import { asError, PulsingRuntimeError } from "../errors.ts";
 import type { Link } from "./link.ts";

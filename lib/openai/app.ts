@@ -5,9 +5,9 @@
  */
 
 import { type Context, type Hono, HttpApp } from "../http/http_app.ts";
-import { keepOpen } from "../http/long_response.ts";
+import { keepOpen } from "../http/long_response_settings.ts";
 import { readJson } from "../http/request_body.ts";
-import { resourcesOf } from "../system/services/system_resources.ts";
+import { resourcesOf } from "../system/services/system_internals.ts";
 import { errorBody } from "./api_error.ts";
 import { Catalog } from "./catalog.ts";
 import { beginChat, streamedResponse, wholeResponse } from "./chat.ts";

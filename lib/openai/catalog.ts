@@ -6,7 +6,7 @@
 
 import { HttpError } from "../http/http_error.ts";
 import { InFlightCalls } from "../system/resolving/in_flight_calls.ts";
-import { resourcesOf } from "../system/services/system_resources.ts";
+import { resourcesOf } from "../system/services/system_internals.ts";
 import { unknownModel } from "./api_error.ts";
 import type { OpenaiOptions, Settings } from "./options.ts";
 import type { Visit } from "./routed_request.ts";

@@ -5,8 +5,8 @@
  */
 
 import type { HttpError } from "../http/http_error.ts";
-import { STREAM_HEADERS } from "../http/long_response.ts";
-import type { SystemResources } from "../system/services/system_resources.ts";
+import { STREAM_HEADERS } from "../http/long_response_settings.ts";
+import type { SystemResources } from "../system/services/system_internals.ts";
 import { randomId } from "../world/random.ts";
 import { errorBody } from "./api_error.ts";
 import type { Attempt } from "./attempt.ts";

@@ -9,7 +9,7 @@ import type { ActorId } from "../address.ts";
 import { HttpError } from "../http/http_error.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
 import type { InFlightCall, InFlightCalls } from "../system/resolving/in_flight_calls.ts";
-import { resourcesOf } from "../system/services/system_resources.ts";
+import { resourcesOf } from "../system/services/system_internals.ts";
 import { Balancer } from "./balancer.ts";
 import type { ChatMessage } from "./model.ts";
 import type { ModelOptions, OpenaiLimits } from "./options.ts";

@@ -8,7 +8,7 @@ import type { ActorId } from "../address.ts";
 import { ClientCall } from "../http/client_call.ts";
 import { HttpError } from "../http/http_error.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
-import { addWork, resourcesOf } from "../system/services/system_resources.ts";
+import { addWork, resourcesOf } from "../system/services/system_internals.ts";
 import { DrainingError } from "./api_error.ts";
 import { Attempt } from "./attempt.ts";
 import { type Failure, failureOf } from "./failover_decision.ts";

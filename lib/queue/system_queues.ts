@@ -18,12 +18,12 @@ import { fromHex } from "../world/hex.ts";
 import { randomId } from "../world/random.ts";
 import { TimeSlice } from "../world/time_slice.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
-import { resourcesOf } from "../system/services/system_resources.ts";
+import { resourcesOf } from "../system/services/system_internals.ts";
 import { Waiting } from "../system/services/waiting.ts";
 import { withStorageFolder } from "./backends.ts";
 import { SelectedBuckets } from "./clients/selected_buckets.ts";
 import { GroupBuckets } from "./clients/group_buckets.ts";
-import { SharedClientState } from "./clients/shared_client_state.ts";
+import { QueueHandle } from "./clients/queue_handle.ts";
 import {
   checkGroup,
   checkQueueName,
@@ -70,7 +70,7 @@ async function write<T extends object>(
 ): Promise<QueueWriter<T>> {
   checkQueueName(queue);
   const { definition, batchSize } = resolveWriteOptions(queue, options);
-  const handle = new SharedClientState(system, queue, await withStorageFolder(definition));
+  const handle = new QueueHandle(system, queue, await withStorageFolder(definition));
   await handle.open(options.signal);
   if (options.retention !== undefined) {
     await handle.retain({ ...options.retention }, options.signal);
@@ -133,7 +133,7 @@ async function work<T extends object>(
     throw new TypeError(`Cannot work on queue "${queue}": expected a function that does a job`);
   }
   const terms = workTermsOf(queue, options);
-  const handle = new SharedClientState(
+  const handle = new QueueHandle(
     system,
     queue,
     await withStorageFolder(definitionIn(queue, options)),
@@ -154,7 +154,7 @@ async function openKnown(
   system: ActorSystem,
   queue: string,
   options?: QueueReadOptions,
-): Promise<SharedClientState> {
+): Promise<QueueHandle> {
   const handle = await open(system, queue, options);
   const { backend, numBuckets } = handle.definition;
   if (backend !== undefined || numBuckets !== undefined) return handle;
@@ -169,10 +169,10 @@ async function open(
   system: ActorSystem,
   queue: string,
   options: QueueReadOptions = {},
-): Promise<SharedClientState> {
+): Promise<QueueHandle> {
   checkQueueName(queue);
   const definition = await withStorageFolder(resolveReadOptions(queue, options));
-  const handle = new SharedClientState(system, queue, definition);
+  const handle = new QueueHandle(system, queue, definition);
   await handle.open(options.signal);
   return handle;
 }

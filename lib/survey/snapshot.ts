@@ -76,17 +76,17 @@ export interface GroupRow {
   readonly group: QueueFigures["groups"][number] | undefined;
 }
 
-type Watch = Pick<NodePoller, "findings" | "problem">;
+type Poller = Pick<NodePoller, "findings" | "problem">;
 
 export function snapshotOf(
   members: readonly MemberRecord[],
-  watches: ReadonlyMap<string, Watch>,
+  pollers: ReadonlyMap<string, Poller>,
   query: ReportQuery,
 ): Snapshot {
-  const all = members.map((member) => rowOf(member, watches.get(member.nodeId))).sort(byAddress);
+  const all = members.map((member) => rowOf(member, pollers.get(member.nodeId))).sort(byAddress);
   const nodes = all.filter(({ state }) => state !== "left");
   const current = nodes.flatMap(({ findings }) => findings ?? []);
-  const ever = all.map((node) => ({ ...node, findings: watches.get(node.nodeId)?.findings }));
+  const ever = all.map((node) => ({ ...node, findings: pollers.get(node.nodeId)?.findings }));
   const queues = addQueues(current.flatMap(({ queues = [] }) => queues));
   return {
     nodes,
@@ -132,9 +132,9 @@ export function gapIn({ nodes }: Snapshot): string | undefined {
   return `Rates, queues, topics and warnings are missing for ${old} of the nodes, whose version is too old.`;
 }
 
-function rowOf(member: MemberRecord, watch: Watch | undefined): NodeRow {
+function rowOf(member: MemberRecord, poller: Poller | undefined): NodeRow {
   const { nodeId, addr, status, isDraining } = member;
-  const { problem, findings } = isReachable(member) && watch || {};
+  const { problem, findings } = isReachable(member) && poller || {};
   const living = isDraining ? "draining" : problem === undefined ? "alive" : "silent";
   return {
     nodeId,

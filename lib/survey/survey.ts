@@ -11,7 +11,7 @@ import type { NodeId } from "../address.ts";
 import { isReachable, type Member } from "../cluster/membership/member.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
 import type { ReportQuery } from "../system/node_report.ts";
-import { resourcesOf } from "../system/services/system_resources.ts";
+import { resourcesOf } from "../system/services/system_internals.ts";
 import { type Clock, endsWithin } from "../world/clock.ts";
 import { sum } from "./number_formats.ts";
 import { NodePoller } from "./node_poller.ts";
@@ -56,7 +56,7 @@ export class Survey {
   readonly #system: ActorSystem;
   readonly #clock: Clock;
   readonly #options: SurveyOptions;
-  readonly #watches = new Map<NodeId, NodePoller>();
+  readonly #pollers = new Map<NodeId, NodePoller>();
   #members: readonly Member[] = [];
   #snapshot: Snapshot | undefined = undefined;
   #rounds = 0;
@@ -108,11 +108,11 @@ export class Survey {
       this.#members = members;
       this.#snapshot = undefined;
       const known = new Set(members.map(({ nodeId }) => nodeId));
-      for (const nodeId of this.#watches.keys()) {
-        if (!known.has(nodeId)) this.#watches.delete(nodeId);
+      for (const nodeId of this.#pollers.keys()) {
+        if (!known.has(nodeId)) this.#pollers.delete(nodeId);
       }
     }
-    return this.#snapshot ??= snapshotOf(members, this.#watches, this.#options.query ?? {});
+    return this.#snapshot ??= snapshotOf(members, this.#pollers, this.#options.query ?? {});
   }
 
   async #round(): Promise<void> {
@@ -138,30 +138,30 @@ export class Survey {
   async #completeList(wanted: number): Promise<void> {
     const shown = Map.groupBy(this.#current().actors, ({ nodeId }) => nodeId);
     await Promise.all(this.#members.map(async (member) => {
-      const [watch, listed] = [this.#watches.get(member.nodeId), shown.get(member.nodeId)?.length];
-      if (watch?.findings === undefined || watch.problem !== undefined) return;
-      const { actors, matched = 0, cpu } = watch.findings;
+      const [poller, listed] = [this.#pollers.get(member.nodeId), shown.get(member.nodeId)?.length];
+      if (poller?.findings === undefined || poller.problem !== undefined) return;
+      const { actors, matched = 0, cpu } = poller.findings;
       if (listed !== actors.length || listed >= Math.min(wanted, matched)) return;
       await this.#ask(member, { links: false });
-      watch.findings = { ...watch.findings, cpu }; // the two reports are too close to measure it
+      poller.findings = { ...poller.findings, cpu }; // the two reports are too close to measure it
     }));
   }
 
   /** Members that have joined since the last round do not have to wait for the next one. */
   #askMissing(): Promise<unknown> | undefined {
     const missing = this.#system.members().filter((one) =>
-      isReachable(one) && !this.#watches.has(one.nodeId)
+      isReachable(one) && !this.#pollers.has(one.nodeId)
     );
     return missing.length === 0 ? undefined : Promise.all(missing.map((one) => this.#ask(one, {})));
   }
 
   async #ask(member: Member, changes: ReportQuery): Promise<void> {
     const { query, nodeId = member.nodeId, timeoutMs, signal } = this.#options;
-    const watch = this.#watches.get(member.nodeId) ?? new NodePoller(this.#system);
-    this.#watches.set(member.nodeId, watch);
-    if (watch.isAsking) return;
+    const poller = this.#pollers.get(member.nodeId) ?? new NodePoller(this.#system);
+    this.#pollers.set(member.nodeId, poller);
+    if (poller.isAsking) return;
     const own = { ...query, ...changes, ...(nodeId !== member.nodeId && { actors: 0 }) };
-    await watch.ask(member, own, { timeoutMs, signal });
+    await poller.ask(member, own, { timeoutMs, signal });
     this.#snapshot = undefined;
   }
 }

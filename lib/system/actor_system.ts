@@ -4,7 +4,7 @@
  * @module
  */
 
-import { observeWait } from "../actor/calls/lifecycle_wait.ts";
+import { observeWait } from "../actor/calls/await_detection.ts";
 import { type CellContext, currentEnvelope } from "../actor/context.ts";
 import type { Receiver } from "../actor/actor_interfaces.ts";
 import type { ActorCell } from "../actor/cell/actor_cell.ts";
@@ -33,7 +33,7 @@ import { defaultTransport, namedTransport } from "./options/named_transports.ts"
 import { Placement } from "./placement.ts";
 import { Resolver } from "./resolving/resolver.ts";
 import { lazyQueues, lazyTopics } from "./services/lazy_services.ts";
-import { addNode, setParts, setResources } from "./services/system_resources.ts";
+import { addNode, setParts, setResources } from "./services/system_internals.ts";
 import { Workers } from "./workers/workers.ts";
 import type { OtherThreads } from "./workers/other_threads.ts";
 import { checkResolveOptions, type ResolveOptions } from "./resolving/resolve_options.ts";

@@ -16,7 +16,7 @@ import { defaultTransport } from "./options/named_transports.ts";
 import { type InitOptions, isSameOptions } from "./options/init_options.ts";
 import type { SpawnOptions } from "../actor/spawn_options.ts";
 import type { ResolveOptions } from "./resolving/resolve_options.ts";
-import { resourcesOf } from "./services/system_resources.ts";
+import { resourcesOf } from "./services/system_internals.ts";
 import { withVariables } from "./options/environment_options.ts";
 
 /** Options of {@link resolve}. */

@@ -8,7 +8,7 @@ import type { Timer } from "../world/clock.ts";
 import type { ActorSystem } from "./actor_system.ts";
 import type { ShutdownDeadline } from "./node/shutdown_deadline.ts";
 import type { NodeParts } from "./node_parts.ts";
-import { runShutdownTasks } from "./services/system_resources.ts";
+import { runShutdownTasks } from "./services/system_internals.ts";
 import { ThreadShutdown } from "./thread_shutdown.ts";
 import type { OtherThreads } from "./workers/other_threads.ts";
 

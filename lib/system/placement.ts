@@ -8,7 +8,7 @@ import { ActorRef } from "../actor/actor_ref.ts";
 import type { CallOptions } from "../actor/calls/call_options.ts";
 import type { Envelope } from "../actor/calls/envelope.ts";
 import type { OnRefused } from "../actor/calls/refusal.ts";
-import { beginWait, isAwaited, unawaited } from "../actor/calls/lifecycle_wait.ts";
+import { beginWait, isAwaited, unawaited } from "../actor/calls/await_detection.ts";
 import type { ActorClass } from "../actor/classes/proxy.ts";
 import {
   checkNameConflict,

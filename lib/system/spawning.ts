@@ -12,7 +12,7 @@ import type { ActorRef } from "../actor/actor_ref.ts";
 import type { MethodTable } from "../actor/classes/methods.ts";
 import { type ActorClass, type ActorProxy, typedProxy } from "../actor/classes/proxy.ts";
 import type { ActorId } from "../address.ts";
-import { discardPromise } from "../actor/classes/unexpected_promise.ts";
+import { discardPromise } from "../actor/classes/discard_promise.ts";
 import { definitionOf, type RemoteClassDefinition } from "../actor/classes/remote_class.ts";
 import {
   cellOptionsOf,

@@ -9,7 +9,7 @@ import type { CellState } from "../actor/cell/actor_lifecycle.ts";
 import type { ActorRef } from "../actor/actor_ref.ts";
 import { Refusal } from "../actor/calls/refusal.ts";
 import type { ClassSpawnOptions } from "../actor/spawn_options.ts";
-import type { ByteCounters } from "../link/byte_counters.ts";
+import type { ByteCounters } from "../link/sent_byte_counters.ts";
 import {
   definedNames,
   definitionNamed,

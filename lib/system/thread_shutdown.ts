@@ -23,7 +23,7 @@ import {
   beginDraining,
   pendingDeliveries,
   resourcesOf,
-} from "./services/system_resources.ts";
+} from "./services/system_internals.ts";
 
 /** Ends the work of one thread, then its actors. */
 export class ThreadShutdown {

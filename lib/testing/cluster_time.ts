@@ -5,7 +5,7 @@
  */
 
 import { PulsingRuntimeError } from "../errors.ts";
-import type { TimeControl } from "./time_control.ts";
+import type { TimeControl } from "./time_control_registry.ts";
 import type { TimeMode } from "./test_cluster_options.ts";
 import { checkSpan, type ManualClock } from "./time/manual_clock.ts";
 import { nextTurn } from "./time/next_turn.ts";

@@ -82,7 +82,7 @@ export { convergence, noResurrection } from "./history/cluster_checkers.ts";
 export { linearizable, type LinearizableOptions } from "./history/linearizable.ts";
 export { simulate } from "./simulate.ts";
 export type { SimulateOptions } from "./series/simulate_options.ts";
-export type { ChaosOptions, SimulationRun, StepsOptions } from "./series/simulation_run.ts";
+export type { ChaosOptions, SimulationRun, StepsOptions } from "./series/scenario_api.ts";
 export { sometimes } from "./series/sometimes.ts";
 export type { SimulationSummary } from "./series/summary.ts";
 export type { NodeDisk } from "./disk/node_disk.ts";
@@ -92,7 +92,7 @@ export type { Runtime, RuntimeVersions } from "./processes/child_process.ts";
 export { joinTestCluster, type TestNodeOptions } from "./processes/join_test_cluster.ts";
 export type { ProcessNode, ProcessState } from "./processes/node_process.ts";
 export { ProcessCluster } from "./processes/process_cluster.ts";
-export type { ProcessClusterOptions } from "./processes/process_launch.ts";
+export type { ProcessClusterOptions } from "./processes/process_cluster_options.ts";
 export type { UntilOptions, WithinOptions } from "./time/until.ts";
 
 // The test suite for storages of entities.

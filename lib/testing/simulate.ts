@@ -7,13 +7,13 @@
 import { systemEnvironment } from "../world/environment.ts";
 import { checkFunction } from "./argument_checks.ts";
 import { simulateGlobals } from "./machine/globals.ts";
-import { abridged, counted, section } from "./report/wording.ts";
+import { abridged, counted, section } from "./report/text_formatting.ts";
 import { divergenceOf } from "./series/divergence.ts";
 import { explain, type Explanation, type FailedSeed } from "./series/explanation.ts";
 import { parseReplay, type Replay, REPLAY_VARIABLE } from "./series/replay_schedule.ts";
 import { type Scenario, SeedRun } from "./series/seed_run.ts";
 import { checkSimulateOptions, type SimulateOptions } from "./series/simulate_options.ts";
-import type { SimulationRun } from "./series/simulation_run.ts";
+import type { SimulationRun } from "./series/scenario_api.ts";
 import { Tally } from "./series/summary.ts";
 import { isBunTest, print } from "./series/test_process.ts";
 import { realClock } from "./time/real_time.ts";

@@ -7,7 +7,7 @@
 import type { Receiver } from "../actor/actor_interfaces.ts";
 import type { ActorRef } from "../actor/actor_ref.ts";
 import type { CellContext } from "../actor/context.ts";
-import type { Terminated } from "../actor/death_watch.ts";
+import type { Terminated } from "../actor/termination_notice.ts";
 import { systemClock } from "../world/clock.ts";
 import { PulsingRuntimeError } from "../errors.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
@@ -15,7 +15,7 @@ import { checkMs } from "./argument_checks.ts";
 import type { ManualClock } from "./time/manual_clock.ts";
 import { isSameValue } from "./same_value.ts";
 import { checkWithin } from "./time/until.ts";
-import { type TimeControl, timeControlOf } from "./time_control.ts";
+import { type TimeControl, timeControlOf } from "./time_control_registry.ts";
 
 /** A message that a {@link TestProbe} has received. */
 export interface ProbeMessage {

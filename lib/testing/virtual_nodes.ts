@@ -12,7 +12,7 @@ import { type ClusterTime, WITHIN_MS } from "./cluster_time.ts";
 import { derivedRandom, PART } from "./derived_random.ts";
 import type { History } from "./history/history.ts";
 import type { VirtualNetwork } from "./network/virtual_network.ts";
-import { setTimeControl } from "./time_control.ts";
+import { setTimeControl } from "./time_control_registry.ts";
 import type { ManualClock } from "./time/manual_clock.ts";
 import type { Owner } from "./code_owner.ts";
 import type { VirtualMachine } from "./machine/virtual_machine.ts";

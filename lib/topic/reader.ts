@@ -13,7 +13,7 @@ import { MessageIterator } from "./message_iterator.ts";
 import { MAX_FAILURES } from "./broker/subscriber.ts";
 import type { TopicSession } from "./session/topic_session.ts";
 import type { Logger } from "../world/logger.ts";
-import type { SystemResources } from "../system/services/system_resources.ts";
+import type { SystemResources } from "../system/services/system_internals.ts";
 import type { ObservedWork } from "../actor/call_observer.ts";
 
 /** What a reader needs. */

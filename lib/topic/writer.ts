@@ -15,8 +15,8 @@ import type {
 } from "../topics.ts";
 import { checkWait, type Waiting } from "../system/services/waiting.ts";
 import type { TopicSession } from "./session/topic_session.ts";
-import type { SystemResources } from "../system/services/system_resources.ts";
-import { currentGate } from "../system/services/run_in_background.ts";
+import type { SystemResources } from "../system/services/system_internals.ts";
+import { currentGate } from "../system/services/run_outside_call.ts";
 
 const OPTION_NAMES: ReadonlySet<string> = new Set<keyof PublishOptions>([
   "mode",

@@ -6,7 +6,7 @@
 
 import type { CallOptions } from "../actor/calls/call_options.ts";
 import { outsideCalls } from "../actor/context.ts";
-import type { Terminated } from "../actor/death_watch.ts";
+import type { Terminated } from "../actor/termination_notice.ts";
 import type { ActorId } from "../address.ts";
 import type { Link } from "../link/link.ts";
 import type { CurrentActor } from "./current_actor.ts";

@@ -11,7 +11,7 @@
 import type { ActorHooks } from "../actor/actor_interfaces.ts";
 import type { ActorBody } from "../actor/cell/actor_body.ts";
 import type { ActorCell } from "../actor/cell/actor_cell.ts";
-import type { Terminated, TerminationReason } from "../actor/death_watch.ts";
+import type { Terminated, TerminationReason } from "../actor/termination_notice.ts";
 import type { Envelope } from "../actor/calls/envelope.ts";
 import type { Metadata } from "../actor/metadata.ts";
 import type { Method } from "../actor/classes/methods.ts";

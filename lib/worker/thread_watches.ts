@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { Terminated, Watcher } from "../actor/death_watch.ts";
+import type { Terminated, Watcher } from "../actor/termination_notice.ts";
 import type { ActorId } from "../address.ts";
 import { PulsingRuntimeError } from "../errors.ts";
 import type { RemoteActor } from "../link/calls/remote_target.ts";

@@ -13,7 +13,7 @@
  * @module
  */
 
-import type { Watcher } from "../actor/death_watch.ts";
+import type { Watcher } from "../actor/termination_notice.ts";
 import type { WithTimeout } from "../actor/cell/cell_node.ts";
 import type { Interceptors } from "../actor/calls/interceptors.ts";
 import type { ActorId, NodeId } from "../address.ts";

@@ -10,7 +10,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { Browser, Page } from "playwright-core";
 import { serveDashboard } from "../../lib/dashboard/mod.ts";
 import { TABS } from "../../lib/dashboard/place.ts";
-import { resourcesOf } from "../../lib/system/services/system_resources.ts";
+import { resourcesOf } from "../../lib/system/services/system_internals.ts";
 import type { Runtime } from "../../lib/testing/processes/child_process.ts";
 import * as pul from "../../mod.ts";
 import { Desk } from "../cli/desk.ts";

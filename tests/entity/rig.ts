@@ -4,7 +4,7 @@ import * as pul from "../../mod.ts";
 import { MemoryStorage } from "../../lib/entity/memory_storage.ts";
 import { routerOf } from "../../lib/entity/node_entities.ts";
 import type { HostStats, InspectedEntity } from "../../lib/entity/protocol.ts";
-import { resourcesOf } from "../../lib/system/services/system_resources.ts";
+import { resourcesOf } from "../../lib/system/services/system_internals.ts";
 import { TestCluster, type TestClusterOptions } from "../../lib/testing/mod.ts";
 import { sleep } from "../../lib/world/clock.ts";
 

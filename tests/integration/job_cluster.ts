@@ -3,7 +3,7 @@
 import * as pul from "../../mod.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
 import { sleep } from "../../lib/world/clock.ts";
-import { resourcesOf } from "../../lib/system/services/system_resources.ts";
+import { resourcesOf } from "../../lib/system/services/system_internals.ts";
 import { Shelf } from "../simulation/shelf.ts";
 import { temporaryFolder } from "../temporary_folder.ts";
 

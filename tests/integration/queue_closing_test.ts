@@ -1,7 +1,7 @@
 /** How readers end: when they are closed, and when their system shuts down. */
 
 import assert from "node:assert/strict";
-import { beginDraining, runShutdownTasks } from "../../lib/system/services/system_resources.ts";
+import { beginDraining, runShutdownTasks } from "../../lib/system/services/system_internals.ts";
 import { sleep, systemClock } from "../../lib/world/clock.ts";
 import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";

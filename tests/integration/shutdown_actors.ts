@@ -1,6 +1,6 @@
 /** The actors of the shutdown tests: workers import this module. */
 
-import { resourcesOf } from "../../lib/system/services/system_resources.ts";
+import { resourcesOf } from "../../lib/system/services/system_internals.ts";
 import { sleep } from "../../lib/world/clock.ts";
 import * as pul from "../../mod.ts";
 

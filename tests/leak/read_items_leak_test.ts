@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { DEFAULT_LIMITS } from "../../lib/limits.ts";
-import { InboundMemory } from "../../lib/link/inbound_memory.ts";
+import { InboundLoad } from "../../lib/link/inbound_load.ts";
 import { InboundStream } from "../../lib/link/streams/inbound_stream.ts";
 import type { StreamLink } from "../../lib/link/streams/stream_link.ts";
 import { sleep, systemClock } from "../../lib/world/clock.ts";
@@ -10,7 +10,7 @@ import { collect } from "../collector.ts";
 import { test } from "../harness.ts";
 
 test("a consumer that never catches up does not keep all the items it has read", async () => {
-  const link = { limits: DEFAULT_LIMITS, load: new InboundMemory(Infinity) };
+  const link = { limits: DEFAULT_LIMITS, load: new InboundLoad(Infinity) };
   const stream = new InboundStream(1, link as StreamLink);
   const values: WeakRef<object>[] = [];
   for (let sequence = 0; sequence < 400; sequence++) {

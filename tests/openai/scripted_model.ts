@@ -6,7 +6,7 @@
 
 import * as pul from "../../mod.ts";
 import type { ChatDelta, ChatModel, ChatRequest, EmbeddingModel } from "../../lib/openai/mod.ts";
-import { resourcesOf } from "../../lib/system/services/system_resources.ts";
+import { resourcesOf } from "../../lib/system/services/system_internals.ts";
 import { sleep } from "../../lib/world/clock.ts";
 
 /**

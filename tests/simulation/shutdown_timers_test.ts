@@ -1,7 +1,7 @@
 /** A timer that outlives the shutdown of its node keeps the process from ending. */
 
 import assert from "node:assert/strict";
-import { resourcesOf } from "../../lib/system/services/system_resources.ts";
+import { resourcesOf } from "../../lib/system/services/system_internals.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
 import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";

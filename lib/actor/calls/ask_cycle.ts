@@ -8,7 +8,7 @@ import type { ActorId } from "../../address.ts";
 import type { Clock } from "../../world/clock.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import type { Envelope } from "./envelope.ts";
-import { isAwaited, type Wait } from "./lifecycle_wait.ts";
+import { isAwaited, type Wait } from "./await_detection.ts";
 
 /** An actor that handles no other message until its current call is done. */
 export interface WaitingActor {

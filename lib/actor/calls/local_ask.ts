@@ -7,7 +7,7 @@
 import { inMicrotask } from "../../world/microtask.ts";
 import { Envelope } from "./envelope.ts";
 import type { OnRefused } from "./refusal.ts";
-import { ObservedPromise } from "./lifecycle_wait.ts";
+import { ObservedPromise } from "./await_detection.ts";
 
 /** A message whose answer settles a promise in this thread. */
 export class LocalAsk extends Envelope {

@@ -1,5 +1,5 @@
 /**
- * Call chains: a call together with all calls that it led to, on any node.
+ * Trace chains: a call together with all calls that it led to, on any node.
  *
  * A chain is a trace of W3C Trace Context, and each message of it is a span. Ids are drawn only
  * when something reads them or the message leaves the node. So a local call costs nothing extra.

@@ -15,7 +15,7 @@ import { incomingCall } from "../calls/intercepted_call.ts";
 import type { Interceptors } from "../calls/interceptors.ts";
 import { isThenable, learnForm, type Method } from "../classes/methods.ts";
 import { enterTurn, leaveTurn, runAcrossTurns } from "../context.ts";
-import type { Terminated } from "../death_watch.ts";
+import type { Terminated } from "../termination_notice.ts";
 import { DelayedTimers } from "../delayed_calls.ts";
 import { Mailbox } from "../mailbox.ts";
 import { iteratorOf, ReplyStream } from "../reply_stream.ts";

@@ -13,7 +13,7 @@ import type { ActorTarget } from "../actor_ref.ts";
 import type { CallOptions } from "../calls/call_options.ts";
 import type { ActorCell } from "./actor_cell.ts";
 import type { DeadLetters } from "../dead_letters.ts";
-import type { Terminated } from "../death_watch.ts";
+import type { Terminated } from "../termination_notice.ts";
 import type { Dispatcher } from "./dispatcher.ts";
 import type { Interceptors } from "../calls/interceptors.ts";
 import type { MailboxOverflow } from "../mailbox.ts";

@@ -6,7 +6,7 @@
 
 import type { ActorId } from "../../address.ts";
 import type { Envelope } from "../calls/envelope.ts";
-import type { TerminationReason } from "../death_watch.ts";
+import type { TerminationReason } from "../termination_notice.ts";
 import type { ActorCell } from "./actor_cell.ts";
 
 /** The children of one actor that have not ended. */

@@ -8,7 +8,7 @@ import type { ActorId, ActorPath, NodeId } from "../../address.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import type { ActorOperations, ActorTarget } from "../actor_ref.ts";
 import type { CallOptions } from "../calls/call_options.ts";
-import type { Terminated, Watcher } from "../death_watch.ts";
+import type { Terminated, Watcher } from "../termination_notice.ts";
 import { type OnRefused, refused } from "../calls/refusal.ts";
 import { refusedTell } from "../calls/tell_promise.ts";
 

@@ -7,7 +7,7 @@
 import type { ActorId, ActorPath } from "../../address.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import type { ActorTarget } from "../actor_ref.ts";
-import type { Watcher } from "../death_watch.ts";
+import type { Watcher } from "../termination_notice.ts";
 import type { ActorCell } from "./actor_cell.ts";
 
 /** The watches of one actor, in both directions. */

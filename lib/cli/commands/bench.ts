@@ -8,7 +8,7 @@ import { SYSTEM_ACTOR_PATH } from "../../address.ts";
 import { count, counted, duration } from "../../survey/number_formats.ts";
 import { findActor } from "../../survey/node_lookup.ts";
 import { errorOf, isStream, type PlainError } from "../../survey/plain_value.ts";
-import { timeLimit } from "../../survey/time_limit.ts";
+import { timeLimit } from "../../survey/timeout_signal.ts";
 import { sleep } from "../../world/clock.ts";
 import { parseValue } from "../arguments.ts";
 import type { Command } from "../command.ts";

@@ -7,7 +7,7 @@
 import { findEntity } from "../../survey/entity_queries.ts";
 import { findActor } from "../../survey/node_lookup.ts";
 import { isStream } from "../../survey/plain_value.ts";
-import { timeLimit } from "../../survey/time_limit.ts";
+import { timeLimit } from "../../survey/timeout_signal.ts";
 import { parseValue } from "../arguments.ts";
 import type { Command, Invocation } from "../command.ts";
 import { outcomeOf } from "../exit_codes.ts";

@@ -8,7 +8,7 @@ import { actorName } from "../../survey/actor_rows.ts";
 import { init, shutdown } from "../../system/global.ts";
 import type { InitOptions } from "../../system/options/init_options.ts";
 import { untilAborted } from "../../system/services/waiting.ts";
-import { resourcesOf } from "../../system/services/system_resources.ts";
+import { resourcesOf } from "../../system/services/system_internals.ts";
 import { sleep } from "../../world/clock.ts";
 import type { Command, Invocation } from "../command.ts";
 import { clusterOptions, DEFAULT_ADDRESS } from "../cluster_options.ts";

@@ -33,7 +33,7 @@ export interface HeadLinkOptions {
   /** The head is linked; it may be another node than before. */
   onHead(link: Link): void;
   /** Gets what the head knows. */
-  readonly knowledge: InitialSync;
+  readonly initialSync: InitialSync;
 }
 
 /** How long to dial the head. */
@@ -124,7 +124,7 @@ export class HeadLink {
 
   /** Dials the addresses of the head, one after the other. */
   async #dial({ deadline, signal }: Attempt): Promise<Link | Error> {
-    const { links, headAddr, onHead, knowledge } = this.#options;
+    const { links, headAddr, onHead, initialSync } = this.#options;
     // Only for its family: a head address that leads back to this node has to be found out.
     const { address = "" } = this.#options.node;
     const own = isWildcardAddress(address) ? address : undefined;
@@ -136,7 +136,7 @@ export class HeadLink {
         const link = await links.dial(target, signal);
         if (link.peer.role === "head") {
           onHead(link);
-          if (deadline < Infinity) await knowledge.of(link.nodeId, signal); // `init` waits
+          if (deadline < Infinity) await initialSync.of(link.nodeId, signal); // `init` waits
           return link;
         }
         failure = notHead(target);

@@ -26,7 +26,7 @@ export interface JoiningOptions {
   readonly links: Links;
   readonly random: Random;
   /** Gets what linked members know. */
-  readonly knowledge: InitialSync;
+  readonly initialSync: InitialSync;
   /** Aborts when the node leaves the cluster. */
   readonly signal: AbortSignal;
   /** Time between two dials of seeds after this node has joined, in milliseconds. */
@@ -107,7 +107,7 @@ export class Joining {
 
   async #link({ seeds, deadline, signal }: Attempt): Promise<void> {
     const { clock, limits, logger } = this.#options.node;
-    const { knowledge } = this.#options;
+    const { initialSync } = this.#options;
     const refusing = this.#refusing;
     using dials = new SeedDials({ ...this.#options, seeds, signal, refusing });
     let warnAt = clock.now() + WARN_AFTER_MS;
@@ -117,7 +117,7 @@ export class Joining {
       const remainingMs = deadline - clock.now() - limits.reconnectMinMs;
       if (remainingMs <= 0 && !dials.hasAnswer) await dials.settled();
       this.#options.signal.throwIfAborted();
-      if (dials.hasAnswer || dials.leadBackHere || await knowledge.ofAny(0, signal)) return;
+      if (dials.hasAnswer || dials.leadBackHere || await initialSync.ofAny(0, signal)) return;
       if (remainingMs <= 0) throw joinFailed(dials.failures);
       if (clock.now() >= warnAt && dials.failures.size > 0) {
         warnAt = Infinity;
@@ -126,7 +126,7 @@ export class Joining {
         });
       }
       const waitMs = Math.min(delayMs, limits.reconnectMaxMs, MAX_WAIT_MS, remainingMs);
-      if (await knowledge.ofAny(waitMs, this.#options.signal)) return;
+      if (await initialSync.ofAny(waitMs, this.#options.signal)) return;
     }
   }
 }

@@ -29,7 +29,7 @@ export interface SeedDialsOptions {
   /** Warns of seeds that refuse this node. */
   readonly refusing: RefusingSeeds;
   /** Gets what a linked seed knows. */
-  readonly knowledge: InitialSync;
+  readonly initialSync: InitialSync;
 }
 
 interface Failure {
@@ -106,11 +106,11 @@ export class SeedDials implements Disposable {
   }
 
   async #dial({ seed, target }: Candidate): Promise<void> {
-    const { links, knowledge, refusing, signal } = this.#options;
+    const { links, initialSync, refusing, signal } = this.#options;
     const ended = AbortSignal.any([signal, this.#disposed.signal]);
     try {
       const { nodeId } = await links.dial(target, ended);
-      await knowledge.of(nodeId, ended);
+      await initialSync.of(nodeId, ended);
       this.#hasAnswer = true;
       this.#failures.delete(target);
     } catch (thrown) {

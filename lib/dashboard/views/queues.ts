@@ -6,7 +6,7 @@
 
 import { count } from "../../survey/number_formats.ts";
 import { type GroupRow, groupRows, type Snapshot } from "../../survey/snapshot.ts";
-import { resourcesOf } from "../../system/services/system_resources.ts";
+import { resourcesOf } from "../../system/services/system_internals.ts";
 import { Waiting } from "../../system/services/waiting.ts";
 import { type Html, markup } from "../page/html.ts";
 import { card, type Column, figure, link, table, time, toned } from "../page/parts.ts";

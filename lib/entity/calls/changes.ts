@@ -14,7 +14,7 @@ import { CHANGES } from "../../actor/classes/methods.ts";
 import { currentEnvelope, runAcrossTurns } from "../../actor/context.ts";
 import { ReplyStream, type StreamSource } from "../../actor/reply_stream.ts";
 import { isPulsingError } from "../../errors.ts";
-import { resourcesOf } from "../../system/services/system_resources.ts";
+import { resourcesOf } from "../../system/services/system_internals.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
 import { sleep } from "../../world/clock.ts";
 import { labelOf } from "../errors.ts";

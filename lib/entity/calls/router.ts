@@ -12,7 +12,7 @@ import { currentEnvelope, runAcrossTurns } from "../../actor/context.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
 import type { NodeParts } from "../../system/node_parts.ts";
-import { addSender, partsOf, resourcesOf } from "../../system/services/system_resources.ts";
+import { addSender, partsOf, resourcesOf } from "../../system/services/system_internals.ts";
 import { labelOf } from "../errors.ts";
 import { KnownHosts } from "../known_hosts.ts";
 import { RecordCodec } from "../record_codec.ts";

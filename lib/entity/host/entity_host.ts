@@ -9,7 +9,7 @@ import { deadLetterOf } from "../../actor/dead_letters.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
 import type { NodeParts } from "../../system/node_parts.ts";
-import { partsOf, resourcesOf } from "../../system/services/system_resources.ts";
+import { partsOf, resourcesOf } from "../../system/services/system_internals.ts";
 import type { Timer } from "../../world/clock.ts";
 import type { LogFields, Logger } from "../../world/logger.ts";
 import { RateLimitedWarnings } from "../../world/rate_limited_warnings.ts";

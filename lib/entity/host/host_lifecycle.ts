@@ -9,13 +9,13 @@
 import type { ActorCell } from "../../actor/cell/actor_cell.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
 import type { EntityFigures } from "../../system/node_report.ts";
-import { runInBackground } from "../../system/services/run_in_background.ts";
+import { runInBackground } from "../../system/services/run_outside_call.ts";
 import {
   addFigures,
   addWork,
   partsOf,
   resourcesOf,
-} from "../../system/services/system_resources.ts";
+} from "../../system/services/system_internals.ts";
 import { endsWithin, sleep } from "../../world/clock.ts";
 import { RateLimitedWarnings } from "../../world/rate_limited_warnings.ts";
 import { backendOf } from "../backends.ts";

@@ -11,7 +11,7 @@ import type { ActorOperations } from "../../actor/actor_ref.ts";
 import { waitingActors } from "../../actor/calls/ask_cycle.ts";
 import type { CallOptions } from "../../actor/calls/call_options.ts";
 import type { Envelope } from "../../actor/calls/envelope.ts";
-import { ObservedPromise, unawaited } from "../../actor/calls/lifecycle_wait.ts";
+import { ObservedPromise, unawaited } from "../../actor/calls/await_detection.ts";
 import { runAcrossTurns, withoutGate } from "../../actor/context.ts";
 import { isPulsingError } from "../../errors.ts";
 import { EntityTarget } from "../entity.ts";

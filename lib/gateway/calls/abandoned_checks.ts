@@ -8,7 +8,7 @@
  */
 
 import { overLimit } from "../../http/http_error.ts";
-import type { SystemResources } from "../../system/services/system_resources.ts";
+import type { SystemResources } from "../../system/services/system_internals.ts";
 import type { GatewayLimits } from "../gateway_limits.ts";
 import { Quota } from "./quota.ts";
 

@@ -11,7 +11,7 @@ import type { ClientCall } from "../../http/client_call.ts";
 import { badRequest, HttpError, notFound, notHandled } from "../../http/http_error.ts";
 import type { QueueWriter } from "../../queues.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
-import { resourcesOf } from "../../system/services/system_resources.ts";
+import { resourcesOf } from "../../system/services/system_internals.ts";
 import type { TopicWriter } from "../../topics.ts";
 import type { Rule, Target } from "../exposure.ts";
 import type { GatewaySettings } from "../gateway_options.ts";

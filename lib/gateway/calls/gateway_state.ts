@@ -12,7 +12,7 @@ import {
   addWork,
   resourcesOf,
   type SystemResources,
-} from "../../system/services/system_resources.ts";
+} from "../../system/services/system_internals.ts";
 import type { Rule, Target } from "../exposure.ts";
 import type { GatewaySettings } from "../gateway_options.ts";
 import { AbandonedChecks } from "./abandoned_checks.ts";

@@ -56,7 +56,7 @@ export type Outcome<T extends Encoded> = { readonly value: T } | OpenStream<T>;
 
 /** A call. It holds its places in the quotas until its result or its stream has ended. */
 export class Operation<T extends Encoded> implements Work {
-  readonly #service: GatewayState;
+  readonly #gatewayState: GatewayState;
   readonly #request: OperationRequest<T>;
   readonly #call: ClientCall;
   readonly #observed: ObservedWork | undefined;
@@ -70,11 +70,11 @@ export class Operation<T extends Encoded> implements Work {
   #check: Promise<unknown> | undefined = undefined;
   #isOver = false;
 
-  constructor(service: GatewayState, request: OperationRequest<T>) {
-    this.#service = service;
+  constructor(gatewayState: GatewayState, request: OperationRequest<T>) {
+    this.#gatewayState = gatewayState;
     this.#request = request;
     const { caller, target, traceparent } = request;
-    this.#observed = service.resources.observer?.()?.begin({
+    this.#observed = gatewayState.resources.observer?.()?.begin({
       kind: "request",
       name: `gateway ${target.method}`,
       traceparent,
@@ -97,7 +97,7 @@ export class Operation<T extends Encoded> implements Work {
 
   /** The connection of the client is lost. Only a resumable stream goes on. */
   detach(): void {
-    if (this.#items && !this.#service.resources.draining.aborted) this.#items.detach();
+    if (this.#items && !this.#gatewayState.resources.draining.aborted) this.#items.detach();
     else this.cancel();
   }
 
@@ -109,9 +109,9 @@ export class Operation<T extends Encoded> implements Work {
   abort(reason: unknown): unknown {
     if (this.#isOver) return this.#call.reason ?? reason;
     this.#observed?.end(reason);
-    if (this.#check) this.#service.abandoned.add(this.#request.caller.clientKey, this.#check);
+    if (this.#check) this.#gatewayState.abandoned.add(this.#request.caller.clientKey, this.#check);
     this.#end();
-    this.#outcome.reject(this.#failure = this.#service.report(reason, this.#request.target));
+    this.#outcome.reject(this.#failure = this.#gatewayState.report(reason, this.#request.target));
     this.#call.cancel(reason);
     return reason;
   }
@@ -139,10 +139,10 @@ export class Operation<T extends Encoded> implements Work {
 
   /** All places are taken before the actor is called, so that a 429 is safe to repeat. */
   #admit(): void {
-    const { quotas, streaming, settings: { limits }, resources: { clock } } = this.#service;
+    const { quotas, streaming, settings: { limits }, resources: { clock } } = this.#gatewayState;
     const { caller: { clientKey }, target: { kind, rule, method }, lastItemId } = this.#request;
-    this.#service.begin(this);
-    this.#service.abandoned.admit(clientKey);
+    this.#gatewayState.begin(this);
+    this.#gatewayState.abandoned.admit(clientKey);
     this.#callPlace = quotas.calls.take(clientKey);
     const willStream = rule.isResumable || streaming.has(rule) || method === CHANGES ||
       (kind === "topic" && method === "read");
@@ -167,7 +167,7 @@ export class Operation<T extends Encoded> implements Work {
   }
 
   async #authorize(args: unknown[]): Promise<void> {
-    const { allow } = this.#service.settings;
+    const { allow } = this.#gatewayState.settings;
     const { caller: { request, user }, target: { kind, name: actor, key, method } } = this.#request;
     if (allow === undefined) return;
     const call = { request, user, kind, actor, method, args };
@@ -181,7 +181,7 @@ export class Operation<T extends Encoded> implements Work {
 
   #send(args: unknown[]): Promise<unknown> {
     this.#checkWanted();
-    const { destinations, resources: { clock } } = this.#service;
+    const { destinations, resources: { clock } } = this.#gatewayState;
     const { deadline } = this.#call;
     const hasOwnDeadline = this.#request.timeoutMs !== undefined && deadline !== 0;
     const leftMs = hasOwnDeadline ? Math.max(0, deadline - clock.now()) : undefined;
@@ -190,7 +190,7 @@ export class Operation<T extends Encoded> implements Work {
   }
 
   #open(stream: ReplyStream<unknown>, args: unknown[]): OpenStream<T> {
-    const { quotas, streaming, store } = this.#service;
+    const { quotas, streaming, store } = this.#gatewayState;
     const { caller: { clientKey, userKey }, target, encode } = this.#request;
     this.#answered();
     streaming.add(target.rule);
@@ -208,7 +208,7 @@ export class Operation<T extends Encoded> implements Work {
     const { caller: { userKey }, target, encode } = this.#request;
     const [, streamId, seen] = /^(\w+):(\d+)$/.exec(lastItemId) ?? [];
     if (streamId === undefined) throw expired();
-    const find = () => this.#service.store.find(streamId, { userKey, target, encode });
+    const find = () => this.#gatewayState.store.find(streamId, { userKey, target, encode });
     await this.#checked(() => this.#authorize(find().args));
     this.#checkWanted();
     this.#items = find().stream.attach(Number(seen)); // it may have expired meanwhile
@@ -250,7 +250,7 @@ export class Operation<T extends Encoded> implements Work {
     this.#answered();
     for (const release of this.#streamPlaces.splice(0)) release();
     this.#request.onSent?.();
-    this.#service.end(this);
+    this.#gatewayState.end(this);
   }
 }
 

@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { SystemResources } from "../../system/services/system_resources.ts";
+import type { SystemResources } from "../../system/services/system_internals.ts";
 import { randomId } from "../../world/random.ts";
 import type { Target } from "../exposure.ts";
 import type { GatewaySettings } from "../gateway_options.ts";

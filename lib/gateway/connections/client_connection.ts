@@ -43,7 +43,7 @@ export interface Opening {
 
 /** One connection of the client library. */
 export class ClientConnection implements SocketEvents, Work {
-  readonly #service: GatewayState;
+  readonly #gatewayState: GatewayState;
   readonly #socket: AcceptedSocket;
   readonly #opening: Opening;
   readonly #calls: ConnectionCalls;
@@ -57,12 +57,12 @@ export class ClientConnection implements SocketEvents, Work {
   #flushAt = 0;
   #isClosed = false;
 
-  constructor(service: GatewayState, socket: AcceptedSocket, opening: Opening) {
-    this.#service = service;
+  constructor(gatewayState: GatewayState, socket: AcceptedSocket, opening: Opening) {
+    this.#gatewayState = gatewayState;
     this.#socket = socket;
     this.#opening = opening;
     this.#reader.maxBodyBytes = MAX_HELLO_BYTES;
-    this.#calls = new ConnectionCalls(service, {
+    this.#calls = new ConnectionCalls(gatewayState, {
       send: (kind, id, body) => this.#send(kind, id, body),
       onIdle: () => this.#closeIfDrained(),
     });
@@ -70,7 +70,7 @@ export class ClientConnection implements SocketEvents, Work {
 
   start(): void {
     try {
-      this.#service.begin(this);
+      this.#gatewayState.begin(this);
       this.#expectHello();
       this.#beat();
     } catch (error) {
@@ -94,7 +94,7 @@ export class ClientConnection implements SocketEvents, Work {
     this.#calls.detach();
     this.#release?.();
     this.#opening.onSettled();
-    this.#service.end(this);
+    this.#gatewayState.end(this);
     this.#socket.close();
   }
 
@@ -107,7 +107,7 @@ export class ClientConnection implements SocketEvents, Work {
   /** Tells the client why, and closes the connection. */
   abort(reason: unknown): void {
     if (this.#isClosed) return;
-    this.#outbox.add(Frame.failure, 0, encodeFailure(this.#service.report(reason)));
+    this.#outbox.add(Frame.failure, 0, encodeFailure(this.#gatewayState.report(reason)));
     this.#flush();
     this.onClose();
   }
@@ -123,7 +123,7 @@ export class ClientConnection implements SocketEvents, Work {
 
   async #identify(hello: unknown): Promise<void> {
     const request = requestOf(this.#opening, hello);
-    const caller = await this.#service.identify(request, () => this.#opening.remoteAddress);
+    const caller = await this.#gatewayState.identify(request, () => this.#opening.remoteAddress);
     if (this.#isClosed) return;
     if (this.#caller === undefined) this.#welcome(caller);
     else if (this.#caller.userKey !== caller.userKey) {
@@ -135,48 +135,48 @@ export class ClientConnection implements SocketEvents, Work {
     }
     this.#caller = caller;
     if (caller.userJson === undefined) return this.#timers.get("hello")?.cancel();
-    this.#setTimer("hello", this.#service.settings.limits.reidentifyMs, () => {
+    this.#setTimer("hello", this.#gatewayState.settings.limits.reidentifyMs, () => {
       this.#expectHello();
       this.#send(Frame.renew, 0);
     });
   }
 
   #welcome({ clientKey }: Caller): void {
-    const { maxBodyBytes, maxCalls, heartbeatMs } = this.#service.settings.limits;
-    this.#service.checkOpen();
-    this.#release = this.#service.quotas.connections.take(clientKey);
+    const { maxBodyBytes, maxCalls, heartbeatMs } = this.#gatewayState.settings.limits;
+    this.#gatewayState.checkOpen();
+    this.#release = this.#gatewayState.quotas.connections.take(clientKey);
     this.#opening.onSettled();
     this.#reader.maxBodyBytes = Math.max(maxBodyBytes, MAX_HELLO_BYTES);
     this.#send(Frame.welcome, 0, encode({ maxBodyBytes, maxCalls, heartbeatMs } satisfies Welcome));
   }
 
   #expectHello(): void {
-    const { bodyTimeoutMs } = this.#service.settings.limits;
+    const { bodyTimeoutMs } = this.#gatewayState.settings.limits;
     this.#wantsHello = true;
     this.#setTimer("hello", bodyTimeoutMs, () => this.abort(tooSlow(bodyTimeoutMs)));
   }
 
   #beat(): void {
     if (this.#silentBeats++ > 2) return this.onClose();
-    this.#setTimer("beat", this.#service.settings.limits.heartbeatMs, () => this.#beat());
+    this.#setTimer("beat", this.#gatewayState.settings.limits.heartbeatMs, () => this.#beat());
     this.#send(Frame.ping, 0);
   }
 
   #closeIfDrained(): void {
-    if (this.#calls.size > 0 || !this.#service.resources.draining.aborted) return;
+    if (this.#calls.size > 0 || !this.#gatewayState.resources.draining.aborted) return;
     this.#setTimer("leave", LEAVE_MS, () => this.onClose());
   }
 
   #setTimer(name: "hello" | "beat" | "leave", delayMs: number, callback: () => void): void {
     this.#timers.get(name)?.cancel();
     if (!this.#isClosed) {
-      this.#timers.set(name, this.#service.resources.clock.setTimer(callback, delayMs));
+      this.#timers.set(name, this.#gatewayState.resources.clock.setTimer(callback, delayMs));
     }
   }
 
   #send(kind: number, id: number, body?: Uint8Array): void {
     if (this.#isClosed) return;
-    const { clock } = this.#service.resources;
+    const { clock } = this.#gatewayState.resources;
     if (this.#outbox.bytes === 0) {
       this.#flushAt = clock.now() + BATCH_MS;
       if (kind === Frame.item || this.#calls.size > 1) clock.defer(() => this.#flush());
@@ -188,8 +188,9 @@ export class ClientConnection implements SocketEvents, Work {
 
   #flush(): void {
     if (this.#isClosed || this.#outbox.bytes === 0) return;
-    if (this.#socket.bufferedBytes > this.#service.settings.limits.maxUnsentBytes) this.onClose();
-    else this.#socket.send(this.#outbox.take());
+    if (this.#socket.bufferedBytes > this.#gatewayState.settings.limits.maxUnsentBytes) {
+      this.onClose();
+    } else this.#socket.send(this.#outbox.take());
   }
 }
 

@@ -35,7 +35,7 @@ interface RunningCall {
 
 /** Runs the calls of a connection. They are checked concurrently, and reach their actors in order. */
 export class ConnectionCalls {
-  readonly #service: GatewayState;
+  readonly #gatewayState: GatewayState;
   readonly #host: CallsHost;
   readonly #calls = new Map<number, RunningCall>();
   readonly #uploads = new Map<
@@ -44,8 +44,8 @@ export class ConnectionCalls {
   >();
   readonly #order = new CallOrder();
 
-  constructor(service: GatewayState, host: CallsHost) {
-    this.#service = service;
+  constructor(gatewayState: GatewayState, host: CallsHost) {
+    this.#gatewayState = gatewayState;
     this.#host = host;
   }
 
@@ -64,7 +64,7 @@ export class ConnectionCalls {
       const call = this.#calls.get(id);
       call?.operation.cancel();
       if (call !== undefined) this.#end(id, call);
-      if (typeof streamId === "string") this.#service.store.cancel(streamId, caller.userKey);
+      if (typeof streamId === "string") this.#gatewayState.store.cancel(streamId, caller.userKey);
       // Without an answer TCP delays its acknowledgement, and a client on Deno its next call, by 40 ms.
       this.#host.send(Frame.end, id);
     }
@@ -84,7 +84,7 @@ export class ConnectionCalls {
       throw violation("a call is malformed");
     }
     const [kind, name, method, args, timeoutMs, traceparent, lastItemId] = body;
-    const { exposure, limits: { maxCalls, maxStreams } } = this.#service.settings;
+    const { exposure, limits: { maxCalls, maxStreams } } = this.#gatewayState.settings;
     if (kind === "resolve" && exposure.hasActor(name)) return this.#host.send(Frame.reply, id);
     const target = targetOf(exposure, body);
     if (target === undefined) {
@@ -112,7 +112,7 @@ export class ConnectionCalls {
       onSent,
     };
     const call: RunningCall = {
-      operation: new Operation(this.#service, request),
+      operation: new Operation(this.#gatewayState, request),
       sender: new ItemSender(lastItemId === undefined ? WINDOW_BYTES : 0),
       uploadIds: [],
       uploadedBytes: 0,
@@ -161,7 +161,7 @@ export class ConnectionCalls {
   #onItem(id: number, item: Uint8Array): void {
     const upload = this.#uploads.get(id);
     if (upload === undefined) return;
-    const { maxUploadBytes } = this.#service.settings.limits;
+    const { maxUploadBytes } = this.#gatewayState.settings.limits;
     if ((upload.call.uploadedBytes += item.length) <= maxUploadBytes) {
       return upload.items.push(new Uint8Array(item)); // a view would keep its whole message
     }

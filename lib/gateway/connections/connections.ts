@@ -7,7 +7,7 @@
 import { CONNECTION_HEADER, MAX_MESSAGE_BYTES } from "../../client/protocol/frames.ts";
 import { wantsWebSocket } from "../../http/http_app.ts";
 import { badRequest, notFound } from "../../http/http_error.ts";
-import { keepOpen, STREAM_HEADERS } from "../../http/long_response.ts";
+import { keepOpen, STREAM_HEADERS } from "../../http/long_response_settings.ts";
 import { readBytes } from "../../http/request_body.ts";
 import type { AcceptedSocket } from "../../http_handler.ts";
 import { PendingConnections } from "../../pending_connections.ts";
@@ -22,13 +22,13 @@ const MAX_UNIDENTIFIED = 1_024;
 
 /** The endpoint `/connect` for one system. */
 export class Connections {
-  readonly #service: GatewayState;
+  readonly #gatewayState: GatewayState;
   readonly #unidentified = new PendingConnections(MAX_UNIDENTIFIED);
   /** The connections without a WebSocket. The random id is the proof of having opened one. */
   readonly #byId = new Map<string, ClientConnection>();
 
-  constructor(service: GatewayState) {
-    this.#service = service;
+  constructor(gatewayState: GatewayState) {
+    this.#gatewayState = gatewayState;
   }
 
   /** Opens a WebSocket. */
@@ -45,7 +45,7 @@ export class Connections {
     if (id === null) return this.#openResponse(request, env);
     const connection = this.#byId.get(id);
     if (connection === undefined) throw notFound(id, "no such connection is open");
-    const { settings: { limits: { bodyTimeoutMs } }, resources: { clock } } = this.#service;
+    const { settings: { limits: { bodyTimeoutMs } }, resources: { clock } } = this.#gatewayState;
     connection.onBytes(
       await readBytes(request, { maxBodyBytes: MAX_MESSAGE_BYTES, bodyTimeoutMs }, clock),
     );
@@ -53,13 +53,13 @@ export class Connections {
   }
 
   #opener(request: Request, env: unknown): (socket: AcceptedSocket) => ClientConnection {
-    this.#service.checkOpen();
+    this.#gatewayState.checkOpen();
     const { url } = request;
     const headers = new Headers([...request.headers]);
     const remoteAddress = remoteAddressOf(request, env);
     return (socket) => {
       const onSettled = this.#unidentified.add(remoteAddress, () => connection.onClose());
-      const connection = new ClientConnection(this.#service, socket, {
+      const connection = new ClientConnection(this.#gatewayState, socket, {
         url,
         headers,
         remoteAddress,
@@ -72,8 +72,8 @@ export class Connections {
 
   #openResponse(request: Request, env: unknown): Response {
     const open = this.#opener(request, env);
-    const id = randomId(this.#service.resources.random);
-    const socket = new ResponseSocket(this.#service.resources.draining, () => {
+    const id = randomId(this.#gatewayState.resources.random);
+    const socket = new ResponseSocket(this.#gatewayState.resources.draining, () => {
       const connection = this.#byId.get(id);
       this.#byId.delete(id);
       connection?.onClose();

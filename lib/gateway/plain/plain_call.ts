@@ -22,7 +22,7 @@ const JSON_RESPONSE = { headers: { "content-type": "application/json" } };
 
 /** @throws {HttpError} The call was refused, or has failed before its stream was open. */
 export async function answerCall(
-  service: GatewayState,
+  gatewayState: GatewayState,
   caller: Caller,
   target: Target,
 ): Promise<Response> {
@@ -30,17 +30,17 @@ export async function answerCall(
   const { headers } = request;
   // A server may hand over such a request without its body.
   if (wantsWebSocket(request)) throw badRequest('only "/connect" accepts a WebSocket');
-  const operation: Operation<string> = new Operation(service, {
+  const operation: Operation<string> = new Operation(gatewayState, {
     caller,
     target,
     timeoutMs: timeoutOf(headers.get("pulsing-timeout-ms")),
     traceparent: headers.get("traceparent") ?? undefined,
     lastItemId: headers.get("last-event-id") || undefined,
     encode: toJson,
-    readArgs: () => readArgs(request, target, service, (reason) => operation.abort(reason)),
+    readArgs: () => readArgs(request, target, gatewayState, (reason) => operation.abort(reason)),
   });
   const onLeft = () => operation.detach();
-  const { resources: { clock }, settings: { limits: { heartbeatMs } } } = service;
+  const { resources: { clock }, settings: { limits: { heartbeatMs } } } = gatewayState;
   const timer = clock.setTimer(() => watch(request, onLeft), WATCH_AFTER_MS);
   const outcome = await operation.run().finally(() => timer.cancel());
   if ("value" in outcome) return new Response(outcome.value, JSON_RESPONSE);
@@ -63,14 +63,16 @@ function timeoutOf(header: string | null): number | undefined {
 async function readArgs(
   request: Request,
   { kind }: Target,
-  service: GatewayState,
+  gatewayState: GatewayState,
   abort: (reason: unknown) => unknown,
 ): Promise<unknown> {
   if (request.method === "GET") return [];
   const form = hasMethods(kind) ? uploadForm(request.headers.get("content-type")) : undefined;
   if (form !== undefined) {
     const others = checkShape(parseJson(new URL(request.url).searchParams.get("args") ?? "[]"));
-    return Array.isArray(others) ? [...others, uploadOf(request, form, service, abort)] : others;
+    return Array.isArray(others)
+      ? [...others, uploadOf(request, form, gatewayState, abort)]
+      : others;
   }
   if (hasMethods(kind) && looksLikeUpload(request)) {
     throw badRequest(
@@ -78,7 +80,7 @@ async function readArgs(
     );
   }
   const value = checkShape(
-    await readJson(request, service.settings.limits, service.resources.clock),
+    await readJson(request, gatewayState.settings.limits, gatewayState.resources.clock),
   );
   if (hasMethods(kind)) return value === undefined ? [] : value;
   if (value === undefined) throw badRequest("it has no body");

@@ -5,7 +5,7 @@
  */
 
 import { toHttpError } from "../../http/http_error.ts";
-import { STREAM_HEADERS } from "../../http/long_response.ts";
+import { STREAM_HEADERS } from "../../http/long_response_settings.ts";
 import type { Clock } from "../../world/clock.ts";
 import type { OpenStream } from "../calls/operation.ts";
 import { errorJson } from "./json.ts";

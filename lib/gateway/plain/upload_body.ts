@@ -19,15 +19,15 @@ import { checkShape } from "../calls/shape_check.ts";
 export function uploadOf(
   request: Request,
   form: "bytes" | "lines",
-  service: GatewayState,
+  gatewayState: GatewayState,
   abort: (reason: unknown) => unknown,
 ): ReadableStream<unknown> {
-  const { maxUploadBytes, maxBodyBytes } = service.settings.limits;
+  const { maxUploadBytes, maxBodyBytes } = gatewayState.settings.limits;
   if (Number(request.headers.get("content-length")) > maxUploadBytes) {
     throw overLimit(413, "maxUploadBytes", maxUploadBytes);
   }
   const reader = request.body?.getReader();
-  const chunks = chunksOf(reader, service);
+  const chunks = chunksOf(reader, gatewayState);
   const items: AsyncGenerator<unknown, undefined> = form === "bytes"
     ? chunks
     : valuesOf(chunks, maxBodyBytes);
@@ -43,11 +43,15 @@ export function uploadOf(
 
 async function* chunksOf(
   reader: Pick<ReadableStreamDefaultReader<Uint8Array>, "read" | "cancel"> | undefined,
-  service: GatewayState,
+  gatewayState: GatewayState,
 ): AsyncGenerator<Uint8Array, undefined> {
-  const { maxUploadBytes, bodyTimeoutMs } = service.settings.limits;
+  const { maxUploadBytes, bodyTimeoutMs } = gatewayState.settings.limits;
   for (let length = 0; reader !== undefined;) {
-    const { done, value } = await inTime(reader.read(), bodyTimeoutMs, service.resources.clock);
+    const { done, value } = await inTime(
+      reader.read(),
+      bodyTimeoutMs,
+      gatewayState.resources.clock,
+    );
     if (done) return;
     if ((length += value.length) > maxUploadBytes) {
       throw overLimit(413, "maxUploadBytes", maxUploadBytes);

@@ -6,7 +6,7 @@
 
 import type { OutgoingBytes } from "../../wire/transfer.ts";
 import { copyBytes } from "../../world/byte_allocation.ts";
-import type { ByteCounters } from "../byte_counters.ts";
+import type { ByteCounters } from "../sent_byte_counters.ts";
 import type { Piece, SlabPool } from "../frames/slab_pool.ts";
 
 /**

@@ -19,7 +19,7 @@ import { FrameKind } from "../../wire/frame.ts";
 import { claimTransferred, detachTransferred, type OutgoingBytes } from "../../wire/transfer.ts";
 import type { Clock } from "../../world/clock.ts";
 import { copyBytes } from "../../world/byte_allocation.ts";
-import type { ByteCounters } from "../byte_counters.ts";
+import type { ByteCounters } from "../sent_byte_counters.ts";
 import type { Outbox } from "../frames/outbox.ts";
 import { HEAD_ROOM, type Piece, type SlabPool } from "../frames/slab_pool.ts";
 import {

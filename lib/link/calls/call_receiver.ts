@@ -15,7 +15,7 @@ import type { FrameWriter } from "../frame_writer.ts";
 import { actorLane, type DeliveryOrder } from "../frames/delivery_order.ts";
 import type { HeadReader } from "../frames/head_reader.ts";
 import type { ReceivedNames } from "../frames/interned_names.ts";
-import { costOf, type InboundMemory, loadIsFull } from "../inbound_memory.ts";
+import { costOf, type InboundLoad, loadIsFull } from "../inbound_load.ts";
 import type { LinkHost } from "../link_host.ts";
 import type { LinkIds } from "../link_ids.ts";
 import { readCallHead } from "./call_head.ts";
@@ -33,7 +33,7 @@ export interface CallReceiverParts {
   readonly link: { readonly nodeId: NodeId; readonly isUp: boolean };
   readonly writer: FrameWriter;
   readonly bodies: BodyReader;
-  readonly load: InboundMemory;
+  readonly load: InboundLoad;
   readonly ids: LinkIds;
   readonly names: ReceivedNames;
   readonly order: DeliveryOrder;

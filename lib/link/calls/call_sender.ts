@@ -32,7 +32,7 @@ import {
   type RemoteMessage,
 } from "./outbound_call_data.ts";
 import { PendingCalls, refuse, tooManyCalls } from "./pending_calls.ts";
-import { askWaiting, isWaiting } from "./cyclic_ask.ts";
+import { askWaiting, isWaiting } from "./ask_cycle_retries.ts";
 
 /** The link on which calls are sent. */
 export interface CallLink {

@@ -11,7 +11,7 @@ import { USER_HEADER, withoutUser } from "../../actor/calls/call_user.ts";
 import { Envelope } from "../../actor/calls/envelope.ts";
 import { PulsingTimeoutError } from "../../errors.ts";
 import type { Clock, Timer } from "../../world/clock.ts";
-import type { InboundMemory } from "../inbound_memory.ts";
+import type { InboundLoad } from "../inbound_load.ts";
 import { cancelUnread, type InboundStream } from "../streams/inbound_stream.ts";
 import type { CallHead } from "./call_head.ts";
 
@@ -38,7 +38,7 @@ export class InboundCall extends Envelope {
   #timer: Timer | undefined = undefined;
   #isAnswered = false;
   #isLate = false;
-  #load: InboundMemory | undefined = undefined;
+  #load: InboundLoad | undefined = undefined;
   #cost = 0;
 
   /**
@@ -77,7 +77,7 @@ export class InboundCall extends Envelope {
   }
 
   /** Adds the call to the load of its link until {@link InboundCall.release}. */
-  hold(load: InboundMemory, cost: number): void {
+  hold(load: InboundLoad, cost: number): void {
     load.add(cost);
     this.#load = load;
     this.#cost = cost;

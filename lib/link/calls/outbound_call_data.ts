@@ -9,7 +9,7 @@ import { parseTraceparent } from "../../actor/calls/trace_chain.ts";
 import { type CallOptions, NO_CALL_OPTIONS } from "../../actor/calls/call_options.ts";
 import { withUser } from "../../actor/calls/call_user.ts";
 import type { Envelope } from "../../actor/calls/envelope.ts";
-import { isAwaited } from "../../actor/calls/lifecycle_wait.ts";
+import { isAwaited } from "../../actor/calls/await_detection.ts";
 import type { ActorId, ActorPath } from "../../address.ts";
 import { MAX_WAITING_ACTORS } from "../../fixed_limits.ts";
 import type { Clock } from "../../world/clock.ts";

@@ -11,7 +11,7 @@ import {
   withCallOptions,
 } from "../../actor/calls/call_options.ts";
 import { bindTurn, currentEnvelope, currentGate } from "../../actor/context.ts";
-import type { Watcher } from "../../actor/death_watch.ts";
+import type { Watcher } from "../../actor/termination_notice.ts";
 import type { WithTimeout } from "../../actor/cell/cell_node.ts";
 import type { Envelope } from "../../actor/calls/envelope.ts";
 import { type OnRefused, Refusal } from "../../actor/calls/refusal.ts";

@@ -9,7 +9,7 @@ import { isRunningCall } from "../../actor/context.ts";
 import { StreamEnd, type StreamSource } from "../../actor/reply_stream.ts";
 import { asError, PulsingRuntimeError } from "../../errors.ts";
 import { MAX_WAITING_READS } from "../../fixed_limits.ts";
-import { StreamMemory } from "../inbound_memory.ts";
+import { StreamLoad } from "../inbound_load.ts";
 import { ReceiveWindow } from "./credit.ts";
 import type { FormedStream } from "./stream_forms.ts";
 import type { StreamLink } from "./stream_link.ts";
@@ -45,7 +45,7 @@ export class InboundStream implements StreamSource<unknown> {
   readonly id: number;
   readonly #link: StreamLink;
   readonly #window: ReceiveWindow;
-  readonly #load: StreamMemory;
+  readonly #load: StreamLoad;
   /** Items that have arrived; those before `#taken` were read. */
   #arrived: ArrivedItem[] = [];
   #taken = 0;
@@ -67,7 +67,7 @@ export class InboundStream implements StreamSource<unknown> {
     this.id = id;
     this.#link = link;
     const { streamWindowItems: items, streamWindowBytes: bytes } = link.limits;
-    this.#load = new StreamMemory(link.load);
+    this.#load = new StreamLoad(link.load);
     this.#window = new ReceiveWindow({ items, bytes });
   }
 

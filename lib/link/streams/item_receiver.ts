@@ -9,7 +9,7 @@ import { type Body, type BodyReader, sizeOf } from "../body_reader.ts";
 import type { FrameWriter } from "../frame_writer.ts";
 import { type DeliveryOrder, streamLane } from "../frames/delivery_order.ts";
 import type { HeadReader } from "../frames/head_reader.ts";
-import { costOf, type InboundMemory, loadIsFull } from "../inbound_memory.ts";
+import { costOf, type InboundLoad, loadIsFull } from "../inbound_load.ts";
 import { cancelUnread } from "./inbound_stream.ts";
 import type { StreamTable } from "./stream_table.ts";
 
@@ -18,7 +18,7 @@ export interface ItemReceiverParts {
   readonly writer: FrameWriter;
   readonly bodies: BodyReader;
   readonly streams: StreamTable;
-  readonly load: InboundMemory;
+  readonly load: InboundLoad;
   readonly order: DeliveryOrder;
 }
 

@@ -7,7 +7,7 @@
 import type { Limits } from "../../limits.ts";
 import type { Clock } from "../../world/clock.ts";
 import type { FrameWriter } from "../frame_writer.ts";
-import type { InboundMemory } from "../inbound_memory.ts";
+import type { InboundLoad } from "../inbound_load.ts";
 
 /** The link that carries a stream. */
 export interface StreamLink {
@@ -16,7 +16,7 @@ export interface StreamLink {
   readonly writer: FrameWriter;
   readonly limits: Limits;
   /** Counts the received items that nobody has read yet. */
-  readonly load: InboundMemory;
+  readonly load: InboundLoad;
   /** Whether so many bytes wait to be sent that producers should pause. */
   readonly isCongested: boolean;
   /** Calls back once, when the link is not congested any more. */

@@ -18,10 +18,10 @@ import {
   onOwnersChange,
   type OwnersChange,
 } from "../../system/services/key_owners.ts";
-import { runInBackground } from "../../system/services/run_in_background.ts";
+import { runInBackground } from "../../system/services/run_outside_call.ts";
 import { remote, type RemoteClass } from "../../system/remote.ts";
 import { runtimeActor } from "../../system/services/runtime_actor_marks.ts";
-import { resourcesOf } from "../../system/services/system_resources.ts";
+import { resourcesOf } from "../../system/services/system_internals.ts";
 import type { GroupUpdate, SeatTerms } from "../groups/bucket_group.ts";
 import type { ShareRequest } from "../groups/group_shares.ts";
 import type * as jobs from "../job_messages.ts";
@@ -35,7 +35,7 @@ import { notOwner } from "../ownership_error.ts";
 import { type Attachment, attachmentOf, UNKNOWN_QUEUE } from "./open_reply.ts";
 import { statsOf, type StatsReply } from "./bucket_stats.ts";
 import { removeIfIdle } from "./idle_queue_removal.ts";
-import { offer } from "./handover_request.ts";
+import { offer } from "./handover_offer.ts";
 import type { ServedBucket } from "./served_bucket.ts";
 import { type PutReply, type PutRequest, type PutTarget, storeBatch } from "./store_batch.ts";
 import type { ReadLimits, StoredBatch } from "../storage.ts";
@@ -134,7 +134,7 @@ class Bucket {
 
   /** Stores a batch. */
   put(request: PutRequest): number | Promise<PutReply> {
-    this.#served.usage.touch();
+    this.#served.idleness.touch();
     return storeBatch(request, this.#runtime.target);
   }
 
@@ -148,8 +148,8 @@ class Bucket {
     limits: ReadLimits,
     wait: boolean,
   ): readonly StoredBatch[] | Promise<readonly StoredBatch[]> {
-    const { log, usage } = this.#served;
-    usage.touch();
+    const { log, idleness } = this.#served;
+    idleness.touch();
     return !wait || Math.max(offset, log.start) < log.end
       ? log.read(offset, limits)
       : this.#readLater(offset, limits);
@@ -268,7 +268,7 @@ class Bucket {
   ): AsyncGenerator<T, void> {
     const { signal } = context();
     const served = this.#served;
-    using _member = served.usage.enter(group);
+    using _member = served.idleness.enter(group);
     yield* await open(served, AbortSignal.any([this.#signal(), served.log.ended]));
     // The bucket has stopped or moved, and the caller still wants it: it must look for it again.
     if (!signal.aborted) throw notOwner(this.#name, this.#system.nodeId);

@@ -47,7 +47,7 @@ export function figuresOf({ name, log, jobs }: ServedBucket): QueueFigures {
 
 /** The stats of all groups, by their names. */
 async function groupStatsOf(bucket: ServedBucket): Promise<(readonly [string, GroupStats])[]> {
-  const { log, jobs, usage, resources: { clock } } = bucket;
+  const { log, jobs, idleness, resources: { clock } } = bucket;
   return await Promise.all([...groupsIn(log.commits)].map(async ([group, committed]) => {
     const { firstWaiting, dueSince, ...counts } = jobs.backlog(group, committed);
     let since = dueSince;
@@ -59,6 +59,6 @@ async function groupStatsOf(bucket: ServedBucket): Promise<(readonly [string, Gr
     const oldestAgeMs = since === Infinity
       ? undefined
       : Math.max(0, Math.floor(clock.wallTime()) - since);
-    return [group, { ...counts, oldestAgeMs, isActive: usage.isActive(group) }] as const;
+    return [group, { ...counts, oldestAgeMs, isActive: idleness.isActive(group) }] as const;
   }));
 }

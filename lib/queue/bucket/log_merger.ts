@@ -14,7 +14,7 @@ import type { BucketLog, KnownBatches } from "../bucket_log.ts";
 import { GroupRows, progressRows } from "../jobs/group_rows.ts";
 import { Labels } from "../jobs/labels.ts";
 import { MemoryTable } from "../state/memory_table.ts";
-import type { Changes } from "../state/rows.ts";
+import type { Changes } from "../state/typed_rows.ts";
 import type { StoredBatch } from "../storage.ts";
 import type { BucketPart } from "./takeover.ts";
 

@@ -24,10 +24,10 @@ import {
 } from "../../system/services/key_owners.ts";
 import { remote, type RemoteClass } from "../../system/remote.ts";
 import { runtimeActor } from "../../system/services/runtime_actor_marks.ts";
-import { resourcesOf } from "../../system/services/system_resources.ts";
+import { resourcesOf } from "../../system/services/system_internals.ts";
 import { isComplete, type QueueDefinition, withMissing } from "../definition.ts";
 import { bucketsOf } from "./node_buckets.ts";
-import { askUnlessSuspect } from "./peer_timeouts.ts";
+import { askUnlessSuspect } from "./peer_retries.ts";
 
 /** Answers for all buckets of one node. */
 class Node {

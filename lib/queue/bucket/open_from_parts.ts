@@ -8,9 +8,9 @@ import type { NodeId } from "../../address.ts";
 import { type BucketLog, KnownBatches } from "../bucket_log.ts";
 import type { BucketName } from "../bucket_name.ts";
 import { storageError } from "../storage_error.ts";
-import type { Changes } from "../state/rows.ts";
+import type { Changes } from "../state/typed_rows.ts";
 import { LogMerger } from "./log_merger.ts";
-import type { OpenBucket } from "./open_bucket.ts";
+import type { OpenBucket } from "./open_log.ts";
 import type { BucketPart } from "./takeover.ts";
 
 /**

@@ -10,7 +10,7 @@ import {
   addFigures,
   resourcesOf,
   type SystemResources,
-} from "../../system/services/system_resources.ts";
+} from "../../system/services/system_internals.ts";
 import type { BucketLog } from "../bucket_log.ts";
 import type { BucketName } from "../bucket_name.ts";
 import { grantKeyOf } from "../group_offsets.ts";
@@ -35,7 +35,7 @@ export class ServedBucket {
   readonly groups: BucketGroups;
   readonly shares: GroupShares = new GroupShares();
   readonly jobs: BucketJobs;
-  readonly usage: BucketIdleness;
+  readonly idleness: BucketIdleness;
   readonly onIdle: () => Promise<unknown>;
   readonly #retaining = new Mutex();
   #sweeper = new AbortController();
@@ -55,7 +55,7 @@ export class ServedBucket {
     this.onIdle = onIdle;
     this.groups = new BucketGroups({ bucketId: name.bucketId, log, resources });
     this.jobs = new BucketJobs(name, log, resources);
-    this.usage = new BucketIdleness(log);
+    this.idleness = new BucketIdleness(log);
     const figures = addFigures(system, () => ({ queues: log.isOpen ? [figuresOf(this)] : [] }));
     log.ended.addEventListener("abort", () => {
       figures[Symbol.dispose]();
@@ -102,17 +102,18 @@ export class ServedBucket {
 
   /** Removes a group, or the bucket; `false` if it is in use. */
   async remove({ group, idleMs, isTrial }: Removal): Promise<boolean> {
-    const { log, usage, resources: { clock } } = this;
+    const { log, idleness, resources: { clock } } = this;
     const upkeep = log.upkeep(group === undefined ? "remove" : "remove a group of");
     const isFree = () =>
-      !usage.isActive(group) && (idleMs === 0 || usage.idleMs(clock.wallTime(), group) >= idleMs);
+      !idleness.isActive(group) &&
+      (idleMs === 0 || idleness.idleMs(clock.wallTime(), group) >= idleMs);
     if (isTrial) return isFree();
     if (group === undefined) return await log.destroyIf(isFree);
     await this.groups.settled(group);
     return await log.use(async () => {
       if (!isFree()) return false;
       this.groups.forget(group);
-      usage.forget(group);
+      idleness.forget(group);
       await this.jobs.forget(group);
       for (const name of [idleKeyOf(group), usedKeyOf(group), grantKeyOf(group), group]) {
         await upkeep.forget(name);

@@ -15,7 +15,7 @@ import {
   type QueueDefinition,
   withMissing,
 } from "../definition.ts";
-import type { OpenBucket } from "./open_bucket.ts";
+import type { OpenBucket } from "./open_log.ts";
 
 /** The names under which the numbers are stored. */
 const NUM_BUCKETS = "$numBuckets";

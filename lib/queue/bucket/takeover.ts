@@ -27,8 +27,8 @@ import type { NodeId } from "../../address.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
 import type { LogPart } from "../bucket_log.ts";
 import type { FullDefinition } from "../definition.ts";
-import { askUnlessSuspect, retryWhileMember } from "./peer_timeouts.ts";
-import { keyAfter } from "../state/rows.ts";
+import { askUnlessSuspect, retryWhileMember } from "./peer_retries.ts";
+import { keyAfter } from "../state/typed_rows.ts";
 import type { TableRow } from "../storage.ts";
 
 /**

@@ -6,7 +6,7 @@
 
 import { PulsingRuntimeError } from "../../errors.ts";
 import { MAX_FETCHED_BYTES, MAX_FETCHED_RECORDS } from "../../fixed_limits.ts";
-import { runInBackground } from "../../system/services/run_in_background.ts";
+import { runInBackground } from "../../system/services/run_outside_call.ts";
 import { readRecords } from "../../system/services/encoded_records.ts";
 import { HEADER_BYTES } from "../batch_header.ts";
 import type { BucketClient, FoundBucket } from "./bucket_client.ts";

@@ -8,7 +8,7 @@ import type { Clock } from "../../world/clock.ts";
 import type { TimeSlice } from "../../world/time_slice.ts";
 import { isPulsingError, PulsingRuntimeError } from "../../errors.ts";
 import { MAX_WAITING_PUT_BYTES } from "../../fixed_limits.ts";
-import { runInBackground } from "../../system/services/run_in_background.ts";
+import { runInBackground } from "../../system/services/run_outside_call.ts";
 import { RecordWriter } from "../../system/services/encoded_records.ts";
 import { HEADER_BYTES, writeHeader } from "../batch_header.ts";
 import type { PutReply } from "../bucket/store_batch.ts";

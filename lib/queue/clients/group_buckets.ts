@@ -7,20 +7,20 @@
 import { type PulsingError, PulsingRuntimeError } from "../../errors.ts";
 import type { Timer } from "../../world/clock.ts";
 import type { QueueWaitOptions } from "../../queues.ts";
-import { runInBackground } from "../../system/services/run_in_background.ts";
-import type { SystemResources } from "../../system/services/system_resources.ts";
+import { runInBackground } from "../../system/services/run_outside_call.ts";
+import type { SystemResources } from "../../system/services/system_internals.ts";
 import type { Waiting } from "../../system/services/waiting.ts";
 import { BucketCursor } from "./bucket_cursor.ts";
 import type { GroupUpdate } from "../groups/bucket_group.ts";
 import { Notifier } from "../notifier.ts";
 import { DEFAULT_TIMEOUT_MS } from "./default_timeout.ts";
 import { GroupSeats } from "./group_seats.ts";
-import type { SharedClientState } from "./shared_client_state.ts";
+import type { QueueHandle } from "./queue_handle.ts";
 import type { ReaderBuckets } from "./reader_buckets.ts";
 
 /** What a reader of a group needs. */
 export interface GroupBucketsOptions {
-  readonly handle: SharedClientState;
+  readonly handle: QueueHandle;
   readonly group: string;
   /** The id of the reader, different for each one. */
   readonly reader: string;

@@ -11,19 +11,19 @@
  * @module
  */
 
-import { runInBackground } from "../../system/services/run_in_background.ts";
-import type { SystemResources } from "../../system/services/system_resources.ts";
+import { runInBackground } from "../../system/services/run_outside_call.ts";
+import type { SystemResources } from "../../system/services/system_internals.ts";
 import { sleep } from "../../world/clock.ts";
 import type { GroupUpdate } from "../groups/bucket_group.ts";
 import type { FoundBucket } from "./bucket_client.ts";
-import type { SharedClientState } from "./shared_client_state.ts";
+import type { QueueHandle } from "./queue_handle.ts";
 
 /** The wait before a reader joins again, after a bucket has failed and not only moved. */
 const REJOIN_MS = 1_000;
 
 /** The reader whose seats these are. */
 export interface SeatedReader {
-  readonly handle: SharedClientState;
+  readonly handle: QueueHandle;
   readonly group: string;
   readonly reader: string;
   readonly resources: SystemResources;

@@ -8,7 +8,7 @@
  */
 
 import type { ActorSystem } from "../../system/actor_system.ts";
-import { addWork, resourcesOf } from "../../system/services/system_resources.ts";
+import { addWork, resourcesOf } from "../../system/services/system_internals.ts";
 import {
   enterWork,
   isWithinWork,

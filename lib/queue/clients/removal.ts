@@ -7,14 +7,14 @@
 import { PulsingRuntimeError } from "../../errors.ts";
 import { type Clock, sleep } from "../../world/clock.ts";
 import { type Removal, removeEverywhere } from "../upkeep/queue_removal.ts";
-import type { SharedClientState } from "./shared_client_state.ts";
+import type { QueueHandle } from "./queue_handle.ts";
 
 /** The waits between tries: the buckets may not know yet that a reader was just closed. */
 const WAITS_MS = [10, 100, 900];
 
 /** @throws {PulsingRuntimeError} kind `"storage-in-use"`: it has readers or workers. */
 export async function remove(
-  handle: SharedClientState,
+  handle: QueueHandle,
   clock: Clock,
   group?: string,
 ): Promise<void> {

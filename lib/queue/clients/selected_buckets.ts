@@ -6,18 +6,18 @@
 
 import type { QueueReadOptions } from "../../queues.ts";
 import { BucketCursor } from "./bucket_cursor.ts";
-import type { SharedClientState } from "./shared_client_state.ts";
+import type { QueueHandle } from "./queue_handle.ts";
 import { selectedBuckets } from "../reader_selection.ts";
 import { inNoGroup, type ReaderBuckets } from "./reader_buckets.ts";
 
 /** The buckets that the user selected. */
 export class SelectedBuckets implements ReaderBuckets {
   readonly areShared = false;
-  readonly #handle: SharedClientState;
+  readonly #handle: QueueHandle;
   readonly #options: QueueReadOptions;
   #cursors: readonly BucketCursor[] | undefined = undefined;
 
-  constructor(handle: SharedClientState, options: QueueReadOptions) {
+  constructor(handle: QueueHandle, options: QueueReadOptions) {
     this.#handle = handle;
     this.#options = options;
   }

@@ -9,23 +9,23 @@ import { PulsingRuntimeError } from "../../errors.ts";
 import type { TakenRecord } from "../../jobs.ts";
 import type { QueueGetOptions, QueueReader, QueueStats, QueueWaitOptions } from "../../queues.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
-import { resourcesOf, type SystemResources } from "../../system/services/system_resources.ts";
+import { resourcesOf, type SystemResources } from "../../system/services/system_internals.ts";
 import { checkWait, untilAborted } from "../../system/services/waiting.ts";
 import type { BucketCursor } from "./bucket_cursor.ts";
 import { BucketWatches } from "./bucket_watches.ts";
 import { DEFAULT_TIMEOUT_MS } from "./default_timeout.ts";
 import { FilledCursors } from "./filled_cursors.ts";
-import type { SharedClientState } from "./shared_client_state.ts";
-import type { JobTaker } from "./job_taker.ts";
+import type { QueueHandle } from "./queue_handle.ts";
+import type { JobTaker } from "./job_taker_contract.ts";
 import { inNoGroup, type ReaderBuckets } from "./reader_buckets.ts";
-import { ReaderEnd } from "./reader_end.ts";
+import { ReaderClosing } from "./reader_closing.ts";
 import { RecordLoops } from "./record_loops.ts";
 import { shares } from "./limit_shares.ts";
 
 /** What a reader needs. */
 export interface ShardedReaderOptions<T> {
   readonly system: ActorSystem;
-  readonly handle: SharedClientState;
+  readonly handle: QueueHandle;
   readonly buckets: ReaderBuckets;
   readonly group: string | undefined;
   /** Called when the reader first takes records as jobs. */
@@ -49,7 +49,7 @@ const SLOW_BUCKET_MS = 250;
 
 /** Reads any number of buckets. */
 export class ShardedReader<T extends object> implements QueueReader<T> {
-  readonly #handle: SharedClientState;
+  readonly #handle: QueueHandle;
   readonly #buckets: ReaderBuckets;
   readonly #resources: SystemResources;
   /** Offsets that were set before the queue was defined, by bucket; `undefined` stands for all. */
@@ -57,7 +57,7 @@ export class ShardedReader<T extends object> implements QueueReader<T> {
   /** Buckets that did not answer in that time, and have not answered since. */
   readonly #late = new WeakSet<BucketCursor>();
   readonly #loops: RecordLoops<T>;
-  readonly #end: ReaderEnd;
+  readonly #end: ReaderClosing;
   readonly #watches: BucketWatches;
   readonly #group: string | undefined;
   readonly #openTaker: () => JobTaker<T>;
@@ -73,7 +73,7 @@ export class ShardedReader<T extends object> implements QueueReader<T> {
     this.#buckets = buckets;
     this.#resources = resourcesOf(system, "queue");
     this.#loops = new RecordLoops(system, () => this.#next());
-    this.#end = new ReaderEnd(system, buckets, this.#loops);
+    this.#end = new ReaderClosing(system, buckets, this.#loops);
     const { clock, draining, ended } = this.#resources;
     this.#watches = new BucketWatches(clock, AbortSignal.any([this.#end.closed, draining, ended]));
   }

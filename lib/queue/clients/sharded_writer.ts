@@ -15,17 +15,17 @@ import type {
   RecordPlace,
 } from "../../queues.ts";
 import { checkWait, type Waiting } from "../../system/services/waiting.ts";
-import type { SystemResources } from "../../system/services/system_resources.ts";
+import type { SystemResources } from "../../system/services/system_internals.ts";
 import type { PutLabel } from "../job_messages.ts";
 import { checkDelay, checkJobId } from "../job_options.ts";
 import { BucketWriter, type BucketWriterOptions } from "./bucket_writer.ts";
 import { DEFAULT_TIMEOUT_MS } from "./default_timeout.ts";
-import type { SharedClientState } from "./shared_client_state.ts";
-import { currentGate } from "../../system/services/run_in_background.ts";
+import type { QueueHandle } from "./queue_handle.ts";
+import { currentGate } from "../../system/services/run_outside_call.ts";
 
 /** What a writer needs. */
 export interface ShardedWriterOptions extends BucketWriterOptions {
-  readonly handle: SharedClientState;
+  readonly handle: QueueHandle;
   readonly bucketColumn: string;
   readonly numBuckets: number;
   readonly waiting: Waiting;

@@ -7,7 +7,7 @@
  */
 
 import type { Timer } from "../../world/clock.ts";
-import type { SystemResources } from "../../system/services/system_resources.ts";
+import type { SystemResources } from "../../system/services/system_internals.ts";
 import type { BucketLog } from "../bucket_log.ts";
 import {
   decideGroup,

@@ -6,19 +6,19 @@
 
 import { isPulsingError } from "../../errors.ts";
 import { MAX_FETCHED_BYTES, MAX_JOB_STATE_BYTES } from "../../fixed_limits.ts";
-import type { SystemResources } from "../../system/services/system_resources.ts";
+import type { SystemResources } from "../../system/services/system_internals.ts";
 import type { Timer } from "../../world/clock.ts";
 import type { BucketLog } from "../bucket_log.ts";
 import type { BucketName } from "../bucket_name.ts";
 import { committedByAll } from "../group_offsets.ts";
 import type { BatchLabel, DeadReply, DeadRequest } from "../job_messages.ts";
 import { HAS_STATE } from "../state/bucket_state.ts";
-import { type Changes, textKey } from "../state/rows.ts";
+import { type Changes, textKey } from "../state/typed_rows.ts";
 import type { BucketStorage, RecordBatch } from "../storage.ts";
 import { storageError, type StorageFailure } from "../storage_error.ts";
 import { deadPage } from "./dead_letter_requests.ts";
-import { deletedOffsetOf, notesBefore, withNotes } from "./deduplication_notes.ts";
-import { backlogOf, type GroupBacklog } from "./group_backlog.ts";
+import { deletedOffsetOf, notesBefore, withNotes } from "./deleted_batch_headers.ts";
+import { backlogOf, type GroupJobCounts } from "./group_job_counts.ts";
 import { GroupJobs } from "./group_jobs.ts";
 import { GroupRows, progressRows } from "./group_rows.ts";
 import { type JobStore, writeState } from "./job_store.ts";
@@ -88,7 +88,7 @@ export class BucketJobs implements Disposable {
     return this.#use((store) => putLabelled(store, { bytes, count }, kept, from));
   }
 
-  /** Call it before the records up to an offset are deleted; see `deduplication_notes.ts`. */
+  /** Call it before the records up to an offset are deleted; see `deleted_batch_headers.ts`. */
   async beforeTrim(offset: number): Promise<void> {
     const now = this.#resources.clock.wallTime();
     const notes = await notesBefore(this.#log, offset, now);
@@ -127,7 +127,7 @@ export class BucketJobs implements Disposable {
     return [...this.#groups.values()].some((jobs) => jobs.keep(holder));
   }
 
-  backlog(group: string, committed: number): GroupBacklog {
+  backlog(group: string, committed: number): GroupJobCounts {
     const jobs = this.#groups.get(group);
     return backlogOf(this.#log, committed, this.#store && jobs && [this.#store, jobs.ledger]);
   }

@@ -5,7 +5,7 @@
  */
 
 import { type DeadReply, type DeadRequest, messageBytesOf } from "../job_messages.ts";
-import { keyAfter, LAST_KEY, textKey } from "../state/rows.ts";
+import { keyAfter, LAST_KEY, textKey } from "../state/typed_rows.ts";
 import type { GroupLedger } from "./group_ledger.ts";
 import type { JobStore } from "./job_store.ts";
 

@@ -9,7 +9,7 @@
  */
 
 import type { Timer } from "../../world/clock.ts";
-import type { SystemResources } from "../../system/services/system_resources.ts";
+import type { SystemResources } from "../../system/services/system_internals.ts";
 import {
   jobIdOf,
   LEASE_LOST,

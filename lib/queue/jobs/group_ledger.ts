@@ -16,7 +16,7 @@ import {
   messageBytesOf,
   type TakeRequest,
 } from "../job_messages.ts";
-import { numberKey, textKey } from "../state/rows.ts";
+import { numberKey, textKey } from "../state/typed_rows.ts";
 import type { ReadLimits } from "../storage.ts";
 import { ONE_BATCH } from "../batch_scan.ts";
 import {

@@ -19,7 +19,7 @@
 
 import { fromHex, toHex } from "../../world/hex.ts";
 import type { DeadRow } from "../job_messages.ts";
-import { type Changes, LAST_KEY, numberKey, Rows, textKey } from "../state/rows.ts";
+import { type Changes, LAST_KEY, numberKey, textKey, TypedRows } from "../state/typed_rows.ts";
 import type { StateTable } from "../storage.ts";
 
 /** Copies are split, so that every row fits into a message when a bucket moves. */
@@ -71,30 +71,30 @@ export interface Step {
 }
 
 /** The progress of all groups, by the keys of their names. */
-export function progressRows(table: StateTable): Rows<Progress> {
-  return new Rows(table, "g/");
+export function progressRows(table: StateTable): TypedRows<Progress> {
+  return new TypedRows(table, "g/");
 }
 
 /** Reads and changes the rows of a group. */
 export class GroupRows {
   /** All rows except the progress. */
-  readonly all: Rows<unknown>;
-  readonly leases: Rows<Lease>;
-  readonly pending: Rows<number>;
-  readonly byTime: Rows<PendingJob>;
-  readonly dead: Rows<DeadRow>;
-  readonly receipts: Rows<Receipt>;
-  readonly #copies: Rows<string>;
+  readonly all: TypedRows<unknown>;
+  readonly leases: TypedRows<Lease>;
+  readonly pending: TypedRows<number>;
+  readonly byTime: TypedRows<PendingJob>;
+  readonly dead: TypedRows<DeadRow>;
+  readonly receipts: TypedRows<Receipt>;
+  readonly #copies: TypedRows<string>;
 
   constructor(table: StateTable, group: string) {
     const prefix = `j/${textKey(group)}/`;
-    this.all = new Rows(table, prefix);
-    this.leases = new Rows(table, `${prefix}l/`);
-    this.pending = new Rows(table, `${prefix}p/`);
-    this.byTime = new Rows(table, `${prefix}t/`);
-    this.dead = new Rows(table, `${prefix}d/`);
-    this.receipts = new Rows(table, `${prefix}r/`);
-    this.#copies = new Rows(table, `${prefix}v/`);
+    this.all = new TypedRows(table, prefix);
+    this.leases = new TypedRows(table, `${prefix}l/`);
+    this.pending = new TypedRows(table, `${prefix}p/`);
+    this.byTime = new TypedRows(table, `${prefix}t/`);
+    this.dead = new TypedRows(table, `${prefix}d/`);
+    this.receipts = new TypedRows(table, `${prefix}r/`);
+    this.#copies = new TypedRows(table, `${prefix}v/`);
   }
 
   /** The pending jobs that are due, the oldest first. */

@@ -12,7 +12,7 @@ import { isPulsingError } from "../../errors.ts";
 import { splitRecords } from "../../system/services/encoded_records.ts";
 import { HEADER_BYTES, headerOf } from "../batch_header.ts";
 import type { BatchLabel } from "../job_messages.ts";
-import { type Changes, Rows } from "../state/rows.ts";
+import { type Changes, TypedRows } from "../state/typed_rows.ts";
 import type { RecordBatch } from "../storage.ts";
 import { findBatch, ONE_BATCH } from "../batch_scan.ts";
 import { type JobStore, writeState } from "./job_store.ts";
@@ -122,6 +122,6 @@ function withOnly(bytes: Uint8Array, kept: readonly BatchLabel[]): Uint8Array {
   return copy.slice(0, length);
 }
 
-function lastPutOf({ table }: JobStore): Rows<LastPut> {
-  return new Rows(table, "p");
+function lastPutOf({ table }: JobStore): TypedRows<LastPut> {
+  return new TypedRows(table, "p");
 }

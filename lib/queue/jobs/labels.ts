@@ -13,7 +13,7 @@
  * @module
  */
 
-import { type Changes, numberKey, Rows, textKey } from "../state/rows.ts";
+import { type Changes, numberKey, textKey, TypedRows } from "../state/typed_rows.ts";
 import type { StateTable } from "../storage.ts";
 
 /** How long an id stays taken after its job has ended. */
@@ -31,16 +31,16 @@ export interface Label {
 
 /** Reads and changes the labels of one bucket. */
 export class Labels {
-  readonly #labels: Rows<Label>;
-  readonly #ids: Rows<{ readonly offset: number; readonly freeAt?: number }>;
-  readonly #expiries: Rows<readonly [id: string, offset: number]>;
-  readonly #tidied: Rows<number>;
+  readonly #labels: TypedRows<Label>;
+  readonly #ids: TypedRows<{ readonly offset: number; readonly freeAt?: number }>;
+  readonly #expiries: TypedRows<readonly [id: string, offset: number]>;
+  readonly #tidied: TypedRows<number>;
 
   constructor(table: StateTable) {
-    this.#labels = new Rows(table, "m/");
-    this.#ids = new Rows(table, "i/");
-    this.#expiries = new Rows(table, "e/");
-    this.#tidied = new Rows(table, "c");
+    this.#labels = new TypedRows(table, "m/");
+    this.#ids = new TypedRows(table, "i/");
+    this.#expiries = new TypedRows(table, "e/");
+    this.#tidied = new TypedRows(table, "c");
   }
 
   /** The label of a record, if it has one. */

@@ -8,7 +8,7 @@ import { headers } from "@nats-io/transport-node";
 import { publishAfter } from "../../nats/conditional_publish.ts";
 import type { Clock } from "../../world/clock.ts";
 import { type Entry, ENTRY_HEADER, formatEntry, NO_ENTRY } from "./message_header.ts";
-import { StreamSpace } from "./stream_space.ts";
+import { StreamSizeLimit } from "./stream_size_limit.ts";
 import { type Message, notCurrent, type StreamClient } from "./stream_client.ts";
 
 /** More than the headers and the server's framing add to a message, apart from names. */
@@ -39,7 +39,7 @@ export type Outcome =
  */
 export class SubjectWriter {
   readonly stream: StreamClient;
-  readonly space: StreamSpace;
+  readonly space: StreamSizeLimit;
   readonly #writer: string;
   readonly #clock: Clock;
   readonly #overheadBytes: number;
@@ -49,7 +49,7 @@ export class SubjectWriter {
 
   constructor(stream: StreamClient, writer: string, clock: Clock) {
     this.stream = stream;
-    this.space = new StreamSpace(stream, clock);
+    this.space = new StreamSizeLimit(stream, clock);
     this.#writer = writer;
     this.#clock = clock;
     this.#overheadBytes = OVERHEAD_BYTES + 2 * (writer.length + stream.plan.subject.length);

@@ -11,7 +11,7 @@
 import { batchesOf } from "../batch_scan.ts";
 import type { BucketStorage, StateTable, TableChanges, TableRow } from "../storage.ts";
 import type { MemoryTable } from "./memory_table.ts";
-import { keyAfter } from "./rows.ts";
+import { keyAfter } from "./typed_rows.ts";
 
 const [FIRST, LAST] = [1, 2];
 const PART_BYTES = 32_768;

@@ -5,7 +5,7 @@
  */
 
 import type { StateTable, TableChanges, TableRow } from "../storage.ts";
-import { LAST_KEY } from "./rows.ts";
+import { LAST_KEY } from "./typed_rows.ts";
 
 /** A chunk with more keys is split, so an insert never moves more than these. */
 const CHUNK_KEYS = 512;

@@ -5,8 +5,8 @@
  */
 
 import type { QueueRetention } from "../../queues.ts";
-import { startInBackground } from "../../system/services/run_in_background.ts";
-import type { SystemResources } from "../../system/services/system_resources.ts";
+import { startInBackground } from "../../system/services/run_outside_call.ts";
+import type { SystemResources } from "../../system/services/system_internals.ts";
 import { sleep } from "../../world/clock.ts";
 import type { BucketLog } from "../bucket_log.ts";
 import type { BucketName } from "../bucket_name.ts";
@@ -22,7 +22,7 @@ const [SHORTEST_MS, SIZE_MS, LONGEST_MS] = [50, 1_000, 60_000];
 export interface SweptBucket {
   readonly name: BucketName;
   readonly log: BucketLog;
-  readonly usage: BucketIdleness;
+  readonly idleness: BucketIdleness;
   readonly resources: SystemResources;
   trim(offset: number): Promise<void>;
   remove(removal: Removal): Promise<boolean>;
@@ -70,17 +70,17 @@ async function removeIdle(
   retention: QueueRetention,
   now: number,
 ): Promise<void> {
-  const { name, log, usage, resources: { logger } } = bucket;
+  const { name, log, idleness, resources: { logger } } = bucket;
   const { groupIdleMs = Infinity, queueIdleMs } = retention;
   for (const group of groupIdleMs === Infinity ? [] : groupsIn(log.commits).keys()) {
-    await usage.mark(now, group);
-    if (usage.idleMs(now, group) < groupIdleMs) continue;
+    await idleness.mark(now, group);
+    if (idleness.idleMs(now, group) < groupIdleMs) continue;
     if (!await bucket.remove({ group, idleMs: groupIdleMs })) continue;
     if (name.bucketId === 0) logger.info("an idle group was removed", { queue: name.queue, group });
   }
   if (queueIdleMs === undefined) return;
-  await usage.mark(now);
-  if (usage.idleMs(now) >= queueIdleMs) await bucket.onIdle();
+  await idleness.mark(now);
+  if (idleness.idleMs(now) >= queueIdleMs) await bucket.onIdle();
 }
 
 function intervalOf(retention: QueueRetention): number {

@@ -6,7 +6,7 @@
 
 import type { DeadJob, QueueDeadLetters } from "../../jobs.ts";
 import { checkNames } from "../../option_names.ts";
-import type { SharedClientState } from "../clients/shared_client_state.ts";
+import type { QueueHandle } from "../clients/queue_handle.ts";
 import type { DeadReply, DeadRequest, JobRecord } from "../job_messages.ts";
 import { checkJobId } from "../job_options.ts";
 import { valueOf } from "./job_conversion.ts";
@@ -17,10 +17,10 @@ type Page = DeadReply & { readonly bucketId: number; readonly group: string };
 
 /** Goes through the buckets page by page. It holds nothing that must be closed. */
 export class DeadJobs<T extends object> implements QueueDeadLetters<T> {
-  readonly #handle: SharedClientState;
+  readonly #handle: QueueHandle;
   readonly #group: string | undefined;
 
-  constructor(handle: SharedClientState, group: string | undefined) {
+  constructor(handle: QueueHandle, group: string | undefined) {
     this.#handle = handle;
     this.#group = group;
   }

@@ -8,7 +8,7 @@
  */
 
 import { PulsingRuntimeError } from "../../errors.ts";
-import { runInBackground } from "../../system/services/run_in_background.ts";
+import { runInBackground } from "../../system/services/run_outside_call.ts";
 import type { Timer } from "../../world/clock.ts";
 import {
   jobIdOf,
@@ -18,7 +18,7 @@ import {
   type LeaseName,
   messageBytesOf,
 } from "../job_messages.ts";
-import type { JobChannel } from "./job_channel.ts";
+import type { HolderCalls } from "./holder_calls.ts";
 
 /** How often a lease is renewed within its time, so that one renewal may be lost. */
 const RENEWALS = 3;
@@ -48,7 +48,7 @@ type Report = readonly [job: HeldJob, outcome: JobOutcome, answer: (isAccepted: 
 
 /** Sends one report at a time; outcomes that come up meanwhile travel together. */
 export class HeldLeases {
-  readonly #channel: JobChannel;
+  readonly #channel: HolderCalls;
   readonly #onEmpty: () => void;
   readonly #held = new Set<HeldJob>();
   readonly #reports: Report[] = [];
@@ -58,7 +58,7 @@ export class HeldLeases {
   #timer: Timer | undefined = undefined;
 
   /** @param onEmpty Called whenever the last lease has ended. */
-  constructor(channel: JobChannel, onEmpty: () => void) {
+  constructor(channel: HolderCalls, onEmpty: () => void) {
     this.#channel = channel;
     this.#onEmpty = onEmpty;
   }

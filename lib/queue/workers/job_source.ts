@@ -6,17 +6,17 @@
 
 import { isPulsingError } from "../../errors.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
-import { runInBackground } from "../../system/services/run_in_background.ts";
-import { resourcesOf } from "../../system/services/system_resources.ts";
+import { runInBackground } from "../../system/services/run_outside_call.ts";
+import { resourcesOf } from "../../system/services/system_internals.ts";
 import { endsWithin, sleep } from "../../world/clock.ts";
 import { randomId } from "../../world/random.ts";
-import type { SharedClientState } from "../clients/shared_client_state.ts";
+import type { QueueHandle } from "../clients/queue_handle.ts";
 import type { JobOutcome } from "../job_messages.ts";
 import type { LeaseTerms } from "../job_options.ts";
 import { Notifier } from "../notifier.ts";
 import type { HeldJob } from "./held_leases.ts";
-import { JobBucket } from "./job_bucket.ts";
-import { type Holder, JobChannel } from "./job_channel.ts";
+import { JobFetcher } from "./job_fetcher.ts";
+import { type Holder, HolderCalls } from "./holder_calls.ts";
 import { keepLeases, type KeptLeases } from "./lease_keeper.ts";
 
 /** How long to wait for a bucket before the next one is asked. */
@@ -32,20 +32,20 @@ const GIVEN_BACK: JobOutcome = {
 
 /** Asks the buckets that have jobs, in turn. */
 export class JobSource {
-  readonly #handle: SharedClientState;
+  readonly #handle: QueueHandle;
   readonly #holder: Holder;
   readonly #closed = new AbortController();
   readonly #changes = new Notifier();
   readonly #starting: Promise<void>;
   /** Jobs for the callers of `take`. If there is no caller, they are given back. */
   readonly #arrived: HeldJob[] = [];
-  #buckets: readonly JobBucket[] = [];
+  #buckets: readonly JobFetcher[] = [];
   #kept: KeptLeases | undefined = undefined;
   #callers = 0;
   #turn = 0;
   #hasWarnedOfVersion = false;
 
-  constructor(system: ActorSystem, handle: SharedClientState, terms: LeaseTerms) {
+  constructor(system: ActorSystem, handle: QueueHandle, terms: LeaseTerms) {
     const resources = resourcesOf(system, "queue");
     this.#handle = handle;
     this.#holder = {
@@ -141,8 +141,8 @@ export class JobSource {
     const { queue, definition: { numBuckets = 0 } } = handle;
     this.#kept = await keepLeases(system, { id, queue, numBuckets, leaseMs });
     this.#buckets = Array.from({ length: numBuckets }, (_, bucketId) => {
-      return new JobBucket(
-        new JobChannel(handle.bucket(bucketId), holder),
+      return new JobFetcher(
+        new HolderCalls(handle.bucket(bucketId), holder),
         () => this.#changes.notify(),
       );
     });

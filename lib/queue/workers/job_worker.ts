@@ -7,13 +7,13 @@
 import type { JobHandler, QueueWorker } from "../../jobs.ts";
 import type { QueueWaitOptions } from "../../queues.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
-import { runInBackground } from "../../system/services/run_in_background.ts";
+import { runInBackground } from "../../system/services/run_outside_call.ts";
 import {
   addWork,
   type ObservedWork,
   resourcesOf,
   type SystemResources,
-} from "../../system/services/system_resources.ts";
+} from "../../system/services/system_internals.ts";
 import { checkWait, Waiting } from "../../system/services/waiting.ts";
 import { isWithinWork, runWithinWork } from "../../system/services/within_work.ts";
 import { randomFraction } from "../../world/random.ts";

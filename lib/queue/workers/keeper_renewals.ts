@@ -8,7 +8,7 @@
 
 import type { Heartbeat, KeeperAccess } from "../../lease_keeper_contract.ts";
 import { visit } from "../../system/visitor.ts";
-import { resourcesOf } from "../../system/services/system_resources.ts";
+import { resourcesOf } from "../../system/services/system_internals.ts";
 import type { Transport } from "../../transport.ts";
 import { sleep } from "../../world/clock.ts";
 import { silentLogger } from "../../world/logger.ts";

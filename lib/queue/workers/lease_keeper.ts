@@ -16,7 +16,7 @@ import type { KeeperAccess, KeeperThread, LeaseHolder } from "../../lease_keeper
 import type { ActorSystem } from "../../system/actor_system.ts";
 import { isTransportName } from "../../system/options/named_transports.ts";
 import type { SystemOptions } from "../../system/options/system_options.ts";
-import { resourcesOf } from "../../system/services/system_resources.ts";
+import { resourcesOf } from "../../system/services/system_internals.ts";
 import { workerLauncher } from "../../system/workers/default_launcher.ts";
 import { systemClock, type Timer } from "../../world/clock.ts";
 import { keepFromNode } from "../bucket/node_query_actor.ts";

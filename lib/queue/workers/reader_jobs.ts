@@ -8,12 +8,12 @@ import type { TakenRecord } from "../../jobs.ts";
 import { checkNames } from "../../option_names.ts";
 import type { QueueGetOptions } from "../../queues.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
-import { addWork, resourcesOf } from "../../system/services/system_resources.ts";
+import { addWork, resourcesOf } from "../../system/services/system_internals.ts";
 import { Waiting } from "../../system/services/waiting.ts";
 import { endsWithin } from "../../world/clock.ts";
 import { DEFAULT_TIMEOUT_MS } from "../clients/default_timeout.ts";
-import type { SharedClientState } from "../clients/shared_client_state.ts";
-import type { JobTaker } from "../clients/job_taker.ts";
+import type { QueueHandle } from "../clients/queue_handle.ts";
+import type { JobTaker } from "../clients/job_taker_contract.ts";
 import type { JobOutcome } from "../job_messages.ts";
 import { checkDelay, type LeaseTerms, SHUTDOWN_SHARE } from "../job_options.ts";
 import { type HeldJob, leaseEnded } from "./held_leases.ts";
@@ -26,13 +26,13 @@ const RETRIED = { name: "Retried", message: "the job was given back in its last 
 /** Made when a reader first takes records. */
 export class ReaderJobs<T> implements JobTaker<T> {
   readonly #system: ActorSystem;
-  readonly #handle: SharedClientState;
+  readonly #handle: QueueHandle;
   readonly #source: JobSource;
   readonly #work: Disposable;
   readonly #closed = new AbortController();
   #closing: Promise<void> | undefined = undefined;
 
-  constructor(system: ActorSystem, handle: SharedClientState, terms: LeaseTerms) {
+  constructor(system: ActorSystem, handle: QueueHandle, terms: LeaseTerms) {
     const { clock, limits } = resourcesOf(system);
     const source = this.#source = new JobSource(system, handle, terms);
     this.#system = system;

@@ -5,7 +5,7 @@
  */
 
 import type { ActorCell } from "../../actor/cell/actor_cell.ts";
-import type { Terminated } from "../../actor/death_watch.ts";
+import type { Terminated } from "../../actor/termination_notice.ts";
 import type { ActorId, ActorPath } from "../../address.ts";
 
 /** Finds the actors of a node. */

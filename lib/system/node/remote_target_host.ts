@@ -7,7 +7,7 @@
 
 import type { WithTimeout } from "../../actor/cell/cell_node.ts";
 import type { Interceptors } from "../../actor/calls/interceptors.ts";
-import type { Watcher } from "../../actor/death_watch.ts";
+import type { Watcher } from "../../actor/termination_notice.ts";
 import type { Clock } from "../../world/clock.ts";
 import type { Random } from "../../world/random.ts";
 import type { Link } from "../../link/link.ts";

@@ -6,9 +6,9 @@
 
 import type { ActorTarget } from "../../actor/actor_ref.ts";
 import { type CallOptions, checkCallOptions } from "../../actor/calls/call_options.ts";
-import { discardPromise } from "../../actor/classes/unexpected_promise.ts";
+import { discardPromise } from "../../actor/classes/discard_promise.ts";
 import { currentEnvelope, currentGate, runAcrossTurns, withoutGate } from "../../actor/context.ts";
-import type { Watcher } from "../../actor/death_watch.ts";
+import type { Watcher } from "../../actor/termination_notice.ts";
 import { Envelope } from "../../actor/calls/envelope.ts";
 import { isLateRefusal, type OnRefused, refused } from "../../actor/calls/refusal.ts";
 import { tellPromise } from "../../actor/calls/tell_promise.ts";

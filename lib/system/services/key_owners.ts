@@ -15,7 +15,7 @@ import { isPulsingError, PulsingRuntimeError } from "../../errors.ts";
 import { rendezvousOwner } from "./rendezvous.ts";
 import type { ActorSystem } from "../actor_system.ts";
 import { SystemActor } from "../system_actor.ts";
-import { resourcesOf } from "./system_resources.ts";
+import { resourcesOf } from "./system_internals.ts";
 
 /** See {@link otherOwners}. */
 const LAST_GROUP_MS = 2_000;

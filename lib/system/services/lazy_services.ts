@@ -12,7 +12,7 @@ import type { Queues } from "../../queues.ts";
 import type { Topics } from "../../topics.ts";
 import { machineOf } from "../../world/clock.ts";
 import type { ActorSystem } from "../actor_system.ts";
-import { resourcesOf } from "./system_resources.ts";
+import { resourcesOf } from "./system_internals.ts";
 
 /** A service that is loaded once, for all systems. */
 interface LazyService<S> {

@@ -27,7 +27,7 @@ import type {
   ReportQuery,
   ServiceFigures,
 } from "../node_report.ts";
-import { figureSources } from "../services/system_resources.ts";
+import { figureSources } from "../services/system_internals.ts";
 import type { ObservedNode } from "../system_actor.ts";
 import { ActorList } from "./actor_list.ts";
 import { FollowedActors } from "./followed_actors.ts";
@@ -36,7 +36,7 @@ import type { Instruments, Reading } from "./metric.ts";
 import { prometheusText } from "./prometheus.ts";
 import { checkQuery } from "./report_query_check.ts";
 import type { MeasurementSink } from "./served_call.ts";
-import { readFigures } from "./service_figures.ts";
+import { readFigures } from "./service_totals.ts";
 import { classStates, readState, STATE_METRICS } from "./state_metrics.ts";
 import { openTelemetry, ThreadObserver } from "./thread_observer.ts";
 import type { Tracing } from "./tracer_contract.ts";

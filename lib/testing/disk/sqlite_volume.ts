@@ -9,7 +9,7 @@
 
 import type { SimulatedStorage, SqliteDatabase } from "../../world/simulated_machine.ts";
 import type { NodeClock } from "../time/node_clock.ts";
-import { type Command, SharedDatabase } from "./shared_database.ts";
+import { type Command, UndoableDatabase } from "./undoable_database.ts";
 import type { VirtualDisk } from "./virtual_disk.ts";
 
 const WRITE = /\b(?:INSERT|UPDATE|DELETE|REPLACE|CREATE|DROP|ALTER)\b/i;
@@ -17,14 +17,14 @@ const SYNCHRONOUS = /\bPRAGMA\s+synchronous\s*=\s*(\w+)/i;
 
 /** The databases and locks of all nodes. */
 export class SqliteVolume {
-  readonly #databases = new Map<string, SharedDatabase>();
+  readonly #databases = new Map<string, UndoableDatabase>();
   readonly #locks = new Map<string, { readonly holder: NodeClock }>();
 
   /** The storage of one process. Its locks end with its clock. */
   mount(disk: VirtualDisk, clock: NodeClock): SimulatedStorage {
     return {
       openDatabase: <D extends SqliteDatabase>(path: string, create: () => D) => {
-        const database = this.#databases.get(path) ?? new SharedDatabase(create);
+        const database = this.#databases.get(path) ?? new UndoableDatabase(create);
         this.#databases.set(path, database);
         const connection: SqliteDatabase = new Connection(path, database, disk, clock);
         return connection as D; // the contract allows only the members of `SqliteDatabase`
@@ -53,7 +53,7 @@ export class SqliteVolume {
 
 class Connection implements SqliteDatabase {
   readonly #path: string;
-  readonly #database: SharedDatabase;
+  readonly #database: UndoableDatabase;
   readonly #disk: VirtualDisk;
   readonly #clock: NodeClock;
   /** Whether a commit waits for the disk, as it does by default. */
@@ -61,7 +61,7 @@ class Connection implements SqliteDatabase {
   #hasWritten = false;
   #isClosed = false;
 
-  constructor(path: string, database: SharedDatabase, disk: VirtualDisk, clock: NodeClock) {
+  constructor(path: string, database: UndoableDatabase, disk: VirtualDisk, clock: NodeClock) {
     this.#path = path;
     this.#database = database;
     this.#disk = disk;

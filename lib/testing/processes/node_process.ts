@@ -9,7 +9,7 @@ import { type Clock, endsWithin } from "../../world/clock.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import type { ChildProcess, Runtime } from "./child_process.ts";
 import { type NodeReport, readReport } from "./process_protocol.ts";
-import type { Launch, OutputStream } from "./process_launch.ts";
+import type { Launch, OutputStream } from "./process_cluster_options.ts";
 
 /** The state of a node in a {@link ProcessCluster}. */
 export type ProcessState =

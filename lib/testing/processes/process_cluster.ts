@@ -17,7 +17,7 @@ import {
   checkRuntime,
   prepareLaunch,
   type ProcessClusterOptions,
-} from "./process_launch.ts";
+} from "./process_cluster_options.ts";
 import { until, type UntilOptions } from "../time/until.ts";
 
 /** Creates a node, without starting its process. */

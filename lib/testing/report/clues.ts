@@ -8,7 +8,7 @@
 
 import { changesOf } from "../trace/describe.ts";
 import type { Place, TracedCall, TraceEvent } from "../trace/trace.ts";
-import { seconds } from "./wording.ts";
+import { seconds } from "./text_formatting.ts";
 
 const MAX_PER_KIND = 2;
 /** What is younger than this at the end of a run may still be under way. */

@@ -9,7 +9,7 @@
 
 import { effectOf } from "../trace/recorder.ts";
 import type { TracedCall, TraceEvent } from "../trace/trace.ts";
-import { counted, seconds } from "./wording.ts";
+import { counted, seconds } from "./text_formatting.ts";
 
 const MAX_LINES = 60;
 /** So many nodes are named that share a belief. */

@@ -5,7 +5,7 @@
  */
 
 import { lineOf } from "../history/history.ts";
-import { seconds } from "../report/wording.ts";
+import { seconds } from "../report/text_formatting.ts";
 import type { TrailEntry } from "../stage.ts";
 import { UnhandledRejection } from "./rejections.ts";
 import type { SeedRun } from "./seed_run.ts";

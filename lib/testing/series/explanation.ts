@@ -10,7 +10,7 @@ import { cluesOf } from "../report/clues.ts";
 import { eventsOf, nodeNames } from "../report/merged_events.ts";
 import { storyOf } from "../report/story.ts";
 import { type Timeline, timelinePage } from "../report/timeline_page.ts";
-import { abridged, counted, seconds, section } from "../report/wording.ts";
+import { abridged, counted, seconds, section } from "../report/text_formatting.ts";
 import { messageOf } from "../trace/describe.ts";
 import type { TraceEvent } from "../trace/trace.ts";
 import { faultText } from "./fault_plan.ts";

@@ -10,7 +10,7 @@ import type { ClusterParts } from "../cluster_parts.ts";
 import { DEFAULT_CONDITIONS } from "../network/route.ts";
 import type { VirtualNode } from "../virtual_node.ts";
 import type { PlannedFault } from "./fault_plan.ts";
-import type { ChaosOptions } from "./simulation_run.ts";
+import type { ChaosOptions } from "./scenario_api.ts";
 
 /** Like a service manager, chaos starts a node again that could not join. */
 const START_ATTEMPTS = 20;

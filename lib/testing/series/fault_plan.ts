@@ -8,8 +8,8 @@ import { checkNames } from "../../option_names.ts";
 import { type Random, randomInteger, shuffled } from "../../world/random.ts";
 import { checkCount, checkFunction, checkMs } from "../argument_checks.ts";
 import { groupsText } from "../network/network_faults.ts";
-import { seconds } from "../report/wording.ts";
-import type { ChaosOptions } from "./simulation_run.ts";
+import { seconds } from "../report/text_formatting.ts";
+import type { ChaosOptions } from "./scenario_api.ts";
 
 /** How long chaos and steps last by default, in milliseconds. */
 export const FOR_MS = 20_000;

@@ -21,7 +21,7 @@ import { causeFault, type FaultScene } from "./fault_effects.ts";
 import { FOR_MS, planFaults, type PlannedFault } from "./fault_plan.ts";
 import { watchRejections } from "./rejections.ts";
 import type { Replay } from "./replay_schedule.ts";
-import type { ChaosOptions, SimulationRun, StepsOptions } from "./simulation_run.ts";
+import type { ChaosOptions, SimulationRun, StepsOptions } from "./scenario_api.ts";
 import { Verdict } from "./verdict.ts";
 
 /** The real time that a scenario gets to finish real I/O, before it counts as hanging. */

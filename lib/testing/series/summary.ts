@@ -4,7 +4,7 @@
  * @module
  */
 
-import { counted } from "../report/wording.ts";
+import { counted } from "../report/text_formatting.ts";
 import type { SeedRun } from "./seed_run.ts";
 
 /** What a series has done. Runs that repeat or shrink a failed seed do not count. */

@@ -5,7 +5,7 @@
  */
 
 import { DEFAULT_TOPIC_OUTBOX, MAX_TOPIC_OUTBOX_BYTES } from "../../fixed_limits.ts";
-import { AbsentSessions, type FormerReaders } from "./absent_sessions.ts";
+import { ExpectedSessions, type FormerReaders } from "./expected_sessions.ts";
 import { AwaitedMessages } from "./awaited_messages.ts";
 import { BatchLog } from "./batch_log.ts";
 import type {
@@ -41,7 +41,7 @@ export class FanOut {
   };
   readonly #log = new BatchLog();
   readonly #awaited = new AwaitedMessages();
-  readonly #absent = new AbsentSessions(this.sessions);
+  readonly #expected = new ExpectedSessions(this.sessions);
 
   constructor(id: string) {
     this.id = id;
@@ -49,7 +49,7 @@ export class FanOut {
 
   /** Whether readers are expected that are not here yet. */
   get hasAbsent(): boolean {
-    return !this.#absent.isEmpty;
+    return !this.#expected.isEmpty;
   }
 
   /** The position of the next message. */
@@ -101,7 +101,7 @@ export class FanOut {
       this.#awaited.expect(subscriber, from);
     }
     state.before = before?.broker;
-    this.#absent.come(session);
+    this.#expected.come(session);
     if (before !== undefined && !isBack) this.gather(before);
     else if (!this.hasAbsent) this.forgetAbsent();
     return state;
@@ -109,14 +109,14 @@ export class FanOut {
 
   /** Expects the readers of another broker. Publishers that wait also wait for them. */
   gather(former: FormerReaders): void {
-    this.#absent.expect(former);
+    this.#expected.expect(former);
     if (this.hasAbsent) this.#awaited.isGathering = true;
     else this.forgetAbsent();
   }
 
   /** Expects a lost session back, and keeps the messages that its readers would get. */
   expectBack(session: string): void {
-    this.#absent.lose(session);
+    this.#expected.lose(session);
   }
 
   /** Answers publishers without the readers that are not here yet. */
@@ -126,7 +126,7 @@ export class FanOut {
 
   /** Expects no readers any more. */
   forgetAbsent(): void {
-    this.#absent.clear();
+    this.#expected.clear();
     this.#awaited.isGathering = false;
     this.#release();
   }

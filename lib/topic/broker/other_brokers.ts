@@ -12,8 +12,8 @@ import { endsWithin } from "../../world/clock.ts";
 import type { NodeId } from "../../address.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
 import { otherOwners } from "../../system/services/key_owners.ts";
-import { resourcesOf } from "../../system/services/system_resources.ts";
-import { type FormerReaders, GATHERING_MS } from "./absent_sessions.ts";
+import { resourcesOf } from "../../system/services/system_internals.ts";
+import { type FormerReaders, GATHERING_MS } from "./expected_sessions.ts";
 
 /** The broker of the same topic on another node. */
 export interface OtherBroker {

@@ -21,16 +21,16 @@ import {
   ownerOf,
   possibleOwners,
 } from "../../system/services/key_owners.ts";
-import { startInBackground } from "../../system/services/run_in_background.ts";
+import { startInBackground } from "../../system/services/run_outside_call.ts";
 import { remote, type RemoteClass } from "../../system/remote.ts";
 import { runtimeActor } from "../../system/services/runtime_actor_marks.ts";
 import {
   addFigures,
   resourcesOf,
   type SystemResources,
-} from "../../system/services/system_resources.ts";
+} from "../../system/services/system_internals.ts";
 import type { TopicStats } from "../../topics.ts";
-import { type FormerReaders, GATHERING_MS } from "./absent_sessions.ts";
+import { type FormerReaders, GATHERING_MS } from "./expected_sessions.ts";
 import type {
   Attached,
   Attachment,

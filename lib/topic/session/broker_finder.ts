@@ -10,7 +10,7 @@ import { isPulsingError } from "../../errors.ts";
 import { randomFraction } from "../../world/random.ts";
 import { RateLimitedWarnings } from "../../world/rate_limited_warnings.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
-import { resourcesOf, type SystemResources } from "../../system/services/system_resources.ts";
+import { resourcesOf, type SystemResources } from "../../system/services/system_internals.ts";
 import { type BrokerProxy, findBroker } from "../broker/topic_broker.ts";
 
 /** How long a broker may take to answer before the session looks for it again. */

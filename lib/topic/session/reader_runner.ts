@@ -4,7 +4,7 @@
  * @module
  */
 
-import { startInBackground } from "../../system/services/run_in_background.ts";
+import { startInBackground } from "../../system/services/run_outside_call.ts";
 import { isWithinWork, runWithinWork } from "../../system/services/within_work.ts";
 import type { Delivery, Progress } from "../broker_protocol.ts";
 import type { Inbox } from "./inbox.ts";

@@ -9,19 +9,19 @@ import { randomId } from "../../world/random.ts";
 import { RateLimitedWarnings } from "../../world/rate_limited_warnings.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
 import { onOwnersChange, possibleOwners } from "../../system/services/key_owners.ts";
-import { startInBackground } from "../../system/services/run_in_background.ts";
+import { startInBackground } from "../../system/services/run_outside_call.ts";
 import { runtimeActor } from "../../system/services/runtime_actor_marks.ts";
-import { resourcesOf, type SystemResources } from "../../system/services/system_resources.ts";
+import { resourcesOf, type SystemResources } from "../../system/services/system_internals.ts";
 import type { PublishOptions, PublishResult, TopicStats } from "../../topics.ts";
 import { ANSWER_MS, BrokerFinder } from "./broker_finder.ts";
 import { BrokerClient } from "./broker_client.ts";
 import type { Delivery, Progress } from "../broker_protocol.ts";
 import { Inbox, type InboxOwner } from "./inbox.ts";
 import { ReaderRunner } from "./reader_runner.ts";
-import { PublishBuffer } from "./publish_buffer.ts";
+import { ResendBuffer } from "./resend_buffer.ts";
 import { lateError, type Publication } from "./publication.ts";
 import { ReaderChanges } from "./reader_changes.ts";
-import { RenewalTimer } from "./renewal_timer.ts";
+import { BrokerPollTimer } from "./broker_poll_timer.ts";
 import type { DeliveryReceiver } from "../broker/delivery_sender.ts";
 import { type BrokerProxy, findBroker, TopicBroker } from "../broker/topic_broker.ts";
 import { brokerEnded, isRefusal, shutDown } from "../topic_errors.ts";
@@ -36,7 +36,7 @@ export class TopicSession {
   readonly #resources: SystemResources;
   readonly #id: string;
   readonly #finder: BrokerFinder;
-  readonly #buffer: PublishBuffer;
+  readonly #buffer: ResendBuffer;
   readonly #runner = new ReaderRunner(
     (progress) => this.#sendProgress(progress),
     (error) => this.#warnDamaged(error),
@@ -44,7 +44,7 @@ export class TopicSession {
   readonly #changes = new ReaderChanges(this.#runner.readers);
   readonly #ended = new AbortController();
   readonly #onEnd: () => void;
-  readonly #renewal: RenewalTimer;
+  readonly #renewal: BrokerPollTimer;
   readonly #warnings: RateLimitedWarnings;
   #receiver: DeliveryReceiver | undefined = undefined;
   #owners: Disposable | undefined = undefined;
@@ -61,11 +61,11 @@ export class TopicSession {
     this.#id = randomId(this.#resources.random);
     this.#finder = new BrokerFinder(system, topic);
     this.#onEnd = onEnd;
-    this.#renewal = new RenewalTimer(this.#resources.clock, () => this.#renew());
+    this.#renewal = new BrokerPollTimer(this.#resources.clock, () => this.#renew());
     const { clock, logger, limits: { maxMessageBytes } } = this.#resources;
     this.#warnings = new RateLimitedWarnings(clock, logger);
     const giveUp = (late: Publication) => void this.#giveUp(late);
-    this.#buffer = new PublishBuffer({ topic, clock, maxMessageBytes, giveUp });
+    this.#buffer = new ResendBuffer({ topic, clock, maxMessageBytes, giveUp });
   }
 
   /** Whether nothing depends on the session. */
@@ -75,7 +75,7 @@ export class TopicSession {
     return !isUnsent && !isUnsettled && readers.isEmpty && !this.#changes.isDue;
   }
 
-  /** Publishes a message, see {@link PublishBuffer.add}. */
+  /** Publishes a message, see {@link ResendBuffer.add}. */
   publish(
     message: unknown,
     writerId: string | undefined,

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { type BootstrapOptions, Bootstrapper } from "../../../lib/bootstrap/bootstrap.ts";
-import type { StartOptions } from "../../../lib/bootstrap/bootstrap_run.ts";
+import type { StartOptions } from "../../../lib/bootstrap/bootstrap_retries.ts";
 import { findStart, type WantedLaunchers } from "../../../lib/bootstrap/launchers.ts";
 import { PulsingRuntimeError } from "../../../lib/errors.ts";
 import { ManualClock } from "../../../lib/testing/mod.ts";

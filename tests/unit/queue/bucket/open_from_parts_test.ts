@@ -3,7 +3,7 @@ import { systemClock } from "../../../../lib/world/clock.ts";
 import { silentLogger } from "../../../../lib/world/logger.ts";
 import { BucketLog, isVolatile } from "../../../../lib/queue/bucket_log.ts";
 import { openMemoryBucket } from "../../../../lib/queue/memory_storage.ts";
-import type { OpenBucket } from "../../../../lib/queue/bucket/open_bucket.ts";
+import type { OpenBucket } from "../../../../lib/queue/bucket/open_log.ts";
 import { openFromParts } from "../../../../lib/queue/bucket/open_from_parts.ts";
 import type { BucketPart } from "../../../../lib/queue/bucket/takeover.ts";
 import { test } from "../../../harness.ts";

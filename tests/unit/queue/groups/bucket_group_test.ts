@@ -4,7 +4,7 @@ import { BucketGroup } from "../../../../lib/queue/groups/bucket_group.ts";
 import { BucketLog } from "../../../../lib/queue/bucket_log.ts";
 import type { BucketStorage } from "../../../../lib/queue/storage.ts";
 import { seededRandom } from "../../../../lib/world/random.ts";
-import type { SystemResources } from "../../../../lib/system/services/system_resources.ts";
+import type { SystemResources } from "../../../../lib/system/services/system_internals.ts";
 import { ManualClock } from "../../../../lib/testing/mod.ts";
 import { test } from "../../../harness.ts";
 

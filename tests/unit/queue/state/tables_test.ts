@@ -6,7 +6,7 @@ import { openMemoryBucket } from "../../../../lib/queue/memory_storage.ts";
 import { openSqliteBucket } from "../../../../lib/queue/sqlite/storage.ts";
 import { LoggedTable } from "../../../../lib/queue/state/logged_table.ts";
 import { MemoryTable } from "../../../../lib/queue/state/memory_table.ts";
-import { LAST_KEY, numberKey } from "../../../../lib/queue/state/rows.ts";
+import { LAST_KEY, numberKey } from "../../../../lib/queue/state/typed_rows.ts";
 import type { BucketStorage } from "../../../../lib/queue/storage.ts";
 import { randomInteger, seededRandom } from "../../../../lib/world/random.ts";
 import { isNotOwner, Opener } from "../../../contract/bucket_storage_contract.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import type { ActorTarget } from "../../../../lib/actor/actor_ref.ts";
 import type { CallOptions } from "../../../../lib/actor/calls/call_options.ts";
-import type { Terminated, Watcher } from "../../../../lib/actor/death_watch.ts";
+import type { Terminated, Watcher } from "../../../../lib/actor/termination_notice.ts";
 import type { OnRefused } from "../../../../lib/actor/calls/refusal.ts";
 import { actorStopped } from "../../../../lib/actor/cell/stopped_target.ts";
 import { RoundRobinPolicy } from "../../../../lib/cluster/policies/policies.ts";

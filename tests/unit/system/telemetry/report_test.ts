@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import * as pul from "../../../../mod.ts";
-import { addFigures, resourcesOf } from "../../../../lib/system/services/system_resources.ts";
+import { addFigures, resourcesOf } from "../../../../lib/system/services/system_internals.ts";
 import { TestCluster } from "../../../../lib/testing/mod.ts";
 import { sleep } from "../../../../lib/world/clock.ts";
 import { test } from "../../../harness.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { admit } from "../../../../lib/queue/nats/stream_space.ts";
+import { admit } from "../../../../lib/queue/nats/stream_size_limit.ts";
 import { test } from "../../../harness.ts";
 
 const STREAM = { maxBytes: 3_200, numBuckets: 4 };

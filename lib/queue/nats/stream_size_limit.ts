@@ -55,7 +55,7 @@ export function admit(usage: Usage, size: number, kind: MessageKind): Admission 
 }
 
 /** The allowance of one bucket in one stream. */
-export class StreamSpace {
+export class StreamSizeLimit {
   /** See {@link Usage.numBuckets}. */
   numBuckets: number = MAX_BUCKETS;
   readonly #stream: StreamClient;

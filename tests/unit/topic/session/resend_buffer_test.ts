@@ -6,12 +6,12 @@ import {
 } from "../../../../lib/fixed_limits.ts";
 import { readRecords } from "../../../../lib/system/services/encoded_records.ts";
 import { ManualClock } from "../../../../lib/testing/mod.ts";
-import { PUBLISH_TIMEOUT_MS, PublishBuffer } from "../../../../lib/topic/session/publish_buffer.ts";
+import { PUBLISH_TIMEOUT_MS, ResendBuffer } from "../../../../lib/topic/session/resend_buffer.ts";
 import { test } from "../../../harness.ts";
 
 const bufferAt = (clock: Clock, maxMessageBytes = Infinity) =>
-  new PublishBuffer({ topic: "t", clock, maxMessageBytes, giveUp() {} });
-const numbersOf = (buffer: PublishBuffer) =>
+  new ResendBuffer({ topic: "t", clock, maxMessageBytes, giveUp() {} });
+const numbersOf = (buffer: ResendBuffer) =>
   buffer.next().flatMap(({ publications }) => publications.map(({ seq }) => seq));
 const reply = (...ends: readonly number[]) => ({
   results: ends.map((end) => ({ end, subscriberCount: 1, full: [] })),
@@ -19,7 +19,7 @@ const reply = (...ends: readonly number[]) => ({
   listeners: 1,
 });
 
-test("PublishBuffer sends again what not all readers have handled, before new messages", async () => {
+test("ResendBuffer sends again what not all readers have handled, before new messages", async () => {
   const buffer = bufferAt(new ManualClock());
   const first = buffer.add("a", undefined, {});
   void buffer.add("b", "named", {}); // another writer, so another batch
@@ -35,7 +35,7 @@ test("PublishBuffer sends again what not all readers have handled, before new me
   assert.ok(!buffer.isUnsent && !buffer.isUnsettled);
 });
 
-test("PublishBuffer: without a broker messages fail in time, and are not sent later", async () => {
+test("ResendBuffer: without a broker messages fail in time, and are not sent later", async () => {
   const clock = new ManualClock();
   const buffer = bufferAt(clock);
   const late = assert.rejects(buffer.add(1, undefined, {}), { durationMs: PUBLISH_TIMEOUT_MS });
@@ -48,7 +48,7 @@ test("PublishBuffer: without a broker messages fail in time, and are not sent la
   assert.ok(!buffer.isUnsent);
 });
 
-test("PublishBuffer: a full buffer refuses messages at once, until a broker has accepted some", async () => {
+test("ResendBuffer: a full buffer refuses messages at once, until a broker has accepted some", async () => {
   const buffer = bufferAt(new ManualClock());
   const waiting = [];
   for (let count = 0; count < MAX_WAITING_PUBLICATIONS; count++) {
@@ -121,7 +121,7 @@ test("a message was kept although its publisher no longer waited for readers", a
   assert.equal(clock.pendingTimers, 0);
 });
 
-test("PublishBuffer: half a gigabyte was accepted while there was no broker", async () => {
+test("ResendBuffer: half a gigabyte was accepted while there was no broker", async () => {
   const buffer = bufferAt(new ManualClock());
   const large = new Uint8Array(MAX_WAITING_PUBLICATION_BYTES / 4);
   const waiting = Array.from({ length: 4 }, () => buffer.add(large, undefined, {}));

@@ -14,7 +14,7 @@ import { DEFAULT_TIMEOUT_MS } from "./default_timeout.ts";
 import { queueStatsOf } from "./queue_stats.ts";
 
 /** A queue, as one writer or reader knows it. */
-export class SharedClientState implements KnownQueue {
+export class QueueHandle implements KnownQueue {
   readonly queue: string;
   readonly #system: ActorSystem;
   readonly #clients: BucketClient[] = [];

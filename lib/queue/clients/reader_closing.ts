@@ -12,17 +12,17 @@
 
 import { endsWithin } from "../../world/clock.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
-import { runInBackground } from "../../system/services/run_in_background.ts";
+import { runInBackground } from "../../system/services/run_outside_call.ts";
 import {
   addWork,
   resourcesOf,
   type SystemResources,
-} from "../../system/services/system_resources.ts";
+} from "../../system/services/system_internals.ts";
 import type { ReaderBuckets } from "./reader_buckets.ts";
 import type { RecordLoops } from "./record_loops.ts";
 
 /** Ends one reader. */
-export class ReaderEnd {
+export class ReaderClosing {
   readonly #resources: SystemResources;
   readonly #buckets: ReaderBuckets;
   readonly #loops: RecordLoops<unknown>;

@@ -18,7 +18,7 @@ export const GATHERING_MS = 1_000;
 export type FormerReaders = Pick<FormerBroker, "broker" | "listeners">;
 
 /** Sessions that come from other brokers, and lost ones that may come back. */
-export class AbsentSessions {
+export class ExpectedSessions {
   readonly #sessions: SessionStates;
   /** How many sessions with readers other brokers had, unless all of them are here. */
   readonly #moving = new Map<string, number>();

@@ -7,14 +7,14 @@
 import type { Clock } from "../world/clock.ts";
 import type { Call, CallHost } from "./call.ts";
 import { retryableError } from "./error_conversion.ts";
-import type { Connection } from "./connection.ts";
+import type { Connection } from "./single_connection.ts";
 import type { Dialler } from "./dialler.ts";
 
 /** Calls that wait for a connection or for room on it. One more fails with `"limit-exceeded"`. */
 const MAX_WAITING_CALLS = 16_384;
 
 /** The calls of one client. */
-export class CallSender implements CallHost {
+export class ClientCalls implements CallHost {
   readonly clock: Clock;
   readonly #dialler: Dialler;
   readonly #reconnectMs: number;

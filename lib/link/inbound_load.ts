@@ -18,7 +18,7 @@ export function costOf(bytes: number, objects: number): number {
 }
 
 /** Counts the messages that arrived over one link and wait in mailboxes, in calls or in streams. */
-export class InboundMemory {
+export class InboundLoad {
   readonly #limit: number;
   #bytes = 0;
 
@@ -44,14 +44,14 @@ export class InboundMemory {
 }
 
 /** Clears the load of streams that ended and were collected before their items were read. */
-const collected = new FinalizationRegistry<StreamMemory>((load) => load.clear());
+const collected = new FinalizationRegistry<StreamLoad>((load) => load.clear());
 
 /** The part of a link's load that the items of one stream make up. */
-export class StreamMemory {
-  readonly #load: InboundMemory;
+export class StreamLoad {
+  readonly #load: InboundLoad;
   #bytes = 0;
 
-  constructor(load: InboundMemory) {
+  constructor(load: InboundLoad) {
     this.#load = load;
   }
 
@@ -61,7 +61,7 @@ export class StreamMemory {
     this.#load.add(bytes);
   }
 
-  /** Removes an item, unless {@link StreamMemory.clear} has removed it before. */
+  /** Removes an item, unless {@link StreamLoad.clear} has removed it before. */
   remove(bytes: number): void {
     this.add(-Math.min(bytes, this.#bytes));
   }

@@ -6,13 +6,13 @@
  * @module
  */
 
-import { runInBackground, startInBackground } from "../../system/services/run_in_background.ts";
+import { runInBackground, startInBackground } from "../../system/services/run_outside_call.ts";
 import { type HeldJob, HeldLeases } from "./held_leases.ts";
-import type { JobChannel } from "./job_channel.ts";
+import type { HolderCalls } from "./holder_calls.ts";
 
 /** Watches a bucket until the holder ends. */
-export class JobBucket {
-  readonly channel: JobChannel;
+export class JobFetcher {
+  readonly channel: HolderCalls;
   readonly leases: HeldLeases;
   readonly #onChange: () => void;
   #isKnown = false;
@@ -21,7 +21,7 @@ export class JobBucket {
   #asking: Promise<void> | undefined = undefined;
 
   /** @param onChange Called when anything changes that the holder may wait for. */
-  constructor(channel: JobChannel, onChange: () => void) {
+  constructor(channel: HolderCalls, onChange: () => void) {
     this.channel = channel;
     this.leases = new HeldLeases(channel, onChange);
     this.#onChange = onChange;

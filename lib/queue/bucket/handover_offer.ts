@@ -7,7 +7,7 @@
 import type { NodeId } from "../../address.ts";
 import { isPulsingError } from "../../errors.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
-import { resourcesOf } from "../../system/services/system_resources.ts";
+import { resourcesOf } from "../../system/services/system_internals.ts";
 import { sleep } from "../../world/clock.ts";
 import type { BucketName } from "../bucket_name.ts";
 import { bucketsOf } from "./node_buckets.ts";

@@ -27,7 +27,7 @@ const SENT_BYTES = 4_194_304;
 /** How long publishers wait while no reader has room, in milliseconds. */
 const FULL_WAIT_MS = 1_000;
 
-/** What a {@link PublishBuffer} needs. */
+/** What a {@link ResendBuffer} needs. */
 export interface PublishBufferOptions {
   readonly topic: string;
   readonly clock: Clock;
@@ -38,7 +38,7 @@ export interface PublishBufferOptions {
 }
 
 /** Batches of messages, in the order of their publication. */
-export class PublishBuffer {
+export class ResendBuffer {
   readonly #topic: string;
   readonly #clock: Clock;
   readonly #giveUp: (publication: Publication) => void;

@@ -10,7 +10,7 @@
 import { isPulsingError } from "../../errors.ts";
 import { headerOf, putTimeOf, writerOf } from "../batch_header.ts";
 import type { BucketLog } from "../bucket_log.ts";
-import { type Changes, numberKey, Rows } from "../state/rows.ts";
+import { type Changes, numberKey, TypedRows } from "../state/typed_rows.ts";
 import type { ReadLimits, StateTable } from "../storage.ts";
 import { batchesOf } from "../batch_scan.ts";
 
@@ -61,8 +61,8 @@ export function deletedOffsetOf(table: StateTable, bytes: Uint8Array): number | 
   return header === headerOf(bytes) ? offset : undefined;
 }
 
-function rowsOf(table: StateTable): Rows<Note> {
-  return new Rows(table, "w/");
+function rowsOf(table: StateTable): TypedRows<Note> {
+  return new TypedRows(table, "w/");
 }
 
 function keyOf(bytes: Uint8Array): string {

@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { symlinkSync } from "node:fs";
 import { DatabaseSync } from "node:sqlite";
-import { RevisionCache } from "../../../lib/entity/sqlite/revision_cache.ts";
-import { WriteCounter } from "../../../lib/entity/sqlite/write_counter.ts";
-import { ManualClock } from "../../../lib/testing/time/manual_clock.ts";
-import { test } from "../../harness.ts";
-import { temporaryFolder } from "../../temporary_folder.ts";
+import { RevisionCache } from "../../../../lib/entity/sqlite/revision_cache.ts";
+import { WriteCounter } from "../../../../lib/entity/sqlite/write_counter.ts";
+import { ManualClock } from "../../../../lib/testing/time/manual_clock.ts";
+import { test } from "../../../harness.ts";
+import { temporaryFolder } from "../../../temporary_folder.ts";
 
 /** What one process has of a file in which "a" begins with revision 1. */
 function open(path: string) {

@@ -9,7 +9,7 @@ import { isPulsingError } from "../../errors.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
 import { possibleOwners } from "../../system/services/key_owners.ts";
 import { rendezvousOwner } from "../../system/services/rendezvous.ts";
-import { resourcesOf } from "../../system/services/system_resources.ts";
+import { resourcesOf } from "../../system/services/system_internals.ts";
 import { endsWithin, sleep } from "../../world/clock.ts";
 import { bucketKey, type BucketName } from "../bucket_name.ts";
 import { effectOfFailedCall } from "../failed_call.ts";

@@ -7,7 +7,7 @@
 import { randomId } from "../../world/random.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
 import { isGone } from "../../system/services/key_owners.ts";
-import { resourcesOf } from "../../system/services/system_resources.ts";
+import { resourcesOf } from "../../system/services/system_internals.ts";
 import { backendNamed } from "../backends.ts";
 import { BucketLog, isVolatile } from "../bucket_log.ts";
 import { type BucketName, STATE_SUFFIX } from "../bucket_name.ts";

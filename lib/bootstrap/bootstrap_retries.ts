@@ -1,5 +1,5 @@
 /**
- * `BootstrapRun`: tries to start the global system while somebody waits for it.
+ * `BootstrapRetries`: tries to start the global system while somebody waits for it.
  *
  * @module
  */
@@ -58,7 +58,7 @@ const GRACE_MS = 500;
 const MAX_FAILURES = 16;
 
 /** Tries until the system has started, another try cannot succeed, or nobody waits any more. */
-export class BootstrapRun {
+export class BootstrapRetries {
   readonly launcher: Launcher;
   /** Resolves with the system, or with `undefined` if the run ends without one. Never rejects. */
   readonly outcome: Promise<ActorSystem | undefined>;
@@ -77,14 +77,19 @@ export class BootstrapRun {
   #deadline = 0;
 
   /**
-   * Creates a run. It begins with the first {@link BootstrapRun.wait}.
+   * Creates a run. It begins with the first {@link BootstrapRetries.wait}.
    *
    * @param start What to try.
    * @param clock Measures the waits.
    * @param until Ends the run.
    * @param before The run before this one, which must end first.
    */
-  constructor(start: Start, clock: Clock, until: AbortSignal, before: BootstrapRun | undefined) {
+  constructor(
+    start: Start,
+    clock: Clock,
+    until: AbortSignal,
+    before: BootstrapRetries | undefined,
+  ) {
     this.launcher = start.launcher;
     this.#clock = clock;
     this.#signal = AbortSignal.any([this.#ended.signal, until]);

@@ -5,7 +5,7 @@
  */
 
 import type { ServiceFigures } from "../node_report.ts";
-import type { ReadFigures } from "../services/system_resources.ts";
+import type { ReadFigures } from "../services/system_internals.ts";
 
 interface Named {
   readonly name: string;

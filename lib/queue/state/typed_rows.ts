@@ -29,7 +29,7 @@ export function keyAfter(key: string): string {
 }
 
 /** The rows of one kind. Keys are given and returned without the prefix. */
-export class Rows<V> {
+export class TypedRows<V> {
   readonly #table: StateTable;
   readonly #prefix: string;
 
@@ -50,7 +50,7 @@ export class Rows<V> {
       .map(([key, value]) => [key.slice(prefix.length), JSON.parse(value)]);
   }
 
-  /** The values of {@link Rows.entries}. */
+  /** The values of {@link TypedRows.entries}. */
   values(limit: number, from?: string, to?: string): V[] {
     return this.entries(limit, from, to).map(([, value]) => value);
   }

@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { SystemResources } from "../../system/services/system_resources.ts";
+import type { SystemResources } from "../../system/services/system_internals.ts";
 import { sleep } from "../../world/clock.ts";
 import type { BucketClient, BucketProxy } from "../clients/bucket_client.ts";
 import { isPulsingError } from "../../errors.ts";
@@ -28,7 +28,7 @@ export interface Holder {
 }
 
 /** Calls a bucket for a holder. */
-export class JobChannel {
+export class HolderCalls {
   readonly client: BucketClient;
   readonly holder: Holder;
   /** Why the last call failed, until the bucket answers again. */

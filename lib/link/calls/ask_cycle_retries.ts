@@ -5,7 +5,7 @@
  */
 
 import { type OnRefused, refused } from "../../actor/calls/refusal.ts";
-import { ObservedPromise } from "../../actor/calls/lifecycle_wait.ts";
+import { ObservedPromise } from "../../actor/calls/await_detection.ts";
 import { isPulsingError } from "../../errors.ts";
 import type { Clock } from "../../world/clock.ts";
 import type { CallHead } from "./call_head.ts";

@@ -13,7 +13,7 @@ import type { JobStore } from "./job_store.ts";
 const MAX_COUNTED = 2_048;
 
 /** The numbers of a group, and where to find its oldest waiting record. */
-export interface GroupBacklog extends Omit<GroupStats, "oldestAgeMs" | "isActive"> {
+export interface GroupJobCounts extends Omit<GroupStats, "oldestAgeMs" | "isActive"> {
   /** The first waiting record that had no delay; the end of the log if there is none. */
   readonly firstWaiting: number;
   /** Since when the oldest job is due that had a delay or was given back; else `Infinity`. */
@@ -25,7 +25,7 @@ export function backlogOf(
   log: BucketLog,
   committed: number,
   jobs?: readonly [JobStore, GroupLedger],
-): GroupBacklog {
+): GroupJobCounts {
   const from = Math.min(log.end, Math.max(log.start, committed, jobs?.[1].progress.next ?? 0));
   const unread = log.end - from;
   if (jobs === undefined) {

@@ -1,5 +1,5 @@
 /**
- * `SharedDatabase`: one SQLite database in memory, which can lose its last transaction.
+ * `UndoableDatabase`: one SQLite database in memory, which can lose its last transaction.
  *
  * @module
  */
@@ -14,7 +14,7 @@ export interface Command {
 }
 
 /** Runs commands, and keeps those that were no queries, to rebuild an earlier state from them. */
-export class SharedDatabase {
+export class UndoableDatabase {
   readonly #create: () => SqliteDatabase;
   readonly #statements = new Map<string, ReturnType<SqliteDatabase["prepare"]>>();
   #database: SqliteDatabase;
