@@ -15,7 +15,7 @@ import {
   until,
   type UntilOptions,
   type WithinOptions,
-} from "./time/until.ts";
+} from "./time/wait_until.ts";
 
 /** The default time limit of waits, in milliseconds of simulated time. */
 export const WITHIN_MS = 60_000;

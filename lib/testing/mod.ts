@@ -93,7 +93,7 @@ export { joinTestCluster, type TestNodeOptions } from "./processes/join_test_clu
 export type { ProcessNode, ProcessState } from "./processes/node_process.ts";
 export { ProcessCluster } from "./processes/process_cluster.ts";
 export type { ProcessClusterOptions } from "./processes/process_cluster_options.ts";
-export type { UntilOptions, WithinOptions } from "./time/until.ts";
+export type { UntilOptions, WithinOptions } from "./time/wait_until.ts";
 
 // The test suite for storages of entities.
 export { type EntityStorageCheck, entityStorageChecks } from "./entity_storage_checks.ts";

@@ -12,7 +12,7 @@ import type { Delay } from "./network/route.ts";
 import { eventsOf } from "./report/merged_events.ts";
 import { timelinePage } from "./report/timeline_page.ts";
 import type { TestClusterOptions } from "./test_cluster_options.ts";
-import type { UntilOptions, WithinOptions } from "./time/until.ts";
+import type { UntilOptions, WithinOptions } from "./time/wait_until.ts";
 
 /**
  * A cluster of real actor systems in one thread, with a simulated clock and network.

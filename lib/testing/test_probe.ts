@@ -14,7 +14,7 @@ import type { ActorSystem } from "../system/actor_system.ts";
 import { checkMs } from "./argument_checks.ts";
 import type { ManualClock } from "./time/manual_clock.ts";
 import { isSameValue } from "./same_value.ts";
-import { checkWithin } from "./time/until.ts";
+import { checkWithin } from "./time/wait_until.ts";
 import { type TimeControl, timeControlOf } from "./time_control_registry.ts";
 
 /** A message that a {@link TestProbe} has received. */

@@ -32,7 +32,7 @@ import {
   writeOutOfBand,
   writeString,
   writeUndefined,
-} from "./primitives.ts";
+} from "./primitive_writers.ts";
 import { adviceFor } from "./unsendable_advice.ts";
 import { toErrorRecord } from "./wire_error.ts";
 import {

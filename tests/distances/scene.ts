@@ -5,7 +5,7 @@
  */
 
 import type { ActorClass, ActorProxy } from "../../lib/actor/classes/proxy.ts";
-import { until } from "../../lib/testing/time/until.ts";
+import { until } from "../../lib/testing/time/wait_until.ts";
 import * as pul from "../../mod.ts";
 import { shown } from "./outcome.ts";
 import type { Keeper } from "./keeper.ts";

@@ -18,7 +18,7 @@ import {
   prepareLaunch,
   type ProcessClusterOptions,
 } from "./process_cluster_options.ts";
-import { until, type UntilOptions } from "../time/until.ts";
+import { until, type UntilOptions } from "../time/wait_until.ts";
 
 /** Creates a node, without starting its process. */
 export type MakeProcess = (index: number, runtime: Runtime) => NodeProcess;

@@ -21,7 +21,7 @@ import { ReaderRunner } from "./reader_runner.ts";
 import { ResendBuffer } from "./resend_buffer.ts";
 import { lateError, type Publication } from "./publication.ts";
 import { ReaderChanges } from "./reader_changes.ts";
-import { BrokerPollTimer } from "./broker_poll_timer.ts";
+import { RenewalTimer } from "./renewal_timer.ts";
 import type { DeliveryReceiver } from "../broker/delivery_sender.ts";
 import { type BrokerProxy, findBroker, TopicBroker } from "../broker/topic_broker.ts";
 import { brokerEnded, isRefusal, shutDown } from "../topic_errors.ts";
@@ -44,7 +44,7 @@ export class TopicSession {
   readonly #changes = new ReaderChanges(this.#runner.readers);
   readonly #ended = new AbortController();
   readonly #onEnd: () => void;
-  readonly #renewal: BrokerPollTimer;
+  readonly #renewal: RenewalTimer;
   readonly #warnings: RateLimitedWarnings;
   #receiver: DeliveryReceiver | undefined = undefined;
   #owners: Disposable | undefined = undefined;
@@ -61,7 +61,7 @@ export class TopicSession {
     this.#id = randomId(this.#resources.random);
     this.#finder = new BrokerFinder(system, topic);
     this.#onEnd = onEnd;
-    this.#renewal = new BrokerPollTimer(this.#resources.clock, () => this.#renew());
+    this.#renewal = new RenewalTimer(this.#resources.clock, () => this.#renew());
     const { clock, logger, limits: { maxMessageBytes } } = this.#resources;
     this.#warnings = new RateLimitedWarnings(clock, logger);
     const giveUp = (late: Publication) => void this.#giveUp(late);

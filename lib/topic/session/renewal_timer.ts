@@ -11,12 +11,12 @@ import { startInBackground } from "../../system/services/run_outside_call.ts";
 const RENEW_MS = 5_000;
 
 /** Has a timer only while it is needed: a process that only has readers can end by itself. */
-export class BrokerPollTimer {
+export class RenewalTimer {
   readonly #clock: Clock;
   readonly #ask: () => Promise<void>;
   #timer: Timer | undefined = undefined;
 
-  /** @param ask Must not reject. Calls {@link BrokerPollTimer.set} when it is done. */
+  /** @param ask Must not reject. Calls {@link RenewalTimer.set} when it is done. */
   constructor(clock: Clock, ask: () => Promise<void>) {
     this.#clock = clock;
     this.#ask = ask;

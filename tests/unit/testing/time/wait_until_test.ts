@@ -4,7 +4,7 @@
  */
 
 import assert from "node:assert/strict";
-import { until } from "../../../../lib/testing/time/until.ts";
+import { until } from "../../../../lib/testing/time/wait_until.ts";
 import { ManualClock } from "../../../../lib/testing/mod.ts";
 import { test } from "../../../harness.ts";
 
