@@ -118,7 +118,7 @@ export class AntiEntropy {
       const member = this.#membership.get(list.owner);
       if (member === undefined || seen.has(list.owner)) continue;
       seen.add(list.owner);
-      entries.push(...this.#registry.compare(list));
+      for (const entry of this.#registry.compare(list)) entries.push(entry);
       if (wantsLists) lists.push(this.#list(member));
     }
     if (entries.length === 0 && lists.length === 0) return undefined;
