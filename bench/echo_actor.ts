@@ -35,6 +35,10 @@ export class Echo {
   blob(bytes: Uint8Array): Uint8Array {
     return bytes;
   }
+  /** Yields its argument, for as long as somebody reads. */
+  async *repeat(value: number): AsyncGenerator<number> {
+    while (true) yield value;
+  }
 }
 
 /** A proxy of the actor in the server process. */

@@ -15,8 +15,9 @@ import { setTimeout as sleep } from "node:timers/promises";
 import * as pul from "../mod.ts";
 import { expectCount } from "./harness.ts";
 
-/** Just below the default limits of waiting senders and of watches. */
-const MANY = 65_000;
+const MANY = 100_000;
+/** The defaults would refuse a third of the work at once. */
+const limits = { mailboxWaiters: MANY, watches: MANY, maxPendingCalls: 2 * MANY };
 
 const Member = pul.remote(
   class Member {
@@ -30,6 +31,9 @@ const Member = pul.remote(
     ends(): number {
       return this.#ends;
     }
+    async *items(count: number): AsyncGenerator<number> {
+      for (let item = 0; item < count; item++) yield item;
+    }
     async block(until: () => Promise<unknown>): Promise<void> {
       await until();
     }
@@ -40,7 +44,18 @@ const Member = pul.remote(
 const chosen = process.argv.slice(2);
 let turnBeganAt = 0;
 
-const cases = [refusals, remoteRefusals, resends, ends, shutdown, group, buckets];
+const cases = [
+  refusals,
+  remoteRefusals,
+  resends,
+  ends,
+  shutdown,
+  waits,
+  refer,
+  stream,
+  group,
+  buckets,
+];
 const names = cases.map(({ name }) => name);
 const unknown = chosen.find((name) => !names.includes(name));
 if (unknown !== undefined) {
@@ -50,7 +65,7 @@ if (unknown !== undefined) {
 
 for (const run of cases) {
   if (chosen.length > 0 && !chosen.includes(run.name)) continue;
-  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  await using system = await pul.actorSystem({ logger: pul.silentLogger, limits });
   await run(system);
 }
 
@@ -83,7 +98,7 @@ async function refusals(system: pul.ActorSystem): Promise<void> {
 
 /** Both nodes run in this thread. */
 async function remoteRefusals(): Promise<void> {
-  const options = { addr: "127.0.0.1:0", logger: pul.silentLogger };
+  const options = { addr: "127.0.0.1:0", logger: pul.silentLogger, limits };
   await using server = await pul.actorSystem(options);
   await using client = await pul.actorSystem({ ...options, seeds: [`${server.addr}`] });
   await server.spawn({ receive: () => new Promise(() => {}) }, { name: "stuck" });
@@ -115,12 +130,11 @@ async function resends(system: pul.ActorSystem): Promise<void> {
 }
 
 async function shutdown(system: pul.ActorSystem): Promise<void> {
-  const size = 100_000;
   let stops = 0;
   const onStop = () => void stops++;
-  for (let made = 0; made < size; made++) await system.spawn({ receive() {}, onStop });
-  await measure("shut down actors with onStop", size, () => system.shutdown());
-  expectCount(stops, size);
+  for (let made = 0; made < MANY; made++) await system.spawn({ receive() {}, onStop });
+  await measure("shut down actors with onStop", MANY, () => system.shutdown());
+  expectCount(stops, MANY);
 }
 
 async function ends(system: pul.ActorSystem): Promise<void> {
@@ -132,6 +146,46 @@ async function ends(system: pul.ActorSystem): Promise<void> {
     await callersLoop(actors.map(({ $ref }) => system.stop($ref.actorId)));
     expectCount(await watcher.ends(), MANY);
   });
+}
+
+async function waits(system: pul.ActorSystem): Promise<void> {
+  const names = Array.from({ length: MANY }, (_, index) => `name-${index}`);
+  const found = Promise.all(names.map((name) => system.resolve(name, { timeoutMs: 120_000 })));
+  await measure("spawn names that resolve waits for", MANY, async () => {
+    for (const name of names) await Member.spawn({ system, name });
+    await found;
+  });
+}
+
+/** Both nodes run in this thread. */
+async function refer(): Promise<void> {
+  const options = { addr: "127.0.0.1:0", logger: pul.silentLogger };
+  await using server = await pul.actorSystem(options);
+  await using client = await pul.actorSystem({ ...options, seeds: [`${server.addr}`] });
+  const ids: pul.ActorId[] = [];
+  await measure("spawn names, and spread them to another node", MANY, async () => {
+    while (ids.length < MANY) {
+      ids.push((await Member.spawn({ system: server, name: `name-${ids.length}` })).$ref.actorId);
+    }
+    for (let index = MANY - 1; index >= 0; index -= 1_000) {
+      await client.resolve(`name-${index}`, { timeoutMs: 120_000 });
+    }
+  });
+  while (client.allNamedActors().length < MANY) await sleep(200);
+  const some = ids.slice(0, 1_000);
+  await measure(`refer by id among ${MANY} names`, some.length, async () => {
+    for (const id of some) await client.refer(id);
+  });
+  await measure("shut down with as many names", MANY, () => server.shutdown());
+}
+
+async function stream(system: pul.ActorSystem): Promise<void> {
+  const actor = await Member.spawn({ system });
+  let left = 20 * MANY;
+  await measure("read a local stream", left, async () => {
+    for await (const _ of actor.items(left)) left--;
+  });
+  expectCount(left, 0);
 }
 
 async function group(system: pul.ActorSystem): Promise<void> {

@@ -1,14 +1,22 @@
 /**
  * What does a call to another process cost, compared with a plain echo over TCP?
  *
- * Streams are measured in `peers/`.
+ * The rate of streams is measured in `peers/`.
  *
  * @module
  */
 
 import process from "node:process";
 import { askRaw, type EchoServer, flightRow, joinEcho, WIDTH } from "./echo_actor.ts";
-import { compare, type Comparison, inFlight, oneAtATime, report, type Row } from "./harness.ts";
+import {
+  compare,
+  type Comparison,
+  expectCount,
+  inFlight,
+  oneAtATime,
+  report,
+  type Row,
+} from "./harness.ts";
 import { Peer } from "./processes.ts";
 import { dialRaw } from "./raw_tcp.ts";
 
@@ -20,6 +28,7 @@ import { dialRaw } from "./raw_tcp.ts";
  */
 const WARM_UP = 50_000;
 const ASKS = 1_000;
+const STREAMS = 100;
 const BLOBS = 20;
 const BLOB = new Uint8Array(1_048_576).fill(7);
 const WARM_UP_BLOBS = 5_000;
@@ -59,6 +68,7 @@ const comparisons: readonly Comparison[] = [
     measured: blobRow("ask, 1 MiB", (blob) => echo.blob(blob)),
     target: 0.8,
   },
+  { control: askRow("raw echo, one at a time", raw), measured: firstItemRow() },
 ];
 const results = await compare(comparisons);
 const clients = await startClients();
@@ -75,6 +85,25 @@ process.exit(); // the connection of the control is still open
 
 function askRow(name: string, ask: (value: number) => Promise<number>): Row {
   return { name, run: (record) => oneAtATime(ASKS, ask, record) };
+}
+
+/** Its latencies are those of the first item, while the generator has more. */
+function firstItemRow(): Row {
+  return {
+    name: "first item of a stream, its close, and an ask",
+    async run(record) {
+      for (let index = 0; index < STREAMS; index++) {
+        const startedAt = performance.now();
+        for await (const item of echo.repeat(index)) {
+          record(performance.now() - startedAt);
+          expectCount(item, index);
+          break;
+        }
+        await ask(index); // the producer has stopped by then
+      }
+      return STREAMS;
+    },
+  };
 }
 
 function blobRow(name: string, ask: (blob: Uint8Array) => Promise<Uint8Array>): Row {
