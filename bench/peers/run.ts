@@ -19,11 +19,12 @@ const HELP = `deno task bench:peers [--runtime deno|bun] [--rounds N] [--long] [
 
   --runtime  only this runtime; both when absent
   --rounds   rounds of each row; 5 when absent
-  --long     each turn measures for 0.5 s instead of 0.15 s; the warm-up grows by as much
+  --long     each turn measures for 0.5 s instead of 0.15 s; the warm-up grows by as much,
+             which a row needs when it runs alone
   row        ${NAMES.join(", ")}; all when absent
 
 Each line has the median rate, the median ratio to the control of the same round, and the lowest and
-highest ratio.`;
+highest ratio. Pulsing's line ends with the ratio that it aims at, and "ok" or "MISS".`;
 const OPTIONS = {
   runtime: { type: "string" },
   rounds: { type: "string" },

@@ -1,5 +1,5 @@
 /**
- * Describes arrays in buffers as numpy and torch do: by element type, shape and strides.
+ * Defines and checks the layout of arrays in buffers: type, shape and strides, as in numpy.
  *
  * @module
  */

@@ -115,7 +115,7 @@ export class ThreadEnds {
       const computesOn = probeState.isPending && !this.#endsBusyThreads;
       if (computesOn) this.#host.logger.error(CANNOT_BE_ENDED, { worker: id });
       else this.#host.logger.warn("a worker was ended by force", { worker: id });
-      link.abort(threadEnded(id, new Error("Cannot end thread: it did not end in time")));
+      link.abort(threadEnded(id, new Error("Cannot wait longer: the shutdown has timed out")));
       thread.terminate();
       this.#remove(id);
     }
@@ -150,7 +150,7 @@ const GIVEN_UP = "a worker was given up: it computes for an actor that was kille
 const STILL_COMPUTES = "and takes a core until it ends by itself, since this runtime cannot end it";
 
 const CANNOT_BE_ENDED =
-  "a worker computes and this runtime cannot end it: it takes a core until the process ends";
+  "a worker computes and this runtime cannot end it: at worst it takes a core until the process ends";
 
 /** How many actors a log line names. */
 const MAX_LISTED = 8;

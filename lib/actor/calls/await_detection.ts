@@ -1,5 +1,5 @@
 /**
- * Handlers that wait for something other than an answer: for the start or the stop of an actor.
+ * Detects whether a handler awaits the start or the stop of an actor, to find call cycles.
  *
  * @module
  */

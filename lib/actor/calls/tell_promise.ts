@@ -1,5 +1,5 @@
 /**
- * The promise that a `tell` returns.
+ * The promise that a `tell` returns, which is pending while the mailbox is full.
  *
  * @module
  */

@@ -1,6 +1,5 @@
 /**
- * What a node with a passphrase has to prove itself: the proof inside handshakes, and certificates
- * for encrypted connections.
+ * Turns a passphrase into a node's proofs for handshakes and its certificates for TLS.
  *
  * @module
  */
