@@ -36,8 +36,12 @@ test("a server under --watch listens again on its port after each change", async
     onLine: (line) => void lines.push(line),
   });
   for (const version of ["one", "two", "three"]) {
-    if (version !== "one") await write(version);
-    await eventually(() => lines.includes(`${version} on ${addr}`), { timeoutMs: 20_000 })
-      .catch(() => assert.fail(`no version ${version}: ${lines.join("\n")}`));
+    const isRunning = () => lines.includes(`${version} on ${addr}`);
+    // Deno's watcher can miss a change that comes right after a restart.
+    for (let writes = 0; writes < 4 && !isRunning(); writes++) {
+      if (version !== "one") await write(version);
+      await eventually(isRunning, { timeoutMs: 5_000 }).catch(() => {});
+    }
+    assert.ok(isRunning(), `no version ${version}: ${lines.join("\n")}`);
   }
 });
