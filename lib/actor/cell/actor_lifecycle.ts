@@ -1,5 +1,5 @@
 /**
- * Starts and stops an actor, and decides when {@link ActorRestarts} replaces its object.
+ * Starts and stops an actor, and hands its failures to {@link ActorRestarts}.
  *
  * ```text
  *   starting ──onStart──► running ──stop──► stopping ──onStop──► stopped

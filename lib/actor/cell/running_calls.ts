@@ -1,5 +1,5 @@
 /**
- * The calls of an actor that go on after its turn.
+ * Tracks the calls of an actor that go on after its turn, and fails those that outlast its stop.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * The code of links and gossip, which is loaded when the first system needs it.
+ * Loads `cluster_network.ts`, with links and gossip, when the first system needs it.
  *
  * @module
  */
