@@ -1,5 +1,5 @@
 /**
- * Walks through the batches of a storage.
+ * Walks through the batches of a storage, and finds one that is stored already.
  *
  * @module
  */
