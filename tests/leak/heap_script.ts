@@ -10,7 +10,7 @@ import * as pul from "../../mod.ts";
 import { collect } from "../collector.ts";
 import { repetitions } from "../test_length.ts";
 
-const CALLS = repetitions({ short: 300_000, long: 1_000_000 });
+const CALLS = 1_000_000;
 /** For the kinds that make errors, which cost much more time. */
 const SLOW_CALLS = repetitions({ short: 200_000, long: 1_000_000 });
 const ROUNDS = 10;
