@@ -22,6 +22,12 @@ const KEY_SLOTS = 256;
 
 /** The longest key that is cached. */
 const MAX_CACHED_KEY = 24;
+const SLOT_BYTES = 1 + MAX_CACHED_KEY;
+
+/** The cached keys of all readers. */
+const keys: string[] = new Array(KEY_SLOTS).fill("");
+/** Each key as it was read, with its head. Bytes compare faster than the characters of a string. */
+const keyBytes = new Uint8Array(KEY_SLOTS * SLOT_BYTES);
 
 /** Keeps a leading U+FEFF: it is part of the string, not a byte order mark. */
 const textDecoder = new TextDecoder("utf-8", { ignoreBOM: true });
@@ -29,8 +35,7 @@ const textDecoder = new TextDecoder("utf-8", { ignoreBOM: true });
 /**
  * Reads a part of an array from its beginning to its end.
  *
- * Each read fails with `"not-decodable"` if there are too few bytes left. Between parts it keeps
- * only a cache of short keys.
+ * Each read fails with `"not-decodable"` if there are too few bytes left.
  */
 export class ByteReader {
   /** The index of the next byte. */
@@ -38,7 +43,6 @@ export class ByteReader {
   #bytes: Uint8Array = new Uint8Array(0);
   #end = 0;
   #lastView: DataView | undefined = undefined;
-  readonly #keys: string[] = new Array(KEY_SLOTS).fill("");
 
   /** Begins to read the bytes between two positions of an array. */
   begin(bytes: Uint8Array, start: number, end: number): void {
@@ -130,13 +134,16 @@ export class ByteReader {
     const first = bytes[start] ?? 0;
     const last = bytes[start + length - 1] ?? 0;
     const slot = (length * 31 + first * 7 + last) % KEY_SLOTS;
-    const known = this.#keys[slot] as string; // every slot has a string
-    if (known.length === length && isAt(known, bytes, start)) {
+    const at = slot * SLOT_BYTES;
+    let same = 0;
+    while (same <= length && keyBytes[at + same] === bytes[start - 1 + same]) same++;
+    if (same > length) {
       this.position = start + length;
-      return known;
+      return keys[slot];
     }
+    for (; same <= length; same++) keyBytes[at + same] = bytes[start - 1 + same] as number; // in range
     this.position = start;
-    return this.#keys[slot] = this.string(length);
+    return keys[slot] = this.string(length);
   }
 
   /** Copies bytes into an array of their own. */
@@ -186,13 +193,4 @@ function textOf(codes: number[]): string {
     default:
       return fromCharCode.apply(undefined, codes);
   }
-}
-
-/** Whether the bytes at a position are the ASCII text of a string. */
-function isAt(text: string, bytes: Uint8Array, start: number): boolean {
-  for (let index = 0; index < text.length; index++) {
-    const code = text.charCodeAt(index);
-    if (code !== bytes[start + index] || code >= 0x80) return false;
-  }
-  return true;
 }

@@ -60,6 +60,9 @@ function writeUnsigned(writer: ByteWriter, value: number): void {
   }
 }
 
+/** V8 has many kinds of strings, and looking up a method is slow where it has seen several. */
+const { charCodeAt } = String.prototype;
+
 /** Writes a string. */
 export function writeString(writer: ByteWriter, text: string): void {
   const { length } = text;
@@ -68,7 +71,7 @@ export function writeString(writer: ByteWriter, text: string): void {
   const { bytes, position } = writer;
   const header = length < 32 ? 1 : 2;
   for (let index = 0; index < length; index++) {
-    const code = text.charCodeAt(index);
+    const code = charCodeAt.call(text, index);
     if (code >= 0x80) return writeLongString(writer, text);
     bytes[position + header + index] = code;
   }
