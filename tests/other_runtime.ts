@@ -54,3 +54,10 @@ export async function startScript(
     [Symbol.asyncDispose]: () => child[Symbol.asyncDispose](),
   };
 }
+
+/** Makes an `onLine` that collects what a script prints, without Deno's notice of a busy lock. */
+export function collectInto(lines: string[]): (line: string) => void {
+  return (line) => {
+    if (!line.includes("waiting for file lock")) lines.push(line);
+  };
+}

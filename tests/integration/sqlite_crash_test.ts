@@ -14,6 +14,7 @@ import {
   runtimeCommand,
 } from "../../lib/testing/processes/child_process.ts";
 import { eventually, test } from "../harness.ts";
+import { collectInto } from "../other_runtime.ts";
 import { repetitions } from "../test_length.ts";
 import { otherRuntime } from "../other_runtime.ts";
 import { temporaryFolder } from "../temporary_folder.ts";
@@ -39,7 +40,7 @@ async function startWriter(
     command: await runtimeCommand(runtime),
     script: WRITER,
     args: [folder, durability, NODE, fault],
-    onLine: (line) => void lines.push(line),
+    onLine: collectInto(lines),
   });
   return { lines, process, [Symbol.asyncDispose]: () => process[Symbol.asyncDispose]() };
 }

@@ -7,6 +7,7 @@ import {
   runtimeCommand,
 } from "../../lib/testing/processes/child_process.ts";
 import { eventually, test } from "../harness.ts";
+import { collectInto } from "../other_runtime.ts";
 import { temporaryFolder } from "../temporary_folder.ts";
 
 const SCRIPT = new URL("stuck_worker_script.ts", import.meta.url);
@@ -19,7 +20,7 @@ async function run(word: string): Promise<{ said: string[]; logged: string[] }> 
     command: await runtimeCommand(ownRuntime),
     script: SCRIPT,
     env: { STUCK_WORKER: `${word}|${folder.path}`, NO_COLOR: "1" },
-    onLine: (line) => void lines.push(line),
+    onLine: collectInto(lines),
   });
   let hasEnded = false;
   void child.ended.then(() => hasEnded = true);

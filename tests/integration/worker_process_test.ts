@@ -7,6 +7,7 @@ import {
   runtimeCommand,
 } from "../../lib/testing/processes/child_process.ts";
 import { eventually, test } from "../harness.ts";
+import { collectInto } from "../other_runtime.ts";
 
 const SCRIPT = new URL("worker_script.ts", import.meta.url);
 /** What is logged of a thread that computes while the system shuts down. */
@@ -20,7 +21,7 @@ async function run(word: string, options = {}): Promise<{ lines: string[]; how: 
     command: await runtimeCommand(ownRuntime),
     script: SCRIPT,
     env: { WORKER_SCRIPT: word, NO_COLOR: "1" },
-    onLine: (line) => void lines.push(line),
+    onLine: collectInto(lines),
     ...options,
   });
   await using _ = child;
