@@ -141,9 +141,10 @@ export class ByteReader {
       this.position = start + length;
       return keys[slot];
     }
-    for (; same <= length; same++) keyBytes[at + same] = bytes[start - 1 + same] as number; // in range
     this.position = start;
-    return keys[slot] = this.string(length);
+    const key = keys[slot] = this.string(length); // first, so that a throw leaves the slot intact
+    for (; same <= length; same++) keyBytes[at + same] = bytes[start - 1 + same] as number; // in range
+    return key;
   }
 
   /** Copies bytes into an array of their own. */
