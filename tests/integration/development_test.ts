@@ -40,7 +40,7 @@ test("a server under --watch listens again on its port after each change", async
     // Deno's watcher can miss a change that comes right after a restart.
     for (let writes = 0; writes < 4 && !isRunning(); writes++) {
       if (version !== "one") await write(version);
-      await eventually(isRunning, { timeoutMs: 5_000 }).catch(() => {});
+      await eventually(isRunning, { timeoutMs: 5_000 * 2 ** writes }).catch(() => {});
     }
     assert.ok(isRunning(), `no version ${version}: ${lines.join("\n")}`);
   }

@@ -14,9 +14,8 @@ import {
   runtimeCommand,
 } from "../../lib/testing/processes/child_process.ts";
 import { eventually, test } from "../harness.ts";
-import { collectInto } from "../other_runtime.ts";
 import { repetitions } from "../test_length.ts";
-import { otherRuntime } from "../other_runtime.ts";
+import { collectInto, otherRuntime } from "../other_runtime.ts";
 import { temporaryFolder } from "../temporary_folder.ts";
 import { expectWhole } from "./storage_batches.ts";
 
