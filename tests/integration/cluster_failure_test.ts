@@ -7,6 +7,7 @@ import { openLink } from "../../lib/link/handshake/link_opening.ts";
 import { ManualClock } from "../../lib/testing/mod.ts";
 import { eventually, test } from "../harness.ts";
 import { BareNode } from "../leak/bare_node.ts";
+import { randomOf } from "../random_of_clock.ts";
 import { Mortal } from "./mortal_transport.ts";
 import { NamedNodes } from "./named_nodes.ts";
 import { QUICK_GOSSIP } from "./quick_gossip.ts";
@@ -165,7 +166,13 @@ class Waiting {
 test("a call through a stale reference leaves the link to the node that came after alone", async () => {
   const clock = new ManualClock();
   const transport = pul.memory(new pul.MemoryNetwork(clock));
-  const common = { clock, transport, gossip: GOSSIP, logger: pul.silentLogger };
+  const common = {
+    clock,
+    random: randomOf(clock),
+    transport,
+    gossip: GOSSIP,
+    logger: pul.silentLogger,
+  };
   const one = await pul.actorSystem({ ...common, addr: "a:1" });
   const start = async () => {
     const started = pul.actorSystem({ ...common, addr: "b:1", seeds: ["a:1"] });
@@ -291,6 +298,7 @@ test("a member whose link is replaced by a newer one is not suspected", async ()
   one.cluster.start();
   await link(() => {});
   await link(() => {});
+  // The second node answers no probe. One for a lost link fails by then, a regular one only later.
   await clock.advance(1_000);
   const member = one.cluster.members().find(({ nodeId }) => nodeId === two.node.nodeId);
   assert.equal(member?.status, "alive");

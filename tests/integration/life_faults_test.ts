@@ -5,6 +5,7 @@ import { loadServices } from "../../lib/system/services/lazy_services.ts";
 import { ManualClock } from "../../lib/testing/mod.ts";
 import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
+import { randomOf } from "../random_of_clock.ts";
 
 async function started(options: pul.InitOptions = {}) {
   const clock = new ManualClock();
@@ -157,7 +158,7 @@ test("a class that was not declared is not there for other nodes", async () => {
   await loadServices(); // the node would load them to look for the class, which takes real time
   const clock = new ManualClock();
   const transport = pul.memory(new pul.MemoryNetwork(clock));
-  const common = { clock, transport, logger: pul.silentLogger };
+  const common = { clock, random: randomOf(clock), transport, logger: pul.silentLogger };
   const one = await pul.actorSystem({ ...common, addr: "a:1" });
   const joining = pul.actorSystem({ ...common, addr: "b:1", seeds: ["a:1"] });
   await clock.settle();

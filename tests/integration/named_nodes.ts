@@ -2,6 +2,7 @@
 
 import * as pul from "../../mod.ts";
 import { ManualClock } from "../../lib/testing/mod.ts";
+import { randomOf } from "../random_of_clock.ts";
 import { Mortal } from "./mortal_transport.ts";
 
 /** One of the systems, with the transport that can kill it. */
@@ -36,7 +37,8 @@ export class NamedNodes implements AsyncDisposable {
       void this.logged.push([level, message, fields]);
     const logger = { debug: at("debug"), info: at("info"), warn: at("warn"), error: at("error") };
     const seeds = this.#nodes.slice(0, 1).map(({ system }) => system.addr!);
-    const common = { addr: "127.0.0.1:0", transport: mortal, clock, logger, seeds };
+    const random = randomOf(clock);
+    const common = { addr: "127.0.0.1:0", transport: mortal, clock, random, logger, seeds };
     const system = await this.soon(pul.actorSystem({ ...common, ...options }));
     this.#nodes.push({ system, mortal });
     return system;

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { ManualClock } from "../../lib/testing/mod.ts";
 import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
+import { randomOf } from "../random_of_clock.ts";
 import { unhandled } from "./unhandled.ts";
 
 const logger = pul.silentLogger;
@@ -16,8 +17,9 @@ async function outcome(promise: Promise<unknown>): Promise<unknown> {
 async function two() {
   const clock = new ManualClock();
   const transport = pul.memory(new pul.MemoryNetwork(clock));
-  const one = await pul.actorSystem({ clock, transport, logger, addr: "a:1" });
-  const joining = pul.actorSystem({ clock, transport, logger, addr: "b:1", seeds: ["a:1"] });
+  const common = { clock, random: randomOf(clock), transport, logger };
+  const one = await pul.actorSystem({ ...common, addr: "a:1" });
+  const joining = pul.actorSystem({ ...common, addr: "b:1", seeds: ["a:1"] });
   await clock.settle();
   const nodes = [await joining, one];
   const end = async () => {

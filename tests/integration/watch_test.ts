@@ -10,6 +10,7 @@ import { RemoteWatches } from "../../lib/link/remote_watches.ts";
 import { ManualClock } from "../../lib/testing/mod.ts";
 import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
+import { randomOf } from "../random_of_clock.ts";
 import { BareNode } from "../leak/bare_node.ts";
 import { Mortal } from "./mortal_transport.ts";
 import { Observer, oneNode, outcomeOf } from "./one_node.ts";
@@ -274,7 +275,7 @@ async function cluster() {
   // Two nodes: a suspect has 3 * 600 ms, then 100 ms for a last probe.
   const gossip = { preset: "local", probeIntervalMs: 600 } as const;
   const limits = { reconnectMinMs: 50, reconnectMaxMs: 50, shutdownTimeoutMs: 100 };
-  const common = { clock, gossip, limits, logger: pul.silentLogger };
+  const common = { clock, random: randomOf(clock), gossip, limits, logger: pul.silentLogger };
   const far = await pumped(clock, pul.actorSystem({ ...common, addr: "far:0", transport: net }));
   const near = await pumped(
     clock,

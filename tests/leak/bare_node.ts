@@ -29,6 +29,7 @@ import { Workers } from "../../lib/system/workers/workers.ts";
 import type { Listener, Transport } from "../../lib/transport.ts";
 import { NodeLog } from "../../lib/system/node_log.ts";
 import { systemClock } from "../../lib/world/clock.ts";
+import { randomOf } from "../random_of_clock.ts";
 
 /** What a bare node is made of. */
 export interface BareNodeOptions {
@@ -53,9 +54,10 @@ export class BareNode extends NodeParts<ClusterNetwork> implements AsyncDisposab
 
   constructor(options: BareNodeOptions) {
     const { transport, proofs, certificates, logger = silentLogger, ...said } = options;
+    const { random = randomOf(options.clock) } = options;
     const authentication = proofs && { proofs, certificatesOf: () => certificates };
     super({
-      options: resolveOptions({ ...said, logger, cluster: "leak" }),
+      options: resolveOptions({ ...said, random, logger, cluster: "leak" }),
       network: (parts) => new ClusterNetwork(parts, { transport, authentication }),
       threads: new Workers(),
       log: new NodeLog(logger, systemClock),
