@@ -14,6 +14,7 @@ import { clearImmediate, setImmediate } from "node:timers";
 import { setTimeout as sleep } from "node:timers/promises";
 import * as pul from "../mod.ts";
 import { expectCount } from "./harness.ts";
+import { Echo } from "./worker_actor.ts";
 
 const MANY = 100_000;
 /** The defaults would refuse a third of the work at once. */
@@ -52,6 +53,7 @@ const cases = [
   shutdown,
   waits,
   refer,
+  join,
   stream,
   group,
   buckets,
@@ -96,11 +98,15 @@ async function refusals(system: pul.ActorSystem): Promise<void> {
   }
 }
 
-/** Both nodes run in this thread. */
+/** Starts a node in this thread. */
+function node(seed?: pul.ActorSystem): Promise<pul.ActorSystem> {
+  const seeds = seed === undefined ? [] : [`${seed.addr}`];
+  return pul.actorSystem({ addr: "127.0.0.1:0", logger: pul.silentLogger, limits, seeds });
+}
+
 async function remoteRefusals(): Promise<void> {
-  const options = { addr: "127.0.0.1:0", logger: pul.silentLogger, limits };
-  await using server = await pul.actorSystem(options);
-  await using client = await pul.actorSystem({ ...options, seeds: [`${server.addr}`] });
+  await using server = await node();
+  await using client = await node(server);
   await server.spawn({ receive: () => new Promise(() => {}) }, { name: "stuck" });
   await server.spawn({ receive() {} }, { name: "idle" });
   const stuck = await client.resolve("stuck", { timeoutMs: 5_000 });
@@ -157,11 +163,9 @@ async function waits(system: pul.ActorSystem): Promise<void> {
   });
 }
 
-/** Both nodes run in this thread. */
 async function refer(): Promise<void> {
-  const options = { addr: "127.0.0.1:0", logger: pul.silentLogger };
-  await using server = await pul.actorSystem(options);
-  await using client = await pul.actorSystem({ ...options, seeds: [`${server.addr}`] });
+  await using server = await node();
+  await using client = await node(server);
   const ids: pul.ActorId[] = [];
   await measure("spawn names, and spread them to another node", MANY, async () => {
     while (ids.length < MANY) {
@@ -177,6 +181,26 @@ async function refer(): Promise<void> {
     for (const id of some) await client.refer(id);
   });
   await measure("shut down with as many names", MANY, () => server.shutdown());
+}
+
+/** A new node and a new worker each get a copy of all names. */
+async function join(): Promise<void> {
+  const [count, later] = [MANY - 1_000, 500]; // within `maxRegistryEntries`
+  await using server = await node();
+  for (let made = 0; made < count; made++) {
+    await Member.spawn({ system: server, name: `name-${made}` });
+  }
+  await using client = await measure("join a node with many names", count, () => node(server));
+  expectCount(client.allNamedActors().length, count);
+  await measure("start a worker with many names", count, () => {
+    return Echo.spawn({ system: client, placement: "worker" });
+  });
+  await measure("add a name in each turn, with a worker", later, async () => {
+    for (let made = 0; made < later; made++) {
+      await Member.spawn({ system: client, name: `later-${made}` });
+      await new Promise((resolve) => setImmediate(resolve));
+    }
+  });
 }
 
 async function stream(system: pul.ActorSystem): Promise<void> {
@@ -235,7 +259,7 @@ async function buckets(system: pul.ActorSystem): Promise<void> {
   }
 }
 
-async function measure(name: string, units: number, work: () => Promise<unknown>): Promise<void> {
+async function measure<T>(name: string, units: number, work: () => Promise<T>): Promise<T> {
   await sleep(10);
   const beganAt = turnBeganAt = cpuMs();
   let longest = 0;
@@ -244,11 +268,12 @@ async function measure(name: string, units: number, work: () => Promise<unknown>
     turnBeganAt = cpuMs();
     next = setImmediate(endTurn);
   });
-  await work();
+  const result = await work();
   await new Promise((resolve) => setImmediate(resolve));
   clearImmediate(next);
   const each = ((cpuMs() - beganAt) * 1_000 / units).toFixed(1);
   console.log(`${name}: ${units} × ${each} µs, longest turn ${longest.toFixed(0)} ms`);
+  return result;
 }
 
 function callersLoop(started: readonly Promise<unknown>[]): Promise<unknown> {

@@ -7,10 +7,13 @@
 import type { ActorPath } from "../address.ts";
 import type { Clock } from "../world/clock.ts";
 
-/** Calls listeners at every change; they find out themselves what has changed. */
+/** @param paths The names that have changed, if nothing else has. */
+export type ChangeListener = (paths?: readonly ActorPath[]) => void;
+
+/** Calls listeners at every change. */
 export class ChangeNotifier {
   readonly #clock: Clock;
-  readonly #listeners = new Set<() => void>();
+  readonly #listeners = new Set<ChangeListener>();
   /** Listeners that care about one name only. */
   readonly #byPath = new Map<ActorPath, Set<() => void>>();
 
@@ -23,16 +26,16 @@ export class ChangeNotifier {
    *
    * @param paths The names that have changed, if nothing else has.
    */
-  notify(paths: readonly ActorPath[] = [...this.#byPath.keys()]): void {
-    for (const path of paths) {
+  notify(paths?: readonly ActorPath[]): void {
+    for (const path of paths ?? [...this.#byPath.keys()]) {
       const listeners = this.#byPath.get(path);
       for (const listener of [...listeners ?? []]) if (listeners?.has(listener)) listener();
     }
-    for (const listener of [...this.#listeners]) listener();
+    for (const listener of [...this.#listeners]) listener(paths);
   }
 
   /** Adds a listener; the returned function removes it. */
-  listen(listener: () => void): () => void {
+  listen(listener: ChangeListener): () => void {
     this.#listeners.add(listener);
     return () => void this.#listeners.delete(listener);
   }

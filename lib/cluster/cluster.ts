@@ -24,6 +24,7 @@ import type { ActorPath, NodeId } from "../address.ts";
 import { PulsingRuntimeError } from "../errors.ts";
 import type { Random } from "../world/random.ts";
 import { RateLimitedWarnings } from "../world/rate_limited_warnings.ts";
+import { TimeSlice } from "../world/time_slice.ts";
 import type { Link } from "../link/link.ts";
 import type { Introduction, NodeRole, Rejection } from "../link/handshake/handshake_messages.ts";
 import {
@@ -34,7 +35,7 @@ import {
 } from "../link/handshake/node_record.ts";
 import type { Links } from "../link/links.ts";
 import type { NodeStanding } from "../link/remote_watches.ts";
-import { ChangeNotifier } from "./change_notifier.ts";
+import { type ChangeListener, ChangeNotifier } from "./change_notifier.ts";
 import type { RegistryEntry } from "./gossip/owned_names.ts";
 import { InitialSync } from "./joining/initial_sync.ts";
 import { HeadLink } from "./joining/head_link.ts";
@@ -50,6 +51,9 @@ import { GossipView } from "./views/gossip_view.ts";
 import { HeadView } from "./views/head_view.ts";
 import { ReachWarnings } from "./views/reach_warnings.ts";
 import { ViewDriver } from "./views/view_driver.ts";
+
+/** Names that a shutdown withdraws between two looks at the clock. */
+const WITHDRAWALS_AT_ONCE = 1_024;
 
 /** What the cluster part of a node is made of. */
 export interface ClusterOptions {
@@ -143,7 +147,7 @@ export class Cluster {
   }
 
   /** Adds a listener for changes of members and names; the returned function removes it. */
-  onChange(listener: () => void): () => void {
+  onChange(listener: ChangeListener): () => void {
     return this.#changes.listen(listener);
   }
 
@@ -251,7 +255,7 @@ export class Cluster {
    */
   drain(): void {
     this.updateRecord({ isDraining: true }); // first: who loses a name may look for the reason
-    this.#driver.handle((view) => view.withdrawNames());
+    void this.#withdrawNames();
   }
 
   /**
@@ -357,6 +361,17 @@ export class Cluster {
 
   get #view(): ClusterView {
     return this.#driver.view;
+  }
+
+  async #withdrawNames(): Promise<void> {
+    const slice = new TimeSlice(this.#node.clock);
+    while (!this.#left.signal.aborted) {
+      let hasMore = false;
+      this.#driver.handle((view) => hasMore = view.withdrawNames(WITHDRAWALS_AT_ONCE));
+      if (!hasMore) return;
+      const pause = slice.pause();
+      if (pause !== undefined) await pause;
+    }
   }
 
   #follow(link: Link): void {

@@ -23,6 +23,9 @@ const CALL_COST = 8;
 /** The bytes of a body that cost as much as an item, as a power of 2: they are decoded. */
 const BODY_SHIFT = 9;
 
+/** The same for a message of the cluster, whose members and names are also checked and merged. */
+const CONTROL_SHIFT = 3;
+
 /** The same for the bytes of a chunk, which are only copied. */
 const CHUNK_SHIFT = 12;
 
@@ -71,7 +74,8 @@ export class ReadTurns {
   frame(kind: number, bytes: number): void {
     const isCall = kind === FrameKind.ask || kind === FrameKind.tell;
     const isError = kind === FrameKind.failure || kind === FrameKind.refusal;
-    this.#add((isCall || isError ? CALL_COST : 1) + (bytes >> BODY_SHIFT));
+    const shift = kind === FrameKind.control ? CONTROL_SHIFT : BODY_SHIFT;
+    this.#add((isCall || isError ? CALL_COST : 1) + (bytes >> shift));
   }
 
   /** Adds the cost of a part of a chunk. */

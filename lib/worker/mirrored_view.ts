@@ -83,6 +83,10 @@ export class MirroredView implements ClusterView {
     return false;
   }
 
+  withdrawNames(): boolean {
+    return false;
+  }
+
   takeOutgoing(): readonly OutgoingMessage[] {
     return NONE;
   }
@@ -105,7 +109,6 @@ export class MirroredView implements ClusterView {
 
   register(): void {}
   unregister(): void {}
-  withdrawNames(): void {}
   updateLoad(): void {}
   updateSelf(): void {}
   linkUp(): void {}

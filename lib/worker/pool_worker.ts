@@ -48,6 +48,8 @@ export class PoolWorker implements WorkerLoad, LaunchedThread {
   readonly peers: Set<WorkerId> = new Set();
   /** Actors that wait for this worker to answer, and go to another one if it does not. */
   expectedActors = 0;
+  /** Resolves when a new worker can take actors; `undefined` once it can. */
+  preparing: Promise<void> | undefined = undefined;
   /** Whether it has not answered the question for a new actor in time. */
   isLate = false;
   #answer: Promise<void> | undefined = undefined;

@@ -6,6 +6,8 @@
 
 import type { ActorPath, NodeId } from "../address.ts";
 import type { Clock } from "../world/clock.ts";
+import type { ChangeListener } from "../cluster/change_notifier.ts";
+import { TimeSlice } from "../world/time_slice.ts";
 import { splitMessage } from "../cluster/gossip/updates.ts";
 import type { Member } from "../cluster/membership/member.ts";
 import type { RegistryEntry } from "../cluster/gossip/owned_names.ts";
@@ -19,11 +21,14 @@ export interface FeedSource {
   /** The live instances of one name. */
   entriesOf(path: ActorPath): readonly RegistryEntry[];
   /** Calls back at each change, until the returned function is called. */
-  onChange(callback: () => void): () => void;
+  onChange(callback: ChangeListener): () => void;
 }
 
 /** A message up to this size fits into one frame, so no other message overtakes it. */
 const MAX_BYTES = 32_768;
+
+/** Names that are sent between two looks at the clock. */
+const PORTION = 512;
 
 /**
  * Sends members and names to all workers, and later only what has changed.
@@ -33,25 +38,37 @@ const MAX_BYTES = 32_768;
  */
 export class ViewFeed {
   readonly #clock: Clock;
+  readonly #slice: TimeSlice;
   readonly #view: FeedSource;
   readonly #links = new Set<Link>();
   readonly #sentMembers = new Map<NodeId, Member>();
   readonly #sentNames = new Map<ActorPath, readonly RegistryEntry[]>();
+  /** The names that may differ from those that were sent; `undefined` if any may. */
+  #changedPaths: Set<ActorPath> | undefined = new Set();
   #stop: (() => void) | undefined = undefined;
   #isScheduled = false;
 
   constructor(clock: Clock, view: FeedSource) {
     this.#clock = clock;
+    this.#slice = new TimeSlice(clock);
     this.#view = view;
   }
 
-  /** Sends everything to a new worker, and all changes from then on. */
-  attach(link: Link): void {
-    this.#stop ??= this.#view.onChange(() => this.#schedule());
-    this.#sendChanges();
-    const names = [...this.#sentNames.values()].flat();
-    this.#send([link], [...this.#sentMembers.values()], names);
+  /**
+   * Sends everything to a new worker, and all changes from then on.
+   *
+   * @returns Resolves when all names are sent; `undefined` if they are already.
+   */
+  attach(link: Link): Promise<void> | undefined {
+    this.#stop ??= this.#view.onChange((paths) => this.#onChange(paths));
+    this.#send(this.#links, this.#changesOfMembers(), []);
+    this.#send([link], [...this.#sentMembers.values()], []);
     this.#links.add(link);
+    return this.#inPortions(this.#allPaths(), (paths) => {
+      if (!this.#links.has(link)) return;
+      this.#sendNames([...this.#links].filter((other) => other !== link), paths);
+      this.#send([link], [], paths.flatMap((path) => this.#sentNames.get(path) ?? []));
+    });
   }
 
   /** To be called when a worker is gone. */
@@ -66,28 +83,52 @@ export class ViewFeed {
 
   /** To be called when a name of this node has been registered or unregistered. */
   changed(path: ActorPath | undefined): void {
-    if (this.#links.size > 0 && path !== undefined) {
-      this.#send(this.#links, [], this.#changesOfName(path, this.#view.entriesOf(path)));
-    }
+    if (this.#links.size > 0 && path !== undefined) this.#sendNames(this.#links, [path]);
   }
 
-  #schedule(): void {
+  #onChange(paths: readonly ActorPath[] | undefined): void {
+    if (paths === undefined) this.#changedPaths = undefined;
+    else for (const path of paths) this.#changedPaths?.add(path);
     if (this.#isScheduled) return;
     this.#isScheduled = true;
-    this.#clock.defer(() => {
-      this.#isScheduled = false;
-      if (this.#links.size > 0) this.#sendChanges();
-    });
+    this.#clock.defer(() => void this.#sendChanges());
   }
 
-  #sendChanges(): void {
-    const now = Map.groupBy(this.#view.entries(), ({ path }) => path);
-    const gone = [...this.#sentNames.keys()].filter((path) => !now.has(path));
-    const entries = [
-      ...gone.flatMap((path) => this.#changesOfName(path, [])),
-      ...[...now].flatMap(([path, entries]) => this.#changesOfName(path, entries)),
-    ];
-    this.#send(this.#links, this.#changesOfMembers(), entries);
+  async #sendChanges(): Promise<void> {
+    const changed = this.#changedPaths;
+    this.#changedPaths = new Set();
+    if (this.#links.size > 0) {
+      this.#send(this.#links, this.#changesOfMembers(), []);
+      await this.#inPortions(changed === undefined ? this.#allPaths() : [...changed], (paths) => {
+        if (this.#links.size > 0) this.#sendNames(this.#links, paths);
+      });
+    }
+    this.#isScheduled = false;
+    if (this.#changedPaths?.size !== 0) this.#onChange([]); // more has changed meanwhile
+  }
+
+  #allPaths(): readonly ActorPath[] {
+    const paths = new Set(this.#sentNames.keys());
+    for (const { path } of this.#view.entries()) paths.add(path);
+    return [...paths];
+  }
+
+  /** Lets the event loop turn during a long list; returns `undefined` if it had no need to. */
+  #inPortions(
+    paths: readonly ActorPath[],
+    send: (portion: readonly ActorPath[]) => void,
+    first = 0,
+  ): Promise<void> | undefined {
+    for (let at = first; at < paths.length; at += PORTION) {
+      const pause = at > first ? this.#slice.pause() : undefined;
+      if (pause !== undefined) return pause.then(() => this.#inPortions(paths, send, at));
+      send(paths.slice(at, at + PORTION));
+    }
+    return undefined;
+  }
+
+  #sendNames(links: Iterable<Link>, paths: readonly ActorPath[]): void {
+    this.#send(links, [], paths.flatMap((path) => this.#changesOfName(path)));
   }
 
   #changesOfMembers(): readonly Member[] {
@@ -108,7 +149,8 @@ export class ViewFeed {
     return changed;
   }
 
-  #changesOfName(path: ActorPath, now: readonly RegistryEntry[]): readonly RegistryEntry[] {
+  #changesOfName(path: ActorPath): readonly RegistryEntry[] {
+    const now = this.#view.entriesOf(path);
     const before = this.#sentNames.get(path) ?? [];
     if (now.length > 0) this.#sentNames.set(path, now);
     else this.#sentNames.delete(path);
@@ -127,7 +169,8 @@ export class ViewFeed {
     entries: readonly RegistryEntry[],
   ): void {
     if (members.length === 0 && entries.length === 0) return;
-    const parts = splitMessage({ kind: "gossip", members, entries }, MAX_BYTES);
-    for (const link of links) for (const part of parts) link.control(part);
+    for (const part of splitMessage({ kind: "gossip", members, entries }, MAX_BYTES)) {
+      for (const link of links) link.control(part);
+    }
   }
 }

@@ -43,8 +43,8 @@ export interface WorkerPoolHost {
   linkHost(worker: PoolWorker): LinkHost;
   /** What an actor is called in log lines. */
   readonly labelOf: (actorId: ActorId) => string;
-  /** Called when a worker has been started. */
-  onUp(worker: PoolWorker): void;
+  /** Called when a worker has been started. It gets no actor before a returned promise resolves. */
+  onUp(worker: PoolWorker): Promise<void> | undefined;
   /** Called when a worker is gone. */
   onDown(worker: PoolWorker): void;
 }
@@ -123,6 +123,7 @@ export class WorkerPool {
       const isOnlyChoice = worker.isBusy ||
         (!worker.mayRunKilled && (max === 1 || !worker.hasStarted));
       worker.expectedActors++; // counts for actors that are assigned meanwhile
+      if (worker.preparing !== undefined) await worker.preparing;
       const isTaken = isOnlyChoice || await this.#answersInTime(worker);
       worker.expectedActors--;
       if (isTaken && this.#workers.has(worker.id)) {
@@ -235,7 +236,7 @@ export class WorkerPool {
     });
     this.#workers.set(id, worker);
     this.#threads.add(worker, launcher);
-    host.onUp(worker);
+    worker.preparing = host.onUp(worker)?.then(() => worker.preparing = undefined);
     host.logger.info("worker started", { worker: id });
     return worker;
   }

@@ -2,9 +2,10 @@
 
 import assert from "node:assert/strict";
 import { ManualClock, TestCluster } from "../../lib/testing/mod.ts";
-import { type Clock, systemClock } from "../../lib/world/clock.ts";
+import { systemClock } from "../../lib/world/clock.ts";
 import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
+import { hastyClock } from "../hasty_clock.ts";
 
 class Numbers {
   *upTo(count: number) {
@@ -12,12 +13,6 @@ class Numbers {
   }
   onStart() {}
   onStop() {}
-}
-
-/** A clock on which all work is slow: a millisecond passes whenever it is read. */
-function hastyClock(): Clock {
-  let now = 0;
-  return { ...systemClock, now: () => now++ };
 }
 
 test("a long local stream lets the event loop turn", async () => {

@@ -63,7 +63,7 @@ export class OwnedNames {
   }
 
   /** The live entries, and the stopped ones above the floor. */
-  entries(): IterableIterator<RegistryEntry> {
+  entries(): MapIterator<RegistryEntry> {
     return this.#entries.values();
   }
 

@@ -61,28 +61,28 @@ export function listsOf(updates: readonly Update[]): Updates {
  * longer.
  * @returns The messages in the order in which to send them, at least one.
  */
-export function splitMessage(
+export function* splitMessage(
   message: ClusterMessage,
   maxBytes: number,
-): readonly ClusterMessage[] {
+): Generator<ClusterMessage> {
   const { members = [], entries = [], loads = [], ...rest } = message;
-  if (members.length + entries.length + loads.length <= 1) return [message];
-  const parts: Update[][] = [[]];
+  if (members.length + entries.length + loads.length <= 1) {
+    yield message;
+    return;
+  }
+  let part: Update[] = [];
   let room = maxBytes;
   for (const update of updatesIn(message)) {
     const bytes = estimatedBytes(update);
-    if (bytes > room && room < maxBytes) {
-      parts.push([]);
+    if (bytes > room && part.length > 0) {
+      yield { kind: "gossip", ...listsOf(part) };
+      part = [];
       room = maxBytes;
     }
     room -= bytes;
-    parts.at(-1)?.push(update);
+    part.push(update);
   }
-  const last = parts.pop() ?? [];
-  return [
-    ...parts.map((updates) => ({ kind: "gossip", ...listsOf(updates) }) as const),
-    { ...rest, ...listsOf(last) },
-  ];
+  yield { ...rest, ...listsOf(part) };
 }
 
 function* updatesIn({ members = [], entries = [], loads = [] }: Updates): Generator<Update> {

@@ -50,8 +50,13 @@ export interface ClusterView {
   register(registration: Registration): void;
   /** Marks a named actor of this node as stopped. */
   unregister(path: ActorPath, actorId: ActorId): void;
-  /** Tells the others that all actors of this node have stopped; this node still finds them. */
-  withdrawNames(): void;
+  /**
+   * Tells the others that actors of this node have stopped; this node still finds them.
+   *
+   * @param most How many names to withdraw.
+   * @returns Whether some are left for another call.
+   */
+  withdrawNames(most: number): boolean;
   /** Updates the number of actors on this node. */
   updateLoad(actors: number): void;
   /** Changes what this node tells about itself. */

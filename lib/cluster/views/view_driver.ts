@@ -15,9 +15,9 @@ import { RateLimitedWarnings } from "../../world/rate_limited_warnings.ts";
 import { isRejected } from "../../link/handshake/handshake_messages.ts";
 import type { Link } from "../../link/link.ts";
 import type { Links } from "../../link/links.ts";
-import { type ClusterMessage, type OutgoingMessage, wireMessageOf } from "../messages.ts";
-import { splitMessage } from "../gossip/updates.ts";
+import type { ClusterMessage, OutgoingMessage } from "../messages.ts";
 import { MemberLog } from "./member_log.ts";
+import { MessageSender } from "./message_sender.ts";
 import type { ReachWarnings } from "./reach_warnings.ts";
 import type { ClusterView } from "./cluster_view.ts";
 
@@ -44,6 +44,7 @@ export class ViewDriver<V extends ClusterView> {
   readonly #options: ViewDriverOptions;
   readonly #log: MemberLog;
   readonly #warnings: RateLimitedWarnings;
+  readonly #sender: MessageSender;
   #view: V;
   #timer: Timer | undefined = undefined;
   #timerAt = Infinity;
@@ -56,6 +57,7 @@ export class ViewDriver<V extends ClusterView> {
     const { clock, logger } = options.node;
     this.#log = new MemberLog(logger);
     this.#warnings = new RateLimitedWarnings(clock, logger);
+    this.#sender = new MessageSender(options.node, this.#warnings);
   }
 
   /** The current view. */
@@ -157,21 +159,9 @@ export class ViewDriver<V extends ClusterView> {
     this.handle((view, now) => view.unreachable(nodeId, now, failure));
   }
 
-  /** Sends a message in parts of limited size. A part that cannot be sent is only logged. */
   #send(link: Link, message: ClusterMessage): void {
     this.#log.linked(link.nodeId);
-    const { limits } = this.#options.node;
-    const { maxGossipBytes, maxMessageBytes } = limits;
-    // Half of the limit, because sizes are estimated and a message above the limit is not sent at
-    // all.
-    const maxBytes = Math.min(maxGossipBytes, maxMessageBytes / 2);
-    for (const part of splitMessage(wireMessageOf(message), maxBytes)) {
-      try {
-        link.control(part);
-      } catch (error) {
-        this.#warnings.warn("not sent", "news not sent", { nodeId: link.nodeId, error });
-      }
-    }
+    this.#sender.send(link, message);
   }
 }
 

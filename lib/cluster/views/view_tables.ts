@@ -115,7 +115,7 @@ export abstract class ViewTables {
 
   takeChangedPaths(): readonly ActorPath[] | undefined {
     const { registry: { changed }, membership: { revision } } = this;
-    if (revision !== this.#takenMembers || this.#withdrawn !== undefined) changed.addAll();
+    if (revision !== this.#takenMembers) changed.addAll();
     this.#takenMembers = revision;
     return changed.take();
   }
@@ -135,18 +135,15 @@ export abstract class ViewTables {
     if (entry !== undefined) this.broadcast({ kind: "entry", entry });
   }
 
-  withdrawNames(): void {
-    if (this.#withdrawn !== undefined) return;
-    const { nodeId } = this.self;
-    const live = [...this.registry.of(nodeId)?.entries() ?? []].filter(({ state }) =>
-      state === "live"
-    );
-    const withdrawn = new WithdrawnNames(nodeId);
-    for (const entry of live) {
+  withdrawNames(most: number): boolean {
+    const { registry, self: { nodeId } } = this;
+    const withdrawn = this.#withdrawn ??= new WithdrawnNames(nodeId, registry.changed);
+    const own = registry.of(nodeId); // keeps no stopped entries, since it knows every change
+    for (const entry of [...own?.entries().take(most) ?? []]) {
       this.unregister(entry.path, entry.actorId);
       withdrawn.add(entry);
     }
-    this.#withdrawn = withdrawn;
+    return (own?.size ?? 0) > 0;
   }
 
   updateLoad(actors: number): void {

@@ -8,7 +8,7 @@ import type { ActorCell } from "../../actor/cell/actor_cell.ts";
 import type { CellNode } from "../../actor/cell/cell_node.ts";
 import type { Metadata } from "../../actor/metadata.ts";
 import type { ActorPath, NodeId } from "../../address.ts";
-import { ChangeNotifier } from "../../cluster/change_notifier.ts";
+import { type ChangeListener, ChangeNotifier } from "../../cluster/change_notifier.ts";
 import type { RegistryEntry } from "../../cluster/gossip/owned_names.ts";
 import { memberOf, type MemberRecord } from "../../cluster/membership/member.ts";
 import { NameLookup } from "../../cluster/name_lookup.ts";
@@ -43,7 +43,7 @@ export class LoneCluster implements NodeCluster {
     return this.#revision;
   }
 
-  onChange(listener: () => void): () => void {
+  onChange(listener: ChangeListener): () => void {
     return this.#changes.listen(listener);
   }
 

@@ -53,8 +53,9 @@ export class NodePool {
       linkHost: (worker) => this.#linkHost(worker),
       labelOf: (actorId) => node.cellWithId(actorId)?.label ?? actorId,
       onUp: (worker) => {
-        feed.attach(worker.link);
+        const sending = feed.attach(worker.link);
         if (workers.record !== undefined) this.tellMeasuring(worker);
+        return sending; // an actor may look for a name as soon as it starts
       },
       onDown: (worker) => feed.detach(worker.link),
     });

@@ -3,13 +3,15 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import type { ActorPath } from "../../../lib/address.ts";
+import type { ChangeListener } from "../../../lib/cluster/change_notifier.ts";
 import type { Member } from "../../../lib/cluster/membership/member.ts";
 import type { RegistryEntry } from "../../../lib/cluster/gossip/owned_names.ts";
 import type { Link } from "../../../lib/link/link.ts";
 import { ManualClock } from "../../../lib/testing/time/manual_clock.ts";
 import { MirroredView } from "../../../lib/worker/mirrored_view.ts";
 import { ViewFeed } from "../../../lib/worker/view_feed.ts";
-import { test } from "../../harness.ts";
+import { eventually, test } from "../../harness.ts";
+import { hastyClock } from "../../hasty_clock.ts";
 
 const id = (digit: string | number) => `${digit}`.padStart(32, "0");
 const member = (digit: number, status: Member["status"] = "alive"): Member => ({
@@ -24,14 +26,14 @@ const SELF = member(1);
 class View {
   readonly names = new Map<string, RegistryEntry>();
   known: readonly Member[] = [SELF];
-  listeners = new Set<() => void>();
+  listeners = new Set<ChangeListener>();
   version = 0;
 
   members = (): readonly Member[] => this.known;
   entries = (): readonly RegistryEntry[] => [...this.names.values()];
   entriesOf = (path: ActorPath): readonly RegistryEntry[] =>
-    this.entries().filter((entry) => entry.path === path);
-  onChange = (listener: () => void): () => void => {
+    [1, 2, 3, 4].flatMap((node) => this.names.get(`${node} ${path}`) ?? []);
+  onChange = (listener: ChangeListener): () => void => {
     this.listeners.add(listener);
     return () => void this.listeners.delete(listener);
   };
@@ -42,8 +44,8 @@ class View {
     this.names.set(`${node} ${path}`, { ...entry, state: "live" });
   }
 
-  notify(): void {
-    for (const listener of this.listeners) listener();
+  notify(paths?: readonly ActorPath[]): void {
+    for (const listener of this.listeners) listener(paths);
   }
 }
 
@@ -99,7 +101,7 @@ test("view feed: after any changes a worker has the view of its node", async () 
           view.known = [...others, ...now];
         }
         if (node === 1) feed.changed(path);
-        view.notify();
+        view.notify(what === "set" || what === "drop" ? [path] : undefined);
         if (node === 2) await clock.advance(1);
       }
       await clock.advance(1);
@@ -115,6 +117,37 @@ test("view feed: after any changes a worker has the view of its node", async () 
       }
     }),
   );
+});
+
+test("view feed: a change of one name does not read all names", async () => {
+  const [view, clock, one] = [new View(), new ManualClock(), worker()];
+  new ViewFeed(clock, view).attach(one.link);
+  view.entries = () => assert.fail("all names were read");
+  view.set(2, "actors/a");
+  view.notify(["actors/a"]);
+  const before = one.messages;
+  await clock.advance(1);
+  assert.equal(one.messages, before + 1);
+});
+
+test("view feed: many names are sent over several turns, with the changes meanwhile", async () => {
+  const [view, workers] = [new View(), [worker(), worker()]];
+  const paths = Array.from({ length: 6_000 }, (_, index) => `actors/${index}`);
+  for (const path of paths) view.set(1, path);
+  const feed = new ViewFeed(hastyClock(), view);
+  const sent = workers.map(({ link }) => feed.attach(link));
+  assert.ok(workers.every(({ mirror }) => mirror.entries().length < paths.length));
+  for (const path of ["actors/0", "actors/5999"]) view.names.delete(`1 ${path}`);
+  for (const path of ["actors/1", "actors/5998", "actors/new"]) view.set(1, path);
+  view.notify();
+  await Promise.all(sent);
+  for (const { mirror } of workers) assert.equal(mirror.instances("actors/5997").length, 1);
+  view.set(1, "actors/last"); // perhaps while the changes above are sent
+  view.notify(["actors/last"]);
+  await eventually(() => workers.every(({ mirror }) => mirror.instances("actors/last").length > 0));
+  for (const { mirror } of workers) {
+    assert.deepEqual(shown(mirror.entries()), shown(view.entries()));
+  }
 });
 
 test("view feed: without workers it does not listen", () => {

@@ -22,11 +22,13 @@ function filled(message: ClusterMessage, members: number, entries: number): Clus
   };
 }
 
+const partsOf = (message: ClusterMessage, maxBytes: number) => [...splitMessage(message, maxBytes)];
+
 const NAMES = { kind: "names", lists: [], answer: false } as const;
 
 test("splitMessage keeps 10 000 names within the size of a message, complete and in order", () => {
   const message = filled(NAMES, 100, 10_000);
-  const parts = splitMessage(message, 65_536);
+  const parts = partsOf(message, 65_536);
   assert.ok(parts.length > 20, `${parts.length} parts`);
   for (const part of parts) assert.ok(encodeValue(part).length <= 65_536);
   assert.deepEqual(parts.flatMap(({ members = [] }) => members), message.members);
@@ -49,7 +51,7 @@ test("splitMessage counts fields that were added to the record of a node, and te
     };
   });
   for (const updates of [{ members }, { entries }, { members, entries }]) {
-    const parts = splitMessage({ kind: "gossip", ...updates }, 65_536);
+    const parts = partsOf({ kind: "gossip", ...updates }, 65_536);
     for (const part of parts) assert.ok(encodeValue(part).length <= 65_536);
     const bytes = parts.reduce((sum, part) => sum + encodeValue(part).length, 0);
     assert.ok(parts.length <= 2 + 2 * bytes / 65_536, `${parts.length} parts for ${bytes} bytes`);
@@ -59,7 +61,7 @@ test("splitMessage counts fields that were added to the record of a node, and te
 test("splitMessage sends what needs an answer with the last part only", () => {
   const asked: ClusterMessage[] = [NAMES, { kind: "probe", seq: 7 }, { kind: "gossip" }];
   for (const message of asked) {
-    const parts = splitMessage(filled(message, 3, 1_000), 65_536);
+    const parts = partsOf(filled(message, 3, 1_000), 65_536);
     const { members: _m, entries: _e, ...last } = parts.at(-1)!;
     assert.deepEqual(last, message);
     assert.ok(parts.length > 1 && parts.slice(0, -1).every(({ kind }) => kind === "gossip"));
@@ -68,11 +70,11 @@ test("splitMessage sends what needs an answer with the last part only", () => {
 
 test("splitMessage does not split a short message, nor one without updates", () => {
   for (const message of [filled(NAMES, 1, 3), NAMES, filled({ kind: "gossip" }, 1, 0)]) {
-    assert.deepEqual(splitMessage(message, 65_536), [message]);
+    assert.deepEqual(partsOf(message, 65_536), [message]);
   }
 });
 
 test("splitMessage sends an update that is longer than a part alone", () => {
-  const sizes = splitMessage(filled({ kind: "gossip" }, 0, 3), 1).map(count);
+  const sizes = partsOf(filled({ kind: "gossip" }, 0, 3), 1).map(count);
   assert.deepEqual(sizes, [1, 1, 1]);
 });

@@ -462,11 +462,25 @@ test("helpers are told that the member is suspect, because they may know that it
   assert.equal(view.member(id(3))?.status, "dead");
 });
 
+test("withdrawNames: names go in portions, and only those count as changed", () => {
+  const view = viewAmong(2);
+  const paths = ["actors/a", "actors/b", "actors/c"];
+  paths.forEach((path, index) => view.register({ path, actorId: id(11 + index) }));
+  view.takeChangedPaths();
+  assert.equal(view.withdrawNames(2), true);
+  assert.deepEqual(new Set(view.takeChangedPaths()), new Set(["actors/a", "actors/b"]));
+  assert.deepEqual(paths.map((path) => view.instances(path).length), [1, 1, 1]);
+  assert.equal(view.withdrawNames(2), false);
+  view.takeChangedPaths();
+  view.unregister("actors/a", id(11));
+  assert.deepEqual(view.takeChangedPaths(), ["actors/a"]);
+});
+
 test("withdrawNames: others see all names of the node as stopped, the node itself as live", () => {
   const view = viewAmong(2);
   view.register({ path: "actors/a", actorId: id(11), metadata: { zone: "z" } });
   view.receive(id(2), gossip({ entries: [entry(2, 1, "live", "actors/a")] }), 1);
-  view.withdrawNames();
+  assert.equal(view.withdrawNames(1), false);
   const { revision } = view;
   view.register({ path: "actors/b", actorId: id(12) });
   assert.ok(view.revision > revision);

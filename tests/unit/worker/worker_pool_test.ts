@@ -1,0 +1,39 @@
+/** When the pool gives an actor to a new worker. */
+
+import assert from "node:assert/strict";
+import { ManualClock } from "../../../lib/testing/time/manual_clock.ts";
+import type { RelayedActor } from "../../../lib/worker/pool_worker.ts";
+import { WorkerPool } from "../../../lib/worker/worker_pool.ts";
+import type { WorkerSettings, WorkerThread } from "../../../lib/worker_thread.ts";
+import { memory, MemoryNetwork, silentLogger } from "../../../mod.ts";
+import { test } from "../../harness.ts";
+import { BareNode } from "../../leak/bare_node.ts";
+
+test("a new worker gets no actor before the node has sent it all names", async () => {
+  const clock = new ManualClock();
+  const { host } = new BareNode({ clock, transport: memory(new MemoryNetwork(clock)) });
+  const thread = { connection: { start() {} } } as unknown as WorkerThread;
+  const sending = Promise.withResolvers<void>();
+  const pool = new WorkerPool({
+    clock,
+    limits: host.limits,
+    logger: silentLogger,
+    nodePrefix: host.nodeId.slice(0, 8),
+    max: 1,
+    launcher: () =>
+      Promise.resolve({ cores: 2, endsBusyThreads: true, launch: () => thread, join() {} }),
+    settings: () => ({}) as WorkerSettings,
+    linkHost: () => host,
+    labelOf: String,
+    onUp: () => sending.promise,
+    onDown() {},
+  });
+  const { signal } = new AbortController();
+  for (const actorId of ["one", "two"]) void pool.assign(actorId, {} as RelayedActor, signal);
+  const assigned = () => pool.workers.flatMap(({ relayed }) => [...relayed.keys()]);
+  await clock.settle();
+  assert.deepEqual([pool.workers.length, assigned()], [1, []]);
+  sending.resolve();
+  await clock.settle();
+  assert.deepEqual(assigned(), ["one", "two"]);
+});
