@@ -479,6 +479,12 @@ export class ActorSystem implements AsyncDisposable {
 
   /** Finds an actor by name or id, but not the system actor, which users must not end. */
   #cellOf(name: string): ActorCell | undefined {
+    if (typeof name !== "string") {
+      throw new TypeError(
+        `Cannot use "${String(name)}" as "name": expected a text, ` +
+          "pass the actor's name or its id (`ref.actorId`, `proxy.$ref.actorId`)",
+      );
+    }
     const byId = name === this.nodeId ? undefined : this.#node.cellWithId(name);
     return byId ?? this.#node.cellAt(pathOfName(name));
   }

@@ -367,3 +367,11 @@ test("a name that is no text is a TypeError that names the argument", async () =
     await assert.rejects(system.resolving().list(wrong), { name: "TypeError", message });
   }
 });
+
+test("stop and kill with a reference instead of a name say what to pass", async () => {
+  await using system = await pul.actorSystem();
+  const ref = await system.spawn({ receive() {} });
+  const error = { name: "TypeError", message: /pass the actor's name or its id/ };
+  await assert.rejects(system.stop(ref as never), error);
+  assert.throws(() => system.kill(ref as never), error);
+});
