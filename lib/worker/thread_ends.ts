@@ -115,7 +115,7 @@ export class ThreadEnds {
       const computesOn = probeState.isPending && !this.#endsBusyThreads;
       if (computesOn) this.#host.logger.error(CANNOT_BE_ENDED, { worker: id });
       else this.#host.logger.warn("a worker was ended by force", { worker: id });
-      link.abort(threadEnded(id, new Error("Cannot wait longer: the shutdown has timed out")));
+      link.abort(new Error(`Cannot use link to worker ${id}: the shutdown has timed out`));
       thread.terminate();
       this.#remove(id);
     }
