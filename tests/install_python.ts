@@ -17,7 +17,14 @@
 import { spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import process from "node:process";
-import { canImport, PYTHON, PYTHON_FOLDER, PYTHON_VERSIONS, type PythonPackage } from "./python.ts";
+import {
+  canImport,
+  IS_OWN_PYTHON,
+  PYTHON,
+  PYTHON_FOLDER,
+  PYTHON_VERSIONS,
+  type PythonPackage,
+} from "./python.ts";
 
 /** Time for all of it, in milliseconds. */
 const TIMEOUT_MS = 300_000;
@@ -39,8 +46,7 @@ const INSTALLERS: Readonly<Record<PythonPackage, (version: string) => void>> = {
 };
 
 const began = performance.now();
-const isOwn = process.env.PULSING_TEST_PYTHON === undefined;
-if (isOwn && !existsSync(PYTHON)) run("python3", ["-m", "venv", "--clear", PYTHON_FOLDER]);
+if (IS_OWN_PYTHON && !existsSync(PYTHON)) run("python3", ["-m", "venv", "--clear", PYTHON_FOLDER]);
 for (const name of ["ray", "torch"] as const) {
   const version = PYTHON_VERSIONS[name];
   if (!canImport(name)) INSTALLERS[name](version);

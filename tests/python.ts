@@ -38,6 +38,9 @@ export const PYTHON_FOLDER: string = join(
 export const PYTHON: string = process.env.PULSING_TEST_PYTHON ??
   join(PYTHON_FOLDER, "bin", "python");
 
+/** Whether the interpreter is the one in {@link PYTHON_FOLDER}. */
+export const IS_OWN_PYTHON: boolean = process.env.PULSING_TEST_PYTHON === undefined;
+
 /**
  * Whether the interpreter can really import a package. The first success takes some seconds, and is
  * noted in the folder of the installed packages.
@@ -46,7 +49,7 @@ export const PYTHON: string = process.env.PULSING_TEST_PYTHON ??
  * it, every Python process of a test compiles them again and needs twice as long to start.
  */
 export function canImport(name: PythonPackage): boolean {
-  const note = PYTHON.startsWith(PYTHON_FOLDER) ? join(PYTHON_FOLDER, `${name}.works`) : undefined;
+  const note = IS_OWN_PYTHON ? join(PYTHON_FOLDER, `${name}.works`) : undefined;
   if (note !== undefined && existsSync(note) && existsSync(PYTHON)) return true;
   const env = { ...process.env, PYTHONDONTWRITEBYTECODE: "" };
   const code = `import ${USED_MODULES[name]}`;

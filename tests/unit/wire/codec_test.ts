@@ -181,14 +181,9 @@ test("decodeValue shares no memory with a socket's Buffer", () => {
   assert.deepEqual(new Uint8Array(buffer), Uint8Array.of(3));
 });
 
-test("decode keeps empty keys and keys that are not ASCII, also when it has seen them before", () => {
-  const keys = ["", "é", "Ã©", "aéb", "aèb", "x".repeat(24), "x".repeat(25)];
-  const value = Object.fromEntries(keys.map((key, index) => [key, index]));
-  for (let times = 0; times < 2; times++) assert.deepEqual(copyOf(value), value);
-});
-
-test("decode tells keys apart that have the same place in its cache", () => {
-  const records = ["name", "nime", "nbme", "", "n", "é", "name"].map((key) => ({ [key]: 1 }));
+test("decode tells keys apart that share a place in its cache, are empty, long or not ASCII", () => {
+  const odd = ["", "n", "é", "Ã©", "aéb", "aèb", "x".repeat(24), "x".repeat(25)];
+  const records = ["name", "nime", "nbme", ...odd, "name"].map((key) => ({ [key]: 1 }));
   const bytes = encodeValue(records);
   const decoder = new Decoder(DEFAULT_LIMITS);
   for (let round = 0; round < 3; round++) {
