@@ -7,7 +7,7 @@
 import type { ActorPath } from "../address.ts";
 import type { Clock } from "../world/clock.ts";
 
-/** @param paths The names that have changed, if nothing else has. */
+/** Hears of a change. It gets the paths that have changed, if nothing else has. */
 export type ChangeListener = (paths?: readonly ActorPath[]) => void;
 
 /** Calls listeners at every change. */

@@ -46,10 +46,12 @@ export class PoolWorker implements WorkerLoad, LaunchedThread {
   readonly relayed: Map<ActorId, RelayedActor> = new Map();
   /** The workers that this one has a channel to. */
   readonly peers: Set<WorkerId> = new Set();
-  /** Actors that wait for this worker to answer, and go to another one if it does not. */
-  expectedActors = 0;
   /** Resolves when a new worker can take actors; `undefined` once it can. */
   preparing: Promise<void> | undefined = undefined;
+  /** Why its link is down; `undefined` while it is up. */
+  loss: Error | undefined = undefined;
+  /** Actors that wait for it to be prepared, or to answer; without an answer they go elsewhere. */
+  expectedActors = 0;
   /** Whether it has not answered the question for a new actor in time. */
   isLate = false;
   #answer: Promise<void> | undefined = undefined;
@@ -175,6 +177,7 @@ export class PoolWorker implements WorkerLoad, LaunchedThread {
 
   /** To be called when the worker is gone. */
   lost(error: Error): void {
+    this.loss = error;
     const actors = [...this.relayed.values()];
     this.relayed.clear();
     for (const actor of actors) actor.lost(error);

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { PulsingRuntimeError } from "../errors.ts";
+import { asError, PulsingRuntimeError } from "../errors.ts";
 
 /** The error for a worker that could not be started. */
 export function cannotStart(cause: Error): PulsingRuntimeError {
@@ -12,6 +12,12 @@ export function cannotStart(cause: Error): PulsingRuntimeError {
     `Cannot start worker: ${cause.message}`,
     { kind: "spawn-failed", cause },
   );
+}
+
+/** The error for a worker whose link has failed with `error` before its first answer. */
+export function lostAtStart(error: unknown): PulsingRuntimeError {
+  const cause = error instanceof PulsingRuntimeError ? error.cause : undefined;
+  return cannotStart(cause instanceof Error ? cause : asError(error));
 }
 
 /** No worker can take an actor, and no other one may be started. */

@@ -34,7 +34,8 @@ const PORTION = 512;
  * Sends members and names to all workers, and later only what has changed.
  *
  * A change of this node's own names is sent at once, ahead of the calls that follow. Changes from
- * other nodes are sent once per turn of the event loop. Without workers it holds and does nothing.
+ * other nodes are sent in the next turn of the event loop, and thousands of them over several turns.
+ * Without workers it holds and does nothing.
  */
 export class ViewFeed {
   readonly #clock: Clock;
@@ -57,17 +58,17 @@ export class ViewFeed {
   /**
    * Sends everything to a new worker, and all changes from then on.
    *
-   * @returns Resolves when all names are sent; `undefined` if they are already.
+   * @returns Resolves when all names are sent; `undefined` if all were sent at once.
    */
   attach(link: Link): Promise<void> | undefined {
     this.#stop ??= this.#view.onChange((paths) => this.#onChange(paths));
-    this.#send(this.#links, this.#changesOfMembers(), []);
     this.#send([link], [...this.#sentMembers.values()], []);
     this.#links.add(link);
     return this.#inPortions(this.#allPaths(), (paths) => {
       if (!this.#links.has(link)) return;
-      this.#sendNames([...this.#links].filter((other) => other !== link), paths);
+      // First what the other workers have: the changes are relative to that.
       this.#send([link], [], paths.flatMap((path) => this.#sentNames.get(path) ?? []));
+      this.#sendChangesOf(paths);
     });
   }
 
@@ -83,7 +84,9 @@ export class ViewFeed {
 
   /** To be called when a name of this node has been registered or unregistered. */
   changed(path: ActorPath | undefined): void {
-    if (this.#links.size > 0 && path !== undefined) this.#sendNames(this.#links, [path]);
+    if (this.#links.size > 0 && path !== undefined) {
+      this.#send(this.#links, [], this.#changesOfName(path));
+    }
   }
 
   #onChange(paths: readonly ActorPath[] | undefined): void {
@@ -98,10 +101,8 @@ export class ViewFeed {
     const changed = this.#changedPaths;
     this.#changedPaths = new Set();
     if (this.#links.size > 0) {
-      this.#send(this.#links, this.#changesOfMembers(), []);
-      await this.#inPortions(changed === undefined ? this.#allPaths() : [...changed], (paths) => {
-        if (this.#links.size > 0) this.#sendNames(this.#links, paths);
-      });
+      const paths = changed === undefined ? this.#allPaths() : [...changed];
+      await this.#inPortions(paths, (portion) => this.#sendChangesOf(portion));
     }
     this.#isScheduled = false;
     if (this.#changedPaths?.size !== 0) this.#onChange([]); // more has changed meanwhile
@@ -113,22 +114,29 @@ export class ViewFeed {
     return [...paths];
   }
 
-  /** Lets the event loop turn during a long list; returns `undefined` if it had no need to. */
+  /**
+   * Calls `send` at least once, and lets the event loop turn during a long list.
+   *
+   * @returns Resolves at the end of the list; `undefined` if that was reached at once.
+   */
   #inPortions(
     paths: readonly ActorPath[],
     send: (portion: readonly ActorPath[]) => void,
     first = 0,
   ): Promise<void> | undefined {
-    for (let at = first; at < paths.length; at += PORTION) {
-      const pause = at > first ? this.#slice.pause() : undefined;
+    for (let at = first;;) {
+      send(paths.slice(at, at += PORTION));
+      if (at >= paths.length) return undefined;
+      const pause = this.#slice.pause();
       if (pause !== undefined) return pause.then(() => this.#inPortions(paths, send, at));
-      send(paths.slice(at, at + PORTION));
     }
-    return undefined;
   }
 
-  #sendNames(links: Iterable<Link>, paths: readonly ActorPath[]): void {
-    this.#send(links, [], paths.flatMap((path) => this.#changesOfName(path)));
+  /** Members go with each portion: a worker that loses a name looks whether its owner drains. */
+  #sendChangesOf(paths: readonly ActorPath[]): void {
+    if (this.#links.size === 0) return;
+    const entries = paths.flatMap((path) => this.#changesOfName(path));
+    this.#send(this.#links, this.#changesOfMembers(), entries);
   }
 
   #changesOfMembers(): readonly Member[] {

@@ -16,7 +16,7 @@ import type { LinkHost } from "../link/link_host.ts";
 import { CurrentActor } from "./current_actor.ts";
 import { ThreadEnds } from "./thread_ends.ts";
 import { PoolWorker, type RelayedActor } from "./pool_worker.ts";
-import { allStuck, cannotStart, shutDown } from "./start_errors.ts";
+import { allStuck, cannotStart, lostAtStart, shutDown } from "./start_errors.ts";
 import { linkThreads } from "./thread_link.ts";
 import { chooseWorker } from "./worker_choice.ts";
 import { MAX_WORKERS, type WorkerId, workerId, workerIdIn } from "./worker_id.ts";
@@ -123,7 +123,11 @@ export class WorkerPool {
       const isOnlyChoice = worker.isBusy ||
         (!worker.mayRunKilled && (max === 1 || !worker.hasStarted));
       worker.expectedActors++; // counts for actors that are assigned meanwhile
-      if (worker.preparing !== undefined) await worker.preparing;
+      if (worker.preparing !== undefined) {
+        await worker.preparing;
+        // Another thread would fail to start in the same way.
+        if (worker.loss !== undefined && !this.#isShuttingDown) throw lostAtStart(worker.loss);
+      }
       const isTaken = isOnlyChoice || await this.#answersInTime(worker);
       worker.expectedActors--;
       if (isTaken && this.#workers.has(worker.id)) {

@@ -5,13 +5,12 @@
  */
 
 import { type ActorId, isId } from "../../address.ts";
-import { PulsingRuntimeError } from "../../errors.ts";
 import { readCaller } from "../../link/calls/caller_address.ts";
 import { RemoteTarget } from "../../link/calls/remote_target.ts";
 import type { Addressee, LinkHost } from "../../link/link_host.ts";
 import type { PoolWorker, RelayedActor } from "../../worker/pool_worker.ts";
 import type { StartedInstance } from "../../worker/relay_body.ts";
-import { cannotStart } from "../../worker/start_errors.ts";
+import { lostAtStart } from "../../worker/start_errors.ts";
 import { ThreadService } from "../../worker/thread_service.ts";
 import { ViewFeed } from "../../worker/view_feed.ts";
 import { WorkerPool } from "../../worker/worker_pool.ts";
@@ -92,7 +91,7 @@ export class NodePool {
       return { worker, metadata };
     } catch (error) {
       worker.relayed.delete(actorId);
-      throw worker.hasStarted || signal.aborted ? error : cannotStart(causeOf(error));
+      throw worker.hasStarted || signal.aborted ? error : lostAtStart(error);
     } finally {
       signal.removeEventListener("abort", kill);
     }
@@ -124,9 +123,4 @@ export class NodePool {
     const found = this.#parts.refs.refTo({ actorId, nodeId, path, address, className: undefined });
     return found.target instanceof RemoteTarget ? found.target : undefined;
   }
-}
-
-function causeOf(error: unknown): Error {
-  if (error instanceof PulsingRuntimeError && error.cause instanceof Error) return error.cause;
-  return error instanceof Error ? error : new Error(String(error));
 }

@@ -1,10 +1,11 @@
 /** What a node sends to its workers, and the view that they make of it. */
 
 import assert from "node:assert/strict";
+import { setImmediate as nextTurn } from "node:timers/promises";
 import fc from "fast-check";
 import type { ActorPath } from "../../../lib/address.ts";
 import type { ChangeListener } from "../../../lib/cluster/change_notifier.ts";
-import type { Member } from "../../../lib/cluster/membership/member.ts";
+import type { Member, MemberRecord } from "../../../lib/cluster/membership/member.ts";
 import type { RegistryEntry } from "../../../lib/cluster/gossip/owned_names.ts";
 import type { Link } from "../../../lib/link/link.ts";
 import { ManualClock } from "../../../lib/testing/time/manual_clock.ts";
@@ -25,7 +26,7 @@ const SELF = member(1);
 /** A view that the tests change. */
 class View {
   readonly names = new Map<string, RegistryEntry>();
-  known: readonly Member[] = [SELF];
+  known: readonly MemberRecord[] = [SELF];
   listeners = new Set<ChangeListener>();
   version = 0;
 
@@ -58,6 +59,14 @@ function worker(): { mirror: MirroredView; link: Link; messages: number } {
     mirror.receive(SELF.nodeId, structuredClone(message));
   };
   return Object.assign(seen, { link: { control } as unknown as Link });
+}
+
+const MANY = 6_000;
+
+function viewOfMany(node: number): View {
+  const view = new View();
+  for (let index = 0; index < MANY; index++) view.set(node, `actors/${index}`);
+  return view;
 }
 
 function shown(entries: readonly RegistryEntry[]): string[] {
@@ -131,12 +140,10 @@ test("view feed: a change of one name does not read all names", async () => {
 });
 
 test("view feed: many names are sent over several turns, with the changes meanwhile", async () => {
-  const [view, workers] = [new View(), [worker(), worker()]];
-  const paths = Array.from({ length: 6_000 }, (_, index) => `actors/${index}`);
-  for (const path of paths) view.set(1, path);
+  const [view, workers] = [viewOfMany(1), [worker(), worker()]];
   const feed = new ViewFeed(hastyClock(), view);
   const sent = workers.map(({ link }) => feed.attach(link));
-  assert.ok(workers.every(({ mirror }) => mirror.entries().length < paths.length));
+  assert.ok(workers.every(({ mirror }) => mirror.entries().length < MANY));
   for (const path of ["actors/0", "actors/5999"]) view.names.delete(`1 ${path}`);
   for (const path of ["actors/1", "actors/5998", "actors/new"]) view.set(1, path);
   view.notify();
@@ -148,6 +155,31 @@ test("view feed: many names are sent over several turns, with the changes meanwh
   for (const { mirror } of workers) {
     assert.deepEqual(shown(mirror.entries()), shown(view.entries()));
   }
+});
+
+test("view feed: names that stop while two workers start stay in neither of them", async () => {
+  const [view, workers] = [viewOfMany(1), [worker(), worker()]];
+  const feed = new ViewFeed(hastyClock(), view);
+  const sent = workers.map(({ link }) => feed.attach(link));
+  await nextTurn();
+  view.names.clear();
+  view.notify();
+  await Promise.all(sent);
+  await eventually(() => workers.every(({ mirror }) => mirror.entries().length === 0));
+});
+
+test("view feed: a worker hears that a node drains before it loses a name of it", async () => {
+  const [view, { link, mirror }] = [viewOfMany(2), worker()];
+  view.known = [SELF, member(2)];
+  await new ViewFeed(hastyClock(), view).attach(link);
+  view.notify();
+  await nextTurn(); // all names are being compared
+  view.known = [SELF, { ...member(2), isDraining: true }];
+  view.names.clear();
+  view.notify();
+  while (mirror.entries().length === MANY) await nextTurn();
+  assert.equal(mirror.member(id(2))?.isDraining, true);
+  await eventually(() => mirror.entries().length === 0);
 });
 
 test("view feed: without workers it does not listen", () => {

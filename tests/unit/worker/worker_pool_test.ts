@@ -9,10 +9,15 @@ import { memory, MemoryNetwork, silentLogger } from "../../../mod.ts";
 import { test } from "../../harness.ts";
 import { BareNode } from "../../leak/bare_node.ts";
 
-test("a new worker gets no actor before the node has sent it all names", async () => {
+/** A pool whose workers are sent names until the test ends that. */
+function setUp() {
   const clock = new ManualClock();
   const { host } = new BareNode({ clock, transport: memory(new MemoryNetwork(clock)) });
-  const thread = { connection: { start() {} } } as unknown as WorkerThread;
+  const thread = {
+    connection: { start() {} },
+    probe() {},
+    terminate() {},
+  } as unknown as WorkerThread;
   const sending = Promise.withResolvers<void>();
   const pool = new WorkerPool({
     clock,
@@ -29,11 +34,27 @@ test("a new worker gets no actor before the node has sent it all names", async (
     onDown() {},
   });
   const { signal } = new AbortController();
-  for (const actorId of ["one", "two"]) void pool.assign(actorId, {} as RelayedActor, signal);
+  const assign = (actorId: string) => pool.assign(actorId, {} as RelayedActor, signal);
+  return { clock, pool, sending, assign };
+}
+
+test("a new worker gets no actor before the node has sent it all names", async () => {
+  const { clock, pool, sending, assign } = setUp();
+  for (const actorId of ["one", "two"]) void assign(actorId);
   const assigned = () => pool.workers.flatMap(({ relayed }) => [...relayed.keys()]);
   await clock.settle();
   assert.deepEqual([pool.workers.length, assigned()], [1, []]);
   sending.resolve();
   await clock.settle();
   assert.deepEqual(assigned(), ["one", "two"]);
+});
+
+test("a worker that ends while it is sent the names fails the spawn, and is not replaced", async () => {
+  const { clock, pool, sending, assign } = setUp();
+  const assigned = assign("one");
+  await clock.settle();
+  pool.linkDown(pool.workers[0]!, new Error("no such module"));
+  sending.resolve();
+  await assert.rejects(assigned, { kind: "spawn-failed", message: /no such module/ });
+  assert.deepEqual(pool.workers, []);
 });
