@@ -23,11 +23,16 @@ const CALL_COST = 8;
 /** The bytes of a body that cost as much as an item, as a power of 2: they are decoded. */
 const BODY_SHIFT = 9;
 
-/** The same for a message of the cluster, whose members and names are also checked and merged. */
-const CONTROL_SHIFT = 3;
-
 /** The same for the bytes of a chunk, which are only copied. */
 const CHUNK_SHIFT = 12;
+
+/**
+ * The shift for a message of the cluster, whose names are also checked and merged.
+ *
+ * It allows about 3 000 names a turn. With fewer, a node whose own work takes 50 ms a turn would
+ * not get 100 000 names within `joinTimeoutMs`.
+ */
+const CONTROL_SHIFT = 6;
 
 /** The link that is read. */
 export interface ReadTurnsOptions {

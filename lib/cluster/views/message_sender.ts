@@ -12,25 +12,30 @@ import { splitMessage } from "../gossip/updates.ts";
 import { type ClusterMessage, wireMessageOf } from "../messages.ts";
 
 /**
- * The most answers that wait for a later turn. Further ones are sent at once, so that the link
- * stops reading from a peer that asks faster than it reads.
+ * The most messages that wait for a later turn. With more, all are sent at once. That fills the
+ * outbox of a peer that asks faster than it reads, and its link then stops reading from it.
  */
 const MAX_WAITING = 64;
 
 type Receiver = Pick<Link, "nodeId" | "isUp" | "control">;
 
+/** The parts of a message that are not sent yet. */
+type Waiting = readonly [link: Receiver, parts: Iterator<ClusterMessage>];
+
 /**
  * Writes cluster messages to links.
  *
- * Only the answer of a comparison can have all names of the cluster. Other messages may overtake
- * its parts, because updates can be merged in any order.
+ * Only an answer in a comparison can have all names of the cluster. The answers keep their order,
+ * because the other node counts them. Probes and gossip may overtake them: updates can be merged in
+ * any order.
  */
 export class MessageSender {
   readonly #warnings: RateLimitedWarnings;
   readonly #slice: TimeSlice;
   readonly #maxBytes: number;
-  /** The remaining parts of answers, the oldest answer first. */
-  readonly #waiting: [Receiver, Iterator<ClusterMessage>][] = [];
+  /** The oldest message is first. */
+  readonly #waiting: Waiting[] = [];
+  #isPaused = false;
 
   constructor(
     { clock, limits }: Pick<NodeBasics, "clock" | "limits">,
@@ -45,23 +50,38 @@ export class MessageSender {
   /** Sends a message. A part that cannot be sent is only logged. */
   send(link: Receiver, message: ClusterMessage): void {
     const parts = splitMessage(wireMessageOf(message), this.#maxBytes);
-    const isAnswer = message.kind === "names" && message.entries !== undefined;
-    if (!isAnswer || this.#waiting.length >= MAX_WAITING) {
+    if (message.kind !== "names" && message.kind !== "summary") {
       for (const part of parts) this.#write(link, part);
-    } else if (this.#waiting.push([link, parts]) === 1) this.#sendWaiting();
+      return;
+    }
+    this.#waiting.push([link, parts]);
+    if (this.#waiting.length > MAX_WAITING) this.flush();
+    else if (!this.#isPaused) this.#sendForSlice();
   }
 
-  #sendWaiting(): void {
-    for (let first = this.#waiting[0]; first !== undefined; first = this.#waiting[0]) {
-      const [link, parts] = first;
-      const { done, value: part } = parts.next();
-      if (!done) this.#write(link, part);
-      if (done || !link.isUp) this.#waiting.shift();
-      else if (part.kind === "gossip") { // not the last part
-        const pause = this.#slice.pause();
-        if (pause !== undefined) return void pause.then(() => this.#sendWaiting());
-      }
+  /** Sends everything that waits. */
+  flush(): void {
+    while (this.#waiting.length > 0) this.#sendPart();
+  }
+
+  #sendForSlice(): void {
+    this.#isPaused = false;
+    while (this.#waiting.length > 0) {
+      const pause = this.#sendPart() === "more" ? this.#slice.pause() : undefined;
+      if (pause === undefined) continue;
+      this.#isPaused = true;
+      return void pause.then(() => this.#sendForSlice());
     }
+  }
+
+  /** Sends the next part of the oldest message, and returns whether that has more. */
+  #sendPart(): "more" | "last" {
+    const [link, parts] = this.#waiting[0] as Waiting; // the callers have checked the length
+    const part: ClusterMessage = parts.next().value;
+    this.#write(link, part);
+    if (part.kind === "gossip" && link.isUp) return "more"; // the last part has the message's kind
+    this.#waiting.shift();
+    return "last";
   }
 
   #write(link: Receiver, part: ClusterMessage): void {

@@ -81,6 +81,7 @@ export class ViewDriver<V extends ClusterView> {
   stop(): void {
     this.#isStopped = true;
     this.#timer?.cancel();
+    this.#sender.flush(); // a node that joins through this one still gets all names
     const message = this.#view.leave();
     for (const link of this.#options.links.all) this.#send(link, message);
     this.#afterEvent();

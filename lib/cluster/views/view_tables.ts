@@ -138,7 +138,8 @@ export abstract class ViewTables {
   withdrawNames(most: number): boolean {
     const { registry, self: { nodeId } } = this;
     const withdrawn = this.#withdrawn ??= new WithdrawnNames(nodeId, registry.changed);
-    const own = registry.of(nodeId); // keeps no stopped entries, since it knows every change
+    // A node keeps no stopped entries of its own, so the table is empty in the end.
+    const own = registry.of(nodeId);
     for (const entry of [...own?.entries().take(most) ?? []]) {
       this.unregister(entry.path, entry.actorId);
       withdrawn.add(entry);

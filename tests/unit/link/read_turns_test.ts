@@ -20,8 +20,8 @@ function framesPerTurn(kind: FrameKind, bytes: number): number {
   return frames;
 }
 
-test("a turn ends after one full message of names, but not after a few probes or large items", () => {
-  assert.equal(framesPerTurn(FrameKind.control, 32_768), 1);
+test("a turn ends sooner after messages of names than after items of their size", () => {
+  assert.equal(framesPerTurn(FrameKind.control, 32_768), 8);
   assert.ok(framesPerTurn(FrameKind.control, 50) > 500);
   assert.ok(framesPerTurn(FrameKind.item, 32_768) > 50);
 });

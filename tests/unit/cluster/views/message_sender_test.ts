@@ -33,6 +33,15 @@ test("an answer with many names is sent over several turns, and an ack overtakes
   assert.deepEqual(sent.flatMap((part) => part.entries ?? []), entries);
 });
 
+test("a summary does not overtake an answer, and a flush sends both at once", () => {
+  const { sender, link, sent } = setUp();
+  sender.send(link, ANSWER);
+  sender.send(link, { kind: "summary", bucket: 0, rows: [] });
+  assert.ok(sent.every(({ kind }) => kind === "gossip"));
+  sender.flush();
+  assert.deepEqual(sent.slice(-2).map(({ kind }) => kind), ["names", "summary"]);
+});
+
 test("the rest of an answer is dropped when its link ends, and the next one is sent", async () => {
   const { sender, link, sent } = setUp();
   let parts = 0;
@@ -47,6 +56,6 @@ test("the rest of an answer is dropped when its link ends, and the next one is s
 test("a peer that asks again and again leaves a limited number of answers waiting", async () => {
   const { sender, link, sent } = setUp();
   for (let asked = 0; asked < 100; asked++) sender.send(link, ANSWER);
-  assert.equal(sent.filter(({ kind }) => kind === "names").length, 100 - 64);
+  assert.equal(sent.filter(({ kind }) => kind === "names").length, 65);
   await eventually(() => sent.length === 100 * entries.length);
 });
