@@ -27,7 +27,7 @@ const BODY_SHIFT = 9;
 const CHUNK_SHIFT = 12;
 
 /**
- * The shift for a message of the cluster, whose names are also checked and merged.
+ * Like {@link BODY_SHIFT}, for cluster messages: their names are also checked and merged.
  *
  * It allows about 3 000 names a turn. With fewer, a node whose own work takes 50 ms a turn would
  * not get 100 000 names within `joinTimeoutMs`.

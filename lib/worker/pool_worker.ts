@@ -46,11 +46,11 @@ export class PoolWorker implements WorkerLoad, LaunchedThread {
   readonly relayed: Map<ActorId, RelayedActor> = new Map();
   /** The workers that this one has a channel to. */
   readonly peers: Set<WorkerId> = new Set();
-  /** Resolves when a new worker can take actors; `undefined` once it can. */
+  /** Resolves when a new worker has been sent all names, or is gone; `undefined` after that. */
   preparing: Promise<void> | undefined = undefined;
   /** Why its link is down; `undefined` while it is up. */
   loss: Error | undefined = undefined;
-  /** Actors that wait for it to be prepared, or to answer; without an answer they go elsewhere. */
+  /** Actors that have chosen this worker, and wait until it is prepared or answers. */
   expectedActors = 0;
   /** Whether it has not answered the question for a new actor in time. */
   isLate = false;

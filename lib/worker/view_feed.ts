@@ -34,8 +34,8 @@ const PORTION = 512;
  * Sends members and names to all workers, and later only what has changed.
  *
  * A change of this node's own names is sent at once, ahead of the calls that follow. Changes from
- * other nodes are sent in the next turn of the event loop, and thousands of them over several turns.
- * Without workers it holds and does nothing.
+ * other nodes are sent in the next turn of the event loop, or after a long list that is being sent
+ * over several turns. Without workers it holds and does nothing.
  */
 export class ViewFeed {
   readonly #clock: Clock;
@@ -66,7 +66,7 @@ export class ViewFeed {
     this.#links.add(link);
     return this.#inPortions(this.#allPaths(), (paths) => {
       if (!this.#links.has(link)) return;
-      // First what the other workers have: the changes are relative to that.
+      // The new worker first gets what the others have, because only differences from that follow.
       this.#send([link], [], paths.flatMap((path) => this.#sentNames.get(path) ?? []));
       this.#sendChangesOf(paths);
     });
@@ -84,14 +84,19 @@ export class ViewFeed {
 
   /** To be called when a name of this node has been registered or unregistered. */
   changed(path: ActorPath | undefined): void {
-    if (this.#links.size > 0 && path !== undefined) {
-      this.#send(this.#links, [], this.#changesOfName(path));
-    }
+    if (this.#links.size === 0 || path === undefined) return;
+    const entries = this.#changesOfName(path);
+    // Other nodes' instances may have changed too. If not, comparing all members is wasted.
+    this.#send(this.#links, entries.length > 1 ? this.#changesOfMembers() : [], entries);
   }
 
   #onChange(paths: readonly ActorPath[] | undefined): void {
     if (paths === undefined) this.#changedPaths = undefined;
     else for (const path of paths) this.#changedPaths?.add(path);
+    this.#schedule();
+  }
+
+  #schedule(): void {
     if (this.#isScheduled) return;
     this.#isScheduled = true;
     this.#clock.defer(() => void this.#sendChanges());
@@ -105,7 +110,8 @@ export class ViewFeed {
       await this.#inPortions(paths, (portion) => this.#sendChangesOf(portion));
     }
     this.#isScheduled = false;
-    if (this.#changedPaths?.size !== 0) this.#onChange([]); // more has changed meanwhile
+    const hasMore = this.#changedPaths === undefined || this.#changedPaths.size > 0;
+    if (hasMore) this.#schedule();
   }
 
   #allPaths(): readonly ActorPath[] {
@@ -125,7 +131,8 @@ export class ViewFeed {
     first = 0,
   ): Promise<void> | undefined {
     for (let at = first;;) {
-      send(paths.slice(at, at += PORTION));
+      send(paths.slice(at, at + PORTION));
+      at += PORTION;
       if (at >= paths.length) return undefined;
       const pause = this.#slice.pause();
       if (pause !== undefined) return pause.then(() => this.#inPortions(paths, send, at));

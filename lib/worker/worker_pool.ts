@@ -125,7 +125,7 @@ export class WorkerPool {
       worker.expectedActors++; // counts for actors that are assigned meanwhile
       if (worker.preparing !== undefined) {
         await worker.preparing;
-        // Another thread would fail to start in the same way.
+        // No retry: another thread would fail to start in the same way.
         if (worker.loss !== undefined && !this.#isShuttingDown) throw lostAtStart(worker.loss);
       }
       const isTaken = isOnlyChoice || await this.#answersInTime(worker);

@@ -25,9 +25,9 @@ type Waiting = readonly [link: Receiver, parts: Iterator<ClusterMessage>];
 /**
  * Writes cluster messages to links.
  *
- * Only an answer in a comparison can have all names of the cluster. The answers keep their order,
- * because the other node counts them. Probes and gossip may overtake them: updates can be merged in
- * any order.
+ * Only a `names` message can have all names of the cluster. On each link, `names` and `summary`
+ * messages keep their order, because the other node counts them. Probes and gossip may overtake
+ * them, since updates can be merged in any order.
  */
 export class MessageSender {
   readonly #warnings: RateLimitedWarnings;
@@ -50,7 +50,7 @@ export class MessageSender {
   /** Sends a message. A part that cannot be sent is only logged. */
   send(link: Receiver, message: ClusterMessage): void {
     const parts = splitMessage(wireMessageOf(message), this.#maxBytes);
-    if (message.kind !== "names" && message.kind !== "summary") {
+    if (!this.#mayWait(link, message)) {
       for (const part of parts) this.#write(link, part);
       return;
     }
@@ -64,6 +64,11 @@ export class MessageSender {
     while (this.#waiting.length > 0) this.#sendPart();
   }
 
+  #mayWait(link: Receiver, { kind, entries }: ClusterMessage): boolean {
+    if (kind !== "names" && kind !== "summary") return false;
+    return entries !== undefined || this.#waiting.some(([other]) => other === link);
+  }
+
   #sendForSlice(): void {
     this.#isPaused = false;
     while (this.#waiting.length > 0) {
@@ -74,7 +79,7 @@ export class MessageSender {
     }
   }
 
-  /** Sends the next part of the oldest message, and returns whether that has more. */
+  /** Sends the next part of the oldest message. If its link is down, the rest is dropped. */
   #sendPart(): "more" | "last" {
     const [link, parts] = this.#waiting[0] as Waiting; // the callers have checked the length
     const part: ClusterMessage = parts.next().value;

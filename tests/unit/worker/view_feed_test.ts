@@ -182,6 +182,18 @@ test("view feed: a worker hears that a node drains before it loses a name of it"
   await eventually(() => mirror.entries().length === 0);
 });
 
+test("view feed: a change of an own name does not overtake the drain of a node that shares it", () => {
+  const [view, { link, mirror }] = [new View(), worker()];
+  view.known = [SELF, member(2)];
+  for (const node of [1, 2]) view.set(node, "actors/a");
+  const feed = new ViewFeed(new ManualClock(), view);
+  feed.attach(link);
+  view.known = [SELF, { ...member(2), isDraining: true }];
+  view.names.clear();
+  feed.changed("actors/a");
+  assert.deepEqual([mirror.entries(), mirror.member(id(2))?.isDraining], [[], true]);
+});
+
 test("view feed: without workers it does not listen", () => {
   const [view, clock] = [new View(), new ManualClock()];
   const feed = new ViewFeed(clock, view);

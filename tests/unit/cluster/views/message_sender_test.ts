@@ -38,6 +38,9 @@ test("a summary does not overtake an answer, and a flush sends both at once", ()
   sender.send(link, ANSWER);
   sender.send(link, { kind: "summary", bucket: 0, rows: [] });
   assert.ok(sent.every(({ kind }) => kind === "gossip"));
+  let toOther = 0;
+  sender.send({ ...link, control: () => toOther++ }, { kind: "summary", bucket: 0, rows: [] });
+  assert.equal(toOther, 1, "other links do not wait");
   sender.flush();
   assert.deepEqual(sent.slice(-2).map(({ kind }) => kind), ["names", "summary"]);
 });
