@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { ManualClock, TestCluster } from "../../lib/testing/mod.ts";
-import { systemClock } from "../../lib/world/clock.ts";
+import { type Clock, systemClock } from "../../lib/world/clock.ts";
 import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
 import { hastyClock } from "../hasty_clock.ts";
