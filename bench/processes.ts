@@ -80,7 +80,7 @@ export async function outputOf([program = "", ...args]: readonly string[]): Prom
 }
 
 /** The arguments of the runtime in front of the file to run. */
-function runArgs(): readonly string[] {
+export function runArgs(): readonly string[] {
   if ("deno" in process.versions) return ["run", "-A"];
   return "bun" in process.versions ? ["run"] : [];
 }

@@ -3,6 +3,7 @@
  *
  * `scale.ts [case]...`. Times are CPU time of the main thread, so other processes add nothing to
  * them. A loop of the caller that starts the work counts for the cost, but not for the longest turn.
+ * Each case runs in its own process, so that it does not collect the garbage of another one.
  *
  * @module
  */
@@ -12,8 +13,10 @@
 import process from "node:process";
 import { clearImmediate, setImmediate } from "node:timers";
 import { setTimeout as sleep } from "node:timers/promises";
+import { fileURLToPath } from "node:url";
 import * as pul from "../mod.ts";
 import { expectCount } from "./harness.ts";
+import { outputOf, runArgs } from "./processes.ts";
 import { Echo } from "./worker_actor.ts";
 
 const MANY = 100_000;
@@ -67,8 +70,13 @@ if (unknown !== undefined) {
 
 for (const run of cases) {
   if (chosen.length > 0 && !chosen.includes(run.name)) continue;
-  await using system = await pul.actorSystem({ logger: pul.silentLogger, limits });
-  await run(system);
+  if (chosen.length === 1) {
+    await using system = await pul.actorSystem({ logger: pul.silentLogger, limits });
+    await run(system);
+  } else {
+    const command = [process.execPath, ...runArgs(), fileURLToPath(import.meta.url), run.name];
+    process.stdout.write(await outputOf(command));
+  }
 }
 
 async function refusals(system: pul.ActorSystem): Promise<void> {
