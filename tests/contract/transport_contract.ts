@@ -337,10 +337,16 @@ function lookupContract(name: string, make: () => Transport): void {
     const reason = new Error("no longer wanted");
     await assert.rejects(lookup("localhost:1", { signal: AbortSignal.abort(reason) }), reason);
     const controller = new AbortController();
-    const looking = lookup("localhost:1", { signal: controller.signal });
+    const { signal } = controller;
+    // The resolver cannot be stopped. A transport removes its listener when the resolver has ended.
+    let listeners = 0;
+    const add = signal.addEventListener.bind(signal, "abort");
+    signal.addEventListener = (_: string, listener: EventListener) => (listeners++, add(listener));
+    signal.removeEventListener = () => void listeners--;
+    const looking = lookup("localhost:1", { signal });
     controller.abort(reason);
     await assert.rejects(looking, reason);
-    await lookup("localhost:1"); // ends after the first lookup, which cannot be stopped
+    await eventually(() => listeners === 0);
   });
 }
 
