@@ -34,10 +34,11 @@ async function answer(request: Request): Promise<Response> {
   });
 }
 
-async function open(handshakeTimeoutMs = 5_000) {
+/** On 127.0.0.1, nodes of other tests may connect: they dial the ports of their dead members. */
+async function open(handshakeTimeoutMs = 5_000, host = "127.0.0.3") {
   const accepted: { connection: Connection; heard: Heard }[] = [];
   const listener: Listener = await tcp().listen({
-    address: "127.0.0.1:0",
+    address: `${host}:0`,
     handshakeTimeoutMs,
     maxPending: 1_024,
     http: answer,
@@ -64,7 +65,7 @@ async function exchange(address: string, ...pieces: (string | Uint8Array)[]): Pr
 }
 
 test("shared port: a POST body is echoed, every header line kept, twice on one port", async () => {
-  await using place = await open();
+  await using place = await open(5_000, "127.0.0.1"); // `fetch` may use a proxy for others
   for (const body of ["first", "x".repeat(300_000)]) {
     const response = await fetch(`http://${place.address}/`, { method: "POST", body });
     assert.deepEqual(response.headers.getSetCookie(), ["a=1", "b=2"]);
@@ -73,7 +74,7 @@ test("shared port: a POST body is echoed, every header line kept, twice on one p
 });
 
 test("shared port: a throwing handler answers 500 without the reason", async () => {
-  await using place = await open();
+  await using place = await open(5_000, "127.0.0.1"); // `fetch` may use a proxy for others
   const response = await fetch(`http://${place.address}/throw`);
   assert.equal(response.status, 500);
   assert.doesNotMatch(await response.text(), /secret/);
