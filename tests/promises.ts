@@ -1,5 +1,5 @@
 /**
- * Which tests hold which promise of SEMANTICS.md: checks it, and writes it down in PROMISES.md.
+ * Which tests hold which promise of SEMANTICS.md.
  *
  * A promise is a bold name that begins a paragraph or a list item. `promises.json` has the tests of
  * each one, by heading and name; a test is named by its name, or a part of it. Run this after a
@@ -18,7 +18,7 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { ROOT, sourceFiles } from "./source_file.ts";
 
-/** The command that writes PROMISES.md. */
+/** The command that runs this check. */
 export const COMMAND = "deno run -A tests/promises.ts";
 
 /** The names of tests by heading and promise. */
@@ -35,7 +35,6 @@ export interface Fault {
 }
 
 const PAGE = `${ROOT}.github/SEMANTICS.md`;
-const APPENDIX = `${ROOT}.github/PROMISES.md`;
 const DATA = `${ROOT}tests/promises.json`;
 
 /** Headings whose bold names are no promises. */
@@ -44,11 +43,6 @@ const OTHERS: ReadonlySet<string> = new Set(["What is not promised"]);
 /** SEMANTICS.md. */
 export function readPage(): string {
   return readFileSync(PAGE, "utf8");
-}
-
-/** PROMISES.md as it is. */
-export function readAppendix(): string {
-  return readFileSync(APPENDIX, "utf8");
 }
 
 /** What promises.json says. */
@@ -104,28 +98,6 @@ export function faultsOf(page: string, tests: TestsOfPromises, files: TestFiles)
   return faults;
 }
 
-/** The text of PROMISES.md. */
-export function appendixOf(page: string, tests: TestsOfPromises, files: TestFiles): string {
-  const lines = [
-    "<!-- deno-fmt-ignore-file -->\n",
-    "# Promises and their tests\n",
-    "The promises of [SEMANTICS.md](SEMANTICS.md), each with the tests that fail without it. In the",
-    "name of a test `…` stands for what is computed.\n",
-    `\`${COMMAND}\` writes this page from \`tests/promises.json\`: change that one instead.`,
-  ];
-  for (const [heading, names] of promisesOf(page)) {
-    lines.push(`\n## [${heading}](SEMANTICS.md#${anchorOf(heading)})\n`);
-    for (const name of names) {
-      lines.push(`- **${name}**`);
-      const held = (tests[heading]?.[name] ?? []).flatMap((test) => namesWith(test, files));
-      for (const test of new Set(held)) {
-        lines.push(`  - ${test} (${(files.get(test) ?? []).map(linkTo).join(", ")})`);
-      }
-    }
-  }
-  return `${lines.join("\n")}\n`;
-}
-
 /** The anchor that GitHub gives a heading. */
 export function anchorOf(heading: string): string {
   return heading.toLowerCase().replaceAll(/[^\p{L}\p{N} _-]/gu, "").replaceAll(" ", "-");
@@ -159,10 +131,6 @@ function wordsOf(name: string): readonly string[] {
   return name.toLowerCase().match(/[\p{L}\p{N}]+/gu) ?? [];
 }
 
-function linkTo(path: string): string {
-  return `[${path.replace(/^tests\/|_test\.ts$|\.ts$/g, "")}](../${path})`;
-}
-
 function main(args: readonly string[]): void {
   const files = findTests();
   const tests = readTests();
@@ -172,7 +140,6 @@ function main(args: readonly string[]): void {
     writeFileSync(DATA, `${JSON.stringify(tests, null, 2)}\n`);
     faults = faultsOf(readPage(), tests, files);
   }
-  writeFileSync(APPENDIX, appendixOf(readPage(), tests, files));
   for (const { text } of faults) console.error(text);
   if (faults.length > 0) Deno.exit(1);
 }

@@ -7,17 +7,7 @@ import { DEFAULT_LIMITS } from "../lib/limits.ts";
 import { Ext } from "../lib/wire/codec_hooks.ts";
 import { FrameKind } from "../lib/wire/frame.ts";
 import { test } from "./harness.ts";
-import {
-  anchorOf,
-  appendixOf,
-  COMMAND,
-  faultsOf,
-  findTests,
-  promisesOf,
-  readAppendix,
-  readPage,
-  readTests,
-} from "./promises.ts";
+import { anchorOf, faultsOf, findTests, promisesOf, readPage, readTests } from "./promises.ts";
 import { ROOT } from "./source_file.ts";
 
 const page = readPage();
@@ -27,11 +17,6 @@ test("SEMANTICS.md: every promise names tests that are there", () => {
   const count = [...promisesOf(page).values()].flat().length;
   assert.ok(count > 200, `${count} promises were found`);
   assert.deepEqual(faultsOf(page, readTests(), files).map(({ text }) => text), []);
-});
-
-test("PROMISES.md is what promises.ts writes", () => {
-  const isSame = readAppendix() === appendixOf(page, readTests(), files);
-  assert.ok(isSame, `a promise, or the name or file of a test has changed, run: ${COMMAND}`);
 });
 
 test("SEMANTICS.md: every item of a list begins with the name of a promise", () => {
