@@ -115,7 +115,7 @@ export type {
   HttpApplication,
   HttpConnection,
   SocketEvents,
-} from "./lib/http_handler.ts";
+} from "./lib/contracts/http_handler.ts";
 export type { HttpHandler, InitOptions } from "./lib/system/options/init_options.ts";
 export type { TransportName } from "./lib/system/options/named_transports.ts";
 export { DEFAULT_LIMITS, type Limits } from "./lib/limits.ts";
@@ -192,7 +192,7 @@ export type {
   QueueWriteOptions,
   QueueWriter,
   RecordPlace,
-} from "./lib/queues.ts";
+} from "./lib/contracts/queues.ts";
 export type {
   DeadJob,
   Job,
@@ -204,7 +204,7 @@ export type {
   QueueWorker,
   QueueWorkOptions,
   TakenRecord,
-} from "./lib/jobs.ts";
+} from "./lib/contracts/jobs.ts";
 export type {
   MessageCallback,
   PublishMode,
@@ -217,7 +217,7 @@ export type {
   TopicWaitOptions,
   TopicWriteOptions,
   TopicWriter,
-} from "./lib/topics.ts";
+} from "./lib/contracts/topics.ts";
 
 // The cluster: its members, the instances of a name, and which of them gets a call.
 export type { Member, MemberStatus } from "./lib/cluster/membership/member.ts";
@@ -354,13 +354,13 @@ export type {
   Listener,
   ListenOptions,
   Transport,
-} from "./lib/transport.ts";
+} from "./lib/contracts/transport.ts";
 export type {
   CertificateRequest,
   Certifier,
   Credentials,
   Trust,
   TrustFault,
-} from "./lib/tls_credentials.ts";
+} from "./lib/contracts/tls_credentials.ts";
 import { attachEntity } from "./lib/entity/entity.ts";
 import { setEntityRefs } from "./lib/system/node/ref_table.ts";

@@ -13,7 +13,7 @@
 import process from "node:process";
 import * as pul from "../mod.ts";
 import { bucketKey } from "../lib/queue/bucket_name.ts";
-import { ownerOf } from "../lib/system/services/key_owners.ts";
+import { ownerOf } from "../lib/service/key_owners.ts";
 import { compare, expectCount, oneAtATime, report, type Row } from "./harness.ts";
 import { Peer } from "./processes.ts";
 

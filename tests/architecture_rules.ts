@@ -17,25 +17,30 @@ export type Rule = (file: SourceFile) => string[];
 /**
  * The rooms, bottom up, and what each may import besides itself; a `.ts` entry is one file.
  *
+ * Every room may import `lib/contracts`.
+ *
  * A room includes its inner rooms; what those may import of each other is in {@link INNER_ROOMS}.
  */
 const ROOMS: Readonly<Record<string, readonly string[]>> = {
   "lib": [],
   "lib/world": ["lib"],
+  "lib/contracts": ["lib"],
   "lib/actor": ["lib", "lib/world"],
   "lib/wire": ["lib", "lib/world"],
   "lib/nats": ["lib", "lib/world"],
+  "lib/sqlite": ["lib", "lib/world"],
   "lib/link": ["lib", "lib/world", "lib/actor", "lib/wire"],
   "lib/cluster": ["lib", "lib/world", "lib/actor", "lib/wire", "lib/link"],
   "lib/worker": ["lib", "lib/world", "lib/actor", "lib/wire", "lib/link", "lib/cluster"],
   "lib/system": [
     ...["lib", "lib/world", "lib/actor", "lib/wire", "lib/link", "lib/cluster", "lib/worker"],
   ],
-  "lib/queue": ["lib", "lib/world", "lib/system", "lib/nats"],
-  "lib/topic": ["lib", "lib/world", "lib/system", "lib/actor/call_observer.ts"],
+  "lib/service": ["lib", "lib/world", "lib/actor", "lib/wire", "lib/cluster", "lib/system"],
+  "lib/queue": ["lib", "lib/world", "lib/system", "lib/service", "lib/nats", "lib/sqlite"],
+  "lib/topic": ["lib", "lib/world", "lib/system", "lib/service", "lib/actor/call_observer.ts"],
   "lib/entity": [
-    ...["lib", "lib/world", "lib/actor", "lib/wire", "lib/system", "lib/nats"],
-    "lib/queue/sqlite/errors.ts",
+    ...["lib", "lib/world", "lib/actor", "lib/wire", "lib/system", "lib/service"],
+    ...["lib/nats", "lib/sqlite"],
   ],
   "lib/bootstrap": ["lib", "lib/world", "lib/system"],
   "lib/client": [
@@ -60,7 +65,7 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
   ],
   "lib/dashboard": [
     ...["lib", "lib/world", "lib/actor", "lib/system", "lib/http", "lib/survey"],
-    ...["lib/gateway/plain/json.ts", "lib/gateway/calls/shape_check.ts", "lib/entity/protocol.ts"],
+    ...["lib/gateway/plain/json.ts", "lib/entity/protocol.ts"],
     "transports/port/listener.ts",
   ],
   "lib/cli": [
@@ -262,6 +267,7 @@ function isAllowed(target: string, room: string, inner: string): boolean {
   const folder = posix.dirname(target);
   const allows = (names: readonly string[] = [], name = "") =>
     [name, target].some((one) => names.includes(one));
+  if (roomOf(target) === "lib/contracts") return room !== "lib";
   if (roomOf(target) !== room) return allows(ROOMS[room], roomOf(target));
   return folder === inner || folder === room || inner === room ||
     allows(INNER_ROOMS[inner], folder);

@@ -52,7 +52,9 @@ const cases: Readonly<Record<string, Case>> = {
       'import { a } from "../lib/wire/codec.ts";',
       'import { a } from "../lib/actor/actor_interfaces.ts";',
     ],
-    good: ['import { a } from "../lib/wire/frame.ts"; import { b } from "../lib/transport.ts";'],
+    good: [
+      'import { a } from "../lib/wire/frame.ts"; import { b } from "../lib/contracts/transport.ts";',
+    ],
   },
   "the test kit sees the transports of its clusters": {
     rule: rooms,

@@ -1,6 +1,6 @@
 /** Transports whose connections carry bytes only, so that large messages go in chunks. */
 
-import type { Connection, ConnectionHandler, Transport } from "../lib/transport.ts";
+import type { Connection, ConnectionHandler, Transport } from "../lib/contracts/transport.ts";
 
 /** The same transport without `hand`. */
 export function bytesOnly(transport: Transport): Transport {

@@ -13,7 +13,7 @@ import type {
   Listener,
   ListenOptions,
   Transport,
-} from "../lib/transport.ts";
+} from "../lib/contracts/transport.ts";
 
 /** How many bytes may be on their way in one direction before a writer should wait. */
 const HIGH_WATER_BYTES = 1_048_576;

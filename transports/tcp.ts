@@ -7,7 +7,7 @@
  * @module
  */
 
-import type { Transport } from "../lib/transport.ts";
+import type { Transport } from "../lib/contracts/transport.ts";
 import { LateModule } from "../lib/world/late_module.ts";
 import { loadCertifier } from "./sockets/certifier_loader.ts";
 

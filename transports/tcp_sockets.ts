@@ -6,7 +6,7 @@
 
 import { isNodeUrl } from "../lib/node_url.ts";
 import { loadOutsideCalls } from "../lib/world/async_scope.ts";
-import type { Connection, DialOptions } from "../lib/transport.ts";
+import type { Connection, DialOptions } from "../lib/contracts/transport.ts";
 import { dialSocket } from "./sockets/connect.ts";
 import { SocketConnection } from "./sockets/socket_connection.ts";
 

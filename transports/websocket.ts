@@ -5,7 +5,7 @@
  */
 
 import { loadOutsideCalls } from "../lib/world/async_scope.ts";
-import type { Transport } from "../lib/transport.ts";
+import type { Transport } from "../lib/contracts/transport.ts";
 import { tcp } from "./tcp.ts";
 
 const loadClient = () => loadOutsideCalls(() => import("./websockets/websocket_client.ts"));

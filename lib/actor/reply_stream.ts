@@ -4,7 +4,7 @@
  * @module
  */
 
-import { isCollectionIterator } from "../is_collection_iterator.ts";
+import { isCollectionIterator } from "../world/is_collection_iterator.ts";
 import { refuseClones, showAs } from "./inspect_hooks.ts";
 
 const UNCLONEABLE = Symbol("a stream of an actor, which only messages to actors can carry");

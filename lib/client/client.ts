@@ -6,7 +6,7 @@
 
 import type { ReplyStream } from "../actor/reply_stream.ts";
 import { PulsingRuntimeError } from "../errors.ts";
-import type { RecordPlace } from "../queues.ts";
+import type { RecordPlace } from "../contracts/queues.ts";
 import { systemClock } from "../world/clock.ts";
 import { systemRandom } from "../world/random.ts";
 import { Call, type CallTarget } from "./call.ts";

@@ -7,7 +7,7 @@
 import { isPublicName } from "../actor/classes/methods.ts";
 import { pathOfName } from "../address.ts";
 import { asError } from "../errors.ts";
-import { checkShape } from "../gateway/calls/shape_check.ts";
+import { checkShape } from "../http/shape_check.ts";
 import { ClientCall } from "../http/client_call.ts";
 import type { Identity } from "../http/http_app.ts";
 import { badRequest, HttpError } from "../http/http_error.ts";

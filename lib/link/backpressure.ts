@@ -7,7 +7,7 @@
  */
 
 import type { Limits } from "../limits.ts";
-import type { Connection } from "../transport.ts";
+import type { Connection } from "../contracts/transport.ts";
 import type { Outbox } from "./frames/outbox.ts";
 
 /** Pauses the senders of this node, and pauses reading from a peer that does not read. */

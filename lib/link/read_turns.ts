@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { Connection } from "../transport.ts";
+import type { Connection } from "../contracts/transport.ts";
 import { FrameKind, type FrameReader } from "../wire/frame.ts";
 import type { Clock, Timer } from "../world/clock.ts";
 

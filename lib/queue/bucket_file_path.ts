@@ -4,7 +4,7 @@
  * @module
  */
 
-import { md5Hex } from "../system/services/md5.ts";
+import { md5Hex } from "../service/md5.ts";
 
 /** Names that need no escaping, not even where the file system ignores case. */
 const PLAIN = /^[a-z0-9_-]{1,64}$/;

@@ -6,7 +6,7 @@
  * @module
  */
 
-import { md5Hex } from "../system/services/md5.ts";
+import { md5Hex } from "../service/md5.ts";
 
 /** Names of queues that fit into an actor's path, with two characters before them. */
 const PLAIN = /^[\w-]{1,62}$/;

@@ -4,8 +4,8 @@
  * @module
  */
 
-import { md5 } from "../system/services/md5.ts";
-import type { QueueRetention, QueueStorageOptions } from "../queues.ts";
+import { md5 } from "../service/md5.ts";
+import type { QueueRetention, QueueStorageOptions } from "../contracts/queues.ts";
 
 /**
  * What is known of a queue, or requested for it.

@@ -6,7 +6,7 @@
  * @module
  */
 
-import type { JobFailure } from "../jobs.ts";
+import type { JobFailure } from "../contracts/jobs.ts";
 
 /** What a `put` says about its records. */
 export interface PutLabel {

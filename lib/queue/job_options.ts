@@ -5,7 +5,7 @@
  */
 
 import { MAX_JOB_ID_LENGTH } from "../fixed_limits.ts";
-import type { LeaseOptions, QueueWorkOptions } from "../jobs.ts";
+import type { LeaseOptions, QueueWorkOptions } from "../contracts/jobs.ts";
 import { checkNames } from "../option_names.ts";
 import { checkGroup, checkInteger, WRITE_NAME_LIST } from "./queue_option_checks.ts";
 

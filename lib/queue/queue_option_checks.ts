@@ -11,7 +11,7 @@ import type {
   QueueRetention,
   QueueStorageOptions,
   QueueWriteOptions,
-} from "../queues.ts";
+} from "../contracts/queues.ts";
 import { listBackends } from "./backends.ts";
 import type { QueueDefinition } from "./definition.ts";
 import { RETENTION_LIMITS } from "./upkeep/stored_retention.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { QueueReadOptions } from "../queues.ts";
+import type { QueueReadOptions } from "../contracts/queues.ts";
 import { checkInteger } from "./queue_option_checks.ts";
 
 /**

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { md5, remainderOf } from "../system/services/md5.ts";
+import { md5, remainderOf } from "../service/md5.ts";
 
 /**
  * The bucket of a record, from the value in its bucket column. `null` and `undefined` count as "".

@@ -5,7 +5,7 @@
  */
 
 import { PulsingRuntimeError } from "../errors.ts";
-import type { JobHandler, QueueWorker, QueueWorkOptions } from "../jobs.ts";
+import type { JobHandler, QueueWorker, QueueWorkOptions } from "../contracts/jobs.ts";
 import { endsWithin } from "../world/clock.ts";
 import type {
   QueueReader,
@@ -13,7 +13,7 @@ import type {
   Queues,
   QueueWriteOptions,
   QueueWriter,
-} from "../queues.ts";
+} from "../contracts/queues.ts";
 import { fromHex } from "../world/hex.ts";
 import { randomId } from "../world/random.ts";
 import { TimeSlice } from "../world/time_slice.ts";

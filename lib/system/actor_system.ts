@@ -17,9 +17,9 @@ import type { ClassSpawnOptions, SpawnArguments, SpawnOptions } from "../actor/s
 import { type ActorId, isId, lookupPath, type NodeId, pathOfName } from "../address.ts";
 import type { Member } from "../cluster/membership/member.ts";
 import { PulsingRuntimeError } from "../errors.ts";
-import type { Queues } from "../queues.ts";
-import type { Topics } from "../topics.ts";
-import type { Transport } from "../transport.ts";
+import type { Queues } from "../contracts/queues.ts";
+import type { Topics } from "../contracts/topics.ts";
+import type { Transport } from "../contracts/transport.ts";
 import { ResolveBuilder } from "./builders/resolve_builder.ts";
 import { SpawnBuilder } from "./builders/spawn_builder.ts";
 import { SystemBuilder } from "./builders/system_builder.ts";

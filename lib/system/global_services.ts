@@ -4,8 +4,8 @@
  * @module
  */
 
-import type { Queues } from "../queues.ts";
-import type { Topics } from "../topics.ts";
+import type { Queues } from "../contracts/queues.ts";
+import type { Topics } from "../contracts/topics.ts";
 import { getSystem } from "./global.ts";
 import { lazyQueues, lazyTopics } from "./services/lazy_services.ts";
 

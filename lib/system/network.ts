@@ -10,7 +10,7 @@
 import type { Cluster } from "../cluster/cluster.ts";
 import type { Links } from "../link/links.ts";
 import type { RemoteWatches } from "../link/remote_watches.ts";
-import type { Transport } from "../transport.ts";
+import type { Transport } from "../contracts/transport.ts";
 import type { Authentication } from "./node/authentication.ts";
 import type { Readiness } from "./node/http_endpoints.ts";
 import type { LocalNode } from "./node/local_node.ts";

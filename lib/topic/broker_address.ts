@@ -4,7 +4,7 @@
  * @module
  */
 
-import { md5Hex } from "../system/services/md5.ts";
+import { md5Hex } from "../service/md5.ts";
 
 /** Names of topics that fit into the path of an actor. */
 const PLAIN = /^[\p{L}\p{N}_-]{1,15}$/u;

@@ -22,7 +22,7 @@
 
 import type { NodeId } from "../address.ts";
 import type { ActorContext } from "../system/actor_system.ts";
-import type { PublishMode } from "../topics.ts";
+import type { PublishMode } from "../contracts/topics.ts";
 
 /** A batch of messages, as a session publishes it. */
 export interface PublishedBatch {

@@ -5,7 +5,7 @@
  */
 
 import { PulsingRuntimeError } from "../errors.ts";
-import type { MessageCallback, TopicReader, TopicWaitOptions } from "../topics.ts";
+import type { MessageCallback, TopicReader, TopicWaitOptions } from "../contracts/topics.ts";
 import { checkWait, type Waiting } from "../system/services/waiting.ts";
 import type { EvictionCause } from "./broker_protocol.ts";
 import type { Inbox, InboxOwner } from "./session/inbox.ts";

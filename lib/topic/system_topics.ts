@@ -15,7 +15,7 @@ import type {
   Topics,
   TopicWriteOptions,
   TopicWriter,
-} from "../topics.ts";
+} from "../contracts/topics.ts";
 import { Waiting } from "../system/services/waiting.ts";
 import { Reader } from "./reader.ts";
 import { shutDown } from "./topic_errors.ts";

@@ -12,11 +12,11 @@ import type {
   TopicStats,
   TopicWaitOptions,
   TopicWriter,
-} from "../topics.ts";
+} from "../contracts/topics.ts";
 import { checkWait, type Waiting } from "../system/services/waiting.ts";
 import type { TopicSession } from "./session/topic_session.ts";
 import type { SystemResources } from "../system/services/system_internals.ts";
-import { currentGate } from "../system/services/run_outside_call.ts";
+import { currentGate } from "../service/run_outside_call.ts";
 
 const OPTION_NAMES: ReadonlySet<string> = new Set<keyof PublishOptions>([
   "mode",

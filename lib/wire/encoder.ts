@@ -4,7 +4,7 @@
  * @module
  */
 
-import { isCollectionIterator } from "../is_collection_iterator.ts";
+import { isCollectionIterator } from "../world/is_collection_iterator.ts";
 import { isPulsingError, PulsingRuntimeError } from "../errors.ts";
 import type { Limits } from "../limits.ts";
 import { isNodeBuffer } from "../world/node_buffer.ts";

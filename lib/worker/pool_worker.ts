@@ -15,7 +15,7 @@ import { ThreadWatches } from "./thread_watches.ts";
 import type { WorkerLoad } from "./worker_choice.ts";
 import type { WorkerId } from "./worker_id.ts";
 import { SERVICE, type WorkerRequests } from "./worker_requests.ts";
-import type { LaunchedThread, WorkerThread } from "../worker_thread.ts";
+import type { LaunchedThread, WorkerThread } from "../contracts/worker_thread.ts";
 
 /** An actor whose instance runs in a worker, while callers reach it through a cell on the node. */
 export interface RelayedActor {

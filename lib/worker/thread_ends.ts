@@ -6,7 +6,7 @@
 
 import type { ActorId } from "../address.ts";
 import type { Logger } from "../world/logger.ts";
-import type { ThreadEnd, WorkerLauncher } from "../worker_thread.ts";
+import type { ThreadEnd, WorkerLauncher } from "../contracts/worker_thread.ts";
 import type { PoolWorker } from "./pool_worker.ts";
 import { ANSWERED } from "./probe_state.ts";
 import type { WorkerId } from "./worker_id.ts";

@@ -11,9 +11,9 @@ import { Link } from "../link/link.ts";
 import { FEATURES, type Introduction, PROTOCOL } from "../link/handshake/handshake_messages.ts";
 import { firstRecord } from "../link/handshake/node_record.ts";
 import type { LinkHost } from "../link/link_host.ts";
-import type { Connection, ConnectionHandler } from "../transport.ts";
+import type { Connection, ConnectionHandler } from "../contracts/transport.ts";
 import { FrameReader, type FrameSink } from "../wire/frame.ts";
-import type { PeerSide } from "../worker_thread.ts";
+import type { PeerSide } from "../contracts/worker_thread.ts";
 
 /** How much longer than its chunk a frame may be. */
 const FIELD_BYTES = 65_536;

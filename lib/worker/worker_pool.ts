@@ -21,7 +21,12 @@ import { linkThreads } from "./thread_link.ts";
 import { chooseWorker } from "./worker_choice.ts";
 import { MAX_WORKERS, type WorkerId, workerId, workerIdIn } from "./worker_id.ts";
 import { WorkerMonitor } from "./worker_monitor.ts";
-import type { ThreadEnd, WorkerLauncher, WorkerSettings, WorkerThread } from "../worker_thread.ts";
+import type {
+  ThreadEnd,
+  WorkerLauncher,
+  WorkerSettings,
+  WorkerThread,
+} from "../contracts/worker_thread.ts";
 
 /** How soon a worker must answer to get one more actor. */
 const ANSWER_WITHIN_MS = 50;

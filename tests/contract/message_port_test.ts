@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { MessageChannel } from "node:worker_threads";
 import { parseHostPort } from "../../lib/address.ts";
 import { PulsingRuntimeError } from "../../lib/errors.ts";
-import type { ConnectionHandler, ListenOptions, Transport } from "../../lib/transport.ts";
+import type { ConnectionHandler, ListenOptions, Transport } from "../../lib/contracts/transport.ts";
 import { PortConnection } from "../../transports/threads/message_port.ts";
 import { eventually, test } from "../harness.ts";
 import { transportContract } from "./transport_contract.ts";

@@ -4,9 +4,9 @@
  * @module
  */
 
-import type { CertificateRequest, Credentials } from "../../lib/tls_credentials.ts";
+import type { CertificateRequest, Credentials } from "../../lib/contracts/tls_credentials.ts";
 import { randomId, systemRandom } from "../../lib/world/random.ts";
-import type { Transport } from "../../lib/transport.ts";
+import type { Transport } from "../../lib/contracts/transport.ts";
 import { tcp } from "../../transports/tcp.ts";
 
 const HOUR_MS = 3_600_000;

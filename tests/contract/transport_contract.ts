@@ -12,7 +12,7 @@ import type {
   DialOptions,
   Listener,
   Transport,
-} from "../../lib/transport.ts";
+} from "../../lib/contracts/transport.ts";
 import { MAGIC } from "../../lib/wire/frame.ts";
 import { eventually, test } from "../harness.ts";
 

@@ -5,7 +5,7 @@
  */
 
 import { FrameKind, FrameReader, MAGIC } from "../../lib/wire/frame.ts";
-import type { Connection, ConnectionHandler } from "../../lib/transport.ts";
+import type { Connection, ConnectionHandler } from "../../lib/contracts/transport.ts";
 
 /** Takes what is written, and counts it. */
 export class FakeConnection implements Connection {

@@ -13,7 +13,11 @@ import {
 } from "../../lib/client/protocol/frames.ts";
 import { decode, encode } from "../../lib/client/protocol/values.ts";
 import type { Gateway } from "../../lib/gateway/mod.ts";
-import type { AcceptedSocket, HttpConnection, SocketEvents } from "../../lib/http_handler.ts";
+import type {
+  AcceptedSocket,
+  HttpConnection,
+  SocketEvents,
+} from "../../lib/contracts/http_handler.ts";
 import { eventually } from "../harness.ts";
 
 export class RawConnection implements AcceptedSocket, Disposable {

@@ -11,7 +11,7 @@ import {
   type Introduction,
   PROTOCOL,
 } from "../../lib/link/handshake/handshake_messages.ts";
-import type { Connection, ConnectionHandler, Transport } from "../../lib/transport.ts";
+import type { Connection, ConnectionHandler, Transport } from "../../lib/contracts/transport.ts";
 import { ByteWriter } from "../../lib/wire/byte_writer.ts";
 import { FrameKind, FrameReader, type FrameSink, MAGIC } from "../../lib/wire/frame.ts";
 import { eventually } from "../harness.ts";

@@ -4,13 +4,13 @@ import assert from "node:assert/strict";
 import { connect, type Socket } from "node:net";
 import { connect as connectTls } from "node:tls";
 import { parseHostPort } from "../../lib/address.ts";
-import type { Credentials } from "../../lib/tls_credentials.ts";
+import type { Credentials } from "../../lib/contracts/tls_credentials.ts";
 import {
   decodeRejection,
   encodeIntroduction,
 } from "../../lib/link/handshake/handshake_messages.ts";
 import { secretOf } from "../../lib/link/handshake/passphrase.ts";
-import type { Transport } from "../../lib/transport.ts";
+import type { Transport } from "../../lib/contracts/transport.ts";
 import { FrameKind, MAGIC } from "../../lib/wire/frame.ts";
 import * as pul from "../../mod.ts";
 import {

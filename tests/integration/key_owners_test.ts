@@ -8,7 +8,7 @@ import {
   type KeyedActor,
   onOwnersChange,
   ownerOf,
-} from "../../lib/system/services/key_owners.ts";
+} from "../../lib/service/key_owners.ts";
 import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
 

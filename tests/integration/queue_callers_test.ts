@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import { bucketKey } from "../../lib/queue/bucket_name.ts";
-import { ownerOf } from "../../lib/system/services/key_owners.ts";
+import { ownerOf } from "../../lib/service/key_owners.ts";
 import { test } from "../harness.ts";
 import { NamedNodes } from "./named_nodes.ts";
 

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import { bucketActor, QueueBucket } from "../../lib/queue/bucket/bucket.ts";
 import { bucketOf } from "../../lib/queue/record_bucket.ts";
-import { findOn } from "../../lib/system/services/key_owners.ts";
+import { findOn } from "../../lib/service/key_owners.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
 import { eventually, test } from "../harness.ts";
 import { NamedNodes } from "./named_nodes.ts";

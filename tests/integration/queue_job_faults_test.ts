@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import { bucketActor } from "../../lib/queue/bucket/bucket.ts";
 import { keepAtOwners } from "../../lib/queue/bucket/node_query_actor.ts";
-import { actorOn } from "../../lib/system/services/key_owners.ts";
+import { actorOn } from "../../lib/service/key_owners.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
 import { test } from "../harness.ts";
 import { Shelf } from "../simulation/shelf.ts";

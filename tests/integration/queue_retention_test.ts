@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { bucketActor } from "../../lib/queue/bucket/bucket.ts";
-import { actorOn } from "../../lib/system/services/key_owners.ts";
+import { actorOn } from "../../lib/service/key_owners.ts";
 import { test } from "../harness.ts";
 import { jobCluster, numbered } from "./job_cluster.ts";
 

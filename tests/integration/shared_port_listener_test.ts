@@ -8,7 +8,7 @@ import process from "node:process";
 import { fileURLToPath } from "node:url";
 import { parseHostPort } from "../../lib/address.ts";
 import { isPulsingError } from "../../lib/errors.ts";
-import type { Connection, Listener } from "../../lib/transport.ts";
+import type { Connection, Listener } from "../../lib/contracts/transport.ts";
 import { MAGIC } from "../../lib/wire/frame.ts";
 import { tcp } from "../../transports/tcp.ts";
 import { websocket } from "../../transports/websocket.ts";

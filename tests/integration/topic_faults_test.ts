@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import { sleep, systemClock } from "../../lib/world/clock.ts";
-import { ownerOf } from "../../lib/system/services/key_owners.ts";
+import { ownerOf } from "../../lib/service/key_owners.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
 import { eventually, test } from "../harness.ts";
 

@@ -1,7 +1,7 @@
 /** A topic across processes of both runtimes, some of which are killed or stopped. */
 
 import assert from "node:assert/strict";
-import { ownerOf } from "../../lib/system/services/key_owners.ts";
+import { ownerOf } from "../../lib/service/key_owners.ts";
 import { ProcessCluster, type Runtime } from "../../lib/testing/mod.ts";
 import * as pul from "../../mod.ts";
 import { eventually, mixedTest } from "../harness.ts";

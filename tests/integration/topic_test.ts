@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import { silentLogger } from "../../lib/world/logger.ts";
-import { ownerOf } from "../../lib/system/services/key_owners.ts";
+import { ownerOf } from "../../lib/service/key_owners.ts";
 import { eventually, test } from "../harness.ts";
 
 const MODES: readonly pul.PublishMode[] = [

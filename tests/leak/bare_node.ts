@@ -26,7 +26,7 @@ import { ClusterNetwork } from "../../lib/system/network/cluster_network.ts";
 import { NodeParts } from "../../lib/system/node_parts.ts";
 import { resolveOptions } from "../../lib/system/options/system_options.ts";
 import { Workers } from "../../lib/system/workers/workers.ts";
-import type { Listener, Transport } from "../../lib/transport.ts";
+import type { Listener, Transport } from "../../lib/contracts/transport.ts";
 import { NodeLog } from "../../lib/system/node_log.ts";
 import { systemClock } from "../../lib/world/clock.ts";
 import { randomOf } from "../random_of_clock.ts";

@@ -10,7 +10,7 @@ import { connect } from "node:net";
 import process from "node:process";
 import { connect as connectTls } from "node:tls";
 import { parseHostPort } from "../../lib/address.ts";
-import type { Connection } from "../../lib/transport.ts";
+import type { Connection } from "../../lib/contracts/transport.ts";
 import * as pul from "../../mod.ts";
 import { collect } from "../collector.ts";
 import {

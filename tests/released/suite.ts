@@ -12,7 +12,7 @@ import { ROOT, sourceFile } from "../source_file.ts";
 /** Modules of the release whose place today's take: the entry points, and what they export. */
 const PUBLIC: readonly string[] = [
   ...["mod.ts", "lib/system/messaging.ts", "lib/testing/mod.ts"],
-  ...["lib/errors.ts", "lib/transport.ts"],
+  "lib/errors.ts",
   ...["transports/memory.ts", "transports/tcp.ts", "transports/websocket.ts"],
 ];
 
@@ -20,8 +20,9 @@ const PUBLIC: readonly string[] = [
 const PROBES: Readonly<Record<string, string>> = {
   "lib/actor/context.ts": "lib/actor/context.ts",
   "lib/actor/proxy.ts": "lib/actor/classes/proxy.ts",
-  "lib/system/key_owners.ts": "lib/system/services/key_owners.ts",
+  "lib/system/key_owners.ts": "lib/service/key_owners.ts",
   "lib/system/spawning.ts": "lib/system/spawning.ts",
+  "lib/transport.ts": "lib/contracts/transport.ts",
   "lib/wire/message.ts": "lib/wire/typed_message.ts",
   "tests/leak/bare_node.ts": "tests/leak/bare_node.ts",
 };

@@ -6,7 +6,7 @@
  */
 
 import type { Clock, Timer } from "../../lib/world/clock.ts";
-import type { Connection, ConnectionHandler, Transport } from "../../lib/transport.ts";
+import type { Connection, ConnectionHandler, Transport } from "../../lib/contracts/transport.ts";
 import { TappedConnection } from "./tapped_connection.ts";
 
 /** Counts what one node has. */

@@ -13,7 +13,7 @@ import {
   LENGTH_BYTES,
   MAGIC,
 } from "../../lib/wire/frame.ts";
-import type { Connection, Transport } from "../../lib/transport.ts";
+import type { Connection, Transport } from "../../lib/contracts/transport.ts";
 import { TappedConnection } from "./tapped_connection.ts";
 
 /** A kind that no version has. */

@@ -5,7 +5,7 @@ import "../../mod.ts";
 import type * as pul from "../../mod.ts";
 import { silentLogger } from "../../lib/world/logger.ts";
 import { bucketKey } from "../../lib/queue/bucket_name.ts";
-import { isGone, ownerOf } from "../../lib/system/services/key_owners.ts";
+import { isGone, ownerOf } from "../../lib/service/key_owners.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
 import { test } from "../harness.ts";
 import { repetitions } from "../test_length.ts";

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { sleep, systemClock } from "../../lib/world/clock.ts";
-import { findOn, ownerOf } from "../../lib/system/services/key_owners.ts";
+import { findOn, ownerOf } from "../../lib/service/key_owners.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
 import { TopicBroker } from "../../lib/topic/broker/topic_broker.ts";
 import { brokerPath, topicKey } from "../../lib/topic/broker_address.ts";

@@ -1,6 +1,6 @@
 /** Topics whose broker moves, dies, or cannot be reached. */
 
-import { ownerOf } from "../../lib/system/services/key_owners.ts";
+import { ownerOf } from "../../lib/service/key_owners.ts";
 import type { InitOptions } from "../../mod.ts";
 import { Audience } from "./audience.ts";
 import type { Scenario } from "./scenario.ts";

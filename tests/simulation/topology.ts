@@ -1,7 +1,7 @@
 /** Simulated clusters in which not every node can dial every other one. */
 
 import { TestCluster } from "../../lib/testing/mod.ts";
-import type { Connection, Transport } from "../../lib/transport.ts";
+import type { Connection, Transport } from "../../lib/contracts/transport.ts";
 import { type Clock, sleep } from "../../lib/world/clock.ts";
 import * as pul from "../../mod.ts";
 import { TappedConnection } from "./tapped_connection.ts";

@@ -18,7 +18,7 @@ import {
   type TestClusterOptions,
 } from "../../lib/testing/mod.ts";
 import type { Clock } from "../../lib/world/clock.ts";
-import type { Transport } from "../../lib/transport.ts";
+import type { Transport } from "../../lib/contracts/transport.ts";
 import type { ActorSystem, InitOptions } from "../../mod.ts";
 import { Belongings } from "./belongings.ts";
 import { Draws } from "./draws.ts";

@@ -7,8 +7,8 @@
 
 import type { Duplex } from "node:stream";
 import { loadOutsideCalls } from "../../lib/world/async_scope.ts";
-import type { Trust } from "../../lib/tls_credentials.ts";
-import type { ListenOptions } from "../../lib/transport.ts";
+import type { Trust } from "../../lib/contracts/tls_credentials.ts";
+import type { ListenOptions } from "../../lib/contracts/transport.ts";
 import { fail } from "./refusal.ts";
 import type { WebServer } from "./web_server.ts";
 

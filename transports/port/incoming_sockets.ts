@@ -7,9 +7,9 @@
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { loadOutsideCalls } from "../../lib/world/async_scope.ts";
-import { isTrusted, type Trust, type TrustFault } from "../../lib/tls_credentials.ts";
+import { isTrusted, type Trust, type TrustFault } from "../../lib/contracts/tls_credentials.ts";
 import { asError } from "../../lib/errors.ts";
-import type { ListenOptions } from "../../lib/transport.ts";
+import type { ListenOptions } from "../../lib/contracts/transport.ts";
 import type { HttpSockets } from "./http_sockets.ts";
 import { joinBytes, type Protocol, protocolOf } from "./protocol.ts";
 import { SocketConnection } from "../sockets/socket_connection.ts";

@@ -18,7 +18,7 @@ import { createServer, type Server } from "node:net";
 import { formatHostPort, parseHostPort } from "../../lib/address.ts";
 import { asError, PulsingRuntimeError } from "../../lib/errors.ts";
 import { PendingConnections } from "../../lib/pending_connections.ts";
-import type { Listener, ListenOptions } from "../../lib/transport.ts";
+import type { Listener, ListenOptions } from "../../lib/contracts/transport.ts";
 import { HttpSockets } from "./http_sockets.ts";
 import { IncomingSockets } from "./incoming_sockets.ts";
 import { lookupAddresses } from "../sockets/lookup.ts";

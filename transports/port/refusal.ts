@@ -6,7 +6,7 @@
 
 import type { Duplex } from "node:stream";
 import { asError } from "../../lib/errors.ts";
-import type { ListenOptions } from "../../lib/transport.ts";
+import type { ListenOptions } from "../../lib/contracts/transport.ts";
 
 /** Answers with a status and closes the socket. */
 export function refuse(socket: Duplex, status: string): void {

@@ -6,7 +6,11 @@
 
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Duplex } from "node:stream";
-import type { AcceptedSocket, HttpApplication, SocketEvents } from "../../lib/http_handler.ts";
+import type {
+  AcceptedSocket,
+  HttpApplication,
+  SocketEvents,
+} from "../../lib/contracts/http_handler.ts";
 import { PendingConnections } from "../../lib/pending_connections.ts";
 import { endsWithin, systemClock } from "../../lib/world/clock.ts";
 import { makeUpgradeServer, type UpgradeServer, type WebSocketLike } from "../websockets/ws.ts";

@@ -5,7 +5,7 @@
  */
 
 import type { IncomingMessage, ServerResponse } from "node:http";
-import type { HttpApplication } from "../../lib/http_handler.ts";
+import type { HttpApplication } from "../../lib/contracts/http_handler.ts";
 import { toRequest } from "./fetch_handler_adapter.ts";
 
 /** A response yields to the event loop this often, even if its client takes all bytes at once. */

@@ -7,7 +7,7 @@
 import { createServer, type IncomingMessage } from "node:http";
 import type { Duplex } from "node:stream";
 import { WEBSOCKET_PATH } from "../../lib/node_url.ts";
-import type { ListenOptions } from "../../lib/transport.ts";
+import type { ListenOptions } from "../../lib/contracts/transport.ts";
 import type { HttpSocket } from "./http_sockets.ts";
 import { answerWith, notFound } from "./fetch_handler_adapter.ts";
 import { WebApplication } from "./web_application.ts";

@@ -7,7 +7,7 @@
 import type { IncomingMessage } from "node:http";
 import type { Duplex } from "node:stream";
 import { WEBSOCKET_PATH } from "../../lib/node_url.ts";
-import type { Connection, ListenOptions } from "../../lib/transport.ts";
+import type { Connection, ListenOptions } from "../../lib/contracts/transport.ts";
 import type { HttpSocket } from "./http_sockets.ts";
 import { joinBytes, protocolOf } from "./protocol.ts";
 import { fail, refuse } from "./refusal.ts";

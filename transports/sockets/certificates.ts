@@ -37,7 +37,7 @@ import {
   RelativeDistinguishedNames,
   Time,
 } from "pkijs";
-import type { CertificateRequest, Credentials } from "../../lib/tls_credentials.ts";
+import type { CertificateRequest, Credentials } from "../../lib/contracts/tls_credentials.ts";
 import { fromHex } from "../../lib/world/hex.ts";
 
 const SERVER_NAME = "pulsing.internal";

@@ -5,7 +5,7 @@
  */
 
 import { loadOutsideCalls } from "../../lib/world/async_scope.ts";
-import type { Certifier } from "../../lib/tls_credentials.ts";
+import type { Certifier } from "../../lib/contracts/tls_credentials.ts";
 
 let loaded: Promise<Certifier> | undefined;
 

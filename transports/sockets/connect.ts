@@ -7,8 +7,8 @@
 import { connect, type Socket } from "node:net";
 import { parseHostPort } from "../../lib/address.ts";
 import { loadOutsideCalls } from "../../lib/world/async_scope.ts";
-import type { Trust } from "../../lib/tls_credentials.ts";
-import type { DialOptions } from "../../lib/transport.ts";
+import type { Trust } from "../../lib/contracts/tls_credentials.ts";
+import type { DialOptions } from "../../lib/contracts/transport.ts";
 import { unreachable } from "./unreachable.ts";
 
 /** A connected socket, and how far the certificate of the other end is trusted, if it has TLS. */

@@ -8,7 +8,7 @@ import { lookup } from "node:dns/promises";
 import { isIP } from "node:net";
 import { formatHostPort, parseHostPort } from "../../lib/address.ts";
 import { asError, PulsingRuntimeError } from "../../lib/errors.ts";
-import type { DialOptions } from "../../lib/transport.ts";
+import type { DialOptions } from "../../lib/contracts/transport.ts";
 
 /**
  * Implements {@link Transport.lookup} with the resolver of the machine, which reads its hosts file.

@@ -17,7 +17,7 @@ import {
   type Credentials,
   PeerWithoutPassphraseError,
   type Trust,
-} from "../../lib/tls_credentials.ts";
+} from "../../lib/contracts/tls_credentials.ts";
 import { asError, PulsingRuntimeError } from "../../lib/errors.ts";
 import { unreachable } from "./unreachable.ts";
 import { toHex } from "../../lib/world/hex.ts";

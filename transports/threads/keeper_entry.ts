@@ -9,7 +9,7 @@
 
 import { once } from "node:events";
 import { parentPort, Worker, workerData } from "node:worker_threads";
-import type { Heartbeat, KeeperAccess, KeeperThread } from "../../lib/lease_keeper_contract.ts";
+import type { Heartbeat, KeeperAccess, KeeperThread } from "../../lib/contracts/lease_keeper.ts";
 import { loadOutsideCalls } from "../../lib/world/async_scope.ts";
 import { endThread } from "./end_thread.ts";
 import { startUrl } from "./start_url.ts";

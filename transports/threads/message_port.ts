@@ -23,7 +23,7 @@
 
 import type { MessagePort } from "node:worker_threads";
 import { uint32At } from "../../lib/wire/big_endian.ts";
-import type { Connection, ConnectionHandler } from "../../lib/transport.ts";
+import type { Connection, ConnectionHandler } from "../../lib/contracts/transport.ts";
 import { bytesOf, DRAFT, draftAsText, MAX_TEXT_BYTES } from "./byte_text.ts";
 
 /** Bytes in flight in one direction from which a writer should wait. */

@@ -12,7 +12,7 @@
  */
 
 import { type MessagePort, parentPort, workerData } from "node:worker_threads";
-import type { PeerSide, WorkerHost } from "../../lib/worker_thread.ts";
+import type { PeerSide, WorkerHost } from "../../lib/contracts/worker_thread.ts";
 import { loadOutsideCalls } from "../../lib/world/async_scope.ts";
 import { endThread } from "./end_thread.ts";
 import { PortConnection } from "./message_port.ts";

@@ -15,7 +15,7 @@ import type {
   WorkerLauncher,
   WorkerSettings,
   WorkerThread,
-} from "../../lib/worker_thread.ts";
+} from "../../lib/contracts/worker_thread.ts";
 import { loadOutsideCalls } from "../../lib/world/async_scope.ts";
 import { PortConnection } from "./message_port.ts";
 import { startUrl } from "./start_url.ts";

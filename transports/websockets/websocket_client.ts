@@ -5,10 +5,10 @@
  */
 
 import { parseHostPort } from "../../lib/address.ts";
-import { type Credentials, isTrusted } from "../../lib/tls_credentials.ts";
+import { type Credentials, isTrusted } from "../../lib/contracts/tls_credentials.ts";
 import { isNodeUrl, upgradeUrlOf } from "../../lib/node_url.ts";
 import { loadOutsideCalls } from "../../lib/world/async_scope.ts";
-import type { Connection, DialOptions } from "../../lib/transport.ts";
+import type { Connection, DialOptions } from "../../lib/contracts/transport.ts";
 import { type Dialled, dialSocket } from "../sockets/connect.ts";
 import { SocketConnection } from "../sockets/socket_connection.ts";
 import { upgradeFailure } from "./upgrade_failure.ts";

@@ -7,7 +7,7 @@
  * @module
  */
 
-import { isCollectionIterator } from "../../is_collection_iterator.ts";
+import { isCollectionIterator } from "../../world/is_collection_iterator.ts";
 import type { Timer } from "../../world/clock.ts";
 import type { ActorHooks } from "../actor_interfaces.ts";
 import { Envelope } from "../calls/envelope.ts";

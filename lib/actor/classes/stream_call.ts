@@ -4,7 +4,7 @@
  * @module
  */
 
-import { isCollectionIterator } from "../../is_collection_iterator.ts";
+import { isCollectionIterator } from "../../world/is_collection_iterator.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import type { ActorTarget } from "../actor_ref.ts";
 import type { CallOptions } from "../calls/call_options.ts";

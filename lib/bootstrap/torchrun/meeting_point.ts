@@ -11,7 +11,7 @@
 
 import { PulsingRuntimeError } from "../../errors.ts";
 import type { MeetingPoint, Newcomer } from "../../system/meeting_point.ts";
-import type { Transport } from "../../transport.ts";
+import type { Transport } from "../../contracts/transport.ts";
 import { linkToAny } from "../election/link_to_any.ts";
 import { reachableAt } from "../election/dialable_node.ts";
 import { nextRecord } from "../election/election.ts";

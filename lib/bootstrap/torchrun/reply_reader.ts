@@ -5,7 +5,7 @@
  */
 
 import { PulsingRuntimeError } from "../../errors.ts";
-import type { Connection, ConnectionHandler } from "../../transport.ts";
+import type { Connection, ConnectionHandler } from "../../contracts/transport.ts";
 
 /** A call of {@link ReplyReader.read} that waits for bytes. */
 interface Reading {

@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { Transport } from "../../transport.ts";
+import type { Transport } from "../../contracts/transport.ts";
 import { decodeRecord, encodeRecord, type SeedLog, type SeedRecord } from "../election/seed_log.ts";
 import { connectStore, type TcpStore } from "./tcp_store.ts";
 

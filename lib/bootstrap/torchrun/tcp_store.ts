@@ -7,7 +7,7 @@
  */
 
 import { PulsingRuntimeError } from "../../errors.ts";
-import type { Connection, Transport } from "../../transport.ts";
+import type { Connection, Transport } from "../../contracts/transport.ts";
 import { ReplyReader } from "./reply_reader.ts";
 import {
   countField,

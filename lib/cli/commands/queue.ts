@@ -4,8 +4,8 @@
  * @module
  */
 
-import type { QueueDeadLetters } from "../../jobs.ts";
-import type { QueueRecord, QueueStats } from "../../queues.ts";
+import type { QueueDeadLetters } from "../../contracts/jobs.ts";
+import type { QueueRecord, QueueStats } from "../../contracts/queues.ts";
 import { counted, sum } from "../../survey/number_formats.ts";
 import { gapIn, type Snapshot } from "../../survey/snapshot.ts";
 import { Survey } from "../../survey/survey.ts";

@@ -12,7 +12,7 @@ import { ActorRef, type ActorTarget } from "../../actor/actor_ref.ts";
 import { type NodeId, SYSTEM_ACTOR_PATH } from "../../address.ts";
 import { isPulsingError } from "../../errors.ts";
 import type { NodeParts } from "../../system/node_parts.ts";
-import { startInBackground } from "../../system/services/run_outside_call.ts";
+import { startInBackground } from "../../service/run_outside_call.ts";
 import { sleep } from "../../world/clock.ts";
 import type { KnownHost, KnownHosts } from "../known_hosts.ts";
 import { ownerAmong } from "../placement.ts";

@@ -9,7 +9,7 @@
 import type { ActorCell } from "../../actor/cell/actor_cell.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
 import type { EntityFigures } from "../../system/node_report.ts";
-import { runInBackground } from "../../system/services/run_outside_call.ts";
+import { runInBackground } from "../../service/run_outside_call.ts";
 import {
   addFigures,
   addWork,

@@ -5,7 +5,7 @@
  */
 
 import type { Limits } from "../../limits.ts";
-import { runInBackground } from "../../system/services/run_outside_call.ts";
+import { runInBackground } from "../../service/run_outside_call.ts";
 import { sleep } from "../../world/clock.ts";
 import type { MemoryStorage } from "../memory_storage.ts";
 import type { KnownHost } from "../known_hosts.ts";

@@ -11,7 +11,7 @@ import { PulsingRuntimeError } from "../../errors.ts";
 import { machineOf } from "../../world/clock.ts";
 import { randomId } from "../../world/random.ts";
 import type { EntityOpening } from "../storage.ts";
-import { inTransaction } from "../../world/sqlite_transaction.ts";
+import { inTransaction } from "../../sqlite/transaction.ts";
 
 /** An open file. */
 export type Database = DatabaseSync;

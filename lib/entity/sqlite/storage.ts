@@ -7,7 +7,7 @@
  */
 
 import { isPulsingError, PulsingRuntimeError } from "../../errors.ts";
-import { isBusy, sqliteFailure } from "../../queue/sqlite/errors.ts";
+import { isBusy, sqliteFailure } from "../../sqlite/errors.ts";
 import { machineOf, sleep } from "../../world/clock.ts";
 import type {
   DueEntity,
@@ -20,7 +20,7 @@ import type {
 import { type Database, openFile, pathOf, type Statement } from "./file.ts";
 import { RevisionCache } from "./revision_cache.ts";
 import { WriteCounter } from "./write_counter.ts";
-import { inTransaction } from "../../world/sqlite_transaction.ts";
+import { inTransaction } from "../../sqlite/transaction.ts";
 
 /** How long to wait while other processes write. */
 const BUSY_MS = 10_000;
@@ -159,8 +159,7 @@ function patiently<R>(
     }
     if (isPulsingError(cause)) throw cause;
     const { state, ...failure } = sqliteFailure(pathOf(opening), cause);
-    const why = state.replace(' or raise "maxBytes"', ""); // an option that only queues have
-    const message = `Cannot ${verb} the state of "${name}": ${why}`;
+    const message = `Cannot ${verb} the state of "${name}": ${state}`;
     throw new PulsingRuntimeError(message, {
       ...failure,
       cause,

@@ -13,7 +13,7 @@
  */
 
 import { closeSync, constants, openSync, readSync, realpathSync, writeSync } from "node:fs";
-import { inTransaction } from "../../world/sqlite_transaction.ts";
+import { inTransaction } from "../../sqlite/transaction.ts";
 import type { Database } from "./file.ts";
 
 const [BEGUN, ENDED] = [0, 1];

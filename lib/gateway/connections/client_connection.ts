@@ -16,7 +16,7 @@ import { encode } from "../../client/protocol/values.ts";
 import { asError } from "../../errors.ts";
 import { HttpError } from "../../http/http_error.ts";
 import { tooSlow } from "../../http/request_body.ts";
-import type { AcceptedSocket, SocketEvents } from "../../http_handler.ts";
+import type { AcceptedSocket, SocketEvents } from "../../contracts/http_handler.ts";
 import type { Timer } from "../../world/clock.ts";
 import type { Caller, GatewayState, Work } from "../calls/gateway_state.ts";
 import { decode } from "./restricted_decoder.ts";

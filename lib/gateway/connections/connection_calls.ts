@@ -11,7 +11,7 @@ import { encode } from "../../client/protocol/values.ts";
 import { badRequest, HttpError, notFound, overLimit, toHttpError } from "../../http/http_error.ts";
 import { Operation } from "../calls/operation.ts";
 import type { Caller, GatewayState } from "../calls/gateway_state.ts";
-import { checkShape } from "../calls/shape_check.ts";
+import { checkShape } from "../../http/shape_check.ts";
 import { type AttachUpload, decode } from "./restricted_decoder.ts";
 import { CallOrder } from "./call_order.ts";
 import { type Exposure, hasMethods, type Target } from "../exposure.ts";

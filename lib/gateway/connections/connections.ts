@@ -9,7 +9,7 @@ import { wantsWebSocket } from "../../http/http_app.ts";
 import { badRequest, notFound } from "../../http/http_error.ts";
 import { keepOpen, STREAM_HEADERS } from "../../http/long_response_settings.ts";
 import { readBytes } from "../../http/request_body.ts";
-import type { AcceptedSocket } from "../../http_handler.ts";
+import type { AcceptedSocket } from "../../contracts/http_handler.ts";
 import { PendingConnections } from "../../pending_connections.ts";
 import { randomId } from "../../world/random.ts";
 import type { GatewayState } from "../calls/gateway_state.ts";

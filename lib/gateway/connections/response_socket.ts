@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { AcceptedSocket } from "../../http_handler.ts";
+import type { AcceptedSocket } from "../../contracts/http_handler.ts";
 
 /** Unread bytes that outlast the socket, so that its client can learn why it was closed. */
 const LAST_BYTES = 65_536;

@@ -5,7 +5,7 @@
  */
 
 import { checkPlain } from "../../client/protocol/values.ts";
-import { isCollectionIterator } from "../../is_collection_iterator.ts";
+import { isCollectionIterator } from "../../world/is_collection_iterator.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import type { HttpError } from "../../http/http_error.ts";
 

@@ -9,7 +9,7 @@ import { badRequest } from "../../http/http_error.ts";
 import { parseJson, readJson } from "../../http/request_body.ts";
 import { Operation } from "../calls/operation.ts";
 import type { Caller, GatewayState } from "../calls/gateway_state.ts";
-import { checkShape } from "../calls/shape_check.ts";
+import { checkShape } from "../../http/shape_check.ts";
 import { hasMethods, type Target } from "../exposure.ts";
 import { toJson } from "./json.ts";
 import { EVENTS, LINES, streamResponse } from "./stream_response.ts";

@@ -8,7 +8,7 @@ import { toWebStream } from "../../actor/reply_stream.ts";
 import { HttpError, overLimit } from "../../http/http_error.ts";
 import { inTime, parseJson } from "../../http/request_body.ts";
 import type { GatewayState } from "../calls/gateway_state.ts";
-import { checkShape } from "../calls/shape_check.ts";
+import { checkShape } from "../../http/shape_check.ts";
 
 /**
  * Makes a stream of the bytes of a body, or of the values of its JSON lines.

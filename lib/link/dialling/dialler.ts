@@ -14,7 +14,7 @@ import type { NodeId } from "../../address.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import type { Limits } from "../../limits.ts";
 import { isNodeUrl } from "../../node_url.ts";
-import type { Connection, Transport } from "../../transport.ts";
+import type { Connection, Transport } from "../../contracts/transport.ts";
 import { type Clock, sleep, type Timer } from "../../world/clock.ts";
 import { type Introduction, isRejected } from "../handshake/handshake_messages.ts";
 import type { NodeCertificates } from "../handshake/node_certificates.ts";

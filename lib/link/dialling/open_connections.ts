@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { Connection } from "../../transport.ts";
+import type { Connection } from "../../contracts/transport.ts";
 import type { Clock } from "../../world/clock.ts";
 
 /** All connections that have not ended, whether they became a link or not. */

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { PeerWithoutPassphraseError } from "../../tls_credentials.ts";
+import { PeerWithoutPassphraseError } from "../../contracts/tls_credentials.ts";
 import { asError, isPulsingError } from "../../errors.ts";
 import type { Logger } from "../../world/logger.ts";
 import type { RateLimitedWarnings } from "../../world/rate_limited_warnings.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { Connection } from "../../transport.ts";
+import type { Connection } from "../../contracts/transport.ts";
 import { ByteWriter } from "../../wire/byte_writer.ts";
 import { FrameKind, LENGTH_BYTES } from "../../wire/frame.ts";
 import { inMicrotask } from "../../world/microtask.ts";

@@ -7,7 +7,7 @@
 import { isWildcardAddress } from "../../address.ts";
 import type { Timer } from "../../world/clock.ts";
 import { asError, isPulsingError, PulsingRuntimeError } from "../../errors.ts";
-import type { Connection, ConnectionHandler } from "../../transport.ts";
+import type { Connection, ConnectionHandler } from "../../contracts/transport.ts";
 import { FrameKind, frameOf, FrameReader, type FrameSink, MAGIC } from "../../wire/frame.ts";
 import { Link } from "../link.ts";
 import { judge, judgePassphrases } from "./compatibility.ts";

@@ -9,7 +9,11 @@
 
 import type { NodeId } from "../../address.ts";
 import type { Clock } from "../../world/clock.ts";
-import type { CertificateRequest, Certifier, Credentials } from "../../tls_credentials.ts";
+import type {
+  CertificateRequest,
+  Certifier,
+  Credentials,
+} from "../../contracts/tls_credentials.ts";
 import { asError } from "../../errors.ts";
 import type { Logger } from "../../world/logger.ts";
 

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { isTrusted, type Trust, type TrustFault } from "../../tls_credentials.ts";
+import { isTrusted, type Trust, type TrustFault } from "../../contracts/tls_credentials.ts";
 import type { Side } from "./passphrase_proofs.ts";
 import { type Rejection, WRONG_PASSPHRASE } from "./handshake_messages.ts";
 

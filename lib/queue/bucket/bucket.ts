@@ -8,7 +8,7 @@
  */
 
 import type { NodeId } from "../../address.ts";
-import type { QueueRetention } from "../../queues.ts";
+import type { QueueRetention } from "../../contracts/queues.ts";
 import type { ActorContext, ActorSystem } from "../../system/actor_system.ts";
 import { context } from "../../system/global.ts";
 import {
@@ -17,8 +17,8 @@ import {
   type KeyedActor,
   onOwnersChange,
   type OwnersChange,
-} from "../../system/services/key_owners.ts";
-import { runInBackground } from "../../system/services/run_outside_call.ts";
+} from "../../service/key_owners.ts";
+import { runInBackground } from "../../service/run_outside_call.ts";
 import { remote, type RemoteClass } from "../../system/remote.ts";
 import { runtimeActor } from "../../system/services/runtime_actor_marks.ts";
 import { resourcesOf } from "../../system/services/system_internals.ts";

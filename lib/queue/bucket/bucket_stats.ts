@@ -5,7 +5,7 @@
  */
 
 import type { NodeId } from "../../address.ts";
-import type { BucketStats, GroupStats, QueueRetention } from "../../queues.ts";
+import type { BucketStats, GroupStats, QueueRetention } from "../../contracts/queues.ts";
 import type { QueueFigures } from "../../system/node_report.ts";
 import { endsWithin } from "../../world/clock.ts";
 import { putTimeOf } from "../batch_header.ts";

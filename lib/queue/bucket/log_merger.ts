@@ -7,7 +7,7 @@
  * @module
  */
 
-import { md5Hex } from "../../system/services/md5.ts";
+import { md5Hex } from "../../service/md5.ts";
 import { fromHex } from "../../world/hex.ts";
 import { HEADER_BYTES, writeHeader } from "../batch_header.ts";
 import type { BucketLog, KnownBatches } from "../bucket_log.ts";

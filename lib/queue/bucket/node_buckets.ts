@@ -7,7 +7,7 @@
 import type { NodeId } from "../../address.ts";
 import { endsWithin } from "../../world/clock.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
-import { ownerOf, possibleOwners } from "../../system/services/key_owners.ts";
+import { ownerOf, possibleOwners } from "../../service/key_owners.ts";
 import { addShutdownTask, resourcesOf } from "../../system/services/system_internals.ts";
 import { bucketKey, type BucketName } from "../bucket_name.ts";
 import { isComplete, type QueueDefinition, withMissing } from "../definition.ts";

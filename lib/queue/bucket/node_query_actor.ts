@@ -11,7 +11,7 @@
 
 import type { NodeId } from "../../address.ts";
 import { isPulsingError } from "../../errors.ts";
-import type { LeaseHolder } from "../../lease_keeper_contract.ts";
+import type { LeaseHolder } from "../../contracts/lease_keeper.ts";
 import { sleep } from "../../world/clock.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
 import { context } from "../../system/global.ts";
@@ -21,7 +21,7 @@ import {
   type KeyedActor,
   otherOwners,
   possibleOwners,
-} from "../../system/services/key_owners.ts";
+} from "../../service/key_owners.ts";
 import { remote, type RemoteClass } from "../../system/remote.ts";
 import { runtimeActor } from "../../system/services/runtime_actor_marks.ts";
 import { resourcesOf } from "../../system/services/system_internals.ts";

@@ -6,7 +6,7 @@
 
 import { randomId } from "../../world/random.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
-import { isGone } from "../../system/services/key_owners.ts";
+import { isGone } from "../../service/key_owners.ts";
 import { resourcesOf } from "../../system/services/system_internals.ts";
 import { backendNamed } from "../backends.ts";
 import { BucketLog, isVolatile } from "../bucket_log.ts";

@@ -26,8 +26,8 @@
 
 import type { NodeId } from "../../address.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
-import { otherOwners, possibleOwners } from "../../system/services/key_owners.ts";
-import { runInBackground } from "../../system/services/run_outside_call.ts";
+import { otherOwners, possibleOwners } from "../../service/key_owners.ts";
+import { runInBackground } from "../../service/run_outside_call.ts";
 import { KnownBatches, type LogPart } from "../bucket_log.ts";
 import type { BucketName } from "../bucket_name.ts";
 import { isComplete, isEnoughToOpen, type QueueDefinition, withMissing } from "../definition.ts";

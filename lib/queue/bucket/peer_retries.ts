@@ -7,8 +7,8 @@
 import type { NodeId } from "../../address.ts";
 import { isPulsingError } from "../../errors.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
-import { possibleOwners } from "../../system/services/key_owners.ts";
-import { rendezvousOwner } from "../../system/services/rendezvous.ts";
+import { possibleOwners } from "../../service/key_owners.ts";
+import { rendezvousOwner } from "../../service/rendezvous.ts";
 import { resourcesOf } from "../../system/services/system_internals.ts";
 import { endsWithin, sleep } from "../../world/clock.ts";
 import { bucketKey, type BucketName } from "../bucket_name.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { QueueRetention } from "../../queues.ts";
+import type { QueueRetention } from "../../contracts/queues.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
 import {
   addFigures,

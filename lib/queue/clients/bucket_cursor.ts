@@ -6,8 +6,8 @@
 
 import { PulsingRuntimeError } from "../../errors.ts";
 import { MAX_FETCHED_BYTES, MAX_FETCHED_RECORDS } from "../../fixed_limits.ts";
-import { runInBackground } from "../../system/services/run_outside_call.ts";
-import { readRecords } from "../../system/services/encoded_records.ts";
+import { runInBackground } from "../../service/run_outside_call.ts";
+import { readRecords } from "../../service/encoded_records.ts";
 import { HEADER_BYTES } from "../batch_header.ts";
 import type { BucketClient, FoundBucket } from "./bucket_client.ts";
 import type { ReadLimits, StoredBatch } from "../storage.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { runInBackground } from "../../system/services/run_outside_call.ts";
+import { runInBackground } from "../../service/run_outside_call.ts";
 import type { Clock, Timer } from "../../world/clock.ts";
 import { TurnQuota } from "../../world/time_slice.ts";
 import { CALLS_PER_TURN } from "./bucket_client.ts";

@@ -6,8 +6,8 @@
 
 import { type PulsingError, PulsingRuntimeError } from "../../errors.ts";
 import type { Timer } from "../../world/clock.ts";
-import type { QueueWaitOptions } from "../../queues.ts";
-import { runInBackground } from "../../system/services/run_outside_call.ts";
+import type { QueueWaitOptions } from "../../contracts/queues.ts";
+import { runInBackground } from "../../service/run_outside_call.ts";
 import type { SystemResources } from "../../system/services/system_internals.ts";
 import type { Waiting } from "../../system/services/waiting.ts";
 import { BucketCursor } from "./bucket_cursor.ts";

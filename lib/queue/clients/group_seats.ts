@@ -11,7 +11,7 @@
  * @module
  */
 
-import { runInBackground } from "../../system/services/run_outside_call.ts";
+import { runInBackground } from "../../service/run_outside_call.ts";
 import type { SystemResources } from "../../system/services/system_internals.ts";
 import { sleep } from "../../world/clock.ts";
 import type { GroupUpdate } from "../groups/bucket_group.ts";

@@ -4,8 +4,8 @@
  * @module
  */
 
-import type { TakenRecord } from "../../jobs.ts";
-import type { QueueGetOptions } from "../../queues.ts";
+import type { TakenRecord } from "../../contracts/jobs.ts";
+import type { QueueGetOptions } from "../../contracts/queues.ts";
 
 /** Holds the leases of one reader. */
 export interface JobTaker<T> {

@@ -5,7 +5,7 @@
  */
 
 import { isPulsingError, PulsingActorError } from "../../errors.ts";
-import type { QueueRetention, QueueStats, QueueWaitOptions } from "../../queues.ts";
+import type { QueueRetention, QueueStats, QueueWaitOptions } from "../../contracts/queues.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
 import { checkWait } from "../../system/services/waiting.ts";
 import { BucketClient, type FoundBucket, type KnownQueue } from "./bucket_client.ts";

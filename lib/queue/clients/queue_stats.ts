@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { BucketStats, GroupStats, QueueStats } from "../../queues.ts";
+import type { BucketStats, GroupStats, QueueStats } from "../../contracts/queues.ts";
 import type { StatsReply } from "../bucket/bucket_stats.ts";
 import type { QueueDefinition } from "../definition.ts";
 

@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { QueueWaitOptions } from "../../queues.ts";
+import type { QueueWaitOptions } from "../../contracts/queues.ts";
 import type { BucketCursor } from "./bucket_cursor.ts";
 
 /** Says which buckets a reader has. */

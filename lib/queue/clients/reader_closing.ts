@@ -12,7 +12,7 @@
 
 import { endsWithin } from "../../world/clock.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
-import { runInBackground } from "../../system/services/run_outside_call.ts";
+import { runInBackground } from "../../service/run_outside_call.ts";
 import {
   addWork,
   resourcesOf,

@@ -9,12 +9,7 @@
 
 import type { ActorSystem } from "../../system/actor_system.ts";
 import { addWork, resourcesOf } from "../../system/services/system_internals.ts";
-import {
-  enterWork,
-  isWithinWork,
-  leaveWork,
-  type ScopedWork,
-} from "../../system/services/within_work.ts";
+import { enterWork, isWithinWork, leaveWork, type ScopedWork } from "../../service/within_work.ts";
 import { TimeSlice } from "../../world/time_slice.ts";
 
 /** Gives a loop its next record; `undefined` ends the loop. */

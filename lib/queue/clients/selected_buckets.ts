@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { QueueReadOptions } from "../../queues.ts";
+import type { QueueReadOptions } from "../../contracts/queues.ts";
 import { BucketCursor } from "./bucket_cursor.ts";
 import type { QueueHandle } from "./queue_handle.ts";
 import { selectedBuckets } from "../reader_selection.ts";

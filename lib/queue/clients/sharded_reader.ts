@@ -6,8 +6,13 @@
 
 import type { Timer } from "../../world/clock.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
-import type { TakenRecord } from "../../jobs.ts";
-import type { QueueGetOptions, QueueReader, QueueStats, QueueWaitOptions } from "../../queues.ts";
+import type { TakenRecord } from "../../contracts/jobs.ts";
+import type {
+  QueueGetOptions,
+  QueueReader,
+  QueueStats,
+  QueueWaitOptions,
+} from "../../contracts/queues.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
 import { resourcesOf, type SystemResources } from "../../system/services/system_internals.ts";
 import { checkWait, untilAborted } from "../../system/services/waiting.ts";

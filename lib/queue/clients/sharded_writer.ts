@@ -13,7 +13,7 @@ import type {
   QueueWaitOptions,
   QueueWriter,
   RecordPlace,
-} from "../../queues.ts";
+} from "../../contracts/queues.ts";
 import { checkWait, type Waiting } from "../../system/services/waiting.ts";
 import type { SystemResources } from "../../system/services/system_internals.ts";
 import type { PutLabel } from "../job_messages.ts";
@@ -21,7 +21,7 @@ import { checkDelay, checkJobId } from "../job_options.ts";
 import { BucketWriter, type BucketWriterOptions } from "./bucket_writer.ts";
 import { DEFAULT_TIMEOUT_MS } from "./default_timeout.ts";
 import type { QueueHandle } from "./queue_handle.ts";
-import { currentGate } from "../../system/services/run_outside_call.ts";
+import { currentGate } from "../../service/run_outside_call.ts";
 
 /** What a writer needs. */
 export interface ShardedWriterOptions extends BucketWriterOptions {

@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { GroupStats } from "../../queues.ts";
+import type { GroupStats } from "../../contracts/queues.ts";
 import type { BucketLog } from "../bucket_log.ts";
 import type { GroupLedger } from "./group_ledger.ts";
 import type { JobStore } from "./job_store.ts";

@@ -11,7 +11,7 @@
  * @module
  */
 
-import type { JobFailure } from "../../jobs.ts";
+import type { JobFailure } from "../../contracts/jobs.ts";
 import type { JobOutcome } from "../job_messages.ts";
 
 /** The state of a job after a lease. */

@@ -9,7 +9,7 @@
  */
 
 import { isPulsingError } from "../../errors.ts";
-import { splitRecords } from "../../system/services/encoded_records.ts";
+import { splitRecords } from "../../service/encoded_records.ts";
 import { HEADER_BYTES, headerOf } from "../batch_header.ts";
 import type { BatchLabel } from "../job_messages.ts";
 import { type Changes, TypedRows } from "../state/typed_rows.ts";

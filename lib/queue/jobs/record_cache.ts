@@ -4,7 +4,7 @@
  * @module
  */
 
-import { splitRecords } from "../../system/services/encoded_records.ts";
+import { splitRecords } from "../../service/encoded_records.ts";
 import { HEADER_BYTES, putTimeOf } from "../batch_header.ts";
 import type { JobRecord } from "../job_messages.ts";
 import type { ReadLimits } from "../storage.ts";

@@ -7,7 +7,7 @@
 import { checksumOf } from "../../world/checksum.ts";
 import type { Database, Statement } from "./files.ts";
 import type { RecordBatch, StoredBatch } from "../storage.ts";
-import { inTransaction } from "../../world/sqlite_transaction.ts";
+import { inTransaction } from "../../sqlite/transaction.ts";
 
 /** Creates the table. */
 export const BATCHES_SCHEMA = `CREATE TABLE IF NOT EXISTS batches (

@@ -19,7 +19,7 @@ import type {
 import { NOT_OWNER, storageError } from "../storage_error.ts";
 import { isIntact, type SqliteBatches } from "./batches.ts";
 import type { ClaimedBucket } from "./claim.ts";
-import { isBusy, isFull, sqliteFailure } from "./errors.ts";
+import { isBusy, isFull, sqliteFailure } from "../../sqlite/errors.ts";
 import type { BucketFiles, Statement } from "./files.ts";
 import { SqliteGroups } from "./groups.ts";
 import { SqliteTable } from "./table.ts";
@@ -289,5 +289,5 @@ export function explained(
   error: unknown,
 ): Error {
   if (isPulsingError(error)) return error;
-  return storageError(verb, opening, sqliteFailure(path, error), error);
+  return storageError(verb, opening, sqliteFailure(path, error, "maxBytes"), error);
 }

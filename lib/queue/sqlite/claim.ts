@@ -23,7 +23,7 @@ import { type BucketFiles, type Database, processId } from "./files.ts";
 import { GROUPS_SCHEMA } from "./groups.ts";
 import type { BucketOpening } from "../storage.ts";
 import { storageError } from "../storage_error.ts";
-import { inTransaction } from "../../world/sqlite_transaction.ts";
+import { inTransaction } from "../../sqlite/transaction.ts";
 
 /** "Puls" in ASCII. Every SQLite application can mark its files with such a number. */
 const APPLICATION_ID = 0x50756c73;

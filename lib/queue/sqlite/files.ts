@@ -25,7 +25,7 @@ import {
 import { dirname, resolve } from "node:path";
 import process from "node:process";
 import { DatabaseSync, type StatementSync } from "node:sqlite";
-import { isBusy } from "./errors.ts";
+import { isBusy } from "../../sqlite/errors.ts";
 
 /** An open SQLite file. */
 export type Database = DatabaseSync;

@@ -8,7 +8,7 @@
 
 import type { TableChanges, TableRow } from "../storage.ts";
 import type { Database, Statement } from "./files.ts";
-import { inTransaction } from "../../world/sqlite_transaction.ts";
+import { inTransaction } from "../../sqlite/transaction.ts";
 
 const SCHEMA =
   "CREATE TABLE IF NOT EXISTS state (key TEXT PRIMARY KEY, value TEXT NOT NULL) STRICT, WITHOUT ROWID";

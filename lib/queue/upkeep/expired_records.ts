@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { QueueRetention } from "../../queues.ts";
+import type { QueueRetention } from "../../contracts/queues.ts";
 import { putTimeOf } from "../batch_header.ts";
 import type { BucketLog } from "../bucket_log.ts";
 import { committedByAll } from "../group_offsets.ts";

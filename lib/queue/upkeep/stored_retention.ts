@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { QueueRetention } from "../../queues.ts";
+import type { QueueRetention } from "../../contracts/queues.ts";
 import type { BucketLog } from "../bucket_log.ts";
 import type { GroupOffsets } from "../group_offsets.ts";
 

@@ -4,8 +4,8 @@
  * @module
  */
 
-import type { QueueRetention } from "../../queues.ts";
-import { startInBackground } from "../../system/services/run_outside_call.ts";
+import type { QueueRetention } from "../../contracts/queues.ts";
+import { startInBackground } from "../../service/run_outside_call.ts";
 import type { SystemResources } from "../../system/services/system_internals.ts";
 import { sleep } from "../../world/clock.ts";
 import type { BucketLog } from "../bucket_log.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { DeadJob, QueueDeadLetters } from "../../jobs.ts";
+import type { DeadJob, QueueDeadLetters } from "../../contracts/jobs.ts";
 import { checkNames } from "../../option_names.ts";
 import type { QueueHandle } from "../clients/queue_handle.ts";
 import type { DeadReply, DeadRequest, JobRecord } from "../job_messages.ts";

@@ -8,7 +8,7 @@
  */
 
 import { PulsingRuntimeError } from "../../errors.ts";
-import { runInBackground } from "../../system/services/run_outside_call.ts";
+import { runInBackground } from "../../service/run_outside_call.ts";
 import type { Timer } from "../../world/clock.ts";
 import {
   jobIdOf,

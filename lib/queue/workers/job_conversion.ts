@@ -4,8 +4,8 @@
  * @module
  */
 
-import type { Job, JobFailure } from "../../jobs.ts";
-import { readRecords } from "../../system/services/encoded_records.ts";
+import type { Job, JobFailure } from "../../contracts/jobs.ts";
+import { readRecords } from "../../service/encoded_records.ts";
 import type { JobRecord } from "../job_messages.ts";
 import type { HeldJob } from "./held_leases.ts";
 

@@ -6,7 +6,7 @@
  * @module
  */
 
-import { runInBackground, startInBackground } from "../../system/services/run_outside_call.ts";
+import { runInBackground, startInBackground } from "../../service/run_outside_call.ts";
 import { type HeldJob, HeldLeases } from "./held_leases.ts";
 import type { HolderCalls } from "./holder_calls.ts";
 

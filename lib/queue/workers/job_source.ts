@@ -6,7 +6,7 @@
 
 import { isPulsingError } from "../../errors.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
-import { runInBackground } from "../../system/services/run_outside_call.ts";
+import { runInBackground } from "../../service/run_outside_call.ts";
 import { resourcesOf } from "../../system/services/system_internals.ts";
 import { endsWithin, sleep } from "../../world/clock.ts";
 import { randomId } from "../../world/random.ts";

@@ -4,10 +4,10 @@
  * @module
  */
 
-import type { JobHandler, QueueWorker } from "../../jobs.ts";
-import type { QueueWaitOptions } from "../../queues.ts";
+import type { JobHandler, QueueWorker } from "../../contracts/jobs.ts";
+import type { QueueWaitOptions } from "../../contracts/queues.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
-import { runInBackground } from "../../system/services/run_outside_call.ts";
+import { runInBackground } from "../../service/run_outside_call.ts";
 import {
   addWork,
   type ObservedWork,
@@ -15,7 +15,7 @@ import {
   type SystemResources,
 } from "../../system/services/system_internals.ts";
 import { checkWait, Waiting } from "../../system/services/waiting.ts";
-import { isWithinWork, runWithinWork } from "../../system/services/within_work.ts";
+import { isWithinWork, runWithinWork } from "../../service/within_work.ts";
 import { randomFraction } from "../../world/random.ts";
 import type { JobOutcome } from "../job_messages.ts";
 import { backoffMs, checkDelay, SHUTDOWN_SHARE, type WorkTerms } from "../job_options.ts";

@@ -6,10 +6,10 @@
  * @module
  */
 
-import type { Heartbeat, KeeperAccess } from "../../lease_keeper_contract.ts";
+import type { Heartbeat, KeeperAccess } from "../../contracts/lease_keeper.ts";
 import { visit } from "../../system/visitor.ts";
 import { resourcesOf } from "../../system/services/system_internals.ts";
-import type { Transport } from "../../transport.ts";
+import type { Transport } from "../../contracts/transport.ts";
 import { sleep } from "../../world/clock.ts";
 import { silentLogger } from "../../world/logger.ts";
 import { keepAtOwners } from "../bucket/node_query_actor.ts";

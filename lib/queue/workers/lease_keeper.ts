@@ -12,7 +12,7 @@
  * @module
  */
 
-import type { KeeperAccess, KeeperThread, LeaseHolder } from "../../lease_keeper_contract.ts";
+import type { KeeperAccess, KeeperThread, LeaseHolder } from "../../contracts/lease_keeper.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
 import { isTransportName } from "../../system/options/named_transports.ts";
 import type { SystemOptions } from "../../system/options/system_options.ts";

@@ -4,9 +4,9 @@
  * @module
  */
 
-import type { TakenRecord } from "../../jobs.ts";
+import type { TakenRecord } from "../../contracts/jobs.ts";
 import { checkNames } from "../../option_names.ts";
-import type { QueueGetOptions } from "../../queues.ts";
+import type { QueueGetOptions } from "../../contracts/queues.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
 import { addWork, resourcesOf } from "../../system/services/system_internals.ts";
 import { Waiting } from "../../system/services/waiting.ts";

@@ -8,7 +8,7 @@ import { isLoopbackHost, parseHostPort } from "../../address.ts";
 import { isNodeUrl } from "../../node_url.ts";
 import { Cluster, type ClusterOptions } from "../../cluster/cluster.ts";
 import { Links, type LinksHost } from "../../link/links.ts";
-import type { Listener } from "../../transport.ts";
+import type { Listener } from "../../contracts/transport.ts";
 import type { ActorSystem } from "../actor_system.ts";
 import type { MeetingPoint } from "../meeting_point.ts";
 import { MeetingPointClient, meetNode } from "../meeting_point_client.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { Transport } from "../../transport.ts";
+import type { Transport } from "../../contracts/transport.ts";
 import type { MakeNetwork } from "../network.ts";
 import type { SystemOptions } from "../options/system_options.ts";
 import { LoneNetwork } from "./lone_network.ts";

@@ -12,7 +12,7 @@ import {
   type PassphraseProofs,
 } from "../../link/handshake/passphrase_proofs.ts";
 import { NodeCertificates } from "../../link/handshake/node_certificates.ts";
-import type { Transport } from "../../transport.ts";
+import type { Transport } from "../../contracts/transport.ts";
 import type { SystemOptions } from "../options/system_options.ts";
 
 /** How a node proves that it knows the cluster's passphrase, and checks that others do. */

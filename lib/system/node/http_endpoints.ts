@@ -5,7 +5,7 @@
  */
 
 import type { NodeId } from "../../address.ts";
-import type { HttpApplication } from "../../http_handler.ts";
+import type { HttpApplication } from "../../contracts/http_handler.ts";
 import type { ActorSystem } from "../actor_system.ts";
 import type { HttpHandler } from "../options/init_options.ts";
 import type { SystemOptions } from "../options/system_options.ts";

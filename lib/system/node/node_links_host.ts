@@ -15,7 +15,7 @@ import type { NodeCertificates } from "../../link/handshake/node_certificates.ts
 import { OwnAddress } from "../../link/handshake/own_address.ts";
 import type { RemoteWatches } from "../../link/remote_watches.ts";
 import { SlabPool } from "../../link/frames/slab_pool.ts";
-import type { Transport } from "../../transport.ts";
+import type { Transport } from "../../contracts/transport.ts";
 import type { LocalNode } from "./local_node.ts";
 import type { RefTable } from "./ref_table.ts";
 import type { NodeCluster } from "../network.ts";

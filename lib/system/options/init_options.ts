@@ -5,9 +5,9 @@
  */
 
 import type { GossipOptions } from "../../cluster/settings.ts";
-import type { HttpConnection } from "../../http_handler.ts";
+import type { HttpConnection } from "../../contracts/http_handler.ts";
 import type { Limits } from "../../limits.ts";
-import type { Transport } from "../../transport.ts";
+import type { Transport } from "../../contracts/transport.ts";
 import type { ZeroCopyMode } from "../../wire/zero_copy.ts";
 import type { Clock } from "../../world/clock.ts";
 import type { Environment } from "../../world/environment.ts";

@@ -8,7 +8,7 @@
  */
 
 import { PulsingRuntimeError } from "../../errors.ts";
-import type { Transport } from "../../transport.ts";
+import type { Transport } from "../../contracts/transport.ts";
 
 /** The name of a built-in transport, for the option `transport`. */
 export type TransportName = "tcp" | "websocket";

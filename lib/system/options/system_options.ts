@@ -13,7 +13,7 @@ import { completeLogger, type Logger } from "../../world/logger.ts";
 import { checkNames } from "../../option_names.ts";
 import { type Random, systemRandom } from "../../world/random.ts";
 import type { NodeRole } from "../../link/handshake/handshake_messages.ts";
-import type { Transport } from "../../transport.ts";
+import type { Transport } from "../../contracts/transport.ts";
 import type { ZeroCopyMode } from "../../wire/zero_copy.ts";
 import { checkAddresses, checkHead, checkMeetingPoint } from "./address_checks.ts";
 import { checkCluster, checkPassphrases, checkTransport } from "./connection_option_checks.ts";

@@ -8,8 +8,8 @@
  */
 
 import { PulsingRuntimeError } from "../../errors.ts";
-import type { Queues } from "../../queues.ts";
-import type { Topics } from "../../topics.ts";
+import type { Queues } from "../../contracts/queues.ts";
+import type { Topics } from "../../contracts/topics.ts";
 import { machineOf } from "../../world/clock.ts";
 import type { ActorSystem } from "../actor_system.ts";
 import { resourcesOf } from "./system_internals.ts";

@@ -7,7 +7,7 @@
  */
 
 import { PulsingRuntimeError } from "../../errors.ts";
-import type { WorkerLauncher } from "../../worker_thread.ts";
+import type { WorkerLauncher } from "../../contracts/worker_thread.ts";
 
 let load: (() => Promise<WorkerLauncher>) | undefined;
 

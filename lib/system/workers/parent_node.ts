@@ -25,7 +25,7 @@ import {
   type RemoteTargetNode,
 } from "../../link/calls/remote_target.ts";
 import { startOutsideCalls } from "../../link/dialling/dials.ts";
-import type { Connection } from "../../transport.ts";
+import type { Connection } from "../../contracts/transport.ts";
 import { MirroredView } from "../../worker/mirrored_view.ts";
 import { linkThreads } from "../../worker/thread_link.ts";
 import { ThreadService } from "../../worker/thread_service.ts";
@@ -38,7 +38,7 @@ import {
 } from "../../worker/worker_requests.ts";
 import { WorkerRoutes } from "../../worker/worker_routes.ts";
 import { newActorId, workerIdIn } from "../../worker/worker_id.ts";
-import type { PeerSide, WorkerHost, WorkerSettings } from "../../worker_thread.ts";
+import type { PeerSide, WorkerHost, WorkerSettings } from "../../contracts/worker_thread.ts";
 import type { AnyClassSpawnOptions } from "../spawning.ts";
 import { ThreadShutdown } from "../thread_shutdown.ts";
 import { threadHost } from "./thread_link_host.ts";

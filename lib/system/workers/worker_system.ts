@@ -8,8 +8,8 @@
  */
 
 import { type Logger, loggerOf, withPlace } from "../../world/logger.ts";
-import type { Transport } from "../../transport.ts";
-import type { WorkerHost, WorkerSettings } from "../../worker_thread.ts";
+import type { Transport } from "../../contracts/transport.ts";
+import type { WorkerHost, WorkerSettings } from "../../contracts/worker_thread.ts";
 import { ActorSystem } from "../actor_system.ts";
 import { setWorkerSystem } from "../global.ts";
 import type { NetworkParts } from "../network.ts";

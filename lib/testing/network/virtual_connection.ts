@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { Connection, ConnectionHandler } from "../../transport.ts";
+import type { Connection, ConnectionHandler } from "../../contracts/transport.ts";
 import type { NodeClock } from "../time/node_clock.ts";
 import type { Pipe } from "./pipe.ts";
 

@@ -19,7 +19,7 @@ import type {
   Listener,
   ListenOptions,
   Transport,
-} from "../../transport.ts";
+} from "../../contracts/transport.ts";
 import { NodeClock } from "../time/node_clock.ts";
 import { Pipe } from "./pipe.ts";
 import { DEFAULT_CONDITIONS, Route, type RouteConditions } from "./route.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { PublishMode } from "../../topics.ts";
+import type { PublishMode } from "../../contracts/topics.ts";
 import type { Outcome } from "../broker_protocol.ts";
 import type { SessionState } from "./session_state.ts";
 import type { Subscriber } from "./subscriber.ts";

@@ -11,7 +11,7 @@
 import { endsWithin } from "../../world/clock.ts";
 import type { NodeId } from "../../address.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
-import { otherOwners } from "../../system/services/key_owners.ts";
+import { otherOwners } from "../../service/key_owners.ts";
 import { resourcesOf } from "../../system/services/system_internals.ts";
 import { type FormerReaders, GATHERING_MS } from "./expected_sessions.ts";
 

@@ -11,7 +11,7 @@ import { endsWithin, type Timer } from "../../world/clock.ts";
 import type { NodeId } from "../../address.ts";
 import { isPulsingError, type PulsingRuntimeError } from "../../errors.ts";
 import { randomId } from "../../world/random.ts";
-import { rendezvousOwner } from "../../system/services/rendezvous.ts";
+import { rendezvousOwner } from "../../service/rendezvous.ts";
 import type { ActorContext, ActorSystem } from "../../system/actor_system.ts";
 import { context } from "../../system/global.ts";
 import {
@@ -20,8 +20,8 @@ import {
   onOwnersChange,
   ownerOf,
   possibleOwners,
-} from "../../system/services/key_owners.ts";
-import { startInBackground } from "../../system/services/run_outside_call.ts";
+} from "../../service/key_owners.ts";
+import { startInBackground } from "../../service/run_outside_call.ts";
 import { remote, type RemoteClass } from "../../system/remote.ts";
 import { runtimeActor } from "../../system/services/runtime_actor_marks.ts";
 import {
@@ -29,7 +29,7 @@ import {
   resourcesOf,
   type SystemResources,
 } from "../../system/services/system_internals.ts";
-import type { TopicStats } from "../../topics.ts";
+import type { TopicStats } from "../../contracts/topics.ts";
 import { type FormerReaders, GATHERING_MS } from "./expected_sessions.ts";
 import type {
   Attached,

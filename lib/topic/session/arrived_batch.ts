@@ -4,7 +4,7 @@
  * @module
  */
 
-import { readRecords, splitRecords } from "../../system/services/encoded_records.ts";
+import { readRecords, splitRecords } from "../../service/encoded_records.ts";
 import type { BrokerBatch } from "../broker_protocol.ts";
 
 /** Stands for a message that cannot be decoded. */

@@ -5,7 +5,7 @@
  */
 
 import { PulsingTimeoutError } from "../../errors.ts";
-import type { PublishMode, PublishResult } from "../../topics.ts";
+import type { PublishMode, PublishResult } from "../../contracts/topics.ts";
 import type { BatchResult, Outcome } from "../broker_protocol.ts";
 
 /** A message, and the result that its publisher gets. */

@@ -4,8 +4,8 @@
  * @module
  */
 
-import { startInBackground } from "../../system/services/run_outside_call.ts";
-import { isWithinWork, runWithinWork } from "../../system/services/within_work.ts";
+import { startInBackground } from "../../service/run_outside_call.ts";
+import { isWithinWork, runWithinWork } from "../../service/within_work.ts";
 import type { Delivery, Progress } from "../broker_protocol.ts";
 import type { Inbox } from "./inbox.ts";
 import { SessionReaders } from "./session_readers.ts";

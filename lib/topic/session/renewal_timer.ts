@@ -5,7 +5,7 @@
  */
 
 import type { Clock, Timer } from "../../world/clock.ts";
-import { startInBackground } from "../../system/services/run_outside_call.ts";
+import { startInBackground } from "../../service/run_outside_call.ts";
 
 /** The time between two calls, in milliseconds. */
 const RENEW_MS = 5_000;

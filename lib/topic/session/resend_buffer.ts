@@ -9,8 +9,8 @@
 import type { Clock } from "../../world/clock.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import { MAX_WAITING_PUBLICATION_BYTES, MAX_WAITING_PUBLICATIONS } from "../../fixed_limits.ts";
-import { RecordWriter } from "../../system/services/encoded_records.ts";
-import type { PublishOptions, PublishResult } from "../../topics.ts";
+import { RecordWriter } from "../../service/encoded_records.ts";
+import type { PublishOptions, PublishResult } from "../../contracts/topics.ts";
 import type { Outcome, PublishReply } from "../broker_protocol.ts";
 import { OutgoingBatch } from "./outgoing_batch.ts";
 import { lateError, Publication } from "./publication.ts";

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { ManualClock } from "../../../lib/testing/time/manual_clock.ts";
 import type { RelayedActor } from "../../../lib/worker/pool_worker.ts";
 import { WorkerPool } from "../../../lib/worker/worker_pool.ts";
-import type { WorkerSettings, WorkerThread } from "../../../lib/worker_thread.ts";
+import type { WorkerSettings, WorkerThread } from "../../../lib/contracts/worker_thread.ts";
 import { memory, MemoryNetwork, silentLogger } from "../../../mod.ts";
 import { test } from "../../harness.ts";
 import { BareNode } from "../../leak/bare_node.ts";

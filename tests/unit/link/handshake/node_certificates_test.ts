@@ -1,7 +1,7 @@
 /** A node always has a valid certificate. */
 
 import assert from "node:assert/strict";
-import type { CertificateRequest, Credentials } from "../../../../lib/tls_credentials.ts";
+import type { CertificateRequest, Credentials } from "../../../../lib/contracts/tls_credentials.ts";
 import { NodeCertificates } from "../../../../lib/link/handshake/node_certificates.ts";
 import { ManualClock } from "../../../../lib/testing/mod.ts";
 import { test } from "../../../harness.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import fc from "fast-check";
-import { compareMd5, md5, md5Hex, remainderOf } from "../../../../lib/system/services/md5.ts";
+import { compareMd5, md5, md5Hex, remainderOf } from "../../../../lib/service/md5.ts";
 import { test } from "../../../harness.ts";
 
 test("md5 agrees with node:crypto for texts of all lengths around one block", () => {

@@ -3,7 +3,7 @@ import { isPulsingError } from "../../../../lib/errors.ts";
 import { seededRandom } from "../../../../lib/world/random.ts";
 import { ManualClock } from "../../../../lib/testing/mod.ts";
 import { VirtualNetwork } from "../../../../lib/testing/network/virtual_network.ts";
-import type { Connection } from "../../../../lib/transport.ts";
+import type { Connection } from "../../../../lib/contracts/transport.ts";
 import { FrameKind, MAGIC } from "../../../../lib/wire/frame.ts";
 import { test } from "../../../harness.ts";
 

@@ -9,7 +9,7 @@ import { FanOut, HISTORY_MS } from "../../../../lib/topic/broker/fan_out.ts";
 import { Inbox } from "../../../../lib/topic/session/inbox.ts";
 import { SessionReaders } from "../../../../lib/topic/session/session_readers.ts";
 import type { SessionState } from "../../../../lib/topic/broker/session_state.ts";
-import { RecordWriter } from "../../../../lib/system/services/encoded_records.ts";
+import { RecordWriter } from "../../../../lib/service/encoded_records.ts";
 import type { PublishMode } from "../../../../mod.ts";
 import { test } from "../../../harness.ts";
 

@@ -5,7 +5,7 @@ import { FanOut } from "../../../../lib/topic/broker/fan_out.ts";
 import { Inbox } from "../../../../lib/topic/session/inbox.ts";
 import { SessionReaders } from "../../../../lib/topic/session/session_readers.ts";
 import { ReaderChanges } from "../../../../lib/topic/session/reader_changes.ts";
-import { RecordWriter } from "../../../../lib/system/services/encoded_records.ts";
+import { RecordWriter } from "../../../../lib/service/encoded_records.ts";
 import { test } from "../../../harness.ts";
 
 /** The readers of a session. */

@@ -4,7 +4,7 @@ import {
   MAX_WAITING_PUBLICATION_BYTES,
   MAX_WAITING_PUBLICATIONS,
 } from "../../../../lib/fixed_limits.ts";
-import { readRecords } from "../../../../lib/system/services/encoded_records.ts";
+import { readRecords } from "../../../../lib/service/encoded_records.ts";
 import { ManualClock } from "../../../../lib/testing/mod.ts";
 import { PUBLISH_TIMEOUT_MS, ResendBuffer } from "../../../../lib/topic/session/resend_buffer.ts";
 import { test } from "../../../harness.ts";

@@ -6,7 +6,7 @@
  * @module
  */
 
-import type { NodeId } from "../../address.ts";
+import type { NodeId } from "../address.ts";
 import { compareMd5, md5, type Md5Hash } from "./md5.ts";
 
 /**

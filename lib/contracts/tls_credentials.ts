@@ -4,8 +4,8 @@
  * @module
  */
 
-import type { NodeId } from "./address.ts";
-import { PulsingRuntimeError } from "./errors.ts";
+import type { NodeId } from "../address.ts";
+import { PulsingRuntimeError } from "../errors.ts";
 
 /** What a node needs for encrypted connections. */
 export interface Credentials {

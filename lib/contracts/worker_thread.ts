@@ -12,9 +12,9 @@
  * @module
  */
 
-import type { KeeperThread } from "./lease_keeper_contract.ts";
-import type { NodeId } from "./address.ts";
-import type { Limits } from "./limits.ts";
+import type { KeeperThread } from "./lease_keeper.ts";
+import type { NodeId } from "../address.ts";
+import type { Limits } from "../limits.ts";
 import type { Connection } from "./transport.ts";
 
 /** What a worker gets when it starts; plain data, which is copied to its thread. */

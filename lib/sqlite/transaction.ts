@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { SqliteDatabase } from "./simulated_machine.ts";
+import type { SqliteDatabase } from "../world/simulated_machine.ts";
 
 /** Runs writes atomically. If `write` or the commit throws, nothing is changed. */
 export function inTransaction<R>(database: SqliteDatabase, write: () => R): R {

@@ -8,10 +8,10 @@
  * @module
  */
 
-import { PulsingRuntimeError } from "../../errors.ts";
-import { DEFAULT_LIMITS } from "../../limits.ts";
-import { ByteWriter } from "../../wire/byte_writer.ts";
-import { Decoder, Encoder } from "../../wire/codec.ts";
+import { PulsingRuntimeError } from "../errors.ts";
+import { DEFAULT_LIMITS } from "../limits.ts";
+import { ByteWriter } from "../wire/byte_writer.ts";
+import { Decoder, Encoder } from "../wire/codec.ts";
 
 /** The size of the length before each value. */
 const LENGTH_BYTES = 4;

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { badRequest } from "../../http/http_error.ts";
+import { badRequest } from "./http_error.ts";
 
 const MAX_DEPTH = 64;
 

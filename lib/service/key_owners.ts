@@ -7,15 +7,15 @@
  * @module
  */
 
-import type { ActorClass, ActorProxy } from "../../actor/classes/proxy.ts";
-import { definitionOf } from "../../actor/classes/remote_class.ts";
-import type { NodeId } from "../../address.ts";
-import { isReachable } from "../../cluster/membership/member.ts";
-import { isPulsingError, PulsingRuntimeError } from "../../errors.ts";
+import type { ActorClass, ActorProxy } from "../actor/classes/proxy.ts";
+import { definitionOf } from "../actor/classes/remote_class.ts";
+import type { NodeId } from "../address.ts";
+import { isReachable } from "../cluster/membership/member.ts";
+import { isPulsingError, PulsingRuntimeError } from "../errors.ts";
 import { rendezvousOwner } from "./rendezvous.ts";
-import type { ActorSystem } from "../actor_system.ts";
-import { SystemActor } from "../system_actor.ts";
-import { resourcesOf } from "./system_internals.ts";
+import type { ActorSystem } from "../system/actor_system.ts";
+import { SystemActor } from "../system/system_actor.ts";
+import { resourcesOf } from "../system/services/system_internals.ts";
 
 /** See {@link otherOwners}. */
 const LAST_GROUP_MS = 2_000;

@@ -9,7 +9,7 @@
  * @module
  */
 
-import type { PulsingRuntimeError } from "./errors.ts";
+import type { PulsingRuntimeError } from "../errors.ts";
 
 /**
  * What `publish` waits for. Without readers every mode succeeds at once.

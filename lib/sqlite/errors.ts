@@ -4,13 +4,20 @@
  * @module
  */
 
-import { asError, isPulsingError } from "../../errors.ts";
-import type { StorageFailure } from "../storage_error.ts";
+import { asError, type ErrorKind, isPulsingError } from "../errors.ts";
 
-interface FailurePattern extends Omit<StorageFailure, "state"> {
+/** Why SQLite or the file system failed. */
+export interface SqliteFailure {
+  readonly kind: ErrorKind;
+  readonly retryable: boolean;
+  /** What is wrong and what to do about it, without a final period. */
+  readonly state: string;
+}
+
+interface FailurePattern extends Omit<SqliteFailure, "state"> {
   /** Matches the message of SQLite. The runtimes agree on the messages, but not on error codes. */
   readonly pattern: RegExp;
-  readonly state: (path: string) => string;
+  readonly state: (path: string, sizeOption?: string) => string;
 }
 
 const FULL = /database or disk is full|ENOSPC/;
@@ -20,7 +27,8 @@ const PATTERNS: readonly FailurePattern[] = [
     pattern: FULL,
     kind: "storage-failed",
     retryable: true,
-    state: (path) => `no room is left for "${path}", free some or raise "maxBytes"`,
+    state: (path, sizeOption) =>
+      `no room is left for "${path}", free some${sizeOption ? ` or raise "${sizeOption}"` : ""}`,
   },
   {
     pattern: /locked/,
@@ -66,12 +74,16 @@ export function isFull(thrown: unknown): boolean {
   return !isPulsingError(thrown) && FULL.test(asError(thrown).message);
 }
 
-/** Describes an error of SQLite or of the file system. */
-export function sqliteFailure(path: string, thrown: unknown): StorageFailure {
+/**
+ * Describes an error of SQLite or of the file system.
+ *
+ * @param sizeOption The option that limits the size of the file, if there is one.
+ */
+export function sqliteFailure(path: string, thrown: unknown, sizeOption?: string): SqliteFailure {
   const { message } = asError(thrown);
   const found = PATTERNS.find(({ pattern }) => pattern.test(message));
   if (found === undefined) {
     return { kind: "storage-failed", retryable: false, state: `"${path}" fails with "${message}"` };
   }
-  return { kind: found.kind, retryable: found.retryable, state: found.state(path) };
+  return { kind: found.kind, retryable: found.retryable, state: found.state(path, sizeOption) };
 }

@@ -6,9 +6,9 @@
  * @module
  */
 
-import type { Envelope } from "../../actor/calls/envelope.ts";
-import { currentEnvelope } from "../../actor/context.ts";
-import { AsyncScope } from "../../world/async_scope.ts";
+import type { Envelope } from "../actor/calls/envelope.ts";
+import { currentEnvelope } from "../actor/context.ts";
+import { AsyncScope } from "../world/async_scope.ts";
 
 /** Work that code can be a part of. */
 export interface ScopedWork {

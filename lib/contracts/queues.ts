@@ -8,7 +8,7 @@
  * @module
  */
 
-import type { NodeId } from "./address.ts";
+import type { NodeId } from "../address.ts";
 import type {
   JobHandler,
   LeaseOptions,
