@@ -252,7 +252,7 @@ test("architecture rule bites: names of files and folders", () => {
     "lib/actor/mod.ts lib/actor/__a.ts lib/actor/_utils.ts tests/unit/common_test.ts";
   for (const path of wrong.split(" ")) assert.notDeepEqual(names(sourceFile(path, "")), [], path);
   const right = "mod.ts lib/testing/mod.ts lib/actor/cell/actor_cell.ts transports/_tcp_bun.ts " +
-    "tests/unit/address_test.ts examples/01_counter.ts";
+    "tests/lib/address_test.ts examples/01_counter.ts";
   for (const path of right.split(" ")) assert.deepEqual(names(sourceFile(path, "")), [], path);
 });
 

@@ -27,19 +27,18 @@ const OTHERS = "others";
 const PARTS: Readonly<Record<string, number>> = {
   "tests/interop/": 2,
   "tests/distances/": 1,
-  "tests/integration/": 4,
-  [OTHERS]: 3,
+  [OTHERS]: 7,
   "tests/hostile/": 2,
   "tests/released/": 1,
   "tests/simulation/": 1,
-  "tests/unit/": 1,
+  "/unit/": 1,
   "tests/leak/": 2,
 };
 
 /** Divides test files into parts; those that measure time are not among them. */
 export function partsOf(files: readonly string[]): readonly Part[] {
   const folders = [TIMED, ...Object.keys(PARTS)];
-  const folderOf = (file: string) => folders.find((folder) => file.startsWith(folder)) ?? OTHERS;
+  const folderOf = (file: string) => folders.find((folder) => file.includes(folder)) ?? OTHERS;
   return Object.entries(PARTS).flatMap(([folder, count]) => {
     const own = files.filter((file) => folderOf(file) === folder);
     return Array.from({ length: count }, (_, share) => ({

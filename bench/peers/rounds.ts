@@ -13,7 +13,7 @@
 import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import process from "node:process";
-import { NatsProcess, whyNoNats } from "../../tests/nats_server.ts";
+import { NatsProcess, whyNoNats } from "../../tests/nats/nats_server.ts";
 import { Peer } from "../processes.ts";
 import { type Distance, type PeerRow, ROWS } from "./rows.ts";
 

@@ -13,7 +13,7 @@
  *               │ close()              ──►  onClose() of the other side
  * ```
  *
- * Every implementation passes `tests/contract/transport_contract.ts`.
+ * Every implementation passes `tests/transports/contract/transport_contract.ts`.
  *
  * @module
  */

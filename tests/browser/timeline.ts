@@ -9,7 +9,7 @@ import { pathToFileURL } from "node:url";
 import type { Browser } from "playwright-core";
 import * as pul from "../../mod.ts";
 import { temporaryFolder } from "../temporary_folder.ts";
-import { Counter, reportOf } from "../unit/testing/counter.ts";
+import { Counter, reportOf } from "../testing/unit/counter.ts";
 
 /**
  * Checks the lanes, arrows, marks and filters of a run with some nodes.

@@ -10,7 +10,7 @@ import { NatsClient } from "../../lib/nats/client.ts";
 import { natsOptions } from "../../lib/nats/options.ts";
 import { fromHex } from "../../lib/world/hex.ts";
 import { skip, test } from "../harness.ts";
-import { NatsProcess, whyNoNats } from "../nats_server.ts";
+import { NatsProcess, whyNoNats } from "../nats/nats_server.ts";
 import { temporaryFolder } from "../temporary_folder.ts";
 import { Box, code, KEYS, Rig } from "./rig.ts";
 import { WorkerCaller } from "./worker_caller.ts";

@@ -12,7 +12,7 @@ import { FollowerView } from "../../lib/cluster/views/follower_view.ts";
 import { resolveLimits } from "../../lib/limits.ts";
 import { seededRandom } from "../../lib/world/random.ts";
 import { decodeValue, encodeValue } from "../../lib/wire/codec.ts";
-import { entry, id, member } from "../unit/cluster/fixtures.ts";
+import { entry, id, member } from "../cluster/unit/fixtures.ts";
 import vectors from "../vectors/cluster.json" with { type: "json" };
 import type { Dice } from "./dice.ts";
 import { fromHex, outcomeOf, type Target } from "./target.ts";

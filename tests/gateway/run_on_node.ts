@@ -13,7 +13,7 @@ import { testFiles } from "../parts.ts";
 const { command, args } = await runtimeCommand("node");
 const files = [
   ...testFiles("tests/gateway/"),
-  "tests/integration/http_handler_test.ts",
+  "tests/transports/http_handler_test.ts",
   "tests/openai/official_client_test.ts",
 ];
 const options = ["--test", "--test-isolation=none", "--test-reporter=spec"];

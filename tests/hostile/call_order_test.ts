@@ -5,7 +5,7 @@ import * as pul from "../../mod.ts";
 import { encodeValue } from "../../lib/wire/codec.ts";
 import { FrameKind } from "../../lib/wire/frame.ts";
 import { eventually, test } from "../harness.ts";
-import { blockFor } from "../integration/blocking.ts";
+import { blockFor } from "../system/blocking.ts";
 import { Arena, askOf } from "./arena.ts";
 import { fields, rawFrame, type RawPeer } from "./raw_peer.ts";
 

@@ -8,9 +8,9 @@ import { NodeCertificates } from "../../lib/link/handshake/node_certificates.ts"
 import { secretOf } from "../../lib/link/handshake/passphrase.ts";
 import { FrameKind, MAGIC } from "../../lib/wire/frame.ts";
 import * as pul from "../../mod.ts";
-import { makeCredentials, STRANGE_AUTHORITY } from "../contract/secured_transport.ts";
+import { makeCredentials, STRANGE_AUTHORITY } from "../transports/contract/secured_transport.ts";
 import { eventually, test } from "../harness.ts";
-import { ENCRYPTING, SECRET, startNode } from "../integration/tls_nodes.ts";
+import { ENCRYPTING, SECRET, startNode } from "../link/tls_nodes.ts";
 import { BareNode } from "../leak/bare_node.ts";
 import { rawFrame } from "./raw_peer.ts";
 

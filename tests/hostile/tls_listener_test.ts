@@ -17,9 +17,9 @@ import {
   makeCredentials,
   STRANGE_AUTHORITY,
   withCredentials,
-} from "../contract/secured_transport.ts";
+} from "../transports/contract/secured_transport.ts";
 import { eventually, test } from "../harness.ts";
-import { type LoggedNode, SECRET, startNode } from "../integration/tls_nodes.ts";
+import { type LoggedNode, SECRET, startNode } from "../link/tls_nodes.ts";
 import { startScript } from "../other_runtime.ts";
 import { fields, rawFrame, RawPeer } from "./raw_peer.ts";
 

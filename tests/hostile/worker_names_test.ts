@@ -5,7 +5,7 @@ import * as pul from "../../mod.ts";
 import { encodeValue } from "../../lib/wire/codec.ts";
 import { FrameKind } from "../../lib/wire/frame.ts";
 import { eventually, test } from "../harness.ts";
-import { Counter, Relay } from "../integration/worker_actors.ts";
+import { Counter, Relay } from "../worker/worker_actors.ts";
 import { fields, rawFrame, RawPeer } from "./raw_peer.ts";
 
 const WITH_METHOD = 1;

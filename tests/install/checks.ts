@@ -9,7 +9,7 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import process from "node:process";
-import { whyNoNats } from "../nats_server.ts";
+import { whyNoNats } from "../nats/nats_server.ts";
 import type { Command, Project } from "./project.ts";
 
 /** How a check has ended. */

@@ -11,7 +11,7 @@
 // deno-lint-ignore-file no-console -- a command-line tool
 
 import { readCommandLine, runTool, UsageError } from "../command_line.ts";
-import { NatsProcess, whyNoNats } from "../nats_server.ts";
+import { NatsProcess, whyNoNats } from "../nats/nats_server.ts";
 import { temporaryFolder } from "../temporary_folder.ts";
 import { Checks } from "./checks.ts";
 import { parts } from "./probe.ts";

@@ -21,7 +21,7 @@ export interface RunOptions {
   readonly variables?: Readonly<Record<string, string>>;
 }
 
-const SCRIPT = new URL("../integration/torchrun_script.ts", import.meta.url);
+const SCRIPT = new URL("../bootstrap/torchrun_script.ts", import.meta.url);
 
 /** One rank of a run. */
 export class RankProcess implements AsyncDisposable {

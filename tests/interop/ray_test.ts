@@ -15,7 +15,7 @@ import {
   type Runtime,
   runtimeCommand,
 } from "../../lib/testing/processes/child_process.ts";
-import { FakeGcs } from "../fake_gcs.ts";
+import { FakeGcs } from "../bootstrap/fake_gcs.ts";
 import { runtime, test } from "../harness.ts";
 import { repetitions } from "../test_length.ts";
 import { pythonTest } from "../python.ts";

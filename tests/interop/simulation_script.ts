@@ -1,7 +1,7 @@
 /** Prints the history of a simulated run, in one line. */
 
 import process from "node:process";
-import { runScenario } from "../unit/testing/scenario.ts";
+import { runScenario } from "../testing/unit/scenario.ts";
 
 const [seed, passphrase] = process.argv.slice(2);
 const history = await runScenario(Number(seed), passphrase === undefined ? {} : { passphrase });

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { mixedTest } from "../harness.ts";
 import { otherRuntime, startScript } from "../other_runtime.ts";
-import { runScenario } from "../unit/testing/scenario.ts";
+import { runScenario } from "../testing/unit/scenario.ts";
 
 const script = new URL("./simulation_script.ts", import.meta.url);
 

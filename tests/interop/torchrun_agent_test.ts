@@ -6,10 +6,10 @@ import process from "node:process";
 import { fileURLToPath } from "node:url";
 import { runtimeCommand } from "../../lib/testing/processes/child_process.ts";
 import { runtime } from "../harness.ts";
-import { FakeTcpStore } from "../integration/fake_tcp_store.ts";
+import { FakeTcpStore } from "../bootstrap/fake_tcp_store.ts";
 import { pythonTest } from "../python.ts";
 
-const SCRIPT = fileURLToPath(new URL("../integration/torchrun_script.ts", import.meta.url));
+const SCRIPT = fileURLToPath(new URL("../bootstrap/torchrun_script.ts", import.meta.url));
 const ANSWERS = "called 0:deno 1:bun 2:deno";
 
 /** The ranks run on both runtimes, whichever one the test runs on. */

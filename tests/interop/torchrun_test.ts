@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { eventually, mixedTest } from "../harness.ts";
-import { FakeTcpStore } from "../integration/fake_tcp_store.ts";
+import { FakeTcpStore } from "../bootstrap/fake_tcp_store.ts";
 import { startGroup } from "./rank_process.ts";
 
 const EVERYBODY = Array(3).fill("0:deno 1:bun 2:deno");

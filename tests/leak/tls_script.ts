@@ -17,7 +17,7 @@ import {
   makeCredentials,
   STRANGE_AUTHORITY,
   withCredentials,
-} from "../contract/secured_transport.ts";
+} from "../transports/contract/secured_transport.ts";
 
 const ROUNDS = 10;
 const PER_ROUND = 100;

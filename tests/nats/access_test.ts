@@ -10,7 +10,7 @@ import { systemClock } from "../../lib/world/clock.ts";
 import { silentLogger } from "../../lib/world/logger.ts";
 import { systemRandom } from "../../lib/world/random.ts";
 import { eventually } from "../harness.ts";
-import { batchAt, expectWhole } from "../integration/storage_batches.ts";
+import { batchAt, expectWhole } from "../queue/storage_batches.ts";
 import { temporaryFolder } from "../temporary_folder.ts";
 import { TEST_CREDENTIALS } from "../test_certificates.ts";
 import { repetitions } from "../test_length.ts";

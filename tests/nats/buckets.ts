@@ -9,7 +9,7 @@ import { systemClock } from "../../lib/world/clock.ts";
 import { silentLogger } from "../../lib/world/logger.ts";
 import { skip, test as testAnywhere } from "../harness.ts";
 import { refusal } from "../refusal.ts";
-import { NatsProcess, whyNoNats } from "../nats_server.ts";
+import { NatsProcess, whyNoNats } from "./nats_server.ts";
 
 type Options = Readonly<Record<string, unknown>>;
 

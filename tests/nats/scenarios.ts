@@ -8,8 +8,8 @@ import assert from "node:assert/strict";
 import { isPulsingError } from "../../lib/errors.ts";
 import type { BucketStorage } from "../../lib/queue/storage.ts";
 import { sleep, systemClock } from "../../lib/world/clock.ts";
-import { batchAt, expectWhole } from "../integration/storage_batches.ts";
-import type { NatsCluster } from "../nats_cluster.ts";
+import { batchAt, expectWhole } from "../queue/storage_batches.ts";
+import type { NatsCluster } from "./nats_cluster.ts";
 import { ALL, type Buckets, fill } from "./buckets.ts";
 
 /** Fails by throwing, and returns what it has measured. It has a queue name of its own. */

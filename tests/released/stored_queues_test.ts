@@ -1,7 +1,7 @@
 /** The release opens the queues that were stored by today's code, and the other way round. */
 
 import type { QueueStorageOptions } from "../../mod.ts";
-import { NatsProcess, whyNoNats } from "../nats_server.ts";
+import { NatsProcess, whyNoNats } from "../nats/nats_server.ts";
 import { temporaryFolder } from "../temporary_folder.ts";
 import { startWithRelease, test } from "./release.ts";
 import { takeTurn } from "./stored_queue.ts";

@@ -7,7 +7,7 @@ import { simulateGlobals } from "../../lib/testing/machine/globals.ts";
 import { SeedRun } from "../../lib/testing/series/seed_run.ts";
 import { simulatorTest, test } from "../harness.ts";
 import { isLong, repetitions } from "../test_length.ts";
-import { reportOf } from "../unit/testing/counter.ts";
+import { reportOf } from "../testing/unit/counter.ts";
 
 const CAUSES: Record<typeof MISTAKES[number], RegExp> = {
   "no key check": /took effect twice.* sent it again/,

@@ -2,10 +2,10 @@
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
-import { Callers } from "../entity_check/callers.ts";
-import { violationsOf } from "../entity_check/checker.ts";
-import { Ledger } from "../entity_check/ledger.ts";
-import { SimulatedStorage, type Tamper } from "../entity_check/simulated_storage.ts";
+import { Callers } from "../entity/check/callers.ts";
+import { violationsOf } from "../entity/check/checker.ts";
+import { Ledger } from "../entity/check/ledger.ts";
+import { SimulatedStorage, type Tamper } from "../entity/check/simulated_storage.ts";
 import type { Scenario } from "./scenario.ts";
 import type { Trial } from "./trial.ts";
 

@@ -3,9 +3,9 @@
 import assert from "node:assert/strict";
 import { seededRandom } from "../../lib/world/random.ts";
 import type { QueueStorageOptions } from "../../mod.ts";
-import { checkQueue, evidence, type QueuePromise, unreadBy } from "../queue_check/checker.ts";
-import { finishJobs, putJobs, takeJobs, workOnJobs } from "../queue_check/job_users.ts";
-import type { QueueEntry, QueueEvent } from "../queue_check/queue_history.ts";
+import { checkQueue, evidence, type QueuePromise, unreadBy } from "../queue/check/checker.ts";
+import { finishJobs, putJobs, takeJobs, workOnJobs } from "../queue/check/job_users.ts";
+import type { QueueEntry, QueueEvent } from "../queue/check/queue_history.ts";
 import {
   type CheckedQueue,
   readAlone,
@@ -14,7 +14,7 @@ import {
   takeLogs,
   type UserParts,
   write,
-} from "../queue_check/queue_users.ts";
+} from "../queue/check/queue_users.ts";
 import type { Trial } from "./trial.ts";
 
 type Run = (parts: UserParts, signal: AbortSignal) => Promise<void>;

@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { ChildProcess } from "../../lib/testing/processes/child_process.ts";
 import { eventually } from "../harness.ts";
-import { freePort } from "../integration/kubernetes_pod.ts";
+import { freePort } from "../bootstrap/kubernetes_pod.ts";
 import { ROOT } from "../source_file.ts";
 import { temporaryFolder } from "../temporary_folder.ts";
 import { METRICS_TOKEN, order, type ShopCluster } from "./shop_cluster.ts";

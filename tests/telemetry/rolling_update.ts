@@ -10,7 +10,7 @@ import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 import * as pul from "../../mod.ts";
 import { eventually } from "../harness.ts";
-import { freePort, read, SECRET, startPod, writeProgram } from "../integration/kubernetes_pod.ts";
+import { freePort, read, SECRET, startPod, writeProgram } from "../bootstrap/kubernetes_pod.ts";
 import { temporaryFolder } from "../temporary_folder.ts";
 
 /** How long the proxy still sends requests to a pod that is deleted. */

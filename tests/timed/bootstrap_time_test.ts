@@ -6,9 +6,9 @@ import {
   type Runtime,
   runtimeCommand,
 } from "../../lib/testing/processes/child_process.ts";
-import { FakeGcs } from "../fake_gcs.ts";
+import { FakeGcs } from "../bootstrap/fake_gcs.ts";
 import { mixedTest } from "../harness.ts";
-import { FakeTcpStore } from "../integration/fake_tcp_store.ts";
+import { FakeTcpStore } from "../bootstrap/fake_tcp_store.ts";
 import { startRank } from "../interop/rank_process.ts";
 
 const SCRIPT = new URL("../interop/ray_node_script.ts", import.meta.url);

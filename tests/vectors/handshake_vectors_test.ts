@@ -21,7 +21,7 @@ import { ManualClock } from "../../lib/testing/mod.ts";
 import { encodeValue } from "../../lib/wire/codec.ts";
 import { FrameKind, MAGIC } from "../../lib/wire/frame.ts";
 import { memory, MemoryNetwork } from "../../transports/memory.ts";
-import { makeCredentials } from "../contract/secured_transport.ts";
+import { makeCredentials } from "../transports/contract/secured_transport.ts";
 import { test } from "../harness.ts";
 import { BareNode } from "../leak/bare_node.ts";
 import vectors from "./handshake.json" with { type: "json" };

@@ -1,4 +1,0 @@
-import { websocket } from "../../transports/websocket.ts";
-import { transportContract } from "./transport_contract.ts";
-
-transportContract("websocket", websocket);

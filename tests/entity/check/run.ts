@@ -1,0 +1,134 @@
+/**
+ * Checks entities in real processes under faults.
+ *
+ * @module
+ */
+
+// deno-lint-ignore-file no-console -- a command-line tool
+
+import * as pul from "../../../mod.ts";
+import { ProcessCluster } from "../../../lib/testing/mod.ts";
+import { sleep, systemClock as clock } from "../../../lib/world/clock.ts";
+import { readArguments, runTool, UsageError } from "../../command_line.ts";
+import { NatsCluster } from "../../nats/nats_cluster.ts";
+import { whyNoNats } from "../../nats/nats_server.ts";
+import { Draws } from "../../simulation/draws.ts";
+import { temporaryFolder } from "../../temporary_folder.ts";
+import { Callers } from "./callers.ts";
+import { violationsOf } from "./checker.ts";
+
+const HELP = `Calls entities in three processes on Deno and Bun while these are killed and frozen.
+
+  --seconds N   how long there are faults; 60 when absent
+  --seed S      decides the calls and the faults; 1 when absent
+  --backend B   sqlite or nats; nats starts three servers, which fail in turn; sqlite when absent
+  --rolling     only restarts the processes in turn, with SIGTERM; then no call may fail
+  --short       a rolling restart of two processes for two seconds, with deadlines for a busy machine
+  --verbose     shows the logs of the processes
+
+At the end all processes are killed, and a new one runs the remaining timers. The promises are in
+tests/entity/check/checker.ts. Ends with code 1 when one is broken.`;
+
+const OPTIONS = {
+  seconds: { type: "string", default: "60" },
+  seed: { type: "string", default: "1" },
+  backend: { type: "string", default: "sqlite" },
+  rolling: { type: "boolean" },
+  short: { type: "boolean" },
+  verbose: { type: "boolean" },
+  help: { type: "boolean", short: "h" },
+} as const;
+
+/** Long enough for the others to declare a frozen process dead. */
+const FREEZE_MS = 12_000;
+/** For what only the speed of the machine decides. */
+const PATIENT_MS = 90_000;
+/** How long the last timers may take. */
+const TIMERS_MS = 90_000;
+
+await runTool(async (args) => {
+  const { help, backend, short, rolling = short, verbose, ...values } = readArguments(
+    args,
+    OPTIONS,
+  );
+  const [seconds, seed] = [short ? 2 : Number(values.seconds), Number(values.seed)];
+  if (help) return console.log(HELP), 0;
+  if (!(seconds > 0) || !Number.isInteger(seed) || !["sqlite", "nats"].includes(backend)) {
+    throw new UsageError("Cannot use --seconds, --seed or --backend: see --help for their values");
+  }
+  if (backend === "nats" && whyNoNats) return console.log(`SKIP entities on NATS: ${whyNoNats}`), 0;
+  await using folder = await temporaryFolder();
+  await using nats = backend === "nats" ? await NatsCluster.start() : undefined;
+  const place = nats ? { backendOptions: nats.backendOptions } : { storagePath: folder.path };
+  await using cluster = await ProcessCluster.start({
+    script: new URL("./node_script.ts", import.meta.url),
+    runtimes: short ? ["deno", "bun"] : ["deno", "bun", "bun"],
+    args: [JSON.stringify({ backend, ...place, idleMs: 500 })],
+    system: { logger: pul.silentLogger },
+    startTimeoutMs: PATIENT_MS,
+    stopTimeoutMs: PATIENT_MS,
+    output: (line, index) => verbose && console.log(`[node ${index}] ${line}`),
+  });
+  await cluster.system.resolve("system/entities/Ledger", { timeoutMs: 60_000 });
+  const callers = new Callers(new Draws(seed, "calls"), 32, short ? PATIENT_MS : undefined);
+  const over = AbortSignal.timeout(1_000 * seconds);
+  callers.start(cluster.system, clock, 20);
+  await Promise.all([
+    rolling ? restartInTurn(cluster, over) : strike(cluster, new Draws(seed, "faults"), over),
+    rolling ||
+    nats?.rollFaults(over, ({ kind, server }) => console.log(`${kind} NATS server ${server}`)),
+  ]);
+  await callers.stop(cluster.system);
+  const violations = await checkAfterCrash(cluster, callers);
+  if (rolling) {
+    violations.push(...callers.failures.map(({ id, error }) => `${id} failed: ${error}`));
+  }
+  console.log(
+    [summaryOf(callers), ...violations.slice(0, 20), `${violations.length} violations`].join("\n"),
+  );
+  return violations.length === 0 && callers.calls.some(({ answer }) => answer) ? 0 : 1;
+});
+
+async function restartInTurn(cluster: ProcessCluster, over: AbortSignal): Promise<void> {
+  for (let index = 0; !over.aborted; index = (index + 1) % cluster.nodes.length) {
+    await sleep(clock, 500);
+    console.log(`restart node ${index}`);
+    await cluster.stop(index);
+    await cluster.restart(index);
+  }
+}
+
+async function strike(cluster: ProcessCluster, draws: Draws, over: AbortSignal): Promise<void> {
+  for (let turn = 0; !over.aborted; turn++) {
+    await sleep(clock, draws.int(500, 3_000));
+    const { index } = draws.pick(cluster.nodes);
+    const isFreeze = turn % 8 === 2;
+    console.log(`${isFreeze ? "freeze" : "kill -9"} node ${index}`);
+    await (isFreeze ? cluster.freeze(index) : cluster.kill(index));
+    await sleep(clock, isFreeze ? FREEZE_MS : draws.int(0, 1_000));
+    await (isFreeze ? cluster.thaw(index) : cluster.restart(index));
+  }
+}
+
+async function checkAfterCrash(cluster: ProcessCluster, callers: Callers): Promise<string[]> {
+  console.log("kill -9 all nodes");
+  await Promise.all(cluster.nodes.map(({ index }) => cluster.kill(index)));
+  await cluster.restart(1);
+  for (const end = clock.now() + TIMERS_MS;; await sleep(clock, 250)) {
+    const violations = await callers.stored(cluster.system).then(
+      (stored) => violationsOf({ calls: callers.calls, stored }),
+      (error) => [`the state cannot be read: ${error}`],
+    );
+    if (violations.length === 0 || clock.now() > end) return violations;
+  }
+}
+
+function summaryOf({ calls, failures }: Callers): string {
+  const timers = calls.filter(({ method, answer }) => method === "remind" && answer).length;
+  const byKind = Map.groupBy(
+    failures,
+    ({ error }) => pul.isPulsingError(error) ? error.kind : error,
+  );
+  const kinds = [...byKind].map(([kind, { length }]) => `, ${length} ${kind}`).join("");
+  return `${calls.length} calls, ${timers} timers; ${failures.length} calls failed${kinds}`;
+}

@@ -1,0 +1,56 @@
+/** A storage that all simulated nodes reach over a slow and unreliable connection. */
+
+import type * as pul from "../../../mod.ts";
+import { MemoryStorage } from "../../../lib/entity/memory_storage.ts";
+import { RecordCodec } from "../../../lib/entity/record_codec.ts";
+import { sleep } from "../../../lib/world/clock.ts";
+import type { Draws } from "../../simulation/draws.ts";
+import type { Ledger } from "./ledger.ts";
+
+/** Changes the storage of one node, to plant a fault. */
+export type Tamper = (
+  storage: pul.EntityStorage,
+  records: MemoryStorage,
+) => Partial<pul.EntityStorage>;
+
+const codec = new RecordCodec({ attach() {}, detach: () => undefined });
+
+export class SimulatedStorage {
+  readonly writes: { key: string; entries: readonly string[] }[] = [];
+  /** Whether some requests, and some of their answers, are lost. */
+  isFlaky = false;
+  readonly #records = new MemoryStorage();
+  readonly #draws: Draws;
+  readonly #tamper: Tamper | undefined;
+  readonly #maxDelayMs: number;
+
+  constructor(draws: Draws, maxDelayMs: number, tamper?: Tamper) {
+    this.#draws = draws;
+    this.#maxDelayMs = maxDelayMs;
+    this.#tamper = tamper;
+  }
+
+  readonly backend: pul.EntityBackend = ({ clock }) => {
+    const records = this.#records;
+    const travel = async () => {
+      await sleep(clock, this.#draws.int(0, this.#maxDelayMs));
+      if (this.isFlaky && this.#draws.int(1, 10) === 1) throw new Error("connection reset");
+    };
+    const request = <R>(serve: () => R) => travel().then(serve).finally(travel);
+    const storage: pul.EntityStorage = {
+      load: (key) => request(() => records.load(key)),
+      store: (...write) => request(() => this.#store(...write)),
+      due: (until) => records.due(until),
+      count: () => records.count(),
+      close() {},
+    };
+    return { ...storage, ...this.#tamper?.(storage, records) };
+  };
+
+  #store(key: string, record: pul.EntityRecord, expected: number): number | undefined {
+    const revision = this.#records.store(key, record, expected);
+    const { entries } = codec.decode(codec.fromRecord(record.bytes, key).state) as Ledger["state"];
+    if (revision !== undefined) this.writes.push({ key, entries });
+    return revision;
+  }
+}

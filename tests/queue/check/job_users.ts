@@ -1,0 +1,128 @@
+/**
+ * Writers and workers of the jobs under check, for processes and for the simulation.
+ *
+ * The jobs have a queue of their own, which deletes what is finished if its backend can.
+ *
+ * @module
+ */
+
+import { sleep } from "../../../lib/world/clock.ts";
+import { randomInteger } from "../../../lib/world/random.ts";
+import type * as pul from "../../../mod.ts";
+import { ATTEMPTS, type JobEvent } from "./job_history.ts";
+import { rounds, type UserParts } from "./queue_users.ts";
+
+/** What a job does. */
+interface Task {
+  readonly notBefore: number;
+  readonly lastsMs: number;
+  /** How many of its attempts throw. */
+  readonly failures: number;
+}
+
+const QUEUE = "checked-jobs";
+const REST_MS = 100_000;
+
+/** Puts jobs, some of them twice, until the signal aborts. */
+export async function putJobs(parts: UserParts, signal: AbortSignal): Promise<void> {
+  const { name: who, system, random, clock, note, queue: { options, leaseMs, pauseMs } } = parts;
+  const oneIn = (count: number) => randomInteger(random, count) === 0;
+  const retention = options.backend === "shelf" ? undefined : { deleteConsumed: true };
+  let n = 0;
+  await rounds(parts, signal, () => system.queue.write<Task>(QUEUE, { ...options, retention }), {
+    work: "job",
+    isReopened: false,
+    round: async (writer) => {
+      const jobId = `${who}#${oneIn(8) ? randomInteger(random, n) : n++}`;
+      const delayMs = oneIn(5) ? randomInteger(random, leaseMs) : 0;
+      const { bucketId, offset } = await writer.put({
+        notBefore: Math.floor(clock.wallTime()) + delayMs,
+        lastsMs: randomInteger(random, oneIn(12) ? 1.5 * leaseMs : pauseMs),
+        failures: oneIn(4) ? 1 + randomInteger(random, ATTEMPTS) : 0,
+      }, { jobId, delayMs });
+      note({ kind: "job", step: "put", jobId, who, place: `${bucketId}:${offset}` });
+      await sleep(clock, 2 * pauseMs);
+    },
+  });
+}
+
+/** Runs a worker, and replaces it now and then, until the signal aborts. */
+export async function workOnJobs(parts: UserParts, signal: AbortSignal): Promise<void> {
+  const round = () => sleep(parts.clock, 200);
+  await rounds(parts, signal, () => startWorker(parts, 8), {
+    work: "job",
+    isReopened: true,
+    round,
+  });
+}
+
+/** Takes jobs with a reader. It acknowledges even those that it has lost, which must be refused. */
+export async function takeJobs(parts: UserParts, signal: AbortSignal): Promise<void> {
+  const open = () => parts.system.queue.read<Task>(QUEUE, termsOf(parts));
+  await rounds(parts, signal, open, {
+    work: "job",
+    isReopened: true,
+    round: async (reader) => {
+      const taken = await reader.take({ limit: 3, wait: true, timeoutMs: 500 });
+      await Promise.allSettled(taken.map(async (job) => {
+        if (await perform(parts, job.value, job) === "thrown") return await job.retry();
+        await job.ack();
+        noteStep(parts, job, { step: "acked" });
+      }));
+    },
+  });
+}
+
+/** Works until no job is left, and notes the dead letters. */
+export async function finishJobs(parts: UserParts): Promise<void> {
+  const { name: who, system: { queue }, clock, note, queue: { options } } = parts;
+  await using _worker = await startWorker(parts, 512);
+  for (const deadline = clock.now() + REST_MS;; await sleep(clock, 200)) {
+    const { workers } = (await queue.stats(QUEUE, options)).groups;
+    if (workers?.lag === 0) break;
+    if (clock.now() > deadline) {
+      return note({ kind: "job", step: "stuck", jobId: JSON.stringify(workers), who });
+    }
+  }
+  for await (const { jobId, attempts } of await queue.deadLetters(QUEUE, options)) {
+    note({ kind: "job", step: "dead", jobId, attempt: attempts, who });
+  }
+}
+
+function termsOf({ queue: { options, leaseMs } }: UserParts): pul.QueueReadOptions {
+  return { ...options, group: "workers", attempts: ATTEMPTS, leaseMs };
+}
+
+function startWorker(parts: UserParts, concurrency: number): Promise<pul.QueueWorker> {
+  return parts.system.queue.work<Task>(QUEUE, async (task, job) => {
+    if (await perform(parts, task, job) === "thrown") throw new Error("as planned");
+  }, { ...termsOf(parts), concurrency, minBackoffMs: parts.queue.pauseMs });
+}
+
+/** Does one attempt. It sleeps in steps, and a late step shows that the process stood still. */
+async function perform(parts: UserParts, task: Task, job: pul.Job): Promise<JobEvent["step"]> {
+  const { clock, queue: { leaseMs } } = parts;
+  let lookedAt = clock.now();
+  const isLate = () => {
+    const before = lookedAt;
+    lookedAt = clock.now();
+    return lookedAt - before > leaseMs / 6;
+  };
+  noteStep(parts, job, { step: "begun", isEarly: clock.wallTime() < task.notBefore });
+  let wasPaused = isLate(); // writing the journal can block
+  for (let leftMs = task.lastsMs; leftMs > 0 && !job.signal.aborted; leftMs -= leaseMs / 12) {
+    await sleep(clock, Math.min(leftMs, leaseMs / 12), job.signal).catch(() => {}); // aborted
+    wasPaused ||= isLate();
+  }
+  const step = job.signal.aborted ? "aborted" : job.attempt <= task.failures ? "thrown" : "done";
+  noteStep(parts, job, { step, wasPaused });
+  return step;
+}
+
+function noteStep(
+  { name, note }: UserParts,
+  { jobId, attempt }: pul.Job,
+  what: Pick<JobEvent, "step" | "isEarly" | "wasPaused">,
+): void {
+  note({ kind: "job", jobId, attempt, who: name, ...what });
+}

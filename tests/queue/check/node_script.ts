@@ -1,0 +1,23 @@
+/** A process of the check: owns buckets of the queue, and writes and reads it. */
+
+import process from "node:process";
+import { systemClock } from "../../../lib/world/clock.ts";
+import { systemRandom } from "../../../lib/world/random.ts";
+import { joinTestCluster } from "../../../lib/testing/mod.ts";
+import { soakOptions } from "../../soak/soak_options.ts";
+import { SoakTransport } from "../../soak/soak_transport.ts";
+import { Journal } from "./journal.ts";
+import type { NodeSettings } from "./node_settings.ts";
+import { hostName, QueueHost } from "./queue_host.ts";
+import type { UserParts } from "./queue_users.ts";
+
+const { folder, beganAt, queue } = JSON.parse(process.argv[2] ?? "") as NodeSettings;
+const transport = new SoakTransport();
+const system = await joinTestCluster(soakOptions(transport));
+const name = system.nodeId.slice(0, 8);
+const journal = new Journal(folder, name);
+const parts: UserParts = {
+  ...{ name, system, queue, clock: systemClock, random: systemRandom },
+  note: (event) => journal.add({ ...event, atMs: systemClock.wallTime() - beganAt }),
+};
+await system.spawnClass(QueueHost, { name: hostName(system.nodeId), args: [transport, parts] });

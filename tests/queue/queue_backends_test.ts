@@ -1,0 +1,167 @@
+/** Queues whose records outlive their nodes, as users see them. */
+
+import assert from "node:assert/strict";
+import { mkdir, readdir } from "node:fs/promises";
+import { join } from "node:path";
+import process from "node:process";
+import { systemClock } from "../../lib/world/clock.ts";
+import * as pul from "../../mod.ts";
+import { eventually, skip, test } from "../harness.ts";
+import { NatsProcess, whyNoNats } from "../nats/nats_server.ts";
+import { temporaryFolder } from "../temporary_folder.ts";
+import { NamedNodes } from "../cluster/named_nodes.ts";
+
+const records = Array.from({ length: 500 }, (_, n) => ({ id: `r${n}`, n }));
+
+/** Reads all that there is, in the order of their numbers. */
+async function readAll(system: pul.ActorSystem, queue: string): Promise<unknown[]> {
+  await using reader = await system.queue.read(queue, { numBuckets: 4 });
+  const found: pul.QueueRecord[] = [];
+  for (let more = await reader.get(); more.length > 0; more = await reader.get()) {
+    found.push(...more);
+  }
+  return found.sort((one, other) => Number(one.n) - Number(other.n));
+}
+
+type Options = pul.QueueWriteOptions;
+
+/** What every lasting backend does for a cluster. */
+async function outlivesNodes(options: Options): Promise<void> {
+  const one = await pul.actorSystem({ addr: "127.0.0.1:0" });
+  const two = await pul.actorSystem({ addr: "127.0.0.1:0", seeds: [`${one.addr}`] });
+  await eventually(() => one.members().length === 2, { what: "the second node" });
+  const writer = await two.queue.write("orders", options);
+  await writer.put(records.slice(0, 300));
+  await one.shutdown();
+  await writer.put(records.slice(300));
+  assert.deepEqual(await readAll(two, "orders"), records);
+  await two.shutdown();
+  await using three = await pul.actorSystem();
+  await three.queue.write("orders", options);
+  assert.deepEqual(await readAll(three, "orders"), records);
+}
+
+test("a queue in sqlite files outlives each of its nodes", async () => {
+  await using folder = await temporaryFolder();
+  await outlivesNodes({ backend: "sqlite", storagePath: folder.path });
+});
+
+if (whyNoNats !== undefined) skip("a queue on a NATS server outlives each of its nodes", whyNoNats);
+else {
+  test("a queue on a NATS server outlives each of its nodes", async () => {
+    await using server = await NatsProcess.start();
+    await outlivesNodes({ backend: "nats", backendOptions: { servers: server.address } });
+  });
+}
+
+test("records of nodes that run in different folders were in different files", async () => {
+  await using folder = await temporaryFolder();
+  const home = process.cwd();
+  const homes = ["one", "two"].map((name) => join(folder.path, name));
+  for (const one of homes) await mkdir(one);
+  await using system = await pul.actorSystem();
+  try {
+    process.chdir(homes[0]!);
+    const named = await system.queue.write("named", { backend: "sqlite", storagePath: "files" });
+    const plain = await system.queue.write("plain", { backend: "sqlite" });
+    process.chdir(homes[1]!);
+    for (const writer of [named, plain]) await writer.put(records);
+    await system.queue.write("plain", { backend: "sqlite" }); // any folder will do
+    assert.deepEqual(await readdir(homes[1]!), []);
+  } finally {
+    process.chdir(home);
+  }
+});
+
+test("files stayed locked by a program that was refused their queue", async () => {
+  await using folder = await temporaryFolder();
+  const options: Options = { storagePath: folder.path, bucketColumn: "user" };
+  const first = await pul.actorSystem();
+  await first.queue.write("orders", options);
+  await first.shutdown();
+  await using refused = await pul.actorSystem();
+  await assert.rejects(
+    refused.queue.write("orders", { ...options, bucketColumn: "id" }),
+    TypeError,
+  );
+  await using next = await pul.actorSystem();
+  await next.queue.write("orders", options);
+});
+
+test("a program that is no member is refused the files of a living one", async () => {
+  await using folder = await temporaryFolder();
+  const options: Options = { backend: "sqlite", storagePath: folder.path };
+  await using owner = await pul.actorSystem();
+  const writer = await owner.queue.write("orders", options);
+  await writer.put(records);
+  const hasty = { ...systemClock, now: () => systemClock.now() * 5 };
+  await using stranger = await pul.actorSystem({ clock: hasty });
+  await assert.rejects(stranger.queue.write("orders", options), (error) => {
+    assert.ok(pul.isPulsingError(error, "storage-in-use"), String(error));
+    assert.equal(error.nodeId, owner.nodeId);
+    assert.match(
+      error.message,
+      new RegExp(`node "${owner.nodeId}".*shut it down or join its cluster$`),
+    );
+    return true;
+  });
+  await writer.put({ id: "last", n: 500 });
+  assert.equal((await readAll(owner, "orders")).length, 501);
+});
+
+test("a queue that was opened as another one kept its files from all others", async () => {
+  await using folder = await temporaryFolder();
+  const options: Options = { backend: "sqlite", storagePath: folder.path };
+  const first = await pul.actorSystem();
+  await (await first.queue.write("orders", options)).put(records);
+  await first.shutdown();
+  await using mistaken = await pul.actorSystem();
+  const wrong = mistaken.queue.write("orders", { ...options, bucketColumn: "user" });
+  await assert.rejects(wrong, /it has another one/);
+  await using next = await pul.actorSystem();
+  await next.queue.write("orders", options);
+  assert.deepEqual(await readAll(next, "orders"), records);
+});
+
+/** The disks of several machines: what a node has stored only it finds again. */
+function ownDisks(): pul.Backend {
+  const disks = new Map<string, pul.StoredBatch[]>();
+  return ({ nodeId, bucketId }) => {
+    const disk = `${nodeId} ${bucketId}`;
+    const batches = disks.get(disk) ?? [];
+    disks.set(disk, batches);
+    const endOf = (last = batches.at(-1)) => last === undefined ? 0 : last.offset + last.count;
+    return {
+      get end() {
+        return endOf();
+      },
+      append: (batch) => void batches.push({ ...batch, offset: endOf() }),
+      read: (offset) => batches.filter((batch) => batch.offset + batch.count > offset),
+      flush() {},
+      commit() {},
+      committed: () => 0,
+      close() {},
+    };
+  };
+}
+
+test("a bucket went on empty on a node that does not reach the files of the one before", async () => {
+  pul.registerBackend("own disks", ownDisks());
+  await using all = await NamedNodes.start(1, { random: pul.seededRandom(1) });
+  const options = { backend: "own disks", numBuckets: 8 };
+  const writer = await all.soon(all.at(0).queue.write("q", options));
+  const records = (time: string) => Array.from({ length: 100 }, (_, id) => ({ id, time }));
+  await all.soon(writer.put(records("before")));
+  await all.add({ random: pul.seededRandom(2) });
+  await all.gossip();
+  for (let tries = 0; tries < 2; tries++) {
+    const error = await all.failure(writer.put(records("after")));
+    assert.match(error.message, /records, 0 of them are here: all nodes must reach the same/);
+  }
+  await all.kill(1);
+  const reader = await all.soon(all.at(0).queue.read("q", options));
+  for (let read = 0; read < 100;) {
+    const found = await all.soon(reader.get({ wait: true }));
+    read += found.filter(({ time }) => time === "before").length;
+  }
+});

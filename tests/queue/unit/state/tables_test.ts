@@ -1,0 +1,80 @@
+/** The three state tables behave alike. */
+
+import assert from "node:assert/strict";
+import { Labels } from "../../../../lib/queue/jobs/labels.ts";
+import { openMemoryBucket } from "../../../../lib/queue/memory_storage.ts";
+import { openSqliteBucket } from "../../../../lib/queue/sqlite/storage.ts";
+import { LoggedTable } from "../../../../lib/queue/state/logged_table.ts";
+import { MemoryTable } from "../../../../lib/queue/state/memory_table.ts";
+import { LAST_KEY, numberKey } from "../../../../lib/queue/state/typed_rows.ts";
+import type { BucketStorage } from "../../../../lib/queue/storage.ts";
+import { randomInteger, seededRandom } from "../../../../lib/world/random.ts";
+import { isNotOwner, Opener } from "../../contract/bucket_storage_contract.ts";
+import { test } from "../../../harness.ts";
+import { temporaryFolder } from "../../../temporary_folder.ts";
+
+const openLog = (backendOptions = {}) =>
+  new Opener({
+    backend: openMemoryBucket,
+    opening: { backendOptions },
+    async [Symbol.asyncDispose]() {},
+  }).open();
+
+async function replayed(log: BucketStorage): Promise<LoggedTable> {
+  const table = new LoggedTable(log, new MemoryTable());
+  await table.replay();
+  return table;
+}
+
+test("a logged table has the rows of one in a file, also after compaction and reopening", async () => {
+  await using folder = await temporaryFolder();
+  await using files = new Opener({
+    backend: openSqliteBucket,
+    opening: { storagePath: folder.path },
+    async [Symbol.asyncDispose]() {},
+  });
+  const [log, random] = [await openLog(), seededRandom(1)];
+  const [file, logged] = [await (await files.open()).openStateTable!(), await replayed(log)];
+  const key = () => numberKey(randomInteger(random, 1_500));
+  for (let step = 0; step < 450; step++) {
+    const changes = new Map(
+      [0, 1, 2, 3, 4].map((index) => [key(), index ? `ü${step}` : undefined]),
+    );
+    await Promise.all([file.write(changes), logged.write(changes)]);
+    const [from, to] = [key(), key()];
+    assert.deepEqual([logged.get(from), logged.range(from, to, 3)], [
+      file.get(from),
+      file.range(from, to, 3),
+    ]);
+  }
+  assert.ok(log.upkeep!.start() > 0, "it was compacted");
+  const next = await (await files.open()).openStateTable!();
+  assert.deepEqual(
+    (await replayed(log)).range("", LAST_KEY, 9_999),
+    next.range("", LAST_KEY, 9_999),
+  );
+  await assert.rejects(async () => await file.write(new Map()), isNotOwner);
+});
+
+test("a write that is cut off changes nothing in a logged table", async () => {
+  const log = await openLog({ maxBytes: 50_000 });
+  await assert.rejects(
+    (await replayed(log)).write(new Map([["a", "1"], ["b", "é".repeat(40_000)]])),
+  );
+  assert.equal(log.end, 1);
+  await (await replayed(log)).write(new Map([["c", "3"]]));
+  assert.deepEqual((await replayed(log)).range("", LAST_KEY, 9), [["c", "3"]]);
+});
+
+test("the ids of finished jobs filled the table of a queue without retention", () => {
+  const table = new MemoryTable();
+  const labels = new Labels(table);
+  for (const days of [0, 1, 2]) {
+    const changes = new Map();
+    if (days === 0) labels.add(changes, { offset: 0, count: 1, jobId: "a" });
+    else labels.tidy(changes, 0, 1, days * 86_400_000, 10);
+    table.write(changes);
+    assert.equal(labels.of(0)?.jobId, days < 2 ? "a" : undefined);
+  }
+  assert.deepEqual(table.range("", LAST_KEY, 9), [["c", "1"]]);
+});
