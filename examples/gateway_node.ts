@@ -1,4 +1,4 @@
-// A node with a gateway, for the curl commands of .github/GATEWAY.md. It runs until you stop it.
+// A node with a gateway, for the curl commands of docs/gateway.md. It runs until you stop it.
 // deno-lint-ignore-file no-console
 
 import * as pul from "@pulsing/core";

@@ -1,9 +1,9 @@
 /**
- * Which tests hold which promise of SEMANTICS.md.
+ * Which tests hold which promise of docs/semantics.md.
  *
  * A promise is a bold name that begins a paragraph or a list item. `promises.json` has the tests of
  * each one, by heading and name; a test is named by its name, or a part of it. Run this after a
- * change of that file, of SEMANTICS.md, or of the name or place of a test:
+ * change of that file, of docs/semantics.md, or of the name or place of a test:
  *
  * ```sh
  * deno run -A tests/promises.ts
@@ -34,13 +34,13 @@ export interface Fault {
   readonly renamed?: { readonly from: string; readonly to: string };
 }
 
-const PAGE = `${ROOT}.github/SEMANTICS.md`;
+const PAGE = `${ROOT}docs/semantics.md`;
 const DATA = `${ROOT}tests/promises.json`;
 
 /** Headings whose bold names are no promises. */
 const OTHERS: ReadonlySet<string> = new Set(["What is not promised"]);
 
-/** SEMANTICS.md. */
+/** docs/semantics.md. */
 export function readPage(): string {
   return readFileSync(PAGE, "utf8");
 }
@@ -89,7 +89,8 @@ export function faultsOf(page: string, tests: TestsOfPromises, files: TestFiles)
   }
   for (const [heading, promise, test] of entriesOf(tests)) {
     if (!promises.get(heading)?.includes(promise)) {
-      const text = `promises.json has "${promise}" in "${heading}", which SEMANTICS.md has not: ` +
+      const text =
+        `promises.json has "${promise}" in "${heading}", which docs/semantics.md has not: ` +
         "give it its new name there, or remove it";
       faults.push({ text });
     }

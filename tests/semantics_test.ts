@@ -13,19 +13,19 @@ import { ROOT } from "./source_file.ts";
 const page = readPage();
 const files = findTests();
 
-test("SEMANTICS.md: every promise names tests that are there", () => {
+test("docs/semantics.md: every promise names tests that are there", () => {
   const count = [...promisesOf(page).values()].flat().length;
   assert.ok(count > 200, `${count} promises were found`);
   assert.deepEqual(faultsOf(page, readTests(), files).map(({ text }) => text), []);
 });
 
-test("SEMANTICS.md: every item of a list begins with the name of a promise", () => {
+test("docs/semantics.md: every item of a list begins with the name of a promise", () => {
   const [, text = ""] = page.split(/^## Words$/m);
   const items = text.match(/^- .*/gm) ?? [];
   assert.deepEqual(items.filter((item) => !item.startsWith("- **")), []);
 });
 
-test("SEMANTICS.md: its contents have every heading", () => {
+test("docs/semantics.md: its contents have every heading", () => {
   const headings = [...page.matchAll(/^(##+) (.*)/gm)].filter(([, , text]) => text !== "Contents");
   const wanted = headings.map(([, level = "", text = ""]) =>
     `${"  ".repeat(level.length - 2)}- [${text}](#${anchorOf(text)})`
@@ -33,7 +33,7 @@ test("SEMANTICS.md: its contents have every heading", () => {
   assert.deepEqual(page.match(/^ *- \[.*\]\(#.*\)$/gm), wanted);
 });
 
-test("SEMANTICS.md explains every kind of error, in the order of errors.ts", () => {
+test("docs/semantics.md explains every kind of error, in the order of errors.ts", () => {
   const source = readFileSync(`${ROOT}lib/errors.ts`, "utf8");
   const [, union = ""] = /type ErrorKind =([^;]*);/.exec(source) ?? [];
   const [, section = ""] = /^### Error kinds$(.*?)^Kinds that/ms.exec(page) ?? [];
@@ -43,7 +43,7 @@ test("SEMANTICS.md explains every kind of error, in the order of errors.ts", () 
   assert.deepEqual(rows, kinds);
 });
 
-test("SEMANTICS.md has every limit with its default", () => {
+test("docs/semantics.md has every limit with its default", () => {
   const units: Readonly<Record<string, number>> = {
     "": 1,
     ms: 1,
@@ -60,8 +60,8 @@ test("SEMANTICS.md has every limit with its default", () => {
   assert.deepEqual(Object.fromEntries(limits), { ...DEFAULT_LIMITS });
 });
 
-test("PROTOCOL.md has every kind of frame and every extension, with their numbers", () => {
-  const protocol = readFileSync(`${ROOT}.github/PROTOCOL.md`, "utf8");
+test("docs/protocol.md has every kind of frame and every extension, with their numbers", () => {
+  const protocol = readFileSync(`${ROOT}docs/protocol.md`, "utf8");
   const frames = [...protocol.matchAll(/^\| `([0-9a-f]{2})` \| (\w+)/gm)]
     .map(([, number = "", name]) => [name, parseInt(number, 16)]);
   assert.deepEqual(Object.fromEntries(frames), { ...FrameKind });
@@ -70,9 +70,9 @@ test("PROTOCOL.md has every kind of frame and every extension, with their number
 });
 
 test("all pages name files and folders that are there", () => {
-  const pages = readdirSync(`${ROOT}.github`).filter((name) => name.endsWith(".md"))
-    .map((name) => `.github/${name}`);
-  const missing = ["README.md", ...pages].flatMap((path) => {
+  const pages = readdirSync(`${ROOT}docs`).filter((name) => name.endsWith(".md"))
+    .map((name) => `docs/${name}`);
+  const missing = ["README.md", ".github/CONTRIBUTING.md", ...pages].flatMap((path) => {
     const text = readFileSync(ROOT + path, "utf8");
     const quoted = text.matchAll(/`((?:lib|tests|transports|examples|bench)\/[\w./-]*)`/g);
     const linked = text.matchAll(/\]\(([\w./-]+)(?:#[\w-]*)?\)/g);
@@ -93,7 +93,7 @@ test("faultsOf finds promises without tests, tests without promises, and renamed
   assert.deepEqual(faults.map(({ text }) => text.split(":")[0]), [
     '"Tell" in "Calls" names no test',
     'no test is named "a tell is kept", the most similar one is "an ask is answered once"',
-    'promises.json has "Stream" in "Calls", which SEMANTICS.md has not',
+    'promises.json has "Stream" in "Calls", which docs/semantics.md has not',
   ]);
   assert.deepEqual(faults[1]?.renamed, { from: "a tell is kept", to: "an ask is answered once" });
 });

@@ -1,5 +1,5 @@
 // deno-lint-ignore-file no-console -- an example
-// Simulates a bank; see .github/SIMULATION.md.
+// Simulates a bank; see docs/simulation.md.
 //
 //   deno run -A examples/bank/main.ts naive          with all five mistakes
 //   deno run -A examples/bank/main.ts 3              with the third one only

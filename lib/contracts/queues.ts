@@ -76,7 +76,7 @@ export interface QueueStorageOptions {
    * queue. The default is 256 MiB in memory and no bound in files.
    *
    * `"nats"` also knows `servers`, `user` and `pass` or `token`, `tls`, `prefix`, `replicas`,
-   * and the timeouts and client options that `.github/NATS.md` lists.
+   * and the timeouts and client options that `docs/nats.md` lists.
    *
    * They are not compared with those of others that use the queue.
    */

@@ -60,7 +60,7 @@ let waitingCalls = 0;
  *
  * The nodes that have declared a class share its keys. Calls of one entity run one at a time. What a
  * call has changed is stored before its answer, or any message that it sends, leaves. A call that
- * throws undoes what it has changed since its last message. `.github/ENTITIES.md` has the details.
+ * throws undoes what it has changed since its last message. `docs/entities.md` has the details.
  *
  * @param cls The class. It may have the hooks `onStart`, `onIdle` and `onStop`.
  * @param options The storage, when entities sleep, and how old states are converted.

@@ -1,5 +1,5 @@
 /**
- * Runs nodes in network namespaces: the examples of NETWORKS.md, firewalls, cuts and proxies.
+ * Runs nodes in network namespaces: the examples of docs/networks.md, firewalls, cuts and proxies.
  *
  * @module
  */
@@ -17,7 +17,7 @@ import { PROXY_CHECKS } from "./proxy_checks.ts";
 const HELP = `Runs nodes in network namespaces, once on Deno and once on Bun.
 Needs root, iproute2, nftables, nginx, caddy and openssl; prints SKIP for what it cannot run.
 
-  --short       only the examples of NETWORKS.md, once, with both runtimes in one cluster
+  --short       only the examples of docs/networks.md, once, with both runtimes in one cluster
   --only TEXT   only the checks whose name contains the text`;
 
 const CHECKS: readonly Check[] = [...ADDRESS_CHECKS, ...LINK_CHECKS, ...PROXY_CHECKS];
