@@ -5,7 +5,7 @@
  */
 
 import { type ActorId, type ActorPath, isId, type NodeId, pathOfName } from "../address.ts";
-import { checkNames } from "../option_names.ts";
+import { checkNames } from "../options.ts";
 import { checkTimeout } from "./calls/call_options.ts";
 import type { CellOptions } from "./cell/cell_node.ts";
 import type { MailboxOverflow } from "./mailbox.ts";

@@ -15,7 +15,7 @@ import {
   writeEntry,
 } from "../world/logger.ts";
 import { variableLogger } from "../system/node_log.ts";
-import { checkNames } from "../option_names.ts";
+import { checkNames } from "../options.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
 import { getSystem, isInitialized, shutdownSignal } from "../system/global.ts";
 import { BootstrapRetries, type FailedTry, type Launcher } from "./bootstrap_retries.ts";

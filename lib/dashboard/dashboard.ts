@@ -10,7 +10,7 @@
 import { errorJson } from "../gateway/plain/json.ts";
 import { type Hono, HttpApp } from "../http/http_app.ts";
 import { keepOpen } from "../http/long_response_settings.ts";
-import { checkNames } from "../option_names.ts";
+import { checkNames } from "../options.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
 import { randomId, systemRandom } from "../world/random.ts";
 import { ContentCache } from "./content_cache.ts";

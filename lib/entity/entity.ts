@@ -16,7 +16,7 @@ import { type AnyProxy, typedProxy } from "../actor/classes/proxy.ts";
 import { bindTurn, currentEnvelope, currentGate } from "../actor/context.ts";
 import type { EntityKey } from "../actor/entity_context.ts";
 import { PulsingRuntimeError } from "../errors.ts";
-import { checkNames } from "../option_names.ts";
+import { checkNames } from "../options.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
 import { getSystem } from "../system/global.ts";
 import { ENTITY_ID } from "../system/node/ref_table.ts";

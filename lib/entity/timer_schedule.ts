@@ -6,7 +6,7 @@
 
 import type { ScheduleOptions } from "../actor/entity_context.ts";
 import { PulsingRuntimeError } from "../errors.ts";
-import { checkNames } from "../option_names.ts";
+import { checkNames } from "../options.ts";
 
 /** All timers are written with every change of the state. */
 const MAX_TIMERS = 1_024;

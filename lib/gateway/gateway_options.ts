@@ -6,7 +6,7 @@
 
 import { resolveAppLimits } from "../http/app_limit_checks.ts";
 import { APP_OPTION_NAMES, type AppOptions } from "../http/http_app.ts";
-import { checkNames } from "../option_names.ts";
+import { checkNames } from "../options.ts";
 import type { QueueWriteOptions } from "../contracts/queues.ts";
 import { type Exposed, Exposure } from "./exposure.ts";
 import { GATEWAY_LIMITS, type GatewayLimits } from "./gateway_limits.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { checkNames } from "../option_names.ts";
+import { checkNames } from "../options.ts";
 
 /**
  * Fills in the defaults.

@@ -12,21 +12,10 @@ import {
   asError,
   type ErrorKind,
   isPulsingError,
+  isRefusalKind,
   PulsingBusinessError,
   PulsingUnsupportedError,
 } from "../errors.ts";
-
-/** Kinds that say that nothing has run. If an actor throws one, it is about another call. */
-const REFUSAL_KINDS: ReadonlySet<ErrorKind> = new Set<ErrorKind>([
-  "actor-not-found",
-  "method-not-found",
-  "no-instance",
-  "node-not-found",
-  "node-unreachable",
-  "mailbox-full",
-  "unauthenticated",
-  "forbidden",
-]);
 
 /** The JSON form of an error. */
 export interface ErrorBody {
@@ -103,7 +92,8 @@ export function toHttpError(cause: unknown): HttpError {
     return new HttpError(500, "unsupported", cause.message, { details });
   }
   const original = isPulsingError(cause) ? cause.kind : "system";
-  const kind = REFUSAL_KINDS.has(original) ? "actor-error" : original;
+  // A refusal that an actor throws is about another call.
+  const kind = isRefusalKind(original) ? "actor-error" : original;
   return kind === "timeout"
     ? new HttpError(504, kind, "Cannot finish the call: its deadline has passed", { cause })
     : new HttpError(500, kind, "Cannot finish the call: it failed on the server", { cause });

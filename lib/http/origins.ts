@@ -7,7 +7,7 @@
  * @module
  */
 
-import { checkNames } from "../option_names.ts";
+import { checkNames } from "../options.ts";
 
 /** The pages of other origins that may use an app. */
 export interface CorsOptions {

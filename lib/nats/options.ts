@@ -11,7 +11,7 @@ import {
   nkeyAuthenticator,
   type NodeConnectionOptions,
 } from "@nats-io/transport-node";
-import { checkNames } from "../option_names.ts";
+import { checkNames } from "../options.ts";
 
 type Options = Readonly<Record<string, unknown>>;
 type OptionType = "string" | "boolean" | "positive" | "non-negative" | "unchecked";

@@ -8,7 +8,7 @@ import { pathOfName } from "../address.ts";
 import { resolveAppLimits } from "../http/app_limit_checks.ts";
 import { APP_OPTION_NAMES, type AppOptions } from "../http/http_app.ts";
 import { BODY_LIMITS, type BodyLimits } from "../http/request_body.ts";
-import { checkNames } from "../option_names.ts";
+import { checkNames } from "../options.ts";
 import { isCount, isFields, isText } from "./type_guards.ts";
 
 /**

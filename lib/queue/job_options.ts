@@ -6,7 +6,7 @@
 
 import { MAX_JOB_ID_LENGTH } from "../fixed_limits.ts";
 import type { LeaseOptions, QueueWorkOptions } from "../contracts/jobs.ts";
-import { checkNames } from "../option_names.ts";
+import { checkNames } from "../options.ts";
 import { checkGroup, checkInteger, WRITE_NAME_LIST } from "./queue_option_checks.ts";
 
 /** The share of a shutdown's time that running jobs get. The rest is for giving them back. */

@@ -7,7 +7,7 @@
 
 import { PulsingRuntimeError } from "../errors.ts";
 import { DEFAULT_BUCKET_BYTES } from "../fixed_limits.ts";
-import { checkNames } from "../option_names.ts";
+import { checkNames } from "../options.ts";
 import { committedByAll, committedOffsets } from "./group_offsets.ts";
 import type {
   Backend,

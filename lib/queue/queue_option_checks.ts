@@ -5,7 +5,7 @@
  */
 
 import { MAX_BUCKETS } from "../fixed_limits.ts";
-import { checkNames } from "../option_names.ts";
+import { checkNames } from "../options.ts";
 import type {
   QueueReadOptions,
   QueueRetention,

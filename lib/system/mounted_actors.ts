@@ -5,7 +5,7 @@
  */
 
 import type { ActorCell } from "../actor/cell/actor_cell.ts";
-import { checkNames } from "../option_names.ts";
+import { checkNames } from "../options.ts";
 import type { Logger } from "../world/logger.ts";
 import type { Spawning } from "./spawning.ts";
 

@@ -18,9 +18,8 @@ import {
 import { currentEnvelope, runAcrossTurns } from "../actor/context.ts";
 import { cellOptionsOf, checkPlacement } from "../actor/spawn_options.ts";
 import type { NodeId } from "../address.ts";
-import { isPulsingError, type PulsingError, PulsingRuntimeError } from "../errors.ts";
+import { isActorGone, isPulsingError, type PulsingError, PulsingRuntimeError } from "../errors.ts";
 import type { LocalNode } from "./node/local_node.ts";
-import { isActorGone } from "./resolving/named_target.ts";
 import {
   countSpawn,
   estimateActors,

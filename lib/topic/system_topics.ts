@@ -5,7 +5,7 @@
  */
 
 import { DEFAULT_TOPIC_OUTBOX, MAX_IDLE_TOPICS } from "../fixed_limits.ts";
-import { checkNames } from "../option_names.ts";
+import { checkNames } from "../options.ts";
 import { randomId } from "../world/random.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
 import { addWork, resourcesOf } from "../system/services/system_internals.ts";

@@ -5,7 +5,7 @@
  */
 
 import type { ActorId, NodeId } from "../../address.ts";
-import { checkNames } from "../../option_names.ts";
+import { checkNames } from "../../options.ts";
 import type { Random } from "../../world/random.ts";
 import type { ActorRef, ActorTarget } from "../actor_ref.ts";
 import { formatTraceparent, parseTraceparent, TraceChain } from "./trace_chain.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { checkNames } from "../../option_names.ts";
+import { checkNames } from "../../options.ts";
 import type { MailboxOverflow } from "../mailbox.ts";
 import { methodsOf, type MethodTable } from "./methods.ts";
 import type { ActorClass } from "./proxy.ts";

@@ -13,9 +13,13 @@ import { type CallOptions, withCallOptions } from "../../actor/calls/call_option
 import { Envelope } from "../../actor/calls/envelope.ts";
 import { type OnRefused, refused } from "../../actor/calls/refusal.ts";
 import { currentEnvelope, runAcrossTurns, withoutGate } from "../../actor/context.ts";
-import { isPulsingError, PulsingRuntimeError, PulsingTimeoutError } from "../../errors.ts";
+import {
+  isActorGone,
+  isPulsingError,
+  PulsingRuntimeError,
+  PulsingTimeoutError,
+} from "../../errors.ts";
 import type { NodeParts } from "../../system/node_parts.ts";
-import { isActorGone } from "../../system/resolving/named_target.ts";
 import { labelOf } from "../errors.ts";
 import type { KnownHosts } from "../known_hosts.ts";
 import { KEY_HEADER, KEY_MARK, remembering } from "../protocol.ts";

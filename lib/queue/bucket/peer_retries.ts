@@ -5,14 +5,13 @@
  */
 
 import type { NodeId } from "../../address.ts";
-import { isPulsingError } from "../../errors.ts";
+import { effectOfFailedCall, isPulsingError } from "../../errors.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
 import { possibleOwners } from "../../service/key_owners.ts";
 import { rendezvousOwner } from "../../service/rendezvous.ts";
 import { resourcesOf } from "../../system/services/system_internals.ts";
 import { endsWithin, sleep } from "../../world/clock.ts";
 import { bucketKey, type BucketName } from "../bucket_name.ts";
-import { effectOfFailedCall } from "../failed_call.ts";
 
 /**
  * How long to try to reach the bucket of a node that does not answer and still counts as a member.

@@ -7,7 +7,7 @@
 import type { NodeId } from "../../address.ts";
 import { sleep } from "../../world/clock.ts";
 import { TurnQuota } from "../../world/time_slice.ts";
-import { isPulsingError, PulsingTimeoutError } from "../../errors.ts";
+import { effectOfFailedCall, isPulsingError, PulsingTimeoutError } from "../../errors.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
 import { actorOn } from "../../service/key_owners.ts";
 import { runInBackground } from "../../service/run_outside_call.ts";
@@ -18,7 +18,6 @@ import { bucketActor, type QueueBucket } from "../bucket/bucket.ts";
 import type { BucketName } from "../bucket_name.ts";
 import type { QueueDefinition } from "../definition.ts";
 import { bucketsOf } from "../bucket/node_buckets.ts";
-import { effectOfFailedCall } from "../failed_call.ts";
 import { storageError } from "../storage_error.ts";
 import { DEFAULT_TIMEOUT_MS } from "./default_timeout.ts";
 

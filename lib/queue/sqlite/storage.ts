@@ -13,7 +13,7 @@
 
 import { isPulsingError } from "../../errors.ts";
 import { machineOf } from "../../world/clock.ts";
-import { checkNames } from "../../option_names.ts";
+import { checkNames } from "../../options.ts";
 import { bucketPath } from "../bucket_file_path.ts";
 import type { Backend, BucketOpening } from "../storage.ts";
 import { claimBucket } from "./claim.ts";

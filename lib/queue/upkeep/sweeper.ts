@@ -4,13 +4,13 @@
  * @module
  */
 
+import { effectOfFailedCall } from "../../errors.ts";
 import type { QueueRetention } from "../../contracts/queues.ts";
 import { startInBackground } from "../../service/run_outside_call.ts";
 import type { SystemResources } from "../../system/services/system_internals.ts";
 import { sleep } from "../../world/clock.ts";
 import type { BucketLog } from "../bucket_log.ts";
 import type { BucketName } from "../bucket_name.ts";
-import { effectOfFailedCall } from "../failed_call.ts";
 import { groupsIn } from "../group_offsets.ts";
 import type { BucketIdleness } from "./bucket_idleness.ts";
 import { ExpiredRecords } from "./expired_records.ts";

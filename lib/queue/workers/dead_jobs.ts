@@ -5,7 +5,7 @@
  */
 
 import type { DeadJob, QueueDeadLetters } from "../../contracts/jobs.ts";
-import { checkNames } from "../../option_names.ts";
+import { checkNames } from "../../options.ts";
 import type { QueueHandle } from "../clients/queue_handle.ts";
 import type { DeadReply, DeadRequest, JobRecord } from "../job_messages.ts";
 import { checkJobId } from "../job_options.ts";

@@ -5,7 +5,7 @@
  */
 
 import type { TakenRecord } from "../../contracts/jobs.ts";
-import { checkNames } from "../../option_names.ts";
+import { checkNames } from "../../options.ts";
 import type { QueueGetOptions } from "../../contracts/queues.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
 import { addWork, resourcesOf } from "../../system/services/system_internals.ts";

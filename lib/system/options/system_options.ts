@@ -10,7 +10,7 @@ import { type ClusterSettings, resolveClusterSettings } from "../../cluster/sett
 import { systemEnvironment } from "../../world/environment.ts";
 import { type Limits, resolveLimits } from "../../limits.ts";
 import { completeLogger, type Logger } from "../../world/logger.ts";
-import { checkNames } from "../../option_names.ts";
+import { checkNames } from "../../options.ts";
 import { type Random, systemRandom } from "../../world/random.ts";
 import type { NodeRole } from "../../link/handshake/handshake_messages.ts";
 import type { Transport } from "../../contracts/transport.ts";

@@ -16,7 +16,7 @@ import type { ActorId, ActorPath, NodeId } from "../../address.ts";
 import { type Clock, machineOf } from "../../world/clock.ts";
 import { rejectSoon } from "../../world/microtask.ts";
 import type { Candidate, Policy, PolicyCall } from "../../cluster/policies/policies.ts";
-import { type ErrorKind, isPulsingError, PulsingRuntimeError } from "../../errors.ts";
+import { causeOfFailedCall, isActorGone, PulsingRuntimeError } from "../../errors.ts";
 import type { RemoteActor } from "../../link/calls/remote_target.ts";
 import type { ResolveSteps } from "../builders/resolve_builder.ts";
 import type { Resolver } from "./resolver.ts";
@@ -387,24 +387,8 @@ export function noInstance(
 
 const NOBODY: ReadonlySet<ActorId> = new Set();
 
-const UNREACHED_KINDS: ReadonlySet<ErrorKind> = new Set<ErrorKind>([
-  "node-unreachable",
-  "handshake-failed",
-]);
-
-const GONE_KINDS: ReadonlySet<ErrorKind> = new Set<ErrorKind>([
-  "actor-stopped",
-  "actor-not-found",
-  ...UNREACHED_KINDS,
-]);
-
 /** Whether an actor was only out of reach. It is gone if another node listens in place of its own. */
 function mayComeBack(refusal: Error): boolean {
   const isReplaced = "reason" in refusal && refusal.reason === "other-node";
-  return isPulsingError(refusal) && UNREACHED_KINDS.has(refusal.kind) && !isReplaced;
-}
-
-/** Whether a message was refused because its actor or its node is gone. */
-export function isActorGone(error: unknown): error is Error {
-  return isPulsingError(error) && GONE_KINDS.has(error.kind);
+  return causeOfFailedCall(refusal) === "unreached" && !isReplaced;
 }

@@ -6,7 +6,7 @@
 
 import { checkTimeout } from "../../actor/calls/call_options.ts";
 import type { NodeId } from "../../address.ts";
-import { checkNames } from "../../option_names.ts";
+import { checkNames } from "../../options.ts";
 
 /** Options to find an actor by name. */
 export interface ResolveOptions {

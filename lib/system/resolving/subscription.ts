@@ -7,7 +7,7 @@
 import type { ActorRef } from "../../actor/actor_ref.ts";
 import type { ActorId, ActorPath, NodeId } from "../../address.ts";
 import type { LocatedActor } from "../../cluster/name_lookup.ts";
-import { checkNames } from "../../option_names.ts";
+import { checkNames } from "../../options.ts";
 
 /** One actor of a name, as `ActorSystem.subscribe` reports it. */
 export interface ActorInstance {

@@ -6,7 +6,7 @@
 
 import type { Clock } from "../../world/clock.ts";
 import { PulsingTimeoutError } from "../../errors.ts";
-import { checkNames } from "../../option_names.ts";
+import { checkNames } from "../../options.ts";
 
 /** How long to wait. */
 interface WaitOptions {

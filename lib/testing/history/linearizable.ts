@@ -8,7 +8,7 @@
  * @module
  */
 
-import { checkNames } from "../../option_names.ts";
+import { checkNames } from "../../options.ts";
 import { isSameValue } from "../same_value.ts";
 import { violation } from "./checkers.ts";
 import type { HistoryEntry, RegisterOperation } from "./history.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { checkNames } from "../../option_names.ts";
+import { checkNames } from "../../options.ts";
 import type { ChildProcess, Runtime, RuntimeVersions } from "./child_process.ts";
 import type { TestNodeOptions } from "./join_test_cluster.ts";
 import { type NodeSettings, SETTINGS_VARIABLE, writeSettings } from "./process_protocol.ts";

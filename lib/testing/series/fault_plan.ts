@@ -4,7 +4,7 @@
  * @module
  */
 
-import { checkNames } from "../../option_names.ts";
+import { checkNames } from "../../options.ts";
 import { type Random, randomInteger, shuffled } from "../../world/random.ts";
 import { checkCount, checkFunction, checkMs } from "../argument_checks.ts";
 import { groupsText } from "../network/network_faults.ts";

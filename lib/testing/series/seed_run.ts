@@ -4,7 +4,7 @@
  * @module
  */
 
-import { checkNames } from "../../option_names.ts";
+import { checkNames } from "../../options.ts";
 import { sleep, type Timer } from "../../world/clock.ts";
 import { type Random, randomInteger } from "../../world/random.ts";
 import { checkCount, checkFunction, checkMs } from "../argument_checks.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { checkNames } from "../../option_names.ts";
+import { checkNames } from "../../options.ts";
 import { checkCount, checkFunction, checkMs } from "../argument_checks.ts";
 import type { SimulationSummary } from "./summary.ts";
 

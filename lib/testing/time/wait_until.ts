@@ -6,7 +6,7 @@
 
 import { type Clock, endsWithin, sleep } from "../../world/clock.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
-import { checkNames } from "../../option_names.ts";
+import { checkNames } from "../../options.ts";
 import { checkMs } from "../argument_checks.ts";
 
 /** How long to wait. */

@@ -1,0 +1,56 @@
+/**
+ * The pauses between the tries of something that keeps failing.
+ *
+ * ```ts ignore
+ * const backoff = new Backoff(10, 1_000);
+ * while (!await tryIt()) await sleep(clock, backoff.next(), signal);
+ * ```
+ *
+ * @module
+ */
+
+import { type Random, randomFraction } from "./random.ts";
+
+/** Shortens each pause by chance, so that many who failed together do not try again together. */
+export interface Jitter {
+  readonly random: Random;
+  /** The part of a pause that is left to chance: 1 gives 0 to 100 % of it, 0.5 gives 50 to 100 %. */
+  readonly share: number;
+}
+
+/** Pauses that double from `firstMs` up to `longestMs`. The caller does the waiting. */
+export class Backoff {
+  readonly #firstMs: number;
+  readonly #longestMs: number;
+  readonly #jitter: Jitter | undefined;
+  #failures = 0;
+
+  constructor(firstMs: number, longestMs: number, jitter?: Jitter) {
+    this.#firstMs = firstMs;
+    this.#longestMs = longestMs;
+    this.#jitter = jitter;
+  }
+
+  /** The next pause in milliseconds. With a jitter, each call draws exactly one random number. */
+  next(): number {
+    const pauseMs = backoffMs(this.#firstMs, this.#longestMs, this.#failures++);
+    if (this.#jitter === undefined) return pauseMs;
+    const { random, share } = this.#jitter;
+    return pauseMs * (1 - share + share * randomFraction(random));
+  }
+
+  /** Begins again with `firstMs`, after a success. */
+  reset(): void {
+    this.#failures = 0;
+  }
+}
+
+/**
+ * The same pauses, for code that stores the count itself.
+ *
+ * @param earlier How many pauses came before this one.
+ */
+export function backoffMs(firstMs: number, longestMs: number, earlier: number): number {
+  // 2 ** 1024 is Infinity, and 0 times that is NaN.
+  return Math.min(firstMs * 2 ** Math.min(earlier, 1_023), longestMs);
+}
