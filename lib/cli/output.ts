@@ -6,9 +6,10 @@
 
 import { isPulsingError, PulsingActorError } from "../errors.ts";
 import { errorOf, plainValue } from "../survey/plain_value.ts";
+import { escapeInLines } from "../world/text_escaping.ts";
 import { outcomeOf } from "./exit_codes.ts";
 import type { Terminal } from "./terminal.ts";
-import { type Line, paint, safeText, textOf } from "./text/style.ts";
+import { type Line, paint, textOf } from "./text/style.ts";
 
 /** The output of one command. Text that comes from the cluster cannot control the terminal. */
 export class Output {
@@ -50,19 +51,21 @@ export class Output {
     const json = JSON.stringify(plain);
     if (this.isJson) return this.lines([[json]]);
     const long = json.length > this.width ? JSON.stringify(plain, null, 2) : json;
-    return this.#terminal.write(`${safeText(typeof plain === "string" ? plain : long)}\n`);
+    return this.#terminal.write(`${escapeInLines(typeof plain === "string" ? plain : long)}\n`);
   }
 
   /** Prints a string without quotes and line break, and anything else as a value. */
   raw(value: unknown): Promise<void> {
     if (typeof value !== "string") return this.value(value);
-    return this.#terminal.write(this.width === Infinity ? value : safeText(value));
+    return this.#terminal.write(this.width === Infinity ? value : escapeInLines(value));
   }
 
   /** Prints a remark that is not part of the result to the standard error. */
   note(text: string | undefined): void {
     if (text === undefined) return;
-    this.#terminal.writeError(`${safeText(this.isJson ? JSON.stringify({ note: text }) : text)}\n`);
+    this.#terminal.writeError(
+      `${escapeInLines(this.isJson ? JSON.stringify({ note: text }) : text)}\n`,
+    );
   }
 
   /** Prints why the command has failed to the standard error: with a hint, or in JSON with facts. */
@@ -79,6 +82,6 @@ export class Output {
       : "";
     const lines = [`pulsing: ${name}${error.message}${code}`, JSON.stringify(error.details), hint];
     const text = this.isJson ? JSON.stringify({ error }) : lines.filter(Boolean).join("\n");
-    this.#terminal.writeError(`${safeText(text)}\n`);
+    this.#terminal.writeError(`${escapeInLines(text)}\n`);
   }
 }

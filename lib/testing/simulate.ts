@@ -5,6 +5,7 @@
  */
 
 import { systemEnvironment } from "../world/environment.ts";
+import { escapeInLines } from "../world/text_escaping.ts";
 import { checkFunction } from "./argument_checks.ts";
 import { simulateGlobals } from "./machine/globals.ts";
 import { abridged, counted, section } from "./report/text_formatting.ts";
@@ -146,7 +147,8 @@ class Series {
       missed.push("all calls were rejected, and no actor has handled a message");
     }
     if (missed.length > 0) {
-      throw new Error(`Cannot simulate ${name}: ${[...missed, ...summary].join("\n")}`);
+      const why = [...missed, ...summary].join("\n");
+      throw new Error(escapeInLines(`Cannot simulate ${name}: ${why}`));
     }
     if (onEnd === undefined) summary.forEach(print);
   }
@@ -193,6 +195,6 @@ class Series {
       ...(this.#isCutShort ? [`The series was cut short: ${BUN_ADVICE}`] : []),
       ...commands,
     ];
-    return new Error(text.join("\n"), { cause });
+    return new Error(escapeInLines(text.join("\n")), { cause });
   }
 }

@@ -5,6 +5,7 @@
  */
 
 import { errorClassName } from "../errors.ts";
+import { escapeControls } from "./text_escaping.ts";
 import { placeOf } from "./thrown_place.ts";
 import { type Environment, systemEnvironment } from "./environment.ts";
 
@@ -84,6 +85,8 @@ showsErrors(silentLogger);
 /**
  * Creates a logger that writes one line per entry to the standard error stream.
  *
+ * Line breaks and other control characters are written as escapes, such as `\u000a`.
+ *
  * @param levels The lowest level that is written, with exceptions by room.
  * @default levels the variable `PULSING_LOG`, else "warn"
  * @returns The logger.
@@ -105,7 +108,7 @@ export function lineLogger(levels: LogLevels, format: (entry: LogEntry) => strin
   return loggerOf((entry) => {
     if (LEVELS.indexOf(entry.level) < (lowest.get(entry.room) ?? usual)) return;
     // deno-lint-ignore no-console -- only this file uses the console
-    console.error(format(entry));
+    console.error(escapeControls(format(entry)));
   });
 }
 

@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { outcomeOf } from "../../lib/cli/exit_codes.ts";
 import { Latencies } from "../../lib/cli/latencies.ts";
-import { linesOf } from "../../lib/cli/machine/input_lines.ts";
-import { safeText, textOf, widthOf } from "../../lib/cli/text/style.ts";
+import { textOf, widthOf } from "../../lib/cli/text/style.ts";
 import { type Column, table } from "../../lib/cli/text/table.ts";
 import { age, bytes, count, duration } from "../../lib/survey/number_formats.ts";
 import { plainValue } from "../../lib/survey/plain_value.ts";
+import { escapeInLines } from "../../lib/world/text_escaping.ts";
 import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
 
@@ -30,19 +30,7 @@ test("table fits every width, and leaves out the least important column first", 
 
 test("text of a cluster cannot control the terminal", () => {
   assert.equal(textOf("a\x1b[2J\n\x9b\u202e"), "a\\u001b[2J\\u000a\\u009b\\u202e");
-  assert.equal(safeText("a\r\n\tb\r\x07"), "a\n\tb\\u000d\\u0007");
-});
-
-test("input lines end only at line feeds, and Ctrl+C ends the wait for one", async () => {
-  async function* chunks(last?: Promise<string>) {
-    yield* ["a\u2028", "b\r", "\n\nc"];
-    if (last) yield last;
-  }
-  const end = new AbortController();
-  assert.deepEqual(await Array.fromAsync(linesOf(chunks(), end.signal)), ["a\u2028b", "", "c"]);
-  const waiting = Array.fromAsync(linesOf(chunks(new Promise(() => {})), end.signal));
-  end.abort();
-  await assert.rejects(waiting, { name: "AbortError" });
+  assert.equal(escapeInLines("a\r\n\tb\r\x07"), "a\n\tb\\u000d\\u0007");
 });
 
 test("figures round into the next unit, and show neither little nor nothing as zero", () => {

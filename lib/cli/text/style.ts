@@ -4,10 +4,10 @@
  * @module
  */
 
+import { escapeControls } from "../../world/text_escaping.ts";
+
 const CODES = { bold: 1, dim: 2, bad: 31, good: 32, warn: 33, accent: 36 } as const;
 
-/** Control characters, and those that change the direction of the text after them. */
-const UNSAFE = /[\p{Cc}\u202a-\u202e\u2066-\u2069]/gu;
 const WIDE =
   /\p{Emoji_Presentation}|[\u1100-\u115f\u2e80-\ua4cf\uac00-\ud7a3\uf900-\ufaff\uff01-\uff60]/u;
 
@@ -26,13 +26,7 @@ export function toned(tone: Tone | undefined, text: string): Span {
 
 /** The text of a span, without anything that a terminal would take for a command. */
 export function textOf(span: Span): string {
-  return (typeof span === "string" ? span : span.text)
-    .replace(UNSAFE, (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`);
-}
-
-/** Like {@link textOf}, but keeps line breaks and tabs. */
-export function safeText(text: string): string {
-  return text.replaceAll("\r\n", "\n").replace(/[^\n\t]+/g, textOf);
+  return escapeControls(typeof span === "string" ? span : span.text);
 }
 
 /** The text of a span in its colour. */

@@ -9,6 +9,7 @@
 import type { ActorId, ActorPath, NodeId } from "../../address.ts";
 import type { MemberStatus } from "../../cluster/membership/member.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
+import { escapeControls } from "../../world/text_escaping.ts";
 import { describe } from "../trace/describe.ts";
 
 /**
@@ -257,7 +258,7 @@ function timeOf(entry: HistoryEntry | undefined): number {
 
 /** The text of an entry. It must be the same on all runtimes. */
 export function lineOf(entry: HistoryEntry): string {
-  return `${entry.atMs.toFixed(3)} ${eventText(entry)}`;
+  return escapeControls(`${entry.atMs.toFixed(3)} ${eventText(entry)}`);
 }
 
 function eventText(event: HistoryEvent): string {

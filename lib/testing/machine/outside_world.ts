@@ -8,6 +8,7 @@ import fs, * as fsByName from "node:fs";
 import fsPromises, * as fsPromisesByName from "node:fs/promises";
 import net from "node:net";
 import process from "node:process";
+import { escapeControls } from "../../world/text_escaping.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import { currentOwner, type Owner } from "../code_owner.ts";
 import type { Stage } from "../stage.ts";
@@ -106,7 +107,7 @@ function warn(owner: Owner | undefined, what: keyof typeof ADVICE): void {
   const text = note(owner.stage, placeOf(owner), what);
   if (warned.has(what)) return;
   warned.add(what);
-  process.stderr.write(`Not simulated: ${text}\n`);
+  process.stderr.write(`Not simulated: ${escapeControls(text)}\n`);
 }
 
 function note({ realWork }: Stage, who: string, what: keyof typeof ADVICE): string {

@@ -4,6 +4,8 @@
  * @module
  */
 
+import { escapeControls } from "../../world/text_escaping.ts";
+
 /** A time of the cluster: `1.250 s`. */
 export function seconds(ms: number): string {
   return `${(ms / 1_000).toFixed(3)} s`;
@@ -23,5 +25,7 @@ export function abridged(lines: readonly string[], most: number): readonly strin
 
 /** Indented lines below a heading; nothing if there are no lines. */
 export function section(heading: string, lines: readonly string[]): readonly string[] {
-  return lines.length === 0 ? [] : [`\n${heading}:`, ...lines.map((line) => `  ${line}`)];
+  return lines.length === 0
+    ? []
+    : [`\n${heading}:`, ...lines.map((line) => `  ${escapeControls(line)}`)];
 }

@@ -9,6 +9,7 @@ import { tmpdir } from "node:os";
 import { join, relative, resolve } from "node:path";
 import process from "node:process";
 import { systemEnvironment } from "../../world/environment.ts";
+import { escapeInLines } from "../../world/text_escaping.ts";
 
 const TEST_FILE = /(?:^|[._/\\])(?:test|spec)\.[cm]?[jt]sx?$/;
 
@@ -41,7 +42,7 @@ export function saveFile(folder: string | undefined, name: string, text: string)
 
 /** Prints to the standard error stream. */
 export function print(text: string): void {
-  process.stderr.write(`${text}\n`);
+  process.stderr.write(`${escapeInLines(text)}\n`);
 }
 
 function quoted(word: string): string {

@@ -8,6 +8,10 @@ import { checkFunction } from "../argument_checks.ts";
 import type { Stage } from "../stage.ts";
 import { messageOf } from "../trace/describe.ts";
 
+/** On a terminal, assertions colour their messages. A report would show that as escapes. */
+// deno-lint-ignore no-control-regex -- it finds a control sequence
+const COLOURS = /\x1b\[[\d;]*m/g;
+
 const IS_FALSE = "Cannot pass check: its condition is false";
 
 /** Why a run has failed. */
@@ -40,7 +44,7 @@ export class Verdict {
   /** Fails the run; the second argument names the check, invariant or step that has thrown. */
   fail(error: unknown, { check, step }: { check?: string; step?: number } = {}): void {
     if (this.#failure !== undefined) return;
-    const why = messageOf(error).trim().replaceAll("\n\n", "\n");
+    const why = messageOf(error).replace(COLOURS, "").trim().replaceAll("\n\n", "\n");
     const detail = why === IS_FALSE ? "" : `: ${why}`;
     const thrown = step === undefined ? why : `step ${step} threw: ${why}`;
     const message = check === undefined ? thrown : `"${check}" does not hold${detail}`;

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { asActorError, PulsingBusinessError, PulsingRuntimeError } from "../../../lib/errors.ts";
+import { jsonLogger } from "../../../lib/system/node_log.ts";
 import {
   completeLogger,
   consoleLogger,
@@ -85,6 +86,27 @@ test("a logger that cannot print a value gets it as a text, one that throws harm
   logger.error("failed", { size: 2 });
   assert.equal(lines.length, 1);
   assert.match(`${lines[0]}`, /PulsingBusinessError: no, at .*"size":"2"/);
+});
+
+test("no part of an entry can forge a line of the log or control the terminal", () => {
+  const texts = [
+    "a\npulsing error: b",
+    "\r",
+    "\x1b[2J",
+    "\x9b2J",
+    "\x7f",
+    "\x85",
+    "\u2028",
+    "\u202e",
+  ];
+  const unreadable = (text: string) => ({ size: 1n, toString: () => text }); // it has no JSON form
+  for (const text of texts) {
+    const fields = { [text]: text, error: new Error(text), odd: unreadable(text) };
+    const [plain, json] = [consoleLogger("info"), jsonLogger("info")]
+      .flatMap((logger) => linesOf(logger, () => logger.info(text, fields)));
+    assert.doesNotMatch(plain! + json!, /[\p{Cc}\u2028\u202e]/u);
+    assert.ok(Object.values(JSON.parse(json!)).includes(text));
+  }
 });
 
 test("silentLogger writes nothing", () => {

@@ -1,0 +1,18 @@
+/**
+ * Makes text harmless for a terminal and for a log of lines.
+ *
+ * @module
+ */
+
+/** Control characters, line separators, and what changes the direction of the text after it. */
+const UNSAFE = /[\p{Cc}\u2028-\u202e\u2066-\u2069]/gu;
+
+/** Writes each control character as `\u001b`, which JSON reads too. The result is one line. */
+export function escapeControls(text: string): string {
+  return text.replace(UNSAFE, (one) => `\\u${one.charCodeAt(0).toString(16).padStart(4, "0")}`);
+}
+
+/** Like {@link escapeControls}, but keeps line breaks and tabs. */
+export function escapeInLines(text: string): string {
+  return text.replaceAll("\r\n", "\n").replace(/[^\n\t]+/g, escapeControls);
+}
