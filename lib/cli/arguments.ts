@@ -66,8 +66,8 @@ export class Arguments {
 
   choice<T extends string>(name: string, choices: readonly T[]): T | undefined {
     const text = this.text(name);
-    const choice = choices.find((one) => one === text);
-    if (choice === text) return choice;
+    const choice = choices.find((one) => one.toLowerCase() === text?.toLowerCase());
+    if (choice !== undefined || text === undefined) return choice;
     throw misused(name, `expected one of ${choices.join(", ")}, not "${text}"`);
   }
 }
@@ -89,9 +89,13 @@ export function tokensOf(
     .map((token) => ({ ...token, value: token.value?.replace("\0", "") }));
 }
 
-/** Reads a value as JSON. Plain words are strings, so that they need no second pair of quotes. */
-export function parseValue(text: string): unknown {
-  const value = jsonOrWord(text);
+/**
+ * Reads a value as JSON. Plain words are strings, so that they need no second pair of quotes.
+ *
+ * @param where Its place for an error message, such as " in line 3".
+ */
+export function parseValue(text: string, where = ""): unknown {
+  const value = jsonOrWord(text, where);
   const tokens = typeof value === "string"
     ? []
     : text.match(/"[^"\\]*(?:\\.[^"\\]*)*"|[\d.eE+-]+/g);
@@ -103,16 +107,19 @@ export function parseValue(text: string): unknown {
   if (rounded === undefined) return value;
   throw new CommandError(
     "usage",
-    `Cannot read ${rounded}: it would be rounded, pass the string '"${rounded}"'`,
+    `Cannot read ${rounded}${where}: it would be rounded, pass the string '"${rounded}"'`,
   );
 }
 
-function jsonOrWord(text: string): unknown {
+function jsonOrWord(text: string, where: string): unknown {
   try {
     return JSON.parse(text);
   } catch {
     if (!/^\s*["[{]/.test(text)) return text;
-    throw new CommandError("usage", `Cannot read ${text.slice(0, 200)}: it is not valid JSON`);
+    throw new CommandError(
+      "usage",
+      `Cannot read ${text.slice(0, 200)}${where}: it is not valid JSON`,
+    );
   }
 }
 

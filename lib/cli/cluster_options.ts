@@ -9,8 +9,9 @@ import { asError } from "../errors.ts";
 import { looksLikeUrl } from "../node_url.ts";
 import { TRANSPORT_NAMES } from "../system/options/named_transports.ts";
 import type { InitOptions } from "../system/options/init_options.ts";
-import { variableOptions } from "../system/options/environment_options.ts";
+import { seedsIn, variableOptions } from "../system/options/environment_options.ts";
 import { consoleLogger } from "../world/logger.ts";
+import { decodeText } from "../world/text_decoding.ts";
 import type { Arguments, Flags } from "./arguments.ts";
 import { CommandError } from "./exit_codes.ts";
 import type { Terminal } from "./terminal.ts";
@@ -49,7 +50,7 @@ export async function clusterOptions(args: Arguments, terminal: Terminal): Promi
   const [headAddr, cluster, file] = ["head", "cluster", "passphrase-file"].map((name) =>
     args.text(name)
   );
-  const named = args.all("seed").flatMap((list) => list.split(","));
+  const named = args.all("seed").flatMap(seedsIn);
   const seeds = named.length > 0 || headAddr !== undefined ? named : [...variables.seeds ?? []];
   const passphrase = file === undefined
     ? variables.passphrase
@@ -86,7 +87,7 @@ export async function visitorOptions(args: Arguments, terminal: Terminal): Promi
 async function readPassphrase(path: string, terminal: Terminal): Promise<string> {
   const unreadable = (why: string) =>
     new CommandError("usage", `Cannot read the passphrase from "${path}": ${why}`);
-  const text = await terminal.readFile(path).catch((error) => {
+  const text = await terminal.readFile(path).then(decodeText).catch((error) => {
     throw unreadable(asError(error).message);
   });
   if (text.trim() === "") throw unreadable("the file is empty");

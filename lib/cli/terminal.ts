@@ -25,9 +25,9 @@ export interface Terminal {
   write(text: string): Promise<void>;
   /** Writes to the standard error. */
   writeError(text: string): void;
-  /** The lines of the standard input. Waiting for one throws when the signal aborts. */
-  lines(): AsyncIterable<string>;
-  readFile(path: string): Promise<string>;
+  /** The standard input. */
+  input(): AsyncIterable<Uint8Array>;
+  readFile(path: string): Promise<Uint8Array>;
   /** Reports each key at once and without echo, and `"resize"`, until it is disposed. */
   onInput(listener: (input: string) => void): Disposable;
 }

@@ -19,7 +19,7 @@ export type Variables = Readonly<Record<string, string>>;
 /** Starts a command. Arguments that are given as one text are split at spaces. */
 export type Pulsing = (
   args: string | readonly string[],
-  options?: { readonly env?: Variables; readonly input?: string },
+  options?: { readonly env?: Variables; readonly input?: string | Uint8Array },
 ) => RunningCommand;
 
 // deno-lint-ignore no-explicit-any -- what a command has printed
@@ -77,10 +77,10 @@ export function inThisProcess(variables: Variables = {}, clock: Clock = systemCl
       size: () => undefined,
       write: (text) => Promise.resolve(void (running.stdout += text)),
       writeError: (text) => running.stderr += text,
-      async *lines() {
-        yield* input.split("\n");
+      async *input() {
+        yield typeof input === "string" ? new TextEncoder().encode(input) : input;
       },
-      readFile: (path) => readFile(path, "utf8"),
+      readFile,
       onInput: () => assert.fail("a pipe has no keys"),
     });
     return running;

@@ -57,7 +57,11 @@ export const bench: Command = {
       throw new CommandError("usage", `Cannot measure "${words[0]}": name a method`);
     }
     const [name = SYSTEM_ACTOR_PATH, method = "ping", ...texts] = words;
-    const [values, node, { signal }] = [texts.map(parseValue), args.text("node"), terminal];
+    const [values, node, { signal }] = [
+      texts.map((text) => parseValue(text)),
+      args.text("node"),
+      terminal,
+    ];
     const load = {
       concurrency: args.integer("concurrency", 16, 1, 10_000),
       durationMs: args.durationMs("duration", args.has("count") ? Infinity : 5_000),

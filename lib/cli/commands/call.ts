@@ -12,6 +12,7 @@ import { parseValue } from "../arguments.ts";
 import type { Command, Invocation } from "../command.ts";
 import { outcomeOf } from "../exit_codes.ts";
 import { explanationOf, factsOf } from "../failed_call.ts";
+import { linesOf } from "../input_values.ts";
 
 export const call: Command = {
   name: "call",
@@ -42,7 +43,7 @@ export const call: Command = {
       timeoutMs,
       signal,
     };
-    const input = texts.includes("-") ? (await Array.fromAsync(terminal.lines())).join("\n") : "";
+    const input = texts.includes("-") ? (await Array.fromAsync(linesOf(terminal))).join("\n") : "";
     const values = texts.map((text) => parseValue(text === "-" ? input : text));
     await using visitor = await visit();
     const key = args.text("key");

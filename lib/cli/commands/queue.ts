@@ -15,7 +15,7 @@ import type { Command, Invocation } from "../command.ts";
 import { CommandError } from "../exit_codes.ts";
 import { figure, queueTable } from "../text/cluster_tables.ts";
 import { type Column, table } from "../text/table.ts";
-import { valuesOf } from "./_input_values.ts";
+import { valuesOf } from "../input_values.ts";
 
 const BATCH = 500;
 

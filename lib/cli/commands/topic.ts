@@ -12,7 +12,7 @@ import type { Command, Invocation } from "../command.ts";
 import { CommandError, type Outcome } from "../exit_codes.ts";
 import { figure } from "../text/cluster_tables.ts";
 import { type Column, table } from "../text/table.ts";
-import { valuesOf } from "./_input_values.ts";
+import { valuesOf } from "../input_values.ts";
 
 const COLUMNS: readonly Column<Snapshot["topics"][number]>[] = [
   { title: "TOPIC", rank: 0, cell: ({ name }) => ({ text: name, tone: "accent" }) },

@@ -10,7 +10,6 @@ import { systemClock } from "../../world/clock.ts";
 import { systemEnvironment } from "../../world/environment.ts";
 import { EXIT, OUTPUT_CLOSED } from "../exit_codes.ts";
 import type { Terminal } from "../terminal.ts";
-import { linesOf } from "./input_lines.ts";
 import { onWatcherRequest } from "./watched_process.ts";
 
 /** `npx` and `deno task` pass on a signal that the process has already got from its terminal. */
@@ -21,17 +20,16 @@ export async function runAsProcess(
   program: (args: readonly string[], terminal: Terminal) => Promise<number>,
 ): Promise<never> {
   const { stdout, stderr } = process;
-  const signal = endSignal();
   const code = await program(process.argv.slice(2), {
     clock: systemClock,
     environment: systemEnvironment,
-    signal,
+    signal: endSignal(),
     size: () =>
       stdout.isTTY ? { columns: stdout.columns || 80, rows: stdout.rows || 24 } : undefined,
     write: (text) => new Promise((resolve) => stdout.write(text, () => resolve())),
     writeError: (text) => void stderr.write(text),
-    lines: () => linesOf(process.stdin.setEncoding("utf8"), signal),
-    readFile: (path) => readFile(path, "utf8"),
+    input: () => process.stdin,
+    readFile,
     onInput,
   });
   await new Promise((resolve) => stderr.write("", resolve));

@@ -72,8 +72,8 @@ function checkStandalone({ advertise, seeds }: VariableOptions): void {
   );
 }
 
-/** A text that begins with a bracket can also be an IPv6 address. */
-function seedsIn(text: string): readonly string[] {
+/** Splits a list of seeds. A text that begins with a bracket can also be an IPv6 address. */
+export function seedsIn(text: string): readonly string[] {
   const listed = text.startsWith("[") ? jsonListIn(text) : undefined;
   return (listed ?? text.split(/[\s,;]+/)).map((seed) => seed.trim()).filter((seed) => seed !== "");
 }

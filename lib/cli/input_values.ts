@@ -1,0 +1,41 @@
+/**
+ * The values that `call`, `topic` and `queue` read from the standard input.
+ *
+ * @module
+ */
+
+import { asError } from "../errors.ts";
+import { untilAborted } from "../system/services/waiting.ts";
+import { LineDecoder } from "../world/text_decoding.ts";
+import { parseValue } from "./arguments.ts";
+import { CommandError } from "./exit_codes.ts";
+import type { Terminal } from "./terminal.ts";
+
+/** Parses the values of a flag before it yields any. `-` stands for each line of the input. */
+export async function* valuesOf(
+  texts: readonly string[],
+  terminal: Terminal,
+): AsyncGenerator<unknown> {
+  yield* texts.filter((text) => text !== "-").map((text) => parseValue(text));
+  if (!texts.includes("-")) return;
+  let number = 0;
+  for await (const line of linesOf(terminal)) {
+    number++;
+    if (line.trim() !== "") yield parseValue(line, ` in line ${number}`);
+  }
+  terminal.signal.throwIfAborted();
+}
+
+/** The lines of the standard input. Waiting for one throws when the terminal's signal aborts. */
+export async function* linesOf(terminal: Terminal): AsyncGenerator<string> {
+  const [chunks, decoder] = [terminal.input()[Symbol.asyncIterator](), new LineDecoder()];
+  for (let isDone = false; !isDone;) {
+    const next = await untilAborted(chunks.next(), terminal.signal);
+    isDone = next.done === true;
+    try {
+      yield* next.done ? decoder.end() : decoder.push(next.value);
+    } catch (error) {
+      throw new CommandError("usage", `Cannot read the input: ${asError(error).message}`);
+    }
+  }
+}
