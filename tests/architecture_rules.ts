@@ -377,6 +377,25 @@ function localImports(file: SourceFile): string[] {
     .map((name) => posix.join(posix.dirname(file.path), name));
 }
 
+/**
+ * Finds the circles among the imports that exist at run time, each as the paths along it.
+ *
+ * @param importsOf The imports to follow instead.
+ */
+export function circles(
+  files: readonly SourceFile[],
+  importsOf: (file: SourceFile) => string[] = staticImports,
+): string[] {
+  const unvisited = new Map(files.map((file) => [file.path, importsOf(file)]));
+  const visit = (path: string, trail: readonly string[]): string[] => {
+    if (trail.includes(path)) return [[...trail.slice(trail.indexOf(path)), path].join(" -> ")];
+    const imports = unvisited.get(path) ?? [];
+    unvisited.delete(path);
+    return imports.flatMap((next) => visit(next, [...trail, path]));
+  };
+  return files.flatMap(({ path }) => visit(path, []));
+}
+
 /** What is loaded together with a file: paths of files, and names of packages and built-ins. */
 export function staticImports(file: SourceFile): string[] {
   return [...file.code.matchAll(STATIC_IMPORT)]

@@ -7,6 +7,7 @@
 import assert from "node:assert/strict";
 import {
   apart,
+  circles,
   dataOnly,
   language,
   lateImports,
@@ -259,6 +260,23 @@ test("architecture rule bites: names of files and folders", () => {
 test("architecture: imports of the published code follow the table of rooms", () => {
   holds(rooms, PUBLISHED);
   holds(packages, PUBLISHED);
+});
+
+test("architecture rule bites: circles of imports", () => {
+  const closedBy = (text: string) =>
+    circles([
+      sourceFile("lib/a.ts", 'import { b } from "./b.ts"; import { c } from "./c.ts";'),
+      sourceFile("lib/b.ts", 'export { c } from "./c.ts";'),
+      sourceFile("lib/c.ts", text),
+    ]);
+  for (const text of ['import { a } from "./a.ts";', 'import { type A } from "./a.ts";']) {
+    assert.deepEqual(closedBy(text), ["lib/a.ts -> lib/b.ts -> lib/c.ts -> lib/a.ts"]);
+  }
+  assert.deepEqual(closedBy('import type { A } from "./a.ts"; await import("./a.ts");'), []);
+});
+
+test("architecture: the published code has no circle of imports at run time", () => {
+  assert.deepEqual(circles(sourceFiles(...PUBLISHED)), []);
 });
 
 test("architecture: _files are imported from their own folder", () =>

@@ -5,13 +5,13 @@
  */
 
 import type { ActorId, ActorPath, NodeId } from "../address.ts";
-import { AsyncScope } from "../world/async_scope.ts";
 import { PulsingRuntimeError } from "../errors.ts";
 import type { ActorCell } from "./cell/actor_cell.ts";
 import type { Receiver } from "./actor_interfaces.ts";
 import { ActorRef, type ActorTarget } from "./actor_ref.ts";
 import { formatTraceparent } from "./calls/trace_chain.ts";
 import { observeWait } from "./calls/await_detection.ts";
+import { currentEnvelope } from "./current_call.ts";
 import { type DelayedCalls, delayedCalls } from "./delayed_calls.ts";
 import type { CallHeaders, Envelope } from "./calls/envelope.ts";
 import { type ActorClass, type ActorProxy, refOfProxy } from "./classes/proxy.ts";
@@ -20,7 +20,6 @@ import type {
   EntityContext,
   EntityKey,
   EntityScope,
-  OutputGate,
   ScheduledCalls,
   ScheduleOptions,
 } from "./entity_context.ts";
@@ -123,11 +122,6 @@ export interface CellContext<System = unknown> extends EntityContext {
   stop(): void;
 }
 
-const scope = new AsyncScope<Envelope>();
-let current: Envelope | undefined;
-/** False until an entity has run, so that other programs pay only for this test. */
-let hasGates = false;
-
 /**
  * Returns the context of the running code.
  *
@@ -142,93 +136,6 @@ export function currentContext(): CellContext {
     );
   }
   return contextOf(envelope.cell, envelope);
-}
-
-/** Returns the message that the running code handles, if there is one. */
-export function currentEnvelope(): Envelope | undefined {
-  return current ?? scope.get();
-}
-
-/**
- * Whether a message is being handled, so that somebody may wait for what its handler does.
- *
- * Nobody waits for code outside of actors, for hooks, and for what goes on after an answer.
- *
- * @param envelope The current message of the code.
- */
-export function isRunningCall(envelope: Envelope | undefined): boolean {
-  return envelope !== undefined && !envelope.isDone && !envelope.isAbandoned &&
-    envelope.cell?.runner.isOfHooks(envelope) !== true;
-}
-
-/**
- * Makes a message the current one for synchronous code, until {@link leaveTurn}.
- *
- * It sets a plain variable, since entering an {@link AsyncScope} costs 430 ns on Deno, more than
- * the rest of a local ask (`bench/local_bench.ts`).
- *
- * @returns The argument for {@link leaveTurn}.
- */
-export function enterTurn(envelope: Envelope): Envelope | undefined {
-  const previous = current;
-  current = envelope;
-  return previous;
-}
-
-/** Ends what {@link enterTurn} began. */
-export function leaveTurn(previous: Envelope | undefined): void {
-  current = previous;
-}
-
-/** Wraps a callback so that it runs with the message that is current now. */
-export function bindTurn<A extends unknown[], R>(body: (...args: A) => R): (...args: A) => R {
-  const envelope = current; // an async scope binds callbacks by itself
-  if (envelope === undefined) return body;
-  return (...args) => {
-    const previous = enterTurn(envelope);
-    try {
-      return body(...args);
-    } finally {
-      leaveTurn(previous);
-    }
-  };
-}
-
-/** Runs code with a message that stays the current one after an `await`. */
-export function runAcrossTurns<R>(envelope: Envelope, body: () => R): R {
-  const previous = current;
-  current = undefined;
-  try {
-    return scope.run(envelope, body);
-  } finally {
-    current = previous;
-  }
-}
-
-/** Runs code without a current message, so that callbacks which it registers have none either. */
-export function outsideCalls<R>(body: () => R): R {
-  return scope.runOutside(body);
-}
-
-/** The gate that a message must pass if the running code is that of an entity. */
-export function currentGate(): OutputGate | undefined {
-  return hasGates ? currentEnvelope()?.cell?.entity?.gate : undefined;
-}
-
-/** Lets {@link currentGate} look for gates from now on. */
-export function enableGates(): void {
-  hasGates = true;
-}
-
-/** Sends a message that has passed its gate already. */
-export function withoutGate<R>(send: () => R): R {
-  const hadGates = hasGates;
-  hasGates = false;
-  try {
-    return send();
-  } finally {
-    hasGates ||= hadGates;
-  }
 }
 
 /** Returns the context for the code that handles a message. */

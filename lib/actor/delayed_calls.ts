@@ -9,7 +9,7 @@ import { PulsingRuntimeError } from "../errors.ts";
 import { checkTimeout } from "./calls/call_options.ts";
 import type { CellNode } from "./cell/cell_node.ts";
 import type { MethodName } from "./classes/proxy.ts";
-import { currentEnvelope, enterTurn, leaveTurn } from "./context.ts";
+import { captureSender } from "./current_call.ts";
 
 /**
  * A proxy of the actor itself whose calls are sent after a delay.
@@ -53,15 +53,15 @@ export class DelayedTimers {
    * @throws {PulsingRuntimeError} kind `"limit-exceeded"`: `limits.delayedCalls` calls are due
    * already.
    */
-  add({ clock, limits }: CellNode, actor: string, delayMs: number, run: () => void): Timer {
+  add(node: CellNode, actor: string, delayMs: number, run: () => void): Timer {
     if (delayMs === undefined) throw new RangeError("Cannot delay call: the time is missing");
     checkTimeout(delayMs);
     const timers = this.#timers;
-    if (timers.size >= limits.delayedCalls) throw tooManyTimers(actor);
-    const told = duringThisMessage(run);
-    const timer = clock.setTimer(() => {
+    if (timers.size >= node.limits.delayedCalls) throw tooManyTimers(actor);
+    const sender = captureSender(node);
+    const timer = node.clock.setTimer(() => {
       timers.delete(timer);
-      told();
+      sender.resume(run);
     }, delayMs);
     timers.add(timer);
     const cancel = () => {
@@ -76,22 +76,6 @@ export class DelayedTimers {
     for (const timer of this.#timers) timer.cancel();
     this.#timers.clear();
   }
-}
-
-/**
- * Binds a function to the message that is handled now, so that its calls belong to the same trace.
- */
-function duringThisMessage(run: () => void): () => void {
-  const envelope = currentEnvelope();
-  if (envelope === undefined) return run;
-  return () => {
-    const previous = enterTurn(envelope);
-    try {
-      run();
-    } finally {
-      leaveTurn(previous);
-    }
-  };
 }
 
 function tooManyTimers(actor: string): PulsingRuntimeError {

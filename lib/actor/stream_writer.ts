@@ -6,7 +6,7 @@
 
 import { asActorError, PulsingRuntimeError } from "../errors.ts";
 import { DEFAULT_STREAM_BUFFER, MAX_WAITING_READS, MAX_WAITING_WRITES } from "../fixed_limits.ts";
-import { currentEnvelope } from "./context.ts";
+import { currentEnvelope } from "./current_call.ts";
 import { ReplyStream, type StreamSource } from "./reply_stream.ts";
 
 /** The options of a written stream. */

@@ -13,7 +13,7 @@ import type { OnRefused } from "../actor/calls/refusal.ts";
 import { tellPromise } from "../actor/calls/tell_promise.ts";
 import { CHANGES, type Method, methodsOf } from "../actor/classes/methods.ts";
 import { type AnyProxy, typedProxy } from "../actor/classes/proxy.ts";
-import { bindTurn, currentEnvelope, currentGate } from "../actor/context.ts";
+import { bindTurn, currentEnvelope, currentGate } from "../actor/current_call.ts";
 import type { EntityKey } from "../actor/entity_context.ts";
 import { PulsingRuntimeError } from "../errors.ts";
 import { checkNames } from "../options.ts";

@@ -9,7 +9,7 @@ import { parseTraceparent, TraceChain } from "../actor/calls/trace_chain.ts";
 import type { CallOptions } from "../actor/calls/call_options.ts";
 import { GATEWAY_HEADER } from "../actor/calls/call_user.ts";
 import { Envelope } from "../actor/calls/envelope.ts";
-import { runAcrossTurns } from "../actor/context.ts";
+import { runAcrossTurns } from "../actor/current_call.ts";
 import { notHandled } from "./http_error.ts";
 
 const HEADERS = Object.freeze({ [GATEWAY_HEADER]: "1" });

@@ -7,7 +7,7 @@
  * @module
  */
 
-import { outsideCalls } from "../actor/context.ts";
+import { outsideCalls } from "../actor/current_call.ts";
 
 /**
  * Runs a function soon, outside of the current call.
@@ -32,4 +32,4 @@ export function runInBackground<R>(work: () => Promise<R>): Promise<R> {
 }
 
 /** A put or a publication is sent in the background, so it passes the gate of an entity before. */
-export { currentGate } from "../actor/context.ts";
+export { currentGate } from "../actor/current_call.ts";

@@ -7,7 +7,7 @@
  */
 
 import type { Envelope } from "../actor/calls/envelope.ts";
-import { currentEnvelope } from "../actor/context.ts";
+import { currentEnvelope } from "../actor/current_call.ts";
 import { AsyncScope } from "../world/async_scope.ts";
 
 /** Work that code can be a part of. */

@@ -5,7 +5,8 @@
  */
 
 import { observeWait } from "../actor/calls/await_detection.ts";
-import { type CellContext, currentEnvelope } from "../actor/context.ts";
+import type { CellContext } from "../actor/context.ts";
+import { currentEnvelope } from "../actor/current_call.ts";
 import type { Receiver } from "../actor/actor_interfaces.ts";
 import type { ActorCell } from "../actor/cell/actor_cell.ts";
 import type { ActorRef } from "../actor/actor_ref.ts";

@@ -6,7 +6,8 @@
 
 import type { Receiver } from "../actor/actor_interfaces.ts";
 import type { ActorRef } from "../actor/actor_ref.ts";
-import { currentContext, currentEnvelope } from "../actor/context.ts";
+import { currentContext } from "../actor/context.ts";
+import { currentEnvelope } from "../actor/current_call.ts";
 import type { ActorClass, ActorProxy, AnyProxy } from "../actor/classes/proxy.ts";
 import type { ActorId } from "../address.ts";
 import { PulsingRuntimeError } from "../errors.ts";

@@ -5,7 +5,7 @@
  */
 
 import { formatTraceparent, type TracePoint } from "../actor/calls/trace_chain.ts";
-import { currentEnvelope } from "../actor/context.ts";
+import { currentEnvelope } from "../actor/current_call.ts";
 import type { DeadLetter } from "../actor/dead_letters.ts";
 import type { NodeId } from "../address.ts";
 import { isPulsingError } from "../errors.ts";

@@ -9,7 +9,7 @@ import { ClassBody } from "../actor/cell/actor_body.ts";
 import type { ActorCell } from "../actor/cell/actor_cell.ts";
 import type { WithTimeout } from "../actor/cell/cell_node.ts";
 import { methodsOf } from "../actor/classes/methods.ts";
-import { currentEnvelope } from "../actor/context.ts";
+import { currentEnvelope } from "../actor/current_call.ts";
 import { SYSTEM_ACTOR_PATH } from "../address.ts";
 import { randomId } from "../world/random.ts";
 import { RemoteWatches } from "../link/remote_watches.ts";

@@ -15,7 +15,7 @@ import {
   definitionOf,
   type RemoteClassDefinition,
 } from "../actor/classes/remote_class.ts";
-import { currentEnvelope, runAcrossTurns } from "../actor/context.ts";
+import { currentEnvelope, runAcrossTurns } from "../actor/current_call.ts";
 import { cellOptionsOf, checkPlacement } from "../actor/spawn_options.ts";
 import type { NodeId } from "../address.ts";
 import { isActorGone, isPulsingError, type PulsingError, PulsingRuntimeError } from "../errors.ts";

@@ -5,7 +5,7 @@
  */
 
 import type { ActorCell } from "../actor/cell/actor_cell.ts";
-import { currentEnvelope } from "../actor/context.ts";
+import { currentEnvelope } from "../actor/current_call.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
 import { AsyncScope } from "../world/async_scope.ts";
 import type { Clock } from "../world/clock.ts";

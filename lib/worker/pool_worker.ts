@@ -5,7 +5,7 @@
  */
 
 import type { CallOptions } from "../actor/calls/call_options.ts";
-import { outsideCalls } from "../actor/context.ts";
+import { outsideCalls } from "../actor/current_call.ts";
 import type { Terminated } from "../actor/termination_notice.ts";
 import type { ActorId } from "../address.ts";
 import type { Link } from "../link/link.ts";

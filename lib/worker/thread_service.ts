@@ -4,7 +4,7 @@
  * @module
  */
 
-import { runAcrossTurns } from "../actor/context.ts";
+import { runAcrossTurns } from "../actor/current_call.ts";
 import type { Envelope } from "../actor/calls/envelope.ts";
 import { PulsingRuntimeError } from "../errors.ts";
 import type { Addressee } from "../link/link_host.ts";

@@ -6,7 +6,7 @@
  * @module
  */
 
-import { outsideCalls } from "../actor/context.ts";
+import { outsideCalls } from "../actor/current_call.ts";
 import type { ActorId } from "../address.ts";
 import { type Clock, endsWithin } from "../world/clock.ts";
 import { asError } from "../errors.ts";

@@ -18,7 +18,7 @@ const PUBLIC: readonly string[] = [
 
 /** Inner modules with which tests look at a system, and where they are today. */
 const PROBES: Readonly<Record<string, string>> = {
-  "lib/actor/context.ts": "lib/actor/context.ts",
+  "lib/actor/context.ts": "lib/actor/current_call.ts",
   "lib/actor/proxy.ts": "lib/actor/classes/proxy.ts",
   "lib/system/key_owners.ts": "lib/service/key_owners.ts",
   "lib/system/spawning.ts": "lib/system/spawning.ts",

@@ -5,7 +5,7 @@ import { readFileSync } from "node:fs";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { currentEnvelope } from "../../lib/actor/context.ts";
+import { currentEnvelope } from "../../lib/actor/current_call.ts";
 import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
 import { repetitions } from "../test_length.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { currentEnvelope } from "../context.ts";
+import { currentEnvelope } from "../current_call.ts";
 import { Envelope } from "./envelope.ts";
 
 /** A promise that knows whether code waits for its value. */

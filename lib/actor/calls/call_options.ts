@@ -161,7 +161,7 @@ export function withDefaultTimeout(
 }
 
 /** The message whose deadline and cancellation also apply to a call that its handler makes. */
-function outerCall(from: Envelope | undefined): Envelope | undefined {
+export function outerCall(from: Envelope | undefined): Envelope | undefined {
   const isInherited = from !== undefined && from.isCancellable && !from.isCancelled && !from.isDone;
   return isInherited ? from : undefined;
 }

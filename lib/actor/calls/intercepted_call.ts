@@ -10,7 +10,7 @@ import type { Random } from "../../world/random.ts";
 import type { ActorRef, ActorTarget } from "../actor_ref.ts";
 import { formatTraceparent, parseTraceparent, TraceChain } from "./trace_chain.ts";
 import type { CallOptions } from "./call_options.ts";
-import { currentEnvelope } from "../context.ts";
+import { currentEnvelope } from "../current_call.ts";
 import type { CallHeaders, Envelope } from "./envelope.ts";
 
 /** A call as an interceptor sees it. */

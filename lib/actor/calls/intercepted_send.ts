@@ -8,7 +8,7 @@ import type { Clock } from "../../world/clock.ts";
 import type { Random } from "../../world/random.ts";
 import type { ActorTarget } from "../actor_ref.ts";
 import { type CallOptions, NO_CALL_OPTIONS, withCallOptions } from "./call_options.ts";
-import { currentEnvelope } from "../context.ts";
+import { currentEnvelope } from "../current_call.ts";
 import { changedOptions, type InterceptedCall, outgoingCall } from "./intercepted_call.ts";
 import type { Interceptors } from "./interceptors.ts";
 import { iteratorOf, IteratorSource, ReplyStream } from "../reply_stream.ts";

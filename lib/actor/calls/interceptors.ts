@@ -4,7 +4,7 @@
  * @module
  */
 
-import { bindTurn } from "../context.ts";
+import { bindTurn } from "../current_call.ts";
 import { Call, type CallChanges, type InterceptedCall } from "./intercepted_call.ts";
 
 /**

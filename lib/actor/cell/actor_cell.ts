@@ -38,11 +38,11 @@ import {
 } from "./local_call.ts";
 import { refuse, refuseAll } from "./refused_messages.ts";
 import { actorStopped } from "./stopped_target.ts";
-import { currentGate } from "../context.ts";
+import { GatedTarget } from "../current_call.ts";
 import type { EntityScope } from "../entity_context.ts";
 
 /** One actor of this node. */
-export class ActorCell implements ActorTarget, Inbox, Runnable, Watcher {
+export class ActorCell extends GatedTarget implements ActorTarget, Inbox, Runnable, Watcher {
   readonly node: CellNode;
   readonly actorId: ActorId;
   readonly path: ActorPath | undefined;
@@ -63,6 +63,7 @@ export class ActorCell implements ActorTarget, Inbox, Runnable, Watcher {
 
   /** @param makeBody Creates the user's object; called for the start and for each restart. */
   constructor(node: CellNode, actorId: ActorId, makeBody: () => ActorBody, options: CellOptions) {
+    super();
     this.node = node;
     this.actorId = actorId;
     this.path = options.path;
@@ -188,14 +189,12 @@ export class ActorCell implements ActorTarget, Inbox, Runnable, Watcher {
     return metadataOf(this.hooks, this.label);
   }
 
-  ask(
+  askNow(
     method: string | undefined,
     payload: unknown,
     given?: CallOptions,
     onRefused?: OnRefused,
   ): Promise<unknown> {
-    const gate = currentGate();
-    if (gate !== undefined) return gate.ask(this, method, payload, given, onRefused);
     const { interceptors, withTimeout } = this.node;
     const options = withTimeout === undefined ? given : withTimeout(this, given);
     if (interceptors === undefined) {
@@ -204,14 +203,12 @@ export class ActorCell implements ActorTarget, Inbox, Runnable, Watcher {
     return askIntercepted(this, interceptors, { method, payload, options }, onRefused);
   }
 
-  tell(
+  tellNow(
     method: string | undefined,
     payload: unknown,
     options?: CallOptions,
     onRefused?: OnRefused,
   ): Promise<void> {
-    const gate = currentGate();
-    if (gate !== undefined) return gate.tell(this, method, payload, options);
     const { interceptors } = this.node;
     if (interceptors === undefined) return tellLocally(this, method, payload, options, onRefused);
     return tellIntercepted(this, interceptors, { method, payload, options }, onRefused);

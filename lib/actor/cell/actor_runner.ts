@@ -14,7 +14,7 @@ import { Envelope } from "../calls/envelope.ts";
 import { incomingCall } from "../calls/intercepted_call.ts";
 import type { Interceptors } from "../calls/interceptors.ts";
 import { isThenable, learnForm, type Method } from "../classes/methods.ts";
-import { enterTurn, leaveTurn, runAcrossTurns } from "../context.ts";
+import { enterTurn, leaveTurn, runAcrossTurns } from "../current_call.ts";
 import type { Terminated } from "../termination_notice.ts";
 import { DelayedTimers } from "../delayed_calls.ts";
 import { Mailbox } from "../mailbox.ts";

@@ -7,7 +7,8 @@
 import { endsWithin } from "../../world/clock.ts";
 import type { ActorHooks } from "../actor_interfaces.ts";
 import { beginWait, type Wait } from "../calls/await_detection.ts";
-import { type CellContext, contextOf, currentEnvelope } from "../context.ts";
+import { type CellContext, contextOf } from "../context.ts";
+import { currentEnvelope } from "../current_call.ts";
 import type { ActorCell } from "./actor_cell.ts";
 import { actorStopped } from "./stopped_target.ts";
 

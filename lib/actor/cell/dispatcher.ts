@@ -9,7 +9,7 @@ import type { Limits } from "../../limits.ts";
 import type { Logger } from "../../world/logger.ts";
 import { inMicrotask } from "../../world/microtask.ts";
 import { TimeSlice, TurnQuota } from "../../world/time_slice.ts";
-import { outsideCalls } from "../context.ts";
+import { outsideCalls } from "../current_call.ts";
 
 /** Stops that end in one turn of the event loop. */
 const ENDS_PER_TURN = 1_024;

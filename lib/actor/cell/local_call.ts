@@ -14,7 +14,7 @@ import {
   withCallOptions,
 } from "../calls/call_options.ts";
 import type { CellNode, Clone } from "./cell_node.ts";
-import { currentEnvelope } from "../context.ts";
+import { currentEnvelope } from "../current_call.ts";
 import { Envelope } from "../calls/envelope.ts";
 import { askThrough, type InterceptedMessage, tellThrough } from "../calls/intercepted_send.ts";
 import type { Interceptors } from "../calls/interceptors.ts";

@@ -8,7 +8,7 @@ import { asActorError } from "../../errors.ts";
 import type { ActorCell } from "./actor_cell.ts";
 import type { ActorRunner } from "./actor_runner.ts";
 import { logLateFailure } from "./call_failure.ts";
-import { enterTurn, isRunningCall, leaveTurn, runAcrossTurns } from "../context.ts";
+import { enterTurn, isRunningCall, leaveTurn, runAcrossTurns } from "../current_call.ts";
 import type { Envelope } from "../calls/envelope.ts";
 import { LocalAsk } from "../calls/local_ask.ts";
 import { StreamEnd, type StreamSource } from "../reply_stream.ts";

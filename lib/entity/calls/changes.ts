@@ -11,7 +11,7 @@ import { type CallOptions, withCallOptions } from "../../actor/calls/call_option
 import { Envelope } from "../../actor/calls/envelope.ts";
 import { type OnRefused, refused } from "../../actor/calls/refusal.ts";
 import { CHANGES } from "../../actor/classes/methods.ts";
-import { currentEnvelope, runAcrossTurns } from "../../actor/context.ts";
+import { currentEnvelope, runAcrossTurns } from "../../actor/current_call.ts";
 import { ReplyStream, type StreamSource } from "../../actor/reply_stream.ts";
 import { isPulsingError } from "../../errors.ts";
 import { resourcesOf } from "../../system/services/system_internals.ts";

@@ -12,7 +12,7 @@ import type { ActorTarget } from "../../actor/actor_ref.ts";
 import { type CallOptions, withCallOptions } from "../../actor/calls/call_options.ts";
 import { Envelope } from "../../actor/calls/envelope.ts";
 import { type OnRefused, refused } from "../../actor/calls/refusal.ts";
-import { currentEnvelope, runAcrossTurns, withoutGate } from "../../actor/context.ts";
+import { currentEnvelope, runAcrossTurns, withoutGate } from "../../actor/current_call.ts";
 import {
   isActorGone,
   isPulsingError,

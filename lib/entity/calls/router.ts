@@ -8,7 +8,7 @@ import { type CallOptions, checkCallOptions } from "../../actor/calls/call_optio
 import type { OnRefused } from "../../actor/calls/refusal.ts";
 import { Envelope } from "../../actor/calls/envelope.ts";
 import { CHANGES } from "../../actor/classes/methods.ts";
-import { currentEnvelope, runAcrossTurns } from "../../actor/context.ts";
+import { currentEnvelope, runAcrossTurns } from "../../actor/current_call.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
 import type { NodeParts } from "../../system/node_parts.ts";

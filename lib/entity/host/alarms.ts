@@ -7,7 +7,7 @@
  * @module
  */
 
-import { outsideCalls } from "../../actor/context.ts";
+import { outsideCalls } from "../../actor/current_call.ts";
 import type { Timer } from "../../world/clock.ts";
 import { TimerCall } from "../instance/entity_body.ts";
 import { backoffMs, earliest } from "../timer_schedule.ts";

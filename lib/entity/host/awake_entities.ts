@@ -5,7 +5,7 @@
  * @module
  */
 
-import { outsideCalls } from "../../actor/context.ts";
+import { outsideCalls } from "../../actor/current_call.ts";
 import type { Clock, Timer } from "../../world/clock.ts";
 import type { EntityDefinition } from "../entity_types.ts";
 

@@ -12,7 +12,7 @@ import { waitingActors } from "../../actor/calls/ask_cycle.ts";
 import type { CallOptions } from "../../actor/calls/call_options.ts";
 import type { Envelope } from "../../actor/calls/envelope.ts";
 import { ObservedPromise, unawaited } from "../../actor/calls/await_detection.ts";
-import { runAcrossTurns, withoutGate } from "../../actor/context.ts";
+import { runAcrossTurns, withoutGate } from "../../actor/current_call.ts";
 import { isPulsingError } from "../../errors.ts";
 import { EntityTarget } from "../entity.ts";
 import { labelOf } from "../errors.ts";

@@ -9,7 +9,8 @@ import type { Envelope } from "../../actor/calls/envelope.ts";
 import { LocalAsk } from "../../actor/calls/local_ask.ts";
 import { type ActorBody, ClassBody } from "../../actor/cell/actor_body.ts";
 import { LIST_METHODS, type Method, methodsOf } from "../../actor/classes/methods.ts";
-import { type CellContext, currentEnvelope } from "../../actor/context.ts";
+import type { CellContext } from "../../actor/context.ts";
+import { currentEnvelope } from "../../actor/current_call.ts";
 import type { TerminationReason } from "../../actor/termination_notice.ts";
 import { isStream } from "../../actor/reply_stream.ts";
 import {

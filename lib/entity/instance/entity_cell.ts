@@ -7,7 +7,7 @@
 import type { Envelope } from "../../actor/calls/envelope.ts";
 import { ActorCell } from "../../actor/cell/actor_cell.ts";
 import type { CellOptions } from "../../actor/cell/cell_node.ts";
-import { enableGates, runAcrossTurns } from "../../actor/context.ts";
+import { enableGates, runAcrossTurns } from "../../actor/current_call.ts";
 import type { ActorId } from "../../address.ts";
 import type { PulsingRuntimeError } from "../../errors.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";

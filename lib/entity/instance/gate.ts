@@ -6,7 +6,7 @@
 
 import type { ActorOperations } from "../../actor/actor_ref.ts";
 import { tellPromise } from "../../actor/calls/tell_promise.ts";
-import { bindTurn, currentEnvelope, withoutGate } from "../../actor/context.ts";
+import { bindTurn, currentEnvelope, withoutGate } from "../../actor/current_call.ts";
 import type { OutputGate } from "../../actor/entity_context.ts";
 import type { RefTable } from "../../system/node/ref_table.ts";
 import type { RecordWriter } from "./record_writer.ts";

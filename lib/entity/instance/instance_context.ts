@@ -4,7 +4,7 @@
  * @module
  */
 
-import { currentEnvelope } from "../../actor/context.ts";
+import { currentEnvelope } from "../../actor/current_call.ts";
 import type {
   EntityKey,
   EntityScope,

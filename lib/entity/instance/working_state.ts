@@ -5,7 +5,7 @@
  */
 
 import type { Envelope } from "../../actor/calls/envelope.ts";
-import { currentEnvelope } from "../../actor/context.ts";
+import { currentEnvelope } from "../../actor/current_call.ts";
 import { isSameBytes, type RecordCodec, type RecordContent } from "../record_codec.ts";
 import type { StoredTimer, Timers } from "../timer_schedule.ts";
 import type { RecordWriter } from "./record_writer.ts";

@@ -13,7 +13,7 @@ import {
 import { Envelope } from "../../actor/calls/envelope.ts";
 import { type OnRefused, Refusal, refused } from "../../actor/calls/refusal.ts";
 import { failedTell, tellPromise } from "../../actor/calls/tell_promise.ts";
-import { currentEnvelope } from "../../actor/context.ts";
+import { currentEnvelope } from "../../actor/current_call.ts";
 import type { ActorId, ActorPath, NodeId } from "../../address.ts";
 import type { PulsingRuntimeError } from "../../errors.ts";
 import { FrameKind } from "../../wire/frame.ts";

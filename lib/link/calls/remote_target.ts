@@ -10,7 +10,7 @@ import {
   NO_CALL_OPTIONS,
   withCallOptions,
 } from "../../actor/calls/call_options.ts";
-import { bindTurn, currentEnvelope, currentGate } from "../../actor/context.ts";
+import { captureSender, currentEnvelope, GatedTarget } from "../../actor/current_call.ts";
 import type { Watcher } from "../../actor/termination_notice.ts";
 import type { WithTimeout } from "../../actor/cell/cell_node.ts";
 import type { Envelope } from "../../actor/calls/envelope.ts";
@@ -75,7 +75,7 @@ export interface RemoteTargetNode {
 }
 
 /** Sends messages over the link to the actor's node, which the first message opens. */
-export class RemoteTarget implements ActorTarget, Addressee {
+export class RemoteTarget extends GatedTarget implements ActorTarget, Addressee {
   readonly actorId: ActorId;
   readonly nodeId: NodeId;
   readonly path: ActorPath | undefined;
@@ -84,6 +84,7 @@ export class RemoteTarget implements ActorTarget, Addressee {
   readonly #node: RemoteTargetNode;
 
   constructor(node: RemoteTargetNode, actor: RemoteActor) {
+    super();
     this.#node = node;
     this.actorId = actor.actorId;
     this.nodeId = actor.nodeId;
@@ -93,28 +94,24 @@ export class RemoteTarget implements ActorTarget, Addressee {
     machineOf(node.clock)?.adoptTarget(this);
   }
 
-  ask(
+  askNow(
     method: string | undefined,
     payload: unknown,
     given?: CallOptions,
     onRefused?: OnRefused,
   ): Promise<unknown> {
-    const gate = currentGate();
-    if (gate !== undefined) return gate.ask(this, method, payload, given, onRefused);
     const { interceptors, withTimeout } = this.#node;
     const options = withTimeout === undefined ? given : withTimeout(this, given);
     if (interceptors === undefined) return this.#ask(method, payload, options, onRefused);
     return this.#askIntercepted(interceptors, { method, payload, options }, onRefused);
   }
 
-  tell(
+  tellNow(
     method: string | undefined,
     payload: unknown,
     options?: CallOptions,
     onRefused?: OnRefused,
   ): Promise<void> {
-    const gate = currentGate();
-    if (gate !== undefined) return gate.tell(this, method, payload, options);
     const { interceptors } = this.#node;
     if (interceptors === undefined) return this.#tell(method, payload, options, onRefused);
     return tellThrough(
@@ -276,9 +273,11 @@ export class RemoteTarget implements ActorTarget, Addressee {
   ): Promise<R> {
     this.#node.waitForLink(this); // first, since it limits the number of copies
     const copy = this.#node.copy(payload);
-    const sendForCaller = bindTurn(send);
-    const onFailure = onRefused && bindTurn((error: unknown) => onRefused(asError(error)));
-    return await link.then((open) => sendForCaller(open, copy), onFailure);
+    const sender = captureSender(this.#node);
+    return await link.then(
+      (open) => sender.run(() => send(open, copy)),
+      onRefused && ((error) => sender.run(() => onRefused(asError(error)))),
+    );
   }
 }
 

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { outsideCalls } from "../../actor/context.ts";
+import { outsideCalls } from "../../actor/current_call.ts";
 import type { NodeId } from "../../address.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import type { Limits } from "../../limits.ts";

@@ -5,7 +5,7 @@
  */
 
 import type { Envelope } from "../../actor/calls/envelope.ts";
-import { isRunningCall } from "../../actor/context.ts";
+import { isRunningCall } from "../../actor/current_call.ts";
 import { StreamEnd, type StreamSource } from "../../actor/reply_stream.ts";
 import { asError, PulsingRuntimeError } from "../../errors.ts";
 import { MAX_WAITING_READS } from "../../fixed_limits.ts";

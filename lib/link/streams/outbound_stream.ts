@@ -5,7 +5,7 @@
  */
 
 import type { LocalStream } from "../../actor/cell/local_stream.ts";
-import { outsideCalls } from "../../actor/context.ts";
+import { outsideCalls } from "../../actor/current_call.ts";
 import { asActorError } from "../../errors.ts";
 import type { Timer } from "../../world/clock.ts";
 import type { BulkTransfer } from "../bulk/sender.ts";

@@ -14,7 +14,7 @@ import type {
 } from "../../actor/cell/cell_node.ts";
 import type { ActorBody } from "../../actor/cell/actor_body.ts";
 import { withCallOptions } from "../../actor/calls/call_options.ts";
-import { currentEnvelope } from "../../actor/context.ts";
+import { currentEnvelope } from "../../actor/current_call.ts";
 import { type DeadLetter, DeadLetters } from "../../actor/dead_letters.ts";
 import type { Terminated } from "../../actor/termination_notice.ts";
 import { Dispatcher } from "../../actor/cell/dispatcher.ts";

@@ -7,9 +7,8 @@
 import type { ActorTarget } from "../../actor/actor_ref.ts";
 import { type CallOptions, checkCallOptions } from "../../actor/calls/call_options.ts";
 import { discardPromise } from "../../actor/classes/discard_promise.ts";
-import { currentEnvelope, currentGate, runAcrossTurns, withoutGate } from "../../actor/context.ts";
+import { captureSender, GatedTarget, type Sender } from "../../actor/current_call.ts";
 import type { Watcher } from "../../actor/termination_notice.ts";
-import { Envelope } from "../../actor/calls/envelope.ts";
 import { isLateRefusal, type OnRefused, refused } from "../../actor/calls/refusal.ts";
 import { tellPromise } from "../../actor/calls/tell_promise.ts";
 import type { ActorId, ActorPath, NodeId } from "../../address.ts";
@@ -20,7 +19,6 @@ import { causeOfFailedCall, isActorGone, PulsingRuntimeError } from "../../error
 import type { RemoteActor } from "../../link/calls/remote_target.ts";
 import type { ResolveSteps } from "../builders/resolve_builder.ts";
 import type { Resolver } from "./resolver.ts";
-import type { TraceScope } from "../../actor/call_observer.ts";
 
 /** Which actors a reference can lead to, and how it chooses one of them. */
 export interface NameQuery {
@@ -39,12 +37,7 @@ interface Attempt {
   /** The payload as it was when the call began to wait; `undefined` if it has not waited. */
   readonly copy: unknown;
   readonly options: CallOptions | undefined;
-  /** The message that its sender was handling, if the sender is an actor. */
-  readonly from: Envelope | undefined;
-  /** The trace of the sender, while traces are on. */
-  readonly scope: TraceScope | undefined;
-  /** When the sender stops waiting, in monotonic milliseconds; 0 for never. */
-  readonly deadline: number;
+  readonly sender: Sender;
   readonly onRefused: OnRefused | undefined;
   /** The actors that have refused the message. */
   readonly tried: ReadonlySet<ActorId>;
@@ -67,7 +60,7 @@ interface Attempt {
  * If no actor has the name, a call with a deadline waits for one. It does not wait for an actor that
  * has the name but cannot be reached: later calls would overtake it once the link is back.
  */
-export class NamedTarget implements ActorTarget {
+export class NamedTarget extends GatedTarget implements ActorTarget {
   /** The first actor, or the name if a policy chooses one for each call. */
   readonly identity: string;
   readonly #resolver: Resolver;
@@ -84,6 +77,7 @@ export class NamedTarget implements ActorTarget {
    * @param actor The actor to begin with; absent: the first use looks for one.
    */
   constructor(resolver: Resolver, clock: Clock, query: NameQuery, actor?: RemoteActor) {
+    super();
     this.#resolver = resolver;
     this.#clock = clock;
     this.#query = query;
@@ -126,26 +120,18 @@ export class NamedTarget implements ActorTarget {
     return this.#last = current;
   }
 
-  ask(
+  askNow(
     method: string | undefined,
     payload: unknown,
     given?: CallOptions,
     onRefused?: OnRefused,
   ): Promise<unknown> {
-    const gate = currentGate();
-    if (gate !== undefined) return gate.ask(this, method, payload, given, onRefused);
     const options = this.#resolver.withTimeout(this.#query.path, given);
-    const timeoutMs = options?.timeoutMs ?? Infinity;
-    const deadline = timeoutMs === Infinity ? 0 : this.#clock.now() + timeoutMs;
-    return this.#ask(firstAttempt(this.#resolver, method, payload, options, deadline, onRefused));
+    return this.#ask(this.#firstAttempt(method, payload, options, onRefused));
   }
 
-  tell(method: string | undefined, payload: unknown, options?: CallOptions): Promise<void> {
-    const gate = currentGate();
-    if (gate !== undefined) return gate.tell(this, method, payload, options);
-    return tellPromise(
-      this.#tell(firstAttempt(this.#resolver, method, payload, options, 0, undefined)),
-    );
+  tellNow(method: string | undefined, payload: unknown, options?: CallOptions): Promise<void> {
+    return tellPromise(this.#tell(this.#firstAttempt(method, payload, options, undefined)));
   }
 
   watch(watcher: Watcher): void {
@@ -154,6 +140,26 @@ export class NamedTarget implements ActorTarget {
 
   unwatch(watcher: Watcher): void {
     (this.#current ?? this.#last)?.unwatch(watcher);
+  }
+
+  #firstAttempt(
+    method: string | undefined,
+    payload: unknown,
+    options: CallOptions | undefined,
+    onRefused: OnRefused | undefined,
+  ): Attempt {
+    return {
+      method,
+      payload,
+      copy: undefined,
+      options,
+      sender: captureSender({ clock: this.#clock, observer: this.#resolver.observer }, options),
+      onRefused,
+      tried: NOBODY,
+      refusal: undefined,
+      unreached: NOBODY,
+      isFirst: true,
+    };
   }
 
   #ask(attempt: Attempt): Promise<unknown> {
@@ -169,9 +175,9 @@ export class NamedTarget implements ActorTarget {
     return this.#askLater({ ...attempt, tried });
   }
 
-  #mayWait({ deadline, unreached }: Attempt): boolean {
+  #mayWait({ sender, unreached }: Attempt): boolean {
     const { path, steps } = this.#query;
-    return deadline !== 0 && this.#resolver.canGetActor(path, steps) &&
+    return sender.timeLeft() !== Infinity && this.#resolver.canGetActor(path, steps) &&
       !this.#resolver.candidates(path, steps).some(({ actorId }) => unreached.has(actorId));
   }
 
@@ -187,23 +193,18 @@ export class NamedTarget implements ActorTarget {
       const target = resolver.candidates(path, steps).some(isNew) ? this.#next(attempt) : undefined;
       if (target === undefined) return false;
       const next = { ...attempt, copy: attempt.copy ?? copy, isFirst: false };
-      reply = forSender(attempt, () => this.#send(next, target));
+      reply = attempt.sender.run(() => this.#send(next, target));
       reply.catch(() => {}); // awaited below, a few microtasks later
       return true;
     };
-    const timeoutMs = attempt.deadline - this.#clock.now();
-    if (timeoutMs > 0) await resolver.waitingCalls.add({ ...attempt, path }, timeoutMs, send);
+    if (attempt.sender.timeLeft() > 0) await resolver.waitingCalls.add({ ...attempt, path }, send);
     return await (reply ?? refused(this.#noInstance(attempt), attempt.onRefused));
   }
 
   #send(attempt: Attempt, target: ActorTarget): Promise<unknown> {
-    const { method, options, deadline, onRefused, isFirst } = attempt;
-    let left = options;
-    if (!isFirst && deadline !== 0) {
-      const timeoutMs = deadline - this.#clock.now();
-      if (timeoutMs <= 0) return rejectSoon(this.#noInstance(attempt)); // it has just passed
-      left = { ...options, timeoutMs };
-    }
+    const { method, sender, onRefused, isFirst } = attempt;
+    const left = isFirst ? attempt.options : sender.optionsLeft();
+    if (!isFirst && left?.timeoutMs === 0) return rejectSoon(this.#noInstance(attempt));
     const { actorId } = target;
     let { payload } = attempt;
     try {
@@ -257,7 +258,7 @@ export class NamedTarget implements ActorTarget {
       ? new Set([...attempt.unreached, refusedBy])
       : attempt.unreached;
     const next = { ...attempt, tried, unreached, refusal, isFirst: false };
-    return forSender(attempt, () => send(next));
+    return attempt.sender.run(() => send(next));
   }
 
   /** The actor for the next attempt; `undefined` if all were tried. */
@@ -317,42 +318,6 @@ export class NamedTarget implements ActorTarget {
   #noInstance({ refusal }: Attempt): Error {
     return refusal ?? noInstance(this.#query.path, this.#query.steps);
   }
-}
-
-function firstAttempt(
-  resolver: Resolver,
-  method: string | undefined,
-  payload: unknown,
-  options: CallOptions | undefined,
-  deadline: number,
-  onRefused: OnRefused | undefined,
-): Attempt {
-  return {
-    method,
-    payload,
-    copy: undefined,
-    options,
-    from: currentEnvelope(),
-    scope: resolver.traceScope(),
-    deadline,
-    onRefused,
-    tried: NOBODY,
-    refusal: undefined,
-    unreached: NOBODY,
-    isFirst: true,
-  };
-}
-
-/**
- * Makes a later attempt.
- *
- * Its reason can arrive while an unrelated message is being handled. The attempt belongs to its own
- * sender and not to that message; an empty envelope stands for "no sender".
- */
-function forSender<R>({ from, scope }: Attempt, send: () => R): R {
-  const run = () =>
-    runAcrossTurns(from ?? new Envelope(undefined, undefined), () => withoutGate(send));
-  return scope === undefined ? run() : scope(run);
 }
 
 /**

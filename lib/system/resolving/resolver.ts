@@ -21,7 +21,7 @@ import { type InstanceEvent, type InstanceSource, subscribe } from "./subscripti
 import { namedPlaceOf, placeOf } from "./name_argument.ts";
 import { WaitingCalls } from "./waiting_calls.ts";
 import type { NodeCluster } from "../network.ts";
-import type { TraceScope } from "../../actor/call_observer.ts";
+import type { CallObserver } from "../../actor/call_observer.ts";
 
 /** An actor of a name, with the fields that policies use. */
 export type Choice = RemoteActor & Candidate;
@@ -121,9 +121,9 @@ export class Resolver implements Resolving {
       : withTimeout({ path, className: undefined }, options);
   }
 
-  /** The trace of the running code, for later attempts of its call. */
-  traceScope(): TraceScope | undefined {
-    return this.#node.observer?.scope();
+  /** Knows the trace of the running code, for later attempts of its call. */
+  get observer(): CallObserver | undefined {
+    return this.#node.observer;
   }
 
   /**

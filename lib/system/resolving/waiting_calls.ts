@@ -4,8 +4,7 @@
  * @module
  */
 
-import type { CallOptions } from "../../actor/calls/call_options.ts";
-import type { Envelope } from "../../actor/calls/envelope.ts";
+import type { Sender } from "../../actor/current_call.ts";
 import type { ActorPath } from "../../address.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 
@@ -36,9 +35,8 @@ export interface WaitingCallsOptions {
 export interface WaitingCall {
   readonly path: ActorPath;
   readonly payload: unknown;
-  readonly options: CallOptions | undefined;
-  /** The message whose handler makes the call. */
-  readonly from: Envelope | undefined;
+  /** Says how long the call may wait. */
+  readonly sender: Sender;
 }
 
 /** The calls of one node that wait for names. */
@@ -60,7 +58,6 @@ export class WaitingCalls {
    *
    * Calls that wait for the same actor are sent in their order, before any later one.
    *
-   * @param timeoutMs How long the call may wait.
    * @param send Sends the call if an actor has the name now, and returns whether it did. The
    * argument is the payload as it is at this moment, for actors that get a copy: the caller may go on
    * changing its own.
@@ -69,8 +66,7 @@ export class WaitingCalls {
    * @throws Why the caller has given up.
    */
   async add(
-    { path, payload, options, from }: WaitingCall,
-    timeoutMs: number,
+    { path, payload, sender }: WaitingCall,
     send: (copy: unknown) => boolean,
   ): Promise<boolean> {
     const { maxCalls, until } = this.#options;
@@ -78,7 +74,7 @@ export class WaitingCalls {
     const copy = this.#copyOf(payload);
     this.#size++;
     try {
-      return await until(() => send(copy), timeoutMs, signalOf(options, from), path);
+      return await until(() => send(copy), sender.timeLeft(), sender.signal, path);
     } finally {
       this.#size--;
     }
@@ -92,17 +88,6 @@ export class WaitingCalls {
       return payload;
     }
   }
-}
-
-/** Aborts when the caller gives up, or the caller of the handler that makes the call. */
-function signalOf(
-  options: CallOptions | undefined,
-  from: Envelope | undefined,
-): AbortSignal | undefined {
-  const own = options?.signal;
-  const isBound = from !== undefined && from.isCancellable && !from.isCancelled && !from.isDone;
-  if (!isBound) return own;
-  return own === undefined ? from.signal : AbortSignal.any([own, from.signal]);
 }
 
 function tooMany(path: ActorPath, maxCalls: number): PulsingRuntimeError {

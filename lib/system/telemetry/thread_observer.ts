@@ -26,7 +26,7 @@ import type { CallOptions } from "../../actor/calls/call_options.ts";
 import type { Envelope } from "../../actor/calls/envelope.ts";
 import type { OnRefused } from "../../actor/calls/refusal.ts";
 import type { ActorCell } from "../../actor/cell/actor_cell.ts";
-import { currentEnvelope } from "../../actor/context.ts";
+import { currentEnvelope } from "../../actor/current_call.ts";
 import { ReplyStream, whenStreamEnds } from "../../actor/reply_stream.ts";
 import { InboundCall } from "../../link/calls/inbound_call.ts";
 import type { Clock } from "../../world/clock.ts";

@@ -6,7 +6,7 @@
 
 import { ActorRef, type ActorTarget } from "../../actor/actor_ref.ts";
 import { ActorCell } from "../../actor/cell/actor_cell.ts";
-import { currentEnvelope } from "../../actor/context.ts";
+import { currentEnvelope } from "../../actor/current_call.ts";
 import type { Watcher } from "../../actor/termination_notice.ts";
 import type { Metadata } from "../../actor/metadata.ts";
 import { definitionNamed, type RemoteClassDefinition } from "../../actor/classes/remote_class.ts";

@@ -84,8 +84,6 @@ class Names {
     return options;
   }
 
-  traceScope(): undefined {}
-
   isDraining(): boolean {
     return this.areDraining;
   }

@@ -1,0 +1,198 @@
+/**
+ * The message that the running code handles, and how a call that is sent later keeps its sender.
+ *
+ * @module
+ */
+
+import { AsyncScope } from "../world/async_scope.ts";
+import type { Clock } from "../world/clock.ts";
+import type { ActorOperations } from "./actor_ref.ts";
+import type { CallObserver, TraceScope } from "./call_observer.ts";
+import { type CallOptions, outerCall } from "./calls/call_options.ts";
+import type { Envelope } from "./calls/envelope.ts";
+import type { OnRefused } from "./calls/refusal.ts";
+import type { OutputGate } from "./entity_context.ts";
+import type { Watcher } from "./termination_notice.ts";
+
+const scope = new AsyncScope<Envelope | undefined>();
+let current: Envelope | undefined;
+/** False until an entity has run, so that other programs pay only for this test. */
+let hasGates = false;
+
+/** Returns the message that the running code handles, if there is one. */
+export function currentEnvelope(): Envelope | undefined {
+  return current ?? scope.get();
+}
+
+/**
+ * Whether a message is being handled, so that somebody may wait for what its handler does.
+ *
+ * Nobody waits for code outside of actors, for hooks, and for what goes on after an answer.
+ *
+ * @param envelope The current message of the code.
+ */
+export function isRunningCall(envelope: Envelope | undefined): boolean {
+  return envelope !== undefined && !envelope.isDone && !envelope.isAbandoned &&
+    envelope.cell?.runner.isOfHooks(envelope) !== true;
+}
+
+/**
+ * Makes a message the current one until {@link leaveTurn}, but not for the work that starts there.
+ *
+ * This is for the runtime's own steps, such as a log entry or the begin of a restart. The user's
+ * code runs in {@link runAcrossTurns}.
+ *
+ * @returns The argument for {@link leaveTurn}.
+ */
+export function enterTurn(envelope: Envelope): Envelope | undefined {
+  const previous = current;
+  current = envelope;
+  return previous;
+}
+
+/** Ends what {@link enterTurn} began. */
+export function leaveTurn(previous: Envelope | undefined): void {
+  current = previous;
+}
+
+/** Wraps a callback so that it runs with the message that is current now, whoever calls it. */
+export function bindTurn<A extends unknown[], R>(body: (...args: A) => R): (...args: A) => R {
+  const envelope = currentEnvelope();
+  return (...args) => runAcrossTurns(envelope, () => body(...args));
+}
+
+/** Runs code with a message, or with none. That also holds for all work that the code starts. */
+export function runAcrossTurns<R>(envelope: Envelope | undefined, body: () => R): R {
+  const previous = current;
+  current = undefined;
+  try {
+    return scope.run(envelope, body);
+  } finally {
+    current = previous;
+  }
+}
+
+/** Runs code without a current message, so that callbacks which it registers have none either. */
+export function outsideCalls<R>(body: () => R): R {
+  return scope.runOutside(body);
+}
+
+/** What a {@link Sender} needs of its node. */
+export interface SenderNode {
+  readonly clock: Clock;
+  readonly observer?: Pick<CallObserver, "scope"> | undefined;
+}
+
+/**
+ * Notes who makes a call now, for a call that has to wait or may be sent again.
+ *
+ * @param options The options of the call. Its timeout begins now.
+ */
+export function captureSender(node: SenderNode, options?: CallOptions): Sender {
+  return new Sender(node, options);
+}
+
+/**
+ * The message, trace and deadline of the code that has made a call.
+ *
+ * The reason to send the call at last can arrive while an unrelated message is being handled. The
+ * call still belongs to its own sender.
+ */
+export class Sender {
+  /** The message that the sender was handling; `undefined` if the sender is not an actor. */
+  readonly from: Envelope | undefined = currentEnvelope();
+  readonly #clock: Clock;
+  readonly #trace: TraceScope | undefined;
+  readonly #options: CallOptions | undefined;
+  readonly #deadline: number;
+
+  constructor({ clock, observer }: SenderNode, options: CallOptions | undefined) {
+    const timeoutMs = options?.timeoutMs ?? Infinity;
+    this.#clock = clock;
+    this.#trace = observer?.scope();
+    this.#options = options;
+    this.#deadline = timeoutMs === Infinity ? Infinity : clock.now() + timeoutMs;
+  }
+
+  /** Aborts when the sender gives up, or the caller of the message that it handles. */
+  get signal(): AbortSignal | undefined {
+    const [own, outer] = [this.#options?.signal, outerCall(this.from)?.signal];
+    return own && outer ? AbortSignal.any([own, outer]) : own ?? outer;
+  }
+
+  /** Milliseconds until the timeout of the call: 0 after it, and Infinity without one. */
+  timeLeft(): number {
+    return this.#deadline === Infinity ? Infinity : Math.max(0, this.#deadline - this.#clock.now());
+  }
+
+  /** The options of the call, with the time that is left as their timeout. */
+  optionsLeft(): CallOptions | undefined {
+    const timeoutMs = this.timeLeft();
+    return timeoutMs === Infinity ? this.#options : { ...this.#options, timeoutMs };
+  }
+
+  /** Sends the call for its sender. It has passed the gate of an entity already. */
+  run<R>(send: () => R): R {
+    return this.resume(() => withoutGate(send));
+  }
+
+  /** Runs code as the sender would. Its calls are new ones, which have to pass the gate. */
+  resume<R>(body: () => R): R {
+    const run = () => runAcrossTurns(this.from, body);
+    return this.#trace === undefined ? run() : this.#trace(run);
+  }
+}
+
+/** The gate that a message must pass if the running code is that of an entity. */
+export function currentGate(): OutputGate | undefined {
+  return hasGates ? currentEnvelope()?.cell?.entity?.gate : undefined;
+}
+
+/** Lets {@link currentGate} look for gates from now on. */
+export function enableGates(): void {
+  hasGates = true;
+}
+
+/** Sends a message that has passed its gate already. */
+export function withoutGate<R>(send: () => R): R {
+  const hadGates = hasGates;
+  hasGates = false;
+  try {
+    return send();
+  } finally {
+    hasGates ||= hadGates;
+  }
+}
+
+/** The base of every target that delivers messages. It holds back those of an entity at its gate. */
+export abstract class GatedTarget implements ActorOperations {
+  ask(
+    method: string | undefined,
+    payload: unknown,
+    options?: CallOptions,
+    onRefused?: OnRefused,
+  ): Promise<unknown> {
+    return currentGate()?.ask(this, method, payload, options, onRefused) ??
+      this.askNow(method, payload, options, onRefused);
+  }
+
+  tell(
+    method: string | undefined,
+    payload: unknown,
+    options?: CallOptions,
+    onRefused?: OnRefused,
+  ): Promise<void> {
+    return currentGate()?.tell(this, method, payload, options) ??
+      this.tellNow(method, payload, options, onRefused);
+  }
+
+  /** Sends an ask that no gate holds back. Only {@link GatedTarget.ask} calls it. */
+  abstract askNow(...call: Parameters<ActorOperations["ask"]>): Promise<unknown>;
+
+  /** Sends a tell that no gate holds back. Only {@link GatedTarget.tell} calls it. */
+  abstract tellNow(...call: Parameters<ActorOperations["tell"]>): Promise<void>;
+
+  abstract watch(watcher: Watcher): void;
+
+  abstract unwatch(watcher: Watcher): void;
+}
