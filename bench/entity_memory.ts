@@ -9,7 +9,7 @@
 import process from "node:process";
 import * as pul from "../mod.ts";
 import { sleep } from "../lib/world/clock.ts";
-import { collect } from "../tests/collector.ts";
+import { collect } from "../tests/leak/collector.ts";
 import { temporaryFolder } from "../tests/temporary_folder.ts";
 import { Chat } from "./entity_server.ts";
 import { inFlight } from "./harness.ts";

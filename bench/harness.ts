@@ -11,7 +11,7 @@
 // deno-lint-ignore-file no-console -- a command-line tool
 
 import process from "node:process";
-import { UsageError } from "../tests/command_line.ts";
+import { UsageError } from "../tests/tools/command_line.ts";
 
 /** How long a row runs in one round at least, in milliseconds. */
 const SAMPLE_MS = 300;

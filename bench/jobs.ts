@@ -10,7 +10,7 @@
 
 import process from "node:process";
 import * as pul from "../mod.ts";
-import { readArguments, runTool } from "../tests/command_line.ts";
+import { readArguments, runTool } from "../tests/tools/command_line.ts";
 import { temporaryFolder } from "../tests/temporary_folder.ts";
 
 const HELP =

@@ -2,9 +2,9 @@
  * Runs every bench on Deno and on Bun and prints one table for each runtime.
  *
  * ```sh
- * deno task bench                       # everything, about fifteen minutes
- * deno task bench --runtime bun wire    # one runtime, one bench
- * deno task bench --rounds 2            # faster, but less precise
+ * deno task bench all                   # about fifteen minutes
+ * deno task bench wire --runtime bun    # one bench, one runtime
+ * deno task bench all --rounds 2        # faster, but less precise
  * ```
  *
  * @module
@@ -12,36 +12,21 @@
 
 // deno-lint-ignore-file no-console -- a command-line tool
 
-import { readCommandLine, runTool, UsageError } from "../tests/command_line.ts";
+import { readCommandLine, runTool, UsageError } from "../tests/tools/command_line.ts";
 import { hasTarget, isReached, requestedRounds, type Result, table } from "./harness.ts";
 import { outputOn, requestedRuntimes, type Runtime } from "./runtimes.ts";
+import { TOPICS } from "./topics.ts";
 
-const HELP = `deno task bench [--runtime deno|bun] [--rounds N] [--help] [topic ...]
+const HELP = `deno task bench all|TOPIC... [--runtime deno|bun] [--rounds N] [--help]
 
   --runtime  only this runtime; both when absent
   --rounds   rounds of each comparison, the warm-up not counted; 5 when absent
-  topic      local, costs, codec, wire, bulk, websocket, tls, worker, queue, queue_sqlite, topic,
-             gateway, entity; all when absent
+  TOPIC      "deno task bench" lists them
 
 A row is compared with the control above it in the same process. "ratio" is the median over the
 rounds of rate / rate of the control, for rows about latency of p99 / p99 of the control; "spread"
 the lowest and highest of them.`;
 
-const TOPICS: readonly string[] = [
-  "local",
-  "costs",
-  "codec",
-  "wire",
-  "bulk",
-  "websocket",
-  "tls",
-  "worker",
-  "queue",
-  "queue_sqlite",
-  "topic",
-  "gateway",
-  "entity",
-];
 const OPTIONS = {
   runtime: { type: "string" },
   rounds: { type: "string" },
@@ -74,7 +59,8 @@ async function runBench(runtime: Runtime, topic: string, rounds: number): Promis
 }
 
 function requestedTopics(asked: readonly string[]): readonly string[] {
-  const unknown = asked.find((topic) => !TOPICS.includes(topic));
-  if (unknown === undefined) return asked.length > 0 ? asked : TOPICS;
-  throw new UsageError(`Cannot run bench "${unknown}": expected one of ${TOPICS.join(", ")}`);
+  const topics = Object.keys(TOPICS);
+  const unknown = asked.find((topic) => !topics.includes(topic));
+  if (unknown === undefined) return asked.length > 0 ? asked : topics;
+  throw new UsageError(`Cannot run bench "${unknown}": expected one of ${topics.join(", ")}`);
 }

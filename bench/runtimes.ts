@@ -6,8 +6,8 @@
 
 import process from "node:process";
 import { fileURLToPath } from "node:url";
-import { bunCommand } from "../tests/bun_command.ts";
-import { UsageError } from "../tests/command_line.ts";
+import { bunCommand } from "../tests/tools/bun_command.ts";
+import { UsageError } from "../tests/tools/command_line.ts";
 import { outputOf } from "./processes.ts";
 
 /** A runtime on which benches run. */

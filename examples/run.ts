@@ -4,8 +4,8 @@
  * The expected output is in `expected/<name>.txt`.
  *
  * ```sh
- * deno task examples                      # all
- * deno task examples 22_queue 23_topic    # some
+ * deno task check examples                      # all
+ * deno task check examples 22_queue 23_topic    # some
  * ```
  *
  * If the installed Bun has another version than the pinned one, the pinned one is run through
@@ -17,7 +17,8 @@
 
 // deno-lint-ignore-file no-console -- a command-line tool
 
-import { bunCommand } from "../tests/bun_command.ts";
+import { fileURLToPath } from "node:url";
+import { bunCommand } from "../tests/tools/bun_command.ts";
 
 /** How long one example may run, in milliseconds. After that it is ended, and has failed. */
 const TIMEOUT_MS = 120_000;
@@ -35,6 +36,10 @@ const runtimes: Readonly<Record<string, readonly string[]>> = {
 };
 
 const known = examples();
+if (Deno.args.includes("--help")) {
+  console.log(`deno task check examples [--help] [NAME...]\n\n  ${known.join("\n  ")}`);
+  Deno.exit(0);
+}
 const unknown = Deno.args.find((name) => !known.includes(name));
 if (unknown !== undefined) {
   console.error(`Cannot run example "${unknown}": expected none for all, or some of`, ...known);
@@ -44,7 +49,7 @@ const failures: string[] = [];
 for (const name of Deno.args.length > 0 ? Deno.args : known) {
   const expected = await Deno.readTextFile(new URL(`expected/${name}.txt`, folder));
   for (const [runtime, command] of Object.entries(runtimes)) {
-    const outcome = await run([...command, new URL(`${name}.ts`, folder).pathname]);
+    const outcome = await run([...command, fileURLToPath(new URL(`${name}.ts`, folder))]);
     const isRight = outcome.code === 0 && withoutReturns(outcome.output) === expected;
     console.log(`${isRight ? "ok" : "FAILED"} ${name} on ${runtime}`);
     if (!isRight) failures.push(describe(`${name} on ${runtime}`, expected, outcome));

@@ -144,7 +144,7 @@ function denoRunner(): Runner {
   };
 }
 
-/** Only for the files of `deno task test:node`, which do not read {@link runtime}. */
+/** Only for the files of `deno task test node`, which do not read {@link runtime}. */
 async function nodeRunner(): Promise<Runner> {
   const { test } = await import("node:test");
   return {

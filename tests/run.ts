@@ -2,14 +2,14 @@
  * Runs the tests on Deno and on Bun, and ends with one line that counts both.
  *
  * ```sh
- * deno task test        # both
- * deno task test:bun    # one of them
- * deno task test:long   # both, with the long form of the stress tests
+ * deno task test           # both
+ * deno task test bun       # one of them
+ * deno task test --long    # both, with the long form of the stress tests
  * ```
  *
  * Needs no more than npm: a Bun of another version than the pinned one is left alone and the
- * right one is run through `npx`. Tests that failed are named once more at the end, and so are
- * those that were skipped, both with their reasons; the line before the last one counts these.
+ * right one is run through `npx`. Tests that were skipped or failed are listed at the end with their
+ * reasons. The names of the failed ones stand once more right above the last line.
  *
  * One process runs many test files, and some processes run at the same time, since many tests wait.
  * The output of each comes when it has ended. Where an error outside of a test, or a crash, ends such
@@ -21,10 +21,23 @@
 
 // deno-lint-ignore-file no-console -- a command-line tool
 
-import { type Part, partsOf, testFiles, TIMED } from "./parts.ts";
-import { type Counts, readReport, readStrayErrors } from "./report.ts";
-import { putRuntimesOnPath } from "./runtime_path.ts";
+import { type Part, partsOf, testFiles, TIMED } from "./tools/parts.ts";
+import { closingLines, type Counts, readReport, readStrayErrors } from "./tools/report.ts";
+import { putRuntimesOnPath } from "./tools/runtime_path.ts";
 import { isLong } from "./test_length.ts";
+import { runtimeCommand } from "../lib/testing/processes/child_process.ts";
+import { readCommandLine, runTool, UsageError } from "./tools/command_line.ts";
+
+const HELP = `deno task test [deno] [bun] [node] [--long] [--help]
+
+  deno, bun  all tests on this runtime; both if none is named
+  node       the tests of the gateway, the client, the node's port and the OpenAI router on Node
+  --long     the long form of the stress tests`;
+
+const OPTIONS = { long: { type: "boolean" }, help: { type: "boolean", short: "h" } } as const;
+
+/** The test files that also run on Node. */
+const ON_NODE = /^tests\/(?:gateway\/|transports\/http_handler_|openai\/official_client_)/;
 
 /** Processes that run tests at the same time: more than two, as most of their time they wait. */
 const PROCESSES = 6;
@@ -41,11 +54,14 @@ interface Job extends Part {
 }
 
 /** The command that runs test files. */
-type Command = (report: string, files: readonly string[]) => readonly string[];
+type Command = (
+  report: string,
+  files: readonly string[],
+) => readonly string[] | Promise<readonly string[]>;
 
 const commands: Readonly<Record<string, Command>> = {
   deno: (report, files) => [
-    // Types are checked by `deno task check:types`.
+    // Types are checked by `deno task check types`.
     ...[Deno.execPath(), "test", "-A", "--no-check", `--junit-path=${report}`],
     // The tasks have installed the packages, so no worker thread needs to check them again.
     "--node-modules-dir=manual",
@@ -56,23 +72,45 @@ const commands: Readonly<Record<string, Command>> = {
     ...["bun", "test", "--reporter=junit", `--reporter-outfile=${report}`],
     ...files.map((file) => `./${file}`), // without "./" it is a part of a name
   ],
+  node: async (report, files) => [
+    ...[(await runtimeCommand("node")).command, "--test", "--test-isolation=none"],
+    ...["--test-reporter=spec", "--test-reporter-destination=stdout"],
+    ...["--test-reporter=junit", `--test-reporter-destination=${report}`],
+    ...files,
+  ],
 };
 
-const names = Deno.args.length > 0 ? Deno.args : Object.keys(commands);
-const unknown = names.find((name) => !(name in commands));
-if (unknown !== undefined) {
-  console.error(`Cannot run tests on "${unknown}": expected ${Object.keys(commands).join(" or ")}`);
-  Deno.exit(2);
-}
-if (!isLong) { for (const [name, value] of Object.entries(THRIFTY_BUN)) Deno.env.set(name, value); }
 const folder = await Deno.makeTempDir();
 const skipped: string[] = [];
 const failed: string[] = [];
 let passed = 0;
-try {
+await runTool(main).finally(() => Deno.remove(folder, { recursive: true }));
+
+async function main(args: readonly string[]): Promise<number> {
+  const { values, positionals } = readCommandLine(args, OPTIONS);
+  if (values.help) {
+    console.log(HELP);
+    return 0;
+  }
+  const unknown = positionals.find((name) => !Object.hasOwn(commands, name));
+  if (unknown !== undefined) {
+    throw new UsageError(`Cannot run tests on "${unknown}": expected deno, bun or node`);
+  }
+  if (values.long) Deno.env.set("PULSING_TEST_LONG", "1");
+  else if (!isLong) { for (const entry of Object.entries(THRIFTY_BUN)) Deno.env.set(...entry); }
   await putRuntimesOnPath(folder);
+  await runAll(positionals.length > 0 ? positionals : ["deno", "bun"]);
+  console.log(["", ...closingLines({ passed, failed, skipped })].join("\n"));
+  return failed.length === 0 ? 0 : 1;
+}
+
+async function runAll(runtimes: readonly string[]): Promise<void> {
   const files = testFiles("tests/");
+  const names = runtimes.filter((runtime) => runtime !== "node");
   const jobs = partsOf(files).flatMap((part) => names.map((runtime) => ({ ...part, runtime })));
+  if (runtimes.includes("node")) {
+    jobs.push({ name: "HTTP", runtime: "node", files: files.filter((file) => ON_NODE.test(file)) });
+  }
   const waiting = jobs.values();
   const runJobs = async () => {
     for (const job of waiting) await run(job);
@@ -81,16 +119,7 @@ try {
   for (const name of Object.keys(THRIFTY_BUN)) Deno.env.delete(name);
   const timed = { name: TIMED, files: files.filter((file) => file.startsWith(TIMED)) };
   for (const runtime of names) await run({ ...timed, runtime });
-} finally {
-  await Deno.remove(folder, { recursive: true });
 }
-const lines = [
-  ...skipped.map((test) => `skipped ${test}`),
-  ...failed.map((test) => `FAILED ${test}`),
-  ...skipped.length > 0 ? [`${skipped.length} SKIPPED, for the reasons above`] : [],
-];
-console.log(["", ...lines, `${passed} passed, ${failed.length} failed`].join("\n"));
-Deno.exit(failed.length === 0 ? 0 : 1);
 
 /** Runs a part and counts its tests. */
 async function run(job: Job): Promise<void> {
@@ -123,7 +152,7 @@ interface Outcome {
 
 async function runFiles({ runtime, files }: Job): Promise<Outcome> {
   const report = await Deno.makeTempFile({ dir: folder, prefix: runtime, suffix: ".xml" });
-  const { code, output } = await execute(commands[runtime]?.(report, files) ?? []);
+  const { code, output } = await execute(await commands[runtime]?.(report, files) ?? []);
   const counts = readReport(await Deno.readTextFile(report).catch(() => ""));
   const strayErrors = readStrayErrors(output).map((error) => `an error outside of tests${error}`);
   const hasReport = counts.passed + counts.failed.length + counts.skipped.length > 0;

@@ -2,7 +2,7 @@
  * Runs several test files in one isolate of Deno, which loads the modules they share once.
  *
  * ```sh
- * deno test -A tests/several_files.ts -- tests/harness_test.ts tests/report_test.ts
+ * deno test -A tests/several_files.ts -- tests/harness_test.ts tests/tools/report_test.ts
  * ```
  *
  * A file that cannot be loaded is a failed test, and the others run.

@@ -1,7 +1,7 @@
 /**
  * The short and the long form of stress tests.
  *
- * `deno task test` runs the short form, and `deno task test:long` the long one. Both make the same
+ * `deno task test` runs the short form, and `deno task test --long` the long one. Both make the same
  * assertions. The long form is more likely to hit a rare race or to show a slow leak.
  *
  * @module
@@ -9,7 +9,7 @@
 
 import process from "node:process";
 
-/** Set by `deno task test:long`, and inherited by the processes that tests start. */
+/** Set by `deno task test --long`, and inherited by the processes that tests start. */
 export const isLong: boolean = Boolean(process.env.PULSING_TEST_LONG);
 
 /** Chooses the number of repetitions for this run. */

@@ -54,12 +54,12 @@ jobs:
       - name: Run the long checks of a release
         if: runner.os == 'Linux' && startsWith(github.ref, 'refs/tags/v')
         run: |
-          deno task test:long
-          deno task test:install
-          deno task test:node
-          deno task browser
-          deno task test:released
-          deno task matrix
+          deno task test --long
+          deno task check install
+          deno task test node
+          deno task check browser
+          deno task check released
+          deno task check matrix
 
   publish:
     if: startsWith(github.ref, 'refs/tags/v')

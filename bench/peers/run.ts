@@ -7,7 +7,7 @@
 // deno-lint-ignore-file no-console -- a command-line tool
 
 import { loadavg } from "node:os";
-import { readCommandLine, runTool, UsageError } from "../../tests/command_line.ts";
+import { readCommandLine, runTool, UsageError } from "../../tests/tools/command_line.ts";
 import { requestedRounds } from "../harness.ts";
 import { outputOn, requestedRuntimes } from "../runtimes.ts";
 import { install } from "./packages.ts";
@@ -15,7 +15,7 @@ import type { Rates } from "./rounds.ts";
 import { ROWS } from "./rows.ts";
 
 const NAMES = ROWS.map(({ name }) => name);
-const HELP = `deno task bench:peers [--runtime deno|bun] [--rounds N] [--long] [--help] [row ...]
+const HELP = `deno task bench peers [--runtime deno|bun] [--rounds N] [--long] [--help] [row ...]
 
   --runtime  only this runtime; both when absent
   --rounds   rounds of each row; 5 when absent

@@ -12,7 +12,7 @@ import { join } from "node:path";
 import process from "node:process";
 import * as pul from "../../mod.ts";
 import { ProcessCluster } from "../../lib/testing/mod.ts";
-import { readArguments, runTool, UsageError } from "../../tests/command_line.ts";
+import { readArguments, runTool, UsageError } from "../../tests/tools/command_line.ts";
 import { renderOnCluster } from "./coordinator.ts";
 import { type Frame, rowOf } from "./fractal.ts";
 import { Picture } from "./picture.ts";

@@ -15,7 +15,7 @@ const loadSqlite = () => loadOutsideCalls(() => import("./sqlite/storage.ts"));
  * The backends of this library. Those that need a database are loaded when they are first used.
  *
  * The NATS packages are downloaded even by programs that never load them: 0.3 MB, as measured by
- * `deno task bench:start`. Deno fetches every import that it can see, and JSR lists every such
+ * `deno task bench start`. Deno fetches every import that it can see, and JSR lists every such
  * package as a dependency. An import hidden from them would fail offline, in compiled programs, and
  * wherever the user has not installed NATS. The same goes for certificates (0.4 MB) and `ws`.
  */

@@ -1,8 +1,8 @@
-/** Calls of class actors on one node: AC-07 to AC-11, AC-15 to AC-20. */
+/** Calls of class actors on one node. */
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
-import { test } from "../harness.ts";
+import { eventually, test } from "../harness.ts";
 
 class Counter {
   value: number;
@@ -31,7 +31,27 @@ class Counter {
   }
 }
 
-test("AC-07 a counter starts with its argument and counts in the order of the calls", async () => {
+class Outer {
+  async call(inner: { later(): Promise<unknown> }): Promise<void> {
+    await Promise.resolve();
+    await inner.later();
+  }
+}
+
+class Inner {
+  static seen: unknown = undefined;
+  later(): void {
+    setTimeout(() => {
+      try {
+        Inner.seen = pul.context().path;
+      } catch (error) {
+        Inner.seen = error;
+      }
+    });
+  }
+}
+
+test("a counter starts with its argument and counts in the order of the calls", async () => {
   await using system = await pul.actorSystem();
   const counter = await system.spawnClass(Counter, { args: [10] });
   assert.equal(await counter.get(), 10);
@@ -39,7 +59,7 @@ test("AC-07 a counter starts with its argument and counts in the order of the ca
   assert.deepEqual(answers, [11, 12, 13, 14, 15]);
 });
 
-test("AC-08 the short name and the full path lead to the same state", async () => {
+test("the short name and the full path lead to the same state", async () => {
   await using system = await pul.actorSystem();
   await system.spawnClass(Counter, { name: "c" });
   const short = (await system.resolve("c")).asType(Counter);
@@ -49,7 +69,7 @@ test("AC-08 the short name and the full path lead to the same state", async () =
   assert.equal(short.$ref.actorId, full.$ref.actorId);
 });
 
-test("AC-09 concurrent increments are all counted", async () => {
+test("concurrent increments are all counted", async () => {
   await using system = await pul.actorSystem();
   const counter = await system.spawnClass(Counter);
   await Promise.all(Array.from({ length: 50 }, () => counter.incr()));
@@ -61,7 +81,7 @@ test("AC-09 concurrent increments are all counted", async () => {
   assert.equal(await counter.get(), 550);
 });
 
-test("AC-10 a sync method answers while an async one waits", async () => {
+test("a sync method answers while an async one waits", async () => {
   await using system = await pul.actorSystem();
   const counter = await system.spawnClass(Counter);
   const gate = Promise.withResolvers<void>();
@@ -89,7 +109,7 @@ class Overlap {
   }
 }
 
-test("AC-11 sync methods of one actor never overlap", async () => {
+test("sync methods of one actor never overlap", async () => {
   await using system = await pul.actorSystem();
   const actor = await system.spawnClass(Overlap);
   await Promise.all(Array.from({ length: 500 }, () => actor.work()));
@@ -97,7 +117,7 @@ test("AC-11 sync methods of one actor never overlap", async () => {
 });
 
 for (const concurrency of ["interleaved", "sequential"] as const) {
-  test(`AC-11 async methods of one ${concurrency} actor overlap or not as declared`, async () => {
+  test(`async methods of one ${concurrency} actor overlap or not as declared`, async () => {
     await using system = await pul.actorSystem();
     const actor = await system.spawnClass(Overlap, { concurrency });
     await Promise.all(Array.from({ length: 20 }, () => actor.workLater()));
@@ -106,7 +126,7 @@ for (const concurrency of ["interleaved", "sequential"] as const) {
 }
 
 for (const method of ["fail", "failLater"] as const) {
-  test(`AC-15 an error of "${method}" is the caller's; state and actor stay`, async () => {
+  test(`an error of "${method}" is the caller's; state and actor stay`, async () => {
     await using system = await pul.actorSystem();
     const counter = await system.spawnClass(Counter, { args: [5] });
     const error = await counter[method]("Intentional error").catch((error: unknown) => error);
@@ -118,7 +138,7 @@ for (const method of ["fail", "failLater"] as const) {
     assert.equal(await counter.incr(), 6);
   });
 
-  test(`AC-16 an error of "${method}" with an empty message is still an error`, async () => {
+  test(`an error of "${method}" with an empty message is still an error`, async () => {
     await using system = await pul.actorSystem();
     const counter = await system.spawnClass(Counter);
     const error = await counter[method]("").catch((error: unknown) => error);
@@ -127,7 +147,7 @@ for (const method of ["fail", "failLater"] as const) {
   });
 }
 
-test("AC-17 a typed proxy refuses unknown and private names at once, without a call", async () => {
+test("a typed proxy refuses unknown and private names at once, without a call", async () => {
   await using system = await pul.actorSystem();
   const counter = await system.spawnClass(Counter);
   const loose = counter as unknown as Record<string, () => unknown>;
@@ -137,7 +157,7 @@ test("AC-17 a typed proxy refuses unknown and private names at once, without a c
   assert.throws(() => counter.$any()._hidden(), /private/);
 });
 
-test("AC-17 an untyped proxy learns of an unknown method at the call", async () => {
+test("an untyped proxy learns of an unknown method at the call", async () => {
   await using system = await pul.actorSystem();
   const counter = (await system.spawnClass(Counter)).$any();
   const error = await counter.nothing!().catch((error: unknown) => error);
@@ -145,7 +165,7 @@ test("AC-17 an untyped proxy learns of an unknown method at the call", async () 
   assert.match(error.message, /Not found/);
 });
 
-test("AC-18 raw calls without a public method are refused and the actor lives", async () => {
+test("raw calls without a public method are refused and the actor lives", async () => {
   await using system = await pul.actorSystem();
   const counter = await system.spawnClass(Counter);
   const names = ["", "_hidden", "_secret", "constructor", "onStart", "toString", "__proto__"];
@@ -160,7 +180,7 @@ test("AC-18 raw calls without a public method are refused and the actor lives", 
   assert.equal(await counter.get(), 4);
 });
 
-test("AC-19 an untyped proxy reads attributes by awaiting them", async () => {
+test("an untyped proxy reads attributes by awaiting them", async () => {
   class Person {
     name = "alice";
     age = 42;
@@ -173,7 +193,7 @@ test("AC-19 an untyped proxy reads attributes by awaiting them", async () => {
   await assert.rejects(async () => await person._secret, /private/);
 });
 
-test("AC-20 new makes an ordinary object and no actor", async () => {
+test("new makes an ordinary object and no actor", async () => {
   const Plain = pul.remote(class Plain extends Counter {}, { name: "CallsPlain" });
   await using system = await pul.actorSystem();
   const plain = new Plain(3);
@@ -188,6 +208,18 @@ test("a call after the actor stopped fails with actor-stopped and is retryable",
   await system.stop("gone");
   const error = await counter.get().catch((error: unknown) => error);
   assert.ok(pul.isPulsingError(error, "actor-stopped") && error.retryable, String(error));
+});
+
+test("a timer set in one actor's method does not run in the context of its caller", async () => {
+  await using system = await pul.actorSystem();
+  const inner = await system.spawnClass(Inner, { name: "inner" });
+  const outer = await system.spawnClass(Outer, { name: "outer" });
+  await inner.later(); // the method's form is learnt
+  await eventually(() => Inner.seen !== undefined);
+  Inner.seen = undefined;
+  await outer.call(inner);
+  await eventually(() => Inner.seen !== undefined);
+  assert.notEqual(Inner.seen, "actors/outer");
 });
 
 test("a deadline fails the call and aborts the callee's signal; the actor lives", async () => {

@@ -1,4 +1,4 @@
-/** Case 23, A asks B asks A: told at once instead of never answered; and what is no cycle. */
+/** A asks B asks A: told at once instead of never answered; and what is no cycle. */
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
@@ -78,7 +78,7 @@ const PLACES: Readonly<Record<string, Readonly<Record<string, number>>>> = {
 };
 
 for (const [places, names] of Object.entries(PLACES)) {
-  test(`case 23 A asks B asks A fails at once and names the cycle, over ${places}`, async () => {
+  test(`A asks B asks A fails at once and names the cycle, over ${places}`, async () => {
     await using at = await walkers(names);
     const error = await at.nodes.failure(at.walker("a").walk(at.refs("b", "a")));
     assert.ok(pul.isPulsingError(error, "call-cycle"), String(error));
@@ -86,7 +86,7 @@ for (const [places, names] of Object.entries(PLACES)) {
     assert.equal(await at.nodes.now(at.walker("a").walk([])), "end");
   });
 
-  test(`case 23 a cycle of three is named whole, what led to it is not part, over ${places}`, async () => {
+  test(`a cycle of three is named whole, what led to it is not part, over ${places}`, async () => {
     await using at = await walkers(names);
     const around = at.walker("a").walk(at.refs("b", "c", "a"));
     const error = await at.nodes.failure(around);
@@ -96,27 +96,27 @@ for (const [places, names] of Object.entries(PLACES)) {
     assert.match(short.message, /, actors\/b → actors\/c → actors\/b;/);
   });
 
-  test(`case 23 a stream in a cycle fails after its items, over ${places}`, async () => {
+  test(`a stream in a cycle fails after its items, over ${places}`, async () => {
     await using at = await walkers(names);
     const error = await at.nodes.failure(at.walker("a").read(at.refs("b", "a")));
     assert.ok(pul.isPulsingError(error, "call-cycle"), String(error));
     assert.equal(await at.nodes.now(at.walker("b").walk([])), "end");
   });
 
-  test(`case 23 interleaved actors answer each other, over ${places}`, async () => {
+  test(`interleaved actors answer each other, over ${places}`, async () => {
     await using at = await walkers(names, "interleaved");
     const way = at.refs("b", "a", "c", "a", "b", "a");
     assert.equal(await at.nodes.now(at.walker("a").walk(way)), "end");
   });
 
-  test(`case 23 two parallel calls of one chain to one actor are no cycle, over ${places}`, async () => {
+  test(`two parallel calls of one chain to one actor are no cycle, over ${places}`, async () => {
     await using at = await walkers(names);
     const ways = [at.refs("b", "c"), at.refs("b", "c"), at.refs("c"), at.refs("b")];
     const answers = await at.nodes.now(at.walker("a").walkAll(ways));
     assert.deepEqual(answers, ["end", "end", "end", "end"]);
   });
 
-  test(`case 23 a tell breaks the chain: nobody waits for it, over ${places}`, async () => {
+  test(`a tell breaks the chain: nobody waits for it, over ${places}`, async () => {
     await using at = await walkers(names);
     assert.equal(await at.nodes.now(at.walker("a").tell(at.refs("b", "a"))), "told");
     assert.equal(await at.nodes.now(at.walker("a").tell(at.refs("a", "b", "c"))), "told");
@@ -124,7 +124,7 @@ for (const [places, names] of Object.entries(PLACES)) {
   });
 }
 
-test("case 23 an actor that asks itself fails at once", async () => {
+test("an actor that asks itself fails at once", async () => {
   await using at = await walkers({ a: 0 });
   const error = await at.nodes.failure(at.walker("a").walk(at.refs("a")));
   assert.ok(pul.isPulsingError(error, "call-cycle"), String(error));
@@ -147,7 +147,7 @@ const UNAWAITED: Readonly<Record<string, (body: () => void) => unknown>> = {
 
 for (const [what, handle] of Object.entries(UNAWAITED)) {
   for (const way of ["itself", "over B", "over B on another node"]) {
-    test(`case 23 an ask that ${what} does not await is fine (${way})`, async () => {
+    test(`an ask that ${what} does not await is fine (${way})`, async () => {
       const nodes = await ManualNodes.listening(2);
       await using _ = nodes;
       const heard: unknown[] = [];
@@ -170,7 +170,7 @@ for (const [what, handle] of Object.entries(UNAWAITED)) {
   }
 }
 
-test("case 23 actors with receive take one message at a time, so they are in cycles too", async () => {
+test("actors with receive take one message at a time, so they are in cycles too", async () => {
   const nodes = await ManualNodes.listening(2);
   await using _ = nodes;
   const b = await nodes.at(1).spawnReceiver({
@@ -186,7 +186,7 @@ test("case 23 actors with receive take one message at a time, so they are in cyc
   assert.equal(await nodes.now(a.ref.ask("other")), "pong");
 });
 
-test("case 23 an ask that closes the cycle is answered once, and the mailbox is empty after", async () => {
+test("an ask that closes the cycle is answered once, and the mailbox is empty after", async () => {
   await using at = await walkers({ a: 0, b: 1 });
   for (let n = 0; n < 100; n++) {
     await at.nodes.failure(at.walker("a").walk(at.refs("b", "a")));

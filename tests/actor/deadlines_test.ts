@@ -1,4 +1,4 @@
-/** Deadlines and aborts over several hops: cases 21 and 22, on a clock that stands still. */
+/** Deadlines and aborts over several hops, on a clock that stands still. */
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
@@ -367,7 +367,7 @@ for (const distance of ["local", "remote"] as const) {
     return { nodes, timers, gate, ran, cell, subject, first, [Symbol.asyncDispose]: dispose };
   };
 
-  test(`case 22 a message whose deadline passes in the mailbox is never run (${distance})`, async () => {
+  test(`a message whose deadline passes in the mailbox is never run (${distance})`, async () => {
     await using at = await held();
     const late = at.subject.$with({ timeoutMs: 20 }).run("late");
     late.catch(() => {});
@@ -381,7 +381,7 @@ for (const distance of ["local", "remote"] as const) {
     await assertQuiet(at.nodes, at.timers);
   });
 
-  test(`case 22 its callee's node skips it too when the caller is not heard any more (${distance})`, async () => {
+  test(`its callee's node skips it too when the caller is not heard any more (${distance})`, async () => {
     await using at = await held();
     const late = at.subject.$with({ timeoutMs: 20 }).run("late");
     late.catch(() => {});
@@ -395,7 +395,7 @@ for (const distance of ["local", "remote"] as const) {
     assert.equal(await at.nodes.now(at.first), "first");
   });
 
-  test(`case 21 abort before send: nothing is sent (${distance})`, async () => {
+  test(`abort before send: nothing is sent (${distance})`, async () => {
     await using at = await held();
     const signal = AbortSignal.abort(new Error("before"));
     assert.match((await at.nodes.failure(at.subject.$with({ signal }).run("x"))).message, /before/);
@@ -405,7 +405,7 @@ for (const distance of ["local", "remote"] as const) {
     await assertQuiet(at.nodes, at.timers);
   });
 
-  test(`case 21 abort while queued: the message is never run (${distance})`, async () => {
+  test(`abort while queued: the message is never run (${distance})`, async () => {
     await using at = await held();
     const signal = new CountedSignal();
     const queued = ["x", "y"].map((what) => at.subject.$with({ signal: signal.signal }).run(what));
@@ -420,7 +420,7 @@ for (const distance of ["local", "remote"] as const) {
     await assertQuiet(at.nodes, at.timers);
   });
 
-  test(`case 21 abort in flight: the caller is free at once, the actor goes on (${distance})`, async () => {
+  test(`abort in flight: the caller is free at once, the actor goes on (${distance})`, async () => {
     await using at = await held();
     const signal = new CountedSignal();
     at.gate.resolve();
@@ -440,7 +440,7 @@ for (const distance of ["local", "remote"] as const) {
     assert.equal(at.nodes.clock.pendingTimers, at.timers);
   });
 
-  test(`case 21 abort after the reply: nobody hears of it (${distance})`, async () => {
+  test(`abort after the reply: nobody hears of it (${distance})`, async () => {
     await using at = await held();
     const signal = new CountedSignal();
     at.gate.resolve();
@@ -453,7 +453,7 @@ for (const distance of ["local", "remote"] as const) {
   });
 }
 
-test("case 21 20 000 calls within a bound one leave no listener on it", async () => {
+test("20 000 calls within a bound one leave no listener on it", async () => {
   const nodes = await ManualNodes.listening(1);
   await using _ = nodes;
   const { pendingTimers } = nodes.clock; // those of the node itself

@@ -1,4 +1,4 @@
-/** Actors with `receive` and their references on one node: AC-31 to AC-35, AC-39. */
+/** Actors with `receive` and their references on one node. */
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
@@ -38,7 +38,7 @@ class Echo extends pul.Actor {
 }
 
 for (const isolate of ["reference", "clone"] as const) {
-  test(`AC-31 ask echoes every kind of value, isolate "${isolate}"`, async () => {
+  test(`ask echoes every kind of value, isolate "${isolate}"`, async () => {
     await using system = await pul.actorSystem({ isolate });
     const echo = await system.spawn(new Echo());
     for (const value of VALUES) assert.deepEqual(await echo.ask(value), value);
@@ -66,7 +66,7 @@ test("a getter of a copied message may call an actor, which is copied apart", as
   assert.deepEqual(await Promise.all(inner), [{ inner: [1, 2] }]);
 });
 
-test("AC-32 two tells and an ask are handled in their order", async () => {
+test("two tells and an ask are handled in their order", async () => {
   const log: unknown[] = [];
   await using system = await pul.actorSystem();
   const ref = await system.spawn({
@@ -81,7 +81,7 @@ test("AC-32 two tells and an ask are handled in their order", async () => {
   assert.deepEqual(log, ["a", "b", "c"]);
 });
 
-test("AC-33 receive that throws three times answers the fourth message", async () => {
+test("receive that throws three times answers the fourth message", async () => {
   await using system = await pul.actorSystem();
   const ref = await system.spawn({
     receive(message) {
@@ -97,7 +97,7 @@ test("AC-33 receive that throws three times answers the fourth message", async (
   assert.equal(await ref.ask("ok"), "ok");
 });
 
-test("AC-33 a tell whose receive throws reaches nobody and harms nothing", async () => {
+test("a tell whose receive throws reaches nobody and harms nothing", async () => {
   await using system = await pul.actorSystem();
   const ref = await system.spawn({
     receive(message) {
@@ -109,7 +109,7 @@ test("AC-33 a tell whose receive throws reaches nobody and harms nothing", async
   assert.equal(await ref.ask("ok"), "ok");
 });
 
-test("AC-34 refer finds an actor by its id as text; an unknown id is not found", async () => {
+test("refer finds an actor by its id as text; an unknown id is not found", async () => {
   await using system = await pul.actorSystem();
   const ref = await system.spawn(new Echo());
   const stored = String(ref.actorId);
@@ -121,7 +121,7 @@ test("AC-34 refer finds an actor by its id as text; an unknown id is not found",
   await assert.rejects(system.refer(stored), /not found/);
 });
 
-test("AC-34 the global refer works like the system's", async () => {
+test("the global refer works like the system's", async () => {
   await pul.init();
   try {
     const ref = await pul.spawn(new Echo(), { name: "echo" });
@@ -132,7 +132,7 @@ test("AC-34 the global refer works like the system's", async () => {
   }
 });
 
-test("AC-35 100 tells to a mailbox of 10 arrive in order and the sender waits", async () => {
+test("100 tells to a mailbox of 10 arrive in order and the sender waits", async () => {
   const log: unknown[] = [];
   const gate = Promise.withResolvers<void>();
   await using system = await pul.actorSystem();
@@ -152,7 +152,7 @@ test("AC-35 100 tells to a mailbox of 10 arrive in order and the sender waits", 
   assert.deepEqual(log, [...Array(100).keys(), "end"]);
 });
 
-test("AC-35 beyond the places for waiting senders a message is refused as retryable", async () => {
+test("beyond the places for waiting senders a message is refused as retryable", async () => {
   const gate = Promise.withResolvers<void>();
   const limits = { mailboxWaiters: 2 };
   await using system = await pul.actorSystem({ limits });
@@ -170,7 +170,7 @@ test("AC-35 beyond the places for waiting senders a message is refused as retrya
   assert.equal(await ref.ask(1), undefined);
 });
 
-test("AC-39 a business error keeps class, code and details on its own node", async () => {
+test("a business error keeps class, code and details on its own node", async () => {
   await using system = await pul.actorSystem({ isolate: "clone" });
   const ref = await system.spawn({
     receive() {

@@ -1,4 +1,4 @@
-/** Full mailboxes: AC-35 and case 24, for each kind of overflow, with asks and tells; AC-36. */
+/** Full mailboxes, for each kind of overflow, with asks and tells; and anonymous actors. */
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
@@ -34,7 +34,7 @@ function countdown(count: number): number[] {
   return [...Array(count).keys()];
 }
 
-test("AC-35 100 tells to a mailbox of 10 arrive in order, and their sender waits for each place", async () => {
+test("100 tells to a mailbox of 10 arrive in order, and their sender waits for each place", async () => {
   await using at = await held("local", { mailboxCapacity: 10 });
   const accepted: number[] = [];
   for (const n of countdown(100)) void at.ref.tell(n).then(() => accepted.push(n));
@@ -105,7 +105,7 @@ test("every tell of a burst that has no place rejects when its actor stops", asy
 });
 
 for (const distance of ["local", "remote"] as const) {
-  test(`AC-35 100 asks and tells to a mailbox of 10 are all handled in order (${distance})`, async () => {
+  test(`100 asks and tells to a mailbox of 10 are all handled in order (${distance})`, async () => {
     await using at = await held(distance, { mailboxCapacity: 10 });
     const answers: Promise<unknown>[] = [];
     for (const n of countdown(100)) {
@@ -118,7 +118,7 @@ for (const distance of ["local", "remote"] as const) {
     assert.equal(at.letters.count, 0);
   });
 
-  test(`AC-35 beyond the places of waiting senders asks fail and tells are dead letters (${distance})`, async () => {
+  test(`beyond the places of waiting senders asks fail and tells are dead letters (${distance})`, async () => {
     await using at = await held(distance, { mailboxCapacity: 2 }, { mailboxWaiters: 3 });
     const asks = countdown(6).map((n) => at.ref.ask(n).catch((error: unknown) => error));
     await at.nodes.clock.settle();
@@ -132,7 +132,7 @@ for (const distance of ["local", "remote"] as const) {
     assert.deepEqual(at.log, ["first", ...countdown(5)]);
   });
 
-  test(`case 24 "reject" refuses what comes above the capacity, asks and tells (${distance})`, async () => {
+  test(`"reject" refuses what comes above the capacity, asks and tells (${distance})`, async () => {
     await using at = await held(distance, { mailboxCapacity: 2, mailboxOverflow: "reject" });
     const letters = at.letters[Symbol.asyncIterator]();
     const asks = countdown(4).map((n) => at.ref.ask(n).catch((error: unknown) => error));
@@ -154,7 +154,7 @@ for (const distance of ["local", "remote"] as const) {
     assert.equal(await at.nodes.now(at.ref.ask("later")), "later");
   });
 
-  test(`case 24 "drop-oldest" makes room, the dropped one's sender hears of it (${distance})`, async () => {
+  test(`"drop-oldest" makes room, the dropped one's sender hears of it (${distance})`, async () => {
     await using at = await held(distance, { mailboxCapacity: 2, mailboxOverflow: "drop-oldest" });
     const letters = at.letters[Symbol.asyncIterator]();
     const dropped = at.ref.ask("ask").catch((error: unknown) => error);
@@ -182,7 +182,7 @@ function assertFull(error: unknown): void {
   assert.ok(pul.isPulsingError(error, "mailbox-full") && error.retryable, String(error));
 }
 
-test("case 24 an un-awaited tell to a full mailbox is no unhandled rejection", async () => {
+test("an un-awaited tell to a full mailbox is no unhandled rejection", async () => {
   await using at = await held("local", { mailboxCapacity: 1, mailboxOverflow: "reject" });
   for (let n = 0; n < 10; n++) void at.ref.tell(n);
   await at.nodes.clock.settle();
@@ -191,7 +191,7 @@ test("case 24 an un-awaited tell to a full mailbox is no unhandled rejection", a
   await at.nodes.now(at.first);
 });
 
-test("case 24 a cancelled ask keeps its place until its turn, then makes room for who waits", async () => {
+test("a cancelled ask keeps its place until its turn, then makes room for who waits", async () => {
   await using at = await held("local", { mailboxCapacity: 1 });
   const controller = new AbortController();
   const given = at.ref.ask("given up", { signal: controller.signal }).catch((error) => error);
@@ -206,7 +206,7 @@ test("case 24 a cancelled ask keeps its place until its turn, then makes room fo
 });
 
 for (const overflow of ["wait", "reject", "drop-oldest"] as const) {
-  test(`case 25 stop refuses what is queued, waiting senders too, overflow "${overflow}"`, async () => {
+  test(`stop refuses what is queued, waiting senders too, overflow "${overflow}"`, async () => {
     await using at = await held("local", { mailboxCapacity: 2, mailboxOverflow: overflow });
     const asks = countdown(2).map((n) => at.ref.ask(n).catch((error: unknown) => error));
     const waits = overflow === "wait"
@@ -225,7 +225,7 @@ for (const overflow of ["wait", "reject", "drop-oldest"] as const) {
   });
 }
 
-test("AC-36 an anonymous actor is reached by its reference and id, not by a name", async () => {
+test("an anonymous actor is reached by its reference and id, not by a name", async () => {
   await using system = await pul.actorSystem();
   const ref = await system.spawn({ receive: (message) => message });
   assert.equal(ref.path, undefined);
@@ -236,7 +236,7 @@ test("AC-36 an anonymous actor is reached by its reference and id, not by a name
   }
 });
 
-test("AC-36 an anonymous actor with receive is not restarted, and says so at once", async () => {
+test("an anonymous actor with receive is not restarted, and says so at once", async () => {
   await using system = await pul.actorSystem();
   const spawned = system.spawn(() => ({ receive: () => 1 }), { restartPolicy: "on-failure" });
   await assert.rejects(spawned, TypeError);

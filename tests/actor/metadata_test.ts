@@ -1,8 +1,9 @@
-/** A `metadata` with parameters is a hook as well as a method. */
+/** The hook `metadata`: when it is a method as well, and when it fails a spawn. */
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
-import { test } from "../harness.ts";
+import { eventually, test } from "../harness.ts";
+import { unhandled } from "./unhandled.ts";
 
 class Described {
   readonly #describe: () => unknown;
@@ -24,6 +25,49 @@ const RESULTS: readonly (readonly [() => unknown, object])[] = [
   [() => ["a"], {}],
   [() => ({ text: "x".repeat(257) }), {}],
 ];
+
+const logger = pul.silentLogger;
+
+for (
+  const [what, metadata] of Object.entries({
+    "a function in it": () => ({ f: () => 1 }),
+    "null in it": () => ({ n: null }),
+    "a throw": () => {
+      throw new Error("md");
+    },
+  })
+) {
+  test(`metadata with ${what} fails the spawn, and the name stays free`, async () => {
+    await using system = await pul.actorSystem({ addr: "127.0.0.1:0" });
+    const bad = { receive: () => 1, metadata: metadata as never };
+    await assert.rejects(system.spawn(bad, { name: "m" }), pul.PulsingActorError);
+    await eventually(async () => {
+      await system.spawn({ receive: () => 2 }, { name: "m" }).catch(() => undefined);
+      return await (await system.resolve("m")).ask(1) === 2;
+    });
+  });
+}
+
+test("metadata may be async, and fails the spawn when it throws", async () => {
+  await using system = await pul.actorSystem({ logger });
+  class Told {
+    async metadata(): Promise<Record<string, string>> {
+      return await Promise.resolve({ color: "red" });
+    }
+  }
+  class Failing {
+    async metadata(): Promise<Record<string, string>> {
+      return await Promise.reject(new Error("no metadata"));
+    }
+  }
+  await system.spawnClass(Told, { name: "told" });
+  assert.deepEqual(system.allNamedActors()[0]?.instances[0]?.metadata, { color: "red" });
+  const rejections = await unhandled(() =>
+    assert.rejects(system.spawnClass(Failing, { name: "failing" }), /no metadata/)
+  );
+  assert.deepEqual(rejections, []);
+  assert.equal(system.allNamedActors().length, 1);
+});
 
 test("metadata with an optional parameter reaches the registry, and never fails a spawn", async () => {
   for (const [describe, expected] of RESULTS) {

@@ -1,4 +1,4 @@
-/** Streaming replies and uploads on one node: AC-12 to AC-14. */
+/** Streaming replies and uploads on one node. */
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
@@ -64,14 +64,14 @@ for (const method of ["count", "countSync", "countLater", "asReadable"] as const
     return stream;
   };
 
-  test(`AC-12 "${method}" gives 5 items in order, and none for 0`, async () => {
+  test(`"${method}" gives 5 items in order, and none for 0`, async () => {
     await using system = await pul.actorSystem();
     const producer = await system.spawnClass(Producer);
     assert.deepEqual(await Array.fromAsync(await open(producer, 5)), [0, 1, 2, 3, 4]);
     assert.deepEqual(await Array.fromAsync(await open(producer, 0)), []);
   });
 
-  test(`AC-13 break after 2 of 10 items of "${method}" runs the producer's finally`, async () => {
+  test(`break after 2 of 10 items of "${method}" runs the producer's finally`, async () => {
     await using system = await pul.actorSystem();
     const producer = await system.spawnClass(Producer);
     const taken: number[] = [];
@@ -85,7 +85,7 @@ for (const method of ["count", "countSync", "countLater", "asReadable"] as const
   });
 }
 
-test("AC-12 a generator method is sent when iterated or awaited, not before", async () => {
+test("a generator method is sent when iterated or awaited, not before", async () => {
   await using system = await pul.actorSystem();
   const producer = await system.spawnClass(Producer);
   producer.count(3);
@@ -96,7 +96,7 @@ test("AC-12 a generator method is sent when iterated or awaited, not before", as
   assert.deepEqual(await Array.fromAsync(stream), [0, 1]);
 });
 
-test("AC-12 an untyped call can be iterated or awaited", async () => {
+test("an untyped call can be iterated or awaited", async () => {
   await using system = await pul.actorSystem();
   const producer = (await system.spawnClass(Producer)).$any();
   assert.deepEqual(await Array.fromAsync(producer.count!(3)), [0, 1, 2]);
@@ -105,7 +105,7 @@ test("AC-12 an untyped call can be iterated or awaited", async () => {
 });
 
 for (const end of ["cancel", "dispose", "web stream cancel"] as const) {
-  test(`AC-13 ${end} runs the producer's finally before it resolves`, async () => {
+  test(`${end} runs the producer's finally before it resolves`, async () => {
     await using system = await pul.actorSystem();
     const producer = await system.spawnClass(Producer);
     const stream = await producer.count(10);
@@ -122,7 +122,7 @@ for (const end of ["cancel", "dispose", "web stream cancel"] as const) {
   });
 }
 
-test("AC-13 a signal ends a stream: the consumer gets the reason, the producer the abort", async () => {
+test("a signal ends a stream: the consumer gets the reason, the producer the abort", async () => {
   await using system = await pul.actorSystem();
   const producer = await system.spawnClass(Producer);
   const controller = new AbortController();
@@ -136,7 +136,7 @@ test("AC-13 a signal ends a stream: the consumer gets the reason, the producer t
   await eventually(async () => (await producer.state()).finished === 1, { what: "the abort" });
 });
 
-test("AC-13 a producer on the same node is never ahead of its consumer", async () => {
+test("a producer on the same node is never ahead of its consumer", async () => {
   await using system = await pul.actorSystem();
   const producer = await system.spawnClass(Producer);
   const iterator = producer.count(100)[Symbol.asyncIterator]();
@@ -147,7 +147,7 @@ test("AC-13 a producer on the same node is never ahead of its consumer", async (
   await iterator.return?.();
 });
 
-test("AC-14 a generator that fails gives its items, then the error", async () => {
+test("a generator that fails gives its items, then the error", async () => {
   await using system = await pul.actorSystem();
   const producer = await system.spawnClass(Producer);
   const items: number[] = [];
@@ -160,14 +160,14 @@ test("AC-14 a generator that fails gives its items, then the error", async () =>
   assert.equal((await producer.state()).produced, 0);
 });
 
-test("AC-14 opening a stream of a stopped actor fails with actor-stopped", async () => {
+test("opening a stream of a stopped actor fails with actor-stopped", async () => {
   await using system = await pul.actorSystem();
   const producer = await system.spawnClass(Producer, { name: "gone" });
   await system.stop("gone");
   await assert.rejects(Array.fromAsync(producer.count(3)), { kind: "actor-stopped" });
 });
 
-test("AC-14 stopping the actor ends its open streams with an error and runs the finally", async () => {
+test("stopping the actor ends its open streams with an error and runs the finally", async () => {
   await using system = await pul.actorSystem();
   const instance = new Producer();
   class Shared {
@@ -181,6 +181,22 @@ test("AC-14 stopping the actor ends its open streams with an error and runs the 
   await system.stop("p");
   await assert.rejects(iterator.next(), { kind: "actor-stopped" });
   assert.equal(instance.finished, 1);
+});
+
+test("cancel of a local stream ends a pending next at once, also of a producer that is stuck", async () => {
+  await using system = await pul.actorSystem({ limits: { shutdownTimeoutMs: 20 } });
+  const ref = await system.spawn({
+    async *receive() {
+      yield 1;
+      await new Promise(() => {});
+    },
+  });
+  const stream = await ref.ask(1) as pul.ReplyStream<number>;
+  const iterator = stream[Symbol.asyncIterator]();
+  assert.deepEqual(await iterator.next(), { done: false, value: 1 });
+  const pending = iterator.next();
+  await stream.cancel();
+  assert.equal((await pending).done, true);
 });
 
 test("a generator, a web stream and a reply stream can be uploaded", async () => {

@@ -1,4 +1,4 @@
-/** Failing actors are restarted, given up, stopped and killed: AC-25, AC-36, AC-40, AC-42, AC-43. */
+/** Failing actors are restarted, given up, stopped and killed. */
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
@@ -7,6 +7,7 @@ import { Observer, oneNode, outcomeOf } from "./one_node.ts";
 
 /** Longer than any first backoff. */
 const BACKOFF_MS = 121;
+
 const ON_FAILURE = { restartPolicy: "on-failure" } as const;
 
 interface Log {
@@ -83,7 +84,9 @@ class Subject {
   }
 }
 
-test("AC-40 without a policy a throw keeps the instance, made once", async () => {
+const logger = pul.silentLogger;
+
+test("without a policy a throw keeps the instance, made once", async () => {
   await using node = await oneNode();
   const log = { events: [] as string[] };
   const subject = await node.system.spawnClass(Subject, { name: "s", args: [log, 5] });
@@ -95,7 +98,7 @@ test("AC-40 without a policy a throw keeps the instance, made once", async () =>
   assert.deepEqual(log.events, ["new", "start"]);
 });
 
-test("AC-40 on-failure: new state, same id, path and arguments; who waits is answered by it", async () => {
+test("on-failure: new state, same id, path and arguments; who waits is answered by it", async () => {
   await using node = await oneNode();
   const log = { events: [] as string[] };
   const options = { ...ON_FAILURE, name: "s", args: [log, 5] as [Log, number] };
@@ -331,7 +334,7 @@ class FailingStart {
   }
 }
 
-test("AC-42, case 26 two restarts and an onStart that always fails are exactly three starts", async () => {
+test("two restarts and an onStart that always fails are exactly three starts", async () => {
   await using node = await oneNode();
   const { system, clock } = node;
   const observer = await system.spawnClass(Observer);
@@ -409,7 +412,7 @@ test("a constructor that fails at a restart counts as a failed start", async () 
   assert.match(String(error.cause), /constructor 3/);
 });
 
-test("AC-25 a supervised actor that cannot start spawns, then its calls fail", async () => {
+test("a supervised actor that cannot start spawns, then its calls fail", async () => {
   await using node = await oneNode();
   const options = { ...ON_FAILURE, maxRestarts: 1, name: "s" };
   const subject = await node.system.spawnClass(FailingStart, { ...options, args: [{ starts: 0 }] });
@@ -417,7 +420,7 @@ test("AC-25 a supervised actor that cannot start spawns, then its calls fail", a
   assert.ok(await outcomeOf(subject.ping()) instanceof pul.PulsingRuntimeError);
 });
 
-test("AC-25 with policy never a failing onStart rejects spawn and frees the name at once", async () => {
+test("with policy never a failing onStart rejects spawn and frees the name at once", async () => {
   await using node = await oneNode();
   const args: [{ starts: number }] = [{ starts: 0 }];
   const failed = node.system.spawnClass(FailingStart, { restartPolicy: "never", name: "s", args });
@@ -426,7 +429,7 @@ test("AC-25 with policy never a failing onStart rejects spawn and frees the name
   assert.equal(await again.ping(), "pong");
 });
 
-test("AC-43 stop during the backoff is prompt, frees the name and leaves no timer", async () => {
+test("stop during the backoff is prompt, frees the name and leaves no timer", async () => {
   await using node = await oneNode();
   const { system, clock } = node;
   const observer = await system.spawnClass(Observer);
@@ -445,7 +448,7 @@ test("AC-43 stop during the backoff is prompt, frees the name and leaves no time
   await system.spawnClass(Subject, { name: "s" });
 });
 
-test("AC-36 an anonymous low-level actor with a policy is refused, and one that is no factory", async () => {
+test("an anonymous low-level actor with a policy is refused, and one that is no factory", async () => {
   await using node = await oneNode();
   const make = () => ({ receive: () => 1 });
   await assert.rejects(node.system.spawn(make, ON_FAILURE), TypeError);
@@ -457,7 +460,7 @@ test("AC-36 an anonymous low-level actor with a policy is refused, and one that 
   assert.deepEqual(node.system.allNamedActors(), []);
 });
 
-test("AC-40 a low-level actor made by a function is restarted, one message at a time", async () => {
+test("a low-level actor made by a function is restarted, one message at a time", async () => {
   await using node = await oneNode();
   let made = 0;
   const make = () => {
@@ -481,7 +484,7 @@ test("AC-40 a low-level actor made by a function is restarted, one message at a 
   assert.equal(made, 2);
 });
 
-test("AC-23 stop ends a supervised actor once and its name starts afresh", async () => {
+test("stop ends a supervised actor once and its name starts afresh", async () => {
   await using node = await oneNode();
   const log = { events: [] as string[] };
   const options = { ...ON_FAILURE, name: "s", args: [log] as [Log] };
@@ -573,6 +576,19 @@ test("1 000 restarts leave nothing behind", async () => {
     await node.clock.advance(1);
   }
   assert.equal(await subject.incr(), 1);
+});
+
+test("the name of an actor that is out of restarts is free when its caller hears of it", async () => {
+  await using system = await pul.actorSystem({ logger });
+  const receive = () => {
+    throw new Error("on purpose");
+  };
+  const options = { name: "a", restartPolicy: "on-failure", maxRestarts: 0 } as const;
+  const ref = await system.spawn(() => ({ receive }), options);
+  const queued = outcomeOf(ref.tell(1).then(() => ref.ask(2)));
+  await assert.rejects(ref.ask(1), { kind: "actor-stopped" });
+  assert.ok(pul.isPulsingError(await queued, "actor-stopped"));
+  await system.spawn({ receive: () => 1 }, { name: "a" });
 });
 
 // It ended for good and its node said nothing.

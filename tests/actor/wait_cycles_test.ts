@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
+import { ManualNodes } from "../link/manual_nodes.ts";
 import { type OneNode, oneNode, outcomeOf } from "./one_node.ts";
 
 const BACKOFF_MS = 121;
@@ -129,6 +130,20 @@ test("a child that says goodbye to its parent does not hold up the restart of th
   await node.clock.advance(BACKOFF_MS);
   assert.deepEqual(await parent.words(), []);
   assert.ok(node.complaints.includes("actor's onStop failed"));
+});
+
+test("onStart that asks its own actor fails at once", async () => {
+  const nodes = await ManualNodes.listening(1);
+  await using _ = nodes;
+  class S {
+    async onStart(): Promise<void> {
+      await pul.context().self.ask({ __call__: "echo" });
+    }
+    echo() {}
+  }
+  const spawned = nodes.at(0).spawn(S).catch((e: unknown) => e);
+  const pending = await nodes.isPending(spawned);
+  assert.equal(pending, false);
 });
 
 test("an actor that awaits its own stop in onStop ends at once", async () => {

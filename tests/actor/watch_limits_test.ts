@@ -3,8 +3,10 @@
 import assert from "node:assert/strict";
 import type { ActorCell } from "../../lib/actor/cell/actor_cell.ts";
 import { ManualClock } from "../../lib/testing/mod.ts";
+import { FrameKind } from "../../lib/wire/frame.ts";
 import * as pul from "../../mod.ts";
-import { test } from "../harness.ts";
+import { eventually, test } from "../harness.ts";
+import { fields, rawFrame, RawPeer } from "../hostile/raw_peer.ts";
 import { BareNode, recordingLogger } from "../leak/bare_node.ts";
 import { Mortal } from "../link/mortal_transport.ts";
 import { Observer } from "./one_node.ts";
@@ -171,6 +173,19 @@ test("undoing a watch that was refused sends none of the others again", async ()
   await one.unwatch(refs[0]!);
   await clock.advance(10);
   assert.deepEqual([near.watches.size, watchersOf(cells)], [2, [0, 1, 0, 1]]);
+});
+
+test("watching one actor again at the limit does not cut the link", async () => {
+  const transport = pul.memory(new pul.MemoryNetwork(pul.systemClock));
+  await using node = new BareNode({ clock: pul.systemClock, transport, limits: { watches: 1 } });
+  const peer = await RawPeer.link(transport, await node.listen(), "leak");
+  const { actorId } = await node.spawn(Observer);
+  for (let n = 0; n < 2; n++) peer.send(rawFrame(FrameKind.watch, fields(actorId)));
+  peer.send(rawFrame(FrameKind.ping, new Uint8Array(0)));
+  await eventually(() => peer.isEnded || peer.ofKind(FrameKind.pong).length > 0);
+  const isEnded = peer.isEnded;
+  await peer.end();
+  assert.equal(isEnded, false);
 });
 
 test("the loss of a node ends the watches that it refused as the others", async () => {

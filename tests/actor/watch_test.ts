@@ -10,7 +10,7 @@ import { RemoteWatches } from "../../lib/link/remote_watches.ts";
 import { ManualClock } from "../../lib/testing/mod.ts";
 import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
-import { randomOf } from "../random_of_clock.ts";
+import { randomOf } from "../world/random_of_clock.ts";
 import { BareNode } from "../leak/bare_node.ts";
 import { Mortal } from "../link/mortal_transport.ts";
 import { Observer, oneNode, outcomeOf } from "./one_node.ts";
@@ -81,7 +81,7 @@ async function pumped<T>(clock: ManualClock, promise: PromiseLike<T>): Promise<T
 const kinOf = (cell: ActorCell): number => cell.lifecycle.relationCount;
 
 for (const [reason, end] of Object.entries(ENDS)) {
-  test(`local: case 27 a watcher hears "${reason}" once, before and after the end`, async () => {
+  test(`local: a watcher hears "${reason}" once, before and after the end`, async () => {
     const clock = new ManualClock();
     const transport = pul.memory(new pul.MemoryNetwork(clock));
     await using node = new BareNode({ clock, transport });
@@ -104,7 +104,7 @@ for (const [reason, end] of Object.entries(ENDS)) {
     assert.deepEqual([kinOf(cell), kinOf(observerCell)], [0, 0]);
   });
 
-  test(`over a link: case 27 a watcher hears "${reason}" once, before and after the end`, async () => {
+  test(`over a link: a watcher hears "${reason}" once, before and after the end`, async () => {
     await using both = await twoNodes();
     const { clock, near, far, observer } = both;
     const { cell, ref } = await both.subject("actors/s", GIVES_UP);

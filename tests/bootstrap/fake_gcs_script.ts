@@ -18,7 +18,7 @@ import type { AddressInfo, Server } from "node:net";
 import process from "node:process";
 import { decodeFields, encodeFields, numberOf, textOf } from "../../lib/bootstrap/ray/protobuf.ts";
 import type { GcsState } from "./fake_gcs.ts";
-import { TEST_CREDENTIALS } from "../test_certificates.ts";
+import { TEST_CREDENTIALS } from "../transports/test_certificates.ts";
 
 const HEAD_IP = "127.0.0.1";
 

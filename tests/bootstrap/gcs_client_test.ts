@@ -10,7 +10,7 @@ import { type ErrorKind, isPulsingError } from "../../lib/errors.ts";
 import { ManualClock } from "../../lib/testing/mod.ts";
 import { FakeGcs, type GcsFault } from "./fake_gcs.ts";
 import { eventually, test } from "../harness.ts";
-import { TEST_CREDENTIALS } from "../test_certificates.ts";
+import { TEST_CREDENTIALS } from "../transports/test_certificates.ts";
 
 const { signal } = new AbortController();
 

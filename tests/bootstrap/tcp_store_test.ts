@@ -7,7 +7,7 @@ import { type AddressInfo, createServer, type Server, type Socket } from "node:n
 import { connectStore, type TcpStore } from "../../lib/bootstrap/torchrun/tcp_store.ts";
 import { tcp } from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
-import { pythonTest } from "../python.ts";
+import { pythonTest } from "./python.ts";
 import { FakeTcpStore } from "./fake_tcp_store.ts";
 
 const NEVER = new AbortController().signal;

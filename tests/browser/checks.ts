@@ -7,7 +7,7 @@
 import assert from "node:assert/strict";
 import type { JSHandle, Page } from "playwright-core";
 import { eventually } from "../harness.ts";
-import { settled } from "../raw_http.ts";
+import { settled } from "../transports/raw_http.ts";
 import type { Tab, TabOptions } from "./tab.ts";
 
 /** A tab that is connected. */

@@ -13,7 +13,7 @@ import { gzipSync } from "node:zlib";
 import { type Browser, chromium } from "playwright-core";
 import type { Runtime } from "../../lib/testing/processes/child_process.ts";
 import { endsWithin, systemClock } from "../../lib/world/clock.ts";
-import { readCommandLine, runTool } from "../command_line.ts";
+import { readCommandLine, runTool } from "../tools/command_line.ts";
 import { startScript } from "../other_runtime.ts";
 import { bundle } from "./bundle.ts";
 import { CHECKS, type OpenTab } from "./checks.ts";
@@ -21,7 +21,7 @@ import { DASHBOARD_CHECKS, openShop, saveScreenshots } from "./dashboard_checks.
 import type { Tab, TabOptions } from "./tab.ts";
 import { checkTimeline } from "./timeline.ts";
 
-const HELP = `deno task browser [--short] [--dashboard] [--timeline] [--screenshots FOLDER]
+const HELP = `deno task check browser [--short] [--dashboard] [--timeline] [--screenshots FOLDER]
 
 Runs each check with gateways on Deno, Bun and Node, over a WebSocket and over plain HTTP. Chromium
 is taken from the PATH, or from the variable PULSING_TEST_CHROMIUM.

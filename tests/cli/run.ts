@@ -10,14 +10,14 @@ import assert from "node:assert/strict";
 import { mkdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { printedBy, type Runtime } from "../../lib/testing/processes/child_process.ts";
-import { readCommandLine, runTool } from "../command_line.ts";
+import { readCommandLine, runTool } from "../tools/command_line.ts";
 import { eventually } from "../harness.ts";
 import { temporaryFolder } from "../temporary_folder.ts";
 import { PIPE_CHECKS } from "./pipe_checks.ts";
 import { asProcess, commandOn, type Pulsing } from "./running_command.ts";
 import { type Open, TERMINAL_CHECKS, Window } from "./terminal_checks.ts";
 
-const HELP = `deno task test:cli [--short] [--only TEXT]
+const HELP = `deno task check cli [--short] [--only TEXT]
 
 Runs each command on Deno and on Bun, with and without a passphrase, in a pipe and in tmux.
 

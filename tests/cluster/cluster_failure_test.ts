@@ -7,7 +7,7 @@ import { openLink } from "../../lib/link/handshake/link_opening.ts";
 import { ManualClock } from "../../lib/testing/mod.ts";
 import { eventually, test } from "../harness.ts";
 import { BareNode } from "../leak/bare_node.ts";
-import { randomOf } from "../random_of_clock.ts";
+import { randomOf } from "../world/random_of_clock.ts";
 import { Mortal } from "../link/mortal_transport.ts";
 import { NamedNodes } from "./named_nodes.ts";
 import { QUICK_GOSSIP } from "./quick_gossip.ts";

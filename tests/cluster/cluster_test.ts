@@ -1,4 +1,4 @@
-/** Two and three nodes behave as one: AC-39, AC-58 and what a link must do, on every transport. */
+/** Two and three nodes behave as one, on every transport. */
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
@@ -96,7 +96,7 @@ async function cluster(count: number, makeTransport: () => pul.Transport) {
 const failureOf = (call: Promise<unknown>) => call.then(() => undefined, (error) => error);
 
 for (const [name, transport] of Object.entries(TRANSPORTS)) {
-  test(`AC-58 over ${name}: three nodes see each other and resolve from anywhere`, async () => {
+  test(`over ${name}: three nodes see each other and resolve from anywhere`, async () => {
     await using all = await cluster(3, transport);
     const ids = all.nodes.map((node) => node.nodeId).sort();
     for (const node of all.nodes) {
@@ -110,7 +110,7 @@ for (const [name, transport] of Object.entries(TRANSPORTS)) {
     }
   });
 
-  test(`AC-58 over ${name}: repeated resolves use the instances in turn`, async () => {
+  test(`over ${name}: repeated resolves use the instances in turn`, async () => {
     await using all = await cluster(2, transport);
     const [one, two] = all.nodes as [pul.ActorSystem, pul.ActorSystem];
     await two.spawnClass(Subject, { name: "subject" });
@@ -127,7 +127,7 @@ for (const [name, transport] of Object.entries(TRANSPORTS)) {
     }
   });
 
-  test(`AC-39 over ${name}: a business error arrives with code and details`, async () => {
+  test(`over ${name}: a business error arrives with code and details`, async () => {
     await using all = await cluster(2, transport);
     const refusal = await failureOf(all.subject.refuse());
     assert.ok(refusal instanceof pul.PulsingBusinessError, String(refusal));
@@ -137,7 +137,7 @@ for (const [name, transport] of Object.entries(TRANSPORTS)) {
     );
   });
 
-  test(`AC-39 over ${name}: a foreign error arrives with name, message and cause chain`, async () => {
+  test(`over ${name}: a foreign error arrives with name, message and cause chain`, async () => {
     await using all = await cluster(2, transport);
     const failure = await failureOf(all.subject.fail());
     assert.ok(failure instanceof pul.PulsingActorError, String(failure));

@@ -216,7 +216,7 @@ test("arguments and references reach the actor over there live", async () => {
   assert.equal(await all.soon(near.ask(far.$any())), all.at(1).nodeId);
 });
 
-test("AC-27: a class that another process does not know is named, with those it knows", async () => {
+test("a class that another process does not know is named, with those it knows", async () => {
   for (const wanted of [runtime, otherRuntime]) {
     await using system = await pul.actorSystem({ addr: "127.0.0.1:0" });
     const script = new URL("./placement_script.ts", import.meta.url);

@@ -2,7 +2,7 @@
  * Runs the suite over every distance, on Deno, Bun and Node and between them, and prints the matrix.
  *
  * ```sh
- * deno task matrix
+ * deno task check matrix
  * ```
  *
  * @module
@@ -22,7 +22,7 @@ import { distancesTo, SAME_RUNTIME } from "./distances.ts";
 import { type Cell, isComplete, matrixTable } from "./matrix_table.ts";
 import type { Distance } from "./scene.ts";
 
-const HELP = `deno task matrix [--help]
+const HELP = `deno task check matrix [--help]
 
 Prints how many cases of the suite ended as they must, for each distance and pair of runtimes, as
 Markdown: the table of docs/measurements.md when all is well. What is wrong goes to the standard error, and

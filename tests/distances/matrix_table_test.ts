@@ -10,7 +10,10 @@ const PAGE = new URL("../../docs/measurements.md", import.meta.url);
 
 test("docs/measurements.md shows the matrix that a complete run prints", () => {
   const table = matrixTable(completeCells());
-  assert.ok(readFileSync(PAGE, "utf8").includes(table), `"deno task matrix" prints\n${table}`);
+  assert.ok(
+    readFileSync(PAGE, "utf8").includes(table),
+    `"deno task check matrix" prints\n${table}`,
+  );
 });
 
 test("matrixTable shows what is missing", () => {

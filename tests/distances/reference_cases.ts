@@ -6,7 +6,7 @@
 
 import { isDeepStrictEqual } from "node:util";
 import * as pul from "../../mod.ts";
-import { faultsOfGlances } from "../glances.ts";
+import { faultsOfGlances } from "../actor/glances.ts";
 import { type Case, failureOf, kindOf, upTo } from "./scene.ts";
 import { Printed, Sequential, Streams, Subject } from "./subjects.ts";
 

@@ -2,9 +2,9 @@
  * Looks for inputs that what reads the bytes of peers does not stand.
  *
  * ```sh
- * deno task fuzz --seconds 600
+ * deno task check fuzz --seconds 600
  * bun run tests/fuzz/run.ts --seconds 60 --target link
- * deno task fuzz --target link --input 0700000004      # one input again
+ * deno task check fuzz --target link --input 0700000004      # one input again
  * ```
  *
  * The time is shared by the targets. A finding ends its target, with its input as small as it was
@@ -15,7 +15,7 @@
 
 // deno-lint-ignore-file no-console -- a command-line tool
 
-import { readArguments, runTool, UsageError } from "../command_line.ts";
+import { readArguments, runTool, UsageError } from "../tools/command_line.ts";
 import { attempt, type Finding, search, shrunk, watchStrays } from "./fuzzing.ts";
 import { describe, type Target } from "./target.ts";
 import { TARGETS } from "./targets.ts";
@@ -82,7 +82,7 @@ async function runAgain(targets: readonly Target[], input: Uint8Array): Promise<
 
 function tell({ name, promise }: Target, { input, error }: Finding): void {
   console.error(`\n${name}: does not hold: ${promise}\n${describe(error)}\n`);
-  console.error(`run it again: deno task fuzz --target "${name}" --input ${input.toHex()}\n`);
+  console.error(`run it again: deno task check fuzz --target "${name}" --input ${input.toHex()}\n`);
 }
 
 function row(target: string, ...rest: readonly string[]): string {

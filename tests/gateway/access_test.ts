@@ -8,7 +8,7 @@ import { gateway, type GatewayOptions } from "../../lib/gateway/mod.ts";
 import { bucketActorName } from "../../lib/queue/bucket_name.ts";
 import { silentLogger } from "../../lib/world/logger.ts";
 import { eventually, test } from "../harness.ts";
-import { head, RawHttp } from "../raw_http.ts";
+import { head, RawHttp } from "../transports/raw_http.ts";
 import { Desk, DeskActor } from "./desk.ts";
 import { RawConnection } from "./raw_connection.ts";
 import { brief, by, byToken, startSite } from "./site.ts";

@@ -7,7 +7,7 @@ import { ManualClock } from "../../lib/testing/time/manual_clock.ts";
 import { systemClock } from "../../lib/world/clock.ts";
 import { silentLogger } from "../../lib/world/logger.ts";
 import { eventually, test } from "../harness.ts";
-import { settled } from "../raw_http.ts";
+import { settled } from "../transports/raw_http.ts";
 import { Desk, METHODS } from "./desk.ts";
 import { brief, by, byToken } from "./site.ts";
 

@@ -8,7 +8,7 @@ import { encode } from "../../lib/client/protocol/values.ts";
 import { ResponseSocket } from "../../lib/gateway/connections/response_socket.ts";
 import { CallOrder } from "../../lib/gateway/connections/call_order.ts";
 import { eventually, test } from "../harness.ts";
-import { head, RawHttp } from "../raw_http.ts";
+import { head, RawHttp } from "../transports/raw_http.ts";
 import { RawConnection } from "./raw_connection.ts";
 import { brief, by, byToken, startSite } from "./site.ts";
 

@@ -12,7 +12,7 @@ import {
 } from "../../lib/client/mod.ts";
 import { gateway } from "../../lib/gateway/mod.ts";
 import { eventually, test } from "../harness.ts";
-import { settled } from "../raw_http.ts";
+import { settled } from "../transports/raw_http.ts";
 import { Desk } from "./desk.ts";
 import { serveNatively, SERVERS } from "./servers.ts";
 import { byToken, startSite } from "./site.ts";

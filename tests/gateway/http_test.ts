@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { eventually, test } from "../harness.ts";
-import { head, RawHttp, settled } from "../raw_http.ts";
+import { head, RawHttp, settled } from "../transports/raw_http.ts";
 import { Desk } from "./desk.ts";
 import { SERVERS } from "./servers.ts";
 import { brief, by, byToken, startSite } from "./site.ts";

@@ -7,7 +7,7 @@ import { DEFAULT_LIMITS, resolveLimits } from "../../lib/limits.ts";
 import { Decoder, decodeValue, encodeValue } from "../../lib/wire/codec.ts";
 import { FrameReader } from "../../lib/wire/frame.ts";
 import { Message } from "../../lib/wire/typed_message.ts";
-import { FrameCollector } from "../frame_collector.ts";
+import { FrameCollector } from "../wire/frame_collector.ts";
 import { test } from "../harness.ts";
 
 const SAMPLE = {

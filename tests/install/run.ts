@@ -2,7 +2,7 @@
  * Installs the working tree as users install the package, and uses every part of it.
  *
  * ```sh
- * deno task test:install
+ * deno task check install
  * ```
  *
  * @module
@@ -10,7 +10,7 @@
 
 // deno-lint-ignore-file no-console -- a command-line tool
 
-import { readCommandLine, runTool, UsageError } from "../command_line.ts";
+import { readCommandLine, runTool, UsageError } from "../tools/command_line.ts";
 import { NatsProcess, whyNoNats } from "../nats/nats_server.ts";
 import { temporaryFolder } from "../temporary_folder.ts";
 import { Checks } from "./checks.ts";
@@ -24,7 +24,7 @@ const ALL_WAYS = [...WAYS, ...TYPE_CHECKS];
 /** One part needs the files of the package, the other one its dependencies. */
 const FEW_PARTS = ["worker", "websocket+tls"];
 
-const HELP = `deno task test:install [--short] [WORD...]
+const HELP = `deno task check install [--short] [WORD...]
 
 Installs the package into fresh projects, and prints one line for each part. JSR is played by a
 server on the loopback; other packages come from your npm registry. Needs npm, git and tar.

@@ -2,7 +2,7 @@
  * Measures what a hello world with the package from JSR costs: its download, and its time.
  *
  * ```sh
- * deno task bench:start
+ * deno task bench start
  * ```
  *
  * @module

@@ -18,7 +18,7 @@ import {
 import { FakeGcs } from "../bootstrap/fake_gcs.ts";
 import { runtime, test } from "../harness.ts";
 import { repetitions } from "../test_length.ts";
-import { pythonTest } from "../python.ts";
+import { pythonTest } from "../bootstrap/python.ts";
 
 interface Ready {
   readonly nodeId: string;

@@ -7,7 +7,7 @@ import { fileURLToPath } from "node:url";
 import { runtimeCommand } from "../../lib/testing/processes/child_process.ts";
 import { runtime } from "../harness.ts";
 import { FakeTcpStore } from "../bootstrap/fake_tcp_store.ts";
-import { pythonTest } from "../python.ts";
+import { pythonTest } from "../bootstrap/python.ts";
 
 const SCRIPT = fileURLToPath(new URL("../bootstrap/torchrun_script.ts", import.meta.url));
 const ANSWERS = "called 0:deno 1:bun 2:deno";

@@ -29,7 +29,7 @@ import { Workers } from "../../lib/system/workers/workers.ts";
 import type { Listener, Transport } from "../../lib/contracts/transport.ts";
 import { NodeLog } from "../../lib/system/node_log.ts";
 import { systemClock } from "../../lib/world/clock.ts";
-import { randomOf } from "../random_of_clock.ts";
+import { randomOf } from "../world/random_of_clock.ts";
 
 /** What a bare node is made of. */
 export interface BareNodeOptions {

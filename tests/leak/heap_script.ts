@@ -7,7 +7,7 @@
 
 import process from "node:process";
 import * as pul from "../../mod.ts";
-import { collect } from "../collector.ts";
+import { collect } from "./collector.ts";
 import { repetitions } from "../test_length.ts";
 
 const CALLS = 1_000_000;

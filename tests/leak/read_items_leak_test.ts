@@ -6,7 +6,7 @@ import { InboundLoad } from "../../lib/link/inbound_load.ts";
 import { InboundStream } from "../../lib/link/streams/inbound_stream.ts";
 import type { StreamLink } from "../../lib/link/streams/stream_link.ts";
 import { sleep, systemClock } from "../../lib/world/clock.ts";
-import { collect } from "../collector.ts";
+import { collect } from "./collector.ts";
 import { test } from "../harness.ts";
 
 test("a consumer that never catches up does not keep all the items it has read", async () => {

@@ -6,7 +6,7 @@ import { BulkSender, type BulkTransfer } from "../../lib/link/bulk/sender.ts";
 import { Outbox } from "../../lib/link/frames/outbox.ts";
 import { SlabPool } from "../../lib/link/frames/slab_pool.ts";
 import { FrameKind } from "../../lib/wire/frame.ts";
-import { collect } from "../collector.ts";
+import { collect } from "./collector.ts";
 import { eventually, test } from "../harness.ts";
 import { RecordingConnection } from "../vectors/recording_connection.ts";
 

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { isPulsingError } from "../../lib/errors.ts";
 import { StreamMessage } from "../../lib/system/messaging.ts";
-import { collect } from "../collector.ts";
+import { collect } from "./collector.ts";
 import { eventually, test } from "../harness.ts";
 
 /** Collects garbage until a promise has failed. */

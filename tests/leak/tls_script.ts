@@ -12,7 +12,7 @@ import { connect as connectTls } from "node:tls";
 import { parseHostPort } from "../../lib/address.ts";
 import type { Connection } from "../../lib/contracts/transport.ts";
 import * as pul from "../../mod.ts";
-import { collect } from "../collector.ts";
+import { collect } from "./collector.ts";
 import {
   makeCredentials,
   STRANGE_AUTHORITY,

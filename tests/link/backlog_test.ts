@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import * as pul from "../../mod.ts";
-import { bytesOnly } from "../byte_transport.ts";
+import { bytesOnly } from "./byte_transport.ts";
 import { eventually, test } from "../harness.ts";
 import { Sink } from "./backlog_sink.ts";
 

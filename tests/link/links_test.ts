@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import * as pul from "../../mod.ts";
-import { bytesOnly, reusing } from "../byte_transport.ts";
+import { bytesOnly, reusing } from "./byte_transport.ts";
 import { eventually, test } from "../harness.ts";
 
 class Subject {

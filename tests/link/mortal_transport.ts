@@ -1,7 +1,7 @@
 /** A transport of one node that knows when its connections have ended, and can be killed. */
 
 import type * as pul from "../../mod.ts";
-import { ConnectionSet } from "../connection_set.ts";
+import { ConnectionSet } from "./connection_set.ts";
 
 /** A transport whose node can vanish without a word, as if its process were killed. */
 export class Mortal implements pul.Transport {

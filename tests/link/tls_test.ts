@@ -24,7 +24,7 @@ class Subject {
 
 const STRANGERS = [
   {
-    what: "AC-60, a different passphrase",
+    what: "a different passphrase",
     seed: SECRET,
     dialler: "Correct horse battery staple",
     told: /the two nodes have different passphrases/,
@@ -44,7 +44,7 @@ const STRANGERS = [
 ] as const;
 
 for (const transport of ENCRYPTING) {
-  test(`AC-60, one passphrase over ${transport}: calls, streams and large values work`, async () => {
+  test(`one passphrase over ${transport}: calls, streams and large values work`, async () => {
     await using one = await startNode({ transport, passphrase: SECRET });
     await using two = await startNode({ transport, passphrase: SECRET, seeds: [one.addr] });
     await one.system.spawnClass(Subject, { name: "subject" });

@@ -5,7 +5,7 @@ import { crc32 } from "node:zlib";
 import { FrameKind, FrameReader, MAGIC } from "../../lib/wire/frame.ts";
 import { Message } from "../../lib/wire/typed_message.ts";
 import * as pul from "../../mod.ts";
-import { bytesOnly } from "../byte_transport.ts";
+import { bytesOnly } from "./byte_transport.ts";
 import { eventually, test } from "../harness.ts";
 
 /** An opt-in class; what arrives is a descriptor. */

@@ -12,11 +12,11 @@ import { systemRandom } from "../../lib/world/random.ts";
 import { eventually } from "../harness.ts";
 import { batchAt, expectWhole } from "../queue/storage_batches.ts";
 import { temporaryFolder } from "../temporary_folder.ts";
-import { TEST_CREDENTIALS } from "../test_certificates.ts";
+import { TEST_CREDENTIALS } from "../transports/test_certificates.ts";
 import { repetitions } from "../test_length.ts";
 import { ALL, fill, OTHER_NODE, test } from "./buckets.ts";
 import { operatorSetup } from "./operator.ts";
-import { refusal } from "../refusal.ts";
+import { refusal } from "./refusal.ts";
 
 const onlyUser = (user: string) =>
   `authorization { timeout: 60, users: [{ user: ${user}, pass: p }] }`;

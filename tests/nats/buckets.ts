@@ -8,7 +8,7 @@ import type { BucketOpening, BucketStorage, ReadLimits } from "../../lib/queue/s
 import { systemClock } from "../../lib/world/clock.ts";
 import { silentLogger } from "../../lib/world/logger.ts";
 import { skip, test as testAnywhere } from "../harness.ts";
-import { refusal } from "../refusal.ts";
+import { refusal } from "./refusal.ts";
 import { NatsProcess, whyNoNats } from "./nats_server.ts";
 
 type Options = Readonly<Record<string, unknown>>;

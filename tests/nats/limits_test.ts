@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import { eventually } from "../harness.ts";
 import { ALL, fill, OTHER_NODE, test } from "./buckets.ts";
-import { refusal } from "../refusal.ts";
+import { refusal } from "./refusal.ts";
 
 const LOG = "pulsing_orders_log";
 const BATCH = { count: 10, bytes: new Uint8Array(5_000) };

@@ -9,7 +9,7 @@ import { batchAt, expectWhole } from "../queue/storage_batches.ts";
 import { NatsProcess } from "./nats_server.ts";
 import { OTHER_NODE, test } from "./buckets.ts";
 import { Relay } from "./relay.ts";
-import { refusal } from "../refusal.ts";
+import { refusal } from "./refusal.ts";
 
 test("appends go on over kills of the server, each stored once", async ({ open }, server) => {
   const storage = await open({ retryForMs: 60_000 });

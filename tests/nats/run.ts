@@ -6,7 +6,7 @@
 
 // deno-lint-ignore-file no-console -- a command-line tool
 
-import { readArguments, runTool, UsageError } from "../command_line.ts";
+import { readArguments, runTool, UsageError } from "../tools/command_line.ts";
 import { NatsCluster } from "./nats_cluster.ts";
 import { whyNoNats } from "./nats_server.ts";
 import { Buckets, SLOW_DIAL } from "./buckets.ts";

@@ -22,7 +22,7 @@ import { silentLogger } from "../../lib/world/logger.ts";
 import { runtime, test } from "../harness.ts";
 import { Buckets } from "./buckets.ts";
 import { LOCALHOST } from "./localhost_certificate.ts";
-import { refusal } from "../refusal.ts";
+import { refusal } from "./refusal.ts";
 
 const { ca, cert, key } = LOCALHOST;
 const PATIENT = { timeout: 60_000, requestTimeoutMs: 60_000 };

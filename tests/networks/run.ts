@@ -8,7 +8,7 @@
 
 import process from "node:process";
 import type { Runtime } from "../../lib/testing/processes/child_process.ts";
-import { readArguments, runTool, UsageError } from "../command_line.ts";
+import { readArguments, runTool, UsageError } from "../tools/command_line.ts";
 import { ADDRESS_CHECKS } from "./address_checks.ts";
 import { type Check, Lab } from "./lab.ts";
 import { LINK_CHECKS } from "./link_checks.ts";

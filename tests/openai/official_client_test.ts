@@ -1,4 +1,4 @@
-/** Also runs on Node, with `deno task test:node`. */
+/** Also runs on Node, with `deno task test node`. */
 
 import { test } from "../harness.ts";
 import { checkOfficialClient } from "./official_client.ts";

@@ -1,10 +1,11 @@
 /** Groups of readers: they share a queue, take over from each other, and commit. */
 
 import assert from "node:assert/strict";
-import "../../mod.ts";
-import type * as pul from "../../mod.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
+import * as pul from "../../mod.ts";
+import { NamedNodes } from "../cluster/named_nodes.ts";
 import { test } from "../harness.ts";
+import { stuck } from "./stuck_storage.ts";
 
 interface Numbered extends pul.QueueRecord {
   readonly n: number;
@@ -12,8 +13,10 @@ interface Numbered extends pul.QueueRecord {
 
 const numbered = (count: number, from = 0): Numbered[] =>
   Array.from({ length: count }, (_, index) => ({ id: `r${from + index}`, n: from + index }));
+
 const sorted = (records: readonly Numbered[]) =>
   records.map(({ n }) => n).sort((one, other) => one - other);
+
 const upTo = (count: number) => Array.from({ length: count }, (_, n) => n);
 
 const groupOf = (cluster: TestCluster, index: number) =>
@@ -140,6 +143,31 @@ test("a reader that neither committed nor read on kept all buckets for ever", as
     await cluster.until(() => other.bucketIds.length === 2, { withinMs: 2_000 });
     await cluster.run(Promise.all([idle.close(), other.close()]));
   }
+});
+
+test("a reader got no bucket any more when it could not be noted once who has it", async () => {
+  let isBroken = false;
+  const groups = new Map<string, number>();
+  pul.registerBackend("broken", async (bucket) => ({
+    ...await stuck(bucket),
+    committed: (group) => groups.get(group) ?? 0,
+    commit(group, offset) {
+      if (isBroken) throw new Error("the disk is full");
+      groups.set(group, offset);
+    },
+  }));
+  await using all = await NamedNodes.start(1);
+  const { queue } = all.at(0);
+  await all.soon(queue.write("q", { backend: "broken", numBuckets: 1 }));
+  const readers = [0, 1].map(() => all.soon(queue.read("q", { group: "g" })));
+  const [one, other] = await Promise.all(readers);
+  const [holder, next] = one!.bucketIds.length > 0 ? [one!, other!] : [other!, one!];
+  isBroken = true;
+  await all.soon(holder.close());
+  await all.clock.advance(1_000);
+  isBroken = false;
+  await all.clock.advance(20_000);
+  assert.deepEqual(next.bucketIds, [0]);
 });
 
 test("when many readers close at once, those that stay get all buckets", async () => {

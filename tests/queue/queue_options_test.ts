@@ -191,7 +191,7 @@ test("a writer's records were not durable at their put when a reader had opened 
   assert.deepEqual(calls, ["append", "flush"]);
 });
 
-test("AC-49: a backend is registered as a function, and used by its name", async () => {
+test("a backend is registered as a function, and used by its name", async () => {
   assert.ok(pul.listBackends().includes("memory"));
   assert.throws(() => pul.registerBackend("b", 7 as never), { message: /must be a function/ });
   assert.throws(() => pul.registerBackend("b", class Attic {} as never), {

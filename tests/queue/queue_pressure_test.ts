@@ -2,12 +2,14 @@
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
+import { oneNode } from "../actor/one_node.ts";
+import { NamedNodes } from "../cluster/named_nodes.ts";
 import { test } from "../harness.ts";
 import { temporaryFolder } from "../temporary_folder.ts";
-import { NamedNodes } from "../cluster/named_nodes.ts";
-import { oneNode } from "../actor/one_node.ts";
+import { stuck } from "./stuck_storage.ts";
 
 const small = { numBuckets: 1, backendOptions: { maxBytes: 10_000 } };
+
 const record = (n: number) => ({ id: "one", n, data: "x".repeat(1_000) });
 
 async function fill(all: NamedNodes): Promise<pul.QueueWriter> {
@@ -211,6 +213,61 @@ test("a reader that nobody has closed does not go on when its system has shut do
   assert.deepEqual(await Promise.all(waits), [...ends, ...ends, ...ends]);
   await one.clock.advance(10_000);
   assert.deepEqual(one.complaints, []);
+});
+
+// The first one: from the second put that takes time on, the actor expects it.
+test("the first put that a storage refused after a while failed instead of waiting for room", async () => {
+  let tries = 0;
+  pul.registerBackend("slow to refuse", async (bucket) => ({
+    ...await stuck(bucket),
+    async append() {
+      await Promise.resolve();
+      if (tries++ > 0) return;
+      throw new pul.PulsingRuntimeError("Cannot store: it is full", {
+        kind: "limit-exceeded",
+        retryable: true,
+      });
+    },
+    commit() {},
+  }));
+  await using system = await pul.actorSystem();
+  await (await system.queue.write("in memory")).put({ id: 1 });
+  const writer = await system.queue.write("q", { backend: "slow to refuse", numBuckets: 1 });
+  const put = writer.put({ id: 1 });
+  const reader = await system.queue.read("q", { group: "g" });
+  reader.setOffset(1);
+  await reader.commit();
+  assert.equal((await put).bucketId, 0);
+});
+
+test("a put missed the commit that made room while the storage was refusing it", async () => {
+  const full = Promise.withResolvers<void>();
+  let isFull = true;
+  pul.registerBackend("full for a while", async (bucket) => ({
+    ...await stuck(bucket),
+    async append() {
+      await full.promise;
+      if (!isFull) return;
+      throw new pul.PulsingRuntimeError("Cannot store: it is full", {
+        kind: "limit-exceeded",
+        retryable: true,
+      });
+    },
+    commit: (group) => void (isFull &&= group.startsWith("$")),
+  }));
+  await using all = await NamedNodes.start(1);
+  const options = { backend: "full for a while", numBuckets: 1 };
+  const writer = await all.soon(all.at(0).queue.write("q", options));
+  const reader = await all.soon(all.at(0).queue.read("q", { group: "g" }));
+  reader.setOffset(1);
+  const put = writer.put({ id: 1 });
+  await all.clock.settle();
+  const commit = reader.commit(); // waits for its turn behind the put
+  await all.clock.settle();
+  const before = all.clock.now();
+  full.resolve();
+  await all.soon(Promise.all([put, commit]));
+  assert.ok(all.clock.now() - before < 1_000, `${all.clock.now() - before} ms`);
 });
 
 test("for await gives each record in its bucket's order, and waits for the next", async () => {

@@ -1,4 +1,4 @@
-/** Queues as users see them, on one node and on two: AC-44 to AC-49. */
+/** Queues as users see them, on one node and on two. */
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
@@ -29,7 +29,7 @@ const numbered = (count: number, from = 0) =>
 const byNumber = (records: readonly pul.QueueRecord[]) =>
   records.map(({ n }) => Number(n)).sort((one, other) => one - other);
 
-test("AC-44: a record's bucket is that of Pulsing, the same for equal texts", async () => {
+test("a record's bucket is that of Pulsing, the same for equal texts", async () => {
   await using system = await pul.actorSystem();
   for (const [index, numBuckets] of [2, 3, 4, 8, 16].entries()) {
     const writer = await system.queue.write(`vectors ${numBuckets}`, { numBuckets });
@@ -40,7 +40,7 @@ test("AC-44: a record's bucket is that of Pulsing, the same for equal texts", as
   }
 });
 
-test("AC-44: a record without the bucket column is refused, and none of its list is stored", async () => {
+test("a record without the bucket column is refused, and none of its list is stored", async () => {
   await using system = await pul.actorSystem();
   const writer = await system.queue.write("q", { bucketColumn: "user" });
   const missing = {
@@ -59,7 +59,7 @@ test("AC-44: a record without the bucket column is refused, and none of its list
   assert.deepEqual(await reader.get(), [{ user: "last" }]);
 });
 
-test("AC-45: a list has a place for each record, and is read before it is flushed", async () => {
+test("a list has a place for each record, and is read before it is flushed", async () => {
   await using system = await pul.actorSystem();
   const writer = await system.queue.write("q");
   const places = await writer.put(numbered(10));
@@ -75,7 +75,7 @@ test("AC-45: a list has a place for each record, and is read before it is flushe
   }
 });
 
-test("AC-46: readers with a rank share all buckets and no one twice", async () => {
+test("readers with a rank share all buckets and no one twice", async () => {
   await using system = await pul.actorSystem();
   const writer = await system.queue.write("q");
   await writer.put(numbered(100));
@@ -90,7 +90,7 @@ test("AC-46: readers with a rank share all buckets and no one twice", async () =
   assert.deepEqual(three.map(({ bucketIds }) => bucketIds), [[0, 3], [1], [2]]);
 });
 
-test("AC-47: a reader goes on where it was, and begins again after reset", async () => {
+test("a reader goes on where it was, and begins again after reset", async () => {
   await using system = await pul.actorSystem();
   const writer = await system.queue.write("q");
   await writer.put(numbered(20));
@@ -104,7 +104,7 @@ test("AC-47: a reader goes on where it was, and begins again after reset", async
   assert.deepEqual(byNumber(await reader.get({ limit: 100 })), byNumber(numbered(20)));
 });
 
-test("AC-48: a get that waits ends when its time is over, and with the first record", async () => {
+test("a get that waits ends when its time is over, and with the first record", async () => {
   await using all = await NamedNodes.start(2);
   const writer = await all.soon(all.at(0).queue.write("q"));
   const reader = await all.soon(all.at(1).queue.read("q"));

@@ -2,7 +2,7 @@
  * Runs the tests of the release that use its public API with today's sources, on this runtime.
  *
  * ```sh
- * deno task test:released
+ * deno task check released
  * bun run tests/released/run.ts queue topic    # only files with one of these words in their path
  * ```
  *
@@ -16,7 +16,7 @@ import { mkdtemp, readFile, rm } from "node:fs/promises";
 import { join } from "node:path";
 import process from "node:process";
 import { ownRuntime } from "../../lib/testing/processes/child_process.ts";
-import { type Counts, readReport } from "../report.ts";
+import { type Counts, readReport } from "../tools/report.ts";
 import { ROOT } from "../source_file.ts";
 import { OUTDATED } from "./outdated_tests.ts";
 import { releaseFolder } from "./release.ts";
@@ -25,7 +25,15 @@ import { copySuite, suiteFiles } from "./suite.ts";
 /** Time for one file, in milliseconds. */
 const TIMEOUT_MS = 600_000;
 
+const HELP = `deno task check released [--help] [WORD...]
+
+Runs the tests of the release with the current code; with words, only files with one in their path.`;
+
 const words = process.argv.slice(2);
+if (words.includes("--help")) {
+  console.log(HELP);
+  process.exit(0);
+}
 const release = await releaseFolder();
 const { usable, internal } = suiteFiles(release);
 const files = usable.filter((file) => words.length === 0 || words.some((w) => file.includes(w)));

@@ -1,4 +1,4 @@
-/** What the others see of a node that is killed, leaves or comes back: AC-59, in virtual time. */
+/** What the others see of a node that is killed, leaves or comes back, in virtual time. */
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
@@ -36,7 +36,7 @@ async function fiveNodes(run: SimulationRun) {
   return { cluster, one, three, waiting, call };
 }
 
-test("AC-59 a killed node is dead for all in a bounded time and never flaps back", async () => {
+test("a killed node is dead for all in a bounded time and never flaps back", async () => {
   await simulate({ seeds: SEEDS }, async (_seed, run) => {
     const { cluster, three, waiting, call } = await fiveNodes(run);
     await using _cluster = cluster;
@@ -58,7 +58,7 @@ test("AC-59 a killed node is dead for all in a bounded time and never flaps back
   });
 });
 
-test("AC-59 a call to a node that vanished fails when the node is declared dead", async () => {
+test("a call to a node that vanished fails when the node is declared dead", async () => {
   await simulate({ seeds: SEEDS }, async (_seed, run) => {
     const { cluster, one, three, call } = await fiveNodes(run);
     await using _cluster = cluster;
@@ -70,7 +70,7 @@ test("AC-59 a call to a node that vanished fails when the node is declared dead"
   });
 });
 
-test("AC-59 a leave is seen within two seconds, and a restarted node is alive beside it", async () => {
+test("a leave is seen within two seconds, and a restarted node is alive beside it", async () => {
   await simulate({ seeds: SEEDS }, async (_seed, run) => {
     await using cluster = await run.start(5);
     const { nodeId } = cluster.at(2).system;

@@ -16,7 +16,7 @@
 // deno-lint-ignore-file no-console -- a command-line tool
 
 import process from "node:process";
-import { readArguments, runTool, UsageError } from "../command_line.ts";
+import { readArguments, runTool, UsageError } from "../tools/command_line.ts";
 import { runScenario, type Scenario, seedsOf } from "./scenario.ts";
 import { SCENARIOS } from "./scenarios.ts";
 

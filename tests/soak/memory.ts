@@ -5,7 +5,7 @@
  */
 
 import process from "node:process";
-import { collect } from "../collector.ts";
+import { collect } from "../leak/collector.ts";
 
 /** Bytes of the heap in use after a garbage collection. */
 export async function liveHeapBytes(): Promise<number> {

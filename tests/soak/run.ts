@@ -2,7 +2,7 @@
  * Soaks a cluster of real processes: load and faults for a chosen time.
  *
  * ```sh
- * deno task soak --minutes 10 --seed 7
+ * deno task check soak --minutes 10 --seed 7
  * ```
  *
  * @module

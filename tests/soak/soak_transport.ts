@@ -6,7 +6,7 @@
 
 import type { Certifier } from "../../lib/contracts/tls_credentials.ts";
 import * as pul from "../../mod.ts";
-import { ConnectionSet } from "../connection_set.ts";
+import { ConnectionSet } from "../link/connection_set.ts";
 
 /** A transport of one node. */
 export class SoakTransport implements pul.Transport {

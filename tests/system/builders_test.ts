@@ -1,4 +1,4 @@
-/** The builders on a running system: AC-36 and what they hand on. */
+/** The builders on a running system, and what they hand on. */
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
@@ -75,7 +75,7 @@ test("an instance with a restart policy is refused: it cannot be made again", as
   assert.equal(await (await never.spawn(new Tally())).ask("x"), 1);
 });
 
-test("AC-36: an anonymous actor is found by no name, and is not supervised", async () => {
+test("an anonymous actor is found by no name, and is not supervised", async () => {
   await using system = await pul.actorSystem();
   const ref = await system.spawn(new Tally());
   assert.deepEqual(system.allNamedActors(), []);

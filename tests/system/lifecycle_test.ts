@@ -1,4 +1,4 @@
-/** Systems and actors begin, end and leave nothing behind: AC-01 to AC-06, AC-22 to AC-28. */
+/** Systems and actors begin, end and leave nothing behind. */
 
 import assert from "node:assert/strict";
 import { ManualClock } from "../../lib/testing/mod.ts";
@@ -25,7 +25,7 @@ const Note = pul.remote(
   { name: "LifecycleNote" },
 );
 
-test("AC-01 before init nothing is initialized and getSystem says so", () => {
+test("before init nothing is initialized and getSystem says so", () => {
   assert.equal(pul.isInitialized(), false);
   assert.throws(
     () => pul.getSystem(),
@@ -34,7 +34,7 @@ test("AC-01 before init nothing is initialized and getSystem says so", () => {
   );
 });
 
-test("AC-02 init twice gives one system, shutdown twice is fine, then init is a new node", async () => {
+test("init twice gives one system, shutdown twice is fine, then init is a new node", async () => {
   const [first, again] = await Promise.all([pul.init(), pul.init()]);
   assert.equal(first, again);
   assert.equal(await pul.init({}), first);
@@ -69,7 +69,7 @@ test("a call to another node after the own shutdown asked to be tried again", as
   assert.ok(pul.isPulsingError(error, "shutdown") && !error.retryable, String(error));
 });
 
-test("AC-02 init with other options than the running system's is refused", async () => {
+test("init with other options than the running system's is refused", async () => {
   await pul.init({ mailboxCapacity: 8 });
   try {
     const error = await pul.init({ mailboxCapacity: 9 }).catch((error: unknown) => error);
@@ -121,7 +121,7 @@ test("init takes options of classes as equal only when they are the same object"
   await pul.shutdown();
 });
 
-test("AC-03 a node is a head or has one, not both", async () => {
+test("a node is a head or has one, not both", async () => {
   const options = { isHeadNode: true, headAddr: "1.2.3.4:8000" };
   await assert.rejects(pul.init(options), /Cannot set both/);
   assert.equal(pul.isInitialized(), false);
@@ -143,7 +143,7 @@ class Recorder {
   }
 }
 
-test("AC-21 a delayed call comes when its time has, a cancelled one never, none after a stop", async () => {
+test("a delayed call comes when its time has, a cancelled one never, none after a stop", async () => {
   const clock = new ManualClock();
   await using system = await pul.actorSystem({ clock, limits: { delayedCalls: 2 } });
   const recorder = await system.spawnClass(Recorder, { name: "recorder" });
@@ -161,7 +161,7 @@ test("AC-21 a delayed call comes when its time has, a cancelled one never, none 
   await clock.advance(2_000);
 });
 
-test("AC-04 port 0 binds a free port, a second system another one", async () => {
+test("port 0 binds a free port, a second system another one", async () => {
   await using one = await pul.actorSystem({ addr: "127.0.0.1:0" });
   await using two = await pul.actorSystem({ addr: "127.0.0.1:0" });
   const ports = [one, two].map((system) => Number(system.addr?.split(":").at(-1)));
@@ -169,12 +169,12 @@ test("AC-04 port 0 binds a free port, a second system another one", async () => 
   assert.notEqual(ports[0], ports[1]);
 });
 
-test("AC-04 a system without addr listens nowhere", async () => {
+test("a system without addr listens nowhere", async () => {
   await using system = await pul.actorSystem();
   assert.equal(system.addr, undefined);
 });
 
-test("AC-05 spawn, resolve and refer before init are refused", async () => {
+test("spawn, resolve and refer before init are refused", async () => {
   const early = [
     () => Note.spawn(),
     () => Note.resolve("note"),
@@ -189,7 +189,7 @@ test("AC-05 spawn, resolve and refer before init are refused", async () => {
   }
 });
 
-test("AC-06 two systems of one process share no actors and no global", async () => {
+test("two systems of one process share no actors and no global", async () => {
   await using one = await pul.actorSystem();
   await using two = await pul.actorSystem();
   await Note.spawn({ system: one, name: "note", args: ["one"] });
@@ -201,7 +201,7 @@ test("AC-06 two systems of one process share no actors and no global", async () 
 });
 
 for (const form of ["sync", "async"] as const) {
-  test(`AC-22 ${form} onStart ends before the first message and gets the actor's id`, async () => {
+  test(`${form} onStart ends before the first message and gets the actor's id`, async () => {
     const seen: unknown[] = [];
     class Starter {
       onStart(id: pul.ActorId, context: pul.CellContext): void | Promise<void> {
@@ -220,7 +220,7 @@ for (const form of ["sync", "async"] as const) {
   });
 }
 
-test("AC-23 stop runs onStop once, is silent for unknown names, and frees the name", async () => {
+test("stop runs onStop once, is silent for unknown names, and frees the name", async () => {
   let stops = 0;
   class Stopper extends Note {
     onStop(): void {
@@ -239,7 +239,7 @@ test("AC-23 stop runs onStop once, is silent for unknown names, and frees the na
   assert.notEqual(second.$ref.actorId, first.$ref.actorId);
 });
 
-test("AC-24 shutdown runs onStop of every actor, named or not, and awaits it", async () => {
+test("shutdown runs onStop of every actor, named or not, and awaits it", async () => {
   const stopped: string[] = [];
   class Leaver {
     readonly #label: string;
@@ -291,7 +291,7 @@ test("calls on their way to a node that shuts down were lost, they move on", asy
   for (const size of sizes) assert.match(size, /: 5000000$/);
 });
 
-test("AC-25 a failing constructor or onStart rejects spawn and frees the name", async () => {
+test("a failing constructor or onStart rejects spawn and frees the name", async () => {
   class BadConstructor {
     constructor() {
       throw new RangeError("no constructor");
@@ -313,7 +313,7 @@ test("AC-25 a failing constructor or onStart rejects spawn and frees the name", 
   await Note.spawn({ system, name: "bad" });
 });
 
-test("AC-26 a taken name is refused and the loser's constructor does not run", async () => {
+test("a taken name is refused and the loser's constructor does not run", async () => {
   let made = 0;
   class Once {
     constructor() {
@@ -330,7 +330,7 @@ test("AC-26 a taken name is refused and the loser's constructor does not run", a
   assert.equal(made, 1);
 });
 
-test("AC-28 resolving a missing name fails after the timeout, not before and not much later", async () => {
+test("resolving a missing name fails after the timeout, not before and not much later", async () => {
   await using system = await pul.actorSystem();
   const start = pul.systemClock.now();
   const error = await system.resolve("nobody", { timeoutMs: 300 }).catch((error: unknown) => error);
@@ -340,14 +340,14 @@ test("AC-28 resolving a missing name fails after the timeout, not before and not
   assert.ok(tookMs >= 300 && tookMs < 1_000, `${tookMs} ms`);
 });
 
-test("AC-28 a name that appears while it is waited for is found", async () => {
+test("a name that appears while it is waited for is found", async () => {
   await using system = await pul.actorSystem();
   const found = Note.resolve("late", { system, timeoutMs: 5_000 });
   await Note.spawn({ system, name: "late", args: ["here"] });
   assert.equal(await (await found).read(), "here");
 });
 
-test("AC-28 a signal ends the wait for a name with its reason", async () => {
+test("a signal ends the wait for a name with its reason", async () => {
   await using system = await pul.actorSystem();
   const controller = new AbortController();
   const { signal } = controller;

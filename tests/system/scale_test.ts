@@ -5,7 +5,7 @@ import { ManualClock, TestCluster } from "../../lib/testing/mod.ts";
 import { type Clock, systemClock } from "../../lib/world/clock.ts";
 import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
-import { hastyClock } from "../hasty_clock.ts";
+import { hastyClock } from "../world/hasty_clock.ts";
 
 class Numbers {
   *upTo(count: number) {

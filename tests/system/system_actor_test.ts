@@ -1,4 +1,4 @@
-/** The actor that tells about its node: AC-37. */
+/** The actor that tells about its node. */
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
@@ -23,7 +23,7 @@ class Worker {
 const coreOf = async (system: pul.ActorSystem, nodeId: string) =>
   (await system.resolve("system/core", { nodeId })).asType(pul.SystemActor);
 
-test("AC-37: ping, health, nodeInfo and metrics have their shapes, ids are texts", async () => {
+test("ping, health, nodeInfo and metrics have their shapes, ids are texts", async () => {
   await using all = await NamedNodes.start(2);
   for (const asking of [0, 1]) {
     const target = all.at(1);

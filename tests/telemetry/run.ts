@@ -7,12 +7,12 @@
 // deno-lint-ignore-file no-console -- a command-line tool
 
 import { printedBy, type Runtime } from "../../lib/testing/processes/child_process.ts";
-import { readArguments, runTool } from "../command_line.ts";
+import { readArguments, runTool } from "../tools/command_line.ts";
 import { checkPrometheus, checkPromtool } from "./prometheus_checks.ts";
 import { checkRollingUpdate } from "./rolling_update.ts";
 import { checkTrace, startShop } from "./shop_cluster.ts";
 
-const HELP = `deno task operations [--short]
+const HELP = `deno task check operations [--short]
 
 Sends one request through a gateway, three nodes, a worker and a queue, and compares the spans that
 arrive over OTLP. Has promtool check the metrics and a Prometheus scrape them; both programs are

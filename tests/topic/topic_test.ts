@@ -1,9 +1,9 @@
 /** Topics on one node: modes, callbacks, loops, readers that come, go, fail and are slow. */
 
 import assert from "node:assert/strict";
-import * as pul from "../../mod.ts";
-import { silentLogger } from "../../lib/world/logger.ts";
 import { ownerOf } from "../../lib/service/key_owners.ts";
+import { silentLogger } from "../../lib/world/logger.ts";
+import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
 
 const MODES: readonly pul.PublishMode[] = [
@@ -12,6 +12,7 @@ const MODES: readonly pul.PublishMode[] = [
   "wait-all",
   "wait-any",
 ];
+
 const NOBODY = {
   success: true,
   delivered: 0,
@@ -450,6 +451,20 @@ test("a message is encoded once, however many readers and nodes there are", asyn
   const writer = await two.topic.write("events");
   assert.equal((await writer.publish(message, { mode: "wait-all" })).delivered, 4);
   for (const { seen } of await Promise.all(readers)) assert.deepEqual(seen, [{ once: 1 }]);
+});
+
+test("a program with a class TopicBroker of its own had no topics", async () => {
+  const Own = pul.remote(
+    class TopicBroker {
+      name(): string {
+        return "mine";
+      }
+    },
+  );
+  await using system = await pul.actorSystem();
+  assert.equal(await (await Own.spawn({ system })).name(), "mine");
+  const writer = await system.topic.write("events");
+  assert.equal((await writer.publish(1, { timeoutMs: 1_000 })).success, true);
 });
 
 test("a loop of an evicted reader ends with an error, after the messages that it had room for", async () => {

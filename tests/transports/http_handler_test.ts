@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import { silentLogger } from "../../lib/world/logger.ts";
 import { eventually, test } from "../harness.ts";
-import { head, RawHttp, settled } from "../raw_http.ts";
+import { head, RawHttp, settled } from "./raw_http.ts";
 
 const echo: pul.HttpHandler = async (request) => new Response(`<${await request.text()}>`);
 

@@ -1,4 +1,4 @@
-/** Nodes whose address is a URL. `deno task networks` does the same through nginx and Caddy. */
+/** Nodes whose address is a URL. `deno task check networks` does the same through nginx and Caddy. */
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";

@@ -75,7 +75,7 @@ export function tellLocally(
   const copy = clone === undefined ? payload : copyOf(clone, method, payload);
   if (clone !== undefined && copy instanceof CopyFailure) return failedTell(copy.error);
   const { mustWait } = inbox;
-  // A promise for each tell of a burst would take half of its time (`bench:peers local-tell`).
+  // A promise for each tell of a burst would take half of its time (`bench peers local-tell`).
   const shared = mustWait && onRefused === undefined ? inbox.joinGroup() : undefined;
   const waiting = mustWait && shared === undefined ? new WaitingTell(method, copy) : undefined;
   const envelope = waiting ?? new Envelope(method, copy);

@@ -16,7 +16,7 @@ const FULL_BYTES = 262_144;
 
 /**
  * The first calls of a larger burst are written ahead of the rest, so that the peer handles them
- * while this side makes the others. That adds a third to the rate (`bench:peers remote-256`).
+ * while this side makes the others. That adds a third to the rate (`bench peers remote-256`).
  */
 const HEAD_START_CALLS = 128;
 
@@ -28,7 +28,7 @@ const ITEM_ROUNDS = 24;
 
 /**
  * Bytes from which a write that waits for items counts no rounds, and waits until no microtask is
- * left. Counting doubles the microtasks of a fast producer (`bench:peers stream`).
+ * left. Counting doubles the microtasks of a fast producer (`bench peers stream`).
  */
 const BURST_BYTES = 512;
 

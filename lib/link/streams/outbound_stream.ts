@@ -27,7 +27,7 @@ const BATCH_MS = 1;
 
 /**
  * Items of a burst between two looks at the clock. A look costs up to a quarter of an item
- * (`bench:peers stream`).
+ * (`bench peers stream`).
  */
 const ITEMS_PER_LOOK = 4;
 

@@ -43,7 +43,7 @@ function delaysOf(spec: Supervision, failures: number, everyMs = 0): readonly (n
   return delaysFor(spec, new Array(failures).fill("failed-start"), everyMs);
 }
 
-test("AC-41 backoff doubles from 100 ms and stays within 20 % of it", () => {
+test("backoff doubles from 100 ms and stays within 20 % of it", () => {
   const spec = specOf({ maxRestarts: 5 });
   assert.deepEqual(delaysOf(spec, 6), [100, 200, 400, 800, 1_600, "give-up"]);
   for (const [earlier, nominal] of [100, 200, 400, 800, 1_600].entries()) {
@@ -52,7 +52,7 @@ test("AC-41 backoff doubles from 100 ms and stays within 20 % of it", () => {
   }
 });
 
-test("AC-41 backoff is never above its cap, whatever the jitter", () => {
+test("backoff is never above its cap, whatever the jitter", () => {
   const spec = specOf({ maxBackoffMs: 300 });
   assert.equal(backoffMs(spec, 2, HIGHEST), 300);
   assert.equal(backoffMs(spec, 9, HIGHEST), 300);
@@ -61,7 +61,7 @@ test("AC-41 backoff is never above its cap, whatever the jitter", () => {
   assert.equal(backoffMs(specOf(), 5_000, NOMINAL), 30_000);
 });
 
-test("AC-41 backoff is between 80 % and the cap, for any numbers (property)", () => {
+test("backoff is between 80 % and the cap, for any numbers (property)", () => {
   const sizes = fc.tuple(fc.nat(100_000), fc.nat(10_000_000));
   fc.assert(
     fc.property(sizes, fc.nat(5_000), fc.integer(), ([one, more], earlier, seed) => {

@@ -9,7 +9,7 @@
 import * as pul from "../../../mod.ts";
 import { ProcessCluster } from "../../../lib/testing/mod.ts";
 import { sleep, systemClock as clock } from "../../../lib/world/clock.ts";
-import { readArguments, runTool, UsageError } from "../../command_line.ts";
+import { readArguments, runTool, UsageError } from "../../tools/command_line.ts";
 import { NatsCluster } from "../../nats/nats_cluster.ts";
 import { whyNoNats } from "../../nats/nats_server.ts";
 import { Draws } from "../../simulation/draws.ts";

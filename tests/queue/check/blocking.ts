@@ -11,7 +11,7 @@ import { bucketOf } from "../../../lib/queue/record_bucket.ts";
 import type { Runtime } from "../../../lib/testing/mod.ts";
 import { sleep, systemClock } from "../../../lib/world/clock.ts";
 import * as pul from "../../../mod.ts";
-import { readArguments, runTool } from "../../command_line.ts";
+import { readArguments, runTool } from "../../tools/command_line.ts";
 import { startScript } from "../../other_runtime.ts";
 import { temporaryFolder } from "../../temporary_folder.ts";
 

@@ -9,7 +9,7 @@ import { summary, violationsText } from "./summary.ts";
 const SEED = 170_012;
 
 mixedTest(
-  "AC-51: a queue in files loses and doubles nothing when a process is killed",
+  "a queue in files loses and doubles nothing when a process is killed",
   async () => {
     const stored = { backend: "sqlite", durability: "flush" } as const;
     const result = await checkProcesses({ durationMs: 3_000, seed: SEED, nodes: 2, ...stored });

@@ -2,7 +2,7 @@
  * Checks a queue in real processes under faults.
  *
  * ```sh
- * deno task queue:check --seconds 60 --seed 7 --durability always
+ * deno task check queue --seconds 60 --seed 7 --durability always
  * ```
  *
  * @module
@@ -10,7 +10,7 @@
 
 // deno-lint-ignore-file no-console -- a command-line tool
 
-import { readArguments, runTool, UsageError } from "../../command_line.ts";
+import { readArguments, runTool, UsageError } from "../../tools/command_line.ts";
 import { checkProcesses, type QueueCheckOptions } from "./queue_check.ts";
 import { progressLine, summary, timeText, violationsText } from "./summary.ts";
 

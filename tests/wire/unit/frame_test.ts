@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { ByteWriter } from "../../../lib/wire/byte_writer.ts";
 import { FrameReader } from "../../../lib/wire/frame.ts";
-import { FrameCollector } from "../../frame_collector.ts";
+import { FrameCollector } from "../frame_collector.ts";
 import { test } from "../../harness.ts";
 
 const CHUNK = [0x31, ...Array(14).keys()];

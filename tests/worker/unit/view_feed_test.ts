@@ -12,7 +12,7 @@ import { ManualClock } from "../../../lib/testing/time/manual_clock.ts";
 import { MirroredView } from "../../../lib/worker/mirrored_view.ts";
 import { ViewFeed } from "../../../lib/worker/view_feed.ts";
 import { eventually, test } from "../../harness.ts";
-import { hastyClock } from "../../hasty_clock.ts";
+import { hastyClock } from "../../world/hasty_clock.ts";
 
 const id = (digit: string | number) => `${digit}`.padStart(32, "0");
 const member = (digit: number, status: Member["status"] = "alive"): Member => ({

@@ -5,7 +5,7 @@ import { inspect } from "node:util";
 import { ActorRef, type ActorTarget } from "../../../../lib/actor/actor_ref.ts";
 import { type AnyProxy, refOfProxy } from "../../../../lib/actor/classes/proxy.ts";
 import { ReplyStream } from "../../../../lib/actor/reply_stream.ts";
-import { faultsOfGlances } from "../../../glances.ts";
+import { faultsOfGlances } from "../../glances.ts";
 import { test } from "../../../harness.ts";
 
 class Person {

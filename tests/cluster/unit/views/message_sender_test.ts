@@ -8,7 +8,7 @@ import { systemClock } from "../../../../lib/world/clock.ts";
 import { silentLogger } from "../../../../lib/world/logger.ts";
 import { RateLimitedWarnings } from "../../../../lib/world/rate_limited_warnings.ts";
 import { eventually, test } from "../../../harness.ts";
-import { hastyClock } from "../../../hasty_clock.ts";
+import { hastyClock } from "../../../world/hasty_clock.ts";
 import { entry, id } from "../fixtures.ts";
 
 const entries = Array.from({ length: 20 }, (_, n) => entry(1, n + 1, "live", `actors/${n}`));

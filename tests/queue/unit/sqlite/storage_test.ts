@@ -27,7 +27,7 @@ import type { BucketOpening, BucketStorage } from "../../../../lib/queue/storage
 import { ManualClock } from "../../../../lib/testing/time/manual_clock.ts";
 import { skip, test } from "../../../harness.ts";
 import { temporaryFolder } from "../../../temporary_folder.ts";
-import { refusal } from "../../../refusal.ts";
+import { refusal } from "../../../nats/refusal.ts";
 
 const ALL = { records: Infinity, bytes: Infinity };
 const BYTES = new Uint8Array(5_000).fill(7);

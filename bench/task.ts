@@ -1,0 +1,39 @@
+/**
+ * The benches by name.
+ *
+ * ```sh
+ * deno task bench                       # lists them
+ * deno task bench wire --runtime bun
+ * ```
+ *
+ * @module
+ */
+
+import { runTool } from "../tests/tools/command_line.ts";
+import { type NamedCommands, runNamed, script } from "../tests/tools/named_commands.ts";
+import { TOPICS } from "./topics.ts";
+
+const BENCHES: NamedCommands = {
+  ...Object.fromEntries(
+    Object.entries(TOPICS).map(([topic, about]) => [
+      topic,
+      { about, steps: [["run", "-A", "bench/run.ts", topic]] },
+    ]),
+  ),
+  all: script("bench/run.ts", "all of the above, in about fifteen minutes"),
+  peers: script("bench/peers/run.ts", "a comparison with other libraries, about fifteen minutes"),
+  jobs: {
+    about: "jobs a second, and memory at a backlog of a million",
+    steps: [["run", "-A", "--v8-flags=--expose-gc", "bench/jobs.ts"]],
+  },
+  telemetry: {
+    ...script("bench/telemetry_costs.ts", "a scrape, a report, and the measuring of calls"),
+    isPlain: true,
+  },
+  start: {
+    ...script("tests/install/start.ts", "download size and start-up time of a hello world"),
+    isPlain: true,
+  },
+};
+
+await runTool((args) => runNamed("bench", BENCHES, args));

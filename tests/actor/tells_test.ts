@@ -1,0 +1,90 @@
+/** A tell that fails is logged, and is no unhandled rejection if nobody awaits it. */
+
+import assert from "node:assert/strict";
+import { StoppedTarget } from "../../lib/actor/cell/stopped_target.ts";
+import * as pul from "../../mod.ts";
+import { eventually, test } from "../harness.ts";
+import { ManualNodes } from "../link/manual_nodes.ts";
+import { unhandled } from "./unhandled.ts";
+
+class Sync {
+  echo(n: number): number {
+    return n;
+  }
+}
+
+test("what is told in vain is logged: to a stopped actor, and what its handler throws", async () => {
+  const lines: string[] = [];
+  const ignore = () => {};
+  const logger = {
+    debug: (text: string) => lines.push(text),
+    info: ignore,
+    warn: ignore,
+    error: (text: string) => lines.push(text),
+  };
+  await using system = await pul.actorSystem({ logger });
+  const ref = await system.spawn({
+    receive: () => {
+      throw new Error("boom");
+    },
+  }, { name: "short" });
+  await ref.tell(1);
+  await eventually(() => lines.includes("a told message failed"));
+  await system.stop("short");
+  await ref.tell(2).catch(ignore);
+  assert.ok(lines.includes("dead letter"));
+});
+
+test("un-awaited tell to a stopped actor with an interceptor", async () => {
+  const nodes = await ManualNodes.listening(1);
+  await using _ = nodes;
+  const cell = await nodes.at(0).spawn(Sync);
+  await nodes.now(cell.stop());
+  using __ = nodes.at(0).node.intercept((_call, next) => next());
+  assert.deepEqual(await unhandled(() => void cell.ref.tell(1)), []);
+});
+
+test("un-awaited tell to another node that is unreachable", async () => {
+  const nodes = await ManualNodes.listening(1);
+  await using _ = nodes;
+  const ref = nodes.at(0).refs.refTo({
+    actorId: "1".repeat(32),
+    nodeId: "2".repeat(32),
+    path: undefined,
+    address: "127.0.0.1:9",
+    className: undefined,
+  });
+  assert.deepEqual(
+    await unhandled(async () => {
+      void ref.tell(1);
+      await nodes.clock.settle();
+    }),
+    [],
+  );
+});
+
+test("un-awaited tell that cannot be encoded", async () => {
+  const nodes = await ManualNodes.listening(2);
+  await using _ = nodes;
+  const ref = nodes.at(0).refTo(await nodes.at(1).spawn(Sync));
+  await nodes.now(ref.asType(Sync).echo(1));
+  assert.deepEqual(
+    await unhandled(async () => {
+      void ref.tell(() => 1);
+      await nodes.clock.settle();
+    }),
+    [],
+  );
+});
+
+test("un-awaited tell through a reference that came back after the stop", async () => {
+  const end = { id: "1".repeat(32), nodeId: "2".repeat(32), reason: "stopped" } as const;
+  const target = new StoppedTarget({
+    path: undefined,
+    actorId: end.id,
+    nodeId: end.nodeId,
+    address: undefined,
+    className: undefined,
+  }, end);
+  assert.deepEqual(await unhandled(() => void new pul.ActorRef(target).tell(1)), []);
+});

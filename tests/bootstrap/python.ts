@@ -1,0 +1,81 @@
+/**
+ * The Python that tests of Ray and torchrun need, where there is one.
+ *
+ * `deno task install:python` installs it; without it those tests are skipped, and say so.
+ *
+ * @module
+ */
+
+import { spawnSync } from "node:child_process";
+import { existsSync, writeFileSync } from "node:fs";
+import { homedir } from "node:os";
+import { join } from "node:path";
+import process from "node:process";
+import { skip, test, type TestOptions } from "../harness.ts";
+
+/** A package that tests need, with a version that is known to do. */
+export type PythonPackage = "ray" | "torch";
+
+/** The versions that are installed. */
+export const PYTHON_VERSIONS: Readonly<Record<PythonPackage, string>> = {
+  ray: "2.58.0",
+  torch: "2.13.0",
+};
+
+/** The modules that the processes of tests start from. */
+const USED_MODULES: Readonly<Record<PythonPackage, string>> = {
+  ray: "ray, ray._private.log_monitor, ray.autoscaler._private.monitor",
+  torch: "torch.distributed.run",
+};
+
+/** Where the packages are installed, once for all checkouts. */
+export const PYTHON_FOLDER: string = join(
+  process.env.XDG_CACHE_HOME ?? join(homedir(), ".cache"),
+  `pulsing-test-python-${Object.values(PYTHON_VERSIONS).join("-")}`,
+);
+
+/** The interpreter: that of `PULSING_TEST_PYTHON`, else the one that was installed. */
+export const PYTHON: string = process.env.PULSING_TEST_PYTHON ??
+  join(PYTHON_FOLDER, "bin", "python");
+
+/** Whether the interpreter is the one in {@link PYTHON_FOLDER}. */
+export const IS_OWN_PYTHON: boolean = process.env.PULSING_TEST_PYTHON === undefined;
+
+/**
+ * Whether the interpreter can really import a package. The first success takes some seconds, and is
+ * noted in the folder of the installed packages.
+ *
+ * It also stores the bytecode of the modules, even where the environment turns that off. Without
+ * it, every Python process of a test compiles them again and needs twice as long to start.
+ */
+export function canImport(name: PythonPackage): boolean {
+  const note = IS_OWN_PYTHON ? join(PYTHON_FOLDER, `${name}.works`) : undefined;
+  if (note !== undefined && existsSync(note) && existsSync(PYTHON)) return true;
+  const env = { ...process.env, PYTHONDONTWRITEBYTECODE: "" };
+  const code = `import ${USED_MODULES[name]}`;
+  const works = spawnSync(PYTHON, ["-c", code], { stdio: "ignore", env }).status === 0;
+  if (works && note !== undefined) writeFileSync(note, "");
+  return works;
+}
+
+const known = new Map<PythonPackage, boolean>();
+
+/**
+ * Registers a test that needs a Python package; without the package it is skipped with the reason.
+ *
+ * @param name The package.
+ * @param title Symbol and criterion in plain words.
+ * @param body Gets the interpreter.
+ * @param options How long it may take.
+ */
+export function pythonTest(
+  name: PythonPackage,
+  title: string,
+  body: (python: string) => Promise<void>,
+  options?: TestOptions,
+): void {
+  const isThere = known.get(name) ?? canImport(name);
+  known.set(name, isThere);
+  if (isThere) test(title, () => body(PYTHON), options);
+  else skip(title, `${PYTHON} cannot import ${name}, "deno task install:python" installs it`);
+}

@@ -1,0 +1,54 @@
+/**
+ * The checks that are not part of `deno task test`.
+ *
+ * ```sh
+ * deno task check                     # lists them
+ * deno task check fuzz --seconds 60
+ * ```
+ *
+ * @module
+ */
+
+import { readdirSync } from "node:fs";
+import config from "../deno.json" with { type: "json" };
+import { runTool } from "./tools/command_line.ts";
+import { type NamedCommands, runNamed, script } from "./tools/named_commands.ts";
+
+const PAGES = readdirSync(new URL("../docs/", import.meta.url))
+  .filter((name) => name.endsWith(".md"))
+  .map((name) => `docs/${name}`);
+
+const CHECKS: NamedCommands = {
+  style: { about: "format and lint rules", steps: [["fmt", "--check"], ["lint"]], isPlain: true },
+  types: {
+    about: "the types of all files, and the doc comments of the exports",
+    steps: [["check"], ["doc", "--lint", ...Object.values(config.exports)]],
+    isPlain: true,
+  },
+  docs: {
+    about: "the examples in the README, the manual and the doc comments",
+    steps: [["test", "--doc", "-A", "README.md", ...PAGES, "mod.ts", "lib", "transports"]],
+    isPlain: true,
+  },
+  publish: {
+    about: "a dry run of publishing to JSR",
+    steps: [["publish", "--dry-run", "--allow-dirty", "--no-check"]],
+    isPlain: true,
+  },
+  examples: script("examples/run.ts", "the output of every example, on Deno and Bun"),
+  fuzz: script("tests/fuzz/run.ts", "input from peers that crashes or hangs a node"),
+  matrix: script("tests/distances/matrix.ts", "one suite over every distance and runtime"),
+  soak: script("tests/soak/run.ts", "losses, duplicates and memory under load and faults"),
+  queue: script("tests/queue/check/run.ts", "a queue in real processes under faults"),
+  leases: script("tests/queue/check/blocking.ts", "leases of jobs that block their event loop"),
+  entities: script("tests/entity/check/run.ts", "entities in real processes under faults"),
+  nats: script("tests/nats/run.ts", "buckets on three NATS servers that fail in turn"),
+  networks: script("tests/networks/run.ts", "NAT, cuts and proxies; needs Linux and root"),
+  operations: script("tests/telemetry/run.ts", "OTLP, a real Prometheus, and a rolling update"),
+  browser: script("tests/browser/run.ts", "the client and the live page in Chromium"),
+  cli: script("tests/cli/run.ts", "the command line as processes, in a pipe and in tmux"),
+  install: script("tests/install/run.ts", "every way to install the package, and every part"),
+  released: script("tests/released/run.ts", "the tests of the release, with the current code"),
+};
+
+await runTool((args) => runNamed("check", CHECKS, args));

@@ -1,0 +1,71 @@
+/** Messages of a topic that a link cannot carry or a node cannot decode. */
+
+import assert from "node:assert/strict";
+import { ownerOf } from "../../lib/service/key_owners.ts";
+import * as pul from "../../mod.ts";
+import { eventually, test } from "../harness.ts";
+
+test("small messages were refused, and readers evicted, where links take little at once", async () => {
+  const limits = { maxMessageBytes: 100_000, chunkThresholdBytes: 65_536 };
+  const options = { addr: "127.0.0.1:0", limits, logger: pul.silentLogger };
+  await using one = await pul.actorSystem(options);
+  await using two = await pul.actorSystem({ ...options, seeds: [`${one.addr}`] });
+  const names = Array.from({ length: 100 }, (_, index) => `news ${index}`);
+  const topic = names.find((name) => ownerOf(one, `topic:${name}`) === one.nodeId)!;
+  const reader = await two.topic.read(topic);
+  let count = 0;
+  reader.onMessage(() => void count++);
+  await reader.start();
+  for (const system of [one, two]) {
+    const writer = await system.topic.write(topic);
+    await Promise.all(Array.from({ length: 300 }, () => writer.publish("x".repeat(1_000))));
+  }
+  await eventually(() => count === 600);
+});
+
+test("a message above the limit of a reader's node cut the link to it again and again", async () => {
+  const options = { addr: "127.0.0.1:0", logger: pul.silentLogger };
+  const limits = { maxMessageBytes: 200_000, chunkThresholdBytes: 65_536 };
+  await using one = await pul.actorSystem(options);
+  await using two = await pul.actorSystem({ ...options, limits, seeds: [`${one.addr}`] });
+  const names = Array.from({ length: 100 }, (_, index) => `news ${index}`);
+  const topic = names.find((name) => ownerOf(one, `topic:${name}`) === one.nodeId)!;
+  const reader = await two.topic.read(topic);
+  const evicted = new Promise<pul.PulsingError>((tell) => reader.onEvicted(tell));
+  const heard: unknown[] = [];
+  reader.onMessage((message) => void heard.push(message));
+  await reader.start();
+  const writer = await one.topic.write(topic);
+  await writer.publish(new Uint8Array(300_000));
+  assert.match((await evicted).message, /may take only smaller ones/);
+  await reader.start();
+  assert.equal((await writer.publish("small", { mode: "wait-all" })).delivered, 1);
+  assert.deepEqual(heard, ["small"]);
+});
+
+test("a message that could not be decoded evicted the readers of all nodes", async () => {
+  const options = { addr: "127.0.0.1:0", logger: pul.silentLogger };
+  await using one = await pul.actorSystem(options);
+  await using two = await pul.actorSystem({ ...options, seeds: [`${one.addr}`] });
+  const heard: unknown[][] = [[], []];
+  const readers: pul.TopicReader[] = [];
+  for (const [index, system] of [one, two].entries()) {
+    const reader = await system.topic.read("events");
+    reader.onMessage((message) => void heard[index]?.push(message));
+    await reader.start();
+    readers.push(reader);
+  }
+  const writer = await one.topic.write("events");
+  const damaged = new pul.ZeroCopyDescriptor({ buffers: [new Uint8Array(4)], checksum: 1 });
+  const all = { mode: "wait-all" } as const;
+  const results = await Promise.all(
+    ["before", damaged, "after"].map((message) => writer.publish(message, all)),
+  );
+  assert.deepEqual(results.map(({ delivered, failed }) => [delivered, failed]), [
+    [2, 0],
+    [0, 2],
+    [2, 0],
+  ]);
+  assert.deepEqual(heard, [["before", "after"], ["before", "after"]]);
+  assert.deepEqual(readers.map(({ missed }) => missed), [1, 1]);
+});
