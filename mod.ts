@@ -258,20 +258,16 @@ export type { RayHeadOptions } from "./lib/bootstrap/ray/head.ts";
 export type { MeetingPoint, Newcomer } from "./lib/system/meeting_point.ts";
 
 // Monitoring and interceptors.
-export {
-  type ActorStatus,
-  type NodeMetrics,
-  type ObservedNode,
-  type SpawnRequest,
-  SystemActor,
-} from "./lib/system/system_actor.ts";
+export { type ObservedNode, type SpawnRequest, SystemActor } from "./lib/system/system_actor.ts";
 export type {
   ActorReport,
+  ActorStatus,
   CallFigures,
   DeadLetterReport,
   EntityFigures,
   FollowedCall,
   LinkReport,
+  NodeMetrics,
   NodeReport,
   QueueFigures,
   ReportQuery,

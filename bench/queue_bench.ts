@@ -16,6 +16,7 @@ import { bucketKey } from "../lib/queue/bucket_name.ts";
 import { ownerOf } from "../lib/service/key_owners.ts";
 import { compare, expectCount, oneAtATime, report, type Row } from "./harness.ts";
 import { Peer } from "./processes.ts";
+import { hostOf } from "../lib/system/services/service_host.ts";
 
 const RECORDS = 20_000;
 const LIST = 1_000;
@@ -61,7 +62,9 @@ function nameOwnedBy(nodeId: string): string {
   const bucketIds = Array.from({ length: NUM_BUCKETS }, (_, bucketId) => bucketId);
   for (let number = 0;; number++) {
     const queue = `bench-${number}`;
-    const owners = bucketIds.map((bucketId) => ownerOf(system, bucketKey({ queue, bucketId })));
+    const owners = bucketIds.map((bucketId) =>
+      ownerOf(hostOf(system), bucketKey({ queue, bucketId }))
+    );
     if (owners.every((owner) => owner === nodeId)) return queue;
   }
 }

@@ -8,7 +8,7 @@ import { asError } from "../errors.ts";
 import type { Snapshot } from "../survey/snapshot.ts";
 import { Survey } from "../survey/survey.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
-import { resourcesOf } from "../system/services/system_internals.ts";
+import { hostOf } from "../system/services/service_host.ts";
 import { randomId, systemRandom } from "../world/random.ts";
 import { frame } from "./page/view_layout.ts";
 import { empty } from "./page/parts.ts";
@@ -73,7 +73,7 @@ export class ContentCache {
   }
 
   #entryOf(place: Place): Entry {
-    const [key, now] = [linkTo(place), resourcesOf(this.#system).clock.now()];
+    const [key, now] = [linkTo(place), hostOf(this.#system).clock.now()];
     for (const [oldest, { usedAt }] of this.#entries) {
       if (this.#entries.size < MAX_PLACES && now - usedAt < FORGET_AFTER_MS) break;
       this.#entries.delete(oldest);

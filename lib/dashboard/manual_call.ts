@@ -18,7 +18,7 @@ import { findActor } from "../survey/node_lookup.ts";
 import { errorOf, isStream, plainValue } from "../survey/plain_value.ts";
 import { timeLimit } from "../survey/timeout_signal.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
-import { resourcesOf } from "../system/services/system_internals.ts";
+import { hostOf } from "../system/services/service_host.ts";
 import type { DashboardCall, DashboardOptions } from "./dashboard_options.ts";
 
 /** Ends a call or a stream that was forgotten in a tab. */
@@ -38,7 +38,7 @@ export interface Caller {
 /** @throws {HttpError} 400 or 403. A viewer who leaves cancels the call. */
 export async function answerCall(request: Request, caller: Caller): Promise<Response> {
   const { system, identity: { user }, allow } = caller;
-  const wanted = readCall(await readJson(request, BODY_LIMITS, resourcesOf(system).clock));
+  const wanted = readCall(await readJson(request, BODY_LIMITS, hostOf(system).clock));
   const { actor, method, args } = wanted;
   if (await allow?.({ user, actor, method, args }) !== true) {
     throw new HttpError(
@@ -82,7 +82,7 @@ async function* outcomes(
   { system, identity }: Caller,
   signal: AbortSignal,
 ): AsyncGenerator<object, void> {
-  using limit = timeLimit(resourcesOf(system).clock, method, { timeoutMs: TIMEOUT_MS, signal });
+  using limit = timeLimit(hostOf(system).clock, method, { timeoutMs: TIMEOUT_MS, signal });
   const options = { signal: limit.signal };
   try {
     const ref = await findActor(system, actor, { node, ...options });

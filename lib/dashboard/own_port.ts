@@ -7,7 +7,7 @@
 import { listenOnSharedPort } from "../../transports/port/listener.ts";
 import { parseHostPort } from "../address.ts";
 import { getSystem } from "../system/global.ts";
-import { resourcesOf } from "../system/services/system_internals.ts";
+import { hostOf } from "../system/services/service_host.ts";
 import { pageApp } from "./dashboard.ts";
 import type { ServeDashboardOptions } from "./dashboard_options.ts";
 
@@ -53,7 +53,7 @@ export async function servePage(
   failure?: () => Error | undefined,
 ): Promise<DashboardServer> {
   const app = pageApp({ ...options, system }, failure);
-  const { limits, logger, ended } = resourcesOf(system);
+  const { limits, logger, ended } = hostOf(system);
   const listener = await listenOnSharedPort({
     address: `127.0.0.1:${checkPort(port)}`,
     accept: (connection) => connection.abort(),

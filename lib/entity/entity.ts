@@ -20,7 +20,12 @@ import { checkNames } from "../options.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
 import { getSystem } from "../system/global.ts";
 import { ENTITY_ID } from "../system/node/ref_table.ts";
-import { onEachNode, partsOf, resourcesOf } from "../system/services/system_internals.ts";
+import {
+  type HostedSystem,
+  hostOf,
+  onEachNode,
+  type ServiceHost,
+} from "../system/services/service_host.ts";
 import type { RefRecord } from "../wire/codec_hooks.ts";
 import { LateModule } from "../world/late_module.ts";
 import type {
@@ -99,8 +104,8 @@ export function entity(cls: EntityClass | string, options: EntityOptions = {}): 
   }
   const definition = define(cls, options);
   const { name, methods, system } = definition;
-  const host = async (node: ActorSystem) => (await code.load()).host(node, definition);
-  const hosting = onEachNode((node) => (system ?? node) === node && host(node));
+  const host = async (node: ServiceHost) => (await code.load()).host(node, definition);
+  const hosting = onEachNode((node) => (system ?? node.system) === node.system && host(node));
   if (system !== undefined) hosting[Symbol.dispose](); // no later system is meant
   // A subclass, so that one class can be declared several times with different options.
   return Object.assign(Object.defineProperty(class extends cls {}, "name", { value: cls.name }), {
@@ -161,10 +166,10 @@ export class EntityTarget implements ActorTarget {
   readonly className: string;
   readonly entityKey: string;
   readonly identity: string;
-  readonly #system: () => ActorSystem;
+  readonly #system: () => HostedSystem;
 
   /** @param system Asked at each call, so that a proxy can be made before its system. */
-  constructor(name: string, key: string, system: () => ActorSystem) {
+  constructor(name: string, key: string, system: () => HostedSystem) {
     this.path = HOST_PREFIX + name;
     this.className = name;
     this.entityKey = key;
@@ -197,15 +202,15 @@ export class EntityTarget implements ActorTarget {
 
   #route<R>(payload: unknown, send: (router: Router, payload: unknown) => Promise<R>): Promise<R> {
     try {
-      const system = this.#system();
+      const services = hostOf(this.#system());
       if (code.loaded !== undefined && waitingCalls === 0) {
-        return send(code.loaded.routerOf(system, this.className), payload);
+        return send(code.loaded.routerOf(services, this.className), payload);
       }
-      const [copy, sendForCaller] = [partsOf(system).refs.copy(payload), bindTurn(send)];
+      const [copy, sendForCaller] = [services.refs.copy(payload), bindTurn(send)];
       waitingCalls++;
       return code.load().then(({ routerOf }) => {
         waitingCalls--;
-        return sendForCaller(routerOf(system, this.className), copy);
+        return sendForCaller(routerOf(services, this.className), copy);
       });
     } catch (error) {
       return Promise.reject(error);
@@ -254,7 +259,7 @@ function checkTypes(definition: EntityDefinition): void {
     if (!holds) throw new TypeError(`Cannot set option "${option}" of "${name}": expected ${what}`);
   };
   checkClassName(name);
-  if (system !== undefined) resourcesOf(system);
+  if (system !== undefined) hostOf(system);
   const isOwn = typeof backend === "function";
   const isKnown = isOwn || ["memory", "sqlite", "nats"].includes(backend);
   expect("backend", '"memory", "sqlite", "nats" or a function', isKnown);

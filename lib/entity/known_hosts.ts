@@ -6,7 +6,7 @@
 
 import type { ActorTarget } from "../actor/actor_ref.ts";
 import type { Metadata } from "../actor/metadata.ts";
-import type { NodeParts } from "../system/node_parts.ts";
+import type { ServiceHost } from "../system/services/service_host.ts";
 import { HOST_PREFIX } from "./entity.ts";
 import { eligible, hashOf, type Host, ownerAmong } from "./placement.ts";
 
@@ -21,15 +21,15 @@ export class KnownHosts {
   readonly path: string;
   /** Why this node cannot open the storage, for callers that find no host. */
   failure: Error | undefined = undefined;
-  readonly #parts: NodeParts;
+  readonly #services: ServiceHost;
   #own: KnownHost | undefined = undefined;
   #isLeaving = false;
   #revision = -1;
   #others: readonly KnownHost[] = [];
   #current: readonly KnownHost[] = [];
 
-  constructor(parts: NodeParts, name: string) {
-    this.#parts = parts;
+  constructor(services: ServiceHost, name: string) {
+    this.#services = services;
     this.name = name;
     this.path = HOST_PREFIX + name;
   }
@@ -75,7 +75,7 @@ export class KnownHosts {
   }
 
   #refresh(): void {
-    const { cluster, refs, node } = this.#parts;
+    const { cluster, refs, node } = this.#services;
     if (cluster.revision === this.#revision) return;
     this.#revision = cluster.revision;
     // The own host is not taken from the registry, where a draining node has no names.

@@ -10,43 +10,39 @@
  * @module
  */
 
-import type { ActorSystem } from "../system/actor_system.ts";
-import { resourcesOf, runningNodes } from "../system/services/system_internals.ts";
+import { runningNodes, type ServiceHost } from "../system/services/service_host.ts";
 import { Router } from "./calls/router.ts";
 import type { EntityDefinition } from "./entity_types.ts";
 import { HostLifecycle } from "./host/host_lifecycle.ts";
 
-const routers = new WeakMap<ActorSystem, Map<string, Router>>();
-const lifecycles = new WeakMap<Router, HostLifecycle>();
+/** The classes that one system calls or runs, by name. */
+class NodeEntities {
+  readonly routers = new Map<string, Router>();
+  readonly lifecycles = new Map<string, HostLifecycle>();
+}
 
 /** The router of a system for one class. */
-export function routerOf(system: ActorSystem, name: string): Router {
-  let byName = routers.get(system);
-  if (byName === undefined) routers.set(system, byName = new Map());
-  let router = byName.get(name);
-  if (router === undefined) byName.set(name, router = new Router(system, name));
+export function routerOf(services: ServiceHost, name: string): Router {
+  const { routers } = services.service(NodeEntities);
+  let router = routers.get(name);
+  if (router === undefined) routers.set(name, router = new Router(services, name));
   return router;
 }
 
 /** Runs the entities of a class on a system, in place of an earlier class of the same name. */
-export function host(system: ActorSystem, definition: EntityDefinition): void {
-  if (resourcesOf(system).draining.aborted) return;
-  const router = routerOf(system, definition.name);
-  const lifecycle = new HostLifecycle(
-    system,
-    definition,
-    router.owners,
-    lifecycles.get(router)?.close(),
-  );
-  lifecycles.set(router, lifecycle);
+export function host(services: ServiceHost, definition: EntityDefinition): void {
+  if (services.draining.aborted) return;
+  const { name } = definition;
+  const { lifecycles } = services.service(NodeEntities);
+  const [{ owners }, earlier] = [routerOf(services, name), lifecycles.get(name)?.close()];
+  lifecycles.set(name, new HostLifecycle(services.inRoom("entity"), definition, owners, earlier));
 }
 
 /** Undoes {@link host} on all systems. */
 export async function unhost(definition: EntityDefinition): Promise<void> {
   await Promise.all(
-    runningNodes().map((system) => {
-      const router = routers.get(system)?.get(definition.name);
-      const lifecycle = router && lifecycles.get(router);
+    runningNodes().map((services) => {
+      const lifecycle = services.service(NodeEntities).lifecycles.get(definition.name);
       return lifecycle?.definition === definition ? lifecycle.close() : undefined;
     }),
   );

@@ -8,7 +8,7 @@ import { type Context, Hono } from "hono";
 import { cors } from "hono/cors";
 import { ActorSystem } from "../system/actor_system.ts";
 import { getSystem } from "../system/global.ts";
-import { resourcesOf } from "../system/services/system_internals.ts";
+import { hostOf } from "../system/services/service_host.ts";
 import { HttpError, notFound, notHandled, toHttpError, withCauseShown } from "./http_error.ts";
 import { type CorsOptions, foreignOrigin, originTest } from "./origins.ts";
 
@@ -125,7 +125,7 @@ export class HttpApp {
     this.#reported.add(error);
     const hasClientLeft = thrown instanceof DOMException && thrown.name === "AbortError";
     if (error.status === 500 && error.cause !== undefined && !hasClientLeft && system) {
-      const { logger } = resourcesOf(system, "http");
+      const { logger } = hostOf(system).inRoom("http");
       logger.warn("the request of a client failed", { ...fields, error: error.cause });
     }
     return this.#options.exposeErrors ? withCauseShown(error) : error;

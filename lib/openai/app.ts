@@ -7,7 +7,7 @@
 import { type Context, type Hono, HttpApp } from "../http/http_app.ts";
 import { keepOpen } from "../http/long_response_settings.ts";
 import { readJson } from "../http/request_body.ts";
-import { resourcesOf } from "../system/services/system_internals.ts";
+import { hostOf } from "../system/services/service_host.ts";
 import { errorBody } from "./api_error.ts";
 import { Catalog } from "./catalog.ts";
 import { beginChat, streamedResponse, wholeResponse } from "./chat.ts";
@@ -100,7 +100,7 @@ class OpenaiApp<User> {
     const report = (error: unknown) =>
       this.http.report(error, visit.system, { model: request.model });
     try {
-      const chat = await beginChat(routed, request, resourcesOf(visit.system));
+      const chat = await beginChat(routed, request, hostOf(visit.system));
       return request.stream
         ? streamedResponse(chat, report)
         : await wholeResponse(chat, this.#limits.maxAnswerChars);
@@ -123,6 +123,6 @@ class OpenaiApp<User> {
   }
 
   #bodyOf({ request, system }: Visit): Promise<unknown> {
-    return readJson(request, this.#limits, resourcesOf(system).clock);
+    return readJson(request, this.#limits, hostOf(system).clock);
   }
 }

@@ -6,7 +6,7 @@
 
 import { HttpError } from "../http/http_error.ts";
 import { InFlightCalls } from "../system/resolving/in_flight_calls.ts";
-import { resourcesOf } from "../system/services/system_internals.ts";
+import { hostOf } from "../system/services/service_host.ts";
 import { unknownModel } from "./api_error.ts";
 import type { OpenaiOptions, Settings } from "./options.ts";
 import type { Visit } from "./routed_request.ts";
@@ -45,7 +45,7 @@ export class Catalog<User> {
 
   /** One entry of that list. */
   describe({ name }: ModelInstances, { system }: Visit): object {
-    this.#created ??= Math.floor(resourcesOf(system).clock.wallTime() / 1_000);
+    this.#created ??= Math.floor(hostOf(system).clock.wallTime() / 1_000);
     return { id: name, object: "model", created: this.#created, owned_by: "pulsing" };
   }
 

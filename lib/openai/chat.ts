@@ -6,7 +6,7 @@
 
 import type { HttpError } from "../http/http_error.ts";
 import { STREAM_HEADERS } from "../http/long_response_settings.ts";
-import type { SystemResources } from "../system/services/system_internals.ts";
+import type { ServiceHost } from "../system/services/service_host.ts";
 import { randomId } from "../world/random.ts";
 import { errorBody } from "./api_error.ts";
 import type { Attempt } from "./attempt.ts";
@@ -36,7 +36,7 @@ const encoder = new TextEncoder();
 export function beginChat(
   routed: RoutedRequest,
   request: ChatRequest,
-  { clock, random }: SystemResources,
+  { clock, random }: ServiceHost,
 ): Promise<BegunChat> {
   const created = Math.floor(clock.wallTime() / 1_000);
   const head = { id: `chatcmpl-${randomId(random)}`, created, model: request.model };

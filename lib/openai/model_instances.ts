@@ -9,7 +9,7 @@ import type { ActorId } from "../address.ts";
 import { HttpError } from "../http/http_error.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
 import type { InFlightCall, InFlightCalls } from "../system/resolving/in_flight_calls.ts";
-import { resourcesOf } from "../system/services/system_internals.ts";
+import { hostOf } from "../system/services/service_host.ts";
 import { Balancer } from "./balancer.ts";
 import type { ChatMessage } from "./model.ts";
 import type { ModelOptions, OpenaiLimits } from "./options.ts";
@@ -75,7 +75,7 @@ export class ModelInstances {
 
   /** Waits for a new instance within the limits, and then does the same as `take`. */
   async takeLater(demand: Demand): Promise<Slot | undefined> {
-    const { clock, draining } = resourcesOf(demand.system);
+    const { clock, draining } = hostOf(demand.system);
     if (draining.aborted || this.#waiting >= this.limits.maxWaitingRequests) return undefined;
     const late = new AbortController();
     const timer = clock.setTimer(() => late.abort(), this.limits.instanceWaitMs);

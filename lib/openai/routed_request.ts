@@ -8,7 +8,7 @@ import type { ActorId } from "../address.ts";
 import { ClientCall } from "../http/client_call.ts";
 import { HttpError } from "../http/http_error.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
-import { addWork, resourcesOf } from "../system/services/system_internals.ts";
+import { hostOf } from "../system/services/service_host.ts";
 import { DrainingError } from "./api_error.ts";
 import { Attempt } from "./attempt.ts";
 import { type Failure, failureOf } from "./failover_decision.ts";
@@ -44,10 +44,10 @@ export class RoutedRequest {
   /** @throws {HttpError} 503: the system is shutting down. */
   constructor(model: ModelInstances, visit: Visit) {
     const { system, request } = visit;
-    if (resourcesOf(system).draining.aborted) throw new DrainingError();
+    if (hostOf(system).draining.aborted) throw new DrainingError();
     this.#model = model;
     this.#visit = visit;
-    this.#work = addWork(system, () => this.#drain());
+    this.#work = hostOf(system).onShutdown("finish", () => this.#drain());
     request.signal.addEventListener("abort", this.#onLeft);
     if (request.signal.aborted) this.end();
   }
@@ -88,7 +88,7 @@ export class RoutedRequest {
         if (!failure.hasRun) continue;
         runs++;
         const fields = { model: this.#model.name, nodeId: slot.instance.nodeId, error };
-        resourcesOf(system, "http").logger.warn(
+        hostOf(system).inRoom("http").logger.warn(
           "an instance failed before its first token",
           fields,
         );
@@ -109,7 +109,7 @@ export class RoutedRequest {
     const { system, request, userJson } = this.#visit;
     const { firstTokenTimeoutMs, idleTimeoutMs } = this.#model.limits;
     const call = new ClientCall(userJson, request.headers.get("traceparent"));
-    const attempt = this.#attempt = new Attempt(slot, call, resourcesOf(system).clock);
+    const attempt = this.#attempt = new Attempt(slot, call, hostOf(system).clock);
     this.#ended.signal.throwIfAborted();
     attempt.limit("first token", firstTokenTimeoutMs, (error) => attempt.end(error));
     await attempt.open(job.method, job.args);
@@ -121,7 +121,7 @@ export class RoutedRequest {
   /** Resolves at the end of the request, which comes by force when the shutdown runs out of time. */
   #drain(): Promise<unknown> {
     const { signal } = this.#ended;
-    const { ended } = resourcesOf(this.#visit.system);
+    const { ended } = hostOf(this.#visit.system);
     ended.addEventListener("abort", () => this.end(ended.reason), { signal });
     return new Promise((resolve) => signal.addEventListener("abort", resolve));
   }

@@ -17,8 +17,7 @@ import type {
 import { fromHex } from "../world/hex.ts";
 import { randomId } from "../world/random.ts";
 import { TimeSlice } from "../world/time_slice.ts";
-import type { ActorSystem } from "../system/actor_system.ts";
-import { resourcesOf } from "../system/services/system_internals.ts";
+import type { ServiceHost } from "../system/services/service_host.ts";
 import { Waiting } from "../system/services/waiting.ts";
 import { withStorageFolder } from "./backends.ts";
 import { SelectedBuckets } from "./clients/selected_buckets.ts";
@@ -45,38 +44,39 @@ import { ReaderJobs } from "./workers/reader_jobs.ts";
 const JOIN_MS = 5_000;
 
 /** The queues of a cluster, reached through one system. */
-export function queuesOf(system: ActorSystem): Queues {
-  const { clock } = resourcesOf(system);
+export function queuesOf(root: ServiceHost): Queues {
+  const host = root.inRoom("queue");
+  const { clock } = host;
   return {
-    write: (name, options) => write(system, name, options),
-    read: (name, options) => read(system, name, options),
-    work: (name, handler, options) => work(system, name, handler, options),
+    write: (name, options) => write(host, name, options),
+    read: (name, options) => read(host, name, options),
+    work: (name, handler, options) => work(host, name, handler, options),
     deadLetters: async (name, options) =>
-      new DeadJobs(await openKnown(system, name, options), options?.group),
-    list: () => listQueues(system),
-    stats: async (name, options) => await (await openKnown(system, name, options)).stats(),
-    remove: async (name, options) => await remove(await open(system, name, options), clock),
+      new DeadJobs(await openKnown(host, name, options), options?.group),
+    list: () => listQueues(host),
+    stats: async (name, options) => await (await openKnown(host, name, options)).stats(),
+    remove: async (name, options) => await remove(await open(host, name, options), clock),
     removeGroup: async (name, group, options) => {
       checkGroup(name, group);
-      await remove(await open(system, name, options), clock, group);
+      await remove(await open(host, name, options), clock, group);
     },
   };
 }
 
 async function write<T extends object>(
-  system: ActorSystem,
+  host: ServiceHost,
   queue: string,
   options: QueueWriteOptions = {},
 ): Promise<QueueWriter<T>> {
   checkQueueName(queue);
   const { definition, batchSize } = resolveWriteOptions(queue, options);
-  const handle = new QueueHandle(system, queue, await withStorageFolder(definition));
+  const handle = new QueueHandle(host, queue, await withStorageFolder(definition));
   await handle.open(options.signal);
   if (options.retention !== undefined) {
     await handle.retain({ ...options.retention }, options.signal);
   }
   const { bucketColumn = "", numBuckets = 0 } = handle.definition; // `open` has learnt both
-  const { clock, random, observer, limits: { maxMessageBytes } } = resourcesOf(system);
+  const { clock, random, observer, limits: { maxMessageBytes } } = host;
   const waiting = new Waiting(clock);
   const writerId = fromHex(randomId(random));
   return new ShardedWriter({
@@ -95,21 +95,20 @@ async function write<T extends object>(
 }
 
 async function read<T extends object>(
-  system: ActorSystem,
+  host: ServiceHost,
   queue: string,
   options: QueueReadOptions = {},
 ): Promise<QueueReader<T>> {
   const terms = leaseTermsOf(queue, options);
-  const handle = await open(system, queue, options);
-  const resources = resourcesOf(system, "queue");
-  const waiting = new Waiting(resources.clock);
+  const handle = await open(host, queue, options);
+  const waiting = new Waiting(host.clock);
   const { group } = options;
   const buckets = group === undefined ? new SelectedBuckets(handle, options) : new GroupBuckets({
     handle,
     group,
     leaseMs: terms.leaseMs,
-    reader: randomId(resources.random),
-    resources,
+    reader: randomId(host.random),
+    host,
     waiting,
   });
   try {
@@ -118,12 +117,12 @@ async function read<T extends object>(
     await buckets.close();
     throw error;
   }
-  const openTaker = () => new ReaderJobs<T>(system, handle, terms);
-  return new ShardedReader({ system, handle, buckets, group, openTaker });
+  const openTaker = () => new ReaderJobs<T>(host, handle, terms);
+  return new ShardedReader({ host, handle, buckets, group, openTaker });
 }
 
 async function work<T extends object>(
-  system: ActorSystem,
+  host: ServiceHost,
   queue: string,
   handler: JobHandler<T>,
   options: QueueWorkOptions = {},
@@ -134,28 +133,28 @@ async function work<T extends object>(
   }
   const terms = workTermsOf(queue, options);
   const handle = new QueueHandle(
-    system,
+    host,
     queue,
     await withStorageFolder(definitionIn(queue, options)),
   );
   await handle.open(options.signal);
-  const { clock, draining } = resourcesOf(system);
+  const { clock, draining } = host;
   draining.throwIfAborted();
-  const source = new JobSource(system, handle, terms);
+  const source = new JobSource(host, handle, terms);
   await endsWithin(clock, source.until(() => !source.isAwaited), JOIN_MS);
   const { failure } = source;
-  if (failure === undefined) return new JobWorker({ system, queue, source, handler, terms });
+  if (failure === undefined) return new JobWorker({ host, queue, source, handler, terms });
   await source.close();
   throw failure;
 }
 
 /** Refuses an unknown queue. It would look empty, although it may have records on a disk. */
 async function openKnown(
-  system: ActorSystem,
+  host: ServiceHost,
   queue: string,
   options?: QueueReadOptions,
 ): Promise<QueueHandle> {
-  const handle = await open(system, queue, options);
+  const handle = await open(host, queue, options);
   const { backend, numBuckets } = handle.definition;
   if (backend !== undefined || numBuckets !== undefined) return handle;
   throw new PulsingRuntimeError(
@@ -166,13 +165,13 @@ async function openKnown(
 
 /** Opens a queue without deciding on its buckets, which is up to its first writer. */
 async function open(
-  system: ActorSystem,
+  host: ServiceHost,
   queue: string,
   options: QueueReadOptions = {},
 ): Promise<QueueHandle> {
   checkQueueName(queue);
   const definition = await withStorageFolder(resolveReadOptions(queue, options));
-  const handle = new QueueHandle(system, queue, definition);
+  const handle = new QueueHandle(host, queue, definition);
   await handle.open(options.signal);
   return handle;
 }

@@ -13,9 +13,8 @@ import type { NodeId } from "../address.ts";
 import { isReachable } from "../cluster/membership/member.ts";
 import { isPulsingError, PulsingRuntimeError } from "../errors.ts";
 import { rendezvousOwner } from "./rendezvous.ts";
-import type { ActorSystem } from "../system/actor_system.ts";
 import { SystemActor } from "../system/system_actor.ts";
-import { resourcesOf } from "../system/services/system_internals.ts";
+import type { ServiceHost } from "../system/services/service_host.ts";
 
 /** See {@link otherOwners}. */
 const LAST_GROUP_MS = 2_000;
@@ -35,9 +34,9 @@ export interface KeyedActor<C extends ActorClass> {
 }
 
 /** The nodes that can own keys, as far as this node knows. Suspect nodes keep their keys. */
-export function possibleOwners(system: ActorSystem): readonly NodeId[] {
-  const listening = system.members().filter((member) => isReachable(member) && member.addr !== "");
-  return listening.length === 0 ? [system.nodeId] : listening.map(({ nodeId }) => nodeId);
+export function possibleOwners(host: ServiceHost): readonly NodeId[] {
+  const listening = host.members().filter((member) => isReachable(member) && member.addr !== "");
+  return listening.length === 0 ? [host.nodeId] : listening.map(({ nodeId }) => nodeId);
 }
 
 /**
@@ -47,13 +46,13 @@ export function possibleOwners(system: ActorSystem): readonly NodeId[] {
  * it asks the first ones. Each group has the nodes that have become known since the group before.
  * A group that begins late is the last one: nodes that keep joining must not keep this one asking.
  */
-export function* otherOwners(system: ActorSystem): Generator<readonly NodeId[], void> {
-  const asked = new Set([system.nodeId]);
-  const { clock } = resourcesOf(system);
+export function* otherOwners(host: ServiceHost): Generator<readonly NodeId[], void> {
+  const asked = new Set([host.nodeId]);
+  const { clock } = host;
   const lateAt = clock.now() + LAST_GROUP_MS;
   for (let isLast = false; !isLast;) {
     isLast = clock.now() >= lateAt;
-    const others = possibleOwners(system).filter((nodeId) => !asked.has(nodeId));
+    const others = possibleOwners(host).filter((nodeId) => !asked.has(nodeId));
     if (others.length === 0) return;
     for (const nodeId of others) asked.add(nodeId);
     yield others;
@@ -61,8 +60,8 @@ export function* otherOwners(system: ActorSystem): Generator<readonly NodeId[], 
 }
 
 /** Whether a node is known to be dead or to have left. An unknown node may be alive. */
-export function isGone(system: ActorSystem, nodeId: NodeId): boolean {
-  return system.members().some((member) => member.nodeId === nodeId && !isReachable(member));
+export function isGone(host: ServiceHost, nodeId: NodeId): boolean {
+  return host.members().some((member) => member.nodeId === nodeId && !isReachable(member));
 }
 
 /**
@@ -71,13 +70,13 @@ export function isGone(system: ActorSystem, nodeId: NodeId): boolean {
  * @param except Members that must not own it.
  */
 export function ownerOf(
-  system: ActorSystem,
+  host: ServiceHost,
   key: string,
   except: ReadonlySet<NodeId> = NOBODY,
 ): NodeId {
-  const owners = possibleOwners(system);
+  const owners = possibleOwners(host);
   const others = except.size === 0 ? owners : owners.filter((nodeId) => !except.has(nodeId));
-  return rendezvousOwner(key, others) ?? system.nodeId;
+  return rendezvousOwner(key, others) ?? host.nodeId;
 }
 
 const NOBODY: ReadonlySet<NodeId> = new Set();
@@ -93,11 +92,11 @@ const NOBODY: ReadonlySet<NodeId> = new Set();
  * all retryable: the node is gone. Kind `"class-not-registered"`: the node does not know the class.
  */
 export async function actorOn<C extends ActorClass>(
-  system: ActorSystem,
+  host: ServiceHost,
   nodeId: NodeId,
   { name, cls, args }: KeyedActor<C>,
 ): Promise<ActorProxy<InstanceType<C>>> {
-  const core = await coreOf(system, nodeId);
+  const core = await coreOf(host, nodeId);
   const found = await core.find(name);
   if (found !== undefined) return found.asType(cls);
   try {
@@ -118,16 +117,16 @@ export async function actorOn<C extends ActorClass>(
 
 /** Finds an actor by name on one node, also if other nodes do not know the name. */
 export async function findOn<C extends ActorClass>(
-  system: ActorSystem,
+  host: ServiceHost,
   nodeId: NodeId,
   name: string,
   cls: C,
 ): Promise<ActorProxy<InstanceType<C>> | undefined> {
-  return (await (await coreOf(system, nodeId)).find(name))?.asType(cls);
+  return (await (await coreOf(host, nodeId)).find(name))?.asType(cls);
 }
 
-async function coreOf(system: ActorSystem, nodeId: NodeId): Promise<ActorProxy<SystemActor>> {
-  return (await system.resolve("system/core", { nodeId })).asType(SystemActor);
+async function coreOf(host: ServiceHost, nodeId: NodeId): Promise<ActorProxy<SystemActor>> {
+  return (await host.system.resolve("system/core", { nodeId })).asType(SystemActor);
 }
 
 /** A change that concerns the owners of keys. */
@@ -146,25 +145,21 @@ export type OwnersChange =
  * @returns Removes the listener when it is disposed.
  */
 export function onOwnersChange(
-  system: ActorSystem,
+  host: ServiceHost,
   listener: (change: OwnersChange) => void,
 ): Disposable {
-  let watch = watches.get(system);
-  if (watch === undefined) watches.set(system, watch = new OwnersWatch(system));
-  return watch.add(listener);
+  return host.service(OwnersWatch).add(listener);
 }
-
-const watches = new WeakMap<ActorSystem, OwnersWatch>();
 
 /** Shares one subscription to the members among many listeners. */
 class OwnersWatch {
-  readonly #system: ActorSystem;
+  readonly #host: ServiceHost;
   readonly #listeners = new Set<(change: OwnersChange) => void>();
   #ended = new AbortController();
   #isDue = false;
 
-  constructor(system: ActorSystem) {
-    this.#system = system;
+  constructor(host: ServiceHost) {
+    this.#host = host;
   }
 
   add(listener: (change: OwnersChange) => void): Disposable {
@@ -181,11 +176,11 @@ class OwnersWatch {
 
   #follow({ signal }: AbortController): void {
     const follow = async () => {
-      for await (const _ of resourcesOf(this.#system).nodeEvents(signal)) this.#tellSoon();
+      for await (const _ of this.#host.nodeEvents(signal)) this.#tellSoon();
       this.#tell("shutdown");
     };
     follow().catch((error) => {
-      const { logger } = resourcesOf(this.#system);
+      const { logger } = this.#host;
       if (!signal.aborted) logger.debug("the owners of keys are not followed", { error });
     });
   }
@@ -194,7 +189,7 @@ class OwnersWatch {
   #tellSoon(): void {
     if (this.#isDue) return;
     this.#isDue = true;
-    resourcesOf(this.#system).clock.defer(() => {
+    this.#host.clock.defer(() => {
       this.#isDue = false;
       this.#tell("nodes");
     });

@@ -6,7 +6,7 @@
 
 import { DEFAULT_NAMESPACE, type NodeId, SYSTEM_NAMESPACE } from "../address.ts";
 import type { ActorReport, ReportQuery } from "../system/node_report.ts";
-import type { ActorStatus } from "../system/system_actor.ts";
+import type { ActorStatus } from "../system/node_report.ts";
 
 /** An actor and its node. Nodes of version 0.1 measure no calls. */
 export type ActorRow = ActorStatus & Partial<ActorReport> & {

@@ -13,6 +13,7 @@ import type { ActorSystem } from "../system/actor_system.ts";
 import { loadOutsideCalls } from "../world/async_scope.ts";
 import { sum } from "./number_formats.ts";
 import { type ActorSearch, findActor } from "./node_lookup.ts";
+import { hostOf } from "../system/services/service_host.ts";
 
 const HOSTS = "system/entities/";
 const MAX_KEYS = 30;
@@ -104,7 +105,7 @@ export async function ownerOf(
 ): Promise<ActorTarget | undefined> {
   if (!(target instanceof EntityTarget)) return undefined;
   const { routerOf } = await loadOutsideCalls(() => import("../entity/node_entities.ts"));
-  return routerOf(system, target.className).owners.of(target.entityKey)?.target;
+  return routerOf(hostOf(system), target.className).owners.of(target.entityKey)?.target;
 }
 
 /** Reads a key that a person has typed: plain text, or JSON for a list of texts. */

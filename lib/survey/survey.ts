@@ -11,7 +11,7 @@ import type { NodeId } from "../address.ts";
 import { isReachable, type Member } from "../cluster/membership/member.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
 import type { ReportQuery } from "../system/node_report.ts";
-import { resourcesOf } from "../system/services/system_internals.ts";
+import { hostOf } from "../system/services/service_host.ts";
 import { type Clock, endsWithin } from "../world/clock.ts";
 import { sum } from "./number_formats.ts";
 import { NodePoller } from "./node_poller.ts";
@@ -65,7 +65,7 @@ export class Survey {
 
   constructor(system: ActorSystem, options: SurveyOptions) {
     this.#system = system;
-    this.#clock = resourcesOf(system).clock;
+    this.#clock = hostOf(system).clock;
     this.#options = options;
   }
 

@@ -32,9 +32,9 @@ import type { InitOptions } from "./options/init_options.ts";
 import { resolveOptions, type SystemOptions } from "./options/system_options.ts";
 import { defaultTransport, namedTransport } from "./options/named_transports.ts";
 import { Placement } from "./placement.ts";
-import { Resolver } from "./resolving/resolver.ts";
+import type { Resolver } from "./resolving/resolver.ts";
 import { lazyQueues, lazyTopics } from "./services/lazy_services.ts";
-import { addNode, setParts, setResources } from "./services/system_internals.ts";
+import { addNode } from "./services/service_host.ts";
 import { Workers } from "./workers/workers.ts";
 import type { OtherThreads } from "./workers/other_threads.ts";
 import { checkResolveOptions, type ResolveOptions } from "./resolving/resolve_options.ts";
@@ -102,19 +102,15 @@ export class ActorSystem implements AsyncDisposable {
     this.#threads = threads;
     const log = new NodeLog(given.logger, given.clock);
     const options = { ...given, logger: log.logger };
-    const { clock, random, logger, limits } = options;
-    const nodeEvents = (signal: AbortSignal) => this.#resolver.nodeEvents(signal);
-    const observer = () => this.#node.observer;
     const nodeOptions = threads instanceof Workers ? options : undefined;
-    setResources(this, { nodeOptions, clock, random, logger, limits, nodeEvents, observer });
-    const parts = this.#parts = new NodeParts({ options, network, threads, log, system: this });
-    const { node, refs, cluster } = parts;
-    setParts(this, parts);
+    const plan = { options, nodeOptions, network, threads, log, system: this };
+    const parts = this.#parts = new NodeParts(plan);
+    const { node, cluster } = parts;
     this.nodeId = log.nodeId = node.nodeId;
     this.#node = node;
     this.#cluster = cluster;
     this.#lifecycle = new NodeLifecycle(parts, options, threads);
-    this.#resolver = new Resolver(node, refs, cluster, (id) => threads.has(id));
+    this.#resolver = parts.resolver;
     this.#placement = new Placement(node, this.#resolver, cluster, threads);
     this.#mounted = new MountedActors(parts.spawning, options.logger, (name) => this.#cellOf(name));
   }
@@ -150,7 +146,9 @@ export class ActorSystem implements AsyncDisposable {
       await system.shutdown();
       throw error;
     }
-    if (system.addr !== undefined || !system.#lifecycle.hasNodesToJoin) addNode(system);
+    if (system.addr !== undefined || !system.#lifecycle.hasNodesToJoin) {
+      addNode(system.#parts.services);
+    }
     return system;
   }
 
@@ -161,12 +159,12 @@ export class ActorSystem implements AsyncDisposable {
 
   /** The queues of the cluster: logs of records that many readers share. */
   get queue(): Queues {
-    return lazyQueues(() => this);
+    return lazyQueues(() => this.#parts.services);
   }
 
   /** The topics of the cluster: each message goes to every reader. */
   get topic(): Topics {
-    return lazyTopics(() => this);
+    return lazyTopics(() => this.#parts.services);
   }
 
   /** The messages that arrived at this node and reached no actor. */
@@ -467,7 +465,7 @@ export class ActorSystem implements AsyncDisposable {
   async shutdown(): Promise<void> {
     this.#threads.refuseInWorker("shut down");
     if (this.#shutdown === undefined) {
-      this.#shutdown = this.#lifecycle.close(this);
+      this.#shutdown = this.#lifecycle.close();
       this.#onShutdown();
     }
     await this.#shutdown;

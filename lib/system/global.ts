@@ -17,7 +17,7 @@ import { defaultTransport } from "./options/named_transports.ts";
 import { type InitOptions, isSameOptions } from "./options/init_options.ts";
 import type { SpawnOptions } from "../actor/spawn_options.ts";
 import type { ResolveOptions } from "./resolving/resolve_options.ts";
-import { resourcesOf } from "./services/system_internals.ts";
+import { hostOf } from "./services/service_host.ts";
 import { withVariables } from "./options/environment_options.ts";
 
 /** Options of {@link resolve}. */
@@ -316,7 +316,7 @@ function isRunning(
   const system = candidate?.system;
   // During a shutdown, running calls and loops still use it.
   return system !== undefined &&
-    (candidate?.ending === undefined || !resourcesOf(system).ended.aborted);
+    (candidate?.ending === undefined || !hostOf(system).ended.aborted);
 }
 
 function currentSystem(): ActorSystem | undefined {

@@ -8,6 +8,7 @@ import type { Queues } from "../contracts/queues.ts";
 import type { Topics } from "../contracts/topics.ts";
 import { getSystem } from "./global.ts";
 import { lazyQueues, lazyTopics } from "./services/lazy_services.ts";
+import { hostOf } from "./services/service_host.ts";
 
 /**
  * Queues of the global system: logs of records that many readers can share.
@@ -28,7 +29,7 @@ import { lazyQueues, lazyTopics } from "./services/lazy_services.ts";
  * await pul.shutdown();
  * ```
  */
-export const queue: Queues = lazyQueues(getSystem);
+export const queue: Queues = lazyQueues(() => hostOf(getSystem()));
 
 /**
  * Topics of the global system: each message goes to every reader.
@@ -53,4 +54,4 @@ export const queue: Queues = lazyQueues(getSystem);
  * await pul.shutdown();
  * ```
  */
-export const topic: Topics = lazyTopics(getSystem);
+export const topic: Topics = lazyTopics(() => hostOf(getSystem()));

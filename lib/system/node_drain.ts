@@ -5,10 +5,8 @@
  */
 
 import type { Timer } from "../world/clock.ts";
-import type { ActorSystem } from "./actor_system.ts";
 import type { ShutdownDeadline } from "./node/shutdown_deadline.ts";
 import type { NodeParts } from "./node_parts.ts";
-import { runShutdownTasks } from "./services/system_internals.ts";
 import { ThreadShutdown } from "./thread_shutdown.ts";
 import type { OtherThreads } from "./workers/other_threads.ts";
 
@@ -23,7 +21,6 @@ const HAND_OVER = { share: 0.5, mostMs: 5_000 };
 export class NodeDrain {
   /** All steps share it. */
   readonly deadline: ShutdownDeadline;
-  readonly #system: ActorSystem;
   readonly #parts: NodeParts;
   readonly #threads: OtherThreads;
   readonly #own: ThreadShutdown;
@@ -31,14 +28,13 @@ export class NodeDrain {
   #handingOver: Promise<unknown> | undefined = undefined;
 
   /** Begins the shutdown: from here on the node takes no new work. */
-  constructor(system: ActorSystem, parts: NodeParts, threads: OtherThreads) {
-    const { node, links } = parts;
-    this.#system = system;
+  constructor(parts: NodeParts, threads: OtherThreads) {
+    const { node, links, services } = parts;
     this.#parts = parts;
     this.#threads = threads;
     const { shutdownTimeoutMs } = node.limits;
     const allLinks = [...links.all, ...threads.links];
-    this.#own = new ThreadShutdown(system, node, allLinks, shutdownTimeoutMs);
+    this.#own = new ThreadShutdown(services, allLinks, shutdownTimeoutMs);
     this.deadline = this.#own.deadline;
     const keptMs = Math.min(HAND_OVER.share * shutdownTimeoutMs, HAND_OVER.mostMs);
     const handOver = () => void this.#handOver();
@@ -81,6 +77,6 @@ export class NodeDrain {
 
   #handOver(): Promise<unknown> | undefined {
     this.#handOverTimer.cancel();
-    return this.#handingOver ??= runShutdownTasks(this.#system, this.deadline.hookMs);
+    return this.#handingOver ??= this.#parts.services.runPhase("hand-over", this.deadline.hookMs);
   }
 }

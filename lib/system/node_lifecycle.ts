@@ -6,7 +6,6 @@
  */
 
 import { loadOutsideCalls } from "../world/async_scope.ts";
-import type { ActorSystem } from "./actor_system.ts";
 import type { Readiness } from "./node/http_endpoints.ts";
 import type { NodeParts } from "./node_parts.ts";
 import { NodeDrain } from "./node_drain.ts";
@@ -43,7 +42,7 @@ export class NodeLifecycle {
   }
 
   /** Shuts the system down when the process gets SIGTERM or a Ctrl+C, then ends the process. */
-  async endOnSignal(system: ActorSystem): Promise<void> {
+  async endOnSignal(system: { shutdown(): Promise<void> }): Promise<void> {
     const { beforeTermination } = await loadOutsideCalls(() => import("../world/termination.ts"));
     const { clock } = this.#options;
     const run = async () => {
@@ -78,10 +77,10 @@ export class NodeLifecycle {
    *
    * If the node has nothing to do, its actors begin to stop before this returns.
    */
-  async close(system: ActorSystem): Promise<void> {
+  async close(): Promise<void> {
     const { cluster, watches, network } = this.#parts;
     this.#readiness = "shutting down";
-    const shutdown = new NodeDrain(system, this.#parts, this.#threads);
+    const shutdown = new NodeDrain(this.#parts, this.#threads);
     const { deadline } = shutdown;
     const finished = shutdown.finishWork();
     if (finished !== undefined) await finished;

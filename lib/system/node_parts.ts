@@ -19,6 +19,8 @@ import type { SystemOptions } from "./options/system_options.ts";
 import { RefTable } from "./node/ref_table.ts";
 import { RemoteTargetHost } from "./node/remote_target_host.ts";
 import { isRuntimeActor, isRuntimeClass } from "./services/runtime_actor_marks.ts";
+import { type HostedSystem, ServiceHost } from "./services/service_host.ts";
+import { Resolver } from "./resolving/resolver.ts";
 import { Spawning } from "./spawning.ts";
 import { observe, type ObservedNode, SystemActor } from "./system_actor.ts";
 import type { OtherThreads, ThreadParts } from "./workers/other_threads.ts";
@@ -35,11 +37,13 @@ const monitorCode = new LateModule(
 /** What a node is made from. */
 export interface NodePlan<N extends Network> {
   readonly options: SystemOptions;
+  /** The same options, except in a worker thread. */
+  readonly nodeOptions?: SystemOptions | undefined;
   readonly network: MakeNetwork<N>;
   readonly threads: OtherThreads;
   readonly log: NodeLog;
   /** The system that actors see in their context. */
-  readonly system: ThreadParts["system"];
+  readonly system: HostedSystem & ThreadParts["system"];
 }
 
 /** Makes the parts of a node. None of them listens or dials yet. */
@@ -51,12 +55,14 @@ export class NodeParts<N extends Network = Network> {
   readonly network: N;
   readonly links: N["links"];
   readonly cluster: N["cluster"];
+  readonly resolver: Resolver;
+  readonly services: ServiceHost;
   readonly #observed: ObservedNode;
   readonly #plan: NodePlan<N>;
   #monitor: Promise<NodeMonitor> | undefined = undefined;
 
   constructor(plan: NodePlan<N>) {
-    const { options, network, threads, system } = this.#plan = plan;
+    const { options, nodeOptions, network, threads, system } = this.#plan = plan;
     const monitor = () => this.monitor();
     const node = this.node = this.#localNode(plan);
     const spawning = this.spawning = new Spawning(node);
@@ -77,16 +83,21 @@ export class NodeParts<N extends Network = Network> {
     const { links, cluster } = this.network;
     this.links = links;
     this.cluster = cluster;
-    threads.open({ node, refs, spawning, cluster, options, system });
+    const { random, logger } = options;
+    const nodeEvents = (signal: AbortSignal) => this.resolver.nodeEvents(signal);
+    const parts = { system, node, refs, cluster, random, logger, nodeOptions, nodeEvents };
+    const host = this.services = new ServiceHost(parts);
+    threads.open({ node, refs, spawning, cluster, options, system, host });
+    this.resolver = new Resolver(node, refs, cluster, (id) => threads.has(id));
   }
 
   /** Loads and makes the monitor of the node at its first use. */
   monitor(): Promise<NodeMonitor> {
-    const { system, log, threads, options: { telemetry } } = this.#plan;
+    const { log, threads, options: { telemetry } } = this.#plan;
     return this.#monitor ??= monitorCode.load().then(({ openMonitor }) =>
       openMonitor({
         node: this.node,
-        system,
+        host: this.services,
         log,
         telemetry,
         observed: this.#observed,

@@ -7,8 +7,58 @@
  * @module
  */
 
-import type { ActorId, NodeId } from "../address.ts";
-import type { ActorStatus, NodeMetrics } from "./system_actor.ts";
+import type { CellState } from "../actor/cell/actor_lifecycle.ts";
+import type { ActorId, ActorPath, NodeId } from "../address.ts";
+import type { ByteCounters } from "../link/sent_byte_counters.ts";
+
+/** The state of one actor, as its node reports it. */
+export interface ActorStatus {
+  /** The id of the actor. */
+  readonly actorId: ActorId;
+  /** The path of the actor; absent if it is anonymous. */
+  readonly path?: ActorPath;
+  /** The class and key of an entity, such as `Room("lobby")`. A long key is shortened. */
+  readonly entity?: string;
+  /** The registered name of its class; absent for actors with `receive`. */
+  readonly className?: string;
+  /** Whether it is starting, running, restarting or stopping. */
+  readonly state: CellState;
+  /** Waiting messages, including those of senders that wait for room in the mailbox. */
+  readonly mailboxDepth: number;
+  /**
+   * Messages that it has not finished: those that wait, those that it is handling, and calls whose
+   * stream has not ended.
+   */
+  readonly inFlight: number;
+  /** Restarts so far. */
+  readonly restarts: number;
+  /** Milliseconds since it was spawned. */
+  readonly ageMs: number;
+}
+
+/** What a node has counted since it started. */
+export interface NodeMetrics extends Readonly<ByteCounters> {
+  /** Actors at the moment. */
+  readonly actors: number;
+  /** The sum of {@link ActorStatus.inFlight} of all actors. */
+  readonly inFlight: number;
+  /** Messages that actors have taken from their mailboxes. */
+  readonly messagesTotal: number;
+  /** Spawned actors. */
+  readonly actorsCreated: number;
+  /** Actors that have ended, for any reason. */
+  readonly actorsStopped: number;
+  /** Restarts of actors. */
+  readonly restarts: number;
+  /** Messages that reached no actor. */
+  readonly deadLetters: number;
+  /** Running workers: threads of the node that run actors. */
+  readonly workers: number;
+  /** Workers that do not answer because they are computing; their actors wait. */
+  readonly silentWorkers: number;
+  /** Milliseconds since the node started. */
+  readonly uptimeMs: number;
+}
 
 /** Chooses the parts of a {@link NodeReport} that can be long. */
 export interface ReportQuery {

@@ -5,17 +5,15 @@
  */
 
 import type { ActorCell } from "../actor/cell/actor_cell.ts";
-import type { CellState } from "../actor/cell/actor_lifecycle.ts";
 import type { ActorRef } from "../actor/actor_ref.ts";
 import { Refusal } from "../actor/calls/refusal.ts";
 import type { ClassSpawnOptions } from "../actor/spawn_options.ts";
-import type { ByteCounters } from "../link/sent_byte_counters.ts";
 import {
   definedNames,
   definitionNamed,
   type RemoteClassDefinition,
 } from "../actor/classes/remote_class.ts";
-import { type ActorId, type ActorPath, lookupPath, type NodeId } from "../address.ts";
+import { lookupPath, type NodeId } from "../address.ts";
 import type { Member } from "../cluster/membership/member.ts";
 import { asError, PulsingRuntimeError } from "../errors.ts";
 import type { LocalNode } from "./node/local_node.ts";
@@ -23,57 +21,7 @@ import { isDeclaredRuntimeActor, runtimeActor } from "./services/runtime_actor_m
 import type { Spawning } from "./spawning.ts";
 import { loadServices } from "./services/lazy_services.ts";
 import type { OtherThreads } from "./workers/other_threads.ts";
-import type { NodeReport, ReportQuery } from "./node_report.ts";
-import type { NodeMonitor } from "./telemetry/node_monitor.ts";
-
-/** The state of one actor, as its node reports it. */
-export interface ActorStatus {
-  /** The id of the actor. */
-  readonly actorId: ActorId;
-  /** The path of the actor; absent if it is anonymous. */
-  readonly path?: ActorPath;
-  /** The class and key of an entity, such as `Room("lobby")`. A long key is shortened. */
-  readonly entity?: string;
-  /** The registered name of its class; absent for actors with `receive`. */
-  readonly className?: string;
-  /** Whether it is starting, running, restarting or stopping. */
-  readonly state: CellState;
-  /** Waiting messages, including those of senders that wait for room in the mailbox. */
-  readonly mailboxDepth: number;
-  /**
-   * Messages that it has not finished: those that wait, those that it is handling, and calls whose
-   * stream has not ended.
-   */
-  readonly inFlight: number;
-  /** Restarts so far. */
-  readonly restarts: number;
-  /** Milliseconds since it was spawned. */
-  readonly ageMs: number;
-}
-
-/** What a node has counted since it started. */
-export interface NodeMetrics extends Readonly<ByteCounters> {
-  /** Actors at the moment. */
-  readonly actors: number;
-  /** The sum of {@link ActorStatus.inFlight} of all actors. */
-  readonly inFlight: number;
-  /** Messages that actors have taken from their mailboxes. */
-  readonly messagesTotal: number;
-  /** Spawned actors. */
-  readonly actorsCreated: number;
-  /** Actors that have ended, for any reason. */
-  readonly actorsStopped: number;
-  /** Restarts of actors. */
-  readonly restarts: number;
-  /** Messages that reached no actor. */
-  readonly deadLetters: number;
-  /** Running workers: threads of the node that run actors. */
-  readonly workers: number;
-  /** Workers that do not answer because they are computing; their actors wait. */
-  readonly silentWorkers: number;
-  /** Milliseconds since the node started. */
-  readonly uptimeMs: number;
-}
+import type { ActorStatus, NodeMetrics, NodeReport, ReportQuery } from "./node_report.ts";
 
 /** The request of another node to spawn an actor. */
 export interface SpawnRequest {
@@ -219,7 +167,7 @@ export interface ObservedParts {
   readonly node: LocalNode;
   readonly spawning: Spawning;
   readonly threads: OtherThreads;
-  monitor(): Promise<NodeMonitor>;
+  monitor(): Promise<{ report(query: ReportQuery): NodeReport }>;
   members(): readonly Member[];
 }
 

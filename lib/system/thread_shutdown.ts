@@ -14,22 +14,16 @@
 import type { ActorCell } from "../actor/cell/actor_cell.ts";
 import type { Link } from "../link/link.ts";
 import { endsWithin } from "../world/clock.ts";
-import type { ActorSystem } from "./actor_system.ts";
 import type { LocalNode } from "./node/local_node.ts";
 import { ShutdownDeadline } from "./node/shutdown_deadline.ts";
 import { isRuntimeActor, isRuntimeClass } from "./services/runtime_actor_marks.ts";
-import {
-  abortWaits,
-  beginDraining,
-  pendingDeliveries,
-  resourcesOf,
-} from "./services/system_internals.ts";
+import type { ServiceHost } from "./services/service_host.ts";
 
 /** Ends the work of one thread, then its actors. */
 export class ThreadShutdown {
   /** All actors of the thread share it. */
   readonly deadline: ShutdownDeadline;
-  readonly #system: ActorSystem;
+  readonly #host: ServiceHost;
   readonly #node: LocalNode;
   /** Loops over queues and topics whose bodies are running; `undefined` when they have ended. */
   #loops: Promise<unknown> | undefined;
@@ -41,13 +35,14 @@ export class ThreadShutdown {
    * @param links The links of the thread to other nodes and threads.
    * @param timeoutMs How long the shutdown may take.
    */
-  constructor(system: ActorSystem, node: LocalNode, links: readonly Link[], timeoutMs: number) {
-    this.#system = system;
+  constructor(host: ServiceHost, links: readonly Link[], timeoutMs: number) {
+    const { node } = this.#host = host;
     this.#node = node;
     this.deadline = new ShutdownDeadline(node.clock, timeoutMs);
     node.drain(this.deadline);
-    this.#loops = beginDraining(system)?.finally(() => this.#loops = undefined);
-    const { reason } = resourcesOf(system).draining;
+    host.abort("draining");
+    this.#loops = host.runPhase("finish", timeoutMs)?.finally(() => this.#loops = undefined);
+    const { reason } = host.draining;
     for (const cell of node.cells()) {
       if (isBusyUserActor(cell)) cell.runner.failUnawaitedStreams(reason);
     }
@@ -85,7 +80,7 @@ export class ThreadShutdown {
 
   /** Fails all waits for queues and topics: no call may go on after this. */
   endWaits(): void {
-    abortWaits(this.#system);
+    this.#host.abort("ended");
   }
 
   /** Stops the actors of the runtime. */
@@ -108,14 +103,14 @@ export class ThreadShutdown {
 
   /** Waits for the messages that hooks have sent, and leaves time for the steps after it. */
   #deliver(): Promise<unknown> | undefined {
-    const pending = pendingDeliveries(this.#system);
-    if (pending.length === 0) return undefined;
-    return endsWithin(this.#node.clock, Promise.all(pending), this.deadline.hookMs / 2);
+    const timeoutMs = this.deadline.hookMs / 2;
+    const pending = this.#host.runPhase("deliver", timeoutMs);
+    return pending && endsWithin(this.#node.clock, pending, timeoutMs);
   }
 
   #running(): readonly Promise<unknown>[] {
-    const running = pendingDeliveries(this.#system);
-    if (this.#loops !== undefined) running.push(this.#loops);
+    const deliveries = this.#host.runPhase("deliver", this.deadline.callsMs);
+    const running = [deliveries, this.#loops].filter((work) => work !== undefined);
     for (const cell of this.#node.cells()) {
       const idle = isBusyUserActor(cell) ? cell.whenIdle() : undefined;
       if (idle !== undefined) running.push(idle);

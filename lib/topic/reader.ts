@@ -13,8 +13,7 @@ import { MessageIterator } from "./message_iterator.ts";
 import { MAX_FAILURES } from "./broker/subscriber.ts";
 import type { TopicSession } from "./session/topic_session.ts";
 import type { Logger } from "../world/logger.ts";
-import type { SystemResources } from "../system/services/system_internals.ts";
-import type { ObservedWork } from "../actor/call_observer.ts";
+import type { ObservedWork, ServiceHost } from "../system/services/service_host.ts";
 
 /** What a reader needs. */
 export interface ReaderParts {
@@ -23,7 +22,7 @@ export interface ReaderParts {
   readonly capacity: number;
   readonly logger: Logger;
   readonly waiting: Waiting;
-  readonly observer?: SystemResources["observer"];
+  readonly observer?: ServiceHost["observer"];
   /** Returns the session of this node for the topic. */
   session(): TopicSession;
 }

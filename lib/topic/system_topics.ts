@@ -7,8 +7,7 @@
 import { DEFAULT_TOPIC_OUTBOX, MAX_IDLE_TOPICS } from "../fixed_limits.ts";
 import { checkNames } from "../options.ts";
 import { randomId } from "../world/random.ts";
-import type { ActorSystem } from "../system/actor_system.ts";
-import { addWork, resourcesOf } from "../system/services/system_internals.ts";
+import type { ServiceHost } from "../system/services/service_host.ts";
 import type {
   TopicReader,
   TopicReadOptions,
@@ -28,32 +27,26 @@ const READ_NAMES: ReadonlySet<string> = new Set<keyof TopicReadOptions>([
   "outboxCapacity",
 ]);
 
-const topics = new WeakMap<ActorSystem, SystemTopics>();
-
 /** The topics of a system, always the same object. */
-export function topicsOf(system: ActorSystem): Topics {
-  const known = topics.get(system);
-  if (known !== undefined) return known;
-  const made = new SystemTopics(system);
-  topics.set(system, made);
-  return made;
+export function topicsOf(host: ServiceHost): Topics {
+  return host.service(SystemTopics);
 }
 
 /** Opens topics, and has one session for each topic that is used. */
 class SystemTopics implements Topics {
-  readonly #system: ActorSystem;
+  readonly #host: ServiceHost;
   readonly #waiting: Waiting;
   readonly #sessions = new Map<string, TopicSession>();
 
-  constructor(system: ActorSystem) {
-    this.#system = system;
-    this.#waiting = new Waiting(resourcesOf(system).clock);
-    addWork(system, () => this.#endReaders());
+  constructor(host: ServiceHost) {
+    this.#host = host.inRoom("topic");
+    this.#waiting = new Waiting(host.clock);
+    host.onShutdown("finish", () => this.#endReaders());
   }
 
   // deno-lint-ignore require-await -- what is wrong rejects
   async write<T>(name: string, options: TopicWriteOptions = {}): Promise<TopicWriter<T>> {
-    if (resourcesOf(this.#system).ended.aborted) throw shutDown(name);
+    if (this.#host.ended.aborted) throw shutDown(name);
     checkNames("write", options, WRITE_NAMES);
     const { writerId = this.#newId("writer") } = options;
     return new Writer<T>({
@@ -61,14 +54,14 @@ class SystemTopics implements Topics {
       writerId: checkText("writerId", writerId),
       isNamed: options.writerId !== undefined,
       waiting: this.#waiting,
-      observer: resourcesOf(this.#system).observer,
+      observer: this.#host.observer,
       session: () => this.#sessionOf(name),
     });
   }
 
   // deno-lint-ignore require-await -- what is wrong rejects
   async read<T>(name: string, options: TopicReadOptions = {}): Promise<TopicReader<T>> {
-    if (resourcesOf(this.#system).draining.aborted) throw shutDown(name);
+    if (this.#host.draining.aborted) throw shutDown(name);
     checkNames("read", options, READ_NAMES);
     const { readerId = this.#newId("reader"), outboxCapacity = DEFAULT_TOPIC_OUTBOX } = options;
     if (!Number.isSafeInteger(outboxCapacity) || outboxCapacity < 1) {
@@ -80,9 +73,9 @@ class SystemTopics implements Topics {
       topic: checkText("topic", name),
       readerId: checkText("readerId", readerId),
       capacity: outboxCapacity,
-      logger: resourcesOf(this.#system, "topic").logger,
+      logger: this.#host.logger,
       waiting: this.#waiting,
-      observer: resourcesOf(this.#system).observer,
+      observer: this.#host.observer,
       session: () => this.#sessionOf(name),
     });
   }
@@ -93,14 +86,14 @@ class SystemTopics implements Topics {
   }
 
   #newId(kind: string): string {
-    return `${kind}_${randomId(resourcesOf(this.#system).random).slice(0, 8)}`;
+    return `${kind}_${randomId(this.#host.random).slice(0, 8)}`;
   }
 
   #sessionOf(topic: string): TopicSession {
     const known = this.#sessions.get(topic);
     if (known !== undefined) return known;
     if (this.#sessions.size >= MAX_IDLE_TOPICS) this.#endOldestIdle();
-    const session = new TopicSession(this.#system, topic, () => {
+    const session = new TopicSession(this.#host, topic, () => {
       if (this.#sessions.get(topic) === session) this.#sessions.delete(topic);
     });
     this.#sessions.set(topic, session);

@@ -15,7 +15,7 @@ import type {
 } from "../contracts/topics.ts";
 import { checkWait, type Waiting } from "../system/services/waiting.ts";
 import type { TopicSession } from "./session/topic_session.ts";
-import type { SystemResources } from "../system/services/system_internals.ts";
+import type { ServiceHost } from "../system/services/service_host.ts";
 import { currentGate } from "../service/run_outside_call.ts";
 
 const OPTION_NAMES: ReadonlySet<string> = new Set<keyof PublishOptions>([
@@ -33,7 +33,7 @@ export interface WriterParts {
   /** Whether the user has chosen the id: then a reader may have the same one. */
   readonly isNamed: boolean;
   readonly waiting: Waiting;
-  readonly observer?: SystemResources["observer"];
+  readonly observer?: ServiceHost["observer"];
   /** Returns the session of this node for the topic. */
   session(): TopicSession;
 }

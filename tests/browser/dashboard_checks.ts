@@ -10,7 +10,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { Browser, Page } from "playwright-core";
 import { serveDashboard } from "../../lib/dashboard/mod.ts";
 import { TABS } from "../../lib/dashboard/place.ts";
-import { resourcesOf } from "../../lib/system/services/system_internals.ts";
+import { hostOf } from "../../lib/system/services/service_host.ts";
 import type { Runtime } from "../../lib/testing/processes/child_process.ts";
 import * as pul from "../../mod.ts";
 import { Desk } from "../cli/desk.ts";
@@ -164,7 +164,7 @@ export const DASHBOARD_CHECKS: Readonly<Record<string, (shop: Shop) => Promise<s
   async "users' text stays text in warnings, failed jobs and the state of an entity"(
     { page, url, system },
   ) {
-    resourcesOf(system).logger.warn(MARKUP, { [MARKUP]: MARKUP });
+    hostOf(system).logger.warn(MARKUP, { [MARKUP]: MARKUP });
     await (await Desk.resolve("desk", { system })).fill(MARKUP, MARKUP);
     await (await system.resolve("checkout")).asAny().order(MARKUP, MARKUP);
     await page.goto(`${url}?view=log`);

@@ -4,7 +4,7 @@ import * as pul from "../../mod.ts";
 import { MemoryStorage } from "../../lib/entity/memory_storage.ts";
 import { routerOf } from "../../lib/entity/node_entities.ts";
 import type { HostStats, InspectedEntity } from "../../lib/entity/protocol.ts";
-import { resourcesOf } from "../../lib/system/services/system_internals.ts";
+import { hostOf } from "../../lib/system/services/service_host.ts";
 import { TestCluster, type TestClusterOptions } from "../../lib/testing/mod.ts";
 import { sleep } from "../../lib/world/clock.ts";
 
@@ -43,7 +43,7 @@ export function code(body: Body<unknown>): number {
 
 /** Waits within an actor, on the clock of its node. */
 export function pause(ms: number): Promise<void> {
-  return sleep(resourcesOf(pul.context().system).clock, ms);
+  return sleep(hostOf(pul.context().system).clock, ms);
 }
 
 export class Rig implements AsyncDisposable {
@@ -96,7 +96,7 @@ export class Rig implements AsyncDisposable {
 
   /** A key that belongs to a node. */
   keyOn(index: number): string {
-    const { owners } = routerOf(this.cluster.at(index).system, "Box");
+    const { owners } = routerOf(hostOf(this.cluster.at(index).system), "Box");
     return KEYS.find((key) => owners.isOwn(JSON.stringify(key)))!;
   }
 

@@ -6,7 +6,7 @@
 
 import * as pul from "../../mod.ts";
 import type { ChatDelta, ChatModel, ChatRequest, EmbeddingModel } from "../../lib/openai/mod.ts";
-import { resourcesOf } from "../../lib/system/services/system_internals.ts";
+import { hostOf } from "../../lib/system/services/service_host.ts";
 import { sleep } from "../../lib/world/clock.ts";
 
 /**
@@ -44,7 +44,7 @@ export class ScriptedModel implements ChatModel, EmbeddingModel {
         this.stepsTaken++;
         if (typeof step === "string" && step in ERRORS) throw ERRORS[step]!();
         if (typeof step !== "number") yield step === "<node>" ? nodeId : step;
-        else await sleep(resourcesOf(system).clock, step, signal).catch(() => {});
+        else await sleep(hostOf(system).clock, step, signal).catch(() => {});
         if (signal.aborted) return; // quietly, as engines do: it must not look like a complete answer
       }
     } finally {

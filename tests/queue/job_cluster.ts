@@ -3,7 +3,7 @@
 import * as pul from "../../mod.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
 import { sleep } from "../../lib/world/clock.ts";
-import { resourcesOf } from "../../lib/system/services/system_internals.ts";
+import { hostOf } from "../../lib/system/services/service_host.ts";
 import { Shelf } from "../simulation/shelf.ts";
 import { temporaryFolder } from "../temporary_folder.ts";
 
@@ -46,7 +46,7 @@ export async function jobCluster(
   const owned = stack.move();
   return {
     ...{ cluster, queue, writer, storage, run },
-    sleep: (ms, node = 0) => sleep(resourcesOf(cluster.at(node).system).clock, ms),
+    sleep: (ms, node = 0) => sleep(hostOf(cluster.at(node).system).clock, ms),
     workers: async () => (await run(cluster.systems[0]!.queue.stats("q", storage))).groups.workers!,
     reader: (options, node = 0) =>
       run(cluster.at(node).system.queue.read("q", { group: "workers", ...storage, ...options })),

@@ -6,6 +6,7 @@ import { bucketKey } from "../../lib/queue/bucket_name.ts";
 import { ownerOf } from "../../lib/service/key_owners.ts";
 import { test } from "../harness.ts";
 import { NamedNodes } from "../cluster/named_nodes.ts";
+import { hostOf } from "../../lib/system/services/service_host.ts";
 
 /** Puts and gets what its callers want through handles that all of them share. */
 class Desk {
@@ -55,7 +56,7 @@ async function office(slowness: { appendMs?: number; readMs?: number }) {
   });
   const names = Array.from({ length: 64 }, (_, n) => `q${n}`);
   const name = names.find((queue) =>
-    ownerOf(all.at(1), bucketKey({ queue, bucketId: 0 })) === all.at(0).nodeId
+    ownerOf(hostOf(all.at(1)), bucketKey({ queue, bucketId: 0 })) === all.at(0).nodeId
   );
   assert.ok(name !== undefined);
   const { queue } = all.at(1);

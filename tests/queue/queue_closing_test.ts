@@ -1,14 +1,19 @@
 /** How readers end: when they are closed, and when their system shuts down. */
 
 import assert from "node:assert/strict";
-import { beginDraining, runShutdownTasks } from "../../lib/system/services/system_internals.ts";
 import { sleep, systemClock } from "../../lib/world/clock.ts";
 import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
 import { NamedNodes } from "../cluster/named_nodes.ts";
+import { hostOf } from "../../lib/system/services/service_host.ts";
 
 interface Job {
   readonly id: number;
+}
+
+function beginDraining(system: pul.ActorSystem): Promise<unknown> | undefined {
+  hostOf(system).abort("draining");
+  return hostOf(system).runPhase("finish", 5_000);
 }
 
 /** Both ways to end a reader. */
@@ -279,7 +284,7 @@ test("puts and commits failed when their node shut down and had given its bucket
   await all.soon(reader.get({ limit: 1 }));
   const next = other.queue.read<Job>("jobs", { group: "late" }); // its group is new at the next owner
   await all.soon(Promise.resolve(beginDraining(system)));
-  const given = Promise.resolve(runShutdownTasks(system, 5_000));
+  const given = Promise.resolve(hostOf(system).runPhase("hand-over", 5_000));
   const during = writer.put({ id: 4 });
   await all.soon(given);
   await all.soon(Promise.all([during, writer.put({ id: 5 }), reader.commit()]));

@@ -9,6 +9,7 @@ import { TestCluster } from "../../lib/testing/mod.ts";
 import { test } from "../harness.ts";
 import { Shelf } from "../simulation/shelf.ts";
 import { jobCluster, numbered } from "./job_cluster.ts";
+import { hostOf } from "../../lib/system/services/service_host.ts";
 
 test("a job runs once, whichever write fails and whether or not it was stored", async () => {
   using shelf = new Shelf("failing", () => true);
@@ -94,13 +95,15 @@ test("the leases of a blocked worker counted as kept at an owner that was cut of
   const request = { group: "g", holder: "abc", serial: 0, limit: 1, attempts: 1, leaseMs: 5_000 };
   const owners = Object.values((await at.run(at.writer.stats())).buckets).map((one) => one.nodeId);
   for (const [bucketId, nodeId] of owners.entries()) {
-    const bucket = await at.run(actorOn(system, nodeId, bucketActor({ queue: "q", bucketId })));
+    const bucket = await at.run(
+      actorOn(hostOf(system), nodeId, bucketActor({ queue: "q", bucketId })),
+    );
     await at.run(bucket.takeJobs(request));
   }
   at.cluster.partition([0], [1]);
   const kept = new Set<number>();
   keepAtOwners(
-    system,
+    hostOf(system),
     { id: "abc", queue: "q", numBuckets: 8, leaseMs: 5_000 },
     (id) => kept.add(id),
   );

@@ -8,6 +8,7 @@ import * as pul from "../../mod.ts";
 import { NamedNodes } from "../cluster/named_nodes.ts";
 import { eventually, test } from "../harness.ts";
 import { stuck } from "./stuck_storage.ts";
+import { hostOf } from "../../lib/system/services/service_host.ts";
 
 test("two first writers made one queue with two numbers of buckets", async () => {
   await using system = await pul.actorSystem();
@@ -73,7 +74,7 @@ test("a commit that came while its bucket was given to another node counted here
   await using system = await pul.actorSystem();
   await (await system.queue.write("q", { numBuckets: 1 })).put({ id: 1 });
   const { name } = bucketActor({ queue: "q", bucketId: 0 });
-  const bucket = await findOn(system, system.nodeId, name, QueueBucket);
+  const bucket = await findOn(hostOf(system), system.nodeId, name, QueueBucket);
   assert.ok(bucket !== undefined);
   for await (const { grant } of bucket.attend("g", "a reader")) {
     const left = bucket.leave(system.nodeId, 0); // no other node owns it, by what this one knows

@@ -5,6 +5,7 @@ import { bucketActor } from "../../lib/queue/bucket/bucket.ts";
 import { actorOn } from "../../lib/service/key_owners.ts";
 import { test } from "../harness.ts";
 import { jobCluster, numbered } from "./job_cluster.ts";
+import { hostOf } from "../../lib/system/services/service_host.ts";
 
 for (const backend of ["memory", "sqlite"] as const) {
   test(`${backend}: records end by age, by size, or when all groups have them`, async () => {
@@ -97,7 +98,7 @@ test("a put whose answer was lost was stored again after retention had deleted i
   const first = await run(at.queue.write("short", { numBuckets: 1, retention: { maxAgeMs: 400 } }));
   const { nodeId } = (await run(first.stats())).buckets[0]!;
   const bucket = await run(
-    actorOn(cluster.at(0).system, nodeId, bucketActor({ queue: "short", bucketId: 0 })),
+    actorOn(hostOf(cluster.at(0).system), nodeId, bucketActor({ queue: "short", bucketId: 0 })),
   );
   await run(first.put({ id: 1 }));
   const [batch] = await run(bucket.read(0, { records: 1, bytes: 1 }, false));

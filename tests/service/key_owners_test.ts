@@ -11,6 +11,7 @@ import {
 } from "../../lib/service/key_owners.ts";
 import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
+import { hostOf } from "../../lib/system/services/service_host.ts";
 
 const Tally = pul.remote(
   class KeyedTally {
@@ -31,7 +32,8 @@ const tally: KeyedActor<typeof Tally> = {
   cls: Tally,
   args: ["one"],
 };
-const of = (system: pul.ActorSystem) => actorOn(system, ownerOf(system, tally.key), tally);
+const of = (system: pul.ActorSystem) =>
+  actorOn(hostOf(system), ownerOf(hostOf(system), tally.key), tally);
 
 async function nodes(count: number): Promise<pul.ActorSystem[]> {
   const systems: pul.ActorSystem[] = [];
@@ -48,27 +50,27 @@ test("a keyed actor is one for all nodes, also when all look for it at once", as
   const found = await Promise.all([...systems, ...systems].map(of));
   const counts = await Promise.all(found.map((actor) => actor.add()));
   assert.deepEqual(counts.sort(), [1, 2, 3, 4, 5, 6].map((count) => `one ${count}`));
-  assert.equal(new Set(systems.map((system) => ownerOf(system, tally.key))).size, 1);
+  assert.equal(new Set(systems.map((system) => ownerOf(hostOf(system), tally.key))).size, 1);
   await Promise.all(systems.map((system) => system.shutdown()));
 });
 
 test("a keyed actor is made anew by the next owner, of which listeners are told", async () => {
   const systems = await nodes(2);
-  const owner = ownerOf(systems[0]!, tally.key);
+  const owner = ownerOf(hostOf(systems[0]!), tally.key);
   const first = await of(systems[0]!);
   assert.equal(first.$ref.nodeId, owner);
   assert.equal(await first.add(), "one 1");
   const [lost, other] = systems[0]!.nodeId === owner ? systems : systems.toReversed();
   let changes = 0;
-  using _ = onOwnersChange(other!, () => changes++);
+  using _ = onOwnersChange(hostOf(other!), () => changes++);
   await eventually(() => changes > 0);
   changes = 0;
-  assert.ok(!isGone(other!, lost!.nodeId));
+  assert.ok(!isGone(hostOf(other!), lost!.nodeId));
   await lost!.shutdown();
-  await eventually(() => changes > 0 && ownerOf(other!, tally.key) === other!.nodeId);
-  assert.ok(isGone(other!, lost!.nodeId));
-  assert.ok(!isGone(other!, "f".repeat(32)), "one of which nothing is known may live");
-  assert.equal(await findOn(other!, other!.nodeId, tally.name, Tally), undefined);
+  await eventually(() => changes > 0 && ownerOf(hostOf(other!), tally.key) === other!.nodeId);
+  assert.ok(isGone(hostOf(other!), lost!.nodeId));
+  assert.ok(!isGone(hostOf(other!), "f".repeat(32)), "one of which nothing is known may live");
+  assert.equal(await findOn(hostOf(other!), other!.nodeId, tally.name, Tally), undefined);
   await assert.rejects(first.add());
   assert.equal(await (await of(other!)).add(), "one 1");
   await other!.shutdown();
@@ -76,6 +78,6 @@ test("a keyed actor is made anew by the next owner, of which listeners are told"
 
 test("a system alone owns every key", async () => {
   await using system = await pul.actorSystem();
-  assert.equal(ownerOf(system, "anything"), system.nodeId);
+  assert.equal(ownerOf(hostOf(system), "anything"), system.nodeId);
   assert.equal(await (await of(system)).add(), "one 1");
 });

@@ -10,6 +10,7 @@ import { TestCluster } from "../../lib/testing/mod.ts";
 import { test } from "../harness.ts";
 import { repetitions } from "../test_length.ts";
 import { Shelf } from "./shelf.ts";
+import { hostOf } from "../../lib/system/services/service_host.ts";
 
 interface Numbered extends pul.QueueRecord {
   readonly n: number;
@@ -84,7 +85,7 @@ test("a bucket in memory is lost with its node, and goes on with the next owner"
 
 test("a queue forgot what it is when the node of its first bucket was lost", async () => {
   await using cluster = await TestCluster.start(3, { seed: 5 });
-  const first = ownerOf(cluster.at(0).system, bucketKey({ queue: "q", bucketId: 0 }));
+  const first = ownerOf(hostOf(cluster.at(0).system), bucketKey({ queue: "q", bucketId: 0 }));
   const index = cluster.nodes.findIndex(({ system }) => system.nodeId === first);
   // Its writer is lost as well: nobody is left who knows it but its other buckets.
   const options = { bucketColumn: "n", numBuckets: 8 };
@@ -314,7 +315,7 @@ for (const end of ["kill", "stop"] as const) {
     const isOnLivingNodes = (queue: string) =>
       [0, 1].every((bucketId) => {
         return cluster.systems.some(({ nodeId }) =>
-          nodeId === ownerOf(system, bucketKey({ queue, bucketId }))
+          nodeId === ownerOf(hostOf(system), bucketKey({ queue, bucketId }))
         );
       });
     const sought = new Map<string, number>();
@@ -352,6 +353,6 @@ test("the buckets of a crashed node are found as soon as it is dead, while nodes
     await cluster.advance(2_000);
   }
   assert.ok(!isFound, "the node had buckets");
-  await cluster.until(() => isGone(system, nodeId));
+  await cluster.until(() => isGone(hostOf(system), nodeId));
   await cluster.run(found, { withinMs: 500 });
 });

@@ -1,7 +1,7 @@
 /** A timer that outlives the shutdown of its node keeps the process from ending. */
 
 import assert from "node:assert/strict";
-import { resourcesOf } from "../../lib/system/services/system_internals.ts";
+import { hostOf } from "../../lib/system/services/service_host.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
 import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
@@ -16,7 +16,7 @@ class Tally {
 
 /** Where each pending timer of a node was set. */
 function pendingTimers(system: pul.ActorSystem): Set<Error> {
-  const { clock } = resourcesOf(system);
+  const { clock } = hostOf(system);
   const setTimer = clock.setTimer.bind(clock);
   const pending = new Set<Error>();
   clock.setTimer = (callback, delayMs) => {

@@ -10,6 +10,7 @@ import "../../mod.ts";
 import type { InitOptions, PublishOptions, TopicReader } from "../../mod.ts";
 import { test } from "../harness.ts";
 import { Belongings } from "./belongings.ts";
+import { hostOf } from "../../lib/system/services/service_host.ts";
 
 const ALL: PublishOptions = { mode: "wait-all", timeoutMs: 60_000 };
 
@@ -29,7 +30,7 @@ async function start(size: number) {
     return await cluster.run(writer.publish(message, options));
   };
   const owner = (index: number) => {
-    const nodeId = ownerOf(cluster.at(index).system, "topic:news");
+    const nodeId = ownerOf(hostOf(cluster.at(index).system), "topic:news");
     return cluster.nodes.findIndex(({ system }) => system.nodeId === nodeId);
   };
   const dispose = () => cluster[Symbol.asyncDispose]();
@@ -174,7 +175,7 @@ test("the first message of a node that had just joined reached nobody", async ()
 test("a broker whose readers had just gone could not tell the next one that they come", async () => {
   await using all = await startMany();
   const { cluster, topics } = all;
-  const ownerOfTopic = (topic: string) => ownerOf(cluster.at(0).system, topicKey(topic));
+  const ownerOfTopic = (topic: string) => ownerOf(hostOf(cluster.at(0).system), topicKey(topic));
   const before = new Map(topics.map((topic) => [topic, ownerOfTopic(topic)]));
   const { system } = await cluster.add();
   await cluster.until(() => topics.some((topic) => ownerOfTopic(topic) === system.nodeId));
@@ -182,7 +183,7 @@ test("a broker whose readers had just gone could not tell the next one that they
   await cluster.advance(500);
   const findAll = () =>
     cluster.run(Promise.all(moved.map((topic) => {
-      return findOn(system, before.get(topic)!, brokerPath(topic), TopicBroker);
+      return findOn(hostOf(system), before.get(topic)!, brokerPath(topic), TopicBroker);
     })));
   for (const broker of await findAll()) {
     assert.equal((await cluster.run(broker!.meet())).listeners, 1);

@@ -5,6 +5,7 @@ import type { InitOptions } from "../../mod.ts";
 import { Audience } from "./audience.ts";
 import type { Scenario } from "./scenario.ts";
 import type { Trial } from "./trial.ts";
+import { hostOf } from "../../lib/system/services/service_host.ts";
 
 /** How long a node takes to notice that a broker has given it up, in milliseconds. */
 const SEEN_AGAIN_MS = 10_000;
@@ -118,6 +119,6 @@ async function begin(trial: Trial): Promise<Audience> {
 /** The node that has the broker, as one of them sees it. */
 function ownerIndex(trial: Trial, topic: string): number {
   const [first = 0] = trial.running;
-  const owner = ownerOf(trial.system(first), `topic:${topic}`);
+  const owner = ownerOf(hostOf(trial.system(first)), `topic:${topic}`);
   return trial.running.find((index) => trial.system(index).nodeId === owner) ?? first;
 }

@@ -1,12 +1,12 @@
 /** The actors of the shutdown tests: workers import this module. */
 
-import { resourcesOf } from "../../lib/system/services/system_internals.ts";
+import { hostOf } from "../../lib/system/services/service_host.ts";
 import { sleep } from "../../lib/world/clock.ts";
 import * as pul from "../../mod.ts";
 
 /** Waits on the clock of the node, which may be a simulated one. */
 export async function pause(ms: number): Promise<void> {
-  await sleep(resourcesOf(pul.context().system).clock, ms);
+  await sleep(hostOf(pul.context().system).clock, ms);
 }
 
 /** Takes its time. */

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { ownerOf } from "../../lib/service/key_owners.ts";
 import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
+import { hostOf } from "../../lib/system/services/service_host.ts";
 
 test("small messages were refused, and readers evicted, where links take little at once", async () => {
   const limits = { maxMessageBytes: 100_000, chunkThresholdBytes: 65_536 };
@@ -11,7 +12,7 @@ test("small messages were refused, and readers evicted, where links take little 
   await using one = await pul.actorSystem(options);
   await using two = await pul.actorSystem({ ...options, seeds: [`${one.addr}`] });
   const names = Array.from({ length: 100 }, (_, index) => `news ${index}`);
-  const topic = names.find((name) => ownerOf(one, `topic:${name}`) === one.nodeId)!;
+  const topic = names.find((name) => ownerOf(hostOf(one), `topic:${name}`) === one.nodeId)!;
   const reader = await two.topic.read(topic);
   let count = 0;
   reader.onMessage(() => void count++);
@@ -29,7 +30,7 @@ test("a message above the limit of a reader's node cut the link to it again and 
   await using one = await pul.actorSystem(options);
   await using two = await pul.actorSystem({ ...options, limits, seeds: [`${one.addr}`] });
   const names = Array.from({ length: 100 }, (_, index) => `news ${index}`);
-  const topic = names.find((name) => ownerOf(one, `topic:${name}`) === one.nodeId)!;
+  const topic = names.find((name) => ownerOf(hostOf(one), `topic:${name}`) === one.nodeId)!;
   const reader = await two.topic.read(topic);
   const evicted = new Promise<pul.PulsingError>((tell) => reader.onEvicted(tell));
   const heard: unknown[] = [];

@@ -6,6 +6,7 @@ import { ProcessCluster, type Runtime } from "../../lib/testing/mod.ts";
 import * as pul from "../../mod.ts";
 import { eventually, mixedTest } from "../harness.ts";
 import { Ear } from "./topic_script.ts";
+import { hostOf } from "../../lib/system/services/service_host.ts";
 
 const WAIT = { timeoutMs: 20_000 };
 const script = new URL("./topic_script.ts", import.meta.url);
@@ -20,7 +21,7 @@ async function start(...runtimes: readonly Runtime[]) {
   };
   const first = cluster.nodes[0]!.nodeId;
   const names = Array.from({ length: 200 }, (_, index) => `news ${index}`);
-  const topic = names.find((name) => ownerOf(cluster.system, `topic:${name}`) === first)!;
+  const topic = names.find((name) => ownerOf(hostOf(cluster.system), `topic:${name}`) === first)!;
   for (const { index } of cluster.nodes) await (await earOf(index)).listen(topic);
   const writer = await cluster.system.topic.write<number>(topic);
   /** Waits until a node has heard so many messages, which are all, once and in their order. */

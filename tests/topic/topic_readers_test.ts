@@ -6,6 +6,7 @@ import { TestCluster } from "../../lib/testing/mod.ts";
 import { sleep, systemClock } from "../../lib/world/clock.ts";
 import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
+import { hostOf } from "../../lib/system/services/service_host.ts";
 
 test("a reader that was stopped and started handled two messages at the same time", async () => {
   await using system = await pul.actorSystem();
@@ -101,7 +102,7 @@ test("who waited for a topic's broker could not stop waiting", async () => {
   await using cluster = await TestCluster.start(2);
   const [first, second] = cluster.systems as [pul.ActorSystem, pul.ActorSystem];
   const names = Array.from({ length: 100 }, (_, index) => `news ${index}`);
-  const topic = names.find((name) => ownerOf(first, `topic:${name}`) === second.nodeId)!;
+  const topic = names.find((name) => ownerOf(hostOf(first), `topic:${name}`) === second.nodeId)!;
   const reader = await first.topic.read(topic);
   reader.onMessage(() => {});
   const writer = await first.topic.write(topic);

@@ -5,6 +5,7 @@ import { ownerOf } from "../../lib/service/key_owners.ts";
 import { silentLogger } from "../../lib/world/logger.ts";
 import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
+import { hostOf } from "../../lib/system/services/service_host.ts";
 
 const MODES: readonly pul.PublishMode[] = [
   "fire-and-forget",
@@ -402,7 +403,7 @@ test("a message that no link takes fails for its publisher, or evicts the reader
   await using one = await pul.actorSystem(options);
   await using two = await pul.actorSystem({ ...options, seeds: [`${one.addr}`] });
   const names = Array.from({ length: 100 }, (_, index) => `large ${index}`);
-  const topic = names.find((name) => ownerOf(one, `topic:${name}`) === one.nodeId)!;
+  const topic = names.find((name) => ownerOf(hostOf(one), `topic:${name}`) === one.nodeId)!;
   const { reader, seen } = await started(two, topic);
   const evicted = new Promise<pul.PulsingError>((tell) => reader.onEvicted(tell));
   const [near, far] = [await one.topic.write(topic), await two.topic.write(topic)];

@@ -8,7 +8,7 @@ import { actorName } from "../../survey/actor_rows.ts";
 import { init, shutdown } from "../../system/global.ts";
 import type { InitOptions } from "../../system/options/init_options.ts";
 import { untilAborted } from "../../system/services/waiting.ts";
-import { resourcesOf } from "../../system/services/system_internals.ts";
+import { hostOf } from "../../system/services/service_host.ts";
 import { sleep } from "../../world/clock.ts";
 import type { Command, Invocation } from "../command.ts";
 import { clusterOptions, DEFAULT_ADDRESS } from "../cluster_options.ts";
@@ -79,7 +79,7 @@ async function host(invocation: Invocation): Promise<void> {
     ["Listening on ", { text: addr, tone: "accent" }],
     [`Actors: ${names || "none; export a class made with remote() to get one"}`],
   ]);
-  const end = AbortSignal.any([signal, resourcesOf(system).ended]);
+  const end = AbortSignal.any([signal, hostOf(system).ended]);
   await sleep(clock, Infinity, end).catch(() => {}); // both are normal ends
 }
 

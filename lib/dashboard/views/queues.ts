@@ -6,7 +6,7 @@
 
 import { count } from "../../survey/number_formats.ts";
 import { type GroupRow, groupRows, type Snapshot } from "../../survey/snapshot.ts";
-import { resourcesOf } from "../../system/services/system_internals.ts";
+import { hostOf } from "../../system/services/service_host.ts";
 import { Waiting } from "../../system/services/waiting.ts";
 import { type Html, markup } from "../page/html.ts";
 import { card, type Column, figure, link, table, time, toned } from "../page/parts.ts";
@@ -65,7 +65,7 @@ async function failedJobs({ system, place: { name, key }, timeoutMs }: Scene): P
   const listing = system.queue.deadLetters(name, { group: key }).then((dead) =>
     dead.list({ limit: MAX_JOBS })
   );
-  const jobs = await new Waiting(resourcesOf(system).clock).within(
+  const jobs = await new Waiting(hostOf(system).clock).within(
     listing,
     "list the failed jobs",
     { timeoutMs },

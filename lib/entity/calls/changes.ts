@@ -14,8 +14,6 @@ import { CHANGES } from "../../actor/classes/methods.ts";
 import { currentEnvelope, runAcrossTurns } from "../../actor/current_call.ts";
 import { ReplyStream, type StreamSource } from "../../actor/reply_stream.ts";
 import { isPulsingError } from "../../errors.ts";
-import { resourcesOf } from "../../system/services/system_internals.ts";
-import type { ActorSystem } from "../../system/actor_system.ts";
 import { sleep } from "../../world/clock.ts";
 import { labelOf } from "../errors.ts";
 import { WATCH_MS, type Watched } from "../protocol.ts";
@@ -35,7 +33,7 @@ export function openChanges(
   options: CallOptions | undefined,
   onRefused: OnRefused | undefined,
 ): Promise<unknown> {
-  const { clock, nodeId } = host.parts.node;
+  const { clock, nodeId } = host.services;
   const target = { path: undefined, actorId: labelOf(host.owners.name, key), nodeId };
   const wait = {
     clock,
@@ -72,13 +70,12 @@ class Changes implements StreamSource<unknown> {
     this.#codec = codec;
     this.#key = key;
     this.#sender.sentDuring(currentEnvelope());
-    const { draining } = resourcesOf(host.parts.node.system as ActorSystem); // the node's system
-    const signal = AbortSignal.any([this.#cancelled.signal, draining]);
+    const signal = AbortSignal.any([this.#cancelled.signal, host.services.draining]);
     this.#options = { ...options, timeoutMs: 2 * WATCH_MS, signal };
   }
 
   async open(deadline: number): Promise<void> {
-    const { clock } = this.#host.parts.node;
+    const { clock } = this.#host.services;
     const began = clock.now();
     this.#first = await this.#next((error) => {
       const isMoving = isElsewhere(error) || isPulsingError(error, "node-lost");
@@ -117,7 +114,7 @@ class Changes implements StreamSource<unknown> {
       if (answer === undefined || answer instanceof Error) {
         const failure = failureAfter(answer);
         if (failure !== undefined) throw failure;
-        await sleep(this.#host.parts.node.clock, pauseMs, this.#options.signal);
+        await sleep(this.#host.services.clock, pauseMs, this.#options.signal);
         pauseMs = Math.min(2 * pauseMs, LAST_PAUSE_MS);
         continue;
       }

@@ -19,11 +19,11 @@ import {
   PulsingRuntimeError,
   PulsingTimeoutError,
 } from "../../errors.ts";
-import type { NodeParts } from "../../system/node_parts.ts";
 import { labelOf } from "../errors.ts";
 import type { KnownHosts } from "../known_hosts.ts";
 import { KEY_HEADER, KEY_MARK, remembering } from "../protocol.ts";
 import type { TraceScope } from "../../actor/call_observer.ts";
+import type { ServiceHost } from "../../system/services/service_host.ts";
 
 const FIRST_PAUSE_MS = 5;
 /** The longest pause between two tries. */
@@ -31,7 +31,7 @@ export const LAST_PAUSE_MS = 250;
 
 /** What a lane needs of its router. */
 export interface LaneHost {
-  readonly parts: NodeParts;
+  readonly services: ServiceHost;
   readonly owners: KnownHosts;
   /** Aborts when the system has shut down. */
   readonly ended: AbortSignal;
@@ -99,7 +99,7 @@ export class Lane {
     options: CallOptions | undefined,
     onRefused: OnRefused | undefined,
   ): Promise<unknown> {
-    const { parts: { node }, owners } = this.#host;
+    const { services: { node }, owners } = this.#host;
     const timeoutMs = options?.timeoutMs;
     const deadline = timeoutMs === undefined ? Infinity : node.clock.now() + timeoutMs;
     const from = currentEnvelope();
@@ -161,7 +161,7 @@ export class Lane {
     given: CallOptions | undefined,
     onRefused: OnRefused,
   ): Promise<unknown> {
-    const { node } = this.#host.parts;
+    const { node } = this.#host.services;
     try {
       const isWatched = node.interceptors !== undefined || node.observer !== undefined;
       if (method !== undefined && Array.isArray(args) && (!isWatched || method[0] === KEY_MARK)) {
@@ -202,7 +202,7 @@ export class Lane {
     const host = this.#host;
     let sent: Sent;
     try {
-      if (++host.heldCalls > host.parts.node.limits.maxPendingCalls) throw tooManyHeld(this.#label);
+      if (++host.heldCalls > host.services.limits.maxPendingCalls) throw tooManyHeld(this.#label);
       sent = await this.#whenSent(call) as Sent; // `#release` resolves with it
     } catch (error) {
       if (!isPulsingError(error) || !error.retryable) throw error;
@@ -216,7 +216,7 @@ export class Lane {
   }
 
   #whenSent(call: Call): Promise<unknown> {
-    const { clock, nodeId } = this.#host.parts.node;
+    const { clock, nodeId } = this.#host.services;
     const target = { path: undefined, actorId: this.#label, nodeId };
     const [options, operation] = [this.#withTimeLeft(call) ?? {}, call.method ?? "ask"];
     return withCallOptions({ clock, options, operation, target, from: call.from }, () => {
@@ -230,7 +230,7 @@ export class Lane {
   #advance(): void {
     if (this.#underWay > 0 || this.#isPausing) return;
     if (this.#held.size === 0) return this.#host.onIdle(this);
-    const { parts: { cluster }, owners, ended } = this.#host;
+    const { services: { cluster }, owners, ended } = this.#host;
     const release = () => this.#release();
     this.#isPausing = true;
     cluster.until(() => true, this.#pauseMs, ended, owners.path).then(release, release);
@@ -264,7 +264,7 @@ export class Lane {
   }
 
   #failureOf(call: Call): Error | undefined {
-    const now = this.#host.parts.node.clock.now();
+    const now = this.#host.services.clock.now();
     call.retriedAt ??= now;
     const waitedMs = call.deadline === Infinity ? now - call.retriedAt : 0;
     return reasonToGiveUp(this.#host, waitedMs, this.#refusal);
@@ -272,7 +272,7 @@ export class Lane {
 
   #withTimeLeft({ options, deadline }: Call): CallOptions | undefined {
     if (deadline === Infinity) return options;
-    return { ...options, timeoutMs: Math.max(0, deadline - this.#host.parts.node.clock.now()) };
+    return { ...options, timeoutMs: Math.max(0, deadline - this.#host.services.clock.now()) };
   }
 
   get #label(): string {

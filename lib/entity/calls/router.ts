@@ -10,9 +10,7 @@ import { Envelope } from "../../actor/calls/envelope.ts";
 import { CHANGES } from "../../actor/classes/methods.ts";
 import { currentEnvelope, runAcrossTurns } from "../../actor/current_call.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
-import type { ActorSystem } from "../../system/actor_system.ts";
-import type { NodeParts } from "../../system/node_parts.ts";
-import { addSender, partsOf, resourcesOf } from "../../system/services/system_internals.ts";
+import type { ServiceHost } from "../../system/services/service_host.ts";
 import { labelOf } from "../errors.ts";
 import { KnownHosts } from "../known_hosts.ts";
 import { RecordCodec } from "../record_codec.ts";
@@ -26,7 +24,7 @@ const KEPT_LANES = 256;
 
 /** Has a lane for each key with calls under way. */
 export class Router implements LaneHost {
-  readonly parts: NodeParts;
+  readonly services: ServiceHost;
   readonly owners: KnownHosts;
   readonly ended: AbortSignal;
   heldCalls = 0;
@@ -38,12 +36,12 @@ export class Router implements LaneHost {
   #allAnswered: PromiseWithResolvers<void> | undefined = undefined;
   #ticket = "";
 
-  constructor(system: ActorSystem, name: string) {
-    this.parts = partsOf(system);
-    this.owners = new KnownHosts(this.parts, name);
-    this.ended = resourcesOf(system).ended;
+  constructor(services: ServiceHost, name: string) {
+    this.services = services;
+    this.owners = new KnownHosts(this.services, name);
+    this.ended = services.ended;
     this.renewTicket();
-    addSender(system, () => this.#whenAnswered());
+    services.onShutdown("deliver", () => this.#whenAnswered());
   }
 
   get ticket(): string {
@@ -51,7 +49,7 @@ export class Router implements LaneHost {
   }
 
   renewTicket(): void {
-    this.#ticket = this.parts.node.random.next().toString(36);
+    this.#ticket = this.services.random.next().toString(36);
   }
 
   ask(
@@ -61,7 +59,7 @@ export class Router implements LaneHost {
     options?: CallOptions,
     onRefused?: OnRefused,
   ): Promise<unknown> {
-    const machine = machineOf(this.parts.node.clock);
+    const machine = machineOf(this.services.clock);
     if (machine === undefined) return this.#ask(key, method, payload, options, onRefused);
     // A proxy has no system before its call, so the simulator gets a target for this one call.
     const [ask, tell] = [this.#ask.bind(this, key), this.tell.bind(this, key)];
@@ -77,7 +75,7 @@ export class Router implements LaneHost {
     given?: CallOptions,
     onRefused?: OnRefused,
   ): Promise<unknown> {
-    const { node, refs } = this.parts;
+    const { node, refs } = this.services;
     const options = node.withTimeout?.({ path: undefined, className: undefined }, given) ?? given;
     if (method === CHANGES) {
       return openChanges(this, this.#codec ??= new RecordCodec(refs), key, options, onRefused);
@@ -97,7 +95,7 @@ export class Router implements LaneHost {
     payload: unknown,
     options?: CallOptions,
   ): Promise<void> {
-    const { logger, limits } = this.parts.node;
+    const { logger, limits } = this.services.node;
     const detached = new Envelope(undefined, undefined); // has the trace, but not the deadline
     detached.sentDuring(currentEnvelope());
     const endless = { ...options, timeoutMs: Infinity };
@@ -115,7 +113,7 @@ export class Router implements LaneHost {
 
   /** Rejects if the call fails first, so that a tell to a class that nobody hosts does. */
   async #untilHosted(reply: Promise<unknown>): Promise<void> {
-    const { owners, ended, parts: { cluster } } = this;
+    const { owners, ended, services: { cluster } } = this;
     const answered = reply.then(() => true);
     while (owners.current.length === 0) {
       const changed = cluster.until(() => true, LAST_PAUSE_MS, ended, owners.path);

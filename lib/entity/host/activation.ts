@@ -42,7 +42,7 @@ export async function start(
   slot: CellSlot & { cell: EntityCell | undefined },
   { revision, content }: Loaded,
 ): Promise<EntityCell> {
-  const { definition, parts: { node } } = slot.home;
+  const { definition, services: { node } } = slot.home;
   if (content !== undefined) checkVersion(slot, content.version);
   let cell: EntityCell;
   const makeBody = () => cell.construct(content);

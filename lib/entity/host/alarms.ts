@@ -38,7 +38,7 @@ export class Alarms {
   /** Reads what is due soon. Never rejects. */
   async scan(): Promise<void> {
     if (this.#isScanning || this.#isClosed) return;
-    const { storage, parts: { node } } = this.#host;
+    const { storage, services: { node } } = this.#host;
     this.#isScanning = true;
     this.#isBehind = false;
     try {
@@ -65,7 +65,7 @@ export class Alarms {
   }
 
   #arm(key: string, dueAt: number | undefined): void {
-    const { owners, parts: { node: { clock } } } = this.#host;
+    const { owners, services: { node: { clock } } } = this.#host;
     this.#set.get(key)?.cancel();
     this.#set.delete(key);
     if (dueAt === undefined || this.#isClosed || this.#ringing.has(key)) return;
@@ -82,7 +82,7 @@ export class Alarms {
     if (!this.#host.owners.isOwn(key)) return;
     const [slot, call] = [this.#host.slotOf(key), new TimerCall()];
     this.#ringing.add(key);
-    const { observer } = this.#host.parts.node;
+    const { observer } = this.#host.services.node;
     if (observer === undefined) slot.post(call);
     else observer.apart(() => slot.post(call)); // else a periodic timer is one endless trace
     await call.reply.then(() => this.#backoffs.delete(key), () => this.#backOff(key));
@@ -96,7 +96,7 @@ export class Alarms {
 
   #backOff(key: string): void {
     const failures = this.#backoffs.get(key)?.failures ?? 0;
-    const until = this.#host.parts.node.clock.wallTime() + backoffMs(failures);
+    const until = this.#host.services.clock.wallTime() + backoffMs(failures);
     if (this.#backoffs.size >= MAX_BACKOFFS) this.#backoffs.clear();
     this.#backoffs.set(key, { failures: failures + 1, until });
   }

@@ -37,7 +37,7 @@ export class ChangeWatchers {
    * @param seen -1 for a new reader, which always gets a state that was read after its call.
    */
   async watch(key: string, seen: number, signal: AbortSignal): Promise<Watched> {
-    const { parts: { node }, definition: { name }, handover } = this.#host;
+    const { services: { node }, definition: { name }, handover } = this.#host;
     // Each reader is a running call of the host, which needs room for its other calls.
     if (this.#count >= node.limits.runningCalls / 2) throw tooManyReaders(name);
     this.#count++;
@@ -70,7 +70,7 @@ export class ChangeWatchers {
       { readers: new Set(), latest: undefined, freshUntil: -Infinity, reading: undefined };
     const { promise, resolve, reject } = Promise.withResolvers<Watched | undefined>();
     const leave = () => resolve(undefined);
-    const timer = this.#host.parts.node.clock.setTimer(leave, WATCH_MS);
+    const timer = this.#host.services.clock.setTimer(leave, WATCH_MS);
     this.#audiences.set(key, audience);
     audience.readers.add(resolve);
     signal.addEventListener("abort", leave);
@@ -87,7 +87,7 @@ export class ChangeWatchers {
 
   /** Reading again now and then shows what the other side of a partition has stored. */
   async #latest(key: string, audience: Audience): Promise<Watched> {
-    const now = this.#host.parts.node.clock.now();
+    const now = this.#host.services.clock.now();
     if (audience.latest !== undefined && now < audience.freshUntil) return audience.latest;
     audience.reading ??= this.#read(key, audience.latest?.revision ?? 0)
       .finally(() => audience.reading = undefined);

@@ -7,11 +7,9 @@
 import type { Envelope } from "../../actor/calls/envelope.ts";
 import { deadLetterOf } from "../../actor/dead_letters.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
-import type { ActorSystem } from "../../system/actor_system.ts";
-import type { NodeParts } from "../../system/node_parts.ts";
-import { partsOf, resourcesOf } from "../../system/services/system_internals.ts";
+import type { ServiceHost } from "../../system/services/service_host.ts";
 import type { Timer } from "../../world/clock.ts";
-import type { LogFields, Logger } from "../../world/logger.ts";
+import type { LogFields } from "../../world/logger.ts";
 import { RateLimitedWarnings } from "../../world/rate_limited_warnings.ts";
 import type { EntityDefinition } from "../entity_types.ts";
 import { keyText } from "../entity.ts";
@@ -37,12 +35,10 @@ const MAX_TICKETS = 8_192;
 
 /** Puts the parts of a host together, and leads each call to the slot of its key. */
 export class EntityHost implements EntityHome {
-  readonly system: ActorSystem;
-  readonly parts: NodeParts;
+  readonly services: ServiceHost;
   readonly definition: EntityDefinition;
   readonly storage: EntityStorage;
   readonly codec: RecordCodec;
-  readonly logger: Logger;
   readonly owners: KnownHosts;
   readonly slots: Map<string, Slot> = new Map();
   readonly awake: AwakeEntities;
@@ -61,13 +57,12 @@ export class EntityHost implements EntityHome {
   #tick: Timer | undefined = undefined;
 
   constructor(
-    system: ActorSystem,
+    services: ServiceHost,
     definition: EntityDefinition,
     owners: KnownHosts,
     storage: EntityStorage,
   ) {
-    const { node, refs } = this.parts = partsOf(system);
-    this.system = system;
+    const { node, refs } = this.services = services;
     this.definition = definition;
     this.owners = owners;
     this.storage = storage;
@@ -75,9 +70,8 @@ export class EntityHost implements EntityHome {
     const isInMemory = definition.backend === "memory" && storage instanceof MemoryStorage;
     this.codec = new RecordCodec(refs, isInMemory ? maxMovedBytes(node.limits) : Infinity);
     this.mover = isInMemory ? new RecordMover(this, storage) : undefined;
-    this.handover = new Handover(this.parts, owners, isInMemory ? "in-memory" : "shared");
-    this.logger = resourcesOf(system, "entity").logger;
-    this.#warnings = new RateLimitedWarnings(node.clock, this.logger);
+    this.handover = new Handover(this.services, owners, isInMemory ? "in-memory" : "shared");
+    this.#warnings = new RateLimitedWarnings(node.clock, services.logger);
   }
 
   get closed(): AbortSignal {
@@ -86,7 +80,10 @@ export class EntityHost implements EntityHome {
 
   /** Begins to take keys. */
   open(): void {
-    this.closed.addEventListener("abort", this.parts.cluster.onChange(() => this.followOwners()));
+    this.closed.addEventListener(
+      "abort",
+      this.services.cluster.onChange(() => this.followOwners()),
+    );
     this.followOwners();
     void this.handover.open();
     this.#onTick();
@@ -123,12 +120,12 @@ export class EntityHost implements EntityHome {
         [this.#refusedBefore, this.#refused] = [this.#refused, new Set()];
       }
       this.#refused.add(envelope.headers?.[KEY_HEADER] ?? "");
-      this.refuse(envelope, error ??= notHere(this.definition.name, this.system.nodeId));
+      this.refuse(envelope, error ??= notHere(this.definition.name, this.services.nodeId));
     }
   }
 
   refuse(envelope: Envelope, error: PulsingRuntimeError): void {
-    const { deadLetters, nodeId } = this.parts.node;
+    const { deadLetters, nodeId } = this.services.node;
     const target = { label: this.owners.path, actorId: nodeId };
     if (!envelope.wantsReply) deadLetters.add(() => deadLetterOf(envelope, target, error));
     envelope.observed?.failed(error);
@@ -195,7 +192,7 @@ export class EntityHost implements EntityHome {
   }
 
   #onTick(): void {
-    const { clock, nodeId } = this.parts.node;
+    const { clock, nodeId } = this.services;
     this.#tick = clock.setTimer(() => this.#onTick(), TICK_MS);
     void this.#alarms.scan();
     this.watchers.sweep();

@@ -11,7 +11,7 @@
 import { ActorRef, type ActorTarget } from "../../actor/actor_ref.ts";
 import { type NodeId, SYSTEM_ACTOR_PATH } from "../../address.ts";
 import { isPulsingError } from "../../errors.ts";
-import type { NodeParts } from "../../system/node_parts.ts";
+import type { ServiceHost } from "../../system/services/service_host.ts";
 import { startInBackground } from "../../service/run_outside_call.ts";
 import { sleep } from "../../world/clock.ts";
 import type { KnownHost, KnownHosts } from "../known_hosts.ts";
@@ -29,7 +29,7 @@ type Kept = ReadonlySet<string> | "any";
 
 /** The side of the host that takes keys over. */
 export class Handover {
-  readonly #parts: NodeParts;
+  readonly #services: ServiceHost;
   readonly #owners: KnownHosts;
   readonly #isInMemory: boolean;
   /** All hosts that were seen and may still run. A draining one is no longer in the registry. */
@@ -41,8 +41,8 @@ export class Handover {
   #progress = Promise.withResolvers<void>();
   #phase: "searching" | "open" | "closed" = "searching";
 
-  constructor(parts: NodeParts, owners: KnownHosts, records: "shared" | "in-memory") {
-    this.#parts = parts;
+  constructor(services: ServiceHost, owners: KnownHosts, records: "shared" | "in-memory") {
+    this.#services = services;
     this.#owners = owners;
     this.#isInMemory = records === "in-memory";
   }
@@ -53,7 +53,7 @@ export class Handover {
    * The own host exists already. Of two that start together, at least one therefore finds the other.
    */
   async open(): Promise<void> {
-    const { cluster, refs, node } = this.#parts;
+    const { cluster, refs, node } = this.#services;
     const options = { timeoutMs: ANSWER_MS, signal: this.#round.signal };
     await Promise.allSettled(
       cluster.reachable().map(async ({ nodeId, addr: address }) => {
@@ -75,7 +75,7 @@ export class Handover {
     if (this.#phase !== "open") return this.#report();
     this.#round.abort();
     const { signal } = this.#round = new AbortController();
-    this.#recent = current.some(({ nodeId }) => nodeId === this.#parts.node.nodeId) && this.#recent
+    this.#recent = current.some(({ nodeId }) => nodeId === this.#services.nodeId) && this.#recent
       ? [...new Map([...this.#recent, ...current].map((host) => [host.nodeId, host])).values()]
       : undefined;
     this.#unsettled.clear();
@@ -90,7 +90,7 @@ export class Handover {
   isFree(key: string): boolean {
     if (this.#phase !== "open") return false;
     if (this.#unsettled.size === 0) return true;
-    if (ownerAmong(this.#recent ?? [], key)?.nodeId === this.#parts.node.nodeId) return true;
+    if (ownerAmong(this.#recent ?? [], key)?.nodeId === this.#services.nodeId) return true;
     return this.#unsettled.values().every((kept) => kept !== "any" && !kept.has(key));
   }
 
@@ -110,7 +110,7 @@ export class Handover {
   }
 
   async #follow(peer: ActorTarget, signal: AbortSignal): Promise<void> {
-    const { clock } = this.#parts.node;
+    const { clock } = this.#services;
     const patientUntil = this.#isInMemory ? Infinity : clock.now() + DISAGREEMENT_MS;
     for (let pauseMs = FIRST_PAUSE_MS; !signal.aborted; pauseMs *= 2) {
       const kept = await this.#ask(peer, signal);
@@ -126,7 +126,7 @@ export class Handover {
 
   async #ask(peer: ActorTarget, signal: AbortSignal): Promise<Kept> {
     try {
-      if (this.#parts.cluster.standing(peer.nodeId) === "member") {
+      if (this.#services.cluster.standing(peer.nodeId) === "member") {
         const status = await peer.ask("handover", [], { timeoutMs: ANSWER_MS, signal });
         const { owners, busy, hasMore } = status as HandoverStatus; // see `HostActor`
         const agrees = owners.join() === this.#owners.current.map(({ nodeId }) => nodeId).join();
@@ -142,7 +142,7 @@ export class Handover {
   #report(): void {
     if (this.#phase === "open" && this.#unsettled.size === 0) {
       const { current } = this.#owners;
-      const isOwner = current.some(({ nodeId }) => nodeId === this.#parts.node.nodeId);
+      const isOwner = current.some(({ nodeId }) => nodeId === this.#services.nodeId);
       this.#recent = isOwner ? current : undefined;
     }
     this.#progress.resolve();

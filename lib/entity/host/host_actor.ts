@@ -37,7 +37,7 @@ export async function spawnHostActor(
   host: EntityHost,
   onStop: () => Promise<void>,
 ): Promise<ActorCell> {
-  const { parts: { node }, owners } = host;
+  const { services: { node }, owners } = host;
   const actor = runtimeActor(new HostActor(host, onStop));
   const makeBody = () => new ClassBody(actor, methodsOf(HostActor), false);
   const options: SpawnCellOptions = {
@@ -94,7 +94,7 @@ class HostActor {
   readonly #since: number;
 
   constructor(host: EntityHost, onStop: () => Promise<void>) {
-    const { definition: { backend }, parts: { node }, owners } = this.#host = host;
+    const { definition: { backend }, services: { node }, owners } = this.#host = host;
     this.onStop = onStop;
     this.#backend = typeof backend === "string" ? backend : "custom";
     // Later than all known hosts, also if the clock of this machine is behind.
@@ -124,7 +124,7 @@ class HostActor {
 
   /** What is stored for a key. Any host asks the owner, and no entity wakes. */
   async inspect(key: EntityKey, where?: "here"): Promise<unknown> {
-    const { owners, slots, codec, system: { nodeId } } = this.#host;
+    const { owners, slots, codec, services: { nodeId } } = this.#host;
     const text = keyText(key);
     if (where === undefined && !owners.isOwn(text)) {
       return await owners.of(text)?.target.ask("inspect", [key, "here"]);

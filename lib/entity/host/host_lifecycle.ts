@@ -7,15 +7,9 @@
  */
 
 import type { ActorCell } from "../../actor/cell/actor_cell.ts";
-import type { ActorSystem } from "../../system/actor_system.ts";
+import type { ServiceHost } from "../../system/services/service_host.ts";
 import type { EntityFigures } from "../../system/node_report.ts";
 import { runInBackground } from "../../service/run_outside_call.ts";
-import {
-  addFigures,
-  addWork,
-  partsOf,
-  resourcesOf,
-} from "../../system/services/system_internals.ts";
 import { endsWithin, sleep } from "../../world/clock.ts";
 import { RateLimitedWarnings } from "../../world/rate_limited_warnings.ts";
 import { backendOf } from "../backends.ts";
@@ -31,7 +25,7 @@ const [FIRST_RETRY_MS, LAST_RETRY_MS] = [100, 5_000];
 /** One class on one system. It ends with the system, or when it is closed. */
 export class HostLifecycle {
   readonly definition: EntityDefinition;
-  readonly #system: ActorSystem;
+  readonly #services: ServiceHost;
   readonly #owners: KnownHosts;
   readonly #leaving = new AbortController();
   readonly #registrations: Disposable[] = [];
@@ -42,15 +36,15 @@ export class HostLifecycle {
 
   /** @param earlier Resolves when the host that this one replaces has ended. */
   constructor(
-    system: ActorSystem,
+    services: ServiceHost,
     definition: EntityDefinition,
     owners: KnownHosts,
     earlier: Promise<void> | undefined,
   ) {
-    this.#system = system;
+    this.#services = services;
     this.definition = definition;
     this.#owners = owners;
-    this.#registrations.push(addWork(system, () => this.#leave()));
+    this.#registrations.push(services.onShutdown("finish", () => this.#leave()));
     this.#started = runInBackground(() => this.#start(earlier));
   }
 
@@ -60,7 +54,7 @@ export class HostLifecycle {
   }
 
   async #close(): Promise<void> {
-    const { clock, limits } = resourcesOf(this.#system);
+    const { clock, limits } = this.#services;
     await endsWithin(clock, this.#leave(), limits.shutdownTimeoutMs);
     void this.#host?.close();
     await this.#actor?.stop();
@@ -75,10 +69,15 @@ export class HostLifecycle {
     await earlier;
     const storage = await this.#openStorage();
     if (storage === undefined || this.#leaving.signal.aborted) return await this.#end(storage);
-    const { ended, logger } = resourcesOf(this.#system, "entity");
-    const host = this.#host = new EntityHost(this.#system, this.definition, this.#owners, storage);
+    const { ended, logger } = this.#services;
+    const host = this.#host = new EntityHost(
+      this.#services,
+      this.definition,
+      this.#owners,
+      storage,
+    );
     ended.addEventListener("abort", () => void host.close(), { signal: host.closed });
-    this.#registrations.push(addFigures(this.#system, () => ({ entities: [figuresOf(host)] })));
+    this.#registrations.push(this.#services.addFigures(() => ({ entities: [figuresOf(host)] })));
     try {
       this.#actor = await spawnHostActor(host, () => this.#end(storage));
       if (!host.closed.aborted) host.open();
@@ -90,8 +89,8 @@ export class HostLifecycle {
 
   async #openStorage(): Promise<EntityStorage | undefined> {
     const { name, backend, storagePath, backendOptions } = this.definition;
-    const { clock, random, logger } = resourcesOf(this.#system, "entity");
-    const { nodeId } = this.#system;
+    const { clock, random, logger } = this.#services;
+    const { nodeId } = this.#services;
     const opening = { name, storagePath, backendOptions, nodeId, clock, random, logger };
     const warnings = new RateLimitedWarnings(clock, logger);
     const { signal } = this.#leaving;
@@ -115,7 +114,7 @@ export class HostLifecycle {
   }
 
   async #end(storage: EntityStorage | undefined): Promise<void> {
-    const { clock, logger, stopTime } = partsOf(this.#system).node;
+    const { clock, logger, stopTime } = this.#services.node;
     // Closing the storage ends the waits of instances for one that does not answer.
     if (this.#host) await endsWithin(clock, this.#host.close(), stopTime.hookMs / 2);
     try {

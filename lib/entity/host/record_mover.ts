@@ -57,7 +57,7 @@ export class RecordMover {
   }
 
   async #run(): Promise<void> {
-    const { closed, parts: { node } } = this.#host;
+    const { closed, services: { node } } = this.#host;
     while (this.#keys.size > 0 && !closed.aborted) {
       const sent = await Promise.all([...this.#batches()].map((batch) => this.#send(...batch)));
       if (sent.includes(false)) await sleep(node.clock, PAUSE_MS, closed).catch(() => {});
@@ -67,7 +67,7 @@ export class RecordMover {
 
   #batches(): Map<KnownHost, { records: MovedRecord[]; bytes: number }> {
     const batches = new Map<KnownHost, { records: MovedRecord[]; bytes: number }>();
-    const maxBytes = Math.min(BATCH_BYTES, maxMovedBytes(this.#host.parts.node.limits));
+    const maxBytes = Math.min(BATCH_BYTES, maxMovedBytes(this.#host.services.limits));
     for (const key of this.#keys) {
       const [owner, record] = [this.#nextOwner(key), this.#storage.load(key)];
       if (owner === undefined || record === undefined) {

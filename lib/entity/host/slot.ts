@@ -52,7 +52,7 @@ export class Slot implements CellSlot, Runnable {
 
   post(envelope: Envelope): PulsingRuntimeError | undefined {
     const { cell } = this;
-    const { limits, nodeId, observer } = this.home.parts.node;
+    const { limits, nodeId, observer } = this.home.services.node;
     observer?.held(cell ?? this.#sleeping, envelope);
     const length = this.#waiting.length + (cell?.mailboxLength ?? 0);
     if (length >= limits.mailboxCapacity + limits.mailboxWaiters) {
@@ -72,7 +72,7 @@ export class Slot implements CellSlot, Runnable {
     if (this.#isPending) return 0;
     if (cell === undefined) {
       if (this.#waiting.length === 0) home.remove(this);
-      else this.#await(home.parts.node.observer?.apart(this.#wake.bind(this)) ?? this.#wake());
+      else this.#await(home.services.node.observer?.apart(this.#wake.bind(this)) ?? this.#wake());
     } else if (this.#isRetiring) this.#endWhenDone(cell);
     else if (cell.state === "running" && this.#waiting.length > 0) this.#confirm(cell);
     if (this.#settled !== undefined && !this.#isPending && !this.#isRetiring) {
@@ -143,7 +143,7 @@ export class Slot implements CellSlot, Runnable {
   #schedule(): void {
     if (this.#isScheduled) return;
     this.#isScheduled = true;
-    this.home.parts.node.dispatcher.schedule(this);
+    this.home.services.node.dispatcher.schedule(this);
   }
 
   /** @param work Does not reject. */
@@ -168,7 +168,7 @@ export class Slot implements CellSlot, Runnable {
       this.#deliver(cell, last);
     } catch (thrown) {
       const error = asError(thrown);
-      const mayRetry = isOwnConflict(error, this.#label) || home.parts.node.isClosed;
+      const mayRetry = isOwnConflict(error, this.#label) || home.services.node.isClosed;
       if (mayRetry) return home.turnAway(this.#takeAll());
       home.warn("an entity cannot wake", { actor: this.#label, error });
       this.#failAll(error);
@@ -227,11 +227,11 @@ export class Slot implements CellSlot, Runnable {
   }
 
   get #stopReason(): "shutdown" | "stopped" {
-    return this.home.parts.node.isDraining ? "shutdown" : "stopped";
+    return this.home.services.node.isDraining ? "shutdown" : "stopped";
   }
 
   get #sleeping(): Callee {
-    const { parts: { node }, definition: { name: className } } = this.home;
+    const { services: { node }, definition: { name: className } } = this.home;
     return {
       node,
       nodeId: node.nodeId,

@@ -106,7 +106,7 @@ export class EntityBody implements ActorBody, TurnEnd {
   /** Copies a result for a caller in this thread, who must not get a part of the state. */
   succeeded(result: unknown, envelope: Envelope): unknown {
     if (typeof result !== "object" || !(envelope instanceof LocalAsk)) return result;
-    const { node, refs } = this.#cell.home.parts;
+    const { node, refs } = this.#cell.home.services;
     return node.clone === undefined ? refs.copy(result) : result;
   }
 
@@ -114,7 +114,7 @@ export class EntityBody implements ActorBody, TurnEnd {
   detach(error: unknown): void {
     if (!(error instanceof PulsingBusinessError) || typeof error.details !== "object") return;
     try {
-      Reflect.set(error, "details", this.#cell.home.parts.refs.copy(error.details));
+      Reflect.set(error, "details", this.#cell.home.services.refs.copy(error.details));
     } catch { /* the error matters more than details that cannot be copied */ }
   }
 
@@ -145,7 +145,7 @@ export class EntityBody implements ActorBody, TurnEnd {
   #runTimer(call: TimerCall): unknown {
     const [{ timer }, { state }] = [call, this];
     if (timer === undefined) return undefined;
-    const { node: { clock }, home: { logger }, label: actor } = this.#cell;
+    const { home: { services: { clock, logger } }, label: actor } = this.#cell;
     return this.transactions.run(call, () => this.#methods.run(this.#methods.lookup(call), call), {
       succeeded: () => void (state.timers = afterRun(state.timers, timer, clock.wallTime())),
       failed: (error) => {

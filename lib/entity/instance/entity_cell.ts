@@ -10,8 +10,7 @@ import type { CellOptions } from "../../actor/cell/cell_node.ts";
 import { enableGates, runAcrossTurns } from "../../actor/current_call.ts";
 import type { ActorId } from "../../address.ts";
 import type { PulsingRuntimeError } from "../../errors.ts";
-import type { ActorSystem } from "../../system/actor_system.ts";
-import type { NodeParts } from "../../system/node_parts.ts";
+import type { ServiceHost } from "../../system/services/service_host.ts";
 import type { EntityDefinition } from "../entity_types.ts";
 import { labelOf } from "../errors.ts";
 import type { RecordCodec, RecordContent } from "../record_codec.ts";
@@ -21,16 +20,13 @@ import { RecordWriter } from "./record_writer.ts";
 import { InstanceContext } from "./instance_context.ts";
 import { WorkingState } from "./working_state.ts";
 import { LocalAsk } from "../../actor/calls/local_ask.ts";
-import type { Logger } from "../../world/logger.ts";
 
 /** What the entities of one class on one node share. */
 export interface EntityHome {
-  readonly system: ActorSystem;
-  readonly parts: NodeParts;
+  readonly services: ServiceHost;
   readonly definition: EntityDefinition;
   readonly storage: EntityStorage;
   readonly codec: RecordCodec;
-  readonly logger: Logger;
 }
 
 /** What a cell tells the slot of its key. */
@@ -69,7 +65,7 @@ export class EntityCell extends ActorCell {
     },
   ) {
     const { home, key } = slot;
-    const { storage, parts: { node }, definition: { name, staleReadMs } } = home;
+    const { storage, services: { node }, definition: { name, staleReadMs } } = home;
     super(node, actorId, makeBody, options);
     enableGates();
     this.#slot = slot;

@@ -26,12 +26,12 @@ export class InstanceContext implements EntityScope {
 
   constructor(cell: EntityCell) {
     this.#cell = cell;
-    this.gate = new Gate(cell.writer, cell.home.parts.refs, () => this.#ownState?.commit());
+    this.gate = new Gate(cell.writer, cell.home.services.refs, () => this.#ownState?.commit());
   }
 
   get self(): ActorRef {
-    const { home: { system, definition }, key } = this.#cell;
-    return new ActorRef(new EntityTarget(definition.name, key, () => system));
+    const { home: { services, definition }, key } = this.#cell;
+    return new ActorRef(new EntityTarget(definition.name, key, () => services.system));
   }
 
   get key(): EntityKey {

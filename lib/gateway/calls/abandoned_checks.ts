@@ -8,18 +8,18 @@
  */
 
 import { overLimit } from "../../http/http_error.ts";
-import type { SystemResources } from "../../system/services/system_internals.ts";
+import type { ServiceHost } from "../../system/services/service_host.ts";
 import type { GatewayLimits } from "../gateway_limits.ts";
 import { Quota } from "./quota.ts";
 
 /** Counts such checks by client. */
 export class AbandonedChecks {
   readonly #limits: GatewayLimits;
-  readonly #resources: SystemResources;
+  readonly #resources: ServiceHost;
   readonly #quota: Quota;
   readonly #running = new Set<() => void>();
 
-  constructor(limits: GatewayLimits, resources: SystemResources) {
+  constructor(limits: GatewayLimits, resources: ServiceHost) {
     this.#limits = limits;
     this.#resources = resources;
     this.#quota = new Quota(limits, "maxCalls");

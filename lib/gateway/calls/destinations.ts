@@ -11,7 +11,7 @@ import type { ClientCall } from "../../http/client_call.ts";
 import { badRequest, HttpError, notFound, notHandled } from "../../http/http_error.ts";
 import type { QueueWriter } from "../../contracts/queues.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
-import { resourcesOf } from "../../system/services/system_internals.ts";
+import { hostOf } from "../../system/services/service_host.ts";
 import type { TopicWriter } from "../../contracts/topics.ts";
 import type { Rule, Target } from "../exposure.ts";
 import type { GatewaySettings } from "../gateway_options.ts";
@@ -57,7 +57,7 @@ export class Destinations {
   #logMissing({ name: actor, method, rule }: Target): void {
     if (this.#missing.has(rule)) return;
     this.#missing.add(rule);
-    resourcesOf(this.#system, "http").logger.warn("an exposed method does not exist", {
+    hostOf(this.#system).inRoom("http").logger.warn("an exposed method does not exist", {
       actor,
       method,
     });
@@ -110,7 +110,7 @@ export class Destinations {
     signal.addEventListener("abort", () => queueMicrotask(stop)); // after the iterator has begun
     reader.onEvicted(() => {}); // the client is told, so there is nothing to log
     await reader.start({ signal });
-    const { draining } = resourcesOf(this.#system);
+    const { draining } = hostOf(this.#system);
     return new ReplyStream({
       async pull() {
         const next = await (first ?? messages.next());

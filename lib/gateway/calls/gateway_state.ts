@@ -8,11 +8,7 @@ import type { HttpApp, Identity } from "../../http/http_app.ts";
 import { type HttpError, notHandled } from "../../http/http_error.ts";
 import { originOf } from "../../pending_connections.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
-import {
-  addWork,
-  resourcesOf,
-  type SystemResources,
-} from "../../system/services/system_internals.ts";
+import { hostOf, type ServiceHost } from "../../system/services/service_host.ts";
 import type { Rule, Target } from "../exposure.ts";
 import type { GatewaySettings } from "../gateway_options.ts";
 import { AbandonedChecks } from "./abandoned_checks.ts";
@@ -40,7 +36,7 @@ export interface Work {
 /** The state of a gateway for one system. It ends with the system. */
 export class GatewayState {
   readonly settings: GatewaySettings;
-  readonly resources: SystemResources;
+  readonly resources: ServiceHost;
   readonly destinations: Destinations;
   readonly store: StreamStore;
   readonly abandoned: AbandonedChecks;
@@ -54,7 +50,7 @@ export class GatewayState {
 
   constructor(app: HttpApp, system: ActorSystem, settings: GatewaySettings) {
     const { limits } = this.settings = settings;
-    const { ended } = this.resources = resourcesOf(system, "http");
+    const { ended } = this.resources = hostOf(system).inRoom("http");
     this.#app = app;
     this.#system = system;
     this.destinations = new Destinations(system, settings);
@@ -66,7 +62,7 @@ export class GatewayState {
       resumable: new Quota(limits, "maxResumableStreams"),
       connections: new Quota(limits, "maxConnections"),
     };
-    addWork(system, () => this.#drain());
+    hostOf(system).onShutdown("finish", () => this.#drain());
     ended.addEventListener("abort", () => {
       for (const work of this.#work) work.abort(ended.reason);
       this.store.cancelAll();

@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { SystemResources } from "../../system/services/system_internals.ts";
+import type { ServiceHost } from "../../system/services/service_host.ts";
 import { randomId } from "../../world/random.ts";
 import type { Target } from "../exposure.ts";
 import type { GatewaySettings } from "../gateway_options.ts";
@@ -27,10 +27,10 @@ export interface StoredStream<T extends Encoded> extends StreamOrigin<T> {
 /** Keeps streams until they are cancelled or have waited for `resumeMs`. */
 export class StreamStore {
   readonly #settings: GatewaySettings;
-  readonly #resources: SystemResources;
+  readonly #resources: ServiceHost;
   readonly #streams = new Map<string, StoredStream<Encoded>>();
 
-  constructor(settings: GatewaySettings, resources: SystemResources) {
+  constructor(settings: GatewaySettings, resources: ServiceHost) {
     this.#settings = settings;
     this.#resources = resources;
   }

@@ -9,7 +9,6 @@
 
 import type { NodeId } from "../../address.ts";
 import type { QueueRetention } from "../../contracts/queues.ts";
-import type { ActorContext, ActorSystem } from "../../system/actor_system.ts";
 import { context } from "../../system/global.ts";
 import {
   actorOn,
@@ -21,7 +20,8 @@ import {
 import { runInBackground } from "../../service/run_outside_call.ts";
 import { remote, type RemoteClass } from "../../system/remote.ts";
 import { runtimeActor } from "../../system/services/runtime_actor_marks.ts";
-import { resourcesOf } from "../../system/services/system_internals.ts";
+import { hostOf, type ServiceHost } from "../../system/services/service_host.ts";
+import type { ActorContext } from "../../system/actor_system.ts";
 import type { GroupUpdate, SeatTerms } from "../groups/bucket_group.ts";
 import type { ShareRequest } from "../groups/group_shares.ts";
 import type * as jobs from "../job_messages.ts";
@@ -29,7 +29,7 @@ import type { Removal } from "../upkeep/queue_removal.ts";
 import { bucketActorName, bucketKey, type BucketName } from "../bucket_name.ts";
 import type { QueueDefinition } from "../definition.ts";
 import { Notifier } from "../notifier.ts";
-import { bucketsOf } from "./node_buckets.ts";
+import { NodeBuckets } from "./node_buckets.ts";
 import { Ownership } from "./ownership.ts";
 import { notOwner } from "../ownership_error.ts";
 import { type Attachment, attachmentOf, UNKNOWN_QUEUE } from "./open_reply.ts";
@@ -44,7 +44,7 @@ import type { BucketPart } from "./takeover.ts";
 /** What the actor needs while it runs. */
 interface BucketRuntime {
   readonly actor: ActorContext;
-  readonly system: ActorSystem;
+  readonly host: ServiceHost;
   readonly ownership: Ownership;
   /** Where `put` stores batches. */
   readonly target: PutTarget;
@@ -68,22 +68,22 @@ class Bucket {
 
   onStart(): void {
     const actor = context();
-    const { system } = actor;
-    const ownership = new Ownership(system, this.#name, (nodeId) => {
-      return findOn(system, nodeId, bucketActorName(this.#name), QueueBucket);
+    const host = hostOf(actor.system).inRoom("queue");
+    const ownership = new Ownership(host, this.#name, (nodeId) => {
+      return findOn(host, nodeId, bucketActorName(this.#name), QueueBucket);
     }, () => this.#removeIfIdle());
     this.#startedRuntime = {
       actor,
-      system,
+      host,
       ownership,
       target: {
         name: this.#name,
-        clock: resourcesOf(system).clock,
+        clock: host.clock,
         served: () => ownership.owned.served,
         signal: () => this.#signal(),
       },
-      ownersListener: onOwnersChange(system, (change) => this.#ownersChanged(change)),
-      registration: bucketsOf(system).add({
+      ownersListener: onOwnersChange(host, (change) => this.#ownersChanged(change)),
+      registration: host.service(NodeBuckets).add({
         ...this.#name,
         get open() {
           return ownership.open;
@@ -162,7 +162,7 @@ class Bucket {
 
   /** Statistics of the bucket. */
   stats(): Promise<StatsReply> {
-    return statsOf(this.#served, this.#system.nodeId);
+    return statsOf(this.#served, this.#host.nodeId);
   }
 
   /** Tells a reader of a group its share of the buckets. Only bucket 0 is asked. */
@@ -271,15 +271,15 @@ class Bucket {
     using _member = served.idleness.enter(group);
     yield* await open(served, AbortSignal.any([this.#signal(), served.log.ended]));
     // The bucket has stopped or moved, and the caller still wants it: it must look for it again.
-    if (!signal.aborted) throw notOwner(this.#name, this.#system.nodeId);
+    if (!signal.aborted) throw notOwner(this.#name, this.#host.nodeId);
   }
 
   async #removeIfIdle(): Promise<void> {
-    const system = this.#system;
+    const host = this.#host;
     const find = (name: BucketName) =>
-      actorOn(system, bucketsOf(system).ownerOf(name), bucketActor(name));
+      actorOn(host, host.service(NodeBuckets).ownerOf(name), bucketActor(name));
     const { definition } = attachmentOf(this.#ownership.owned);
-    await removeIfIdle(this.#name, definition, find, resourcesOf(system, "queue").logger);
+    await removeIfIdle(this.#name, definition, find, host.logger);
   }
 
   get #served(): ServedBucket {
@@ -290,8 +290,8 @@ class Bucket {
     return this.#runtime.ownership;
   }
 
-  get #system(): ActorSystem {
-    return this.#runtime.system;
+  get #host(): ServiceHost {
+    return this.#runtime.host;
   }
 
   get #runtime(): BucketRuntime {
@@ -319,7 +319,7 @@ class Bucket {
     if (step === "end") this.#stop();
     else if (step === "offer") {
       this.#offering ??= runInBackground(() => this.#offer()).catch((error) => {
-        resourcesOf(this.#system, "queue").logger.error("a bucket cannot be given to its owner", {
+        this.#host.logger.error("a bucket cannot be given to its owner", {
           error,
         });
       }).finally(() => this.#offering = undefined);
@@ -335,12 +335,12 @@ class Bucket {
   }
 
   async #offer(): Promise<void> {
-    const { system, ownership } = this.#runtime;
+    const { host, ownership } = this.#runtime;
     const attachOn = async (owner: NodeId) => {
-      const actor = await actorOn(system, owner, bucketActor(this.#name));
-      await actor.attach(attachmentOf(ownership.owned).definition, system.nodeId);
+      const actor = await actorOn(host, owner, bucketActor(this.#name));
+      await actor.attach(attachmentOf(ownership.owned).definition, host.nodeId);
     };
-    await offer({ system, ownership, name: this.#name, signal: this.#ended.signal, attachOn });
+    await offer({ host, ownership, name: this.#name, signal: this.#ended.signal, attachOn });
   }
 }
 

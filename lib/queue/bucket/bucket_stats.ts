@@ -47,7 +47,7 @@ export function figuresOf({ name, log, jobs }: ServedBucket): QueueFigures {
 
 /** The stats of all groups, by their names. */
 async function groupStatsOf(bucket: ServedBucket): Promise<(readonly [string, GroupStats])[]> {
-  const { log, jobs, idleness, resources: { clock } } = bucket;
+  const { log, jobs, idleness, host: { clock } } = bucket;
   return await Promise.all([...groupsIn(log.commits)].map(async ([group, committed]) => {
     const { firstWaiting, dueSince, ...counts } = jobs.backlog(group, committed);
     let since = dueSince;

@@ -6,11 +6,10 @@
 
 import type { NodeId } from "../../address.ts";
 import { isPulsingError } from "../../errors.ts";
-import type { ActorSystem } from "../../system/actor_system.ts";
-import { resourcesOf } from "../../system/services/system_internals.ts";
+import type { ServiceHost } from "../../system/services/service_host.ts";
 import { sleep } from "../../world/clock.ts";
 import type { BucketName } from "../bucket_name.ts";
-import { bucketsOf } from "./node_buckets.ts";
+import { NodeBuckets } from "./node_buckets.ts";
 import type { Ownership } from "./ownership.ts";
 import { announceLeaving } from "./node_query_actor.ts";
 
@@ -18,7 +17,7 @@ const RETRY_MS = 250;
 
 /** A bucket that belongs to another node. This node serves it until that one has it. */
 export interface Offer {
-  readonly system: ActorSystem;
+  readonly host: ServiceHost;
   readonly name: BucketName;
   readonly ownership: Ownership;
   /** Aborts when the bucket stops. */
@@ -28,13 +27,13 @@ export interface Offer {
 }
 
 /** Offers the bucket to whichever node owns it. */
-export async function offer({ system, name, ownership, signal, attachOn }: Offer): Promise<void> {
-  const { clock, logger } = resourcesOf(system, "queue");
-  const buckets = bucketsOf(system);
+export async function offer({ host, name, ownership, signal, attachOn }: Offer): Promise<void> {
+  const { clock, logger } = host;
+  const buckets = host.service(NodeBuckets);
   while (!signal.aborted && ownership.nextStep() === "offer") {
     const owner = buckets.ownerOf(name);
     try {
-      const leavesToo = buckets.isLeaving(system.nodeId) && !await announceLeaving(system, owner);
+      const leavesToo = buckets.isLeaving(host.nodeId) && !await announceLeaving(host, owner);
       if (leavesToo) buckets.markLeaving(owner);
       else await attachOn(owner);
     } catch (error) {

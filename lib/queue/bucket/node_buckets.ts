@@ -6,9 +6,8 @@
 
 import type { NodeId } from "../../address.ts";
 import { endsWithin } from "../../world/clock.ts";
-import type { ActorSystem } from "../../system/actor_system.ts";
 import { ownerOf, possibleOwners } from "../../service/key_owners.ts";
-import { addShutdownTask, resourcesOf } from "../../system/services/system_internals.ts";
+import type { ServiceHost } from "../../system/services/service_host.ts";
 import { bucketKey, type BucketName } from "../bucket_name.ts";
 import { isComplete, type QueueDefinition, withMissing } from "../definition.ts";
 import type { OwnedBucket } from "./ownership.ts";
@@ -30,15 +29,16 @@ export interface NodeBucket extends BucketName {
 
 /** Lists the buckets of one node. */
 export class NodeBuckets {
-  readonly #system: ActorSystem;
+  readonly #host: ServiceHost;
   readonly #buckets = new Set<NodeBucket>();
   /**
    * Nodes that announced to this one that they leave. They are still members, but own no buckets.
    */
   readonly #leaving = new Set<NodeId>();
 
-  constructor(system: ActorSystem) {
-    this.#system = system;
+  constructor(host: ServiceHost) {
+    this.#host = host.inRoom("queue");
+    host.onShutdown("hand-over", (timeoutMs) => this.#handOverAll(timeoutMs));
   }
 
   /** Adds a bucket, until the result is disposed. */
@@ -72,7 +72,7 @@ export class NodeBuckets {
 
   /** The node that owns a bucket, as far as this node knows. */
   ownerOf(name: BucketName): NodeId {
-    return ownerOf(this.#system, bucketKey(name), this.#leaving);
+    return ownerOf(this.#host, bucketKey(name), this.#leaving);
   }
 
   /** The nodes that announced to this one that they leave. */
@@ -87,7 +87,7 @@ export class NodeBuckets {
 
   /** Excludes a node that leaves from the owners of buckets. */
   markLeaving(nodeId: NodeId): void {
-    const members = new Set(possibleOwners(this.#system));
+    const members = new Set(possibleOwners(this.#host));
     for (const gone of this.#leaving) if (!members.has(gone)) this.#leaving.delete(gone);
     this.#leaving.add(nodeId);
   }
@@ -97,10 +97,10 @@ export class NodeBuckets {
    *
    * Warns about records that no other node has taken over in time.
    */
-  async handOverAll(timeoutMs: number): Promise<void> {
-    if (this.#system.addr === undefined) return; // no other node could take them
-    const { clock, logger } = resourcesOf(this.#system, "queue");
-    this.markLeaving(this.#system.nodeId);
+  async #handOverAll(timeoutMs: number): Promise<void> {
+    if (this.#host.node.address === undefined) return; // no other node could take them
+    const { clock, logger } = this.#host;
+    this.markLeaving(this.#host.nodeId);
     const given = Promise.all([...this.#buckets].map((bucket) => bucket.handOver()));
     await endsWithin(clock, given, timeoutMs);
     const lost = this.#unreadRecords();
@@ -120,16 +120,4 @@ export class NodeBuckets {
     }
     return counts;
   }
-}
-
-const nodes = new WeakMap<ActorSystem, NodeBuckets>();
-
-/** The buckets of a system's node. */
-export function bucketsOf(system: ActorSystem): NodeBuckets {
-  const known = nodes.get(system);
-  if (known !== undefined) return known;
-  const buckets = new NodeBuckets(system);
-  nodes.set(system, buckets);
-  addShutdownTask(system, (timeoutMs) => buckets.handOverAll(timeoutMs));
-  return buckets;
 }

@@ -13,7 +13,6 @@ import type { NodeId } from "../../address.ts";
 import { isPulsingError } from "../../errors.ts";
 import type { LeaseHolder } from "../../contracts/lease_keeper.ts";
 import { sleep } from "../../world/clock.ts";
-import type { ActorSystem } from "../../system/actor_system.ts";
 import { context } from "../../system/global.ts";
 import {
   actorOn,
@@ -24,16 +23,20 @@ import {
 } from "../../service/key_owners.ts";
 import { remote, type RemoteClass } from "../../system/remote.ts";
 import { runtimeActor } from "../../system/services/runtime_actor_marks.ts";
-import { resourcesOf } from "../../system/services/system_internals.ts";
+import { hostOf, type ServiceHost } from "../../system/services/service_host.ts";
 import { isComplete, type QueueDefinition, withMissing } from "../definition.ts";
-import { bucketsOf } from "./node_buckets.ts";
+import { NodeBuckets } from "./node_buckets.ts";
 import { askUnlessSuspect } from "./peer_retries.ts";
 
 /** Answers for all buckets of one node. */
 class Node {
+  get #host(): ServiceHost {
+    return hostOf(context().system).inRoom("queue");
+  }
+
   /** Returns what the buckets of this node know of a queue; empty if it has none. */
   definitionOf(queue: string): QueueDefinition {
-    return bucketsOf(context().system).definitionOf(queue);
+    return this.#host.service(NodeBuckets).definitionOf(queue);
   }
 
   /**
@@ -44,30 +47,28 @@ class Node {
    * @returns Whether this node can take over buckets: not if it leaves as well.
    */
   succeed(leaving: readonly NodeId[]): boolean {
-    const { system } = context();
-    const buckets = bucketsOf(system);
-    if (buckets.isLeaving(system.nodeId)) return false;
+    const buckets = this.#host.service(NodeBuckets);
+    if (buckets.isLeaving(this.#host.nodeId)) return false;
     for (const nodeId of leaving) buckets.markLeaving(nodeId);
     return true;
   }
 
   /** The queues that have an open bucket on this node. */
   queues(): string[] {
-    return bucketsOf(context().system).queues;
+    return this.#host.service(NodeBuckets).queues;
   }
 
   /** Renews all leases of a holder whose thread may be blocked, and returns their buckets. */
   keepLeases(queue: string, holder: string): number[] {
-    return bucketsOf(context().system).keepLeases(queue, holder);
+    return this.#host.service(NodeBuckets).keepLeases(queue, holder);
   }
 
   /** Keeps the leases of a holder in a worker thread of this node, until the call is cancelled. */
   async keepLeasesOf(holder: LeaseHolder): Promise<void> {
-    const { system, signal } = context();
-    const { clock, ended } = resourcesOf(system);
-    const either = AbortSignal.any([signal, ended]);
+    const { clock, ended } = this.#host;
+    const either = AbortSignal.any([context().signal, ended]);
     while (!either.aborted) {
-      keepAtOwners(system, holder);
+      keepAtOwners(this.#host, holder);
       await sleep(clock, holder.leaseMs / 3, either).catch(() => {}); // the holder has ended
     }
   }
@@ -84,16 +85,18 @@ const NODE: KeyedActor<typeof QueueNode> = {
   args: [],
 };
 
-const starting = new WeakMap<ActorSystem, Promise<unknown>>();
+/** The start of the actor of one node. */
+class NodeStart {
+  started: Promise<unknown> | undefined = undefined;
+}
 
 /** Starts the actor of this node if it does not run yet. Tries again after a failure. */
-export async function startQueueNode(system: ActorSystem): Promise<void> {
-  const started = starting.get(system) ?? actorOn(system, system.nodeId, NODE);
-  starting.set(system, started);
+export async function startQueueNode(host: ServiceHost): Promise<void> {
+  const start = host.service(NodeStart);
   try {
-    await started;
+    await (start.started ??= actorOn(host, host.nodeId, NODE));
   } catch (error) {
-    starting.delete(system);
+    start.started = undefined;
     throw error;
   }
 }
@@ -103,8 +106,8 @@ export async function startQueueNode(system: ActorSystem): Promise<void> {
  *
  * @returns Whether that node can take the bucket over.
  */
-export async function announceLeaving(system: ActorSystem, nodeId: NodeId): Promise<boolean> {
-  return await (await actorOn(system, nodeId, NODE)).succeed(bucketsOf(system).leaving);
+export async function announceLeaving(host: ServiceHost, nodeId: NodeId): Promise<boolean> {
+  return await (await actorOn(host, nodeId, NODE)).succeed(host.service(NodeBuckets).leaving);
 }
 
 /**
@@ -112,22 +115,22 @@ export async function announceLeaving(system: ActorSystem, nodeId: NodeId): Prom
  *
  * @returns Empty if no bucket of the queue is open.
  */
-export async function findDefinition(system: ActorSystem, queue: string): Promise<QueueDefinition> {
-  let known = bucketsOf(system).definitionOf(queue);
-  for (const others of otherOwners(system)) {
+export async function findDefinition(host: ServiceHost, queue: string): Promise<QueueDefinition> {
+  let known = host.service(NodeBuckets).definitionOf(queue);
+  for (const others of otherOwners(host)) {
     if (isComplete(known)) break;
-    const answers = await Promise.all(others.map((nodeId) => definitionOn(system, nodeId, queue)));
+    const answers = await Promise.all(others.map((nodeId) => definitionOn(host, nodeId, queue)));
     known = answers.reduce(withMissing, known);
   }
   return known;
 }
 
 /** The names of the queues that have an open bucket on any node, sorted. */
-export async function listQueues(system: ActorSystem): Promise<string[]> {
+export async function listQueues(host: ServiceHost): Promise<string[]> {
   const lists = await Promise.all(
-    possibleOwners(system).map(async (nodeId) => {
-      const ask = async () => await (await findOn(system, nodeId, NODE.name, QueueNode))?.queues();
-      return await askUnlessSuspect(system, nodeId, ask).catch((error) => {
+    possibleOwners(host).map(async (nodeId) => {
+      const ask = async () => await (await findOn(host, nodeId, NODE.name, QueueNode))?.queues();
+      return await askUnlessSuspect(host, nodeId, ask).catch((error) => {
         if (!isPulsingError(error, "method-not-found")) throw error; // older nodes cannot list theirs
       }) ?? [];
     }),
@@ -137,49 +140,49 @@ export async function listQueues(system: ActorSystem): Promise<string[]> {
 
 /** Makes the node of a worker thread keep the leases of a holder, until the signal aborts. */
 export async function keepFromNode(
-  system: ActorSystem,
+  host: ServiceHost,
   holder: LeaseHolder,
   signal: AbortSignal,
 ): Promise<void> {
-  const node = await actorOn(system, system.nodeId, NODE);
+  const node = await actorOn(host, host.nodeId, NODE);
   node.$with({ signal }).keepLeasesOf(holder).catch(() => {}); // it ends by being cancelled
 }
 
 /** Asks the owners of a queue's buckets to renew the leases of a holder. Waits for none of them. */
 export function keepAtOwners(
-  system: ActorSystem,
+  host: ServiceHost,
   holder: LeaseHolder,
   onKept?: (bucketId: number) => void,
 ): void {
   const { id, queue, numBuckets: length, leaseMs: timeoutMs } = holder;
   const owners = Array.from(
     { length },
-    (_, bucketId) => bucketsOf(system).ownerOf({ queue, bucketId }),
+    (_, bucketId) => host.service(NodeBuckets).ownerOf({ queue, bucketId }),
   );
   const keep = async (nodeId: NodeId) => {
-    const node = await findOn(system, nodeId, NODE.name, QueueNode);
+    const node = await findOn(host, nodeId, NODE.name, QueueNode);
     const kept = await node?.$with({ timeoutMs }).keepLeases(queue, id) ?? [];
     for (const bucketId of kept) onKept?.(bucketId);
   };
   for (const nodeId of new Set(owners)) {
     keep(nodeId).catch((error) =>
-      resourcesOf(system, "queue").logger.debug("leases were not kept", { queue, nodeId, error })
+      host.logger.debug("leases were not kept", { queue, nodeId, error })
     );
   }
 }
 
 async function definitionOn(
-  system: ActorSystem,
+  host: ServiceHost,
   nodeId: NodeId,
   queue: string,
 ): Promise<QueueDefinition> {
   try {
     const ask = async () => {
-      return await (await findOn(system, nodeId, NODE.name, QueueNode))?.definitionOf(queue);
+      return await (await findOn(host, nodeId, NODE.name, QueueNode))?.definitionOf(queue);
     };
-    return await askUnlessSuspect(system, nodeId, ask) ?? {};
+    return await askUnlessSuspect(host, nodeId, ask) ?? {};
   } catch (error) {
-    resourcesOf(system, "queue").logger.debug("a node does not say what a queue is", {
+    host.logger.debug("a node does not say what a queue is", {
       queue,
       nodeId,
       error,

@@ -5,9 +5,8 @@
  */
 
 import { randomId } from "../../world/random.ts";
-import type { ActorSystem } from "../../system/actor_system.ts";
 import { isGone } from "../../service/key_owners.ts";
-import { resourcesOf } from "../../system/services/system_internals.ts";
+import type { ServiceHost } from "../../system/services/service_host.ts";
 import { backendNamed } from "../backends.ts";
 import { BucketLog, isVolatile } from "../bucket_log.ts";
 import { type BucketName, STATE_SUFFIX } from "../bucket_name.ts";
@@ -31,20 +30,17 @@ const LASTING = "lasting";
  * @param former The first part from the former owner: a log in memory continues from there.
  */
 export async function openLog(
-  system: ActorSystem,
+  host: ServiceHost,
   name: BucketName,
   definition: FullDefinition,
   former?: BucketPart,
 ): Promise<OpenBucket> {
-  const { clock, random, logger, ended, limits: { maxMessageBytes } } = resourcesOf(
-    system,
-    "queue",
-  );
+  const { clock, random, logger, ended, limits: { maxMessageBytes } } = host;
   const open = await backendNamed(definition.backend);
   const opening: BucketOpening = {
     ...name,
-    nodeId: system.nodeId,
-    isGone: (nodeId) => isGone(system, nodeId),
+    nodeId: host.nodeId,
+    isGone: (nodeId) => isGone(host, nodeId),
     storagePath: definition.storagePath,
     durability: definition.durability ?? "flush",
     backendOptions: definition.backendOptions ?? {},
@@ -53,7 +49,7 @@ export async function openLog(
     signal: ended,
   };
   const storage = await open(opening);
-  const options = { name, nodeId: system.nodeId, storage, maxMessageBytes };
+  const options = { name, nodeId: host.nodeId, storage, maxMessageBytes };
   if (!isVolatile(storage)) {
     const state = new BucketState(
       storage,

@@ -25,7 +25,6 @@
  */
 
 import type { NodeId } from "../../address.ts";
-import type { ActorSystem } from "../../system/actor_system.ts";
 import { otherOwners, possibleOwners } from "../../service/key_owners.ts";
 import { runInBackground } from "../../service/run_outside_call.ts";
 import { KnownBatches, type LogPart } from "../bucket_log.ts";
@@ -33,12 +32,12 @@ import type { BucketName } from "../bucket_name.ts";
 import { isComplete, isEnoughToOpen, type QueueDefinition, withMissing } from "../definition.ts";
 import { Mutex } from "../mutex.ts";
 import { notOwner } from "../ownership_error.ts";
-import { resourcesOf } from "../../system/services/system_internals.ts";
+import type { ServiceHost } from "../../system/services/service_host.ts";
 import { keyAfter } from "../state/typed_rows.ts";
 import { likelyFormerOwner } from "./peer_retries.ts";
 import { LogMerger } from "./log_merger.ts";
 import { ServedBucket } from "./served_bucket.ts";
-import { bucketsOf } from "./node_buckets.ts";
+import { NodeBuckets } from "./node_buckets.ts";
 import { checkDurability, type OpenBucket, openLog } from "./open_log.ts";
 import { decideStep, type OwnershipStep } from "./ownership_step.ts";
 import { findDefinition, startQueueNode } from "./node_query_actor.ts";
@@ -58,7 +57,7 @@ export interface OwnedBucket extends OpenBucket {
 
 /** What one node has of one bucket. */
 export class Ownership {
-  readonly #system: ActorSystem;
+  readonly #host: ServiceHost;
   readonly #name: BucketName;
   readonly #find: (nodeId: NodeId) => Promise<FormerOwner | undefined>;
   readonly #onIdle: ServedBucket["onIdle"];
@@ -71,13 +70,13 @@ export class Ownership {
 
   /** @param find Finds the bucket's actor on another node. */
   constructor(
-    system: ActorSystem,
+    host: ServiceHost,
     name: BucketName,
     find: (nodeId: NodeId) => Promise<FormerOwner | undefined>,
     onIdle: ServedBucket["onIdle"],
   ) {
     this.#onIdle = onIdle;
-    this.#system = system;
+    this.#host = host;
     this.#name = name;
     this.#find = find;
   }
@@ -103,9 +102,9 @@ export class Ownership {
   nextStep(): OwnershipStep {
     if (this.#opening !== undefined) return "keep"; // it may be receiving the only copy of records
     const step = decideStep({
-      self: this.#system.nodeId,
+      self: this.#host.nodeId,
       owner: this.#owner,
-      members: possibleOwners(this.#system),
+      members: possibleOwners(this.#host),
       isOpen: this.open !== undefined,
       successor: this.#successor,
     });
@@ -161,7 +160,7 @@ export class Ownership {
     const { log, definition } = this.owned;
     const merged = new LogMerger(log, new KnownBatches());
     let isShared = false;
-    for await (const [, part] of takeOver(this.#system, this.#find, [from], from)) {
+    for await (const [, part] of takeOver(this.#host, this.#find, [from], from)) {
       if (log.volatile === undefined) isShared = true;
       else await merged.add(part);
     }
@@ -178,7 +177,7 @@ export class Ownership {
   async handOver(to: NodeId, from: number, fromKey?: string): Promise<BucketPart | undefined> {
     const { open } = this;
     if (this.#opening !== undefined || this.#owner !== to) {
-      throw notOwner(this.#name, this.#system.nodeId);
+      throw notOwner(this.#name, this.#host.nodeId);
     }
     if (open === undefined) return undefined;
     if (this.#successor === to && from >= open.log.end) {
@@ -214,7 +213,7 @@ export class Ownership {
   /** The next part of the state of jobs, if that ends with this node. */
   #statePart({ log, definition }: OpenBucket, fromKey: string | undefined): BucketPart | undefined {
     const { memory } = log.state;
-    const { limits, logger } = resourcesOf(this.#system, "queue");
+    const { limits, logger } = this.#host;
     if (log.volatile === undefined || memory.bytes === 0) return undefined;
     if (fromKey === undefined) {
       logger.warn(
@@ -244,8 +243,8 @@ export class Ownership {
 
   /** @throws {PulsingRuntimeError} kind `"not-owner"`: another node has the bucket, or should. */
   #checkOwner(): void {
-    const owner = this.#successor ?? (this.open === undefined ? this.#owner : this.#system.nodeId);
-    if (owner !== this.#system.nodeId) throw notOwner(this.#name, owner);
+    const owner = this.#successor ?? (this.open === undefined ? this.#owner : this.#host.nodeId);
+    if (owner !== this.#host.nodeId) throw notOwner(this.#name, owner);
   }
 
   /**
@@ -255,7 +254,7 @@ export class Ownership {
    */
   async #findDefinition(): Promise<QueueDefinition> {
     if (this.#name.bucketId !== 0 || this.#opening !== undefined) return {};
-    return await findDefinition(this.#system, this.#name.queue);
+    return await findDefinition(this.#host, this.#name.queue);
   }
 
   /** Fills the gaps in the definition of the queue with what is requested. */
@@ -265,18 +264,18 @@ export class Ownership {
   }
 
   get #owner(): NodeId {
-    return bucketsOf(this.#system).ownerOf(this.#name);
+    return this.#host.service(NodeBuckets).ownerOf(this.#name);
   }
 
   async #openBucket(requested: QueueDefinition): Promise<OwnedBucket> {
-    await startQueueNode(this.#system); // first: failing after the takeover would lose records
-    const open = (part: BucketPart) => openLog(this.#system, this.#name, part.definition, part);
+    await startQueueNode(this.#host); // first: failing after the takeover would lose records
+    const open = (part: BucketPart) => openLog(this.#host, this.#name, part.definition, part);
     const definition = { ...requested, backend: requested.backend ?? "memory" };
     const opened = await openFromParts(this.#name, this.#partsOfOthers(), open) ??
-      await openLog(this.#system, this.#name, definition);
+      await openLog(this.#host, this.#name, definition);
     try {
       const complete = await withStoredDefinition(opened, this.#name, requested);
-      const served = new ServedBucket(this.#system, this.#name, opened.log, this.#onIdle);
+      const served = new ServedBucket(this.#host, this.#name, opened.log, this.#onIdle);
       await served.resume();
       return this.#open = { ...opened, definition: complete, served };
     } catch (error) {
@@ -286,12 +285,12 @@ export class Ownership {
   }
 
   async *#partsOfOthers(): AsyncGenerator<readonly [NodeId, BucketPart], void> {
-    for (const others of otherOwners(this.#system)) {
+    for (const others of otherOwners(this.#host)) {
       yield* takeOver(
-        this.#system,
+        this.#host,
         this.#find,
         others,
-        likelyFormerOwner(this.#system, this.#name),
+        likelyFormerOwner(this.#host, this.#name),
       );
     }
   }

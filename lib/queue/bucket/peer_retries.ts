@@ -6,10 +6,9 @@
 
 import type { NodeId } from "../../address.ts";
 import { effectOfFailedCall, isPulsingError } from "../../errors.ts";
-import type { ActorSystem } from "../../system/actor_system.ts";
 import { possibleOwners } from "../../service/key_owners.ts";
 import { rendezvousOwner } from "../../service/rendezvous.ts";
-import { resourcesOf } from "../../system/services/system_internals.ts";
+import type { ServiceHost } from "../../system/services/service_host.ts";
 import { endsWithin, sleep } from "../../world/clock.ts";
 import { bucketKey, type BucketName } from "../bucket_name.ts";
 
@@ -25,9 +24,9 @@ const RETRY_MS = 100;
 const UNLIKELY_TRIES = 3;
 
 /** The node that would own a bucket if this one had not joined, and no other one had died. */
-export function likelyFormerOwner(system: ActorSystem, name: BucketName): NodeId | undefined {
-  const others = system.members().filter(({ nodeId, addr, status }) =>
-    nodeId !== system.nodeId && addr !== "" && status !== "left"
+export function likelyFormerOwner(host: ServiceHost, name: BucketName): NodeId | undefined {
+  const others = host.members().filter(({ nodeId, addr, status }) =>
+    nodeId !== host.nodeId && addr !== "" && status !== "left"
   );
   return rendezvousOwner(bucketKey(name), others.map(({ nodeId }) => nodeId));
 }
@@ -41,19 +40,19 @@ export function likelyFormerOwner(system: ActorSystem, name: BucketName): NodeId
  * @param likely The node that probably has the bucket. It is waited for as long as it is only slow.
  */
 export async function askUnlessSuspect<R>(
-  system: ActorSystem,
+  host: ServiceHost,
   nodeId: NodeId,
   ask: () => Promise<R | undefined>,
   likely?: NodeId,
 ): Promise<R | undefined> {
   let [tries, isGivenUp] = [0, false];
-  const answer = retryWhileMember(system, nodeId, async () => {
+  const answer = retryWhileMember(host, nodeId, async () => {
     tries++;
     return isGivenUp ? undefined : await ask();
   });
   const settled = answer.catch(() => {}); // thrown below
-  while (!await endsWithin(resourcesOf(system).clock, settled, RETRY_MS)) {
-    const { status } = system.members().find((member) => member.nodeId === nodeId) ?? {};
+  while (!await endsWithin(host.clock, settled, RETRY_MS)) {
+    const { status } = host.members().find((member) => member.nodeId === nodeId) ?? {};
     isGivenUp = nodeId === likely
       ? status === "suspect" && tries > 1
       : status === "suspect" || tries > UNLIKELY_TRIES;
@@ -70,12 +69,12 @@ export async function askUnlessSuspect<R>(
  * @throws Errors that have nothing to do with reaching the node, and kind `"not-owner"`.
  */
 export async function retryWhileMember<R>(
-  system: ActorSystem,
+  host: ServiceHost,
   nodeId: NodeId,
   ask: () => Promise<R | undefined>,
   timeoutMs: number = UNREACHABLE_MS,
 ): Promise<R | undefined> {
-  const { clock, ended } = resourcesOf(system);
+  const { clock, ended } = host;
   const end = clock.now() + timeoutMs;
   for (;;) {
     try {
@@ -85,7 +84,7 @@ export async function retryWhileMember<R>(
         throw error;
       }
       const isGone = isPulsingError(error, "actor-stopped") ||
-        isPulsingError(error, "actor-not-found") || !possibleOwners(system).includes(nodeId);
+        isPulsingError(error, "actor-not-found") || !possibleOwners(host).includes(nodeId);
       if (isGone || clock.now() >= end) return undefined;
     }
     await sleep(clock, RETRY_MS, ended);

@@ -5,12 +5,7 @@
  */
 
 import type { QueueRetention } from "../../contracts/queues.ts";
-import type { ActorSystem } from "../../system/actor_system.ts";
-import {
-  addFigures,
-  resourcesOf,
-  type SystemResources,
-} from "../../system/services/system_internals.ts";
+import type { ServiceHost } from "../../system/services/service_host.ts";
 import type { BucketLog } from "../bucket_log.ts";
 import type { BucketName } from "../bucket_name.ts";
 import { grantKeyOf } from "../group_offsets.ts";
@@ -31,7 +26,7 @@ const GENERATION = "$generation";
 export class ServedBucket {
   readonly name: BucketName;
   readonly log: BucketLog;
-  readonly resources: SystemResources;
+  readonly host: ServiceHost;
   readonly groups: BucketGroups;
   readonly shares: GroupShares = new GroupShares();
   readonly jobs: BucketJobs;
@@ -44,19 +39,19 @@ export class ServedBucket {
 
   /** @param onIdle Called when the bucket has been idle for as long as its queue may be. */
   constructor(
-    system: ActorSystem,
+    host: ServiceHost,
     name: BucketName,
     log: BucketLog,
     onIdle: ServedBucket["onIdle"],
   ) {
-    const resources = this.resources = resourcesOf(system, "queue");
+    this.host = host;
     this.name = name;
     this.log = log;
     this.onIdle = onIdle;
-    this.groups = new BucketGroups({ bucketId: name.bucketId, log, resources });
-    this.jobs = new BucketJobs(name, log, resources);
+    this.groups = new BucketGroups({ bucketId: name.bucketId, log, host });
+    this.jobs = new BucketJobs(name, log, host);
     this.idleness = new BucketIdleness(log);
-    const figures = addFigures(system, () => ({ queues: log.isOpen ? [figuresOf(this)] : [] }));
+    const figures = host.addFigures(() => ({ queues: log.isOpen ? [figuresOf(this)] : [] }));
     log.ended.addEventListener("abort", () => {
       figures[Symbol.dispose]();
       this.jobs[Symbol.dispose]();
@@ -79,7 +74,7 @@ export class ServedBucket {
     const { log } = this;
     await this.jobs.resume();
     if (log.canDelete && log.volatile === undefined) {
-      if (!log.commits.has(GENERATION)) await log.commit(GENERATION, this.resources.random.next());
+      if (!log.commits.has(GENERATION)) await log.commit(GENERATION, this.host.random.next());
       this.#generation = log.commits.get(GENERATION);
     }
     this.#sweep();
@@ -102,7 +97,7 @@ export class ServedBucket {
 
   /** Removes a group, or the bucket; `false` if it is in use. */
   async remove({ group, idleMs, isTrial }: Removal): Promise<boolean> {
-    const { log, idleness, resources: { clock } } = this;
+    const { log, idleness, host: { clock } } = this;
     const upkeep = log.upkeep(group === undefined ? "remove" : "remove a group of");
     const isFree = () =>
       !idleness.isActive(group) &&

@@ -24,7 +24,7 @@
  */
 
 import type { NodeId } from "../../address.ts";
-import type { ActorSystem } from "../../system/actor_system.ts";
+import type { ServiceHost } from "../../system/services/service_host.ts";
 import type { LogPart } from "../bucket_log.ts";
 import type { FullDefinition } from "../definition.ts";
 import { askUnlessSuspect, retryWhileMember } from "./peer_retries.ts";
@@ -76,17 +76,17 @@ export interface FormerOwner {
  * nodes are yielded before.
  */
 export async function* takeOver(
-  system: ActorSystem,
+  host: ServiceHost,
   find: (nodeId: NodeId) => Promise<FormerOwner | undefined>,
   nodeIds: readonly NodeId[],
   likely: NodeId | undefined,
 ): AsyncGenerator<readonly [NodeId, BucketPart], void> {
   const found = await Promise.all(nodeIds.map(async (nodeId) => {
-    return [nodeId, await askUnlessSuspect(system, nodeId, () => find(nodeId), likely)] as const;
+    return [nodeId, await askUnlessSuspect(host, nodeId, () => find(nodeId), likely)] as const;
   }));
   const next = (nodeId: NodeId, owner: FormerOwner | undefined, from: number, fromKey = "") => {
-    const ask = async () => await owner?.leave(system.nodeId, from, fromKey);
-    return retryWhileMember(system, nodeId, ask, Infinity);
+    const ask = async () => await owner?.leave(host.nodeId, from, fromKey);
+    return retryWhileMember(host, nodeId, ask, Infinity);
   };
   const refusals: unknown[] = [];
   const firsts: (BucketPart | undefined)[] = [];

@@ -8,16 +8,15 @@ import type { NodeId } from "../../address.ts";
 import { sleep } from "../../world/clock.ts";
 import { TurnQuota } from "../../world/time_slice.ts";
 import { effectOfFailedCall, isPulsingError, PulsingTimeoutError } from "../../errors.ts";
-import type { ActorSystem } from "../../system/actor_system.ts";
 import { actorOn } from "../../service/key_owners.ts";
 import { runInBackground } from "../../service/run_outside_call.ts";
-import { resourcesOf } from "../../system/services/system_internals.ts";
+import type { ServiceHost } from "../../system/services/service_host.ts";
 import { untilAborted } from "../../system/services/waiting.ts";
 import type { Attachment } from "../bucket/open_reply.ts";
 import { bucketActor, type QueueBucket } from "../bucket/bucket.ts";
 import type { BucketName } from "../bucket_name.ts";
 import type { QueueDefinition } from "../definition.ts";
-import { bucketsOf } from "../bucket/node_buckets.ts";
+import { NodeBuckets } from "../bucket/node_buckets.ts";
 import { storageError } from "../storage_error.ts";
 import { DEFAULT_TIMEOUT_MS } from "./default_timeout.ts";
 
@@ -74,12 +73,17 @@ const NON_MEMBER_MS = 5_000;
 /** Calls that begin in one turn of the event loop, to queues with more buckets than this. */
 export const CALLS_PER_TURN = 64;
 
-const quotas = new WeakMap<ActorSystem, TurnQuota>();
+/** All clients of a system share it. */
+class CallQuota extends TurnQuota {
+  constructor({ clock }: ServiceHost) {
+    super(clock, CALLS_PER_TURN);
+  }
+}
 
 /** Calls one bucket, wherever it is. */
 export class BucketClient {
   readonly name: BucketName;
-  readonly #system: ActorSystem;
+  readonly #host: ServiceHost;
   readonly #queue: KnownQueue;
   #bucket: FoundBucket | undefined = undefined;
   #finding: Promise<FoundBucket> | undefined = undefined;
@@ -87,8 +91,8 @@ export class BucketClient {
   #generation: number | undefined = undefined;
   #removals = 0;
 
-  constructor(system: ActorSystem, name: BucketName, queue: KnownQueue) {
-    this.#system = system;
+  constructor(host: ServiceHost, name: BucketName, queue: KnownQueue) {
+    this.#host = host;
     this.name = name;
     this.#queue = queue;
   }
@@ -107,7 +111,7 @@ export class BucketClient {
    * @throws Errors of the call itself.
    */
   async run<R>({ call, operation, timeoutMs, signal }: BucketCall<R>): Promise<R> {
-    const { clock, ended } = resourcesOf(this.#system);
+    const { clock, ended } = this.#host;
     const turn = this.turn();
     if (turn !== undefined) await turn;
     const either = signal === undefined ? ended : AbortSignal.any([signal, ended]);
@@ -170,16 +174,12 @@ export class BucketClient {
    */
   turn(): Promise<void> | undefined {
     if ((this.#queue.definition.numBuckets ?? 0) <= CALLS_PER_TURN) return undefined;
-    const system = this.#system;
-    if (!quotas.has(system)) {
-      quotas.set(system, new TurnQuota(resourcesOf(system).clock, CALLS_PER_TURN));
-    }
-    return quotas.get(system)?.step();
+    return this.#host.service(CallQuota).step();
   }
 
   #isHeldByNonMember(error: unknown): boolean {
     if (!isPulsingError(error, "storage-in-use") || error.nodeId === undefined) return false;
-    return this.#system.members().every(({ nodeId }) => nodeId !== error.nodeId);
+    return this.#host.members().every(({ nodeId }) => nodeId !== error.nodeId);
   }
 
   #find(hint: NodeId | undefined): Promise<FoundBucket> {
@@ -188,8 +188,8 @@ export class BucketClient {
   }
 
   async #attach(hint: NodeId | undefined): Promise<FoundBucket> {
-    const owner = hint ?? bucketsOf(this.#system).ownerOf(this.name);
-    const actor = await actorOn(this.#system, owner, bucketActor(this.name));
+    const owner = hint ?? this.#host.service(NodeBuckets).ownerOf(this.name);
+    const actor = await actorOn(this.#host, owner, bucketActor(this.name));
     const attachment = await actor.$with({ timeoutMs: DEFAULT_TIMEOUT_MS }).attach(
       this.#queue.definition,
     );

@@ -8,7 +8,7 @@ import { type PulsingError, PulsingRuntimeError } from "../../errors.ts";
 import type { Timer } from "../../world/clock.ts";
 import type { QueueWaitOptions } from "../../contracts/queues.ts";
 import { runInBackground } from "../../service/run_outside_call.ts";
-import type { SystemResources } from "../../system/services/system_internals.ts";
+import type { ServiceHost } from "../../system/services/service_host.ts";
 import type { Waiting } from "../../system/services/waiting.ts";
 import { BucketCursor } from "./bucket_cursor.ts";
 import type { GroupUpdate } from "../groups/bucket_group.ts";
@@ -26,7 +26,7 @@ export interface GroupBucketsOptions {
   readonly reader: string;
   /** How long it keeps a bucket of another one's share while it neither commits nor reads on. */
   readonly leaseMs: number;
-  readonly resources: SystemResources;
+  readonly host: ServiceHost;
   readonly waiting: Waiting;
 }
 
@@ -63,7 +63,7 @@ export class GroupBuckets implements ReaderBuckets {
 
   constructor(options: GroupBucketsOptions) {
     this.#options = options;
-    this.#ended = AbortSignal.any([this.#closed.signal, options.resources.ended]);
+    this.#ended = AbortSignal.any([this.#closed.signal, options.host.ended]);
     this.#seats = new GroupSeats({
       ...options,
       ended: this.#ended,
@@ -85,7 +85,7 @@ export class GroupBuckets implements ReaderBuckets {
    * @throws {PulsingRuntimeError} kind `"shutdown"`: the system shuts down.
    */
   async begin(signal: AbortSignal = this.#ended): Promise<void> {
-    const { handle: { definition: { numBuckets } }, resources: { draining } } = this.#options;
+    const { handle: { definition: { numBuckets } }, host: { draining } } = this.#options;
     draining.throwIfAborted();
     if (numBuckets === undefined || this.#hasJoined) return;
     this.#hasJoined = true;
@@ -154,7 +154,7 @@ export class GroupBuckets implements ReaderBuckets {
 
   /** Sets the time at which it leaves a bucket without a commit, unless an earlier one is set. */
   #leaveWithin(bucketId: number, ms: number): void {
-    const { clock } = this.#options.resources;
+    const { clock } = this.#options.host;
     const [known, dueAt] = [this.#surplus.get(bucketId), clock.now() + ms];
     if (this.#ended.aborted || (known !== undefined && known.dueAt <= dueAt)) return;
     known?.timer.cancel();
@@ -207,7 +207,7 @@ export class GroupBuckets implements ReaderBuckets {
     const held = this.#held.get(bucketId);
     if (held?.grant === grant && held.cursor.offset !== held.committed) return;
     if (held?.grant === grant) this.#held.delete(bucketId);
-    const { handle, group, resources: { logger } } = this.#options;
+    const { handle, group, host: { logger } } = this.#options;
     const client = handle.bucket(bucketId);
     runInBackground(() =>
       client.run({

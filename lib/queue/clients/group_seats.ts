@@ -12,7 +12,7 @@
  */
 
 import { runInBackground } from "../../service/run_outside_call.ts";
-import type { SystemResources } from "../../system/services/system_internals.ts";
+import type { ServiceHost } from "../../system/services/service_host.ts";
 import { sleep } from "../../world/clock.ts";
 import type { GroupUpdate } from "../groups/bucket_group.ts";
 import type { FoundBucket } from "./bucket_client.ts";
@@ -26,7 +26,7 @@ export interface SeatedReader {
   readonly handle: QueueHandle;
   readonly group: string;
   readonly reader: string;
-  readonly resources: SystemResources;
+  readonly host: ServiceHost;
   /** Ends all streams. */
   readonly ended: AbortSignal;
   /** The last grant that it got for a bucket. */
@@ -66,7 +66,7 @@ export class GroupSeats {
 
   /** Joins the group. Resolves when every bucket of the first share has answered. */
   join(numBuckets: number): Promise<void> {
-    const { handle, group, reader, resources: { clock } } = this.#reader;
+    const { handle, group, reader, host: { clock } } = this.#reader;
     this.#follow(0, this.#resigned.signal, async ({ actor, hasJobs }, signal) => {
       const had = this.#isPlanned ? [...this.#share] : [];
       this.#isPlanned = hasJobs === true;
@@ -138,7 +138,7 @@ export class GroupSeats {
     until: AbortSignal,
     read: (bucket: FoundBucket, signal: AbortSignal) => Promise<void>,
   ): void {
-    const { handle, group, ended, resources: { clock, logger } } = this.#reader;
+    const { handle, group, ended, host: { clock, logger } } = this.#reader;
     const signal = AbortSignal.any([ended, until]);
     const operation = `read bucket ${bucketId} of queue "${handle.queue}" in group "${group}"`;
     const call = (bucket: FoundBucket) => read(bucket, signal);

@@ -6,7 +6,7 @@
 
 import { isPulsingError, PulsingActorError } from "../../errors.ts";
 import type { QueueRetention, QueueStats, QueueWaitOptions } from "../../contracts/queues.ts";
-import type { ActorSystem } from "../../system/actor_system.ts";
+import type { ServiceHost } from "../../system/services/service_host.ts";
 import { checkWait } from "../../system/services/waiting.ts";
 import { BucketClient, type FoundBucket, type KnownQueue } from "./bucket_client.ts";
 import { checkAgreement, type QueueDefinition, withMissing } from "../definition.ts";
@@ -16,13 +16,13 @@ import { queueStatsOf } from "./queue_stats.ts";
 /** A queue, as one writer or reader knows it. */
 export class QueueHandle implements KnownQueue {
   readonly queue: string;
-  readonly #system: ActorSystem;
+  readonly #host: ServiceHost;
   readonly #clients: BucketClient[] = [];
   #definition: QueueDefinition;
 
   /** @param requested What the writer or reader requests for the queue. */
-  constructor(system: ActorSystem, queue: string, requested: QueueDefinition) {
-    this.#system = system;
+  constructor(host: ServiceHost, queue: string, requested: QueueDefinition) {
+    this.#host = host;
     this.queue = queue;
     this.#definition = requested;
   }
@@ -39,7 +39,7 @@ export class QueueHandle implements KnownQueue {
   /** The client of a bucket. */
   bucket(bucketId: number): BucketClient {
     const name = { queue: this.queue, bucketId };
-    return this.#clients[bucketId] ??= new BucketClient(this.#system, name, this);
+    return this.#clients[bucketId] ??= new BucketClient(this.#host, name, this);
   }
 
   /** Opens bucket 0, which knows the definition of the queue as soon as any node does. */

@@ -11,19 +11,14 @@
  */
 
 import { endsWithin } from "../../world/clock.ts";
-import type { ActorSystem } from "../../system/actor_system.ts";
 import { runInBackground } from "../../service/run_outside_call.ts";
-import {
-  addWork,
-  resourcesOf,
-  type SystemResources,
-} from "../../system/services/system_internals.ts";
+import type { ServiceHost } from "../../system/services/service_host.ts";
 import type { ReaderBuckets } from "./reader_buckets.ts";
 import type { RecordLoops } from "./record_loops.ts";
 
 /** Ends one reader. */
 export class ReaderClosing {
-  readonly #resources: SystemResources;
+  readonly #host: ServiceHost;
   readonly #buckets: ReaderBuckets;
   readonly #loops: RecordLoops<unknown>;
   readonly #closed = new AbortController();
@@ -33,11 +28,11 @@ export class ReaderClosing {
   readonly #work: Disposable | undefined = undefined;
   #ending: Promise<void> | undefined = undefined;
 
-  constructor(system: ActorSystem, buckets: ReaderBuckets, loops: RecordLoops<unknown>) {
-    this.#resources = resourcesOf(system, "queue");
+  constructor(host: ServiceHost, buckets: ReaderBuckets, loops: RecordLoops<unknown>) {
+    this.#host = host;
     this.#buckets = buckets;
     this.#loops = loops;
-    if (buckets.areShared) this.#work = addWork(system, () => this.#end());
+    if (buckets.areShared) this.#work = host.onShutdown("finish", () => this.#end());
     if (this.hasBegun) void this.#end();
   }
 
@@ -48,7 +43,7 @@ export class ReaderClosing {
 
   /** Whether loops get no more records: the reader is closed, or its system shuts down. */
   get hasBegun(): boolean {
-    return this.closed.aborted || this.#resources.draining.aborted;
+    return this.closed.aborted || this.#host.draining.aborted;
   }
 
   /** Closes the reader. Does not wait if a body of its own loops calls it. */
@@ -73,7 +68,7 @@ export class ReaderClosing {
   }
 
   async #giveBack(): Promise<void> {
-    const { clock, limits: { shutdownTimeoutMs } } = this.#resources;
+    const { clock, limits: { shutdownTimeoutMs } } = this.#host;
     this.#buckets.leaveIdle();
     if (this.#loops.ended !== undefined || this.#commits.size > 0) {
       await endsWithin(clock, this.#lastCommits(), shutdownTimeoutMs);
@@ -86,7 +81,7 @@ export class ReaderClosing {
   /** Waits for the loops, and for commits up to the one that may follow a loop. */
   async #lastCommits(): Promise<void> {
     await this.#loops.ended;
-    await new Promise<void>((resolve) => this.#resources.clock.defer(resolve));
+    await new Promise<void>((resolve) => this.#host.clock.defer(resolve));
     await Promise.allSettled(this.#commits);
   }
 }

@@ -7,8 +7,7 @@
  * @module
  */
 
-import type { ActorSystem } from "../../system/actor_system.ts";
-import { addWork, resourcesOf } from "../../system/services/system_internals.ts";
+import type { ServiceHost } from "../../system/services/service_host.ts";
 import { enterWork, isWithinWork, leaveWork, type ScopedWork } from "../../service/within_work.ts";
 import { TimeSlice } from "../../world/time_slice.ts";
 
@@ -21,15 +20,15 @@ export class RecordLoops<T> {
   readonly running: Set<ScopedWork> = new Set();
   /** Records of this node come without I/O, so a long loop would hold up timers and sockets. */
   readonly slice: TimeSlice;
-  readonly #system: ActorSystem;
+  readonly #host: ServiceHost;
   readonly #next: Next<T>;
   #ended: PromiseWithResolvers<void> | undefined = undefined;
   /** Makes a shutdown of the system wait for the loops. */
   #work: Disposable | undefined = undefined;
 
-  constructor(system: ActorSystem, next: Next<T>) {
-    this.slice = new TimeSlice(resourcesOf(system).clock);
-    this.#system = system;
+  constructor(host: ServiceHost, next: Next<T>) {
+    this.slice = new TimeSlice(host.clock);
+    this.#host = host;
     this.#next = next;
   }
 
@@ -53,7 +52,7 @@ export class RecordLoops<T> {
     this.running.add(loop);
     if (this.#ended !== undefined) return;
     this.#ended = Promise.withResolvers();
-    this.#work = addWork(this.#system, () => this.areCaller ? undefined : this.ended);
+    this.#work = this.#host.onShutdown("finish", () => this.areCaller ? undefined : this.ended);
   }
 
   /** Removes a loop that has ended. */

@@ -13,8 +13,7 @@ import type {
   QueueStats,
   QueueWaitOptions,
 } from "../../contracts/queues.ts";
-import type { ActorSystem } from "../../system/actor_system.ts";
-import { resourcesOf, type SystemResources } from "../../system/services/system_internals.ts";
+import type { ServiceHost } from "../../system/services/service_host.ts";
 import { checkWait, untilAborted } from "../../system/services/waiting.ts";
 import type { BucketCursor } from "./bucket_cursor.ts";
 import { BucketWatches } from "./bucket_watches.ts";
@@ -29,7 +28,7 @@ import { shares } from "./limit_shares.ts";
 
 /** What a reader needs. */
 export interface ShardedReaderOptions<T> {
-  readonly system: ActorSystem;
+  readonly host: ServiceHost;
   readonly handle: QueueHandle;
   readonly buckets: ReaderBuckets;
   readonly group: string | undefined;
@@ -56,7 +55,7 @@ const SLOW_BUCKET_MS = 250;
 export class ShardedReader<T extends object> implements QueueReader<T> {
   readonly #handle: QueueHandle;
   readonly #buckets: ReaderBuckets;
-  readonly #resources: SystemResources;
+  readonly #host: ServiceHost;
   /** Offsets that were set before the queue was defined, by bucket; `undefined` stands for all. */
   readonly #startOffsets = new Map<number | undefined, number>();
   /** Buckets that did not answer in that time, and have not answered since. */
@@ -71,15 +70,15 @@ export class ShardedReader<T extends object> implements QueueReader<T> {
   #turn = 0;
   #index: FilledCursors = new FilledCursors([]);
 
-  constructor({ system, handle, buckets, group, openTaker }: ShardedReaderOptions<T>) {
+  constructor({ host, handle, buckets, group, openTaker }: ShardedReaderOptions<T>) {
     this.#group = group;
     this.#openTaker = openTaker;
     this.#handle = handle;
     this.#buckets = buckets;
-    this.#resources = resourcesOf(system, "queue");
-    this.#loops = new RecordLoops(system, () => this.#next());
-    this.#end = new ReaderClosing(system, buckets, this.#loops);
-    const { clock, draining, ended } = this.#resources;
+    this.#host = host;
+    this.#loops = new RecordLoops(host, () => this.#next());
+    this.#end = new ReaderClosing(host, buckets, this.#loops);
+    const { clock, draining, ended } = this.#host;
     this.#watches = new BucketWatches(clock, AbortSignal.any([this.#end.closed, draining, ended]));
   }
 
@@ -98,13 +97,13 @@ export class ShardedReader<T extends object> implements QueueReader<T> {
     if (!this.#filled.have(limit)) {
       const pause = this.#loops.slice.step();
       if (pause !== undefined) await pause;
-      const { draining, ended } = this.#resources;
+      const { draining, ended } = this.#host;
       const isOnePoll = !wait || timeoutMs === 0;
       // Calls that are running when the system shuts down may still look at what is there.
       const canWait = !isOnePoll && !draining.aborted;
       const end = canWait || this.#buckets.areShared ? draining : ended;
       const late = new AbortController();
-      const timer = this.#resources.clock.setTimer(() => late.abort(), timeoutMs || Infinity);
+      const timer = this.#host.clock.setTimer(() => late.abort(), timeoutMs || Infinity);
       const given = signal === undefined ? [] : [signal];
       const over = AbortSignal.any([late.signal, this.#end.closed, end, ...given]);
       try {
@@ -119,7 +118,7 @@ export class ShardedReader<T extends object> implements QueueReader<T> {
       if (this.#end.closed.aborted) return [];
       (!isOnePoll && !this.#hasRecords ? draining : ended).throwIfAborted();
     }
-    if (this.#buckets.areShared) this.#resources.draining.throwIfAborted();
+    if (this.#buckets.areShared) this.#host.draining.throwIfAborted();
     const records = this.#take(limit);
     this.#received(records.length);
     return records;
@@ -128,7 +127,7 @@ export class ShardedReader<T extends object> implements QueueReader<T> {
   async take(options: QueueGetOptions = {}): Promise<TakenRecord<T>[]> {
     this.#check("take", options);
     if (this.#group === undefined) throw inNoGroup("take", this.queue);
-    this.#resources.draining.throwIfAborted();
+    this.#host.draining.throwIfAborted();
     const records = await (this.#taker ??= this.#openTaker()).take(options);
     this.#received(records.length);
     return records;
@@ -254,7 +253,7 @@ export class ShardedReader<T extends object> implements QueueReader<T> {
     let timer: Timer | undefined;
     const check = () => {
       if (!hasRecords || enough.signal.aborted) return;
-      timer ??= this.#resources.clock.setTimer(() => {
+      timer ??= this.#host.clock.setTimer(() => {
         for (const cursor of asked) this.#late.add(cursor);
         enough.abort();
       }, SLOW_BUCKET_MS);
@@ -308,7 +307,7 @@ export class ShardedReader<T extends object> implements QueueReader<T> {
 
   #received(count: number): void {
     if (count === 0) return;
-    this.#resources.observer?.()?.begin({
+    this.#host.observer()?.begin({
       kind: "receive",
       service: "queue",
       name: this.queue,

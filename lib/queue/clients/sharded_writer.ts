@@ -15,7 +15,7 @@ import type {
   RecordPlace,
 } from "../../contracts/queues.ts";
 import { checkWait, type Waiting } from "../../system/services/waiting.ts";
-import type { SystemResources } from "../../system/services/system_internals.ts";
+import type { ServiceHost } from "../../system/services/service_host.ts";
 import type { PutLabel } from "../job_messages.ts";
 import { checkDelay, checkJobId } from "../job_options.ts";
 import { BucketWriter, type BucketWriterOptions } from "./bucket_writer.ts";
@@ -29,7 +29,7 @@ export interface ShardedWriterOptions extends BucketWriterOptions {
   readonly bucketColumn: string;
   readonly numBuckets: number;
   readonly waiting: Waiting;
-  readonly observer: SystemResources["observer"];
+  readonly observer: ServiceHost["observer"];
 }
 
 /** The records of one list that go to one bucket. */

@@ -7,7 +7,7 @@
  */
 
 import type { Timer } from "../../world/clock.ts";
-import type { SystemResources } from "../../system/services/system_internals.ts";
+import type { ServiceHost } from "../../system/services/service_host.ts";
 import type { BucketLog } from "../bucket_log.ts";
 import {
   decideGroup,
@@ -50,7 +50,7 @@ export interface BucketGroupOptions {
   readonly group: string;
   readonly bucketId: number;
   readonly log: BucketLog;
-  readonly resources: SystemResources;
+  readonly host: ServiceHost;
 }
 
 /** A connected reader. After a lost link it may connect again before the old connection ends. */
@@ -78,9 +78,9 @@ export class BucketGroup {
 
   /** Continues with the last grant in the log: a grant is never given twice. */
   static async open(options: BucketGroupOptions): Promise<BucketGroup> {
-    const { bucketId, log, group, resources } = options;
+    const { bucketId, log, group, host } = options;
     // A log in memory may have been lost with its grants. A random first grant differs from those.
-    const first = log.volatile === undefined ? 0 : resources.random.next();
+    const first = log.volatile === undefined ? 0 : host.random.next();
     const stored = await log.committed(grantKeyOf(group));
     const { volatile } = log;
     // The group counts from now on: a full bucket keeps what it has not read.
@@ -188,9 +188,9 @@ export class BucketGroup {
 
   /** Decides without a caller that waits for it: failures are only logged. */
   #decideSoon(event: GroupEvent): void {
-    const { group, bucketId, resources } = this.#options;
+    const { group, bucketId, host } = this.#options;
     this.#decide(event).catch((error) => {
-      resources.logger.debug("a group of readers was not noted", { group, bucketId, error });
+      host.logger.debug("a group of readers was not noted", { group, bucketId, error });
     });
   }
 
@@ -201,7 +201,7 @@ export class BucketGroup {
       this.#timer = undefined;
       return;
     }
-    this.#timer ??= this.#options.resources.clock.setTimer(() => {
+    this.#timer ??= this.#options.host.clock.setTimer(() => {
       this.#timer = undefined;
       this.#decideSoon({ kind: "late" });
     }, RECALL_MS);

@@ -6,7 +6,7 @@
 
 import { isPulsingError } from "../../errors.ts";
 import { MAX_FETCHED_BYTES, MAX_JOB_STATE_BYTES } from "../../fixed_limits.ts";
-import type { SystemResources } from "../../system/services/system_internals.ts";
+import type { ServiceHost } from "../../system/services/service_host.ts";
 import type { Timer } from "../../world/clock.ts";
 import type { BucketLog } from "../bucket_log.ts";
 import type { BucketName } from "../bucket_name.ts";
@@ -43,16 +43,16 @@ const STATE_FULL: StorageFailure = {
 export class BucketJobs implements Disposable {
   readonly #name: BucketName;
   readonly #log: BucketLog;
-  readonly #resources: SystemResources;
+  readonly #host: ServiceHost;
   readonly #groups = new Map<string, GroupJobs>();
   #store: JobStore | undefined = undefined;
   #tidying: Timer | undefined = undefined;
   #isEnded = false;
 
-  constructor(name: BucketName, log: BucketLog, resources: SystemResources) {
+  constructor(name: BucketName, log: BucketLog, host: ServiceHost) {
     this.#name = name;
     this.#log = log;
-    this.#resources = resources;
+    this.#host = host;
   }
 
   /** Continues with the stored state, if there is any. Call it before anything is appended. */
@@ -90,7 +90,7 @@ export class BucketJobs implements Disposable {
 
   /** Call it before the records up to an offset are deleted; see `deleted_batch_headers.ts`. */
   async beforeTrim(offset: number): Promise<void> {
-    const now = this.#resources.clock.wallTime();
+    const now = this.#host.clock.wallTime();
     const notes = await notesBefore(this.#log, offset, now);
     if (notes.size > 0) {
       await this.#use((store) => writeState(store, withNotes(store.table, notes, now)));
@@ -149,7 +149,7 @@ export class BucketJobs implements Disposable {
   tidySoon(delayMs: number = TIDY_MS): void {
     const store = this.#store;
     if (store === undefined || this.#isEnded) return;
-    this.#tidying ??= this.#resources.clock.setTimer(() => void this.#tidy(store), delayMs);
+    this.#tidying ??= this.#host.clock.setTimer(() => void this.#tidy(store), delayMs);
   }
 
   [Symbol.dispose](): void {
@@ -167,7 +167,7 @@ export class BucketJobs implements Disposable {
   }
 
   async #openStore(storage: BucketStorage): Promise<JobStore> {
-    const { clock, limits } = this.#resources;
+    const { clock, limits } = this.#host;
     const table = await this.#log.state.open();
     const store: JobStore = {
       ...{ name: this.#name, log: this.#log, storage, table, labels: new Labels(table) },
@@ -182,7 +182,7 @@ export class BucketJobs implements Disposable {
   }
 
   async #open(store: JobStore, group: string): Promise<GroupJobs> {
-    const jobs = new GroupJobs(store, group, this.#resources);
+    const jobs = new GroupJobs(store, group, this.#host);
     const committed = await store.storage.committed(group);
     if (committed === 0) await store.storage.commit(group, 0);
     this.#log.noteCommit(group, committed);
@@ -208,7 +208,7 @@ export class BucketJobs implements Disposable {
       });
     } catch (error) {
       this.#tidying = undefined;
-      this.#resources.logger.debug("the state of jobs is not tidied yet", { ...this.#name, error });
+      this.#host.logger.debug("the state of jobs is not tidied yet", { ...this.#name, error });
     }
   }
 }

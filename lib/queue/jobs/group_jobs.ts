@@ -9,7 +9,7 @@
  */
 
 import type { Timer } from "../../world/clock.ts";
-import type { SystemResources } from "../../system/services/system_internals.ts";
+import type { ServiceHost } from "../../system/services/service_host.ts";
 import {
   jobIdOf,
   LEASE_LOST,
@@ -39,7 +39,7 @@ const RECEIPT_DIGITS = 3;
 export class GroupJobs implements Disposable {
   readonly ledger: GroupLedger;
   readonly #store: JobStore;
-  readonly #resources: SystemResources;
+  readonly #host: ServiceHost;
   /** For how many ticks a lease was not renewed; absent for none. */
   readonly #silences = new WeakMap<Lease, number>();
   /** The connected holders, and whether each one knows that there are jobs. */
@@ -48,10 +48,10 @@ export class GroupJobs implements Disposable {
   #alarm: Timer | undefined = undefined;
   #isEnded = false;
 
-  constructor(store: JobStore, group: string, resources: SystemResources) {
+  constructor(store: JobStore, group: string, host: ServiceHost) {
     this.ledger = new GroupLedger(store, group);
     this.#store = store;
-    this.#resources = resources;
+    this.#host = host;
   }
 
   /** Yields at once whether there are jobs, then `true` whenever there are some again. */
@@ -119,7 +119,7 @@ export class GroupJobs implements Disposable {
   /** Sets the timers and wakes idle workers, after a step of the ledger. */
   changed(): void {
     if (this.#isEnded) return;
-    const { clock } = this.#resources;
+    const { clock } = this.#host;
     const { leases, dueAt } = this.ledger;
     if (leases.size > 0) this.#ticker ??= clock.setTimer(() => void this.#tick(), TICK_MS);
     this.#alarm?.cancel();
@@ -153,7 +153,7 @@ export class GroupJobs implements Disposable {
     try {
       await log.use(() => this.#expire());
     } catch (error) {
-      this.#resources.logger.debug("leases that have run out are not ended yet", {
+      this.#host.logger.debug("leases that have run out are not ended yet", {
         ...name,
         error,
       });
@@ -180,7 +180,7 @@ export class GroupJobs implements Disposable {
   #warnOfDead(interrupted: readonly Lease[]): void {
     const { name } = this.#store;
     for (const lease of interrupted.filter(({ attempt, attempts }) => attempt >= attempts)) {
-      this.#resources.logger.warn(
+      this.#host.logger.warn(
         "a job was interrupted in its last attempt, and is a dead letter",
         {
           queue: name.queue,

@@ -7,7 +7,7 @@
 import { effectOfFailedCall } from "../../errors.ts";
 import type { QueueRetention } from "../../contracts/queues.ts";
 import { startInBackground } from "../../service/run_outside_call.ts";
-import type { SystemResources } from "../../system/services/system_internals.ts";
+import type { ServiceHost } from "../../system/services/service_host.ts";
 import { sleep } from "../../world/clock.ts";
 import type { BucketLog } from "../bucket_log.ts";
 import type { BucketName } from "../bucket_name.ts";
@@ -23,7 +23,7 @@ export interface SweptBucket {
   readonly name: BucketName;
   readonly log: BucketLog;
   readonly idleness: BucketIdleness;
-  readonly resources: SystemResources;
+  readonly host: ServiceHost;
   trim(offset: number): Promise<void>;
   remove(removal: Removal): Promise<boolean>;
   /** Called when the bucket has been idle for `queueIdleMs`. */
@@ -37,7 +37,7 @@ export function startSweeper(
   signal: AbortSignal,
 ): void {
   if (Object.keys(retention).length === 0) return;
-  const { name, log, resources: { clock, logger } } = bucket;
+  const { name, log, host: { clock, logger } } = bucket;
   const expired = new ExpiredRecords(log, retention);
   let trimmed = 0; // may be within a batch, which then stays
   const sweep = async () => {
@@ -70,7 +70,7 @@ async function removeIdle(
   retention: QueueRetention,
   now: number,
 ): Promise<void> {
-  const { name, log, idleness, resources: { logger } } = bucket;
+  const { name, log, idleness, host: { logger } } = bucket;
   const { groupIdleMs = Infinity, queueIdleMs } = retention;
   for (const group of groupIdleMs === Infinity ? [] : groupsIn(log.commits).keys()) {
     await idleness.mark(now, group);

@@ -130,7 +130,7 @@ export class HeldLeases {
 
   /** Removes as many outcomes as fit into one message. */
   #nextReports(): Report[] {
-    let room = this.#channel.holder.resources.limits.maxMessageBytes / 4;
+    let room = this.#channel.holder.host.limits.maxMessageBytes / 4;
     const over = this.#reports.findIndex(([, outcome], index) => {
       room -= messageBytesOf({}, "error" in outcome ? outcome.error : undefined);
       return index === MAX_OUTCOMES || (index > 0 && room < 0);
@@ -169,7 +169,7 @@ export class HeldLeases {
 
   /** Wakes up for the next renewal, or earlier if a lease runs out. */
   #setTimer(): void {
-    const { leaseMs, resources: { clock } } = this.#channel.holder;
+    const { leaseMs, host: { clock } } = this.#channel.holder;
     this.#timer?.cancel();
     this.#timer = undefined;
     if (this.#held.size === 0) return;
@@ -194,7 +194,7 @@ export class HeldLeases {
   }
 
   #now(): number {
-    return this.#channel.holder.resources.clock.now();
+    return this.#channel.holder.host.clock.now();
   }
 }
 

@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { SystemResources } from "../../system/services/system_internals.ts";
+import type { ServiceHost } from "../../system/services/service_host.ts";
 import { sleep } from "../../world/clock.ts";
 import type { BucketClient, BucketProxy } from "../clients/bucket_client.ts";
 import { isPulsingError } from "../../errors.ts";
@@ -18,7 +18,7 @@ export interface Holder {
   readonly group: string;
   readonly attempts: number;
   readonly leaseMs: number;
-  readonly resources: SystemResources;
+  readonly host: ServiceHost;
   /** Ends all its calls. */
   readonly ended: AbortSignal;
   /** How long ago another thread last renewed its leases at a bucket; see `lease_keeper.ts`. */
@@ -45,7 +45,7 @@ export class HolderCalls {
    * @returns `undefined` when the holder has ended.
    */
   async call<R>(call: (actor: BucketProxy) => Promise<R>): Promise<R | undefined> {
-    const { client, holder: { ended, resources: { clock } } } = this;
+    const { client, holder: { ended, host: { clock } } } = this;
     while (!ended.aborted) {
       try {
         const reply = await client.runNew("take jobs from", call, ended);

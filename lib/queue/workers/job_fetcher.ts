@@ -50,7 +50,7 @@ export class JobFetcher {
 
   /** Asks for up to `limit` jobs, and passes them on whenever they arrive. */
   ask(limit: number, accept: (jobs: HeldJob[]) => void): Promise<void> {
-    const { id: holder, group, attempts, leaseMs, resources: { clock } } = this.channel.holder;
+    const { id: holder, group, attempts, leaseMs, host: { clock } } = this.channel.holder;
     const request = { group, holder, serial: this.#serial++, limit, attempts, leaseMs };
     this.#mayHaveJobs = false;
     return this.#asking = runInBackground(async () => {

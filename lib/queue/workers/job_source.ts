@@ -5,9 +5,8 @@
  */
 
 import { isPulsingError } from "../../errors.ts";
-import type { ActorSystem } from "../../system/actor_system.ts";
 import { runInBackground } from "../../service/run_outside_call.ts";
-import { resourcesOf } from "../../system/services/system_internals.ts";
+import type { ServiceHost } from "../../system/services/service_host.ts";
 import { endsWithin, sleep } from "../../world/clock.ts";
 import { randomId } from "../../world/random.ts";
 import type { QueueHandle } from "../clients/queue_handle.ts";
@@ -45,16 +44,15 @@ export class JobSource {
   #turn = 0;
   #hasWarnedOfVersion = false;
 
-  constructor(system: ActorSystem, handle: QueueHandle, terms: LeaseTerms) {
-    const resources = resourcesOf(system, "queue");
+  constructor(host: ServiceHost, handle: QueueHandle, terms: LeaseTerms) {
     this.#handle = handle;
     this.#holder = {
-      ...{ ...terms, resources, id: randomId(resources.random) },
-      ended: AbortSignal.any([this.#closed.signal, resources.ended]),
+      ...{ ...terms, host, id: randomId(host.random) },
+      ended: AbortSignal.any([this.#closed.signal, host.ended]),
       keptMsAgo: (bucketId) => this.#kept?.msAgo(bucketId) ?? Infinity,
       onFailure: (bucketId, error) => this.#warn(bucketId, error),
     };
-    this.#starting = runInBackground(() => this.#start(system));
+    this.#starting = runInBackground(() => this.#start(host));
   }
 
   /** An error of a bucket that will not pass by itself, if there is one. */
@@ -116,7 +114,7 @@ export class JobSource {
 
   /** Gives all jobs back, and waits for up to `limits.shutdownTimeoutMs` until that is stored. */
   async close(): Promise<void> {
-    const { clock, limits } = this.#holder.resources;
+    const { clock, limits } = this.#holder.host;
     this.giveBack();
     const reported = this.#buckets.map(async (bucket) => {
       if (bucket.channel.failure === undefined) await bucket.asking;
@@ -128,9 +126,9 @@ export class JobSource {
     await this.#kept?.[Symbol.asyncDispose]();
   }
 
-  async #start(system: ActorSystem): Promise<void> {
+  async #start(host: ServiceHost): Promise<void> {
     const [handle, holder] = [this.#handle, this.#holder];
-    const { id, leaseMs, ended, resources: { clock } } = holder;
+    const { id, leaseMs, ended, host: { clock } } = holder;
     while (handle.definition.numBuckets === undefined && !ended.aborted) {
       await handle.defined(ended).catch(async (error) => {
         if (!ended.aborted) this.#warn(0, error);
@@ -139,7 +137,7 @@ export class JobSource {
     }
     if (ended.aborted) return;
     const { queue, definition: { numBuckets = 0 } } = handle;
-    this.#kept = await keepLeases(system, { id, queue, numBuckets, leaseMs });
+    this.#kept = await keepLeases(host, { id, queue, numBuckets, leaseMs });
     this.#buckets = Array.from({ length: numBuckets }, (_, bucketId) => {
       return new JobFetcher(
         new HolderCalls(handle.bucket(bucketId), holder),
@@ -155,7 +153,7 @@ export class JobSource {
       const bucket = this.#buckets[this.#turn++ % length];
       if (!bucket?.isReady) continue;
       const asked = bucket.ask(limit - this.#arrived.length, (jobs) => this.#accept(jobs));
-      await endsWithin(this.#holder.resources.clock, asked, SLOW_BUCKET_MS);
+      await endsWithin(this.#holder.host.clock, asked, SLOW_BUCKET_MS);
     }
   }
 
@@ -167,13 +165,13 @@ export class JobSource {
 
   /** A job whose lease has run out on its way here must not begin. */
   #begin(job: HeldJob): boolean {
-    job.hasBegun = !job.lost.signal.aborted && job.validUntil > this.#holder.resources.clock.now();
+    job.hasBegun = !job.lost.signal.aborted && job.validUntil > this.#holder.host.clock.now();
     if (!job.hasBegun) void job.settle({ kind: "unused" });
     return job.hasBegun;
   }
 
   #warn(bucketId: number, error: unknown): void {
-    const { group, resources: { logger } } = this.#holder;
+    const { group, host: { logger } } = this.#holder;
     const fields = { queue: this.#handle.queue, group, bucketId };
     this.#changes.notify();
     if (!isPulsingError(error, "unsupported")) {

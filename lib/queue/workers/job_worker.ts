@@ -6,14 +6,8 @@
 
 import type { JobHandler, QueueWorker } from "../../contracts/jobs.ts";
 import type { QueueWaitOptions } from "../../contracts/queues.ts";
-import type { ActorSystem } from "../../system/actor_system.ts";
 import { runInBackground } from "../../service/run_outside_call.ts";
-import {
-  addWork,
-  type ObservedWork,
-  resourcesOf,
-  type SystemResources,
-} from "../../system/services/system_internals.ts";
+import type { ObservedWork, ServiceHost } from "../../system/services/service_host.ts";
 import { checkWait, Waiting } from "../../system/services/waiting.ts";
 import { isWithinWork, runWithinWork } from "../../service/within_work.ts";
 import { randomFraction } from "../../world/random.ts";
@@ -26,7 +20,7 @@ import { failureOf, jobOf, valueOf } from "./job_conversion.ts";
 
 /** What a worker needs. It closes the source. */
 export interface JobWorkerOptions<T> {
-  readonly system: ActorSystem;
+  readonly host: ServiceHost;
   readonly queue: string;
   readonly source: JobSource;
   readonly handler: JobHandler<T>;
@@ -37,7 +31,7 @@ export interface JobWorkerOptions<T> {
 export class JobWorker<T> implements QueueWorker {
   readonly queue: string;
   readonly #options: JobWorkerOptions<T>;
-  readonly #resources: SystemResources;
+  readonly #host: ServiceHost;
   readonly #running = new Set<{ isRunning: boolean }>();
   readonly #jobEnded = new Notifier();
   /** The two steps of its end: it takes no more jobs, and it waits no longer for running ones. */
@@ -48,9 +42,9 @@ export class JobWorker<T> implements QueueWorker {
   constructor(options: JobWorkerOptions<T>) {
     this.queue = options.queue;
     this.#options = options;
-    const { limits, draining } = this.#resources = resourcesOf(options.system, "queue");
-    const work = addWork(
-      options.system,
+    const { limits, draining } = this.#host = options.host;
+    const work = options.host.onShutdown(
+      "finish",
       () => this.#end({ timeoutMs: limits.shutdownTimeoutMs * SHUTDOWN_SHARE }),
     );
     if (draining.aborted) this.#closing.abort();
@@ -73,7 +67,7 @@ export class JobWorker<T> implements QueueWorker {
   /** @returns `undefined` for one of its own jobs, which would wait for itself. */
   #end(options: QueueWaitOptions): Promise<void> | undefined {
     this.#closing.abort();
-    new Waiting(this.#resources.clock).within(this.#ended, "close", options).catch(() =>
+    new Waiting(this.#host.clock).within(this.#ended, "close", options).catch(() =>
       this.#late.abort()
     );
     return [...this.#running].some(isWithinWork) ? undefined : this.#ended;
@@ -84,7 +78,7 @@ export class JobWorker<T> implements QueueWorker {
     const [closing, late] = [this.#closing.signal, this.#late.signal];
     while (!closing.aborted) {
       // Jobs that never wait would otherwise keep timers and sockets from their turn.
-      await new Promise<void>((resolve) => this.#resources.clock.defer(resolve));
+      await new Promise<void>((resolve) => this.#host.clock.defer(resolve));
       if (this.running >= concurrency) await this.#jobEnded.wait(closing);
       else {
         const jobs = await source.take(concurrency - this.running, closing);
@@ -112,7 +106,7 @@ export class JobWorker<T> implements QueueWorker {
 
   #observe({ traceparent }: HeldJob): ObservedWork | undefined {
     const { terms: { group }, queue: name } = this.#options;
-    const observer = this.#resources.observer?.();
+    const observer = this.#host.observer();
     return observer?.begin({ kind: "process", service: "queue", name, group, traceparent });
   }
 
@@ -133,7 +127,7 @@ export class JobWorker<T> implements QueueWorker {
 
   #delayAfter(thrown: unknown, job: HeldJob): number | "never" {
     const { terms, queue } = this.#options;
-    const { random, logger } = this.#resources;
+    const { random, logger } = this.#host;
     try {
       const chosen = terms.retryAfter?.(thrown, jobOf(job));
       if (chosen !== undefined) return chosen === "never" ? chosen : checkDelay(chosen);
@@ -148,7 +142,7 @@ export class JobWorker<T> implements QueueWorker {
   }
 
   #log({ jobId, attempt }: HeldJob, outcome: JobOutcome, isAccepted: boolean): void {
-    const { logger } = this.#resources;
+    const { logger } = this.#host;
     const { queue, terms: { group, attempts } } = this.#options;
     const fields = { queue, group, jobId, attempt };
     if (!isAccepted) return logger.warn("a job has lost its lease, and may run again", fields);

@@ -8,11 +8,11 @@
 
 import type { Heartbeat, KeeperAccess } from "../../contracts/lease_keeper.ts";
 import { visit } from "../../system/visitor.ts";
-import { resourcesOf } from "../../system/services/system_internals.ts";
 import type { Transport } from "../../contracts/transport.ts";
 import { sleep } from "../../world/clock.ts";
 import { silentLogger } from "../../world/logger.ts";
 import { keepAtOwners } from "../bucket/node_query_actor.ts";
+import { hostOf } from "../../system/services/service_host.ts";
 
 /**
  * Renews the leases of the holders in the last heartbeat, until the signal aborts.
@@ -27,14 +27,14 @@ export async function standIn(
 ): Promise<void> {
   const options = { ...access, transport, logger: silentLogger, environment: new Map() };
   await using visitor = await visit(options, signal);
-  const { system } = visitor;
-  const { clock } = resourcesOf(system);
+  const host = hostOf(visitor.system).inRoom("queue");
+  const { clock } = host;
   while (!signal.aborted) {
     const { holders, intervalMs } = last();
     const sentAt = BigInt(clock.wallTime());
     for (const [holder, keptAt] of holders) {
       const times = new BigInt64Array(keptAt);
-      keepAtOwners(system, holder, (bucketId) => Atomics.store(times, bucketId, sentAt));
+      keepAtOwners(host, holder, (bucketId) => Atomics.store(times, bucketId, sentAt));
     }
     await sleep(clock, 2 * intervalMs, signal).catch(() => {}); // the node runs again
   }

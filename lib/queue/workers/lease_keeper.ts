@@ -13,10 +13,9 @@
  */
 
 import type { KeeperAccess, KeeperThread, LeaseHolder } from "../../contracts/lease_keeper.ts";
-import type { ActorSystem } from "../../system/actor_system.ts";
 import { isTransportName } from "../../system/options/named_transports.ts";
 import type { SystemOptions } from "../../system/options/system_options.ts";
-import { resourcesOf } from "../../system/services/system_internals.ts";
+import type { ServiceHost } from "../../system/services/service_host.ts";
 import { workerLauncher } from "../../system/workers/default_launcher.ts";
 import { systemClock, type Timer } from "../../world/clock.ts";
 import { keepFromNode } from "../bucket/node_query_actor.ts";
@@ -30,24 +29,16 @@ export interface KeptLeases extends AsyncDisposable {
   msAgo(bucketId: number): number;
 }
 
-const keepers = new WeakMap<ActorSystem, LeaseKeeper>();
-
 /** Begins to keep the leases of a holder. Never rejects. */
 export async function keepLeases(
-  system: ActorSystem,
+  host: ServiceHost,
   holder: LeaseHolder,
 ): Promise<KeptLeases | undefined> {
-  const { nodeOptions, clock, logger } = resourcesOf(system, "queue");
+  const { nodeOptions, clock, logger } = host;
   if (clock !== systemClock) return undefined; // simulated time does not pass while a job blocks
-  if (nodeOptions !== undefined) {
-    const keeper = keepers.get(system) ?? new LeaseKeeper(system, nodeOptions);
-    keepers.set(system, keeper);
-    return await keeper.add(holder);
-  }
+  if (nodeOptions !== undefined) return await host.service(LeaseKeeper).add(holder);
   const ended = new AbortController();
-  await keepFromNode(system, holder, ended.signal).catch((error) =>
-    logger.warn(NOT_KEPT, { error })
-  );
+  await keepFromNode(host, holder, ended.signal).catch((error) => logger.warn(NOT_KEPT, { error }));
   return { msAgo: () => Infinity, [Symbol.asyncDispose]: () => Promise.resolve(ended.abort()) };
 }
 
@@ -55,15 +46,15 @@ const NOT_KEPT = "leases cannot be renewed while a job blocks the event loop";
 
 /** Shares one keeper thread among the holders of a node. It starts when there is another node. */
 class LeaseKeeper {
-  readonly #system: ActorSystem;
+  readonly #host: ServiceHost;
   readonly #options: SystemOptions;
   readonly #holders = new Map<LeaseHolder, SharedArrayBuffer>();
   #thread: Promise<KeeperThread | undefined> | undefined = undefined;
   #timer: Timer | undefined = undefined;
 
-  constructor(system: ActorSystem, options: SystemOptions) {
-    this.#system = system;
-    this.#options = options;
+  constructor(host: ServiceHost) {
+    this.#host = host.inRoom("queue");
+    this.#options = host.nodeOptions as SystemOptions; // a worker thread has no keeper
   }
 
   async add(holder: LeaseHolder): Promise<KeptLeases> {
@@ -91,7 +82,7 @@ class LeaseKeeper {
     const holders = [...this.#holders];
     const intervalMs = Math.min(...holders.map(([{ leaseMs }]) => leaseMs)) / BEATS_PER_LEASE;
     this.#timer?.cancel();
-    if (resourcesOf(this.#system).ended.aborted) return;
+    if (this.#host.ended.aborted) return;
     this.#timer = this.#options.clock.setTimer(() => void this.#beat(), intervalMs);
     const access = this.#access();
     if (access !== undefined) this.#thread ??= this.#launch();
@@ -99,8 +90,7 @@ class LeaseKeeper {
   }
 
   async #launch(): Promise<KeeperThread | undefined> {
-    const onError = (error: unknown) =>
-      void resourcesOf(this.#system, "queue").logger.warn(NOT_KEPT, { error });
+    const onError = (error: unknown) => void this.#host.logger.warn(NOT_KEPT, { error });
     return await workerLauncher().then((launcher) => launcher.launchKeeper?.(onError)).catch(
       onError,
     );
@@ -119,9 +109,9 @@ class LeaseKeeper {
     if (!isTransportName(transport) || role === "head") return undefined;
     const common = { cluster, passphrase, acceptedPassphrase, transport };
     if (headAddr !== undefined) return { ...common, headAddr };
-    const seeds = this.#system.members()
+    const seeds = this.#host.members()
       .filter(({ nodeId, addr, status }) =>
-        nodeId !== this.#system.nodeId && addr !== "" && status === "alive"
+        nodeId !== this.#host.nodeId && addr !== "" && status === "alive"
       )
       .slice(0, MAX_SEEDS).map(({ addr }) => addr);
     return seeds.length === 0 ? undefined : { ...common, seeds };

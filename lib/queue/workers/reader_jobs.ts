@@ -7,8 +7,7 @@
 import type { TakenRecord } from "../../contracts/jobs.ts";
 import { checkNames } from "../../options.ts";
 import type { QueueGetOptions } from "../../contracts/queues.ts";
-import type { ActorSystem } from "../../system/actor_system.ts";
-import { addWork, resourcesOf } from "../../system/services/system_internals.ts";
+import type { ServiceHost } from "../../system/services/service_host.ts";
 import { Waiting } from "../../system/services/waiting.ts";
 import { endsWithin } from "../../world/clock.ts";
 import { DEFAULT_TIMEOUT_MS } from "../clients/default_timeout.ts";
@@ -25,19 +24,19 @@ const RETRIED = { name: "Retried", message: "the job was given back in its last 
 
 /** Made when a reader first takes records. */
 export class ReaderJobs<T> implements JobTaker<T> {
-  readonly #system: ActorSystem;
+  readonly #host: ServiceHost;
   readonly #handle: QueueHandle;
   readonly #source: JobSource;
   readonly #work: Disposable;
   readonly #closed = new AbortController();
   #closing: Promise<void> | undefined = undefined;
 
-  constructor(system: ActorSystem, handle: QueueHandle, terms: LeaseTerms) {
-    const { clock, limits } = resourcesOf(system);
-    const source = this.#source = new JobSource(system, handle, terms);
-    this.#system = system;
+  constructor(host: ServiceHost, handle: QueueHandle, terms: LeaseTerms) {
+    const { clock, limits } = host;
+    const source = this.#source = new JobSource(host, handle, terms);
+    this.#host = host;
     this.#handle = handle;
-    this.#work = addWork(system, async () => {
+    this.#work = host.onShutdown("finish", async () => {
       await endsWithin(
         clock,
         source.until(() => !source.hasLeases),
@@ -50,7 +49,7 @@ export class ReaderJobs<T> implements JobTaker<T> {
   async take(
     { limit = 100, wait = false, timeoutMs, signal }: QueueGetOptions,
   ): Promise<TakenRecord<T>[]> {
-    const { clock, draining } = resourcesOf(this.#system);
+    const { clock, draining } = this.#host;
     const source = this.#source;
     const isOneLook = !wait || timeoutMs === 0;
     if (isOneLook) await this.#handle.countBuckets(); // the first writer may have come since
@@ -109,7 +108,7 @@ export class ReaderJobs<T> implements JobTaker<T> {
       };
     } catch (error) {
       const fields = { queue: this.#handle.queue, jobId: job.jobId, error };
-      resourcesOf(this.#system, "queue").logger.warn(
+      this.#host.logger.warn(
         "a job cannot be decoded, and is a dead letter",
         fields,
       );
@@ -119,7 +118,7 @@ export class ReaderJobs<T> implements JobTaker<T> {
 
   async #settle(job: HeldJob, outcome: JobOutcome): Promise<void> {
     const { queue } = this.#handle;
-    const waiting = new Waiting(resourcesOf(this.#system).clock);
+    const waiting = new Waiting(this.#host.clock);
     const operation = `finish job "${job.jobId}" of queue "${queue}"`;
     const isAccepted = await waiting.within(job.settle(outcome), operation, {
       timeoutMs: DEFAULT_TIMEOUT_MS,

@@ -2,7 +2,7 @@
  * Queues and topics of a system, loaded when they are first used.
  *
  * Most programs use neither, and loading them would take a fifth of the time of a start. `mod.ts`
- * says how to load them: they are built on `ActorSystem`, so this folder must not import them.
+ * says how to load them: they are built on the system, so this folder must not import them.
  *
  * @module
  */
@@ -11,14 +11,13 @@ import { PulsingRuntimeError } from "../../errors.ts";
 import type { Queues } from "../../contracts/queues.ts";
 import type { Topics } from "../../contracts/topics.ts";
 import { machineOf } from "../../world/clock.ts";
-import type { ActorSystem } from "../actor_system.ts";
-import { resourcesOf } from "./system_internals.ts";
+import type { ServiceHost } from "./service_host.ts";
 
 /** A service that is loaded once, for all systems. */
 interface LazyService<S> {
-  readonly load: () => Promise<(system: ActorSystem) => S>;
+  readonly load: () => Promise<(host: ServiceHost) => S>;
   /** Gives a system its instance of the service; absent until the service is loaded. */
-  make?: (system: ActorSystem) => S;
+  make?: (host: ServiceHost) => S;
 }
 
 interface LazyServices {
@@ -46,8 +45,8 @@ export async function loadServices(): Promise<void> {
 }
 
 /** The queues of a system; the first call loads them. */
-export function lazyQueues(system: () => ActorSystem): Queues {
-  const queues = async () => await serviceOf(system(), "queue", services?.queue);
+export function lazyQueues(host: () => ServiceHost): Queues {
+  const queues = async () => await serviceOf(host(), "queue", services?.queue);
   return {
     write: async (name, options) => await (await queues()).write(name, options),
     read: async (name, options) => await (await queues()).read(name, options),
@@ -61,8 +60,8 @@ export function lazyQueues(system: () => ActorSystem): Queues {
 }
 
 /** The topics of a system; the first `write` or `read` loads them. */
-export function lazyTopics(system: () => ActorSystem): Topics {
-  const topics = async () => await serviceOf(system(), "topic", services?.topic);
+export function lazyTopics(host: () => ServiceHost): Topics {
+  const topics = async () => await serviceOf(host(), "topic", services?.topic);
   return {
     write: async (name, options) => await (await topics()).write(name, options),
     read: async (name, options) => await (await topics()).read(name, options),
@@ -70,13 +69,13 @@ export function lazyTopics(system: () => ActorSystem): Topics {
 }
 
 async function serviceOf<S extends object>(
-  system: ActorSystem,
+  host: ServiceHost,
   kind: "queue" | "topic",
   service: LazyService<S> | undefined,
 ): Promise<S> {
   if (service !== undefined) {
-    const made = (await loaded(service))(system);
-    return machineOf(resourcesOf(system).clock)?.adoptService(kind, made) ?? made;
+    const made = (await loaded(service))(host);
+    return machineOf(host.clock)?.adoptService(kind, made) ?? made;
   }
   throw new PulsingRuntimeError(
     'Cannot open a queue or topic of a system: import "@pulsing/core" first',
@@ -84,6 +83,6 @@ async function serviceOf<S extends object>(
   );
 }
 
-async function loaded<S>(service: LazyService<S>): Promise<(system: ActorSystem) => S> {
+async function loaded<S>(service: LazyService<S>): Promise<(host: ServiceHost) => S> {
   return service.make ??= await service.load();
 }

@@ -17,7 +17,6 @@ import type { ActorCell } from "../../actor/cell/actor_cell.ts";
 import type { Link } from "../../link/link.ts";
 import { systemClock } from "../../world/clock.ts";
 import { LoopDelay, processUsage } from "../../world/process_usage.ts";
-import type { ActorSystem } from "../actor_system.ts";
 import type { LocalNode } from "../node/local_node.ts";
 import { type NodeLog, Recent } from "../node_log.ts";
 import type {
@@ -27,7 +26,6 @@ import type {
   ReportQuery,
   ServiceFigures,
 } from "../node_report.ts";
-import { figureSources } from "../services/system_internals.ts";
 import type { ObservedNode } from "../system_actor.ts";
 import { ActorList } from "./actor_list.ts";
 import { FollowedActors } from "./followed_actors.ts";
@@ -41,6 +39,7 @@ import { classStates, readState, STATE_METRICS } from "./state_metrics.ts";
 import { openTelemetry, ThreadObserver } from "./thread_observer.ts";
 import type { Tracing } from "./tracer_contract.ts";
 import { WorkMetrics } from "./work_metrics.ts";
+import type { ServiceHost } from "../services/service_host.ts";
 
 /** How long calls are measured after a report, in milliseconds. */
 const REPORT_LEASE_MS = 60_000;
@@ -55,7 +54,7 @@ const NO_SDK = "telemetry is on, but nothing is exported: register an OpenTeleme
 /** The parts of a node that its monitor uses. */
 export interface MonitorParts {
   readonly node: LocalNode;
-  readonly system: ActorSystem;
+  readonly host: ServiceHost;
   readonly log: NodeLog;
   readonly observed: Pick<ObservedNode, "metrics" | "members">;
   /** Whether to use OpenTelemetry. */
@@ -116,7 +115,7 @@ export class NodeMonitor implements MeasurementSink {
   /** @throws {TypeError} The query is malformed. */
   report(query: ReportQuery): NodeReport {
     checkQuery(query);
-    const { node, log, observed, system } = this.#parts;
+    const { node, log, observed, host } = this.#parts;
     const { after = 0, follow } = query;
     const now = node.clock.now();
     if (follow !== undefined) this.#following.follow(follow, now);
@@ -132,7 +131,7 @@ export class NodeMonitor implements MeasurementSink {
       followed: follow === undefined ? [] : this.#followed.after(after),
       cursor: log.cursor,
       ...this.#renewLease(now).read(query, now),
-      ...shortened(readFigures(figureSources(system))),
+      ...shortened(readFigures(host.figures)),
     };
   }
 
@@ -201,7 +200,7 @@ export class NodeMonitor implements MeasurementSink {
   }
 
   #readState(): Reading[] {
-    const { node, observed, log, system } = this.#parts;
+    const { node, observed, log, host } = this.#parts;
     return readState({
       counters: observed.metrics(),
       classes: classStates(node.cells()),
@@ -209,7 +208,7 @@ export class NodeMonitor implements MeasurementSink {
       links: this.#links(),
       logged: log.counts,
       usage: this.#loop && processUsage(),
-      ...readFigures(figureSources(system)),
+      ...readFigures(host.figures),
     });
   }
 }

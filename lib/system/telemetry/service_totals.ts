@@ -5,7 +5,7 @@
  */
 
 import type { ServiceFigures } from "../node_report.ts";
-import type { ReadFigures } from "../services/system_internals.ts";
+import type { ReadFigures } from "../services/service_host.ts";
 
 interface Named {
   readonly name: string;

@@ -7,9 +7,8 @@
 import type { ActorCell } from "../../actor/cell/actor_cell.ts";
 import type { Member } from "../../cluster/membership/member.ts";
 import type { ProcessUsage } from "../../world/process_usage.ts";
-import type { LinkReport, ServiceFigures } from "../node_report.ts";
+import type { LinkReport, NodeMetrics, ServiceFigures } from "../node_report.ts";
 import { isRuntimeActor } from "../services/runtime_actor_marks.ts";
-import type { NodeMetrics } from "../system_actor.ts";
 import { Family, type Labels, type Metric, type Reading } from "./metric.ts";
 
 /** The actors of one class. */

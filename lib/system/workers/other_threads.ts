@@ -20,11 +20,11 @@ import type { RemoteActor, RemoteTargetNode } from "../../link/calls/remote_targ
 import type { LocalNode } from "../node/local_node.ts";
 import type { ShutdownDeadline } from "../node/shutdown_deadline.ts";
 import type { RefTable } from "../node/ref_table.ts";
-import type { ActorSystem } from "../actor_system.ts";
 import type { SystemOptions } from "../options/system_options.ts";
 import type { AnyClassSpawnOptions, Spawning } from "../spawning.ts";
 import type { NodeCluster } from "../network.ts";
 import type { Measurement } from "../telemetry/measurement.ts";
+import type { ServiceHost } from "../services/service_host.ts";
 
 /** The parts of a system that its other threads use. */
 export interface ThreadParts {
@@ -34,7 +34,8 @@ export interface ThreadParts {
   readonly cluster: NodeCluster;
   readonly options: SystemOptions;
   /** Stops and kills actors in any thread of the node. */
-  readonly system: ActorSystem;
+  readonly system: { stop(name: string): Promise<void>; kill(name: string): void };
+  readonly host: ServiceHost;
 }
 
 /** How many workers a node has. */

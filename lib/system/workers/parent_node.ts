@@ -265,8 +265,7 @@ export class ParentNode implements OtherThreads {
   }
 
   #beginShutdown(timeoutMs: number): ThreadShutdown {
-    const { system, node } = this.#parts;
-    return this.#shutdown ??= new ThreadShutdown(system, node, this.links, timeoutMs);
+    return this.#shutdown ??= new ThreadShutdown(this.#parts.host, this.links, timeoutMs);
   }
 
   async #spawn(

@@ -10,9 +10,8 @@
 
 import { endsWithin } from "../../world/clock.ts";
 import type { NodeId } from "../../address.ts";
-import type { ActorSystem } from "../../system/actor_system.ts";
 import { otherOwners } from "../../service/key_owners.ts";
-import { resourcesOf } from "../../system/services/system_internals.ts";
+import type { ServiceHost } from "../../system/services/service_host.ts";
 import { type FormerReaders, GATHERING_MS } from "./expected_sessions.ts";
 
 /** The broker of the same topic on another node. */
@@ -30,7 +29,7 @@ export interface OtherBroker {
  * @returns The brokers whose readers may come.
  */
 export async function meetOthers(
-  system: ActorSystem,
+  host: ServiceHost,
   find: (nodeId: NodeId) => Promise<OtherBroker | undefined>,
 ): Promise<readonly FormerReaders[]> {
   const met: FormerReaders[] = [];
@@ -39,8 +38,8 @@ export async function meetOthers(
     if (other !== undefined) met.push(await other.meet());
   };
   const meetAll = async () => {
-    for (const others of otherOwners(system)) await Promise.allSettled(others.map(meet));
+    for (const others of otherOwners(host)) await Promise.allSettled(others.map(meet));
   };
-  await endsWithin(resourcesOf(system).clock, meetAll(), GATHERING_MS);
+  await endsWithin(host.clock, meetAll(), GATHERING_MS);
   return [...met];
 }

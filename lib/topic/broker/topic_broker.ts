@@ -12,7 +12,6 @@ import type { NodeId } from "../../address.ts";
 import { isPulsingError, type PulsingRuntimeError } from "../../errors.ts";
 import { randomId } from "../../world/random.ts";
 import { rendezvousOwner } from "../../service/rendezvous.ts";
-import type { ActorContext, ActorSystem } from "../../system/actor_system.ts";
 import { context } from "../../system/global.ts";
 import {
   actorOn,
@@ -24,11 +23,8 @@ import {
 import { startInBackground } from "../../service/run_outside_call.ts";
 import { remote, type RemoteClass } from "../../system/remote.ts";
 import { runtimeActor } from "../../system/services/runtime_actor_marks.ts";
-import {
-  addFigures,
-  resourcesOf,
-  type SystemResources,
-} from "../../system/services/system_internals.ts";
+import { hostOf, type ServiceHost } from "../../system/services/service_host.ts";
+import type { ActorContext } from "../../system/actor_system.ts";
 import type { TopicStats } from "../../contracts/topics.ts";
 import { type FormerReaders, GATHERING_MS } from "./expected_sessions.ts";
 import type {
@@ -60,7 +56,7 @@ class Broker {
   readonly #senders = new Map<string, DeliverySender>();
   /** The context of the start, for work that does not belong to a call. */
   #startContext: ActorContext | undefined = undefined;
-  #ownResources: SystemResources | undefined = undefined;
+  #ownHost: ServiceHost | undefined = undefined;
   #owners: Disposable | undefined = undefined;
   /** Limits the wait for expected readers, or for the first session. */
   #timer: Timer | undefined = undefined;
@@ -77,9 +73,9 @@ class Broker {
 
   onStart(): void {
     this.#startContext = context();
-    this.#timer = this.#resources.clock.setTimer(() => this.#stopIfUnused(), HISTORY_MS);
-    this.#owners = onOwnersChange(this.#context.system, () => this.#checkOwner());
-    const figures = addFigures(this.#context.system, () => {
+    this.#timer = this.#host.clock.setTimer(() => this.#stopIfUnused(), HISTORY_MS);
+    this.#owners = onOwnersChange(this.#host, () => this.#checkOwner());
+    const figures = this.#host.addFigures(() => {
       const { topic: name, subscriberCount: readers, totalPublished: published } = this.stats();
       return { topics: [{ name, readers, published }] };
     });
@@ -97,7 +93,7 @@ class Broker {
     this.#owners?.[Symbol.dispose]();
     this.#isEnding = true;
     const sent = Promise.all([...this.#senders.values()].map((sender) => sender.send()));
-    await endsWithin(this.#resources.clock, sent, PASS_ON_MS);
+    await endsWithin(this.#host.clock, sent, PASS_ON_MS);
   }
 
   /** Attaches a session: a new one, one that comes back, or one from another broker. */
@@ -110,7 +106,7 @@ class Broker {
     }
     const { session } = attachment;
     this.#senders.get(session)?.end();
-    const state = this.#fanOut.attach(attachment, this.#resources.clock.now());
+    const state = this.#fanOut.attach(attachment, this.#host.clock.now());
     this.#senders.set(session, this.#senderOf(state, attachment));
     this.#timer?.cancel();
     if (this.#fanOut.hasAbsent) this.#awaitAbsent();
@@ -140,7 +136,7 @@ class Broker {
   publish(session: string, batches: readonly PublishedBatch[], isForced: boolean): PublishReply {
     const state = this.#stateOf(session);
     if (this.#isEnding) throw this.#notOwner();
-    const reply = this.#fanOut.publish(state, batches, isForced, this.#resources.clock.now());
+    const reply = this.#fanOut.publish(state, batches, isForced, this.#host.clock.now());
     this.#sendSoon();
     return reply;
   }
@@ -185,14 +181,14 @@ class Broker {
     return this.#startContext ??= context();
   }
 
-  get #resources(): SystemResources {
-    return this.#ownResources ??= resourcesOf(this.#context.system, "topic");
+  get #host(): ServiceHost {
+    return this.#ownHost ??= hostOf(this.#context.system).inRoom("topic");
   }
 
   async #meetOthers(): Promise<void> {
-    const { system } = this.#context;
-    const find = (nodeId: NodeId) => findOn(system, nodeId, brokerPath(this.#topic), TopicBroker);
-    for (const former of await meetOthers(system, find)) this.#fanOut.gather(former);
+    const host = this.#host;
+    const find = (nodeId: NodeId) => findOn(host, nodeId, brokerPath(this.#topic), TopicBroker);
+    for (const former of await meetOthers(host, find)) this.#fanOut.gather(former);
     this.#met.resolve();
   }
 
@@ -201,7 +197,7 @@ class Broker {
    * are kept for longer.
    */
   #awaitAbsent(): void {
-    const { clock } = this.#resources;
+    const { clock } = this.#host;
     this.#timer?.cancel();
     this.#timer = clock.setTimer(() => {
       this.#fanOut.answerWithoutAbsent();
@@ -217,18 +213,18 @@ class Broker {
   }
 
   #notOwner(): PulsingRuntimeError {
-    return notOwner(this.#topic, ownerOf(this.#context.system, topicKey(this.#topic)));
+    return notOwner(this.#topic, ownerOf(this.#host, topicKey(this.#topic)));
   }
 
   /** Removes the sessions of lost nodes, and checks whether this node still owns the topic. */
   #checkOwner(): void {
-    const { system } = this.#context;
-    const nodes = new Set(possibleOwners(system));
+    const host = this.#host;
+    const nodes = new Set(possibleOwners(host));
     for (const [session, sender] of this.#senders) {
       if (nodes.has(sender.nodeId)) sender.isMember = true;
       else if (sender.isMember) this.#drop(session);
     }
-    this.#isEnding = ownerOf(system, topicKey(this.#topic)) !== system.nodeId;
+    this.#isEnding = ownerOf(host, topicKey(this.#topic)) !== host.nodeId;
     if (this.#isEnding) this.#sendSoon();
   }
 
@@ -251,7 +247,7 @@ class Broker {
     const isAsked = this.#isEnding && this.#fanOut.sessions.listenersOf(this.#isEnding) > 0;
     if (!isAsked) return this.#context.stop();
     this.#timer?.cancel();
-    this.#timer = this.#resources.clock.setTimer(() => this.#context.stop(), GATHERING_MS);
+    this.#timer = this.#host.clock.setTimer(() => this.#context.stop(), GATHERING_MS);
   }
 
   #sendSoon(): void {
@@ -264,7 +260,7 @@ class Broker {
     state: SessionState,
     { session, desk, nodeId }: Attachment<DeliveryReceiver>,
   ): DeliverySender {
-    const { clock, logger, limits } = this.#resources;
+    const { clock, logger, limits } = this.#host;
     const about = { topic: this.#topic, nodeId };
     const maxBytes = Math.min(DELIVERY_BYTES, limits.maxMessageBytes / 2);
     return new DeliverySender({
@@ -301,12 +297,12 @@ class Broker {
    * The session may not know yet that a new node has joined and owns the topic.
    */
   async #withSuccessor(delivery: Delivery): Promise<Delivery> {
-    const { system } = this.#context;
-    const others = possibleOwners(system).filter((nodeId) => nodeId !== system.nodeId);
+    const host = this.#host;
+    const others = possibleOwners(host).filter((nodeId) => nodeId !== host.nodeId);
     const next = rendezvousOwner(topicKey(this.#topic), others);
     if (next === undefined) return delivery;
     try {
-      return { ...delivery, successor: (await findBroker(system, this.#topic, next)).$ref };
+      return { ...delivery, successor: (await findBroker(host, this.#topic, next)).$ref };
     } catch {
       return delivery; // the session looks for the broker itself
     }
@@ -328,14 +324,14 @@ export type BrokerProxy = Awaited<ReturnType<typeof actorOn<typeof TopicBroker>>
  * knows.
  */
 export async function findBroker(
-  system: ActorSystem,
+  host: ServiceHost,
   topic: string,
-  nodeId: NodeId = ownerOf(system, topicKey(topic)),
+  nodeId: NodeId = ownerOf(host, topicKey(topic)),
 ): Promise<BrokerProxy> {
-  return await actorOn(system, nodeId, {
+  return await actorOn(host, nodeId, {
     key: topicKey(topic),
     name: brokerPath(topic),
     cls: TopicBroker,
-    args: [topic, randomId(resourcesOf(system).random)],
+    args: [topic, randomId(host.random)],
   });
 }

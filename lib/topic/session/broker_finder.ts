@@ -9,8 +9,7 @@ import type { NodeId } from "../../address.ts";
 import { isPulsingError } from "../../errors.ts";
 import { randomFraction } from "../../world/random.ts";
 import { RateLimitedWarnings } from "../../world/rate_limited_warnings.ts";
-import type { ActorSystem } from "../../system/actor_system.ts";
-import { resourcesOf, type SystemResources } from "../../system/services/system_internals.ts";
+import type { ServiceHost } from "../../system/services/service_host.ts";
 import { type BrokerProxy, findBroker } from "../broker/topic_broker.ts";
 
 /** How long a broker may take to answer before the session looks for it again. */
@@ -23,15 +22,13 @@ const LONG_SEARCH_MS = 30_000;
 /** Finds the broker of one topic. */
 export class BrokerFinder {
   readonly #topic: string;
-  readonly #system: ActorSystem;
-  readonly #resources: SystemResources;
+  readonly #host: ServiceHost;
   readonly #warnings: RateLimitedWarnings;
 
-  constructor(system: ActorSystem, topic: string) {
+  constructor(host: ServiceHost, topic: string) {
     this.#topic = topic;
-    this.#system = system;
-    this.#resources = resourcesOf(system, "topic");
-    this.#warnings = new RateLimitedWarnings(this.#resources.clock, this.#resources.logger);
+    this.#host = host;
+    this.#warnings = new RateLimitedWarnings(this.#host.clock, this.#host.logger);
   }
 
   /**
@@ -47,13 +44,13 @@ export class BrokerFinder {
     signal: AbortSignal,
     successor?: BrokerProxy,
   ): Promise<T | undefined> {
-    const { clock, random } = this.#resources;
+    const { clock, random } = this.#host;
     const begun = clock.now();
     let named = successor;
     let hint: NodeId | undefined;
     for (let waitMs = FIND_AGAIN_MIN_MS; !signal.aborted;) {
       try {
-        return await attach(named ?? await findBroker(this.#system, this.#topic, hint));
+        return await attach(named ?? await findBroker(this.#host, this.#topic, hint));
       } catch (error) {
         named = undefined;
         hint = isPulsingError(error, "not-owner") ? error.nodeId : undefined;
@@ -67,7 +64,7 @@ export class BrokerFinder {
 
   #report(searchedMs: number, error: unknown): void {
     const [message, fields] = ["the broker of a topic is not found", { topic: this.#topic, error }];
-    if (searchedMs < LONG_SEARCH_MS) this.#resources.logger.debug(message, fields);
+    if (searchedMs < LONG_SEARCH_MS) this.#host.logger.debug(message, fields);
     else this.#warnings.warn("broker", message, fields);
   }
 }

@@ -7,11 +7,10 @@
 import { sleep } from "../../world/clock.ts";
 import { randomId } from "../../world/random.ts";
 import { RateLimitedWarnings } from "../../world/rate_limited_warnings.ts";
-import type { ActorSystem } from "../../system/actor_system.ts";
 import { onOwnersChange, possibleOwners } from "../../service/key_owners.ts";
 import { startInBackground } from "../../service/run_outside_call.ts";
 import { runtimeActor } from "../../system/services/runtime_actor_marks.ts";
-import { resourcesOf, type SystemResources } from "../../system/services/system_internals.ts";
+import type { ServiceHost } from "../../system/services/service_host.ts";
 import type { PublishOptions, PublishResult, TopicStats } from "../../contracts/topics.ts";
 import { ANSWER_MS, BrokerFinder } from "./broker_finder.ts";
 import { BrokerClient } from "./broker_client.ts";
@@ -32,8 +31,7 @@ const FULL_RETRY_MS = 5;
 /** Publishes and receives messages. If the broker is lost or moves, it finds the next one. */
 export class TopicSession {
   readonly #topic: string;
-  readonly #system: ActorSystem;
-  readonly #resources: SystemResources;
+  readonly #host: ServiceHost;
   readonly #id: string;
   readonly #finder: BrokerFinder;
   readonly #buffer: ResendBuffer;
@@ -54,15 +52,14 @@ export class TopicSession {
   #isWorking = false;
 
   /** @param onEnd Called when the session can no longer be used, perhaps twice. */
-  constructor(system: ActorSystem, topic: string, onEnd: () => void) {
+  constructor(host: ServiceHost, topic: string, onEnd: () => void) {
     this.#topic = topic;
-    this.#system = system;
-    this.#resources = resourcesOf(system, "topic");
-    this.#id = randomId(this.#resources.random);
-    this.#finder = new BrokerFinder(system, topic);
+    this.#host = host;
+    this.#id = randomId(this.#host.random);
+    this.#finder = new BrokerFinder(host, topic);
     this.#onEnd = onEnd;
-    this.#renewal = new RenewalTimer(this.#resources.clock, () => this.#renew());
-    const { clock, logger, limits: { maxMessageBytes } } = this.#resources;
+    this.#renewal = new RenewalTimer(this.#host.clock, () => this.#renew());
+    const { clock, logger, limits: { maxMessageBytes } } = this.#host;
     this.#warnings = new RateLimitedWarnings(clock, logger);
     const giveUp = (late: Publication) => void this.#giveUp(late);
     this.#buffer = new ResendBuffer({ topic, clock, maxMessageBytes, giveUp });
@@ -90,8 +87,8 @@ export class TopicSession {
   /** Starts a reader. */
   join(owner: InboxOwner): { readonly inbox: Inbox; readonly joined: Promise<void> } {
     this.#ended.signal.throwIfAborted();
-    if (this.#resources.draining.aborted) throw shutDown(this.#topic);
-    const inbox = new Inbox(randomId(this.#resources.random), owner);
+    if (this.#host.draining.aborted) throw shutDown(this.#topic);
+    const inbox = new Inbox(randomId(this.#host.random), owner);
     const joined = this.#changes.join(inbox);
     this.#work();
     return { inbox, joined };
@@ -128,7 +125,7 @@ export class TopicSession {
 
   /** The statistics of the broker. */
   async stats(): Promise<TopicStats> {
-    const broker = await findBroker(this.#system, this.#topic);
+    const broker = await findBroker(this.#host, this.#topic);
     return await broker.$with({ timeoutMs: ANSWER_MS }).stats();
   }
 
@@ -139,7 +136,7 @@ export class TopicSession {
     startInBackground(async () => {
       await broker?.detach().catch(() => {}); // the broker may be gone
       this.close(brokerEnded(this.#topic));
-      if (receiver !== undefined) await this.#system.stop(receiver.actorId);
+      if (receiver !== undefined) await this.#host.system.stop(receiver.actorId);
     });
   }
 
@@ -199,12 +196,12 @@ export class TopicSession {
   }
 
   async #attach(found: BrokerProxy, receiver: DeliveryReceiver): Promise<BrokerClient> {
-    const isMember = possibleOwners(this.#system).includes(found.$ref.nodeId);
+    const isMember = possibleOwners(this.#host).includes(found.$ref.nodeId);
     const broker = new BrokerClient(found, this.#id, isMember);
     await this.#changes.sendAll(async (known) => {
       const attached = await broker.attach({
         desk: receiver,
-        nodeId: this.#system.nodeId,
+        nodeId: this.#host.nodeId,
         ...known,
       });
       this.#broker = broker; // the first delivery may arrive before the caller continues
@@ -214,11 +211,11 @@ export class TopicSession {
   }
 
   async #openReceiver(): Promise<DeliveryReceiver> {
-    const receiver = await this.#system.spawn(runtimeActor({
+    const receiver = await this.#host.system.spawn(runtimeActor({
       receive: (delivery) => this.#receive(delivery as Delivery), // only brokers know the actor
       onStop: () => this.close(shutDown(this.#topic)),
     }));
-    this.#owners = onOwnersChange(this.#system, () => this.#ownersChanged());
+    this.#owners = onOwnersChange(this.#host, () => this.#ownersChanged());
     return receiver;
   }
 
@@ -233,7 +230,7 @@ export class TopicSession {
     if (reply === undefined) return;
     this.#runner.readers.listeners = reply.listeners;
     if (this.#buffer.taken(batches, reply)) return;
-    await sleep(this.#resources.clock, FULL_RETRY_MS, this.#ended.signal).catch(() => {});
+    await sleep(this.#host.clock, FULL_RETRY_MS, this.#ended.signal).catch(() => {});
   }
 
   /** Leaves a broker that is gone, or does not know the session, and looks for the next one. */
@@ -248,8 +245,8 @@ export class TopicSession {
 
   #ownersChanged(): void {
     const broker = this.#broker;
-    if (broker === undefined || broker.nodeId === this.#system.nodeId) return;
-    if (possibleOwners(this.#system).includes(broker.nodeId)) broker.isMember = true;
+    if (broker === undefined || broker.nodeId === this.#host.nodeId) return;
+    if (possibleOwners(this.#host).includes(broker.nodeId)) broker.isMember = true;
     else if (broker.isMember) this.#disconnect(broker, brokerEnded(this.#topic));
   }
 
@@ -288,8 +285,8 @@ export class TopicSession {
 
   /** Checks now and then that the broker is alive, as long as something depends on it. */
   #renewLater(): void {
-    const { nodeId } = this.#broker ?? this.#system;
-    const isListening = nodeId !== this.#system.nodeId && !this.#runner.readers.isEmpty;
+    const { nodeId } = this.#broker ?? this.#host;
+    const isListening = nodeId !== this.#host.nodeId && !this.#runner.readers.isEmpty;
     const isNeeded = isListening || this.#buffer.isUnsettled;
     const isOpen = this.#broker !== undefined && !this.#ended.signal.aborted;
     this.#renewal.set(isOpen && isNeeded);

@@ -3,13 +3,19 @@ import "../../../../mod.ts";
 import { Ownership } from "../../../../lib/queue/bucket/ownership.ts";
 import { TestCluster } from "../../../../lib/testing/mod.ts";
 import { test } from "../../../harness.ts";
+import { hostOf } from "../../../../lib/system/services/service_host.ts";
 
 test("a bucket that its next owner received and failed to store was never offered again", async () => {
   await using cluster = await TestCluster.start(1);
   const { system } = cluster.at(0);
   const noOther = () => Promise.resolve(undefined);
   const buckets = Array.from({ length: 16 }, (_, bucketId) => {
-    return new Ownership(system, { queue: "q", bucketId }, noOther, () => Promise.resolve());
+    return new Ownership(
+      hostOf(system),
+      { queue: "q", bucketId },
+      noOther,
+      () => Promise.resolve(),
+    );
   });
   for (const bucket of buckets) {
     await cluster.run(bucket.take({ numBuckets: buckets.length, isWritten: true }));

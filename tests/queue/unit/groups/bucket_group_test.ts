@@ -4,7 +4,7 @@ import { BucketGroup } from "../../../../lib/queue/groups/bucket_group.ts";
 import { BucketLog } from "../../../../lib/queue/bucket_log.ts";
 import type { BucketStorage } from "../../../../lib/queue/storage.ts";
 import { seededRandom } from "../../../../lib/world/random.ts";
-import type { SystemResources } from "../../../../lib/system/services/system_internals.ts";
+import type { ServiceHost } from "../../../../lib/system/services/service_host.ts";
 import { ManualClock } from "../../../../lib/testing/mod.ts";
 import { test } from "../../../harness.ts";
 
@@ -30,12 +30,12 @@ test("a reader that joined again right after its link was lost got no more recor
   const name = { queue: "q", bucketId: 0 };
   const options = { id: "log", name, nodeId: "1".repeat(32), maxMessageBytes: 1_000_000 };
   const log = new BucketLog({ ...options, storage: slowNotes(clock) });
-  const resources = {
+  const host = {
     clock,
     random: seededRandom(1),
     logger: silentLogger,
-  } as unknown as SystemResources; // all it uses
-  const group = await BucketGroup.open({ group: "g", bucketId: 0, log, resources });
+  } as unknown as ServiceHost; // all it uses
+  const group = await BucketGroup.open({ group: "g", bucketId: 0, log, host });
   const heard: string[] = [];
   const attend = async (signal: AbortSignal) => {
     for await (const { kind } of group.attend("reader", undefined, signal)) heard.push(kind);

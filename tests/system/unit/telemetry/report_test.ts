@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
 import * as pul from "../../../../mod.ts";
-import { addFigures, resourcesOf } from "../../../../lib/system/services/system_internals.ts";
+import { hostOf } from "../../../../lib/system/services/service_host.ts";
 import { TestCluster } from "../../../../lib/testing/mod.ts";
 import { sleep } from "../../../../lib/world/clock.ts";
 import { test } from "../../../harness.ts";
 
 class Clerk {
   async work(ms: number): Promise<void> {
-    await sleep(resourcesOf(pul.context().system).clock, ms);
+    await sleep(hostOf(pul.context().system).clock, ms);
   }
   fail(): never {
     throw new RangeError("no ".repeat(500));
@@ -68,7 +68,7 @@ test("report: waiting and handling are measured apart, with rates since the last
 test("report: a node measures only from the first report until a minute after the last", async () => {
   await using stage = await start();
   const clerk = await stage.clerk("clerk");
-  const isMeasuring = () => resourcesOf(stage.system).observer?.() !== undefined;
+  const isMeasuring = () => hostOf(stage.system).observer?.() !== undefined;
   assert.equal(isMeasuring(), false);
   await stage.report();
   await stage.cluster.run(clerk.work(59_000));
@@ -193,7 +193,7 @@ test("report: adds up the buckets of a queue, and lists topics", async () => {
     groups: [{ name: "g", lag }],
   });
   const sources = [1, 2, 4].map((lag) =>
-    addFigures(stage.system, () => ({ queues: [bucket(lag)] }))
+    hostOf(stage.system).addFigures(() => ({ queues: [bucket(lag)] }))
   );
   sources[2]![Symbol.dispose]();
   const writer = await stage.cluster.run(stage.system.topic.write("news"));

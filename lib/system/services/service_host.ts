@@ -1,0 +1,225 @@
+/**
+ * What stands between a system and the services on it: queues, topics, entities and HTTP apps.
+ *
+ * A service gets the host in its constructor. Only public entry points, which are given a system,
+ * look it up with {@link hostOf}.
+ *
+ * @module
+ */
+
+import type { Receiver } from "../../actor/actor_interfaces.ts";
+import type { ActorRef } from "../../actor/actor_ref.ts";
+import type { CallObserver } from "../../actor/call_observer.ts";
+import type { NodeId } from "../../address.ts";
+import type { Cluster } from "../../cluster/cluster.ts";
+import type { Member } from "../../cluster/membership/member.ts";
+import { PulsingRuntimeError } from "../../errors.ts";
+import type { Limits } from "../../limits.ts";
+import { type Clock, machineOf } from "../../world/clock.ts";
+import { inRoom, type Logger, type LogRoom } from "../../world/logger.ts";
+import type { Random } from "../../world/random.ts";
+import type { LocalNode } from "../node/local_node.ts";
+import type { RefTable } from "../node/ref_table.ts";
+import type { ServiceFigures } from "../node_report.ts";
+import type { SystemOptions } from "../options/system_options.ts";
+
+export type { ObservedWork } from "../../actor/call_observer.ts";
+
+/** The methods of an `ActorSystem` that services call. */
+export interface HostedSystem {
+  resolve(name: string, options: { readonly nodeId: NodeId }): Promise<ActorRef>;
+  spawn(actor: Receiver): Promise<ActorRef>;
+  stop(name: string): Promise<void>;
+}
+
+/** When a shutdown runs a task. */
+export type ShutdownPhase =
+  /** Once, right after `draining` has aborted: finish work, such as the body of a reader's loop. */
+  | "finish"
+  /** Again and again, since calls and hooks still send: wait for messages that may be repeated. */
+  | "deliver"
+  /**
+   * Once, before the actors of the runtime stop: give other nodes what would be lost. The node is
+   * still a member and can be reached. Calls may still be running.
+   */
+  | "hand-over";
+
+/**
+ * Work that a shutdown waits for.
+ *
+ * @param timeoutMs How long it may take.
+ * @returns Never rejects. `undefined` if the shutdown must not wait, for example because the work
+ * itself has called it.
+ */
+export type ShutdownTask = (timeoutMs: number) => Promise<unknown> | undefined;
+
+/** Reads figures from memory, for each report and each scrape. */
+export type ReadFigures = () => Partial<ServiceFigures>;
+
+/** What a host is made from. */
+type HostParts = Pick<
+  ServiceHost,
+  "system" | "node" | "refs" | "cluster" | "random" | "logger" | "nodeOptions" | "nodeEvents"
+>;
+
+/** What the views of one host share. */
+class Registry {
+  readonly draining = new AbortController();
+  readonly ended = new AbortController();
+  readonly tasks = new Set<{ readonly phase: ShutdownPhase; readonly run: ShutdownTask }>();
+  readonly figures = new Set<ReadFigures>();
+  readonly services = new Map<unknown, unknown>();
+  readonly views = new Map<LogRoom, ServiceHost>();
+}
+
+const hosts = new WeakMap<HostedSystem, ServiceHost>();
+/** Weak, because a simulated node that is killed never shuts down. */
+const nodes = new Set<WeakRef<ServiceHost>>();
+const nodeListeners = new Set<(host: ServiceHost) => unknown>();
+
+/** One system, as its services see it. In a simulation, clock and random numbers are simulated. */
+export class ServiceHost {
+  readonly system: HostedSystem;
+  readonly nodeId: NodeId;
+  /** The actors of this thread, for services that make cells of their own. */
+  readonly node: LocalNode;
+  readonly refs: RefTable;
+  readonly cluster: Pick<
+    Cluster,
+    "members" | "reachable" | "standing" | "names" | "revision" | "onChange" | "until"
+  >;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly logger: Logger;
+  readonly limits: Limits;
+  /** What the node was started with; `undefined` in a worker thread. */
+  readonly nodeOptions: SystemOptions | undefined;
+  /**
+   * Aborts when the system begins to shut down. Whatever takes new work ends then: readers of
+   * queues and topics. Calls that are running still finish, and may write, publish and commit.
+   */
+  readonly draining: AbortSignal;
+  /** Aborts when no call may go on, which ends all waits of services. */
+  readonly ended: AbortSignal;
+  /**
+   * Reports when nodes come and go, and first once for each that is there already.
+   *
+   * Unlike a subscription of users it goes on while running calls finish.
+   */
+  readonly nodeEvents: (signal: AbortSignal) => AsyncIterable<unknown>;
+  /** Measures and traces work; `undefined` while nothing asks for that, so do not keep the result. */
+  readonly observer = (): CallObserver | undefined => this.node.observer;
+  readonly #root: ServiceHost;
+  readonly #registry: Registry;
+
+  /** @param root The host of which this is a view; see {@link inRoom}. */
+  constructor(parts: HostParts, root?: ServiceHost) {
+    const { node } = parts;
+    this.system = parts.system;
+    this.nodeId = node.nodeId;
+    this.node = node;
+    this.refs = parts.refs;
+    this.cluster = parts.cluster;
+    this.clock = node.clock;
+    this.random = parts.random;
+    this.logger = parts.logger;
+    this.limits = node.limits;
+    this.nodeOptions = parts.nodeOptions;
+    this.nodeEvents = parts.nodeEvents;
+    this.#root = root ?? this;
+    this.#registry = root === undefined ? new Registry() : root.#registry;
+    this.draining = this.#registry.draining.signal;
+    this.ended = this.#registry.ended.signal;
+    if (root === undefined) hosts.set(parts.system, this);
+  }
+
+  /** The members of the cluster as this node sees them, itself included. */
+  members(): readonly Member[] {
+    return this.cluster.members();
+  }
+
+  /** The same host, with a logger whose entries belong to a room. */
+  inRoom(room: LogRoom): ServiceHost {
+    const { views } = this.#registry;
+    const view = views.get(room) ??
+      new ServiceHost({ ...this, logger: inRoom(this.logger, room) }, this.#root);
+    views.set(room, view);
+    return view;
+  }
+
+  /** The one instance of a class that this system has. The first call makes it. */
+  service<S>(kind: new (host: ServiceHost) => S): S {
+    const { services } = this.#registry;
+    let service = services.get(kind) as S | undefined; // it was made from `kind`
+    if (service === undefined) services.set(kind, service = new kind(this.#root));
+    return service;
+  }
+
+  /** Adds a task to the shutdown, until the result is disposed. */
+  onShutdown(phase: ShutdownPhase, run: ShutdownTask): Disposable {
+    return added(this.#registry.tasks, { phase, run });
+  }
+
+  /** Adds a source of figures, until the result is disposed. Those of one name are added up. */
+  addFigures(read: ReadFigures): Disposable {
+    return added(this.#registry.figures, read);
+  }
+
+  /** The sources of figures, for reports and metrics. */
+  get figures(): Iterable<ReadFigures> {
+    return this.#registry.figures;
+  }
+
+  /** For the shutdown: aborts one of the two signals. */
+  abort(signal: "draining" | "ended"): void {
+    const facts = { kind: "shutdown", nodeId: this.nodeId } as const;
+    const reason = new PulsingRuntimeError("Cannot go on: the system is shut down", facts);
+    this.#registry[signal].abort(reason);
+  }
+
+  /** For the shutdown: runs all tasks of a phase at once; `undefined` if none is to be awaited. */
+  runPhase(phase: ShutdownPhase, timeoutMs: number): Promise<unknown> | undefined {
+    const tasks = [...this.#registry.tasks].filter((task) => task.phase === phase);
+    const ends = tasks.flatMap(({ run }) => run(timeoutMs) ?? []);
+    return ends.length === 0 ? undefined : Promise.all(ends);
+  }
+}
+
+/**
+ * The host of a system.
+ *
+ * @throws {TypeError} Another copy of this library made the system.
+ */
+export function hostOf(system: HostedSystem): ServiceHost {
+  const host = hosts.get(system);
+  if (host !== undefined) return host;
+  throw new TypeError("Cannot use system: it was not made by this copy of the library");
+}
+
+/** Announces a system that has started and can own keys: it listens, or is alone. */
+export function addNode(host: ServiceHost): void {
+  runningNodes(); // forgets those that have ended
+  nodes.add(new WeakRef(host));
+  for (const listener of nodeListeners) listener(host);
+}
+
+/** The hosts of {@link addNode} that have not begun to shut down. */
+export function runningNodes(): ServiceHost[] {
+  return [...nodes].flatMap((node) => {
+    const host = node.deref();
+    if (host?.draining.aborted === false && !machineOf(host.clock)?.isKilled) return host;
+    nodes.delete(node);
+    return [];
+  });
+}
+
+/** Calls a listener for each of {@link runningNodes}, and for later ones until it is disposed. */
+export function onEachNode(listener: (host: ServiceHost) => unknown): Disposable {
+  for (const host of runningNodes()) listener(host);
+  return added(nodeListeners, listener);
+}
+
+function added<T>(set: Set<T>, item: T): Disposable {
+  set.add(item);
+  return { [Symbol.dispose]: () => void set.delete(item) };
+}
