@@ -100,10 +100,17 @@ export function checkOptions(
   }
 }
 
-/** Checks one option or argument, and returns it. Here `undefined` is a value like any other. */
+/** Checks one option, and returns it. Here `undefined` is a value like any other. */
 export function checkOption<V, T>(what: string, name: string, value: V, check: Check<T>): V & T {
   if (check.accepts(value)) return value as V & T; // the check says so
   throw wrongOption(what, name, value, check);
+}
+
+/** Like {@link checkOption}, for an argument that has a place instead of a name. */
+export function checkArgument<V, T>(name: string, value: V, check: Check<T>): V & T {
+  if (check.accepts(value)) return value as V & T; // the check says so
+  const message = `Cannot use ${shown(value)} as "${name}": expected ${check.expected}`;
+  throw new (check.errorFor?.(value) ?? TypeError)(message);
 }
 
 /** Makes a check of one's own. `expected` completes "expected …". */

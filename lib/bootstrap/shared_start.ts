@@ -6,7 +6,8 @@
 
 import type { ActorSystem } from "../system/actor_system.ts";
 import { shutdownSignal } from "../system/global.ts";
-import { type InitOptions, isSameOptions } from "../system/options/init_options.ts";
+import type { InitOptions } from "../system/options/init_options.ts";
+import { isSameOptions } from "../system/options/system_options.ts";
 
 /** What a caller requests. */
 export interface StartRequest {

@@ -5,6 +5,7 @@
  */
 
 import { overridden } from "../limits.ts";
+import { checkOption, oneOf } from "../options.ts";
 
 /**
  * How quickly nodes notice changes in the cluster, and how much they send for it.
@@ -168,11 +169,7 @@ export function resolveClusterSettings(options: GossipOptions = {}): ClusterSett
   const { preset = "lan", ...changes } = typeof options === "string"
     ? { preset: options }
     : options;
-  if (!Object.hasOwn(CLUSTER_PRESETS, preset)) {
-    throw new TypeError(
-      `Cannot set gossip preset "${preset}": expected "local", "lan" or "wan"`,
-    );
-  }
+  checkOption("gossip", "preset", preset, oneOf(...Object.keys(CLUSTER_PRESETS)));
   const settings = Object.freeze(overridden("gossip setting", changes, CLUSTER_PRESETS[preset]));
   checkProbe(settings, changes, preset);
   return settings;

@@ -14,6 +14,7 @@ import {
 import type { NatsConnection } from "@nats-io/transport-node";
 import { isPulsingError } from "../errors.ts";
 import { type Clock, endsWithin, sleep } from "../world/clock.ts";
+import { Backoff } from "../world/backoff.ts";
 import { hasNoResponders, type NatsFailure, natsFailure, problemOf } from "./failure.ts";
 import { installedVersion, internals, warnIfUntested } from "./internals.ts";
 import type { NatsOptions } from "./options.ts";
@@ -117,7 +118,8 @@ export class NatsClient {
    */
   async run<T>(work: () => Promise<T>, signal?: AbortSignal): Promise<T> {
     const began = this.#clock.now();
-    for (let waitMs = FIRST_RETRY_MS;; waitMs = Math.min(2 * waitMs, LAST_RETRY_MS)) {
+    const backoff = new Backoff(FIRST_RETRY_MS, LAST_RETRY_MS);
+    while (true) {
       const outage = this.#guarded.whyDisconnected();
       try {
         if (outage !== undefined) throw outage;
@@ -125,7 +127,7 @@ export class NatsClient {
       } catch (error) {
         if (this.#clock.now() - began >= this.#patienceMs(error, outage)) throw error;
         const either = AbortSignal.any([this.#closed.signal, ...(signal ? [signal] : [])]);
-        await sleep(this.#clock, waitMs, either).catch(() => Promise.reject(error));
+        await sleep(this.#clock, backoff.next(), either).catch(() => Promise.reject(error));
       }
     }
   }

@@ -6,8 +6,15 @@
 
 import { MAX_JOB_ID_LENGTH } from "../fixed_limits.ts";
 import type { LeaseOptions, QueueWorkOptions } from "../contracts/jobs.ts";
-import { checkNames } from "../options.ts";
-import { checkGroup, checkInteger, WRITE_NAME_LIST } from "./queue_option_checks.ts";
+import {
+  callback,
+  checkOption,
+  integer,
+  type OptionTable,
+  readOptions,
+  withDefault,
+} from "../options.ts";
+import { GROUP, WRITE_OPTIONS } from "./queue_option_checks.ts";
 
 /** The share of a shutdown's time that running jobs get. The rest is for giving them back. */
 export const SHUTDOWN_SHARE = 0.8;
@@ -16,16 +23,20 @@ const MIN_LEASE_MS = 100;
 /** A hundred years. */
 const MAX_DELAY_MS = 3_155_760_000_000;
 
-const WORK_NAMES: ReadonlySet<string> = new Set<keyof QueueWorkOptions>([
-  ...WRITE_NAME_LIST,
-  "group",
-  "concurrency",
-  "attempts",
-  "leaseMs",
-  "minBackoffMs",
-  "maxBackoffMs",
-  "retryAfter",
-]);
+const LEASE_OPTIONS = {
+  group: withDefault(GROUP, "workers"),
+  attempts: withDefault(integer(1), 5),
+  leaseMs: withDefault(integer(MIN_LEASE_MS, 2 ** 31 - 1), 30_000),
+} satisfies OptionTable<LeaseTerms>;
+
+const WORK_OPTIONS = {
+  ...WRITE_OPTIONS,
+  ...LEASE_OPTIONS,
+  concurrency: withDefault(integer(1), 1),
+  minBackoffMs: integer(0, MAX_DELAY_MS),
+  maxBackoffMs: integer(0, MAX_DELAY_MS),
+  retryAfter: callback,
+} satisfies OptionTable<QueueWorkOptions>;
 
 /** The terms on which a holder takes jobs. */
 export interface LeaseTerms extends Required<LeaseOptions> {
@@ -42,29 +53,19 @@ export interface WorkTerms extends LeaseTerms {
 
 /** @throws {TypeError | RangeError} An option is wrong. */
 export function leaseTermsOf(queue: string, options: Partial<LeaseTerms>): LeaseTerms {
-  const { group = "workers", attempts = 5, leaseMs = 30_000 } = options;
-  checkGroup(queue, group);
-  checkInteger(queue, "attempts", attempts, 1, Number.MAX_SAFE_INTEGER);
-  checkInteger(queue, "leaseMs", leaseMs, MIN_LEASE_MS, 2 ** 31 - 1);
-  return { group, attempts, leaseMs };
+  const { group, attempts, leaseMs } = options;
+  return readOptions(`queue "${queue}"`, { group, attempts, leaseMs }, LEASE_OPTIONS);
 }
 
 /** @throws {TypeError | RangeError} An option is wrong. */
 export function workTermsOf(queue: string, options: QueueWorkOptions): WorkTerms {
-  checkNames(`queue "${queue}"`, options, WORK_NAMES);
-  for (const name of ["minBackoffMs", "maxBackoffMs"] as const) {
-    if (options[name] !== undefined) checkInteger(queue, name, options[name], 0, MAX_DELAY_MS);
-  }
-  const { concurrency = 1, minBackoffMs = Math.min(1_000, options.maxBackoffMs ?? Infinity) } =
-    options;
-  const { maxBackoffMs = Math.max(3_600_000, minBackoffMs) } = options;
-  checkInteger(queue, "concurrency", concurrency, 1, Number.MAX_SAFE_INTEGER);
-  checkInteger(queue, "maxBackoffMs", maxBackoffMs, minBackoffMs, Number.MAX_SAFE_INTEGER);
-  const { retryAfter } = options;
-  if (retryAfter !== undefined && typeof retryAfter !== "function") {
-    throw new TypeError(`Cannot use "retryAfter" of queue "${queue}": expected a function`);
-  }
-  return { ...leaseTermsOf(queue, options), concurrency, minBackoffMs, maxBackoffMs, retryAfter };
+  const what = `queue "${queue}"`;
+  const read = readOptions(what, options, WORK_OPTIONS);
+  const { group, attempts, leaseMs, concurrency, retryAfter } = read;
+  const { minBackoffMs = Math.min(1_000, read.maxBackoffMs ?? Infinity) } = read;
+  const { maxBackoffMs = Math.max(3_600_000, minBackoffMs) } = read;
+  checkOption(what, "maxBackoffMs", maxBackoffMs, integer(minBackoffMs));
+  return { group, attempts, leaseMs, concurrency, minBackoffMs, maxBackoffMs, retryAfter };
 }
 
 /**

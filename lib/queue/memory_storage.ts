@@ -7,7 +7,7 @@
 
 import { PulsingRuntimeError } from "../errors.ts";
 import { DEFAULT_BUCKET_BYTES } from "../fixed_limits.ts";
-import { checkNames } from "../options.ts";
+import { integer, readOptions, withDefault } from "../options.ts";
 import { committedByAll, committedOffsets } from "./group_offsets.ts";
 import type {
   Backend,
@@ -25,18 +25,12 @@ const BATCH_BYTES = 128;
 /** How many groups an error names when they prevent a full bucket from deleting records. */
 const MAX_NAMED = 5;
 
-const OPTION_NAMES: ReadonlySet<string> = new Set(["maxBytes"]);
+const OPTIONS = { maxBytes: withDefault(integer(1), DEFAULT_BUCKET_BYTES) };
 
 /** Opens an empty bucket in memory. */
 export const openMemoryBucket: Backend = (opening) => {
-  checkNames('the backend "memory"', opening.backendOptions, OPTION_NAMES);
-  const { maxBytes = DEFAULT_BUCKET_BYTES } = opening.backendOptions;
-  if (Number.isSafeInteger(maxBytes) && Number(maxBytes) > 0) {
-    return new MemoryStorage(opening, Number(maxBytes));
-  }
-  throw new RangeError(
-    `Cannot set option "maxBytes" to "${String(maxBytes)}": expected a positive integer`,
-  );
+  const { maxBytes } = readOptions('the backend "memory"', opening.backendOptions, OPTIONS);
+  return new MemoryStorage(opening, maxBytes);
 };
 
 /** The records of one bucket, in an array. */

@@ -5,7 +5,7 @@
  */
 
 import type { QueueReadOptions } from "../contracts/queues.ts";
-import { checkInteger } from "./queue_option_checks.ts";
+import { checkOption, integer } from "../options.ts";
 
 /**
  * Lists the selected buckets, all of them if the options select none.
@@ -22,7 +22,8 @@ export function selectedBuckets(
   }
   const selected = bucketId === undefined ? bucketIds : [bucketId];
   if (selected === undefined) return allBuckets(numBuckets);
-  for (const one of selected) checkInteger(queue, "bucketId", one, 0, numBuckets - 1);
+  const known = integer(0, numBuckets - 1);
+  for (const one of selected) checkOption(`queue "${queue}"`, "bucketId", one, known);
   return [...new Set(selected)];
 }
 

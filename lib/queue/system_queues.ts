@@ -19,14 +19,15 @@ import { randomId } from "../world/random.ts";
 import { TimeSlice } from "../world/time_slice.ts";
 import type { ServiceHost } from "../system/services/service_host.ts";
 import { Waiting } from "../system/services/waiting.ts";
+import { checkArgument } from "../options.ts";
 import { withStorageFolder } from "./backends.ts";
 import { SelectedBuckets } from "./clients/selected_buckets.ts";
 import { GroupBuckets } from "./clients/group_buckets.ts";
 import { QueueHandle } from "./clients/queue_handle.ts";
 import {
-  checkGroup,
   checkQueueName,
   definitionIn,
+  GROUP,
   resolveReadOptions,
   resolveWriteOptions,
 } from "./queue_option_checks.ts";
@@ -57,7 +58,7 @@ export function queuesOf(root: ServiceHost): Queues {
     stats: async (name, options) => await (await openKnown(host, name, options)).stats(),
     remove: async (name, options) => await remove(await open(host, name, options), clock),
     removeGroup: async (name, group, options) => {
-      checkGroup(name, group);
+      checkArgument("group", group, GROUP);
       await remove(await open(host, name, options), clock, group);
     },
   };

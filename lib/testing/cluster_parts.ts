@@ -9,7 +9,8 @@ import { networkCode } from "../system/network/network_code.ts";
 import { loadServices } from "../system/services/lazy_services.ts";
 import { outsideScopes } from "../world/async_scope.ts";
 import type { Environment } from "../world/environment.ts";
-import { checkCount } from "./argument_checks.ts";
+import { checkArgument } from "../options.ts";
+import { countFrom } from "./argument_checks.ts";
 import { ClusterTime } from "./cluster_time.ts";
 import { derivedRandom, PART } from "./derived_random.ts";
 import { History } from "./history/history.ts";
@@ -87,7 +88,7 @@ export class ClusterParts {
   async start(size: number): Promise<void> {
     const { options, nodes, time } = this;
     try {
-      if (checkCount("size", size, 0) > 0) checkSeeds(options);
+      if (checkArgument("size", size, countFrom(0)) > 0) checkSeeds(options);
       // Loading code takes real time. During the run that would make equal seeds differ.
       await Promise.all([
         networkCode.load(),

@@ -6,7 +6,7 @@
 
 import { systemEnvironment } from "../world/environment.ts";
 import { escapeInLines } from "../world/text_escaping.ts";
-import { checkFunction } from "./argument_checks.ts";
+import { callback, checkArgument } from "../options.ts";
 import { simulateGlobals } from "./machine/globals.ts";
 import { abridged, counted, section } from "./report/text_formatting.ts";
 import { divergenceOf } from "./series/divergence.ts";
@@ -72,7 +72,7 @@ export async function simulate(
   body: (seed: number, run: SimulationRun) => void | Promise<void>,
 ): Promise<void> {
   checkSimulateOptions(options);
-  checkFunction("the scenario", body);
+  checkArgument("scenario", body, callback);
   const { seeds, first = 1, name = "the scenario" } = options;
   const wanted = systemEnvironment.get(REPLAY_VARIABLE);
   const replay = parseReplay(name, wanted);

@@ -6,7 +6,16 @@
 
 import { parseHostPort } from "../address.ts";
 import type { InitOptions } from "../system/options/init_options.ts";
-import { checkCount, checkFunction, checkMs } from "./argument_checks.ts";
+import {
+  anything,
+  boolean,
+  callback,
+  checkArgument,
+  oneOf,
+  type OptionTable,
+  readOptions,
+} from "../options.ts";
+import { countFrom, MS } from "./argument_checks.ts";
 import type { ClusterNode } from "./cluster_node.ts";
 import type { Delay } from "./network/route.ts";
 
@@ -106,18 +115,18 @@ export interface TestClusterOptions
   readonly configure?: (options: InitOptions, index: number) => InitOptions;
 }
 
-const OWN_NAMES: ReadonlySet<string> = new Set<keyof TestClusterOptions>([
-  "seed",
-  "delay",
-  "names",
-  "record",
-  "trace",
-  "time",
-  "hangMs",
-  "onStart",
-  "fetch",
-  "configure",
-]);
+const OWN_OPTIONS = {
+  seed: countFrom(Number.MIN_SAFE_INTEGER),
+  delay: anything,
+  names: anything,
+  record: anything,
+  trace: boolean,
+  time: oneOf("auto", "calls", "manual"),
+  hangMs: MS,
+  onStart: callback,
+  fetch: callback,
+  configure: callback,
+} satisfies OptionTable<Omit<TestClusterOptions, keyof InitOptions>>;
 
 /** Options of a system that the cluster sets itself. */
 const SET_BY_CLUSTER = ["addr", "advertise", "transport", "clock", "random"];
@@ -134,22 +143,15 @@ export function checkOptions(options: TestClusterOptions): void {
       `Cannot set option "${name}" of the test cluster: it decides that, see "configure"`,
     );
   }
-  const { seed = 1, time = "calls", hangMs = 0, trace = false } = options;
-  checkCount("seed", seed, Number.MIN_SAFE_INTEGER);
-  checkMs("hangMs", hangMs);
-  for (const name of ["configure", "onStart", "fetch"] as const) {
-    if (options[name] !== undefined) checkFunction(`option "${name}"`, options[name]);
-  }
-  if (typeof trace !== "boolean") {
-    throw new TypeError(`Cannot set option "trace" to "${trace}": expected a boolean`);
-  }
-  if (["auto", "calls", "manual"].includes(time)) return;
-  throw new TypeError(`Cannot set option "time" to "${time}": expected auto, calls or manual`);
+  const own = Object.entries(options).filter(([name]) => Object.hasOwn(OWN_OPTIONS, name));
+  readOptions("", Object.fromEntries(own), OWN_OPTIONS);
 }
 
 /** The options that the cluster passes on to its systems. */
 export function systemOptionsOf(options: TestClusterOptions): InitOptions {
-  return Object.fromEntries(Object.entries(options).filter(([name]) => !OWN_NAMES.has(name)));
+  return Object.fromEntries(
+    Object.entries(options).filter(([name]) => !Object.hasOwn(OWN_OPTIONS, name)),
+  );
 }
 
 /**
@@ -171,7 +173,7 @@ export function checkSeeds({ seeds = [], names = {} }: TestClusterOptions): void
 /** @throws {RangeError} The range contains a negative time, or its ends are in the wrong order. */
 export function checkDelay(delay: Delay): Delay {
   const { minMs, maxMs } = delay;
-  checkMs("minMs", minMs);
-  if (checkMs("maxMs", maxMs) >= minMs) return delay;
+  checkArgument("minMs", minMs, MS);
+  if (checkArgument("maxMs", maxMs, MS) >= minMs) return delay;
   throw new RangeError(`Cannot set delay to ${minMs}..${maxMs} ms: expected 0 or more, in order`);
 }

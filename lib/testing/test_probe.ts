@@ -11,7 +11,8 @@ import type { Terminated } from "../actor/termination_notice.ts";
 import { systemClock } from "../world/clock.ts";
 import { PulsingRuntimeError } from "../errors.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
-import { checkMs } from "./argument_checks.ts";
+import { checkArgument } from "../options.ts";
+import { MS } from "./argument_checks.ts";
 import type { ManualClock } from "./time/manual_clock.ts";
 import { isSameValue } from "./same_value.ts";
 import { checkWithin } from "./time/wait_until.ts";
@@ -182,7 +183,7 @@ export class TestProbe {
    * @throws {Error} A message has arrived.
    */
   async expectNothing({ forMs }: { readonly forMs: number }): Promise<void> {
-    checkMs("forMs", forMs);
+    checkArgument("forMs", forMs, MS);
     const before = this.#received.length;
     if (!await this.#wait(() => this.#received.length > before, forMs)) return;
     const { message } = this.#received[before] as ProbeMessage; // there are more than before

@@ -7,7 +7,8 @@
 import type { Clock, Timer } from "../world/clock.ts";
 import { PulsingRuntimeError } from "../errors.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
-import { checkMs } from "./argument_checks.ts";
+import { checkArgument } from "../options.ts";
+import { MS } from "./argument_checks.ts";
 import type { ClusterNode } from "./cluster_node.ts";
 import { derivedRandom, PART } from "./derived_random.ts";
 import { VirtualDisk } from "./disk/virtual_disk.ts";
@@ -187,7 +188,7 @@ export class VirtualNode implements ClusterNode {
     if (this.#state !== "running") {
       throw unsupported("freeze", this.index, `it is ${this.#state}`);
     }
-    if (ms !== undefined) checkMs("ms", ms);
+    if (ms !== undefined) checkArgument("ms", ms, MS);
     this.#clock.freeze();
     this.#become("frozen");
     if (ms !== undefined) this.#thawing = this.#cluster.clock.setTimer(() => this.thaw(), ms);

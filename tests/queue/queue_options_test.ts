@@ -11,25 +11,37 @@ type Careless = Record<string, unknown>;
 
 const written: readonly (readonly [Careless, string, RegExp])[] = [
   [{ buckets: 4 }, "TypeError", /"buckets"/],
-  [{ numBuckets: 0 }, "RangeError", /"numBuckets" 0: expected an integer from 1 to 4096/],
-  [{ numBuckets: 5_000 }, "RangeError", /"numBuckets" 5000/],
+  [
+    { numBuckets: 0 },
+    "RangeError",
+    /"numBuckets" of queue "\w+" to 0: expected an integer from 1 to 4096/,
+  ],
+  [{ numBuckets: 5_000 }, "RangeError", /"numBuckets" of queue "\w+" to 5000/],
   [{ bucketColumn: "" }, "TypeError", /"bucketColumn"/],
-  [{ batchSize: 0.5 }, "RangeError", /"batchSize" 0.5/],
+  [{ batchSize: 0.5 }, "RangeError", /"batchSize" of queue "\w+" to 0.5/],
   [{ backend: "attic" }, "TypeError", /Unknown backend, known are memory, sqlite/],
   [{ backend: class Attic {} }, "TypeError", /registerBackend/],
   [{ durability: "never" }, "TypeError", /"flush" or "always"/],
   [{ durability: "always" }, "TypeError", /the records of "memory" end with their node/],
   [{ backendOptions: { maxByte: 1 } }, "TypeError", /"maxByte" of the backend "memory"/],
-  [{ backendOptions: { maxBytes: 0 } }, "RangeError", /"maxBytes" to "0"/],
+  [{ backendOptions: { maxBytes: 0 } }, "RangeError", /"maxBytes" of the backend "memory" to 0/],
 ];
 
 const read: readonly (readonly [Careless, string, RegExp])[] = [
   [{ rank: 0 }, "RangeError", /"rank" and "worldSize" need each other/],
   [{ worldSize: 2 }, "RangeError", /need each other/],
-  [{ rank: 2, worldSize: 2 }, "RangeError", /"rank" 2: expected an integer from 0 to 1/],
-  [{ rank: 0, worldSize: 0 }, "RangeError", /"worldSize" 0/],
-  [{ bucketId: 99 }, "RangeError", /"bucketId" 99: expected an integer from 0 to 3/],
-  [{ bucketIds: [0, 4] }, "RangeError", /"bucketId" 4/],
+  [
+    { rank: 2, worldSize: 2 },
+    "RangeError",
+    /"rank" of queue "\w+" to 2: expected an integer from 0 to 1/,
+  ],
+  [{ rank: 0, worldSize: 0 }, "RangeError", /"worldSize" of queue "\w+" to 0/],
+  [
+    { bucketId: 99 },
+    "RangeError",
+    /"bucketId" of queue "\w+" to 99: expected an integer from 0 to 3/,
+  ],
+  [{ bucketIds: [0, 4] }, "RangeError", /"bucketId" of queue "\w+" to 4/],
   [{ bucketId: 0, group: "g" }, "TypeError", /"bucketId" and "group": choose one/],
   [{ group: "$g" }, "TypeError", /does not begin with "\$"/],
 ];
@@ -113,7 +125,7 @@ test("a reader with other options than its queue was not told what differs", asy
     ["q", { bucketColumn: "id" }, "TypeError", /column "id": its column is "user"/],
     ["q", { backend: "sqlite" }, "TypeError", /backend "sqlite": "memory" keeps its records/],
     ["q", { durability: "always" }, "TypeError", /the records of "memory" end with their node/],
-    ["q", { batchSize: 0 }, "RangeError", /"batchSize" 0/],
+    ["q", { batchSize: 0 }, "RangeError", /"batchSize" of queue "\w+" to 0/],
     ["files", { backend: "memory" }, "TypeError", /backend "memory": "sqlite" keeps its records/],
     ["files", { storagePath: "other" }, "TypeError", /"storagePath" ".*other": its files are in/],
   ];

@@ -82,4 +82,12 @@ export const OUTDATED: readonly OutdatedTests[] = [
       "a worker is no head, and gossip is no head mode: init says so",
     ],
   },
+  {
+    reason:
+      "the messages about wrong options have one form; the classes of the errors are the same",
+    tests: [
+      "options that Pulsing takes without effect, or as another queue, are refused",
+      "a reader with other options than its queue was not told what differs",
+    ],
+  },
 ];

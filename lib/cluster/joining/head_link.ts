@@ -14,6 +14,7 @@ import { isRejected } from "../../link/handshake/handshake_messages.ts";
 import type { Links } from "../../link/links.ts";
 import { RefusingSeeds } from "../../link/dialling/refusal_log.ts";
 import type { ChangeNotifier } from "../change_notifier.ts";
+import { Backoff } from "../../world/backoff.ts";
 import type { InitialSync } from "./initial_sync.ts";
 import { lookUpSeeds } from "./seeds.ts";
 
@@ -100,7 +101,9 @@ export class HeadLink {
   async #link(attempt: Attempt): Promise<Link> {
     const { node: { clock, limits, logger }, headAddr, signal } = this.#options;
     let reason: Error | undefined;
-    for (let delayMs = limits.reconnectMinMs;; delayMs *= 2) {
+    const jitter = { random: this.#options.random, share: 0.5 };
+    const backoff = new Backoff(limits.reconnectMinMs, limits.reconnectMaxMs, jitter);
+    while (true) {
       const result = await this.#dial(attempt);
       signal.throwIfAborted();
       if (!(result instanceof Error)) return result;
@@ -112,8 +115,7 @@ export class HeadLink {
       const remainingMs = attempt.deadline - clock.now() - limits.reconnectMinMs;
       const isHopeless = remainingMs < Infinity && isRejected(result, "self");
       if (remainingMs <= 0 || isHopeless) throw joinFailed(headAddr, reason);
-      delayMs = Math.min(delayMs, limits.reconnectMaxMs);
-      await sleep(clock, Math.min(this.#randomized(delayMs), remainingMs), signal);
+      await sleep(clock, Math.min(backoff.next(), remainingMs), signal);
     }
   }
 

@@ -10,6 +10,7 @@ import { PulsingRuntimeError } from "../../errors.ts";
 import type { Random } from "../../world/random.ts";
 import type { Links } from "../../link/links.ts";
 import { lastingRefusal, RefusingSeeds } from "../../link/dialling/refusal_log.ts";
+import { Backoff } from "../../world/backoff.ts";
 import type { InitialSync } from "./initial_sync.ts";
 import { SeedDials } from "./seed_dials.ts";
 import { SeedProbing } from "./seed_probing.ts";
@@ -111,7 +112,8 @@ export class Joining {
     const refusing = this.#refusing;
     using dials = new SeedDials({ ...this.#options, seeds, signal, refusing });
     let warnAt = clock.now() + WARN_AFTER_MS;
-    for (let delayMs = limits.reconnectMinMs;; delayMs *= 2) {
+    const backoff = new Backoff(limits.reconnectMinMs, limits.reconnectMaxMs);
+    while (true) {
       await dials.dialAll();
       // The waits are chosen so that the last try starts shortly before the deadline.
       const remainingMs = deadline - clock.now() - limits.reconnectMinMs;
@@ -125,7 +127,7 @@ export class Joining {
           error: joinFailed(dials.failures),
         });
       }
-      const waitMs = Math.min(delayMs, limits.reconnectMaxMs, MAX_WAIT_MS, remainingMs);
+      const waitMs = Math.min(backoff.next(), MAX_WAIT_MS, remainingMs);
       if (await initialSync.ofAny(waitMs, this.#options.signal)) return;
     }
   }

@@ -5,13 +5,16 @@
  */
 
 import type { ActorId } from "../../address.ts";
-import type { Candidate, Policy, PolicyCall } from "./policies.ts";
 import {
-  checkPolicyNumber,
-  checkPolicyOptions,
-  type TextOf,
-  textReader,
-} from "./policy_options.ts";
+  callback,
+  integer,
+  number,
+  type OptionTable,
+  readOptions,
+  withDefault,
+} from "../../options.ts";
+import type { Candidate, Policy, PolicyCall } from "./policies.ts";
+import { type TextOf, textReader } from "./call_text.ts";
 import { PrefixTree } from "./prefix_tree.ts";
 
 /** Options of {@link CacheAwarePolicy}. */
@@ -81,13 +84,13 @@ type Measure = (rated: RatedCandidate<unknown>) => number;
 export type BalanceLimits = Required<Pick<CacheAwareOptions, "balanceAbs" | "balanceRel">>;
 
 const NAME = "CacheAwarePolicy";
-const OPTION_NAMES: ReadonlySet<string> = new Set<keyof CacheAwareOptions>([
-  "textOf",
-  "cacheThreshold",
-  "balanceAbs",
-  "balanceRel",
-  "maxTreeChars",
-]);
+const OPTIONS = {
+  textOf: callback,
+  cacheThreshold: withDefault(number(0, 1), 0.5),
+  balanceAbs: withDefault(number(0), 32),
+  balanceRel: withDefault(number(1), 1.0001),
+  maxTreeChars: withDefault(integer(1), 100_000),
+} satisfies OptionTable<CacheAwareOptions>;
 
 /** For a text that is new to all candidates. */
 const NEW_TEXT: readonly Measure[] = [
@@ -140,16 +143,10 @@ export class CacheAwarePolicy implements Policy {
    * @throws {RangeError} A number is out of range.
    */
   constructor(options: CacheAwareOptions = {}) {
-    checkPolicyOptions(NAME, options, OPTION_NAMES);
-    const { cacheThreshold = 0.5, balanceAbs = 32, balanceRel = 1.0001 } = options;
-    const { maxTreeChars = 100_000 } = options;
-    checkPolicyNumber(NAME, "cacheThreshold", cacheThreshold, { from: 0, to: 1 });
-    checkPolicyNumber(NAME, "balanceAbs", balanceAbs, { from: 0 });
-    checkPolicyNumber(NAME, "balanceRel", balanceRel, { from: 1 });
-    checkPolicyNumber(NAME, "maxTreeChars", maxTreeChars, { from: 1, kind: "integer" });
-    this.#textOf = textReader(NAME, "textOf", options.textOf);
+    const { textOf, cacheThreshold, maxTreeChars, ...limits } = readOptions(NAME, options, OPTIONS);
+    this.#textOf = textReader(NAME, "textOf", textOf);
     this.#cacheThreshold = cacheThreshold;
-    this.#limits = { balanceAbs, balanceRel };
+    this.#limits = limits;
     this.#maxTreeChars = maxTreeChars;
   }
 

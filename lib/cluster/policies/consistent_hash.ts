@@ -4,14 +4,10 @@
  * @module
  */
 
+import { callback, integer, type OptionTable, readOptions, withDefault } from "../../options.ts";
 import { DEFAULT_VIRTUAL_NODES, HashRing } from "./hash_ring.ts";
 import type { Candidate, Policy, PolicyCall } from "./policies.ts";
-import {
-  checkPolicyNumber,
-  checkPolicyOptions,
-  type TextOf,
-  textReader,
-} from "./policy_options.ts";
+import { type TextOf, textReader } from "./call_text.ts";
 
 /** Options of {@link ConsistentHashPolicy}. */
 export interface ConsistentHashOptions {
@@ -32,11 +28,10 @@ export interface ConsistentHashOptions {
 }
 
 const NAME = "ConsistentHashPolicy";
-const OPTION_NAMES: ReadonlySet<string> = new Set<keyof ConsistentHashOptions>([
-  "keyOf",
-  "virtualNodes",
-]);
-const MOST_VIRTUAL_NODES = 10_000;
+const OPTIONS = {
+  keyOf: callback,
+  virtualNodes: withDefault(integer(1, 10_000), DEFAULT_VIRTUAL_NODES),
+} satisfies OptionTable<ConsistentHashOptions>;
 
 /**
  * Sends all calls with the same key to the same actor, for example for sessions and caches.
@@ -76,13 +71,7 @@ export class ConsistentHashPolicy implements Policy {
    * @throws {RangeError} `virtualNodes` is out of range.
    */
   constructor(options: ConsistentHashOptions = {}) {
-    checkPolicyOptions(NAME, options, OPTION_NAMES);
-    const { keyOf, virtualNodes = DEFAULT_VIRTUAL_NODES } = options;
-    checkPolicyNumber(NAME, "virtualNodes", virtualNodes, {
-      from: 1,
-      to: MOST_VIRTUAL_NODES,
-      kind: "integer",
-    });
+    const { keyOf, virtualNodes } = readOptions(NAME, options, OPTIONS);
     this.#keyOf = textReader(NAME, "keyOf", keyOf);
     this.#virtualNodes = virtualNodes;
     this.#ring = new HashRing([], virtualNodes);

@@ -9,7 +9,7 @@ import type { BucketLog } from "../bucket_log.ts";
 import type { GroupOffsets } from "../group_offsets.ts";
 
 /** The rules whose values are numbers. */
-export const RETENTION_LIMITS = ["maxAgeMs", "maxBytes", "groupIdleMs", "queueIdleMs"] as const;
+const RETENTION_LIMITS = ["maxAgeMs", "maxBytes", "groupIdleMs", "queueIdleMs"] as const;
 
 const PREFIX = "$retention ";
 /** Written last, and always: it also says that a retention was set. */

@@ -5,13 +5,13 @@
  */
 
 import type { DeadJob, QueueDeadLetters } from "../../contracts/jobs.ts";
-import { checkNames } from "../../options.ts";
+import { integer, readOptions, withDefault } from "../../options.ts";
 import type { QueueHandle } from "../clients/queue_handle.ts";
 import type { DeadReply, DeadRequest, JobRecord } from "../job_messages.ts";
 import { checkJobId } from "../job_options.ts";
 import { valueOf } from "./job_conversion.ts";
 
-const LIST_NAMES: ReadonlySet<string> = new Set(["limit"]);
+const LIST_OPTIONS = { limit: withDefault(integer(1), 1_000) };
 
 type Page = DeadReply & { readonly bucketId: number; readonly group: string };
 
@@ -44,13 +44,7 @@ export class DeadJobs<T extends object> implements QueueDeadLetters<T> {
   }
 
   async list(options: { readonly limit?: number } = {}): Promise<DeadJob<T>[]> {
-    checkNames("list", options, LIST_NAMES);
-    const { limit = 1_000 } = options;
-    if (!Number.isSafeInteger(limit) || limit < 1) {
-      throw new RangeError(
-        `Cannot list ${String(limit)} dead letters: expected a positive integer`,
-      );
-    }
+    const { limit } = readOptions("list", options, LIST_OPTIONS);
     const letters: DeadJob<T>[] = [];
     for await (const letter of this) if (letters.push(letter) === limit) break;
     return letters;

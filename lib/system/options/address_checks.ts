@@ -64,9 +64,6 @@ export function checkHead({ addr, advertise, headAddr }: InitOptions): void {
 export function checkMeetingPoint(options: InitOptions): void {
   const { meetingPoint, seeds = [], headAddr, isHeadNode, joinTimeoutMs } = options;
   if (meetingPoint === undefined) return;
-  if (typeof meetingPoint?.join !== "function") {
-    throw new TypeError('Cannot set option "meetingPoint": expected an object with "join"');
-  }
   if (seeds.length > 0 || headAddr !== undefined || isHeadNode) {
     const other = seeds.length > 0 ? "seeds" : isHeadNode ? "isHeadNode" : "headAddr";
     throw new TypeError(

@@ -10,36 +10,94 @@ import { type ClusterSettings, resolveClusterSettings } from "../../cluster/sett
 import { systemEnvironment } from "../../world/environment.ts";
 import { type Limits, resolveLimits } from "../../limits.ts";
 import { completeLogger, type Logger } from "../../world/logger.ts";
-import { checkNames } from "../../options.ts";
+import {
+  anything,
+  boolean,
+  check,
+  duration,
+  integer,
+  isText,
+  list,
+  oneOf,
+  type OptionTable,
+  orNull,
+  positive,
+  readOptions,
+  secret,
+  text,
+  typed,
+  withDefault,
+} from "../../options.ts";
 import { type Random, systemRandom } from "../../world/random.ts";
 import type { NodeRole } from "../../link/handshake/handshake_messages.ts";
 import type { Transport } from "../../contracts/transport.ts";
 import type { ZeroCopyMode } from "../../wire/zero_copy.ts";
 import { checkAddresses, checkHead, checkMeetingPoint } from "./address_checks.ts";
-import { checkCluster, checkPassphrases, checkTransport } from "./connection_option_checks.ts";
-import type { TransportName } from "./named_transports.ts";
-import { type HttpHandler, INIT_OPTION_NAMES, type InitOptions } from "./init_options.ts";
+import { isTransportName, type TransportName } from "./named_transports.ts";
+import type { HttpHandler, InitOptions } from "./init_options.ts";
 import type { MeetingPoint } from "../meeting_point.ts";
-import { isZeroCopyMode, zeroCopyVariables } from "./zero_copy_options.ts";
+import { ZERO_COPY_MODES, zeroCopyVariables } from "./zero_copy_options.ts";
 import { variableLogger } from "../node_log.ts";
+
+/** The name is part of every handshake. */
+const LONGEST_CLUSTER_NAME = 256;
+
+const INIT_OPTIONS = {
+  addr: anything,
+  seeds: list,
+  meetingPoint: check('an object with "join"', (point) => typeof Object(point).join === "function"),
+  isHeadNode: boolean,
+  headAddr: anything,
+  advertise: anything,
+  cluster: withDefault(
+    check(
+      `a text of 1 to ${LONGEST_CLUSTER_NAME} characters`,
+      (name) => isText(name) && name !== "" && name.length <= LONGEST_CLUSTER_NAME,
+    ),
+    "pulsing",
+  ),
+  passphrase: secret(text),
+  acceptedPassphrase: secret(text),
+  joinTimeoutMs: orNull(withDefault(typed(duration), 10_000)),
+  callTimeoutMs: orNull(typed(positive)),
+  shutdownOnSignal: orNull(withDefault(boolean, false)),
+  transport: check(
+    '"tcp", "websocket" or a transport',
+    (one) => !isText(one) || isTransportName(one),
+  ),
+  mailboxCapacity: anything,
+  workers: integer(1),
+  isolate: withDefault(oneOf("reference", "clone"), "reference"),
+  logger: orNull(anything),
+  sendStacks: orNull(withDefault(boolean, false)),
+  clock: orNull(withDefault(anything, systemClock)),
+  random: orNull(withDefault(anything, systemRandom)),
+  limits: anything,
+  zeroCopy: orNull(oneOf(...ZERO_COPY_MODES)),
+  environment: orNull(withDefault(anything, systemEnvironment)),
+  gossip: anything,
+  http: secret(check("a function, such as app.fetch", (http) => typeof http === "function")),
+  telemetry: orNull(boolean),
+  metricsToken: orNull(anything),
+} satisfies OptionTable<InitOptions>;
 
 /** {@link InitOptions} after the check, with every default filled in. */
 export interface SystemOptions {
-  readonly addr: string | undefined;
+  readonly addr?: string;
   readonly seeds: readonly string[];
-  readonly meetingPoint: MeetingPoint | undefined;
+  readonly meetingPoint?: MeetingPoint;
   /** Whether it is the head or a follower; `undefined` in a cluster without a head. */
   readonly role: NodeRole | undefined;
-  readonly headAddr: string | undefined;
-  readonly advertise: string | undefined;
+  readonly headAddr?: string;
+  readonly advertise?: string;
   readonly cluster: string;
   readonly passphrase: string | undefined;
   readonly acceptedPassphrase: string | undefined;
   readonly joinTimeoutMs: number;
   readonly callTimeoutMs: number | undefined;
   readonly shutdownOnSignal: boolean;
-  readonly transport: Transport | TransportName | undefined;
-  readonly workers: number | undefined;
+  readonly transport?: Transport | TransportName;
+  readonly workers?: number;
   readonly isolate: "reference" | "clone";
   readonly logger: Logger;
   readonly sendStacks: boolean;
@@ -48,7 +106,7 @@ export interface SystemOptions {
   readonly limits: Limits;
   readonly zeroCopy: ZeroCopyMode;
   readonly gossip: ClusterSettings;
-  readonly http: HttpHandler | undefined;
+  readonly http?: HttpHandler;
   readonly telemetry: boolean;
   readonly metricsToken: string | undefined;
 }
@@ -60,67 +118,65 @@ export interface SystemOptions {
  * @throws {RangeError} A number is out of range.
  */
 export function resolveOptions(options: InitOptions): SystemOptions {
-  checkNames("the system", options, INIT_OPTION_NAMES);
+  const { isHeadNode: _, mailboxCapacity, environment, ...read } = readOptions(
+    "",
+    options,
+    INIT_OPTIONS,
+  );
+  const { addr, passphrase, acceptedPassphrase, callTimeoutMs } = read;
   const role = roleOf(options);
-  if (options.seeds !== undefined && !Array.isArray(options.seeds)) {
-    throw new TypeError(`Cannot set option "seeds" to "${options.seeds}": expected a list`);
-  }
-  const { cluster = "pulsing", passphrase = "", acceptedPassphrase = "" } = options;
-  checkCluster(cluster);
-  checkPassphrases(passphrase, acceptedPassphrase);
-  checkTransport(options.transport);
   checkAddresses(options, role);
   checkHead(options);
   checkMeetingPoint(options);
-  const { addr, seeds = [], headAddr, advertise, mailboxCapacity, isolate = "reference" } = options;
-  if (isolate !== "reference" && isolate !== "clone") {
+  if (acceptedPassphrase && !passphrase) {
     throw new TypeError(
-      `Cannot set option "isolate" to "${isolate}": expected "reference" or "clone"`,
+      'Cannot set option "acceptedPassphrase": set "passphrase" as well, which this node proves',
     );
   }
+  if (read.http !== undefined && addr === undefined) {
+    throw new TypeError('Cannot set option "http" without "addr": the node would have no port');
+  }
   const short = mailboxCapacity === undefined ? {} : { mailboxCapacity };
-  const environment = options.environment ?? systemEnvironment;
-  const logger = completeLogger(options.logger ?? variableLogger(environment));
+  const logger = completeLogger(read.logger ?? variableLogger(environment));
   const hasDenoTelemetry = /^(true|1)$/i.test(environment.get("OTEL_DENO") ?? "");
   const variables = zeroCopyVariables(environment, logger);
   return {
+    ...read,
     addr: addr && withListenHost(addr),
-    seeds,
-    meetingPoint: options.meetingPoint,
+    seeds: read.seeds ?? [],
     role,
-    headAddr,
-    advertise,
-    cluster,
-    passphrase: passphrase === "" ? undefined : passphrase,
-    acceptedPassphrase: acceptedPassphrase === "" ? undefined : acceptedPassphrase,
-    joinTimeoutMs: checkTimeout(options.joinTimeoutMs ?? 10_000),
-    callTimeoutMs: checkCallTimeout(options.callTimeoutMs ?? Infinity),
-    shutdownOnSignal: checkBoolean("shutdownOnSignal", options.shutdownOnSignal ?? false),
-    transport: options.transport,
-    workers: checkWorkers(options.workers),
-    isolate,
+    passphrase: passphrase || undefined,
+    acceptedPassphrase: acceptedPassphrase || undefined,
+    callTimeoutMs: callTimeoutMs === Infinity ? undefined : callTimeoutMs,
     logger,
-    sendStacks: checkBoolean("sendStacks", options.sendStacks ?? false),
-    clock: options.clock ?? systemClock,
-    random: options.random ?? systemRandom,
-    limits: resolveLimits({ ...variables.limits, ...overridesOf(options.limits), ...short }),
-    zeroCopy: checkMode(options.zeroCopy ?? variables.mode),
-    gossip: resolveClusterSettings(options.gossip),
-    http: checkHttp(options),
-    telemetry: checkBoolean("telemetry", options.telemetry ?? (hasDenoTelemetry && !options.clock)),
-    metricsToken: checkToken(
-      options.metricsToken ?? environment.get("PULSING_METRICS_TOKEN")?.trim(),
-    ),
+    limits: resolveLimits({ ...variables.limits, ...overridesOf(read.limits), ...short }),
+    zeroCopy: read.zeroCopy ?? variables.mode,
+    gossip: resolveClusterSettings(read.gossip),
+    telemetry: read.telemetry ?? (hasDenoTelemetry && !options.clock),
+    metricsToken: checkToken(read.metricsToken ?? environment.get("PULSING_METRICS_TOKEN")?.trim()),
   };
 }
 
-function checkHttp({ http, addr }: InitOptions): HttpHandler | undefined {
-  if (http === undefined) return undefined;
-  if (typeof http !== "function") {
-    throw new TypeError('Cannot set option "http": expected a function, such as app.fetch');
-  }
-  if (addr !== undefined) return http;
-  throw new TypeError('Cannot set option "http" without "addr": the node would have no port');
+/** Whether two sets of options ask for the same system. */
+export function isSameOptions(one: InitOptions, other: InitOptions): boolean {
+  return Object.keys(INIT_OPTIONS)
+    .every((name) => isSameValue(Reflect.get(one, name), Reflect.get(other, name)));
+}
+
+function isSameValue(one: unknown, other: unknown): boolean {
+  if (one === other) return true;
+  if (!isPlain(one) || !isPlain(other)) return false;
+  const names = Object.keys(one);
+  return names.length === Object.keys(other).length &&
+    names.every((name) => Object.hasOwn(other, name) && one[name] === other[name]);
+}
+
+/**
+ * Arrays and plain objects are compared by content, one level deep; all other objects by identity.
+ */
+function isPlain(value: unknown): value is Record<string, unknown> {
+  if (typeof value !== "object" || value === null) return false;
+  return Array.isArray(value) || Object.getPrototypeOf(value) === Object.prototype;
 }
 
 function checkToken(token: unknown): string | undefined {
@@ -131,34 +187,14 @@ function checkToken(token: unknown): string | undefined {
   );
 }
 
-function checkBoolean(name: string, value: unknown): boolean {
-  if (typeof value === "boolean") return value;
-  throw new TypeError(`Cannot set option "${name}" to "${String(value)}": expected a boolean`);
-}
-
-function checkWorkers(workers: number | undefined): number | undefined {
-  if (workers === undefined || (Number.isSafeInteger(workers) && workers > 0)) return workers;
-  throw new RangeError(
-    `Cannot set option "workers" to ${String(workers)}: expected a positive integer`,
-  );
-}
-
 /** The limits of the options, checked alone, so that an error is not about a variable. */
 function overridesOf(limits: Partial<Limits> = {}): Partial<Limits> {
   resolveLimits(limits);
   return Object.fromEntries(Object.entries(limits).filter(([, value]) => value !== undefined));
 }
 
-function checkMode(mode: unknown): ZeroCopyMode {
-  if (isZeroCopyMode(mode)) return mode;
-  throw new TypeError(
-    `Cannot set option "zeroCopy" to "${String(mode)}": expected "auto", "off" or "force"`,
-  );
-}
-
 /** Whether a node is the head or a follower. */
 function roleOf({ isHeadNode = false, headAddr, seeds = [] }: InitOptions): NodeRole | undefined {
-  checkBoolean("isHeadNode", isHeadNode);
   if (isHeadNode && headAddr !== undefined) {
     throw new TypeError('Cannot set both "headAddr" and "isHeadNode": a node is one or the other');
   }
@@ -170,21 +206,4 @@ function roleOf({ isHeadNode = false, headAddr, seeds = [] }: InitOptions): Node
     );
   }
   return isHeadNode ? "head" : "follower";
-}
-
-function checkTimeout(timeoutMs: unknown): number {
-  if (typeof timeoutMs !== "number") {
-    throw new TypeError(`Cannot set option "joinTimeoutMs" to "${timeoutMs}": expected a number`);
-  }
-  if (timeoutMs >= 0) return timeoutMs;
-  throw new RangeError(`Cannot wait ${timeoutMs} ms to join: expected 0 or more`);
-}
-
-/** @returns `undefined` without a limit. */
-function checkCallTimeout(timeoutMs: unknown): number | undefined {
-  if (typeof timeoutMs !== "number") {
-    throw new TypeError(`Cannot set option "callTimeoutMs" to "${timeoutMs}": expected a number`);
-  }
-  if (timeoutMs > 0) return timeoutMs === Infinity ? undefined : timeoutMs;
-  throw new RangeError(`Cannot set option "callTimeoutMs" to ${timeoutMs}: expected more than 0`);
 }

@@ -9,7 +9,7 @@ import { DEFAULT_LIMITS, type Limits } from "../../limits.ts";
 import type { Logger } from "../../world/logger.ts";
 import type { ZeroCopyMode } from "../../wire/zero_copy.ts";
 
-const MODES: readonly ZeroCopyMode[] = ["auto", "off", "force"];
+export const ZERO_COPY_MODES: readonly ZeroCopyMode[] = ["auto", "off", "force"];
 const CHUNK_BYTES = "PULSING_ZEROCOPY_CHUNK_BYTES";
 /** The lowest value of {@link CHUNK_BYTES}. Smaller chunks would be mostly headers. */
 const MIN_CHUNK_BYTES = 4_096;
@@ -50,11 +50,6 @@ export function zeroCopyVariables(environment: Environment, logger: Logger): Zer
   };
 }
 
-/** Whether a value is the name of a mode. */
-export function isZeroCopyMode(value: unknown): value is ZeroCopyMode {
-  return MODES.some((mode) => mode === value);
-}
-
 function atLeast(bytes: number, logger: Logger): number {
   if (bytes >= MIN_CHUNK_BYTES) return bytes;
   const fields = { name: CHUNK_BYTES, text: String(bytes), using: MIN_CHUNK_BYTES };
@@ -63,7 +58,7 @@ function atLeast(bytes: number, logger: Logger): number {
 }
 
 function parseMode(text: string): ZeroCopyMode | undefined {
-  return MODES.find((mode) => mode === text.toLowerCase());
+  return ZERO_COPY_MODES.find((mode) => mode === text.toLowerCase());
 }
 
 function parseBytes(text: string): number | undefined {

@@ -7,10 +7,11 @@
 import { PulsingRuntimeError } from "../../errors.ts";
 import { sleep } from "../../world/clock.ts";
 import { type Random, randomInteger } from "../../world/random.ts";
-import { checkMs } from "../argument_checks.ts";
+import { MS } from "../argument_checks.ts";
 import { currentOwner } from "../code_owner.ts";
 import type { Stage } from "../stage.ts";
 import { describe } from "../trace/describe.ts";
+import { checkArgument } from "../../options.ts";
 import type { NodeDisk } from "./node_disk.ts";
 
 const LATENCY_MS = 1;
@@ -103,7 +104,7 @@ export class VirtualDisk implements NodeDisk {
   }
 
   slow(ms: number): void {
-    this.#extraMs = checkMs("ms", ms);
+    this.#extraMs = checkArgument("ms", ms, MS);
     this.#note(ms === 0 ? "is fast again" : `becomes slow, by ${ms} ms for each operation`);
   }
 

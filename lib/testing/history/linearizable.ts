@@ -8,7 +8,7 @@
  * @module
  */
 
-import { checkNames } from "../../options.ts";
+import { anything, checkOptions } from "../../options.ts";
 import { isSameValue } from "../same_value.ts";
 import { violation } from "./checkers.ts";
 import type { HistoryEntry, RegisterOperation } from "./history.ts";
@@ -16,8 +16,6 @@ import type { HistoryEntry, RegisterOperation } from "./history.ts";
 /** The search is exponential in the number of overlapping operations. It gives up here. */
 const MAX_STATES = 200_000;
 const SHOWN_ENTRIES = 12;
-const OPTION_NAMES: ReadonlySet<string> = new Set<keyof LinearizableOptions>(["initial"]);
-
 /** Options of {@link linearizable}. */
 export interface LinearizableOptions {
   /**
@@ -75,7 +73,7 @@ export function linearizable(
   history: readonly HistoryEntry[],
   options: LinearizableOptions = {},
 ): readonly string[] {
-  checkNames("the checker", options, OPTION_NAMES);
+  checkOptions("the checker", options, { initial: anything });
   const byKey = Map.groupBy(stepsOf(history), ({ operation }) => operation.what.key);
   return [...byKey].flatMap(([key, steps]) => {
     return checkKey(key === undefined ? "the register" : `key "${key}"`, steps, options) ?? [];

@@ -4,10 +4,12 @@
  * @module
  */
 
-import { checkRate } from "../argument_checks.ts";
 import { checkDelay } from "../test_cluster_options.ts";
+import { checkArgument, number, typed } from "../../options.ts";
 import type { Delay, Route, RouteConditions } from "./route.ts";
 import type { VirtualHost, VirtualNetwork } from "./virtual_network.ts";
+
+const RATE = typed(number(0, 1));
 
 /** A node, as {@link NetworkFaults} needs it. */
 interface FaultyNode {
@@ -96,14 +98,14 @@ export class NetworkFaults {
 
   loss(rate: number, from?: number, to?: number): void {
     this.#note(
-      `loss ${checkRate(rate)} ${this.#direction(from, to)}`,
+      `loss ${checkArgument("rate", rate, RATE)} ${this.#direction(from, to)}`,
       `loses ${Number((rate * 100).toPrecision(2))} % of its packets ${routeText(from, to)}`,
     );
     this.#setConditions({ lossRate: rate }, from, to);
   }
 
   duplicate(rate: number, from?: number, to?: number): void {
-    this.#note(`duplicate ${checkRate(rate)} ${this.#direction(from, to)}`);
+    this.#note(`duplicate ${checkArgument("rate", rate, RATE)} ${this.#direction(from, to)}`);
     this.#setConditions({ duplicateRate: rate }, from, to);
   }
 

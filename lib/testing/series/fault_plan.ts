@@ -4,9 +4,9 @@
  * @module
  */
 
-import { checkNames } from "../../options.ts";
+import { anything, callback, checkOption, checkOptions } from "../../options.ts";
 import { type Random, randomInteger, shuffled } from "../../world/random.ts";
-import { checkCount, checkFunction, checkMs } from "../argument_checks.ts";
+import { countFrom, MS } from "../argument_checks.ts";
 import { groupsText } from "../network/network_faults.ts";
 import { seconds } from "../report/text_formatting.ts";
 import type { ChaosOptions } from "./scenario_api.ts";
@@ -27,7 +27,12 @@ const KINDS: readonly Fault["kind"][] = [
   "fullDisk",
   "tornWrite",
 ];
-const OPTION_NAMES: ReadonlySet<string> = new Set([...KINDS, "forMs", "spare", "onStart"]);
+const OPTIONS = {
+  ...Object.fromEntries(KINDS.map((kind) => [kind, anything])),
+  forMs: MS,
+  spare: anything,
+  onStart: callback,
+};
 
 /** Something that goes wrong. */
 export type Fault =
@@ -53,7 +58,7 @@ export function planFaults(options: ChaosOptions, size: number, random: Random):
   return KINDS.flatMap((kind) => {
     const wanted = options[kind] ?? false;
     const count = wanted === true ? 1 + randomInteger(random, 2) : wanted === false ? 0 : wanted;
-    const slotMs = Math.floor(totalMs / checkCount(`the number of "${kind}" faults`, count, 0));
+    const slotMs = Math.floor(totalMs / checkOption("chaos", kind, count, countFrom(0)));
     return Array.from({ length: count }, (_, slot) => {
       const forMs = randomInteger(random, Math.min(slotMs, LONGEST_MS));
       const afterMs = slot * slotMs + randomInteger(random, slotMs - forMs);
@@ -108,13 +113,12 @@ function drawFault(
 }
 
 function checkChaos(options: ChaosOptions, size: number): void {
-  checkNames("chaos", options, OPTION_NAMES);
+  checkOptions("chaos", options, OPTIONS);
   if (KINDS.every((kind) => options?.[kind] === undefined)) {
     throw new TypeError(`Cannot cause chaos: name at least one of ${KINDS.join(", ")}`);
   }
-  const { forMs = FOR_MS, spare = [], onStart } = options;
-  checkMs("forMs", forMs);
-  if (onStart !== undefined) checkFunction('option "onStart"', onStart);
-  if (Array.isArray(spare) && spare.every((node) => checkCount("spare", node, 0) < size)) return;
+  const { spare = [] } = options;
+  const isNode = (node: number) => checkOption("chaos", "spare", node, countFrom(0)) < size;
+  if (Array.isArray(spare) && spare.every(isNode)) return;
   throw new RangeError(`Cannot spare ${spare}: expected a list of indexes below ${size}`);
 }

@@ -4,10 +4,17 @@
  * @module
  */
 
-import { checkNames } from "../../options.ts";
+import {
+  callback,
+  checkArgument,
+  type OptionTable,
+  orNull,
+  readOptions,
+  withDefault,
+} from "../../options.ts";
 import { sleep, type Timer } from "../../world/clock.ts";
 import { type Random, randomInteger } from "../../world/random.ts";
-import { checkCount, checkFunction, checkMs } from "../argument_checks.ts";
+import { countFrom, MS } from "../argument_checks.ts";
 import { type ClusterParts, partsOf } from "../cluster_parts.ts";
 import { derivedRandom, PART } from "../derived_random.ts";
 import type { History } from "../history/history.ts";
@@ -26,7 +33,7 @@ import { Verdict } from "./verdict.ts";
 
 /** The real time that a scenario gets to finish real I/O, before it counts as hanging. */
 const GRACE_MS = 1_000;
-const STEPS_NAMES: ReadonlySet<string> = new Set<keyof StepsOptions>(["forMs"]);
+const STEPS = { forMs: orNull(withDefault(MS, FOR_MS)) } satisfies OptionTable<StepsOptions>;
 
 /** The function that `simulate` runs for each seed. */
 export type Scenario = (seed: number, run: SimulationRun) => void | Promise<void>;
@@ -152,10 +159,9 @@ export class SeedRun {
     options: StepsOptions,
   ): Promise<void> {
     const { clock } = this.#scene;
-    checkNames("steps", options, STEPS_NAMES);
-    checkFunction("step", step);
-    const forMs = checkMs("forMs", options.forMs ?? FOR_MS);
-    const slotMs = forMs / checkCount("count", count, 1);
+    const { forMs } = readOptions("steps", options, STEPS);
+    checkArgument("step", step, callback);
+    const slotMs = forMs / checkArgument("count", count, countFrom(1));
     const ends = Array.from({ length: count }, async (_, slot) => {
       const number = ++this.#planned.steps;
       if (this.plan.only?.steps.includes(number) === false) return;

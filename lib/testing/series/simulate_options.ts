@@ -4,8 +4,16 @@
  * @module
  */
 
-import { checkNames } from "../../options.ts";
-import { checkCount, checkFunction, checkMs } from "../argument_checks.ts";
+import {
+  anything,
+  callback,
+  check,
+  checkOption,
+  isText,
+  type OptionTable,
+  readOptions,
+} from "../../options.ts";
+import { countFrom, MS } from "../argument_checks.ts";
 import type { SimulationSummary } from "./summary.ts";
 
 /** Options of {@link simulate}. */
@@ -62,30 +70,21 @@ export interface SimulateOptions {
   readonly onEnd?: (summary: SimulationSummary) => void;
 }
 
-const OPTION_NAMES: ReadonlySet<string> = new Set<keyof SimulateOptions>([
-  "seeds",
-  "first",
-  "name",
-  "budgetMs",
-  "shrinkMs",
-  "maxFailures",
-  "timeline",
-  "replay",
-  "onEnd",
-]);
+const OPTIONS = {
+  seeds: anything,
+  first: countFrom(0),
+  name: anything,
+  budgetMs: MS,
+  shrinkMs: MS,
+  maxFailures: countFrom(1),
+  timeline: check("a folder or false", (folder) => folder === false || isText(folder)),
+  replay: callback,
+  onEnd: callback,
+} satisfies OptionTable<SimulateOptions>;
 
 /** @throws {TypeError | RangeError} An option is unknown or malformed. */
 export function checkSimulateOptions(options: SimulateOptions): void {
-  checkNames("the simulation", options, OPTION_NAMES);
-  const { seeds, first = 1, budgetMs, shrinkMs = 0, maxFailures = 1, timeline = false } = options;
-  if (budgetMs !== undefined) checkMs("budgetMs", budgetMs);
-  if (budgetMs === undefined || seeds !== Infinity) checkCount("seeds", seeds, 1);
-  checkCount("first", first, 0);
-  checkMs("shrinkMs", shrinkMs);
-  checkCount("maxFailures", maxFailures, 1);
-  for (const name of ["replay", "onEnd"] as const) {
-    if (options[name] !== undefined) checkFunction(`option "${name}"`, options[name]);
-  }
-  if (timeline === false || typeof timeline === "string") return;
-  throw new TypeError(`Cannot set option "timeline" to ${timeline}: expected a folder or false`);
+  const { seeds, budgetMs } = readOptions("the simulation", options, OPTIONS);
+  if (budgetMs !== undefined && seeds === Infinity) return;
+  checkOption("the simulation", "seeds", seeds, countFrom(1));
 }

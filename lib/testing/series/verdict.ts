@@ -4,9 +4,9 @@
  * @module
  */
 
-import { checkFunction } from "../argument_checks.ts";
 import type { Stage } from "../stage.ts";
 import { messageOf } from "../trace/describe.ts";
+import { callback, checkArgument } from "../../options.ts";
 
 /** On a terminal, assertions colour their messages. A report would show that as escapes. */
 // deno-lint-ignore no-control-regex -- it finds a control sequence
@@ -57,7 +57,7 @@ export class Verdict {
   }
 
   always(name: string, holds: () => unknown): void {
-    checkFunction(`invariant "${name}"`, holds);
+    checkArgument(name, holds, callback);
     this.#invariants.push([name, holds]);
     this.#note(name, "watched");
   }
@@ -74,7 +74,7 @@ export class Verdict {
   }
 
   async check(name: string, holds: () => unknown): Promise<void> {
-    checkFunction(`check "${name}"`, holds);
+    checkArgument(name, holds, callback);
     try {
       judge(await holds());
     } catch (error) {

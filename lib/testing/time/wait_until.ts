@@ -6,8 +6,16 @@
 
 import { type Clock, endsWithin, sleep } from "../../world/clock.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
-import { checkNames } from "../../options.ts";
-import { checkMs } from "../argument_checks.ts";
+import {
+  anything,
+  callback,
+  checkArgument,
+  checkOptions,
+  type OptionTable,
+  range,
+  typed,
+} from "../../options.ts";
+import { MS } from "../argument_checks.ts";
 
 /** How long to wait. */
 export interface WithinOptions {
@@ -83,18 +91,18 @@ export async function until<T>(
   }
 }
 
-const WITHIN_NAMES: ReadonlySet<string> = new Set<keyof WithinOptions>(["withinMs"]);
-const UNTIL_NAMES: ReadonlySet<string> = new Set<keyof UntilOptions>([
-  "withinMs",
-  "what",
-  "stepMs",
-  "signal",
-]);
+const UNTIL_OPTIONS: OptionTable<UntilOptions> = {
+  withinMs: MS,
+  what: anything,
+  stepMs: typed(
+    range("more than 0 ms, or the wait would not get on", (ms) => ms > 0 && ms < Infinity),
+  ),
+  signal: anything,
+};
 
 /** @throws {TypeError | RangeError} An option is unknown or malformed. */
 export function checkWithin(options: WithinOptions): void {
-  checkNames("the wait", options, WITHIN_NAMES);
-  if (options.withinMs !== undefined) checkMs("withinMs", options.withinMs);
+  checkOptions("the wait", options, { withinMs: MS });
 }
 
 /**
@@ -104,14 +112,8 @@ export function checkWithin(options: WithinOptions): void {
  * malformed.
  */
 export function checkUntil(condition: unknown, options: UntilOptions): void {
-  if (typeof condition !== "function") {
-    throw new TypeError(`Cannot wait for ${String(condition)}: expected a function`);
-  }
-  const { stepMs, ...others } = options;
-  checkNames("the wait", others, UNTIL_NAMES);
-  if (others.withinMs !== undefined) checkMs("withinMs", others.withinMs);
-  if (stepMs === undefined || checkMs("stepMs", stepMs) > 0) return;
-  throw new RangeError("Cannot set stepMs to 0: the wait would not get on");
+  checkArgument("condition", condition, callback);
+  checkOptions("the wait", options, UNTIL_OPTIONS);
 }
 
 async function evaluate<T>(condition: () => T | Promise<T>): Promise<Outcome<T>> {

@@ -56,7 +56,10 @@ test("resolveClusterSettings refuses unknown names and values that are not posit
     assert.throws(() => resolveClusterSettings(unknown as Partial<ClusterSettings>), TypeError);
   }
   for (const preset of ["moon", "toString"] as unknown as ClusterPreset[]) {
-    assert.throws(() => resolveClusterSettings(preset), /gossip preset "\w+": expected "local"/);
+    assert.throws(
+      () => resolveClusterSettings(preset),
+      /"preset" of gossip to "\w+": expected "local"/,
+    );
     assert.throws(() => resolveClusterSettings({ preset }), TypeError);
   }
 });
