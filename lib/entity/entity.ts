@@ -16,7 +16,20 @@ import { type AnyProxy, typedProxy } from "../actor/classes/proxy.ts";
 import { bindTurn, currentEnvelope, currentGate } from "../actor/current_call.ts";
 import type { EntityKey } from "../actor/entity_context.ts";
 import { PulsingRuntimeError } from "../errors.ts";
-import { checkNames } from "../options.ts";
+import {
+  anything,
+  callback,
+  check,
+  checkOptions,
+  duration,
+  integer,
+  nonEmptyText,
+  number,
+  object,
+  type OptionTable,
+  readOptions,
+  withDefault,
+} from "../options.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
 import { getSystem } from "../system/global.ts";
 import { ENTITY_ID } from "../system/node/ref_table.ts";
@@ -44,17 +57,24 @@ import type { Router } from "./calls/router.ts";
 export const HOST_PREFIX = "system/entities/";
 
 const MAX_KEY_BYTES = 1_024;
-const DEFAULTS = {
-  backend: "memory",
-  backendOptions: {},
-  idleMs: 60_000,
-  maxAwake: 10_000,
-  maxAwakeBytes: 67_108_864,
-  staleReadMs: 0,
-  version: 1,
-} as const;
-const NAMES = new Set(["name", ...Object.keys(DEFAULTS), "storagePath", "migrate", "system"]);
-const AT_NAMES = new Set(["system"]);
+const BACKENDS: readonly unknown[] = ["memory", "sqlite", "nats"];
+const BACKEND = check(
+  '"memory", "sqlite", "nats" or a function',
+  (one) => typeof one === "function" || BACKENDS.includes(one),
+);
+const OPTIONS = {
+  name: anything,
+  backend: withDefault(BACKEND, "memory"),
+  backendOptions: withDefault(object, {}),
+  idleMs: withDefault(duration, 60_000),
+  maxAwake: withDefault(number(0), 10_000),
+  maxAwakeBytes: withDefault(number(0), 67_108_864),
+  staleReadMs: withDefault(duration, 0),
+  version: withDefault(integer(0), 1),
+  storagePath: nonEmptyText,
+  migrate: callback,
+  system: anything,
+} satisfies OptionTable<EntityOptions>;
 
 const code = new LateModule(() => import("./node_entities.ts"));
 /** Calls that wait for the code. Later ones must not overtake them. */
@@ -224,7 +244,7 @@ function refAt(
   options: EntityAtOptions,
   fallback?: ActorSystem,
 ): ActorRef {
-  checkNames("at", options, AT_NAMES);
+  checkOptions("at", options, { system: anything });
   const { system } = options;
   const ofCaller = () => currentEnvelope()?.cell?.node.system as ActorSystem | undefined; // a node's
   const chosen = () => system ?? ofCaller() ?? fallback ?? getSystem();
@@ -235,16 +255,16 @@ function define(cls: EntityClass, options: EntityOptions): EntityDefinition {
   if (typeof cls !== "function" || cls.prototype === undefined) {
     throw new TypeError(`Cannot make entities of "${String(cls)}": expected a class or its name`);
   }
-  checkNames(`entity "${cls.name}"`, options, NAMES);
+  const read = readOptions(`entity "${cls.name}"`, options, OPTIONS);
   const methods = new Map<string, Method>();
   for (const [name, method] of methodsOf(cls)) {
     if (name !== "onIdle") methods.set(name, { ...method });
   }
   methods.set(CHANGES, { name: CHANGES, body: () => {}, form: "stream" });
-  const given = Object.fromEntries(Object.entries(options).filter(([, one]) => one !== undefined));
-  const definition = { ...DEFAULTS, name: cls.name, ...given, cls, methods };
-  checkTypes(definition);
-  checkNumbers(definition);
+  const definition = { name: cls.name, ...read, cls, methods };
+  checkClassName(definition.name);
+  if (read.system !== undefined) hostOf(read.system);
+  checkPlace(definition);
   if (options.migrate !== undefined && options.version === undefined) {
     throw new TypeError(
       `Cannot set option "migrate" of "${definition.name}": it never runs without a "version"`,
@@ -253,32 +273,14 @@ function define(cls: EntityClass, options: EntityOptions): EntityDefinition {
   return definition;
 }
 
-function checkTypes(definition: EntityDefinition): void {
-  const { name, backend, storagePath, backendOptions, migrate, system } = definition;
-  const expect = (option: string, what: string, holds: boolean) => {
-    if (!holds) throw new TypeError(`Cannot set option "${option}" of "${name}": expected ${what}`);
+/** Ignoring these options would leave the state in memory although the user has named a place. */
+function checkPlace({ name, backend, storagePath, backendOptions }: EntityDefinition): void {
+  const expect = (option: string, needed: string) => {
+    if (backend === needed || typeof backend === "function") return;
+    throw new TypeError(
+      `Cannot set option "${option}" of "${name}": expected the backend "${needed}"`,
+    );
   };
-  checkClassName(name);
-  if (system !== undefined) hostOf(system);
-  const isOwn = typeof backend === "function";
-  const isKnown = isOwn || ["memory", "sqlite", "nats"].includes(backend);
-  expect("backend", '"memory", "sqlite", "nats" or a function', isKnown);
-  expect("migrate", "a function", migrate === undefined || typeof migrate === "function");
-  expect("backendOptions", "an object", Object(backendOptions) === backendOptions);
-  // Ignoring these would leave the state in memory although the user has named a place for it.
-  const hasOptions = Object.keys(backendOptions).length > 0;
-  expect("backendOptions", 'the backend "nats"', !hasOptions || isOwn || backend === "nats");
-  if (storagePath === undefined) return;
-  expect("storagePath", "a path", typeof storagePath === "string" && storagePath !== "");
-  expect("storagePath", 'the backend "sqlite"', isOwn || backend === "sqlite");
-}
-
-function checkNumbers(definition: EntityDefinition): void {
-  for (const name of ["idleMs", "maxAwake", "maxAwakeBytes", "staleReadMs", "version"] as const) {
-    const value = definition[name];
-    const isNumber = name === "version" ? Number.isSafeInteger(value) : typeof value === "number";
-    if (isNumber && value >= 0) continue;
-    const expected = name === "version" ? "an integer" : "a number";
-    throw new RangeError(`Cannot set option "${name}" to ${value}: expected ${expected} from 0 on`);
-  }
+  if (Object.keys(backendOptions).length > 0) expect("backendOptions", "nats");
+  if (storagePath !== undefined) expect("storagePath", "sqlite");
 }

@@ -6,7 +6,8 @@
 
 import type { ScheduleOptions } from "../actor/entity_context.ts";
 import { PulsingRuntimeError } from "../errors.ts";
-import { checkNames } from "../options.ts";
+import { anything, checkOption, number, range, readOptions } from "../options.ts";
+import { backoffMs } from "../world/backoff.ts";
 
 /** All timers are written with every change of the state. */
 const MAX_TIMERS = 1_024;
@@ -14,7 +15,8 @@ const MIN_BACKOFF_MS = 1_000;
 const MAX_BACKOFF_MS = 300_000;
 /** The last time that a `Date` can hold. */
 const MAX_TIME_MS = 8.64e15;
-const OPTION_NAMES = new Set(["afterMs", "at", "everyMs"]);
+const AT = range("a Date, or milliseconds from 0 on", (ms) => ms >= 0 && ms <= MAX_TIME_MS);
+const OPTIONS = { afterMs: number(0, MAX_TIME_MS), at: anything, everyMs: number(1, MAX_TIME_MS) };
 
 /** One timer. A change makes a new object, and a new list. */
 export interface StoredTimer {
@@ -37,25 +39,13 @@ export type Timers = readonly StoredTimer[];
  * @throws {TypeError | RangeError} The options name no time, two times, or an invalid one.
  */
 export function firstRun(when: ScheduleOptions, now: number): number {
-  checkNames("schedule", when, OPTION_NAMES);
-  const { afterMs, at, everyMs } = when ?? {};
+  const { afterMs, at, everyMs } = readOptions("schedule", when, OPTIONS);
   const time = at instanceof Date ? at.getTime() : at;
   if ((afterMs ?? at ?? everyMs) === undefined || (afterMs !== undefined && at !== undefined)) {
     throw new TypeError('Cannot set the timer: expected either "afterMs" or "at", or "everyMs"');
   }
-  checkTime("afterMs", afterMs, 0);
-  checkTime("at", time, 0);
-  checkTime("everyMs", everyMs, 1);
+  if (time !== undefined) checkOption("schedule", "at", time, AT);
   return Math.ceil(time ?? now + (afterMs ?? everyMs ?? 0));
-}
-
-function checkTime(name: string, value: unknown, least: number): void {
-  if (value === undefined) return;
-  if (typeof value === "number" && value >= least && value <= MAX_TIME_MS) return;
-  const unit = name === "at" ? "a Date, or milliseconds" : "milliseconds";
-  throw new RangeError(
-    `Cannot set option "${name}" to ${String(value)}: expected ${unit} from ${least} on`,
-  );
 }
 
 /** Sets a timer. One that repeats with the same period keeps its next run. */
@@ -92,14 +82,14 @@ export function afterRun(timers: Timers, ran: StoredTimer, now: number): Timers 
 
 /** Delays a timer whose run has failed. */
 export function afterFailure(timers: Timers, ran: StoredTimer, now: number): Timers {
-  const dueAt = Math.ceil(now + backoffMs(ran.failures));
+  const dueAt = Math.ceil(now + retryDelayMs(ran.failures));
   const failures = ran.failures + 1;
   return timers.map((timer) => isSameRun(timer, ran) ? { ...timer, dueAt, failures } : timer);
 }
 
 /** How long to wait after a failure that so many others have preceded. */
-export function backoffMs(failures: number): number {
-  return Math.min(MIN_BACKOFF_MS * 2 ** failures, MAX_BACKOFF_MS);
+export function retryDelayMs(failures: number): number {
+  return backoffMs(MIN_BACKOFF_MS, MAX_BACKOFF_MS, failures);
 }
 
 /** False for a timer that the run itself has set to a new time. */

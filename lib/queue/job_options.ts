@@ -8,9 +8,14 @@ import { MAX_JOB_ID_LENGTH } from "../fixed_limits.ts";
 import type { LeaseOptions, QueueWorkOptions } from "../contracts/jobs.ts";
 import {
   callback,
+  type Check,
+  check,
+  checkArgument,
   checkOption,
   integer,
+  isText,
   type OptionTable,
+  range,
   readOptions,
   withDefault,
 } from "../options.ts";
@@ -22,6 +27,17 @@ export const SHUTDOWN_SHARE = 0.8;
 const MIN_LEASE_MS = 100;
 /** A hundred years. */
 const MAX_DELAY_MS = 3_155_760_000_000;
+
+/** The delay of a job, in milliseconds. */
+export const DELAY: Check<number> = range(
+  `a number up to ${MAX_DELAY_MS}`,
+  (ms) => ms <= MAX_DELAY_MS,
+);
+
+export const JOB_ID: Check<string> = check(
+  `a string of 1 to ${MAX_JOB_ID_LENGTH} characters`,
+  (id) => isText(id) && id !== "" && id.length <= MAX_JOB_ID_LENGTH,
+);
 
 const LEASE_OPTIONS = {
   group: withDefault(GROUP, "workers"),
@@ -87,19 +103,5 @@ export function backoffMs(
  * @throws {RangeError} The delay is endless or not a number.
  */
 export function checkDelay(delayMs: unknown = 0): number {
-  if (typeof delayMs === "number" && delayMs <= MAX_DELAY_MS) return Math.max(0, delayMs);
-  throw new RangeError(
-    `Cannot delay a job by ${String(delayMs)} ms: expected a number up to ${MAX_DELAY_MS}`,
-  );
-}
-
-/** @throws {TypeError} The id is not a string, is empty or is too long. */
-export function checkJobId(jobId: unknown): string {
-  if (typeof jobId === "string" && jobId !== "" && jobId.length <= MAX_JOB_ID_LENGTH) return jobId;
-  const shown = typeof jobId === "string"
-    ? `"${jobId.slice(0, MAX_JOB_ID_LENGTH)}"`
-    : `of type ${typeof jobId}`;
-  throw new TypeError(
-    `Cannot use "jobId" ${shown}: expected a string of 1 to ${MAX_JOB_ID_LENGTH} characters`,
-  );
+  return Math.max(0, checkArgument("delayMs", delayMs, DELAY));
 }

@@ -5,7 +5,7 @@
  */
 
 import type { ActorCell } from "../actor/cell/actor_cell.ts";
-import { checkNames } from "../options.ts";
+import { anything, checkOptions } from "../options.ts";
 import type { Logger } from "../world/logger.ts";
 import type { Spawning } from "./spawning.ts";
 
@@ -20,8 +20,6 @@ export interface MountOptions {
    */
   readonly public?: boolean;
 }
-
-const OPTION_NAMES: ReadonlySet<string> = new Set<keyof MountOptions>(["name", "public"]);
 
 /** Mounts and unmounts the objects of one node. */
 export class MountedActors {
@@ -60,5 +58,5 @@ export class MountedActors {
 
 /** @throws {TypeError} An option is unknown. */
 export function checkMountOptions(options: MountOptions): void {
-  checkNames("mount", options, OPTION_NAMES);
+  checkOptions("mount", options, { name: anything, public: anything });
 }

@@ -6,7 +6,7 @@
 
 import { PulsingRuntimeError } from "../errors.ts";
 import type { MessageCallback, TopicReader, TopicWaitOptions } from "../contracts/topics.ts";
-import { checkWait, type Waiting } from "../system/services/waiting.ts";
+import { WAIT_OPTIONS, type Waiting } from "../system/services/waiting.ts";
 import type { EvictionCause } from "./broker_protocol.ts";
 import type { Inbox, InboxOwner } from "./session/inbox.ts";
 import { MessageIterator } from "./message_iterator.ts";
@@ -14,6 +14,7 @@ import { MAX_FAILURES } from "./broker/subscriber.ts";
 import type { TopicSession } from "./session/topic_session.ts";
 import type { Logger } from "../world/logger.ts";
 import type { ObservedWork, ServiceHost } from "../system/services/service_host.ts";
+import { callback as aFunction, checkArgument, checkOptions } from "../options.ts";
 
 /** What a reader needs. */
 export interface ReaderParts {
@@ -64,7 +65,7 @@ export class Reader<T> implements TopicReader<T>, InboxOwner {
   }
 
   onMessage(callback: MessageCallback<T>): Disposable {
-    checkCallback(this.topic, callback);
+    checkArgument("callback", callback, aFunction);
     const own: MessageCallback<T> = (message) => callback(message); // it may be added twice
     this.#callbacks = [...this.#callbacks, own];
     return {
@@ -75,7 +76,7 @@ export class Reader<T> implements TopicReader<T>, InboxOwner {
   }
 
   onEvicted(callback: (error: PulsingRuntimeError) => void): Disposable {
-    checkCallback(this.topic, callback);
+    checkArgument("callback", callback, aFunction);
     const own = (error: PulsingRuntimeError) => callback(error);
     this.#onEvicted = [...this.#onEvicted, own];
     return {
@@ -86,7 +87,7 @@ export class Reader<T> implements TopicReader<T>, InboxOwner {
   }
 
   async start(options: TopicWaitOptions = {}): Promise<void> {
-    checkWait("start", options);
+    checkOptions("start", options, WAIT_OPTIONS);
     options.signal?.throwIfAborted();
     if (this.#callbacks.length === 0 && this.#iterators.size === 0) {
       throw new TypeError(
@@ -217,15 +218,6 @@ export class Reader<T> implements TopicReader<T>, InboxOwner {
     const { topic, readerId } = this;
     this.#parts.logger.error("a callback of a topic's reader failed", { topic, readerId, error });
   }
-}
-
-function checkCallback(topic: string, callback: unknown): void {
-  if (typeof callback === "function") return;
-  throw new TypeError(
-    `Cannot add callback to reader of topic "${topic}": expected a function, not "${
-      String(callback)
-    }"`,
-  );
 }
 
 function isThenable(value: unknown): value is PromiseLike<unknown> {

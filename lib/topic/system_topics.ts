@@ -5,7 +5,14 @@
  */
 
 import { DEFAULT_TOPIC_OUTBOX, MAX_IDLE_TOPICS } from "../fixed_limits.ts";
-import { checkNames } from "../options.ts";
+import {
+  checkArgument,
+  integer,
+  nonEmptyText,
+  type OptionTable,
+  readOptions,
+  withDefault,
+} from "../options.ts";
 import { randomId } from "../world/random.ts";
 import type { ServiceHost } from "../system/services/service_host.ts";
 import type {
@@ -21,11 +28,11 @@ import { shutDown } from "./topic_errors.ts";
 import { TopicSession } from "./session/topic_session.ts";
 import { Writer } from "./writer.ts";
 
-const WRITE_NAMES: ReadonlySet<string> = new Set<keyof TopicWriteOptions>(["writerId"]);
-const READ_NAMES: ReadonlySet<string> = new Set<keyof TopicReadOptions>([
-  "readerId",
-  "outboxCapacity",
-]);
+const WRITE_OPTIONS = { writerId: nonEmptyText } satisfies OptionTable<TopicWriteOptions>;
+const READ_OPTIONS = {
+  readerId: nonEmptyText,
+  outboxCapacity: withDefault(integer(1), DEFAULT_TOPIC_OUTBOX),
+} satisfies OptionTable<TopicReadOptions>;
 
 /** The topics of a system, always the same object. */
 export function topicsOf(host: ServiceHost): Topics {
@@ -47,11 +54,10 @@ class SystemTopics implements Topics {
   // deno-lint-ignore require-await -- what is wrong rejects
   async write<T>(name: string, options: TopicWriteOptions = {}): Promise<TopicWriter<T>> {
     if (this.#host.ended.aborted) throw shutDown(name);
-    checkNames("write", options, WRITE_NAMES);
-    const { writerId = this.#newId("writer") } = options;
+    const { writerId = this.#newId("writer") } = readOptions("write", options, WRITE_OPTIONS);
     return new Writer<T>({
-      topic: checkText("topic", name),
-      writerId: checkText("writerId", writerId),
+      topic: checkArgument("topic", name, nonEmptyText),
+      writerId,
       isNamed: options.writerId !== undefined,
       waiting: this.#waiting,
       observer: this.#host.observer,
@@ -62,16 +68,14 @@ class SystemTopics implements Topics {
   // deno-lint-ignore require-await -- what is wrong rejects
   async read<T>(name: string, options: TopicReadOptions = {}): Promise<TopicReader<T>> {
     if (this.#host.draining.aborted) throw shutDown(name);
-    checkNames("read", options, READ_NAMES);
-    const { readerId = this.#newId("reader"), outboxCapacity = DEFAULT_TOPIC_OUTBOX } = options;
-    if (!Number.isSafeInteger(outboxCapacity) || outboxCapacity < 1) {
-      throw new RangeError(
-        `Cannot read with outboxCapacity ${String(outboxCapacity)}: expected a positive integer`,
-      );
-    }
+    const { readerId = this.#newId("reader"), outboxCapacity } = readOptions(
+      "read",
+      options,
+      READ_OPTIONS,
+    );
     return new Reader<T>({
-      topic: checkText("topic", name),
-      readerId: checkText("readerId", readerId),
+      topic: checkArgument("topic", name, nonEmptyText),
+      readerId,
       capacity: outboxCapacity,
       logger: this.#host.logger,
       waiting: this.#waiting,
@@ -105,11 +109,4 @@ class SystemTopics implements Topics {
       if (session.isIdle) return session.retire();
     }
   }
-}
-
-function checkText(what: string, text: unknown): string {
-  if (typeof text === "string" && text !== "") return text;
-  throw new TypeError(
-    `Cannot use "${String(text)}" as "${what}": expected a text that is not empty`,
-  );
 }

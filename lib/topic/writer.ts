@@ -6,24 +6,22 @@
 
 import { PulsingRuntimeError } from "../errors.ts";
 import type {
-  PublishMode,
   PublishOptions,
   PublishResult,
   TopicStats,
   TopicWaitOptions,
   TopicWriter,
 } from "../contracts/topics.ts";
-import { checkWait, type Waiting } from "../system/services/waiting.ts";
+import { WAIT_OPTIONS, type Waiting } from "../system/services/waiting.ts";
 import type { TopicSession } from "./session/topic_session.ts";
 import type { ServiceHost } from "../system/services/service_host.ts";
 import { currentGate } from "../service/run_outside_call.ts";
+import { checkOptions, oneOf, type OptionTable } from "../options.ts";
 
-const OPTION_NAMES: ReadonlySet<string> = new Set<keyof PublishOptions>([
-  "mode",
-  "timeoutMs",
-  "signal",
-]);
-const MODES: readonly PublishMode[] = ["fire-and-forget", "best-effort", "wait-all", "wait-any"];
+const PUBLISH_OPTIONS: OptionTable<PublishOptions> = {
+  mode: oneOf("fire-and-forget", "best-effort", "wait-all", "wait-any"),
+  ...WAIT_OPTIONS,
+};
 const NO_OPTIONS: PublishOptions = Object.freeze({});
 
 /** What a writer needs. */
@@ -68,7 +66,7 @@ export class Writer<T> implements TopicWriter<T> {
   }
 
   async #publish(message: T, options: PublishOptions): Promise<PublishResult> {
-    if (options !== NO_OPTIONS) checkOptions(options);
+    if (options !== NO_OPTIONS) checkOptions("publish", options, PUBLISH_OPTIONS);
     if (this.#isClosed) throw closed(this.topic);
     const { isNamed, writerId } = this.#parts;
     const result = this.#parts.session().publish(message, isNamed ? writerId : undefined, options);
@@ -81,7 +79,7 @@ export class Writer<T> implements TopicWriter<T> {
   }
 
   async stats(options: TopicWaitOptions = {}): Promise<TopicStats> {
-    checkWait("stats", options);
+    checkOptions("stats", options, WAIT_OPTIONS);
     const { waiting, session } = this.#parts;
     return await waiting.within(
       session().stats(),
@@ -97,20 +95,6 @@ export class Writer<T> implements TopicWriter<T> {
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.close();
-  }
-}
-
-/**
- * @throws {TypeError} An option is unknown, or has the wrong type.
- * @throws {RangeError} The timeout is negative, or not a number.
- */
-function checkOptions(options: PublishOptions): void {
-  checkWait("publish", options, OPTION_NAMES);
-  const { mode } = options;
-  if (mode !== undefined && !MODES.includes(mode)) {
-    throw new TypeError(
-      `Cannot publish with mode "${String(mode)}": expected one of ${MODES.join(", ")}`,
-    );
   }
 }
 

@@ -10,7 +10,7 @@
 import { outsideCalls } from "../../actor/current_call.ts";
 import type { Timer } from "../../world/clock.ts";
 import { TimerCall } from "../instance/entity_body.ts";
-import { backoffMs, earliest } from "../timer_schedule.ts";
+import { earliest, retryDelayMs } from "../timer_schedule.ts";
 import type { EntityHost } from "./entity_host.ts";
 
 /** How far ahead alarms are set. It is longer than the time between two scans. */
@@ -96,7 +96,7 @@ export class Alarms {
 
   #backOff(key: string): void {
     const failures = this.#backoffs.get(key)?.failures ?? 0;
-    const until = this.#host.services.clock.wallTime() + backoffMs(failures);
+    const until = this.#host.services.clock.wallTime() + retryDelayMs(failures);
     if (this.#backoffs.size >= MAX_BACKOFFS) this.#backoffs.clear();
     this.#backoffs.set(key, { failures: failures + 1, until });
   }

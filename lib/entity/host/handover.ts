@@ -17,6 +17,7 @@ import { sleep } from "../../world/clock.ts";
 import type { KnownHost, KnownHosts } from "../known_hosts.ts";
 import { ownerAmong } from "../placement.ts";
 import type { HandoverStatus } from "../protocol.ts";
+import { Backoff } from "../../world/backoff.ts";
 
 /** How long another host may take to answer. */
 const ANSWER_MS = 3_000;
@@ -112,7 +113,8 @@ export class Handover {
   async #follow(peer: ActorTarget, signal: AbortSignal): Promise<void> {
     const { clock } = this.#services;
     const patientUntil = this.#isInMemory ? Infinity : clock.now() + DISAGREEMENT_MS;
-    for (let pauseMs = FIRST_PAUSE_MS; !signal.aborted; pauseMs *= 2) {
+    const backoff = new Backoff(FIRST_PAUSE_MS, LAST_PAUSE_MS);
+    while (!signal.aborted) {
       const kept = await this.#ask(peer, signal);
       if (signal.aborted) return;
       const isSettled = kept === "any" ? clock.now() >= patientUntil : kept.size === 0;
@@ -120,7 +122,7 @@ export class Handover {
       else this.#unsettled.set(peer.nodeId, kept);
       this.#report();
       if (isSettled) return;
-      await sleep(clock, Math.min(pauseMs, LAST_PAUSE_MS), signal).catch(() => {}); // ends the loop
+      await sleep(clock, backoff.next(), signal).catch(() => {}); // ends the loop
     }
   }
 

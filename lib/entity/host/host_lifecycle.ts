@@ -17,6 +17,7 @@ import type { EntityDefinition } from "../entity_types.ts";
 import { storageFailed } from "../errors.ts";
 import type { KnownHosts } from "../known_hosts.ts";
 import type { EntityStorage } from "../storage.ts";
+import { Backoff } from "../../world/backoff.ts";
 import { EntityHost } from "./entity_host.ts";
 import { spawnHostActor } from "./host_actor.ts";
 
@@ -95,11 +96,8 @@ export class HostLifecycle {
     const warnings = new RateLimitedWarnings(clock, logger);
     const { signal } = this.#leaving;
     this.#owners.failure = undefined;
-    for (
-      let waitMs = FIRST_RETRY_MS;
-      !signal.aborted;
-      waitMs = Math.min(2 * waitMs, LAST_RETRY_MS)
-    ) {
+    const backoff = new Backoff(FIRST_RETRY_MS, LAST_RETRY_MS);
+    while (!signal.aborted) {
       try {
         const storage = checked(await (await backendOf(backend))(opening));
         this.#owners.failure = undefined;
@@ -107,7 +105,7 @@ export class HostLifecycle {
       } catch (thrown) {
         const error = this.#owners.failure = storageFailed("open", `"${name}"`, thrown);
         warnings.warn("open", "the storage of entities cannot be opened", { entity: name, error });
-        await sleep(clock, waitMs, signal).catch(() => {}); // ends the loop
+        await sleep(clock, backoff.next(), signal).catch(() => {}); // ends the loop
       }
     }
     return undefined;

@@ -18,6 +18,7 @@ import type { BucketName } from "../bucket_name.ts";
 import type { QueueDefinition } from "../definition.ts";
 import { NodeBuckets } from "../bucket/node_buckets.ts";
 import { storageError } from "../storage_error.ts";
+import { backoffMs } from "../../world/backoff.ts";
 import { DEFAULT_TIMEOUT_MS } from "./default_timeout.ts";
 
 /** The bucket's actor, with its methods. */
@@ -118,7 +119,8 @@ export class BucketClient {
     let deadline = clock.now() + timeoutMs;
     let hint: NodeId | undefined;
     let mayBeDone = false;
-    for (let waitMs = FIRST_RETRY_MS;; waitMs = Math.min(2 * waitMs, LAST_RETRY_MS)) {
+    for (let failures = 0;; failures++) {
+      const waitMs = backoffMs(FIRST_RETRY_MS, LAST_RETRY_MS, failures);
       either.throwIfAborted();
       let bucket: FoundBucket | undefined;
       try {

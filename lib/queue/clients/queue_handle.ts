@@ -7,9 +7,10 @@
 import { isPulsingError, PulsingActorError } from "../../errors.ts";
 import type { QueueRetention, QueueStats, QueueWaitOptions } from "../../contracts/queues.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
-import { checkWait } from "../../system/services/waiting.ts";
+import { WAIT_OPTIONS } from "../../system/services/waiting.ts";
 import { BucketClient, type FoundBucket, type KnownQueue } from "./bucket_client.ts";
 import { checkAgreement, type QueueDefinition, withMissing } from "../definition.ts";
+import { checkOptions } from "../../options.ts";
 import { DEFAULT_TIMEOUT_MS } from "./default_timeout.ts";
 import { queueStatsOf } from "./queue_stats.ts";
 
@@ -82,7 +83,7 @@ export class QueueHandle implements KnownQueue {
 
   /** Statistics of the queue and all its buckets. */
   async stats(options: QueueWaitOptions = {}): Promise<QueueStats> {
-    checkWait("stats", options);
+    checkOptions("stats", options, WAIT_OPTIONS);
     const { signal, timeoutMs = DEFAULT_TIMEOUT_MS } = options;
     const operation = `read the stats of queue "${this.queue}"`;
     const call = ({ actor }: FoundBucket) => actor.$with({ signal, timeoutMs }).stats();

@@ -14,7 +14,8 @@ import type {
   QueueWaitOptions,
 } from "../../contracts/queues.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
-import { checkWait, untilAborted } from "../../system/services/waiting.ts";
+import { untilAborted, WAIT_OPTIONS } from "../../system/services/waiting.ts";
+import { anything, checkArgument, checkOptions, integer, type OptionTable } from "../../options.ts";
 import type { BucketCursor } from "./bucket_cursor.ts";
 import { BucketWatches } from "./bucket_watches.ts";
 import { DEFAULT_TIMEOUT_MS } from "./default_timeout.ts";
@@ -36,12 +37,11 @@ export interface ShardedReaderOptions<T> {
   readonly openTaker: () => JobTaker<T>;
 }
 
-const GET_NAMES: ReadonlySet<string> = new Set<keyof QueueGetOptions>([
-  "limit",
-  "wait",
-  "timeoutMs",
-  "signal",
-]);
+const GET_OPTIONS: OptionTable<QueueGetOptions> = {
+  limit: integer(1),
+  wait: anything,
+  ...WAIT_OPTIONS,
+};
 
 /**
  * How long to wait for the other buckets, once one has answered with records.
@@ -145,13 +145,7 @@ export class ShardedReader<T extends object> implements QueueReader<T> {
   }
 
   setOffset(offset: number, bucketId?: number): void {
-    if (!Number.isSafeInteger(offset) || offset < 0) {
-      throw new RangeError(
-        `Cannot go to offset ${
-          String(offset)
-        } of queue "${this.queue}": expected an integer from 0 on`,
-      );
-    }
+    checkArgument("offset", offset, integer(0));
     if (this.#handle.definition.numBuckets === undefined) {
       if (bucketId === undefined) this.#startOffsets.clear();
       this.#startOffsets.set(bucketId, offset);
@@ -176,7 +170,7 @@ export class ShardedReader<T extends object> implements QueueReader<T> {
   }
 
   async #commit(options: QueueWaitOptions): Promise<void> {
-    checkWait("commit", options);
+    checkOptions("commit", options, WAIT_OPTIONS);
     options.signal?.throwIfAborted();
     await this.#buckets.commit(options);
   }
@@ -317,13 +311,8 @@ export class ShardedReader<T extends object> implements QueueReader<T> {
   }
 
   #check(method: "get" | "take", options: QueueGetOptions): void {
-    const { limit = 1, signal } = options;
-    checkWait(method, options, GET_NAMES);
-    if (!Number.isSafeInteger(limit) || limit < 1) {
-      throw new RangeError(
-        `Cannot get ${String(limit)} records: expected a positive integer`,
-      );
-    }
+    checkOptions(method, options, GET_OPTIONS);
+    const { signal } = options;
     signal?.throwIfAborted();
     if (!this.#end.closed.aborted) return;
     throw new PulsingRuntimeError(`Cannot read queue "${this.queue}": the reader is closed`, {

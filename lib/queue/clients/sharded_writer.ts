@@ -14,14 +14,15 @@ import type {
   QueueWriter,
   RecordPlace,
 } from "../../contracts/queues.ts";
-import { checkWait, type Waiting } from "../../system/services/waiting.ts";
+import { WAIT_OPTIONS, type Waiting } from "../../system/services/waiting.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
 import type { PutLabel } from "../job_messages.ts";
-import { checkDelay, checkJobId } from "../job_options.ts";
+import { checkDelay, DELAY, JOB_ID } from "../job_options.ts";
 import { BucketWriter, type BucketWriterOptions } from "./bucket_writer.ts";
 import { DEFAULT_TIMEOUT_MS } from "./default_timeout.ts";
 import type { QueueHandle } from "./queue_handle.ts";
 import { currentGate } from "../../service/run_outside_call.ts";
+import { checkOptions, type OptionTable } from "../../options.ts";
 
 /** What a writer needs. */
 export interface ShardedWriterOptions extends BucketWriterOptions {
@@ -42,12 +43,11 @@ interface ListShare {
   offset: number;
 }
 
-const PUT_NAMES: ReadonlySet<string> = new Set<keyof QueuePutOptions>([
-  "timeoutMs",
-  "signal",
-  "jobId",
-  "delayMs",
-]);
+const PUT_OPTIONS: OptionTable<QueuePutOptions> = {
+  ...WAIT_OPTIONS,
+  jobId: JOB_ID,
+  delayMs: DELAY,
+};
 
 /** Writes to any number of buckets. */
 export class ShardedWriter<T extends object> implements QueueWriter<T> {
@@ -85,12 +85,11 @@ export class ShardedWriter<T extends object> implements QueueWriter<T> {
     what: T | readonly T[],
     options: QueuePutOptions,
   ): Promise<RecordPlace | RecordPlace[]> {
-    checkWait("put", options, PUT_NAMES);
+    checkOptions("put", options, PUT_OPTIONS);
     options.signal?.throwIfAborted();
     if (this.#isClosed) throw this.#closed();
     const { timeoutMs = DEFAULT_TIMEOUT_MS, jobId } = options;
     const delayMs = checkDelay(options.delayMs);
-    if (jobId !== undefined) checkJobId(jobId);
     if (jobId !== undefined && isList(what)) {
       throw new TypeError(
         `Cannot put a list into queue "${this.queue}" with one "jobId": put each record with its own`,
@@ -114,7 +113,7 @@ export class ShardedWriter<T extends object> implements QueueWriter<T> {
   }
 
   async flush(options: QueueWaitOptions = NO_OPTIONS): Promise<void> {
-    checkWait("flush", options);
+    checkOptions("flush", options, WAIT_OPTIONS);
     const { handle, waiting } = this.#options;
     const { timeoutMs = DEFAULT_TIMEOUT_MS, signal } = options;
     signal?.throwIfAborted();

@@ -13,7 +13,7 @@
 
 import { isPulsingError } from "../../errors.ts";
 import { machineOf } from "../../world/clock.ts";
-import { checkNames } from "../../options.ts";
+import { integer, readOptions } from "../../options.ts";
 import { bucketPath } from "../bucket_file_path.ts";
 import type { Backend, BucketOpening } from "../storage.ts";
 import { claimBucket } from "./claim.ts";
@@ -24,10 +24,9 @@ import { afterOthers, explained, SqliteStorage } from "./bucket_storage.ts";
 /** The folder of queues that set none, relative to the one in which the process runs. */
 const DEFAULT_FOLDER = "queue_storage";
 
-const OPTION_NAMES: ReadonlySet<string> = new Set(["maxBytes"]);
 const PAGE_BYTES = 4_096;
 /** The smallest `maxBytes`: enough for the empty tables and some batches. */
-const MIN_BYTES = 65_536;
+const OPTIONS = { maxBytes: integer(65_536) };
 
 /**
  * Opens a bucket in `<storagePath>/<queue>/`, and creates its files if there are none.
@@ -75,15 +74,6 @@ function open(stem: string, opening: BucketOpening, maxPages: number | undefined
 }
 
 function maxPagesOf(options: Readonly<Record<string, unknown>>): number | undefined {
-  checkNames('the backend "sqlite"', options, OPTION_NAMES);
-  const { maxBytes } = options;
-  if (maxBytes === undefined) return undefined;
-  if (Number.isSafeInteger(maxBytes) && Number(maxBytes) >= MIN_BYTES) {
-    return Math.floor(Number(maxBytes) / PAGE_BYTES);
-  }
-  throw new RangeError(
-    `Cannot set option "maxBytes" to "${
-      String(maxBytes)
-    }": expected an integer from ${MIN_BYTES} on`,
-  );
+  const { maxBytes } = readOptions('the backend "sqlite"', options, OPTIONS);
+  return maxBytes === undefined ? undefined : Math.floor(maxBytes / PAGE_BYTES);
 }

@@ -5,10 +5,10 @@
  */
 
 import type { DeadJob, QueueDeadLetters } from "../../contracts/jobs.ts";
-import { integer, readOptions, withDefault } from "../../options.ts";
+import { checkArgument, integer, readOptions, withDefault } from "../../options.ts";
 import type { QueueHandle } from "../clients/queue_handle.ts";
 import type { DeadReply, DeadRequest, JobRecord } from "../job_messages.ts";
-import { checkJobId } from "../job_options.ts";
+import { JOB_ID } from "../job_options.ts";
 import { valueOf } from "./job_conversion.ts";
 
 const LIST_OPTIONS = { limit: withDefault(integer(1), 1_000) };
@@ -51,11 +51,11 @@ export class DeadJobs<T extends object> implements QueueDeadLetters<T> {
   }
 
   async retry(jobId: string): Promise<boolean> {
-    return await this.#change("retry", checkJobId(jobId)) > 0;
+    return await this.#change("retry", checkArgument("jobId", jobId, JOB_ID)) > 0;
   }
 
   async remove(jobId: string): Promise<boolean> {
-    return await this.#change("remove", checkJobId(jobId)) > 0;
+    return await this.#change("remove", checkArgument("jobId", jobId, JOB_ID)) > 0;
   }
 
   retryAll(): Promise<number> {

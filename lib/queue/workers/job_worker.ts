@@ -8,12 +8,13 @@ import type { JobHandler, QueueWorker } from "../../contracts/jobs.ts";
 import type { QueueWaitOptions } from "../../contracts/queues.ts";
 import { runInBackground } from "../../service/run_outside_call.ts";
 import type { ObservedWork, ServiceHost } from "../../system/services/service_host.ts";
-import { checkWait, Waiting } from "../../system/services/waiting.ts";
+import { WAIT_OPTIONS, Waiting } from "../../system/services/waiting.ts";
 import { isWithinWork, runWithinWork } from "../../service/within_work.ts";
 import { randomFraction } from "../../world/random.ts";
 import type { JobOutcome } from "../job_messages.ts";
 import { backoffMs, checkDelay, SHUTDOWN_SHARE, type WorkTerms } from "../job_options.ts";
 import { Notifier } from "../notifier.ts";
+import { checkOptions } from "../../options.ts";
 import type { HeldJob } from "./held_leases.ts";
 import type { JobSource } from "./job_source.ts";
 import { failureOf, jobOf, valueOf } from "./job_conversion.ts";
@@ -56,7 +57,7 @@ export class JobWorker<T> implements QueueWorker {
   }
 
   async close(options: QueueWaitOptions = {}): Promise<void> {
-    checkWait("close", options);
+    checkOptions("close", options, WAIT_OPTIONS);
     await this.#end(options);
   }
 

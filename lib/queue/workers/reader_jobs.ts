@@ -5,7 +5,7 @@
  */
 
 import type { TakenRecord } from "../../contracts/jobs.ts";
-import { checkNames } from "../../options.ts";
+import { checkOptions } from "../../options.ts";
 import type { QueueGetOptions } from "../../contracts/queues.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
 import { Waiting } from "../../system/services/waiting.ts";
@@ -14,12 +14,11 @@ import { DEFAULT_TIMEOUT_MS } from "../clients/default_timeout.ts";
 import type { QueueHandle } from "../clients/queue_handle.ts";
 import type { JobTaker } from "../clients/job_taker_contract.ts";
 import type { JobOutcome } from "../job_messages.ts";
-import { checkDelay, type LeaseTerms, SHUTDOWN_SHARE } from "../job_options.ts";
+import { checkDelay, DELAY, type LeaseTerms, SHUTDOWN_SHARE } from "../job_options.ts";
 import { type HeldJob, leaseEnded } from "./held_leases.ts";
 import { JobSource } from "./job_source.ts";
 import { failureOf, jobOf, valueOf } from "./job_conversion.ts";
 
-const RETRY_NAMES: ReadonlySet<string> = new Set(["delayMs"]);
 const RETRIED = { name: "Retried", message: "the job was given back in its last attempt" };
 
 /** Made when a reader first takes records. */
@@ -98,7 +97,7 @@ export class ReaderJobs<T> implements JobTaker<T> {
         ack: () => this.#settle(job, { kind: "done" }),
         fail: (error) => this.#settle(job, { kind: "fail", error: failureOf(error) }),
         retry: async (options = {}) => {
-          checkNames("retry", options, RETRY_NAMES);
+          checkOptions("retry", options, { delayMs: DELAY });
           await this.#settle(job, {
             kind: "retry",
             delayMs: checkDelay(options.delayMs),

@@ -4,9 +4,8 @@
  * @module
  */
 
-import { checkTimeout } from "../../actor/calls/call_options.ts";
 import type { NodeId } from "../../address.ts";
-import { checkNames } from "../../options.ts";
+import { anything, checkOptions, duration } from "../../options.ts";
 
 /** Options to find an actor by name. */
 export interface ResolveOptions {
@@ -22,7 +21,7 @@ export interface ResolveOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-const RESOLVE_NAMES: ReadonlySet<string> = new Set(["nodeId", "timeoutMs", "signal", "cls"]);
+const OPTIONS = { nodeId: anything, timeoutMs: duration, signal: anything, cls: anything };
 
 /**
  * Checks the options.
@@ -31,6 +30,5 @@ const RESOLVE_NAMES: ReadonlySet<string> = new Set(["nodeId", "timeoutMs", "sign
  * @throws {RangeError} The timeout is out of range.
  */
 export function checkResolveOptions(options: ResolveOptions): void {
-  checkNames("resolve", options, RESOLVE_NAMES);
-  checkTimeout(options.timeoutMs);
+  checkOptions("resolve", options, OPTIONS);
 }

@@ -7,7 +7,7 @@
 import type { ActorRef } from "../../actor/actor_ref.ts";
 import type { ActorId, ActorPath, NodeId } from "../../address.ts";
 import type { LocatedActor } from "../../cluster/name_lookup.ts";
-import { checkNames } from "../../options.ts";
+import { abortSignal, readOptions } from "../../options.ts";
 
 /** One actor of a name, as `ActorSystem.subscribe` reports it. */
 export interface ActorInstance {
@@ -107,11 +107,7 @@ export function subscribe(
   path: ActorPath,
   options: SubscribeOptions,
 ): AsyncIterable<InstanceEvent> {
-  checkNames("subscribe", options, OPTION_NAMES);
-  const { signal } = options;
-  if (signal !== undefined && !(signal instanceof AbortSignal)) {
-    throw new TypeError(`Cannot subscribe to "${path}": "signal" is no AbortSignal`);
-  }
+  const { signal } = readOptions("subscribe", options, { signal: abortSignal });
   return { [Symbol.asyncIterator]: () => new InstanceReader(source, path, signal) };
 }
 
@@ -204,5 +200,3 @@ class InstanceReader implements AsyncIterator<InstanceEvent, undefined> {
     }
   }
 }
-
-const OPTION_NAMES: ReadonlySet<string> = new Set<keyof SubscribeOptions>(["signal"]);

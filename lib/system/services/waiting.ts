@@ -6,15 +6,16 @@
 
 import type { Clock } from "../../world/clock.ts";
 import { PulsingTimeoutError } from "../../errors.ts";
-import { checkNames } from "../../options.ts";
+import { abortSignal, duration, type OptionTable } from "../../options.ts";
 
 /** How long to wait. */
-interface WaitOptions {
+export interface WaitOptions {
   readonly timeoutMs?: number | undefined;
   readonly signal?: AbortSignal | undefined;
 }
 
-const OPTION_NAMES: ReadonlySet<string> = new Set<keyof WaitOptions>(["timeoutMs", "signal"]);
+/** The checks of these options, for `checkOptions`. */
+export const WAIT_OPTIONS: OptionTable<WaitOptions> = { timeoutMs: duration, signal: abortSignal };
 
 /** Waits for promises, with timeouts on one clock. */
 export class Waiting {
@@ -59,27 +60,5 @@ export async function untilAborted<R>(work: Promise<R>, signal: AbortSignal): Pr
     return await Promise.race([work, promise]);
   } finally {
     signal.removeEventListener("abort", onAbort);
-  }
-}
-
-/**
- * Checks the options of a wait.
- *
- * @param what The method they belong to, for the error message.
- * @throws {TypeError} An option is unknown, or `signal` is no `AbortSignal`.
- * @throws {RangeError} The time is negative or not a number.
- */
-export function checkWait(
-  what: string,
-  options: WaitOptions,
-  names: ReadonlySet<string> = OPTION_NAMES,
-): void {
-  checkNames(what, options, names);
-  const { timeoutMs, signal } = options;
-  if (timeoutMs !== undefined && !(typeof timeoutMs === "number" && timeoutMs >= 0)) {
-    throw new RangeError(`Cannot wait ${String(timeoutMs)} ms in ${what}: expected 0 or more`);
-  }
-  if (signal !== undefined && !(signal instanceof AbortSignal)) {
-    throw new TypeError(`Cannot use "signal" of ${what}: it is no AbortSignal`);
   }
 }

@@ -5,32 +5,23 @@
  */
 
 import type { ReportQuery } from "../node_report.ts";
+import { boolean, check, checkOption, isText, oneOf, type OptionTable } from "../../options.ts";
 import { RANKS } from "./actor_list.ts";
 
 const MAX_TEXT_LENGTH = 1_024;
 
-type Rule = readonly [expected: string, holds: (value: unknown) => boolean];
-
-const COUNT: Rule = [
-  "an integer from 0 on",
-  (value) => Number.isInteger(value) && Number(value) >= 0,
-];
-const SWITCH: Rule = ["a boolean", (value) => typeof value === "boolean"];
-const TEXT: Rule = [
+const COUNT = check("an integer from 0 on", (one) => Number.isInteger(one) && Number(one) >= 0);
+const TEXT = check(
   `a text of at most ${MAX_TEXT_LENGTH} characters`,
-  (value) => typeof value === "string" && value.length <= MAX_TEXT_LENGTH,
-];
-const SORT: Rule = [
-  `one of ${Object.keys(RANKS).join(", ")}`,
-  (value) => typeof value === "string" && Object.hasOwn(RANKS, value),
-];
+  (one) => isText(one) && one.length <= MAX_TEXT_LENGTH,
+);
 
-const RULES: Readonly<Record<keyof ReportQuery, Rule>> = {
+const FIELDS: OptionTable<ReportQuery> = {
   actors: COUNT,
-  sort: SORT,
+  sort: oneOf(...Object.keys(RANKS)),
   match: TEXT,
-  runtime: SWITCH,
-  links: SWITCH,
+  runtime: boolean,
+  links: boolean,
   after: COUNT,
   follow: TEXT,
 };
@@ -44,9 +35,8 @@ export function checkQuery(query: ReportQuery): void {
   if (typeof query !== "object" || query === null) {
     throw new TypeError("Cannot make a report: the query is not an object");
   }
-  for (const [name, [expected, holds]] of Object.entries(RULES)) {
+  for (const [name, field] of Object.entries(FIELDS)) {
     const value: unknown = Reflect.get(query, name);
-    if (value === undefined || holds(value)) continue;
-    throw new TypeError(`Cannot use "${name}" of the query: expected ${expected}`);
+    if (value !== undefined) checkOption("the query", name, value, field);
   }
 }

@@ -7,10 +7,10 @@
 import { sleep } from "../../world/clock.ts";
 import type { NodeId } from "../../address.ts";
 import { isPulsingError } from "../../errors.ts";
-import { randomFraction } from "../../world/random.ts";
 import { RateLimitedWarnings } from "../../world/rate_limited_warnings.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
 import { type BrokerProxy, findBroker } from "../broker/topic_broker.ts";
+import { Backoff } from "../../world/backoff.ts";
 
 /** How long a broker may take to answer before the session looks for it again. */
 export const ANSWER_MS = 5_000;
@@ -48,7 +48,8 @@ export class BrokerFinder {
     const begun = clock.now();
     let named = successor;
     let hint: NodeId | undefined;
-    for (let waitMs = FIND_AGAIN_MIN_MS; !signal.aborted;) {
+    const backoff = new Backoff(FIND_AGAIN_MIN_MS, FIND_AGAIN_MAX_MS, { random, share: 0.5 });
+    while (!signal.aborted) {
       try {
         return await attach(named ?? await findBroker(this.#host, this.#topic, hint));
       } catch (error) {
@@ -56,8 +57,7 @@ export class BrokerFinder {
         hint = isPulsingError(error, "not-owner") ? error.nodeId : undefined;
         this.#report(clock.now() - begun, error);
       }
-      await sleep(clock, waitMs * (0.5 + randomFraction(random) / 2), signal).catch(() => {});
-      waitMs = Math.min(waitMs * 2, FIND_AGAIN_MAX_MS);
+      await sleep(clock, backoff.next(), signal).catch(() => {});
     }
     return undefined;
   }

@@ -251,5 +251,5 @@ test("unknown options and wrong signals are refused", () => {
   const names = new Names();
   const wrong = (options: object) => () => subscribe(names, PATH, options);
   assert.throws(wrong({ timeoutMs: 5 }), /^TypeError: Cannot set option "timeoutMs" of subscribe/);
-  assert.throws(wrong({ signal: 5 }), /^TypeError: Cannot subscribe to "actors\/name"/);
+  assert.throws(wrong({ signal: 5 }), /^TypeError: Cannot set option "signal" of subscribe/);
 });
