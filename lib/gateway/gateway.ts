@@ -14,6 +14,7 @@ import type { Exposure, Target } from "./exposure.ts";
 import { type GatewayOptions, resolveGatewayOptions } from "./gateway_options.ts";
 import { errorJson } from "./plain/json.ts";
 import { answerCall } from "./plain/plain_call.ts";
+import { keepEventSource } from "./plain/stream_response.ts";
 import {
   type BunWebSocketHandler,
   bunWebSocketHandler,
@@ -98,6 +99,7 @@ export function gateway<User = undefined>(options: GatewayOptions<User>): Gatewa
 
 function addRoutes(app: HttpApp, servedOf: (system: ActorSystem) => Served): void {
   for (const [method, prefix, find] of CALL_ROUTES) {
+    if (method === "GET") app.hono.get(`${prefix}/:path{.+}`, keepEventSource);
     app.route(method, `${prefix}/:path{.+}`, async (context, system) => {
       const { gatewayState } = servedOf(system);
       const caller = await identify(gatewayState, context);

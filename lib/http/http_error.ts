@@ -30,6 +30,8 @@ export interface ErrorBody {
 export class HttpError extends Error {
   readonly status: number;
   readonly body: ErrorBody;
+  /** What the error behind it says to a caller on a node; `undefined` if there is none. */
+  retryable: boolean | undefined;
 
   constructor(
     status: number,
@@ -40,6 +42,9 @@ export class HttpError extends Error {
     super(message, { cause });
     this.status = status;
     this.body = { kind, message, ...fields };
+    // A shutdown is final for its own node only: a client can go to another gateway.
+    const isLeaving = status === 503 && kind === "shutdown";
+    this.retryable = isPulsingError(cause) && !isLeaving ? cause.retryable : undefined;
   }
 
   /** The headers that tell a client what to do next. */
@@ -104,5 +109,6 @@ export function withCauseShown(error: HttpError): HttpError {
   if (error.cause === undefined) return error;
   const cause = asError(error.cause);
   const { stack = "" } = cause.cause instanceof Error ? cause.cause : cause;
-  return new HttpError(error.status, error.body.kind, cause.message, { stack });
+  const shown = new HttpError(error.status, error.body.kind, cause.message, { stack });
+  return Object.assign(shown, { retryable: error.retryable });
 }

@@ -39,7 +39,7 @@ export const Frame = {
   credit: 9,
   /** The call or upload is no longer wanted. The body is a stream id to forget, if there is one. */
   cancel: 10,
-  /** From the gateway at each heartbeat. The client sends it back. */
+  /** From the gateway at each heartbeat. The client sends it back, and also while bytes arrive. */
   ping: 11,
   /** The gateway asks for a fresh token. */
   renew: 12,
@@ -80,6 +80,8 @@ export interface Failure {
   readonly code?: number | string;
   readonly details?: unknown;
   readonly stack?: string;
+  /** As a caller on a node would see it. Older gateways leave it out. */
+  readonly retryable?: boolean;
 }
 
 /** The header that names a connection that consists of HTTP requests. */
@@ -87,6 +89,9 @@ export const CONNECTION_HEADER = "pulsing-connection";
 
 /** The longest WebSocket message or request body that a client sends. A frame may span several. */
 export const MAX_MESSAGE_BYTES = 262_144;
+
+/** Each side sees a WebSocket message only when it is whole. Short ones show life on a slow line. */
+export const PIECE_BYTES = 32_768;
 
 const HEAD_BYTES = 9;
 const NO_BYTES = new Uint8Array();
@@ -172,6 +177,14 @@ export class FrameReader {
       bytes.subarray(start + HEAD_BYTES, end),
     );
   }
+}
+
+/** Cuts bytes into messages. */
+export function* piecesOf(
+  bytes: Uint8Array<ArrayBuffer>,
+  length: number = PIECE_BYTES,
+): Generator<Uint8Array<ArrayBuffer>> {
+  for (let at = 0; at < bytes.length; at += length) yield bytes.subarray(at, at + length);
 }
 
 /** The error for frames that break the protocol. */

@@ -5,7 +5,7 @@
  */
 
 import type { HttpApp, Identity } from "../../http/http_app.ts";
-import { type HttpError, notHandled } from "../../http/http_error.ts";
+import { HttpError, notHandled } from "../../http/http_error.ts";
 import { originOf } from "../../pending_connections.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
 import { hostOf, type ServiceHost } from "../../system/services/service_host.ts";
@@ -43,6 +43,8 @@ export class GatewayState {
   readonly quotas: Readonly<Record<"calls" | "streams" | "resumable" | "connections", Quota>>;
   /** The methods that have returned a stream. A gateway does not know the classes of its actors. */
   readonly streaming: Set<Rule> = new Set();
+  /** Run when the system has ended. A signal would warn about this many listeners. */
+  readonly atEnd: Set<() => void> = new Set();
   readonly #app: HttpApp;
   readonly #system: ActorSystem;
   readonly #work = new Set<Work>();
@@ -66,14 +68,22 @@ export class GatewayState {
     ended.addEventListener("abort", () => {
       for (const work of this.#work) work.abort(ended.reason);
       this.store.cancelAll();
+      for (const stop of this.atEnd) stop();
     });
   }
 
-  /** @throws {HttpError} 401. */
-  async identify(request: Request, remoteAddress: () => string): Promise<Caller> {
+  /**
+   * @param known Who the user was before, if a connection or a stream is identified again.
+   * @throws {HttpError} 401.
+   */
+  async identify(request: Request, remoteAddress: () => string, known?: Caller): Promise<Caller> {
     const { user, userJson } = await this.#app.identify(request);
     const { id, sub } = typeof user === "object" ? Object(user) : NO_FIELDS;
     const userKey = JSON.stringify(id ?? sub ?? undefined) ?? userJson;
+    if (known !== undefined && known.userKey !== userKey) {
+      const message = "Cannot keep the connection: its user has changed";
+      throw new HttpError(401, "unauthenticated", message);
+    }
     const clientKey = this.settings.clientKey?.(request, user) ?? userKey ??
       originOf(remoteAddress());
     return { request, user, userJson, userKey, clientKey };

@@ -69,6 +69,10 @@ export class Operation<T extends Encoded> implements Work {
   /** The schema or `allow`, while it runs. */
   #check: Promise<unknown> | undefined = undefined;
   #isOver = false;
+  /** What `allow` has accepted for the open stream. */
+  #streamArgs: unknown[] | undefined = undefined;
+  /** When `reauthorize` began, while it runs. */
+  #reauthorizingSince: number | undefined = undefined;
 
   constructor(gatewayState: GatewayState, request: OperationRequest<T>) {
     this.#gatewayState = gatewayState;
@@ -99,6 +103,34 @@ export class Operation<T extends Encoded> implements Work {
   detach(): void {
     if (this.#items && !this.#gatewayState.resources.draining.aborted) this.#items.detach();
     else this.cancel();
+  }
+
+  /**
+   * Asks `allow` again if a stream is open, and ends the stream unless it is still allowed.
+   *
+   * An earlier check that has not ended within `callTimeoutMs` counts as a failure.
+   *
+   * @param onRefused Tells the client. It runs first, so that the client does not see the cancellation.
+   */
+  async reauthorize(
+    identify: () => Caller | Promise<Caller>,
+    onRefused: (error: HttpError) => void,
+  ): Promise<void> {
+    const { settings: { limits: { callTimeoutMs } }, resources: { clock } } = this.#gatewayState;
+    const [args, since] = [this.#streamArgs, this.#reauthorizingSince];
+    if (args === undefined || (since !== undefined && clock.now() - since < callTimeoutMs)) return;
+    try {
+      if (since !== undefined) throw new PulsingTimeoutError("allow", callTimeoutMs);
+      this.#reauthorizingSince = clock.now();
+      await this.#authorize(args, await identify());
+      this.#reauthorizingSince = undefined;
+    } catch (error) {
+      this.#streamArgs = undefined;
+      const failure = this.#gatewayState.report(error, this.#request.target);
+      onRefused(failure);
+      if (failure.status === 403) this.cancel();
+      else this.detach(); // a resumable stream can go on with a fresh token
+    }
   }
 
   /**
@@ -166,9 +198,9 @@ export class Operation<T extends Encoded> implements Work {
     }
   }
 
-  async #authorize(args: unknown[]): Promise<void> {
+  async #authorize(args: unknown[], { request, user } = this.#request.caller): Promise<void> {
     const { allow } = this.#gatewayState.settings;
-    const { caller: { request, user }, target: { kind, name: actor, key, method } } = this.#request;
+    const { kind, name: actor, key, method } = this.#request.target;
     if (allow === undefined) return;
     const call = { request, user, kind, actor, method, args };
     if (await allow(key === undefined ? call : { ...call, key }) === true) return;
@@ -193,6 +225,7 @@ export class Operation<T extends Encoded> implements Work {
     const { quotas, streaming, store } = this.#gatewayState;
     const { caller: { clientKey, userKey }, target, encode } = this.#request;
     this.#answered();
+    this.#streamArgs = args;
     streaming.add(target.rule);
     if (this.#streamPlaces.length === 0) this.#streamPlaces.push(quotas.streams.force(clientKey));
     const cancel = () => this.#giveUp();
@@ -211,7 +244,9 @@ export class Operation<T extends Encoded> implements Work {
     const find = () => this.#gatewayState.store.find(streamId, { userKey, target, encode });
     await this.#checked(() => this.#authorize(find().args));
     this.#checkWanted();
-    this.#items = find().stream.attach(Number(seen)); // it may have expired meanwhile
+    const { stream, args } = find(); // it may have expired meanwhile
+    this.#items = stream.attach(Number(seen));
+    this.#streamArgs = args;
     this.#end();
     return { items: this.#items, streamId, position: Number(seen) };
   }

@@ -8,6 +8,8 @@ import {
   Frame,
   FrameBatch,
   FrameReader,
+  PIECE_BYTES,
+  piecesOf,
   VERSION,
   violation,
   type Welcome,
@@ -52,8 +54,13 @@ export class ClientConnection implements SocketEvents, Work {
   readonly #timers = new Map<"hello" | "beat" | "leave", Timer>();
   #caller: Caller | undefined = undefined;
   #release: (() => void) | undefined = undefined;
-  #wantsHello = false;
+  #wantsHello = true;
   #silentBeats = 0;
+  #heardAt = 0;
+  /** Bytes in both directions since the last request for a token. */
+  #movedBytes = 0;
+  /** Those before that request, less one piece for each round that the token has been late. */
+  #excusedBytes = 0;
   #flushAt = 0;
   #isClosed = false;
 
@@ -80,8 +87,11 @@ export class ClientConnection implements SocketEvents, Work {
 
   onBytes(bytes: Uint8Array): void {
     this.#silentBeats = 0;
+    this.#heardAt = this.#gatewayState.resources.clock.now();
+    this.#movedBytes += bytes.length;
     try {
       if (!this.#isClosed) this.#reader.read(bytes);
+      this.#closeIfDrained(); // a client that still receives its last result gets more time
     } catch (error) {
       this.abort(new HttpError(400, "protocol-violation", asError(error).message));
     }
@@ -123,19 +133,17 @@ export class ClientConnection implements SocketEvents, Work {
 
   async #identify(hello: unknown): Promise<void> {
     const request = requestOf(this.#opening, hello);
-    const caller = await this.#gatewayState.identify(request, () => this.#opening.remoteAddress);
+    const address = () => this.#opening.remoteAddress;
+    const caller = await this.#gatewayState.identify(request, address, this.#caller);
     if (this.#isClosed) return;
     if (this.#caller === undefined) this.#welcome(caller);
-    else if (this.#caller.userKey !== caller.userKey) {
-      throw new HttpError(
-        401,
-        "unauthenticated",
-        "Cannot keep the connection: its user has changed",
-      );
-    }
     this.#caller = caller;
+    void this.#calls.reauthorize(caller);
     if (caller.userJson === undefined) return this.#timers.get("hello")?.cancel();
     this.#setTimer("hello", this.#gatewayState.settings.limits.reidentifyMs, () => {
+      this.#wantsHello = true;
+      this.#excusedBytes = this.#movedBytes;
+      this.#movedBytes = 0;
       this.#expectHello();
       this.#send(Frame.renew, 0);
     });
@@ -150,10 +158,23 @@ export class ClientConnection implements SocketEvents, Work {
     this.#send(Frame.welcome, 0, encode({ maxBodyBytes, maxCalls, heartbeatMs } satisfies Welcome));
   }
 
+  /**
+   * Waits for a token. The request for it, or the answer, may be stuck behind a large transfer.
+   *
+   * So a client that shows life gets more time, one round for each piece that has been on the line.
+   * It cannot use its old token in that time: its calls and streams are paused.
+   */
   #expectHello(): void {
-    const { bodyTimeoutMs } = this.#gatewayState.settings.limits;
-    this.#wantsHello = true;
-    this.#setTimer("hello", bodyTimeoutMs, () => this.abort(tooSlow(bodyTimeoutMs)));
+    const { settings: { limits: { bodyTimeoutMs } }, resources: { clock } } = this.#gatewayState;
+    const since = clock.now();
+    this.#setTimer("hello", bodyTimeoutMs, () => {
+      this.#excusedBytes -= PIECE_BYTES;
+      const hasExcuse = this.#excusedBytes + this.#movedBytes >= 0;
+      const isBusy = this.#caller !== undefined && this.#heardAt > since && hasExcuse;
+      if (!isBusy) return this.abort(tooSlow(bodyTimeoutMs));
+      this.#calls.pause();
+      this.#expectHello();
+    });
   }
 
   #beat(): void {
@@ -189,8 +210,10 @@ export class ClientConnection implements SocketEvents, Work {
   #flush(): void {
     if (this.#isClosed || this.#outbox.bytes === 0) return;
     if (this.#socket.bufferedBytes > this.#gatewayState.settings.limits.maxUnsentBytes) {
-      this.onClose();
-    } else this.#socket.send(this.#outbox.take());
+      return this.onClose();
+    }
+    this.#movedBytes += this.#outbox.bytes;
+    for (const piece of piecesOf(this.#outbox.take())) this.#socket.send(piece);
   }
 }
 

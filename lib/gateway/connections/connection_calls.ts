@@ -43,6 +43,7 @@ export class ConnectionCalls {
     { readonly call: RunningCall; readonly items: ItemReceiver }
   >();
   readonly #order = new CallOrder();
+  #pause: PromiseWithResolvers<void> | undefined = undefined;
 
   constructor(gatewayState: GatewayState, host: CallsHost) {
     this.#gatewayState = gatewayState;
@@ -70,6 +71,27 @@ export class ConnectionCalls {
     }
   }
 
+  /** Holds back new calls and the items of streams until the user is known again. */
+  pause(): void {
+    this.#pause ??= Promise.withResolvers();
+  }
+
+  /** Ends the streams that the user may no longer read, and then a pause. */
+  async reauthorize(caller: Caller): Promise<void> {
+    const pause = this.#pause;
+    await Promise.all(
+      [...this.#calls].map(([id, call]) =>
+        call.operation.reauthorize(() => caller, (error) => {
+          if (this.#calls.get(id) !== call) return;
+          this.#host.send(Frame.failure, id, encodeFailure(error));
+          this.#end(id, call);
+        })
+      ),
+    );
+    if (this.#pause === pause) this.#pause = undefined;
+    pause?.resolve();
+  }
+
   /** The connection is lost. An upload cannot be resumed, so its call ends. */
   detach(): void {
     for (const [id, call] of this.#calls) {
@@ -77,6 +99,7 @@ export class ConnectionCalls {
       else call.operation.detach();
       this.#end(id, call);
     }
+    this.#pause?.resolve();
   }
 
   #begin(caller: Caller, id: number, body: unknown): void {
@@ -108,7 +131,7 @@ export class ConnectionCalls {
       lastItemId,
       encode,
       readArgs,
-      turn,
+      turn: this.#pause?.promise.then(() => turn) ?? turn,
       onSent,
     };
     const call: RunningCall = {
@@ -129,7 +152,12 @@ export class ConnectionCalls {
       const outcome = await call.operation.run();
       if ("value" in outcome) return send(Frame.reply, outcome.value);
       send(Frame.open, encode(outcome.streamId));
-      await call.sender.run(() => outcome.items.pull(), (item) => send(Frame.item, item));
+      const pull = async () => {
+        const next = await outcome.items.pull();
+        if (this.#pause) await this.#pause.promise;
+        return next;
+      };
+      await call.sender.run(pull, (item) => send(Frame.item, item));
       send(Frame.end);
     } catch (error) {
       send(Frame.failure, encodeFailure(toHttpError(error)));
@@ -184,11 +212,11 @@ export class ConnectionCalls {
 }
 
 /** Encodes the body of a `failure`. Details that cannot be encoded are left out. */
-export function encodeFailure({ status, body }: HttpError): Uint8Array {
+export function encodeFailure({ status, body, retryable }: HttpError): Uint8Array {
   try {
-    return encode({ status, ...body });
+    return encode({ status, ...body, retryable });
   } catch {
-    return encode({ status, ...body, details: undefined });
+    return encode({ status, ...body, retryable, details: undefined });
   }
 }
 

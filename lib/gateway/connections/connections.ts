@@ -4,11 +4,11 @@
  * @module
  */
 
-import { CONNECTION_HEADER, MAX_MESSAGE_BYTES } from "../../client/protocol/frames.ts";
+import { CONNECTION_HEADER, MAX_MESSAGE_BYTES, PIECE_BYTES } from "../../client/protocol/frames.ts";
 import { wantsWebSocket } from "../../http/http_app.ts";
-import { badRequest, notFound } from "../../http/http_error.ts";
+import { badRequest, notFound, overLimit } from "../../http/http_error.ts";
 import { keepOpen, STREAM_HEADERS } from "../../http/long_response_settings.ts";
-import { readBytes } from "../../http/request_body.ts";
+import { inTime, readBytes } from "../../http/request_body.ts";
 import type { AcceptedSocket } from "../../contracts/http_handler.ts";
 import { PendingConnections } from "../../pending_connections.ts";
 import { randomId } from "../../world/random.ts";
@@ -43,13 +43,40 @@ export class Connections {
   async post(request: Request, env: unknown): Promise<Response> {
     const id = request.headers.get(CONNECTION_HEADER);
     if (id === null) return this.#openResponse(request, env);
+    const { settings: { limits: { bodyTimeoutMs } }, resources: { clock } } = this.#gatewayState;
+    const connection = this.#find(id);
+    const isLong = Number(request.headers.get("content-length") ?? Infinity) > PIECE_BYTES;
+    if (isLong && request.body && !request.bodyUsed) await this.#readInPieces(request.body, id);
+    else {
+      const limits = { maxBodyBytes: MAX_MESSAGE_BYTES, bodyTimeoutMs };
+      connection.onBytes(await readBytes(request, limits, clock));
+    }
+    return new Response(null, { status: 204 });
+  }
+
+  #find(id: string): ClientConnection {
     const connection = this.#byId.get(id);
     if (connection === undefined) throw notFound(id, "no such connection is open");
+    return connection;
+  }
+
+  /** On a slow line, the whole body may take longer than `bodyTimeoutMs`. Only a gap may not. */
+  async #readInPieces(body: ReadableStream<Uint8Array>, id: string): Promise<void> {
     const { settings: { limits: { bodyTimeoutMs } }, resources: { clock } } = this.#gatewayState;
-    connection.onBytes(
-      await readBytes(request, { maxBodyBytes: MAX_MESSAGE_BYTES, bodyTimeoutMs }, clock),
-    );
-    return new Response(null, { status: 204 });
+    const reader = body.getReader();
+    try {
+      for (let length = 0;;) {
+        const { done, value } = await inTime(reader.read(), bodyTimeoutMs, clock);
+        if (done) return;
+        length += value.length;
+        if (length > MAX_MESSAGE_BYTES) throw overLimit(413, "maxBodyBytes", MAX_MESSAGE_BYTES);
+        this.#find(id).onBytes(value);
+      }
+    } catch (error) {
+      this.#byId.get(id)?.abort(error); // a part of its frames is missing
+      reader.cancel().catch(() => {}); // the body may have failed by itself
+      throw error;
+    }
   }
 
   #opener(request: Request, env: unknown): (socket: AcceptedSocket) => ClientConnection {

@@ -40,13 +40,13 @@ export async function answerCall(
     readArgs: () => readArgs(request, target, gatewayState, (reason) => operation.abort(reason)),
   });
   const onLeft = () => operation.detach();
-  const { resources: { clock }, settings: { limits: { heartbeatMs } } } = gatewayState;
+  const { clock } = gatewayState.resources;
   const timer = clock.setTimer(() => watch(request, onLeft), WATCH_AFTER_MS);
   const outcome = await operation.run().finally(() => timer.cancel());
   if ("value" in outcome) return new Response(outcome.value, JSON_RESPONSE);
   watch(request, onLeft);
   const format = headers.get("accept")?.includes(LINES.contentType) ? LINES : EVENTS;
-  return streamResponse(outcome, { format, clock, heartbeatMs, onLeft });
+  return streamResponse(outcome, { format, gatewayState, operation, caller });
 }
 
 function watch({ signal }: Request, onLeft: () => void): void {

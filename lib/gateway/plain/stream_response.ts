@@ -4,10 +4,12 @@
  * @module
  */
 
+import type { Context } from "../../http/http_app.ts";
 import { toHttpError } from "../../http/http_error.ts";
 import { STREAM_HEADERS } from "../../http/long_response_settings.ts";
-import type { Clock } from "../../world/clock.ts";
-import type { OpenStream } from "../calls/operation.ts";
+import type { Timer } from "../../world/clock.ts";
+import type { Caller, GatewayState } from "../calls/gateway_state.ts";
+import type { OpenStream, Operation } from "../calls/operation.ts";
 import { errorJson } from "./json.ts";
 
 /** The items of one turn of the event loop leave together, up to this many characters. */
@@ -47,10 +49,9 @@ export const LINES: StreamFormat = {
 /** What a streamed response needs besides its items. */
 export interface StreamSettings {
   readonly format: StreamFormat;
-  readonly clock: Clock;
-  readonly heartbeatMs: number;
-  /** The server has cancelled the body, since the client has left. */
-  onLeft(): void;
+  readonly gatewayState: GatewayState;
+  readonly operation: Operation<string>;
+  readonly caller: Caller;
 }
 
 const encoder = new TextEncoder();
@@ -68,6 +69,21 @@ export function streamResponse(stream: OpenStream<string>, settings: StreamSetti
   });
 }
 
+/**
+ * A middleware that lets an `EventSource` try again after a failure that may pass.
+ *
+ * A browser closes it for good at any status but 200, and reconnects when a stream ends.
+ */
+export async function keepEventSource(context: Context, next: () => Promise<void>): Promise<void> {
+  await next();
+  const { req, res } = context;
+  const isEventSource = req.header("accept")?.toLowerCase() === EVENTS.contentType;
+  if (!isEventSource || (res.status !== 410 && res.status !== 429 && res.status < 500)) return;
+  const forgetId = res.status === 410 ? "id:\n" : ""; // so that it begins afresh
+  const headers = { ...STREAM_HEADERS, "content-type": EVENTS.contentType };
+  context.res = new Response(forgetId + EVENTS.error(await res.text()), { headers });
+}
+
 class StreamBody {
   readonly #stream: OpenStream<string>;
   readonly #settings: StreamSettings;
@@ -77,15 +93,21 @@ class StreamBody {
   #isFirst = true;
   #isFilling = false;
   #wake: (() => void) | undefined = undefined;
+  #identifyTimer: Timer | undefined = undefined;
+  readonly #stopIdentifying = (): void => {
+    this.#identifyTimer?.cancel();
+    this.#settings.gatewayState.atEnd.delete(this.#stopIdentifying);
+  };
 
   constructor(stream: OpenStream<string>, settings: StreamSettings) {
     this.#stream = stream;
     this.#settings = settings;
     this.#position = stream.position;
+    if (settings.caller.userJson !== undefined) this.#identifyLater();
   }
 
   async pull(controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> {
-    const { clock, format: { heartbeat } } = this.#settings;
+    const { gatewayState: { resources: { clock } }, format: { heartbeat } } = this.#settings;
     void this.#fill();
     await new Promise<void>((resolve) => clock.defer(resolve));
     // Some servers send the head only with the first bytes of the body.
@@ -101,14 +123,30 @@ class StreamBody {
   cancel(): void {
     this.#state = "cancelled";
     this.#wake?.();
-    this.#settings.onLeft();
+    this.#stopIdentifying();
+    this.#settings.operation.detach();
+  }
+
+  /** A plain request has no fresh token, so its user is identified by the same request again. */
+  #identifyLater(): void {
+    const { gatewayState, operation, caller, format } = this.#settings;
+    const { settings: { limits }, resources: { clock }, atEnd } = gatewayState;
+    atEnd.add(this.#stopIdentifying);
+    this.#identifyTimer = clock.setTimer(() => {
+      this.#identifyLater();
+      void operation.reauthorize(
+        () => gatewayState.identify(caller.request, () => "", caller),
+        (error) => this.#finish(format.error(errorJson(error))),
+      );
+    }, limits.reidentifyMs);
   }
 
   async #nextText(): Promise<void> {
-    const { clock, heartbeatMs, format: { heartbeat } } = this.#settings;
+    const { gatewayState: { settings, resources: { clock } }, format: { heartbeat } } =
+      this.#settings;
     const timer = heartbeat === ""
       ? undefined
-      : clock.setTimer(() => this.#write(heartbeat), heartbeatMs);
+      : clock.setTimer(() => this.#write(heartbeat), settings.limits.heartbeatMs);
     await new Promise<void>((wake) => this.#wake = wake);
     timer?.cancel();
   }
@@ -117,7 +155,7 @@ class StreamBody {
     if (this.#isFilling) return;
     this.#isFilling = true;
     const { items, streamId } = this.#stream;
-    const { format, clock } = this.#settings;
+    const { format, gatewayState: { resources: { clock } } } = this.#settings;
     const until = clock.now() + BATCH_MS;
     try {
       while (this.#state === "open" && this.#text.length < BATCH_LENGTH) {
@@ -133,11 +171,13 @@ class StreamBody {
   }
 
   #finish(text: string): void {
-    if (this.#state === "open") this.#state = "ended";
     this.#write(text);
+    if (this.#state === "open") this.#state = "ended";
+    this.#stopIdentifying();
   }
 
   #write(text: string): void {
+    if (this.#state !== "open") return;
     this.#text += text;
     this.#wake?.();
     this.#wake = undefined;
