@@ -5,7 +5,7 @@
  */
 
 import { AbortableSource, ReplyStream } from "../actor/reply_stream.ts";
-import { PulsingTimeoutError } from "../errors.ts";
+import { PulsingRuntimeError, PulsingTimeoutError } from "../errors.ts";
 import type { Clock, Timer } from "../world/clock.ts";
 import { errorOf, tooLarge } from "./error_conversion.ts";
 import type { ClientCallOptions } from "./client_options.ts";
@@ -21,6 +21,9 @@ export type CallTarget = readonly [kind: CallKind, name: string, method: string]
 /** What a call needs of its client. */
 export interface CallHost {
   readonly clock: Clock;
+  readonly reconnectMs: number;
+  /** Aborts when the client is closed. */
+  readonly closed: AbortSignal;
   nextId(): number;
   /** Has {@link Call.send} called when there is a connection with room. */
   enqueue(call: Call): void;
@@ -188,4 +191,30 @@ export class Call implements Exchange {
     this.#connection?.remove(this.#id);
     this.#connection = undefined;
   }
+}
+
+/** The stream of a call that may not have been answered yet. */
+export function streamOf(call: Call): ReplyStream<unknown> {
+  let open: ReplyStream<unknown> | undefined;
+  let isCancelled = false;
+  const opening = call.reply.then((answer) => {
+    if (answer instanceof ReplyStream) return open = answer;
+    throw new PulsingRuntimeError(
+      "Cannot iterate the answer: it is not a stream, await it instead",
+      { kind: "unsupported" },
+    );
+  });
+  const settled = opening.catch(() => {}); // `pull` reports the error
+  const first = async (): Promise<IteratorResult<unknown, undefined>> => {
+    await settled;
+    return isCancelled ? { done: true, value: undefined } : (open ?? await opening).next();
+  };
+  return new ReplyStream({
+    pull: () => open?.next() ?? first(),
+    async cancel(reason) {
+      isCancelled = true;
+      if (!open) call.abort(reason ?? new DOMException("The stream was cancelled", "AbortError"));
+      await (await settled)?.cancel();
+    },
+  });
 }

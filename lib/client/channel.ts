@@ -4,7 +4,12 @@
  * @module
  */
 
-import { CONNECTION_HEADER, type FrameBatch, MAX_MESSAGE_BYTES } from "./protocol/frames.ts";
+import {
+  CONNECTION_HEADER,
+  type FrameBatch,
+  MAX_MESSAGE_BYTES,
+  piecesOf,
+} from "./protocol/frames.ts";
 
 /** Ordered bytes in both directions. */
 export interface Channel {
@@ -31,15 +36,25 @@ export type OpenChannel = (url: string, host: ChannelHost, init: RequestInit) =>
 
 /** One WebSocket. */
 export const webSocketChannel: OpenChannel = (url, host) => {
-  const socket = new WebSocket(url.replace(/^http/, "ws"));
+  let socket: WebSocket;
+  try {
+    socket = new WebSocket(url.replace(/^http/, "ws"));
+  } catch (error) { // the runtime has none, or the page may not use it
+    queueMicrotask(() => host.onClose(error));
+    return { hasOpened: false, flush() {}, close: () => Promise.resolve() };
+  }
   const closed = new Promise<void>((resolve) => {
-    socket.onclose = socket.onerror = () => resolve(host.onClose());
+    socket.onclose = socket.onerror = (event: Event) => {
+      const why = Object(event).message || "it was refused"; // browsers hide the reason
+      const cause = new Error(`Cannot open a WebSocket: ${why}`.replace(/\.$/, ""));
+      resolve(host.onClose(channel.hasOpened ? undefined : cause));
+    };
   });
   const channel = {
     hasOpened: false,
     flush() {
       if (socket.readyState !== WebSocket.OPEN) return;
-      for (const message of messagesOf(host.outbox)) socket.send(message);
+      for (const piece of piecesOf(host.outbox.take())) socket.send(piece);
     },
     close: () => (socket.close(), closed),
   };
@@ -76,7 +91,9 @@ export const fetchChannel: OpenChannel = (url, host, init) => {
     for (let next; !(next = await reader.read()).done;) host.onBytes(next.value);
   };
   const send = async () => {
-    while (host.outbox.bytes > 0) for (const body of messagesOf(host.outbox)) await post(body);
+    while (host.outbox.bytes > 0) {
+      for (const body of piecesOf(host.outbox.take(), MAX_MESSAGE_BYTES)) await post(body);
+    }
     sending = undefined;
   };
   const receiving = receive().then(host.onClose, host.onClose);
@@ -93,10 +110,3 @@ export const fetchChannel: OpenChannel = (url, host, init) => {
   };
   return channel;
 };
-
-function* messagesOf(outbox: FrameBatch): Generator<Uint8Array<ArrayBuffer>> {
-  const bytes = outbox.take();
-  for (let at = 0; at < bytes.length; at += MAX_MESSAGE_BYTES) {
-    yield bytes.subarray(at, at + MAX_MESSAGE_BYTES);
-  }
-}

@@ -7,14 +7,18 @@
 import type { ReplyStream } from "../actor/reply_stream.ts";
 import { PulsingRuntimeError } from "../errors.ts";
 import type { RecordPlace } from "../contracts/queues.ts";
-import { systemClock } from "../world/clock.ts";
+import { checkOptions } from "../options.ts";
+import { backgroundClock, systemClock } from "../world/clock.ts";
 import { systemRandom } from "../world/random.ts";
 import { Call, type CallTarget } from "./call.ts";
 import {
   checkCallOptions,
-  checkConnectOptions,
   type ClientCallOptions,
+  type ClientReadOptions,
+  type ClientState,
+  CONNECT_OPTIONS,
   type ConnectOptions,
+  READ_OPTIONS,
   urlsOf,
 } from "./client_options.ts";
 import {
@@ -26,9 +30,12 @@ import {
 } from "./client_proxy.ts";
 import { Dialler } from "./dialler.ts";
 import { ClientCalls } from "./client_calls.ts";
+import { subscription } from "./subscription.ts";
 
 /** The actors, entities, topics and queues that a gateway exposes. All calls share one connection. */
 export interface Client extends AsyncDisposable {
+  /** Whether it has a connection. The option `onState` reports each change. */
+  readonly state: ClientState;
   /** Returns an untyped proxy of a name. */
   resolve(name: string, options?: ClientCallOptions): Promise<AnyClientProxy>;
   /**
@@ -57,8 +64,9 @@ export interface Client extends AsyncDisposable {
    * Reads a topic. The stream has all messages from the time at which the promise resolves.
    *
    * It fails rather than skips: with `"node-lost"`, or `"reader-evicted"` if it is read too slowly.
+   * With `onGap`, it subscribes again instead and reports the gap.
    */
-  read<T = unknown>(topic: string, options?: ClientCallOptions): Promise<ReplyStream<T>>;
+  read<T = unknown>(topic: string, options?: ClientReadOptions): Promise<ReplyStream<T>>;
   /** Publishes a message. Resolves when the broker of the topic has it. */
   publish(topic: string, message: unknown, options?: ClientCallOptions): Promise<void>;
   /** Puts records into a queue. Resolves when they are stored. */
@@ -109,16 +117,19 @@ export async function connect(
   addresses: string | URL | readonly (string | URL)[],
   options: ConnectOptions = {},
 ): Promise<Client> {
-  checkConnectOptions(options);
-  const { signal, reconnectMs } = options;
+  checkOptions("the client", options, CONNECT_OPTIONS);
+  const { signal } = options;
   signal?.throwIfAborted();
-  const dialler = new Dialler(urlsOf(addresses), options, systemClock, systemRandom);
-  const onAbort = () => void dialler.close(signal?.reason);
+  const world = { clock: systemClock, pauseClock: backgroundClock, random: systemRandom };
+  const dialler = new Dialler(urlsOf(addresses), options, world);
+  const clientCalls = new ClientCalls(dialler, options, systemClock);
+  const onAbort = () => void clientCalls.close(signal?.reason);
   signal?.addEventListener("abort", onAbort);
   try {
-    return clientOf(new ClientCalls(dialler, await dialler.dial(), systemClock, reconnectMs));
+    await clientCalls.connect();
+    return clientOf(clientCalls);
   } catch (error) {
-    await dialler.close(error);
+    await clientCalls.close(error);
     throw signal?.aborted ? signal.reason : error;
   } finally {
     signal?.removeEventListener("abort", onAbort);
@@ -126,18 +137,21 @@ export async function connect(
 }
 
 function clientOf(clientCalls: ClientCalls): Client {
-  const call = (target: CallTarget, args: unknown[], options?: ClientCallOptions) => {
-    if (typeof target[1] !== "string") {
-      throw new TypeError("Cannot use the name: expected a string");
-    }
-    // The protocol gives each kind of call the result that `Client` declares.
-    return new Call(clientCalls, target, args, checkCallOptions(options)).reply as Promise<never>;
+  const begin = (target: CallTarget, args: unknown[], options: ClientCallOptions) => {
+    if (typeof target[1] === "string") return new Call(clientCalls, target, args, options);
+    throw new TypeError("Cannot use the name: expected a string");
   };
+  // The protocol gives each kind of call the result that `Client` declares.
+  const call = (target: CallTarget, args: unknown[], options?: ClientCallOptions) =>
+    begin(target, args, checkCallOptions(options)).reply as Promise<never>;
   const close = () =>
     clientCalls.close(
       new PulsingRuntimeError("Cannot use the client: it is closed", { kind: "shutdown" }),
     );
   return {
+    get state() {
+      return clientCalls.state;
+    },
     async resolve(name: string, options?: ClientCallOptions) {
       await call(["resolve", name, "resolve"], [], options);
       return clientProxy(clientCalls, name, {});
@@ -154,7 +168,16 @@ function clientOf(clientCalls: ClientCalls): Client {
         return clientProxy(clientCalls, `${name}/${JSON.stringify(key)}`, {}, "entity") as never;
       },
     } satisfies ClientEntities<never>),
-    read: (topic, options) => call(["topic", topic, "read"], [], options),
+    read(topic, options = {}) {
+      checkOptions("the call", options, READ_OPTIONS);
+      const { onGap } = options;
+      const open = () => begin(["topic", topic, "read"], [], options);
+      const first = open();
+      const opened = first.reply.then((stream) =>
+        onGap ? subscription(clientCalls, first, open, onGap) : stream
+      );
+      return opened as Promise<never>; // the caller names the type of the messages
+    },
     publish: (topic, message, options) => call(["topic", topic, "write"], [message], options),
     put: (queue, records, options) => call(["queue", queue, "write"], [records], options),
     close,

@@ -1,11 +1,13 @@
 /**
- * Sends the calls of a client in order, and replaces its connection when one of them needs it.
+ * Sends the calls of a client in order, and replaces its connection when that is lost.
  *
  * @module
  */
 
-import type { Clock } from "../world/clock.ts";
+import type { Clock, Timer } from "../world/clock.ts";
+import { warnOnConsole } from "../world/console_warning.ts";
 import type { Call, CallHost } from "./call.ts";
+import type { ClientState, ConnectOptions } from "./client_options.ts";
 import { retryableError } from "./error_conversion.ts";
 import type { Connection } from "./single_connection.ts";
 import type { Dialler } from "./dialler.ts";
@@ -16,21 +18,34 @@ const MAX_WAITING_CALLS = 16_384;
 /** The calls of one client. */
 export class ClientCalls implements CallHost {
   readonly clock: Clock;
+  readonly reconnectMs: number;
+  readonly closed: AbortSignal;
+  state: ClientState = "closed";
   readonly #dialler: Dialler;
-  readonly #reconnectMs: number;
+  readonly #onState: ConnectOptions["onState"];
   readonly #calls = new Set<Call>();
   readonly #waiting = new Set<Call>();
-  #connection: Connection;
-  /** Whether it is sending or dialling; either goes on with the calls that are added meanwhile. */
-  #isBusy = false;
-  #closedWith: Error | undefined = undefined;
+  /** Set in the state `"connected"`. */
+  #connection: Connection | undefined = undefined;
+  /** Whether it is sending; it goes on with the calls that are added meanwhile. */
+  #isSending = false;
+  #giveUpAt = 0;
+  /** Keeps the process alive while somebody waits for a connection. The dialler's pauses do not. */
+  #keepAlive: Timer | undefined = undefined;
   #lastId = 0;
 
-  constructor(dialler: Dialler, connection: Connection, clock: Clock, reconnectMs = 30_000) {
+  constructor(dialler: Dialler, options: ConnectOptions, clock: Clock) {
     this.clock = clock;
+    this.reconnectMs = options.reconnectMs ?? 30_000;
+    this.closed = dialler.closed;
     this.#dialler = dialler;
-    this.#connection = connection;
-    this.#reconnectMs = reconnectMs;
+    this.#onState = options.onState;
+  }
+
+  /** Opens the first connection. */
+  async connect(): Promise<void> {
+    this.#setState("connecting");
+    this.#use(await this.#dialler.dial());
   }
 
   nextId(): number {
@@ -38,27 +53,27 @@ export class ClientCalls implements CallHost {
   }
 
   enqueue(call: Call): void {
-    if (this.#closedWith) return call.abort(this.#closedWith);
+    if (this.closed.aborted) return call.abort(this.closed.reason);
     if (this.#waiting.size >= MAX_WAITING_CALLS && !this.#calls.has(call)) {
       const message = `Cannot make the call: ${MAX_WAITING_CALLS} others wait to be sent`;
       return call.abort(retryableError("limit-exceeded", message));
     }
     this.#calls.add(call);
     this.#waiting.add(call);
-    this.dispatch();
+    if (this.#connection) this.dispatch();
+    else if (this.#waiting.size === 1) this.#reconnect();
   }
 
   dispatch(): void {
-    if (this.#isBusy || this.#waiting.size === 0) return;
-    this.#isBusy = true;
-    const connection = this.#connection;
-    if (connection.state !== "open") return void this.#reconnect();
+    if (this.#isSending) return;
+    this.#isSending = true;
     for (const call of this.#waiting) {
-      if (connection.unanswered.size >= connection.limits.maxCalls) break;
+      const connection = this.#connection;
+      if (!connection || connection.unanswered.size >= connection.limits.maxCalls) break;
       this.#waiting.delete(call);
       call.send(connection);
     }
-    this.#isBusy = false;
+    this.#isSending = false;
   }
 
   onEnd(call: Call): void {
@@ -68,20 +83,49 @@ export class ClientCalls implements CallHost {
   }
 
   /** Aborts all calls, also later ones, and closes the connections. */
-  close(reason: Error): Promise<void> {
-    this.#closedWith = reason;
-    this.#waiting.clear();
+  close(reason: unknown): Promise<void> {
+    this.#connection = undefined;
+    this.#setState("closed", reason);
     for (const call of this.#calls) call.abort(reason);
     return this.#dialler.close(reason);
   }
 
-  async #reconnect(): Promise<void> {
-    try {
-      this.#connection = await this.#dialler.redial(this.#reconnectMs);
-    } catch (error) {
-      for (const call of this.#waiting) call.abort(error);
-    }
-    this.#isBusy = false;
+  #use(connection: Connection): void {
+    this.closed.throwIfAborted();
+    this.#connection = connection;
+    this.#setState("connected");
+    connection.whenUnusable((reason) => {
+      if (this.#connection !== connection) return;
+      this.#connection = undefined;
+      this.#reconnect(reason);
+    });
     this.dispatch();
+  }
+
+  /** Tries for `reconnectMs` from now on. */
+  #reconnect(reason?: unknown): void {
+    this.#giveUpAt = this.clock.now() + this.reconnectMs;
+    if (this.state !== "reconnecting") {
+      this.#setState("reconnecting", reason);
+      this.#dialler.redial(() => this.#giveUpAt).then((next) => this.#use(next)).catch((error) => {
+        const waiting = [...this.#waiting];
+        this.#waiting.clear();
+        this.#setState("closed", error);
+        for (const call of waiting) call.abort(error);
+      });
+    }
+    if (this.#onState || this.#waiting.size > 0) {
+      this.#keepAlive ??= this.clock.setTimer(() => {}, Infinity);
+    }
+  }
+
+  #setState(state: ClientState, reason?: unknown): void {
+    if (state === this.state) return;
+    this.state = state;
+    this.#keepAlive?.cancel();
+    this.#keepAlive = undefined;
+    // Not at once, since the callback may use the client.
+    Promise.resolve().then(() => this.#onState?.(state, reason))
+      .catch((error) => warnOnConsole('"onState" has thrown', error));
   }
 }

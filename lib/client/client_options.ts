@@ -4,7 +4,25 @@
  * @module
  */
 
-import { checkNames } from "../options.ts";
+import {
+  abortSignal,
+  callback,
+  check,
+  checkOptions,
+  duration,
+  oneOf,
+  type OptionTable,
+  secret,
+  text,
+} from "../options.ts";
+
+/**
+ * Whether a client has a connection.
+ *
+ * It is `"closed"` after `close`, and when the client has given up. In the second case, the next call
+ * tries again.
+ */
+export type ClientState = "connecting" | "connected" | "reconnecting" | "closed";
 
 /** The options of `connect`. */
 export interface ConnectOptions {
@@ -15,7 +33,8 @@ export interface ConnectOptions {
    */
   readonly token?: string | (() => string | undefined | Promise<string | undefined>);
   /**
-   * `"auto"` tries a WebSocket first, and uses plain HTTP requests if that cannot be opened.
+   * `"auto"` tries a WebSocket first, and plain HTTP requests if that fails or is not open after a
+   * second. When it first falls back, it says why on the console.
    *
    * @default "auto"
    */
@@ -27,7 +46,7 @@ export interface ConnectOptions {
    */
   readonly credentials?: "omit" | "same-origin" | "include";
   /**
-   * Milliseconds for one attempt to connect.
+   * Milliseconds for one attempt to connect, and for one call of `token`.
    *
    * @default 5_000
    */
@@ -35,11 +54,18 @@ export interface ConnectOptions {
   /**
    * Milliseconds for which the client tries to replace a lost connection.
    *
-   * Then the waiting calls fail with `"node-unreachable"`. The next call tries again.
+   * Then the waiting calls fail with `"node-unreachable"`. The next call tries again. With
+   * `Infinity`, only a gateway that refuses the user ends the attempts.
    *
    * @default 30_000
    */
   readonly reconnectMs?: number;
+  /**
+   * Is told each change of the client's `state`, from `"connecting"` on.
+   *
+   * `reason` is the error that has ended the connection or the attempts, if there is one.
+   */
+  readonly onState?: (state: ClientState, reason?: unknown) => void;
   /** Ends the wait of `connect`, which then rejects with the reason. */
   readonly signal?: AbortSignal | undefined;
 }
@@ -58,47 +84,40 @@ export interface ClientCallOptions {
   readonly traceparent?: string;
 }
 
-const CONNECT_NAMES = new Set<keyof ConnectOptions>([
-  "token",
-  "transport",
-  "credentials",
-  "connectTimeoutMs",
-  "reconnectMs",
-  "signal",
-]);
-const CALL_NAMES = new Set<keyof ClientCallOptions>(["timeoutMs", "signal", "traceparent"]);
-
-/** @throws {TypeError | RangeError} An option is unknown or has a wrong value. */
-export function checkConnectOptions(options: ConnectOptions): void {
-  checkNames("the client", options, CONNECT_NAMES);
-  const { token = "", transport = "auto", credentials = "same-origin", signal } = options;
-  expect(
-    typeof token === "string" || typeof token === "function",
-    "token",
-    "a string or a function",
-  );
-  expect(
-    ["auto", "websocket", "http"].includes(transport),
-    "transport",
-    '"auto", "websocket" or "http"',
-  );
-  expect(
-    ["omit", "same-origin", "include"].includes(credentials),
-    "credentials",
-    '"omit", "same-origin" or "include"',
-  );
-  expect(signal === undefined || signal instanceof AbortSignal, "signal", "an AbortSignal");
-  checkDuration("connectTimeoutMs", options.connectTimeoutMs);
-  checkDuration("reconnectMs", options.reconnectMs);
+/** The options of `read`. */
+export interface ClientReadOptions extends ClientCallOptions {
+  /**
+   * Makes the stream subscribe again when it is interrupted, and is called once it has.
+   *
+   * Messages may be missing at this place of the stream. The next one waits for the promise that the
+   * function returns. If it throws, the stream fails.
+   */
+  readonly onGap?: () => unknown;
 }
+
+/** The checks of {@link ConnectOptions}. */
+export const CONNECT_OPTIONS: OptionTable<ConnectOptions> = {
+  token: secret(check("a text or a function", (v) => text.accepts(v) || callback.accepts(v))),
+  transport: oneOf("auto", "websocket", "http"),
+  credentials: oneOf("omit", "same-origin", "include"),
+  connectTimeoutMs: duration,
+  reconnectMs: duration,
+  onState: callback,
+  signal: abortSignal,
+};
+
+const CALL_OPTIONS: OptionTable<ClientCallOptions> = {
+  timeoutMs: duration,
+  signal: abortSignal,
+  traceparent: text,
+};
+
+/** The checks of {@link ClientReadOptions}. */
+export const READ_OPTIONS: OptionTable<ClientReadOptions> = { ...CALL_OPTIONS, onGap: callback };
 
 /** @throws {TypeError | RangeError} An option is unknown or has a wrong value. */
 export function checkCallOptions(options: ClientCallOptions = {}): ClientCallOptions {
-  checkNames("the call", options, CALL_NAMES);
-  const { timeoutMs, signal, traceparent = "" } = options;
-  checkDuration("timeoutMs", timeoutMs);
-  expect(signal === undefined || signal instanceof AbortSignal, "signal", "an AbortSignal");
-  expect(typeof traceparent === "string", "traceparent", "a string");
+  checkOptions("the call", options, CALL_OPTIONS);
   return options;
 }
 
@@ -118,13 +137,4 @@ export function urlsOf(addresses: string | URL | readonly (string | URL)[]): str
   });
   if (urls.length === 0) throw new TypeError("Cannot connect: the list of addresses is empty");
   return urls;
-}
-
-function expect(isValid: boolean, name: string, what: string): void {
-  if (!isValid) throw new TypeError(`Cannot set option "${name}": expected ${what}`);
-}
-
-function checkDuration(name: string, value = 0): void {
-  if (typeof value === "number" && value >= 0) return;
-  throw new RangeError(`Cannot set option "${name}" to ${value}: expected 0 or more`);
 }

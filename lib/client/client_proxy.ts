@@ -5,11 +5,10 @@
  */
 
 import type { MethodName, ProxyMethod } from "../actor/classes/proxy.ts";
-import { ReplyStream } from "../actor/reply_stream.ts";
-import { PulsingRuntimeError } from "../errors.ts";
-import { Call, type CallHost } from "./call.ts";
+import type { ReplyStream } from "../actor/reply_stream.ts";
+import { Call, type CallHost, streamOf } from "./call.ts";
 import { checkCallOptions, type ClientCallOptions } from "./client_options.ts";
-import { changesOf } from "./changes.ts";
+import { subscription } from "./subscription.ts";
 
 /**
  * A proxy with the public methods of `T`, with the same types as on a node.
@@ -86,9 +85,9 @@ export function clientProxy(
   options: ClientCallOptions,
   kind: "actor" | "entity" = "actor",
 ): AnyClientProxy {
-  const open = () => streamOf(new Call(host, [kind, name, "$changes"], [], options));
+  const open = () => new Call(host, [kind, name, "$changes"], [], options);
   const base = {
-    ...(kind === "entity" && { $changes: () => changesOf(open, host.clock) }),
+    ...(kind === "entity" && { $changes: () => subscription(host, open(), open) }),
     $with: (more: ClientCallOptions) =>
       clientProxy(host, name, { ...options, ...checkCallOptions(more) }, kind),
     toString: () => `ClientProxy(${name})`,
@@ -102,32 +101,6 @@ export function clientProxy(
         const call = new Call(host, [kind, name, method], args, options);
         return Object.assign(call.reply, STREAM_METHODS, { [CALL]: call });
       };
-    },
-  });
-}
-
-/** The stream of a call that may not have been answered yet. */
-function streamOf(call: Call): ReplyStream<unknown> {
-  let open: ReplyStream<unknown> | undefined;
-  let isCancelled = false;
-  const opening = call.reply.then((answer) => {
-    if (answer instanceof ReplyStream) return open = answer;
-    throw new PulsingRuntimeError(
-      "Cannot iterate the answer: it is not a stream, await it instead",
-      { kind: "unsupported" },
-    );
-  });
-  const settled = opening.catch(() => {}); // `pull` reports the error
-  const first = async (): Promise<IteratorResult<unknown, undefined>> => {
-    await settled;
-    return isCancelled ? { done: true, value: undefined } : (open ?? await opening).next();
-  };
-  return new ReplyStream({
-    pull: () => open?.next() ?? first(),
-    async cancel(reason) {
-      isCancelled = true;
-      if (!open) call.abort(reason ?? new DOMException("The stream was cancelled", "AbortError"));
-      await (await settled)?.cancel();
     },
   });
 }

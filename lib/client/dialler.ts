@@ -5,8 +5,10 @@
  */
 
 import { asError, isPulsingError } from "../errors.ts";
-import { type Clock, sleep } from "../world/clock.ts";
-import { type Random, randomFraction } from "../world/random.ts";
+import { Backoff } from "../world/backoff.ts";
+import { type Clock, endsWithin, sleep } from "../world/clock.ts";
+import { warnOnConsole } from "../world/console_warning.ts";
+import type { Random } from "../world/random.ts";
 import { fetchChannel, type OpenChannel, webSocketChannel } from "./channel.ts";
 import { retryableError } from "./error_conversion.ts";
 import type { ConnectOptions } from "./client_options.ts";
@@ -15,29 +17,40 @@ import { Connection, type ConnectionHost } from "./single_connection.ts";
 const FIRST_PAUSE_MS = 100;
 const LONGEST_PAUSE_MS = 3_000;
 
+/** Milliseconds after which plain HTTP races a WebSocket that has not opened. */
+const FALLBACK_AFTER_MS = 1_000;
+
+/** What a dialler needs of its surroundings. */
+export interface DiallerWorld {
+  readonly clock: Clock;
+  /** For the pauses between attempts, which must not keep an idle process alive. */
+  readonly pauseClock: Clock;
+  readonly random: Random;
+}
+
 /** Opens the connections of a client, and owns them. */
 export class Dialler {
   /** The last one that worked is first: only that gateway can resume its streams. */
   #urls: readonly string[];
-  readonly #channels: readonly OpenChannel[];
+  readonly #options: ConnectOptions;
+  readonly #world: DiallerWorld;
   readonly #host: ConnectionHost;
-  readonly #random: Random;
   readonly #connections = new Set<Connection>();
   readonly #closing = new AbortController();
+  /** Aborts at `close`. */
+  readonly closed: AbortSignal = this.#closing.signal;
+  #hasWarned = false;
 
-  constructor(urls: readonly string[], options: ConnectOptions, clock: Clock, random: Random) {
-    const { token, transport = "auto", credentials, connectTimeoutMs = 5_000 } = options;
+  constructor(urls: readonly string[], options: ConnectOptions, world: DiallerWorld) {
+    const { credentials, connectTimeoutMs = 5_000 } = options;
     this.#urls = urls;
-    this.#random = random;
-    this.#channels = [
-      ...transport === "http" ? [] : [webSocketChannel],
-      ...transport === "websocket" ? [] : [fetchChannel],
-    ];
+    this.#options = options;
+    this.#world = world;
     this.#host = {
-      clock,
+      clock: world.clock,
       connectTimeoutMs,
       init: credentials ? { credentials } : {},
-      token: typeof token === "function" ? token : () => token,
+      token: () => this.#token(),
     };
   }
 
@@ -66,17 +79,16 @@ export class Dialler {
     );
   }
 
-  /** Dials until `timeoutMs` have passed. Random pauses spread the clients of a lost gateway. */
-  async redial(timeoutMs: number): Promise<Connection> {
-    const { clock } = this.#host;
-    const deadline = clock.now() + timeoutMs;
-    for (let pauseMs = FIRST_PAUSE_MS;; pauseMs = Math.min(2 * pauseMs, LONGEST_PAUSE_MS)) {
-      const delayMs = Math.min(pauseMs * randomFraction(this.#random), deadline - clock.now());
-      await sleep(clock, delayMs, this.#closing.signal);
+  /** Dials until a time, which may move. Random pauses spread the clients of a lost gateway. */
+  async redial(deadline: () => number): Promise<Connection> {
+    const { clock, pauseClock, random } = this.#world;
+    const backoff = new Backoff(FIRST_PAUSE_MS, LONGEST_PAUSE_MS, { random, share: 1 });
+    while (true) {
+      await sleep(pauseClock, Math.min(backoff.next(), deadline() - clock.now()), this.closed);
       try {
         return await this.dial();
       } catch (error) {
-        if (isRefusal(error) || clock.now() >= deadline) throw error;
+        if (isRefusal(error) || clock.now() >= deadline()) throw error;
       }
     }
   }
@@ -88,32 +100,56 @@ export class Dialler {
     await Promise.all([...this.#connections].map(({ closed }) => closed));
   }
 
-  /** Asks for a token, but does not wait for it once the client is closed. */
+  /** Asks for a token, but waits only for `connectTimeoutMs`, and not once the client is closed. */
   async #token(): Promise<string | undefined> {
-    const { signal } = this.#closing;
-    signal.throwIfAborted();
-    const closed = new Promise<never>((_, reject) => signal.onabort = () => reject(signal.reason));
-    closed.catch(() => {}); // it only matters during the race
-    return await Promise.race([this.#host.token(), closed]);
+    const { token } = this.#options;
+    const { clock, connectTimeoutMs } = this.#host;
+    this.closed.throwIfAborted();
+    if (typeof token !== "function") return token;
+    const answered = new AbortController();
+    const signal = AbortSignal.any([answered.signal, this.closed]);
+    const asking = token();
+    const late = sleep(clock, connectTimeoutMs, signal).then(() => {
+      const why = `the option "token" took longer than "connectTimeoutMs" (${connectTimeoutMs} ms)`;
+      throw retryableError("node-unreachable", `Cannot get a token: ${why}`);
+    });
+    return await Promise.race([asking, late]).finally(() => answered.abort());
   }
 
   async #open(url: string, token: string | undefined): Promise<Connection> {
-    let failure: unknown;
-    for (const open of this.#channels) {
-      this.#closing.signal.throwIfAborted();
-      let connection: Connection | undefined;
-      try {
-        const opening = connection = new Connection(url, open, this.#host, token);
-        this.#connections.add(opening);
-        void opening.closed.then(() => this.#connections.delete(opening));
-        await opening.ready;
-        return opening;
-      } catch (error) {
-        failure = error;
-        if (connection?.channel.hasOpened) break;
-      }
-    }
-    throw failure;
+    const { transport = "auto" } = this.#options;
+    const first = this.#begin(url, transport === "http" ? fetchChannel : webSocketChannel, token);
+    let why = `Cannot open a WebSocket: no answer within ${FALLBACK_AFTER_MS} ms`;
+    const settled = first.ready.catch((error) => why = reasonOf(error));
+    await endsWithin(this.#host.clock, settled, FALLBACK_AFTER_MS);
+    if (transport !== "auto" || first.channel.hasOpened) return await first.ready;
+    const second = this.#begin(url, fetchChannel, token);
+    const winner = await Promise.any([first.ready, second.ready])
+      .catch(() => first.channel.hasOpened ? first.ready : second.ready); // the better reason
+    if (winner === second) this.#warn(url, why);
+    (winner === first ? second : first).close(undefined);
+    return winner;
+  }
+
+  #begin(url: string, open: OpenChannel, token: string | undefined): Connection {
+    this.closed.throwIfAborted();
+    const connection = new Connection(url, open, this.#host, token);
+    this.#connections.add(connection);
+    void connection.closed.then(() => this.#connections.delete(connection));
+    return connection;
+  }
+
+  #warn(url: string, why: string): void {
+    if (this.#hasWarned) return;
+    this.#hasWarned = true;
+    // The query may hold a key.
+    const what = `The client uses plain HTTP for ${url} (${why})`.replaceAll(
+      new URL(url).search,
+      "",
+    );
+    warnOnConsole(
+      `${what}. Let the server and its proxy pass "Upgrade" and "Host", or set transport: "http"`,
+    );
   }
 }
 
@@ -123,8 +159,8 @@ function reasonOf(thrown: unknown): string {
   return (error.cause instanceof Error ? error.cause : error).message;
 }
 
-/** Whether every gateway would give this answer. */
+/** Whether every gateway would give this answer, also later. `identify` asks for patience by 429. */
 function isRefusal(error: unknown): boolean {
-  return isPulsingError(error) &&
+  return isPulsingError(error) && Reflect.get(error, "code") !== 429 &&
     ["unauthenticated", "business", "handshake-failed"].includes(error.kind);
 }

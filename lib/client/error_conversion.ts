@@ -20,7 +20,7 @@ import type { Failure } from "./protocol/frames.ts";
 export function errorOf(failure: Failure, operation: string, elapsedMs = 0): PulsingError {
   const error = classify(failure, operation, elapsedMs);
   if (failure.stack) error.stack = failure.stack;
-  return error;
+  return Object.assign(error, { retryable: failure.retryable ?? error.retryable });
 }
 
 /** An error that the client has found itself, and that may be gone at the next attempt. */
@@ -38,8 +38,9 @@ export function tooLarge(bytes: number, limit: number): PulsingError {
 
 function classify(failure: Failure, operation: string, elapsedMs: number): PulsingError {
   const { status, kind, message, code = "", details } = failure;
-  const retryable = status === 429 || status === 503 || kind === "node-lost" ||
-    kind === "call-interrupted";
+  // Where the failure does not say it. An older gateway never does.
+  const retryable = failure.retryable ?? (status === 429 || status === 503 ||
+    ["node-lost", "call-interrupted", "actor-stopped", "reader-evicted"].includes(kind));
   if (kind === "business") return new PulsingBusinessError(code, message, details);
   if (kind === "timeout") return new PulsingTimeoutError(operation, elapsedMs);
   if (kind === "actor-error") return new PulsingActorError(message);

@@ -9,7 +9,12 @@
  */
 
 export { type Client, connect } from "./client.ts";
-export type { ClientCallOptions, ConnectOptions } from "./client_options.ts";
+export type {
+  ClientCallOptions,
+  ClientReadOptions,
+  ClientState,
+  ConnectOptions,
+} from "./client_options.ts";
 export type {
   AnyClientProxy,
   ClientEntities,

@@ -20,6 +20,13 @@ import { decode, encode } from "./protocol/values.ts";
 /** Milliseconds to wait for the gateway at each step of closing. */
 const CLOSE_TIMEOUT_MS = 500;
 
+/**
+ * While bytes arrive, the gateway hears from the client about this often.
+ *
+ * Its pings may wait behind a large result, so answering only them would look like silence.
+ */
+const SIGN_OF_LIFE_MS = 100;
+
 /** A call or an upload that uses a connection. */
 export interface Exchange {
   onFrame(kind: number, body: Uint8Array): void;
@@ -31,13 +38,13 @@ export interface ConnectionHost {
   readonly clock: Clock;
   readonly init: RequestInit;
   readonly connectTimeoutMs: number;
-  token(): string | undefined | Promise<string | undefined>;
+  token(): Promise<string | undefined>;
 }
 
 /** A connection. Once it is lost, it stays closed. */
 export class Connection {
   /** Resolves when calls can be sent. */
-  readonly ready: Promise<void>;
+  readonly ready: Promise<Connection>;
   /** Resolves when the connection has ended and its resources are released. */
   readonly closed: Promise<unknown>;
   readonly channel: Channel;
@@ -49,10 +56,12 @@ export class Connection {
   readonly #exchanges = new Map<number, Exchange>();
   readonly #outbox = new FrameBatch();
   readonly #reader = new FrameReader((kind, id, body) => this.#onFrame(kind, id, body));
-  readonly #opening = Promise.withResolvers<void>();
+  readonly #opening = Promise.withResolvers<Connection>();
   readonly #closing = Promise.withResolvers<unknown>();
   #timer: Timer;
   #silentBeats = 0;
+  #sentAt = 0;
+  #onUnusable: ((reason?: unknown) => void) | undefined = undefined;
 
   constructor(url: string, open: OpenChannel, host: ConnectionHost, token: string | undefined) {
     this.#host = host;
@@ -70,8 +79,17 @@ export class Connection {
   /** Sends a frame, together with the others of this turn. */
   send(kind: number, id: number, body?: Uint8Array): void {
     if (this.state === "closed") return;
-    if (this.#outbox.bytes === 0) queueMicrotask(() => this.channel.flush());
+    if (this.#outbox.bytes === 0) {
+      this.#sentAt = this.#host.clock.now();
+      queueMicrotask(() => this.channel.flush());
+    }
     this.#outbox.add(kind, id, body);
+  }
+
+  /** Calls back when it takes no more calls; at once if it does not now. May call more than once. */
+  whenUnusable(callback: (reason?: unknown) => void): void {
+    this.#onUnusable = callback;
+    if (this.state !== "open") callback();
   }
 
   /** Passes the frames of an id to an exchange. */
@@ -92,6 +110,7 @@ export class Connection {
     this.#timer.cancel();
     this.#opening.reject(error);
     this.#closing.resolve(this.#release());
+    this.#onUnusable?.(error);
     for (const exchange of [...this.#exchanges.values()]) exchange.onLost(error);
   }
 
@@ -121,6 +140,8 @@ export class Connection {
     this.#silentBeats = 0;
     try {
       this.#reader.read(bytes);
+      const isDue = this.#host.clock.now() - this.#sentAt > SIGN_OF_LIFE_MS;
+      if (isDue && this.#outbox.bytes === 0) this.send(Frame.ping, 0);
     } catch (error) {
       this.#lose("broke the protocol", error);
     }
@@ -135,6 +156,7 @@ export class Connection {
     else if (kind === Frame.failure) this.#onFailure(decode(body) as Failure); // by the protocol
     else if (kind === Frame.leave) {
       this.state = "leaving";
+      this.#onUnusable?.();
       if (this.#exchanges.size === 0) this.#lose("was closed");
     }
   }
@@ -144,7 +166,7 @@ export class Connection {
     this.state = "open";
     this.#timer.cancel();
     this.#beat();
-    this.#opening.resolve();
+    this.#opening.resolve(this);
   }
 
   #onFailure(failure: Failure): void {

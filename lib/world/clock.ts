@@ -59,6 +59,16 @@ export const systemClock: Clock = {
   defer: (callback) => void setImmediate(callback),
 };
 
+/** The clock of the machine, with short timers that do not keep the process alive. */
+export const backgroundClock: Clock = {
+  ...systemClock,
+  setTimer(callback, delayMs) {
+    const handle = setTimeout(callback, Math.min(Math.max(0, delayMs), LONGEST_TIMEOUT_MS));
+    Object(handle).unref?.(); // in a browser it is a number
+    return { cancel: () => clearTimeout(handle) };
+  },
+};
+
 /** A chain of timers, each short enough for `setTimeout`. */
 function setLongTimer(callback: () => void, delayMs: number): Timer {
   let left = delayMs;

@@ -6,6 +6,7 @@
 
 import assert from "node:assert/strict";
 import type { JSHandle, Page } from "playwright-core";
+import { startRelay } from "../gateway/relay.ts";
 import { eventually } from "../harness.ts";
 import { settled } from "../transports/raw_http.ts";
 import type { Tab, TabOptions } from "./tab.ts";
@@ -20,6 +21,8 @@ export interface OpenTab {
 export interface Stage extends OpenTab {
   readonly options: TabOptions;
   openTab(user: string): Promise<OpenTab>;
+  /** Begins a graceful shutdown. */
+  stopServer(): void;
   killServer(): Promise<void>;
   startServer(): Promise<void>;
 }
@@ -122,6 +125,47 @@ export const CHECKS: Readonly<Record<string, (stage: Stage) => Promise<string | 
       return (await new Promise<MessageEvent>((resolve) => workers.onmessage = resolve)).data;
     }, options);
     assert.equal(sum, 3);
+  },
+
+  async "behind a proxy that swallows the upgrade, it falls back and says why"(stage) {
+    await using relay = await startRelay(new URL(stage.options.url).host, { upgrade: "swallow" });
+    const warning = stage.page.waitForEvent("console", (line) => /plain HTTP/.test(line.text()));
+    const tookMs = await stage.tab.evaluate(async ({ pulsing }, url) => {
+      const start = performance.now();
+      const cluster = await pulsing.connect(url, { token: "ann:Infinity", connectTimeoutMs: 1e6 });
+      const tookMs = performance.now() - start;
+      await cluster.close();
+      return tookMs;
+    }, relay.url);
+    assert.match((await warning).text(), /no answer within 1000 ms/);
+    return `connected after ${Math.round(tookMs)} ms`;
+  },
+
+  async "an EventSource and a read with onGap come back after a restart"(stage) {
+    const seen = await stage.tab.evaluateHandle(async ({ cluster, desk }, url) => {
+      const seen: string[] = [];
+      const source = new EventSource(`${url}/topics/news?guest`);
+      await new Promise((resolve) => source.onopen = resolve);
+      source.onmessage = ({ data }) => (seen.push(`event ${data}`), source.close());
+      source.onerror = (event) => "data" in event && seen.push("shutdown");
+      const news = await cluster.read("news", { onGap: () => seen.push("gap") });
+      news.next().then(({ value }) => (seen.push(`read ${value}`), news.cancel()));
+      desk.wait().catch(() => {}); // holds up the shutdown
+      await desk.add(1, 2);
+      return seen;
+    }, stage.options.url);
+    const count = async (what: string) =>
+      (await seen.jsonValue()).filter((one) => one === what).length;
+    stage.stopServer();
+    await eventually(async () => await count("shutdown") >= 2); // it has reconnected meanwhile
+    assert.equal(await stage.tab.evaluate(({ cluster }) => cluster.state), "reconnecting");
+    await stage.killServer();
+    await stage.startServer();
+    await eventually(async () => {
+      await stage.tab.evaluate(({ cluster }) => cluster.publish("news", 1));
+      return await count("event 1") && await count("read 1");
+    });
+    assert.equal(await count("gap"), 1);
   },
 
   async "a server that is killed and restarts: sent calls fail, later ones wait"(stage) {

@@ -91,6 +91,7 @@ async function runOn(runtime: Runtime, browser: Browser, origin: string): Promis
   };
   const startServer = async () =>
     void (server = await startScript(runtime, SERVER, [server.line, origin]));
+  const stopServer = () => void process.kill(server.pid, "SIGTERM");
   await using _server = { [Symbol.asyncDispose]: killServer };
   const results: boolean[] = [];
   for (const transport of ["websocket", "http"] as const) {
@@ -104,7 +105,14 @@ async function runOn(runtime: Runtime, browser: Browser, origin: string): Promis
       await page.goto(origin);
       return { page, tab: await page.evaluateHandle(inTab, { ...options, user }) };
     };
-    const stage = { ...await openTab("ann"), options, openTab, killServer, startServer };
+    const stage = {
+      ...await openTab("ann"),
+      options,
+      openTab,
+      stopServer,
+      killServer,
+      startServer,
+    };
     for (const name in CHECKS) results.push(await check(name, CHECKS[name]!(stage)));
   }
   return results;

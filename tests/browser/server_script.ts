@@ -16,6 +16,7 @@ const site = await startSite(
     cors: { origin },
     limits: { reidentifyMs: 200 },
     identify(request) {
+      if (request.url.endsWith("?guest")) return { id: "guest" }; // an EventSource has no token
       const [id, expiry] = byToken(request)?.id.split(":") ?? [];
       return Date.now() < Number(expiry) && { id };
     },
@@ -23,4 +24,5 @@ const site = await startSite(
   "node port",
   { addr },
 );
+process.once("SIGTERM", () => site.system.shutdown());
 console.log(site.addr);
