@@ -1,0 +1,124 @@
+/** Follows docs/tutorial.md in an empty folder, on the runtime that runs this file. */
+
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { type AddressInfo, createServer } from "node:net";
+import { delimiter, join } from "node:path";
+import process from "node:process";
+import { pathToFileURL } from "node:url";
+import config from "../../deno.json" with { type: "json" };
+import { runtimeCommand } from "../../lib/testing/processes/child_process.ts";
+import { eventually, runtime, skip, test } from "../harness.ts";
+import { ROOT } from "../source_file.ts";
+import { temporaryFolder } from "../temporary_folder.ts";
+import { isLong } from "../test_length.ts";
+import { isShown, type Step, stepsOf } from "./steps.ts";
+
+const PAGE = readFileSync(`${ROOT}docs/tutorial.md`, "utf8");
+
+const CHROMIUM = process.env.PULSING_TEST_CHROMIUM ??
+  (process.env.PATH ?? "").split(delimiter)
+    .flatMap((folder) =>
+      ["chromium", "chromium-browser", "google-chrome"].map((name) => join(folder, name))
+    )
+    .find(existsSync);
+
+if (CHROMIUM === undefined) skip("the tutorial's page works in a browser", "install Chromium");
+
+test("each step of the tutorial prints what the page shows", async () => {
+  await using folder = await temporaryFolder();
+  link(folder.path);
+  await using reader = new Reader(folder.path);
+  const steps = stepsOf(PAGE.replaceAll("7700", await freePort()));
+  assert.equal(new Set(steps.map(({ kind }) => kind)).size, 4);
+  for (const step of steps) await reader.follow(step);
+}, { timeoutMs: 600_000 });
+
+test("isShown notices other output, and warnings that the page does not show", () => {
+  const [quiet, warned] = [{ stdout: "a\nb\n", stderr: "" }, { stdout: "a", stderr: "pulsing x" }];
+  assert.ok(isShown(quiet, "a\nb") && isShown(quiet, "…\nb") && isShown(warned, "pulsing …\na"));
+  assert.ok(!isShown(quiet, "b") && !isShown(quiet, "…\na") && !isShown(warned, "a"));
+});
+
+/** Does what a reader does, in two terminals: one for the server, and one for everything else. */
+class Reader implements AsyncDisposable {
+  readonly #folder: string;
+  #server: ReturnType<typeof start> | undefined;
+
+  constructor(folder: string) {
+    this.#folder = folder;
+  }
+
+  async follow(step: Step): Promise<void> {
+    switch (step.kind) {
+      case "save":
+        return writeFileSync(join(this.#folder, step.name), step.text);
+      case "interrupt":
+        assert.ok(this.#server?.child.kill("SIGINT"), "the server still runs");
+        await this.#server?.ended;
+        return assert.equal(this.#server?.printed.stderr, "");
+      case "run":
+        return await this.#run(step[runtime].split(" ").slice(1), step.shown);
+      case "browse": {
+        if (CHROMIUM === undefined) return;
+        const { command, args } = await runtimeCommand("deno");
+        const script = [...args, "-q", "tests/tutorial/browser_script.ts"];
+        const tab = start(command, [...script, CHROMIUM, step.url, step.typed, step.shown], ROOT);
+        await tab.ended;
+        return assert.equal(tab.printed.stdout.trim(), step.shown, tab.printed.stderr);
+      }
+    }
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#server?.child.kill("SIGKILL");
+    await this.#server?.ended;
+  }
+
+  async #run(args: readonly string[], shown: string): Promise<void> {
+    // The long form also checks the types of each program.
+    const all = isLong && args[0] === "run" ? args.toSpliced(1, 0, "-q", "--check") : args;
+    const run = start(process.execPath, all, this.#folder);
+    const diagnosis = () => `${args.join(" ")}\n${run.printed.stdout}${run.printed.stderr}`;
+    if (args.includes("server.ts")) {
+      this.#server = run;
+      const isOver = () => run.printed.stdout.endsWith("\n") || run.child.exitCode !== null;
+      await eventually(isOver, { timeoutMs: 120_000 });
+    } else assert.equal(await run.ended, 0, diagnosis());
+    assert.ok(isShown(run.printed, shown), diagnosis());
+  }
+}
+
+function start(command: string, args: readonly string[], cwd: string) {
+  const env = { ...process.env, NO_COLOR: "1", DENO_NO_UPDATE_CHECK: "1" };
+  const child = spawn(command, args, { cwd, env, stdio: ["ignore", "pipe", "pipe"] });
+  const printed = { stdout: "", stderr: "" };
+  child.stdout.setEncoding("utf8").on("data", (text) => printed.stdout += text);
+  child.stderr.setEncoding("utf8").on("data", (text) => {
+    // Deno reports what it fetches into its cache, and when it waits for that cache.
+    printed.stderr += text.replaceAll(/^(Download|Blocking) .*\n/gm, "");
+  });
+  return { child, printed, ended: once(child, "close").then(([code]) => code) };
+}
+
+/** Takes the place of the install command: makes the package's name lead to this checkout. */
+function link(folder: string): void {
+  if (runtime === "bun") {
+    mkdirSync(join(folder, "node_modules/@pulsing"), { recursive: true });
+    return symlinkSync(ROOT, join(folder, "node_modules", config.name), "junction");
+  }
+  const entries = Object.entries(config.exports)
+    .map(([name, file]) => [config.name + name.slice(1), pathToFileURL(ROOT + file).href]);
+  const imports = { ...config.imports, ...Object.fromEntries(entries) };
+  writeFileSync(join(folder, "deno.json"), JSON.stringify({ imports }));
+}
+
+async function freePort(): Promise<string> {
+  const server = createServer().listen(0, "127.0.0.1");
+  await once(server, "listening");
+  const { port } = server.address() as AddressInfo; // it listens on TCP
+  await once(server.close(), "close");
+  return String(port);
+}
