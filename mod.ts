@@ -33,7 +33,7 @@
  *
  * Failed calls throw errors of the {@link PulsingError} family. {@link queue} stores records that
  * groups of readers share, and {@link topic} publishes messages to all subscribers. The guarantees
- * about order, delivery and failure are in `docs/semantics.md` of the repository.
+ * about order, delivery and failure are in the manual, `docs/` of the repository.
  *
  * @module
  */

@@ -1,9 +1,10 @@
 /**
- * Which tests hold which promise of docs/semantics.md.
+ * Which tests hold which promise of the manual.
  *
- * A promise is a bold name that begins a paragraph or a list item. `promises.json` has the tests of
- * each one, by heading and name; a test is named by its name, or a part of it. Run this after a
- * change of that file, of docs/semantics.md, or of the name or place of a test:
+ * A promise is a bold name at the start of a list item or a paragraph. `promises.json` has the
+ * tests of each one, by page and name; a test is named by its name, or a part of it. A list item
+ * must have tests. A paragraph need not, since it may be a warning or a term. Run this after a
+ * change of that file, of a page, or of the name of a test:
  *
  * ```sh
  * deno run -A tests/promises.ts
@@ -15,14 +16,17 @@
 
 // deno-lint-ignore-file no-console -- a command-line tool
 
-import { readFileSync, writeFileSync } from "node:fs";
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { ROOT, sourceFiles } from "./source_file.ts";
 
 /** The command that runs this check. */
 export const COMMAND = "deno run -A tests/promises.ts";
 
-/** The names of tests by heading and promise. */
+/** The names of tests by page and promise. */
 export type TestsOfPromises = Record<string, Record<string, string[]>>;
+
+/** The texts of pages by the names of their files. */
+export type Pages = ReadonlyMap<string, string>;
 
 /** Where each test is, by its name; `…` stands for what is computed. */
 export type TestFiles = ReadonlyMap<string, readonly string[]>;
@@ -34,15 +38,15 @@ export interface Fault {
   readonly renamed?: { readonly from: string; readonly to: string };
 }
 
-const PAGE = `${ROOT}docs/semantics.md`;
 const DATA = `${ROOT}tests/promises.json`;
 
-/** Headings whose bold names are no promises. */
-const OTHERS: ReadonlySet<string> = new Set(["What is not promised"]);
+/** Pages that explain the project rather than promise something to its users. */
+const OTHERS: ReadonlySet<string> = new Set(["architecture.md", "measurements.md", "protocol.md"]);
 
-/** docs/semantics.md. */
-export function readPage(): string {
-  return readFileSync(PAGE, "utf8");
+/** The texts of all pages in docs/, by the names of their files. */
+export function readPages(): Pages {
+  const names = readdirSync(`${ROOT}docs`).filter((name) => name.endsWith(".md"));
+  return new Map(names.map((name) => [name, readFileSync(`${ROOT}docs/${name}`, "utf8")]));
 }
 
 /** What promises.json says. */
@@ -66,35 +70,25 @@ export function findTests(): TestFiles {
   return files;
 }
 
-/** The promises of a page: the bold names below each heading. */
-export function promisesOf(page: string): ReadonlyMap<string, readonly string[]> {
-  const promises = new Map<string, string[]>();
-  for (const section of page.split(/^#+ /m).slice(1)) {
-    const [heading = ""] = section.split("\n", 1);
-    const names = [...section.matchAll(/^(?:- )?\*\*(.+?)\.?\*\*/gm)].map(([, name = ""]) => name);
-    if (!OTHERS.has(heading) && names.length > 0) promises.set(heading, names);
-  }
-  return promises;
-}
-
 /** What does not fit together. */
-export function faultsOf(page: string, tests: TestsOfPromises, files: TestFiles): Fault[] {
-  const promises = promisesOf(page);
+export function faultsOf(pages: Pages, tests: TestsOfPromises, files: TestFiles): Fault[] {
   const faults: Fault[] = [];
-  for (const [heading, names] of promises) {
-    for (const name of names) {
-      if ((tests[heading]?.[name] ?? []).length > 0) continue;
-      faults.push({ text: `"${name}" in "${heading}" names no test: add one to promises.json` });
+  for (const [page, text] of pages) {
+    if (OTHERS.has(page)) continue;
+    for (const name of boldNames(text, "- ")) {
+      if ((tests[page]?.[name] ?? []).length > 0) continue;
+      faults.push({ text: `"${name}" in ${page} names no test: add one to promises.json` });
     }
   }
-  for (const [heading, promise, test] of entriesOf(tests)) {
-    if (!promises.get(heading)?.includes(promise)) {
-      const text =
-        `promises.json has "${promise}" in "${heading}", which docs/semantics.md has not: ` +
-        "give it its new name there, or remove it";
-      faults.push({ text });
+  for (const [page, promises] of Object.entries(tests)) {
+    const known = boldNames(pages.get(page) ?? "", "(?:- )?");
+    for (const [name, names] of Object.entries(promises)) {
+      if (!known.includes(name)) {
+        faults.push({ text: `"${name}" is not in ${page}: rename or remove it in promises.json` });
+      }
+      const lost = names.filter((test) => namesWith(test, files).length === 0);
+      faults.push(...lost.map((test) => missing(test, files)));
     }
-    if (namesWith(test, files).length === 0) faults.push(missing(test, files));
   }
   return faults;
 }
@@ -104,12 +98,9 @@ export function anchorOf(heading: string): string {
   return heading.toLowerCase().replaceAll(/[^\p{L}\p{N} _-]/gu, "").replaceAll(" ", "-");
 }
 
-function entriesOf(tests: TestsOfPromises): (readonly [string, string, string])[] {
-  return Object.entries(tests).flatMap(([heading, promises]) =>
-    Object.entries(promises).flatMap(([promise, names]) =>
-      names.map((name) => [heading, promise, name] as const)
-    )
-  );
+function boldNames(text: string, prefix: string): string[] {
+  const pattern = new RegExp(`^${prefix}\\*\\*(.+?)\\.?\\*\\*`, "gm");
+  return [...text.matchAll(pattern)].map(([, name = ""]) => name);
 }
 
 function namesWith(part: string, files: TestFiles): string[] {
@@ -135,11 +126,11 @@ function wordsOf(name: string): readonly string[] {
 function main(args: readonly string[]): void {
   const files = findTests();
   const tests = readTests();
-  let faults = faultsOf(readPage(), tests, files);
+  let faults = faultsOf(readPages(), tests, files);
   if (args.includes("--follow-renames")) {
     for (const { renamed } of faults) if (renamed !== undefined) follow(tests, renamed);
     writeFileSync(DATA, `${JSON.stringify(tests, null, 2)}\n`);
-    faults = faultsOf(readPage(), tests, files);
+    faults = faultsOf(readPages(), tests, files);
   }
   for (const { text } of faults) console.error(text);
   if (faults.length > 0) Deno.exit(1);

@@ -49,7 +49,7 @@ const OF_DENO: readonly Way[] = [{
     await checks.succeeds("local actors need no permission", project, [DENO, "run", "hello.ts"]);
   },
 }, {
-  name: "jsr, with the permissions of the guide, on Deno",
+  name: "jsr, with the permissions of the manual, on Deno",
   short: "none",
   async check(sources, checks) {
     const allowed = ["--allow-net", "--allow-env", "--allow-read", "--allow-write"];

@@ -1,4 +1,4 @@
-/** The bank of the guide: each mistake is found, shrunk and explained. */
+/** The bank of the manual: each mistake is found, shrunk and explained. */
 
 import assert from "node:assert/strict";
 import { MISTAKES } from "../../examples/bank/mistakes.ts";

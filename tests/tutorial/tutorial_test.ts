@@ -106,8 +106,13 @@ function start(command: string, args: readonly string[], cwd: string) {
 /** Takes the place of the install command: makes the package's name lead to this checkout. */
 function link(folder: string): void {
   if (runtime === "bun") {
-    mkdirSync(join(folder, "node_modules/@pulsing"), { recursive: true });
-    return symlinkSync(ROOT, join(folder, "node_modules", config.name), "junction");
+    const home = join(folder, "node_modules", config.name);
+    mkdirSync(home, { recursive: true });
+    symlinkSync(ROOT, join(home, "source"), "junction");
+    const exports = Object.fromEntries(
+      Object.entries(config.exports).map(([name, file]) => [name, `./source/${file.slice(2)}`]),
+    );
+    return writeFileSync(join(home, "package.json"), JSON.stringify({ exports }));
   }
   const entries = Object.entries(config.exports)
     .map(([name, file]) => [config.name + name.slice(1), pathToFileURL(ROOT + file).href]);
