@@ -11,7 +11,7 @@ import { fileURLToPath } from "node:url";
 import { ownRuntime, runtimeCommand } from "../../lib/testing/processes/child_process.ts";
 import { ROOT } from "../source_file.ts";
 import { type TemporaryFolder, temporaryFolder } from "../temporary_folder.ts";
-import { releaseFolder } from "./release.ts";
+import { type Release, releaseFolder } from "./release.ts";
 
 /** How long a process may run, in milliseconds: a little less than its test. */
 const TIMEOUT_MS = 170_000;
@@ -21,7 +21,7 @@ const SCRIPT = fileURLToPath(new URL("./examples_script.ts", import.meta.url));
 /** What the script prints after each of them. */
 const END = "---\n";
 /** Examples that do something only if they are the main module. */
-const MAIN_MODULES: readonly string[] = ["20_workers"];
+const MAIN_MODULES: readonly string[] = ["20_workers", "24_agent"];
 
 const COMPILER = join(ROOT, "node_modules", "typescript", "bin", "tsc");
 const COMPILER_OPTIONS = {
@@ -39,16 +39,19 @@ const HARNESS =
  *
  * @param folders Where the programs are.
  */
-export async function copyPrograms(...folders: readonly string[]): Promise<TemporaryFolder> {
-  const release = await releaseFolder();
+export async function copyPrograms(
+  name: Release,
+  ...folders: readonly string[]
+): Promise<TemporaryFolder> {
+  const release = await releaseFolder(name);
   await using opening = new AsyncDisposableStack();
   const programs = opening.use(await temporaryFolder());
   for (const place of ["package.json", ...folders]) {
     await cp(join(release, place), join(programs.path, place), { recursive: true });
   }
   const today = await entryPoints(ROOT);
-  for (const [name, file] of Object.entries(await entryPoints(release))) {
-    const source = `export * from ${JSON.stringify(join(ROOT, `${today[name]}`))};\n`;
+  for (const [entry, file] of Object.entries(await entryPoints(release))) {
+    const source = `export * from ${JSON.stringify(join(ROOT, `${today[entry]}`))};\n`;
     await write(join(programs.path, file), source);
   }
   opening.move();
@@ -60,14 +63,15 @@ export async function runExamples({ path }: TemporaryFolder): Promise<Record<str
   const names = await exampleNames(path);
   const fileOf = (name: string) => join(path, "examples", `${name}.ts`);
   const others = names.filter((name) => !MAIN_MODULES.includes(name));
+  const mains = names.filter((name) => MAIN_MODULES.includes(name));
   const [output = "", ...outputs] = await Promise.all([
     run(SCRIPT, ...others.map(fileOf)),
-    ...MAIN_MODULES.map((name) => run(fileOf(name))),
+    ...mains.map((name) => run(fileOf(name))),
   ]);
   const parts = output.split(END);
   return Object.fromEntries([
     ...others.map((name, index) => [name, parts[index] ?? "it was not run"]),
-    ...MAIN_MODULES.map((name, index) => [name, outputs[index]]),
+    ...mains.map((name, index) => [name, outputs[index]]),
   ]);
 }
 

@@ -1,11 +1,11 @@
-/** Programs that were written for the release do the same with the sources of today. */
+/** Programs that were written for the releases do the same with the sources of today. */
 
 import assert from "node:assert/strict";
 import { runtime } from "../harness.ts";
 import { ROOT } from "../source_file.ts";
 import { checkTypes, copyPrograms, entryPoints, expectedOutputs, runExamples } from "./programs.ts";
 import { publicNames } from "./public_names.ts";
-import { releaseFolder, test } from "./release.ts";
+import { type Release, releaseFolder, RELEASES, test } from "./release.ts";
 
 /** An output of the release that relied on a fault. */
 interface Mended {
@@ -17,37 +17,42 @@ interface Mended {
   readonly today: string;
 }
 
-const MENDED: readonly Mended[] = [{
-  example: "07_supervision",
-  reason: "an answer sets the count of restarts to zero, so that failures far apart end no actor",
-  then: "failed again\ngone: actor-stopped because of true\nan instance ends: failed\n",
-  today: "an instance ends: failed\nfailed again\na new instance starts\n" +
-    "an instance ends: shutdown\n",
-}];
+const MENDED: Readonly<Record<Release, readonly Mended[]>> = {
+  first: [{
+    example: "07_supervision",
+    reason: "an answer sets the count of restarts to zero, so that failures far apart end no actor",
+    then: "failed again\ngone: actor-stopped because of true\nan instance ends: failed\n",
+    today: "an instance ends: failed\nfailed again\na new instance starts\n" +
+      "an instance ends: shutdown\n",
+  }],
+  second: [],
+};
 
-test("the examples of the release print what they printed", async () => {
-  await using programs = await copyPrograms("examples");
-  const expected = await expectedOutputs(programs);
-  for (const { example, reason, then, today } of MENDED) {
-    const output = `${expected[example]}`;
-    assert.ok(output.endsWith(then), reason);
-    expected[example] = output.replace(then, today);
+for (const release of Object.keys(RELEASES) as Release[]) {
+  test(`the examples of the ${release} release print what they printed`, async () => {
+    await using programs = await copyPrograms(release, "examples");
+    const expected = await expectedOutputs(programs);
+    for (const { example, reason, then, today } of MENDED[release]) {
+      const output = `${expected[example]}`;
+      assert.ok(output.endsWith(then), reason);
+      expected[example] = output.replace(then, today);
+    }
+    assert.deepEqual(await runExamples(programs), expected);
+  });
+
+  if (runtime === "deno") { // on Bun they would look at the same sources
+    test(`the examples of the ${release} release, and its tests of types, have no type errors`, async () => {
+      await using programs = await copyPrograms(release, "examples", "tests/types");
+      const files = ["examples/*_*.ts", "tests/types/*_types_test.ts", "tests/types/*/*.ts"];
+      assert.equal(await checkTypes(programs, ...files), "");
+    });
+
+    test(`every name that the ${release} release exports is there, with its members`, async () => {
+      const names = async (path: string) =>
+        await publicNames(path, Object.values(await entryPoints(path)));
+      const today = new Set(await names(ROOT));
+      const gone = (await names(await releaseFolder(release))).filter((name) => !today.has(name));
+      assert.deepEqual(gone, []);
+    });
   }
-  assert.deepEqual(await runExamples(programs), expected);
-});
-
-if (runtime === "deno") { // on Bun they would look at the same sources
-  test("the examples of the release, and its tests of types, have no type errors", async () => {
-    await using programs = await copyPrograms("examples", "tests/types");
-    const files = ["examples/*_*.ts", "tests/types/*_types_test.ts", "tests/types/*/*.ts"];
-    assert.equal(await checkTypes(programs, ...files), "");
-  });
-
-  test("every name that the release exports is there, with its members", async () => {
-    const names = async (path: string) =>
-      await publicNames(path, Object.values(await entryPoints(path)));
-    const today = new Set(await names(ROOT));
-    const gone = (await names(await releaseFolder())).filter((name) => !today.has(name));
-    assert.deepEqual(gone, []);
-  });
 }

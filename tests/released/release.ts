@@ -1,5 +1,5 @@
 /**
- * The sources of the release: this package as its users have it.
+ * The sources of the releases: this package as its users have it.
  *
  * @module
  */
@@ -16,21 +16,25 @@ import { skip, test as testAnywhere } from "../harness.ts";
 import { type ReadyChild, startScript } from "../other_runtime.ts";
 import { ROOT } from "../source_file.ts";
 
-/** Programs that were written for this commit, and nodes that run it, must go on working. */
-const COMMIT = "cf40ad4f40ee314fa161798d07f47d581c353244";
+/** Programs that were written for these commits, and nodes that run them, must go on working. */
+export const RELEASES = {
+  /** It has no jobs, entities, gateway or command line. Tests use it unless they name another. */
+  first: "cf40ad4f40ee314fa161798d07f47d581c353244",
+  second: "2bfb0f3569183af75958357a71ab9d5a26282044",
+} as const;
 
-/** Where its sources are, once for all checkouts. */
-const FOLDER = join(
-  process.env.XDG_CACHE_HOME ?? join(homedir(), ".cache"),
-  `pulsing-test-release-${COMMIT.slice(0, 7)}`,
-);
+/** The name of a release. */
+export type Release = keyof typeof RELEASES;
+
+const CACHE = process.env.XDG_CACHE_HOME ?? join(homedir(), ".cache");
 
 const execute = promisify(execFile);
 
-/** Why the sources of the release cannot be had; `undefined` where they can. */
-const whyNoRelease = hasCommit()
-  ? undefined
-  : `the history lacks commit ${COMMIT.slice(0, 7)}, run "git fetch --unshallow"`;
+const missing = Object.values(RELEASES).find((commit) => !hasCommit(commit));
+
+/** Why the sources of the releases cannot be had; `undefined` where they can. */
+const whyNoRelease = missing &&
+  `the history lacks commit ${missing.slice(0, 7)}, run "git fetch --unshallow"`;
 
 /**
  * Registers a test that needs the release. Without it, the test is skipped with the reason.
@@ -45,22 +49,24 @@ export function test(name: string, body: () => Promise<void>, whyNot?: string): 
   else skip(name, reason);
 }
 
-/** The folder with the sources of the release, which are unpacked if they are not there. */
-export async function releaseFolder(): Promise<string> {
-  if (await exists(FOLDER)) return FOLDER;
-  await mkdir(dirname(FOLDER), { recursive: true });
-  const folder = await mkdtemp(`${FOLDER}-`);
+/** The folder with the sources of a release. They are unpacked once for all checkouts. */
+export async function releaseFolder(release: Release = "first"): Promise<string> {
+  const commit = RELEASES[release];
+  const kept = join(CACHE, `pulsing-test-release-${commit.slice(0, 7)}`);
+  if (await exists(kept)) return kept;
+  await mkdir(dirname(kept), { recursive: true });
+  const folder = await mkdtemp(`${kept}-`);
   try {
     const archive = join(folder, "release.tar");
-    await execute("git", ["-C", ROOT, "archive", `--output=${archive}`, COMMIT]);
+    await execute("git", ["-C", ROOT, "archive", `--output=${archive}`, commit]);
     await execute("tar", ["-xf", archive, "-C", folder]);
     await rm(archive);
-    await rename(folder, FOLDER);
+    await rename(folder, kept);
   } catch (error) {
     await rm(folder, { recursive: true });
-    if (!await exists(FOLDER)) throw error; // else another process was faster
+    if (!await exists(kept)) throw error; // else another process was faster
   }
-  return FOLDER;
+  return kept;
 }
 
 /**
@@ -71,8 +77,9 @@ export async function releaseFolder(): Promise<string> {
 export async function startWithRelease(
   script: URL,
   args: readonly string[] = [],
+  release: Release = "first",
 ): Promise<ReadyChild> {
-  const folder = await releaseFolder();
+  const folder = await releaseFolder(release);
   const { command, args: run } = await runtimeCommand("deno");
   // Its npm packages are those of its own lock file, in Deno's cache.
   const options = [`--config=${join(folder, "deno.json")}`, "--node-modules-dir=none"];
@@ -84,9 +91,9 @@ async function exists(path: string): Promise<boolean> {
   return await access(path).then(() => true, () => false);
 }
 
-function hasCommit(): boolean {
+function hasCommit(commit: string): boolean {
   try {
-    execFileSync("git", ["-C", ROOT, "cat-file", "-e", `${COMMIT}^{tree}`], { stdio: "ignore" });
+    execFileSync("git", ["-C", ROOT, "cat-file", "-e", `${commit}^{tree}`], { stdio: "ignore" });
     return true;
   } catch {
     return false;

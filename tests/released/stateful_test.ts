@@ -1,0 +1,101 @@
+/** Entities, jobs and gateways of the second release, with those of today. */
+
+import assert from "node:assert/strict";
+import * as pul from "../../mod.ts";
+import { eventually } from "../harness.ts";
+import { NatsProcess, whyNoNats } from "../nats/nats_server.ts";
+import { temporaryFolder } from "../temporary_folder.ts";
+import { startWithRelease, test } from "./release.ts";
+import { StatefulHost, type Storage } from "./stateful_host.ts";
+
+const SCRIPT = new URL("./stateful_script.ts", import.meta.url);
+const PATIENT = { timeoutMs: 60_000 };
+
+type Host = pul.ActorProxy<StatefulHost> | StatefulHost;
+
+for (const backend of ["memory", "sqlite", "nats"] as const) {
+  const whyNot = backend === "nats" ? whyNoNats : undefined;
+  const run = (check: typeof takeTurns) => async () => {
+    await using stack = new AsyncDisposableStack();
+    const place = backend === "nats"
+      ? { backendOptions: { servers: stack.use(await NatsProcess.start()).address } }
+      : backend === "sqlite" && { storagePath: stack.use(await temporaryFolder()).path };
+    await check({ backend, ...place }, stack);
+  };
+  test(`the second release shares entities and jobs with today (${backend})`, run(share), whyNot);
+  if (backend === "memory") continue;
+  test(`entities and jobs of the second release open whole (${backend})`, run(takeTurns), whyNot);
+}
+
+/** The release stores and ends, today's code goes on, and the release opens the files again. */
+async function takeTurns(storage: Storage, stack: AsyncDisposableStack): Promise<void> {
+  const { host: before } = await startRelease(storage, stack);
+  await before.useEntities(0);
+  await before.putJobs(0);
+  await before.work();
+  await finish([before], 0, 0);
+  await before.leave();
+  const { host: idle } = await startRelease(storage, stack);
+  await idle.putJobs(1);
+  await idle.setTimers("stored", 1_000);
+  await idle.leave();
+
+  const today = stack.use(await StatefulHost.start(storage, {}));
+  await today.awaitTimers("stored");
+  await today.useEntities(1);
+  await today.work();
+  await finish([today], 1, 1);
+  await today.leave();
+
+  const { host: after } = await startRelease(storage, stack);
+  await after.useEntities(2);
+  await after.putJobs(2);
+  await after.work();
+  await finish([after], 2, 2);
+}
+
+/** Both host one class and work on one queue. Then each leaves its keys to the other version. */
+async function share(storage: Storage, stack: AsyncDisposableStack): Promise<void> {
+  const { host: release, addr } = await startRelease(storage, stack);
+  await release.useEntities(0);
+  const today = stack.use(await StatefulHost.start(storage, { seeds: [addr] }));
+  await today.useEntities(1);
+  await release.useEntities(2);
+  await Promise.all([today.useGateway(addr, 3), release.useGateway(today.system.addr!, 3)]);
+  await release.setTimers("shared", 0);
+  await Promise.all([today.awaitTimers("shared"), release.awaitTimers("shared")]);
+  await release.putJobs(0);
+  await Promise.all([today.putJobs(1), today.work(), release.work()]);
+  await finish([today, release], 0, 1);
+
+  await release.leave();
+  await today.useEntities(3);
+  const { host: next } = await startRelease(storage, stack, [today.system.addr!]);
+  await next.useEntities(4);
+  await today.leave();
+  await next.useEntities(5);
+}
+
+/** Waits until the hosts have done the jobs of some rounds, each once, and no others. */
+async function finish(hosts: readonly Host[], first: number, last: number): Promise<void> {
+  const rounds = Array.from({ length: last + 1 }, (_, round) => round);
+  const wanted = rounds.slice(first).flatMap((round) => [`delayed ${round}`, `due ${round}`])
+    .sort();
+  const done = async () => (await Promise.all(hosts.map((host) => host.done()))).flat().sort();
+  const failed = () => hosts[0]!.deadLetters();
+  await eventually(async () => (await done()).length >= wanted.length, PATIENT);
+  await eventually(async () => (await failed()).length > last, PATIENT);
+  assert.deepEqual(await done(), wanted);
+  assert.deepEqual(await failed(), rounds.map((round) => `RangeError: failing ${round}, 2`));
+}
+
+async function startRelease(storage: Storage, stack: AsyncDisposableStack, seeds: string[] = []) {
+  const args = [storage, seeds].map((one) => JSON.stringify(one));
+  const child = stack.use(await startWithRelease(SCRIPT, args, "second"));
+  const [control = "", addr = ""] = child.line.split(" ");
+  const options = { addr: "127.0.0.1:0", seeds: [control], logger: pul.silentLogger };
+  const system = stack.use(await pul.actorSystem(options));
+  const ref = await system.resolve("host", PATIENT);
+  const get = (_: unknown, method: string) => (...args: unknown[]) => ref.ask([method, args]);
+  return { addr, host: new Proxy({}, { get }) as pul.ActorProxy<StatefulHost> };
+}
