@@ -53,8 +53,9 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
   "lib/gateway": [
     ...["lib", "lib/world", "lib/actor", "lib/system", "lib/http", "lib/client"],
     ...["lib/wire/codec_hooks.ts", "lib/wire/decoder.ts", "lib/entity/entity.ts"],
+    ...["lib/queue/bucket_name.ts", "transports/port/request_target.ts"],
   ],
-  "lib/http": ["lib", "lib/world", "lib/actor", "lib/system"],
+  "lib/http": ["lib", "lib/world", "lib/actor", "lib/system", "transports/port/request_target.ts"],
   "lib/openai": [
     ...["lib", "lib/world", "lib/actor", "lib/system", "lib/http"],
     ...["lib/cluster/policies/cache_aware.ts", "lib/cluster/policies/policies.ts"],

@@ -8,7 +8,7 @@
  */
 
 import { errorJson } from "../gateway/plain/json.ts";
-import { type Hono, HttpApp } from "../http/http_app.ts";
+import { type Hono, HttpApp, type RouteHandler } from "../http/http_app.ts";
 import { keepOpen } from "../http/long_response_settings.ts";
 import { checkNames } from "../options.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
@@ -67,7 +67,7 @@ export function pageApp(
   }
   const app = new HttpApp(options, errorJson);
   const systems = new WeakMap<ActorSystem, ContentCache>();
-  app.route("GET", "/", async ({ req }, system) => {
+  const show: RouteHandler = async ({ req }, system) => {
     const query = new URL(req.url).searchParams;
     if (!query.has("known")) return shellResponse();
     await app.identify(req.raw);
@@ -82,12 +82,13 @@ export function pageApp(
       return new Response(null, { status: 204, headers: HEADERS });
     }
     return Response.json({ version, html: await text }, { headers: HEADERS });
-  });
-  app.route("POST", "/", async ({ req, env }, system) => {
+  };
+  const call: RouteHandler = async ({ req, env }, system) => {
     const identity = await app.identify(req.raw);
     keepOpen(req.raw, env);
-    return await answerCall(req.raw, { system, identity, allow });
-  });
+    return await answerCall(req, { system, identity, allow });
+  };
+  app.route("/", { GET: show, HEAD: show, POST: call });
   return app.hono;
 }
 

@@ -9,8 +9,8 @@ import { pathOfName } from "../address.ts";
 import { asError } from "../errors.ts";
 import { checkShape } from "../http/shape_check.ts";
 import { ClientCall } from "../http/client_call.ts";
-import type { Identity } from "../http/http_app.ts";
-import { badRequest, HttpError } from "../http/http_error.ts";
+import type { HonoRequest, Identity } from "../http/http_app.ts";
+import { badRequest, decide, HttpError } from "../http/http_error.ts";
 import { STREAM_HEADERS } from "../http/long_response_settings.ts";
 import { BODY_LIMITS, readJson } from "../http/request_body.ts";
 import { actorName } from "../survey/actor_rows.ts";
@@ -36,11 +36,11 @@ export interface Caller {
 }
 
 /** @throws {HttpError} 400 or 403. A viewer who leaves cancels the call. */
-export async function answerCall(request: Request, caller: Caller): Promise<Response> {
+export async function answerCall(request: HonoRequest, caller: Caller): Promise<Response> {
   const { system, identity: { user }, allow } = caller;
   const wanted = readCall(await readJson(request, BODY_LIMITS, hostOf(system).clock));
   const { actor, method, args } = wanted;
-  if (await allow?.({ user, actor, method, args }) !== true) {
+  if (await decide(() => allow?.({ user, actor, method, args })) !== true) {
     throw new HttpError(
       403,
       "forbidden",
@@ -48,7 +48,7 @@ export async function answerCall(request: Request, caller: Caller): Promise<Resp
     );
   }
   const left = new AbortController();
-  const lines = outcomes(wanted, caller, AbortSignal.any([left.signal, request.signal]));
+  const lines = outcomes(wanted, caller, AbortSignal.any([left.signal, request.raw.signal]));
   const body = new ReadableStream<Uint8Array>({
     async pull(controller) {
       const { done, value } = await lines.next();

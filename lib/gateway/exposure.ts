@@ -9,6 +9,7 @@
 
 import { CHANGES, isPublicName } from "../actor/classes/methods.ts";
 import { DEFAULT_NAMESPACE, lookupPath } from "../address.ts";
+import { STATE_SUFFIX } from "../queue/bucket_name.ts";
 import { isSchema, type Schema } from "./schema.ts";
 import { checkClassName, keyText } from "../entity/entity.ts";
 import type { EntityKey } from "../actor/entity_context.ts";
@@ -50,7 +51,14 @@ interface Entry {
   readonly rules: ReadonlyMap<string, Rule>;
 }
 
-const ANY_SEGMENT = "[\\p{L}\\p{N}_-]{1,64}";
+/** What a `*` matches. Topics and queues take any text as a name, but a client's has a bound. */
+const ANY_SEGMENT: Readonly<Record<TargetKind, string>> = {
+  actor: "[\\p{L}\\p{N}_-]{1,64}",
+  entity: "", // a class is always named in full
+  topic: "[^/\\p{Cc}\\p{Cs}]{1,1024}",
+  // With this ending, a name would share its storage with the job states of another queue.
+  queue: `[^/\\p{Cc}\\p{Cs}]{1,1024}(?<!\\${STATE_SUFFIX})`,
+};
 const RUNTIME_NAMESPACE = /^(?:system|queue|topics|\*)\//;
 const DEFAULT_PREFIX = new RegExp(`^${DEFAULT_NAMESPACE}/(?=[^/]*$)`);
 const HOOKS = ["onStart", "onStop", "onTerminated"];
@@ -134,7 +142,7 @@ function entriesOf(kind: TargetKind, exposed: Exposed, resumable: Resumable): En
     if (kind === "actor") checkActorName(key);
     if (kind === "entity") checkClassName(key);
     const segments = (kind === "actor" ? shortName(key) : key).split("/");
-    const source = segments.map((segment) => sourceOf(segment, key)).join("/");
+    const source = segments.map((segment) => sourceOf(kind, segment, key)).join("/");
     const rules = rulesOf(kind, key, methods, Object.hasOwn(resumable, key) ? resumable[key] : []);
     return {
       key,
@@ -145,8 +153,8 @@ function entriesOf(kind: TargetKind, exposed: Exposed, resumable: Resumable): En
   }).sort((one, other) => one.stars - other.stars);
 }
 
-function sourceOf(segment: string, key: string): string {
-  if (segment === "*") return ANY_SEGMENT;
+function sourceOf(kind: TargetKind, segment: string, key: string): string {
+  if (segment === "*") return ANY_SEGMENT[kind];
   if (!segment.includes("*")) return segment.replace(/[\\^$.+?()[\]{}|]/g, "\\$&");
   throw new TypeError(`Cannot expose "${key}": a "*" must be a whole segment, as in "rooms/*"`);
 }

@@ -4,8 +4,9 @@
  * @module
  */
 
-import { type Context, type Hono, HttpApp } from "../http/http_app.ts";
-import { notFound } from "../http/http_error.ts";
+import { pathOf } from "../../transports/port/request_target.ts";
+import { type Context, type Hono, HttpApp, type RouteHandler } from "../http/http_app.ts";
+import { notFound, wrongMethod } from "../http/http_error.ts";
 import { keepOpen } from "../http/long_response_settings.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
 import { type Caller, GatewayState } from "./calls/gateway_state.ts";
@@ -13,7 +14,7 @@ import { Connections } from "./connections/connections.ts";
 import type { Exposure, Target } from "./exposure.ts";
 import { type GatewayOptions, resolveGatewayOptions } from "./gateway_options.ts";
 import { errorJson } from "./plain/json.ts";
-import { answerCall } from "./plain/plain_call.ts";
+import { answerCall, hasUtf8Escapes } from "./plain/plain_call.ts";
 import { keepEventSource } from "./plain/stream_response.ts";
 import {
   type BunWebSocketHandler,
@@ -37,20 +38,6 @@ interface Served {
 type FindTarget = (exposure: Exposure, path: string, request: Request) => Target | undefined;
 
 const ENTITY_PATH = /^\/entities\/([^/]+)\/(.*)\/([^/]+)$/;
-
-const CALL_ROUTES: readonly (readonly ["GET" | "POST", string, FindTarget])[] = [
-  ["POST", "/actors", (exposure, path) => {
-    const slash = path.lastIndexOf("/");
-    return slash < 0
-      ? undefined
-      : exposure.find("actor", path.slice(0, slash), path.slice(slash + 1));
-  }],
-  ["GET", "/entities", findEntity],
-  ["POST", "/entities", findEntity],
-  ["GET", "/topics", (exposure, name) => exposure.find("topic", name, "read")],
-  ["POST", "/topics", (exposure, name) => exposure.find("topic", name, "write")],
-  ["POST", "/queues", (exposure, name) => exposure.find("queue", name, "write")],
-];
 
 /**
  * Makes an HTTP app through which clients reach the actors, entities, topics and queues it names.
@@ -98,45 +85,57 @@ export function gateway<User = undefined>(options: GatewayOptions<User>): Gatewa
 }
 
 function addRoutes(app: HttpApp, servedOf: (system: ActorSystem) => Served): void {
-  for (const [method, prefix, find] of CALL_ROUTES) {
-    if (method === "GET") app.hono.get(`${prefix}/:path{.+}`, keepEventSource);
-    app.route(method, `${prefix}/:path{.+}`, async (context, system) => {
-      const { gatewayState } = servedOf(system);
-      const caller = await identify(gatewayState, context);
-      keepOpen(caller.request, context.env);
-      const path = context.req.param("path") ?? "";
-      const target = find(gatewayState.settings.exposure, path, caller.request);
-      // Hono answers HEAD with the handler of GET, and would drop the stream without closing it.
-      if (target === undefined || caller.request.method === "HEAD") throw notFound(path);
-      return await answerCall(gatewayState, caller, target);
-    });
-  }
-  app.route("DELETE", "/streams/:id", async (context, system) => {
+  const call = (find: FindTarget): RouteHandler => async (context, system) => {
+    const { req, env } = context;
+    const { gatewayState } = servedOf(system);
+    const caller = await identify(gatewayState, context);
+    keepOpen(req.raw, env);
+    const path = req.param("path") ?? "";
+    const target = find(gatewayState.settings.exposure, path, req.raw);
+    if (target === undefined || !hasUtf8Escapes(pathOf(req.url))) throw notFound(path);
+    return await answerCall(gatewayState, caller, target, req);
+  };
+  const cancel: RouteHandler = async (context, system) => {
     const { gatewayState } = servedOf(system);
     const { userKey } = await identify(gatewayState, context);
     const id = context.req.param("id") ?? "";
     if (!gatewayState.store.cancel(id, userKey)) throw notFound(id, "the user has no such stream");
     return new Response(null, { status: 204 });
+  };
+  for (const prefix of ["/entities", "/topics"]) {
+    app.hono.get(`${prefix}/:path{.+}`, keepEventSource);
+  }
+  // No path has HEAD: Hono would drop the stream of GET without closing it.
+  app.route("/actors/:path{.+}", { POST: call(findActor) });
+  app.route("/entities/:path{.+}", { GET: call(findEntity), POST: call(findEntity) });
+  app.route("/topics/:path{.+}", {
+    GET: call((exposure, name) => exposure.find("topic", name, "read")),
+    POST: call((exposure, name) => exposure.find("topic", name, "write")),
   });
-  app.route(
-    "GET",
-    "/connect",
-    ({ req, env }, system) => servedOf(system).connections.get(req.raw, env),
-  );
-  app.route(
-    "POST",
-    "/connect",
-    ({ req, env }, system) => servedOf(system).connections.post(req.raw, env),
-  );
+  app.route("/queues/:path{.+}", {
+    POST: call((exposure, name) => exposure.find("queue", name, "write")),
+  });
+  app.route("/streams/:id", { DELETE: cancel });
+  app.route("/connect", {
+    GET: ({ req, env }, system) => servedOf(system).connections.get(req.raw, env),
+    POST: ({ req, env }, system) => servedOf(system).connections.post(req, env),
+  });
 }
 
 function identify(gatewayState: GatewayState, { req, env }: Context): Promise<Caller> {
   return gatewayState.identify(req.raw, () => remoteAddressOf(req.raw, env));
 }
 
+function findActor(exposure: Exposure, path: string): Target | undefined {
+  const slash = path.lastIndexOf("/");
+  if (slash < 0) return undefined;
+  return exposure.find("actor", path.slice(0, slash), path.slice(slash + 1));
+}
+
 /** Splits the URL before it is decoded, so that a `%2F` stays within its part of the key. */
 function findEntity(exposure: Exposure, path: string, request: Request): Target | undefined {
-  const { pathname } = new URL(request.url);
+  if (request.method === "GET" && !path.endsWith(`/${CHANGES}`)) throw wrongMethod("GET", ["POST"]);
+  const pathname = pathOf(request.url);
   // The path at which the app is mounted may contain "/entities/" as well.
   const start = pathname.indexOf(`/entities/${path.split("/", 1)[0]}/`);
   const [, name = "", key = "", last = ""] = ENTITY_PATH.exec(pathname.slice(start)) ?? [];

@@ -4,15 +4,25 @@
  * @module
  */
 
-import { type Context, Hono } from "hono";
+import { type Context, Hono, type HonoRequest, type Next } from "hono";
 import { cors } from "hono/cors";
+import { isAmbiguous } from "../../transports/port/request_target.ts";
 import { ActorSystem } from "../system/actor_system.ts";
 import { getSystem } from "../system/global.ts";
 import { hostOf } from "../system/services/service_host.ts";
-import { HttpError, notFound, notHandled, toHttpError, withCauseShown } from "./http_error.ts";
+import {
+  badRequest,
+  decide,
+  HttpError,
+  notFound,
+  notHandled,
+  toHttpError,
+  withCauseShown,
+  wrongMethod,
+} from "./http_error.ts";
 import { type CorsOptions, foreignOrigin, originTest } from "./origins.ts";
 
-export type { Context, Hono };
+export type { Context, Hono, HonoRequest };
 
 /** Characters of a user as JSON. The user travels with every call of its chain. */
 const MAX_USER_LENGTH = 8_192;
@@ -36,6 +46,8 @@ export interface AppOptions<User = unknown> {
    *
    * Actors get a JSON copy of the user, of at most 8 192 characters, as `context().user`. The
    * function must not read the body. Without it, everybody is let in and there is no user.
+   *
+   * A `PulsingBusinessError` with the code 401, 403 or 429 is answered with that status.
    */
   readonly identify?: (
     request: Request,
@@ -69,7 +81,6 @@ export class HttpApp {
   readonly #formatError: (error: HttpError) => string;
   readonly #allowsOrigin: (origin: string) => boolean;
   readonly #reported = new WeakSet<HttpError>();
-  readonly #paths = new Set<string>();
   readonly #routes: string[] = [];
 
   /**
@@ -87,14 +98,18 @@ export class HttpApp {
     });
   }
 
-  /** Adds a route. Its handler has to call {@link HttpApp.identify}. */
-  route(method: "GET" | "POST" | "DELETE", path: string, handler: RouteHandler): void {
+  /** Adds a path with its methods. Each handler has to call {@link HttpApp.identify}. */
+  route(path: string, methods: Readonly<Record<string, RouteHandler>>): void {
+    const handlers = new Map(Object.entries(methods));
     this.#addCors(path);
-    this.#routes.push(`${method} ${path.replace(/:.*/, "*")}`);
-    this.hono.on(method, path, async (context) => {
+    this.#routes.push(`${[...handlers.keys()].join("|")} ${path.replace(/:.*/, "*")}`);
+    this.hono.all(path, async (context, next) => {
+      const handler = handlers.get(context.req.method);
+      if (handler === undefined) return await this.#passOn(context, next, [...handlers.keys()]);
       let system: ActorSystem | undefined;
       try {
         system = this.#systemOf(context.env);
+        checkTarget(context.req.raw);
         this.#checkOrigin(context.req.raw);
         return await handler(context, system);
       } catch (error) {
@@ -108,7 +123,7 @@ export class HttpApp {
     const { identify, cors } = this.#options;
     if (identify === undefined) return { user: undefined, userJson: undefined };
     const hidesCookies = cors && !cors.credentials && foreignOrigin(request) !== undefined;
-    const user = await identify(hidesCookies ? withoutCookies(request) : request);
+    const user = await decide(() => identify(hidesCookies ? withoutCookies(request) : request));
     if (!user && user !== 0) {
       const message = "Cannot identify the user: the credentials are missing or not valid";
       throw new HttpError(401, "unauthenticated", message);
@@ -131,6 +146,19 @@ export class HttpApp {
     return this.#options.exposeErrors ? withCauseShown(error) : error;
   }
 
+  /** An app that this one is added to may have the method. If it has no more handlers, it is 405. */
+  async #passOn(context: Context, next: Next, allowed: readonly string[]): Promise<Response> {
+    const { req } = context;
+    const ownIndex = req.routeIndex;
+    const passing = next();
+    const isLast = req.routeIndex === ownIndex; // a later handler would have begun by now
+    await passing;
+    if (isLast && context.res.status === 404) {
+      context.res = this.#errorResponse(wrongMethod(req.method, allowed));
+    }
+    return context.res;
+  }
+
   #systemOf(env: unknown): ActorSystem {
     const { system } = Object(env);
     if (system instanceof ActorSystem) return system;
@@ -144,14 +172,14 @@ export class HttpApp {
   #checkOrigin(request: Request): void {
     const origin = foreignOrigin(request);
     if (origin === undefined || this.#allowsOrigin(origin)) return;
-    const message = `Cannot serve a page of "${origin}": the option "cors" does not allow it`;
+    const message = `Cannot serve a page of "${origin}": the option "cors" does not allow it. ` +
+      `If it is the app's own page, let the proxy pass on "Host" or set "X-Forwarded-Host"`;
     throw new HttpError(403, "forbidden", message);
   }
 
   /** Per path, so that it does not apply to the routes of an app that this one is added to. */
   #addCors(path: string): void {
-    if (this.#options.cors === undefined || this.#paths.has(path)) return;
-    this.#paths.add(path);
+    if (this.#options.cors === undefined) return;
     const middleware = cors({
       origin: (origin) => origin !== "" && this.#allowsOrigin(origin) ? origin : null,
       credentials: this.#options.cors.credentials ?? false,
@@ -172,6 +200,12 @@ export class HttpApp {
 /** Whether a request asks for a WebSocket. */
 export function wantsWebSocket(request: Request): boolean {
   return /\bwebsocket\b/i.test(request.headers.get("upgrade") ?? "");
+}
+
+/** `Deno.serve` and `Bun.serve` put whatever a client sends into the URL of a request. */
+function checkTarget({ headers, url }: Request): void {
+  if (!isAmbiguous(headers.get("host"), url) && URL.canParse(url)) return;
+  throw badRequest('its "Host" is malformed, or its path has a backslash, "." or ".."');
 }
 
 function withoutCookies(request: Request): Request {

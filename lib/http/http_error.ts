@@ -26,18 +26,26 @@ export interface ErrorBody {
   readonly stack?: string;
 }
 
+/** What an {@link HttpError} may have besides its status, kind and message. */
+interface Extras extends Omit<ErrorBody, "kind" | "message">, ErrorOptions {
+  /** Headers in addition to those of the status. */
+  readonly headers?: Readonly<Record<string, string>>;
+}
+
 /** A failure with its status. Everything in it but the cause may be shown to the client. */
 export class HttpError extends Error {
   readonly status: number;
   readonly body: ErrorBody;
   /** What the error behind it says to a caller on a node; `undefined` if there is none. */
   retryable: boolean | undefined;
+  /** The headers that tell a client what to do next. */
+  readonly headers: Readonly<Record<string, string>>;
 
   constructor(
     status: number,
     kind: ErrorKind,
     message: string,
-    { cause, ...fields }: Omit<ErrorBody, "kind" | "message"> & ErrorOptions = {},
+    { cause, headers, ...fields }: Extras = {},
   ) {
     super(message, { cause });
     this.status = status;
@@ -45,16 +53,15 @@ export class HttpError extends Error {
     // A shutdown is final for its own node only: a client can go to another gateway.
     const isLeaving = status === 503 && kind === "shutdown";
     this.retryable = isPulsingError(cause) && !isLeaving ? cause.retryable : undefined;
+    this.headers = { ...headersOf(status), ...headers };
   }
+}
 
-  /** The headers that tell a client what to do next. */
-  get headers(): Record<string, string> {
-    const { status } = this;
-    if (status === 429 || status === 503) return { "retry-after": "1" };
-    if (status === 401) return { "www-authenticate": "Bearer" };
-    if (status === 408) return { connection: "close" };
-    return status >= 500 ? { "x-should-retry": "false" } : {};
-  }
+function headersOf(status: number): Record<string, string> {
+  if (status === 429 || status === 503) return { "retry-after": "1" };
+  if (status === 401) return { "www-authenticate": "Bearer" };
+  if (status === 408) return { connection: "close" };
+  return status >= 500 ? { "x-should-retry": "false" } : {};
 }
 
 /** 400: the request is malformed. */
@@ -71,6 +78,12 @@ export function notFound(what: string, why = "it does not exist or is not expose
   return new HttpError(404, "actor-not-found", `Cannot find "${what.slice(0, 256)}": ${why}`);
 }
 
+/** 405: the path has other methods. */
+export function wrongMethod(method: string, allowed: readonly string[]): HttpError {
+  const message = `Cannot accept ${method} on this path: expected ${allowed.join(" or ")}`;
+  return new HttpError(405, "invalid-message", message, { headers: { allow: allowed.join(", ") } });
+}
+
 /** 413 or 429: a limit is reached. */
 export function overLimit(status: 413 | 429, name: string, value: number): HttpError {
   const message = `Cannot accept the request: it exceeds the limit "${name}" of ${value}`;
@@ -83,6 +96,18 @@ export function notHandled(cause: unknown): HttpError {
   return kind === "mailbox-full" || kind === "limit-exceeded"
     ? new HttpError(429, kind, "Cannot take the call: the service is full", { cause })
     : new HttpError(503, kind, "Cannot take the call: the service is unavailable", { cause });
+}
+
+/** Runs `identify` or `allow`. Their business errors 401, 403 and 429 get that status. */
+export async function decide<T>(decision: () => T | Promise<T>): Promise<T> {
+  try {
+    return await decision();
+  } catch (error) {
+    if (!(error instanceof PulsingBusinessError)) throw error;
+    const { message, code, details } = error;
+    if (code !== 401 && code !== 403 && code !== 429) throw error;
+    throw new HttpError(code, "business", message, { code, details });
+  }
 }
 
 /** The answer for anything that was thrown. It hides the messages that were not meant for clients. */

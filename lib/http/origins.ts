@@ -45,16 +45,34 @@ export function originTest(cors: CorsOptions = { origin: [] }): (origin: string)
   return (candidate) => origins.has(candidate);
 }
 
-/** The origin of the page that made a request, unless that is the app's own or there is no page. */
-export function foreignOrigin(request: Request): string | undefined {
-  const { headers } = request;
+/**
+ * The origin of the page that made a request, unless that is the app's own or there is no page.
+ *
+ * Browsers send `Sec-Fetch-Site` neither with a WebSocket nor over plain HTTP. Then the page must
+ * have the host that the browser asked for. A foreign page cannot forge that: it cannot set `Host`,
+ * and can set the headers of proxies only after a preflight has allowed it.
+ */
+export function foreignOrigin({ headers, url }: Request): string | undefined {
   const origin = headers.get("origin");
   if (origin === null) return undefined;
-  const site = headers.get("sec-fetch-site"); // also right behind a proxy that changes the host
+  const site = headers.get("sec-fetch-site");
   if (site !== null) return site === "same-origin" ? undefined : origin;
-  const page = URL.parse(origin);
-  const own = new URL(request.url);
-  // Behind a proxy that terminates TLS, the app's own page has HTTPS and the request has not.
-  const isOwn = page?.host === own.host && [own.protocol, "https:"].includes(page.protocol);
+  const [, scheme, page] = /^(https?):\/\/(.+)$/.exec(origin) ?? [];
+  // A page with HTTPS may have come through a proxy that terminates TLS and does not say so.
+  const isDowngraded = scheme === "http" &&
+    (url.startsWith("https:") || forwarded(headers, "proto") === "https");
+  const hosts = [
+    headers.get("host")?.toLowerCase() ?? new URL(url).host,
+    forwarded(headers, "host"),
+  ];
+  const isOwn = page !== undefined && !isDowngraded &&
+    hosts.some((host) => host === page || host?.replace(/:(?:80|443)$/, "") === page);
   return isOwn ? undefined : origin;
+}
+
+/** What the first proxy on the way has seen. */
+function forwarded(headers: Headers, name: "host" | "proto"): string | undefined {
+  const value = headers.get(`x-forwarded-${name}`) ??
+    headers.get("forwarded")?.match(new RegExp(`^(?:[^,]*; *)?${name}="?([^";,]+)`, "i"))?.[1];
+  return value?.split(",", 1)[0]?.trim().toLowerCase();
 }

@@ -4,13 +4,17 @@
  * @module
  */
 
+import { asError } from "../errors.ts";
 import type { Clock } from "../world/clock.ts";
+import { decodeText } from "../world/text_decoding.ts";
+import { brokenOff, openBody } from "./body_stream.ts";
+import type { HonoRequest } from "./http_app.ts";
 import { badRequest, HttpError, overLimit } from "./http_error.ts";
 
 /** The bounds of a request body. */
 export interface BodyLimits {
   /**
-   * Bytes of a request body. A larger one gets 413.
+   * Bytes of a request body, before and after it is decompressed. A larger one gets 413.
    *
    * @default 1_048_576 (1 MiB)
    */
@@ -26,26 +30,34 @@ export interface BodyLimits {
 /** The defaults of {@link BodyLimits}. */
 export const BODY_LIMITS: BodyLimits = { maxBodyBytes: 1_048_576, bodyTimeoutMs: 10_000 };
 
-const decoder = new TextDecoder("utf-8", { fatal: true });
-
 /**
  * Reads a JSON body; an empty body is `undefined`.
  *
- * @throws {HttpError} 400, 408 or 413.
+ * @throws {HttpError} 400, 408, 413 or 415.
  */
 export async function readJson(
-  request: Request,
+  request: HonoRequest,
   limits: BodyLimits,
   clock: Clock,
 ): Promise<unknown> {
   const bytes = await readBytes(request, limits, clock);
-  return bytes.length === 0 ? undefined : parseJson(bytes);
+  const text = readText(() => decodeText(bytes));
+  return text === "" ? undefined : parseJson(text);
 }
 
-/** @throws {HttpError} 400: it is not JSON in UTF-8. */
-export function parseJson(json: Uint8Array | string): unknown {
+/** @throws {HttpError} 400, with the line: the bytes that `decode` reads are not valid text. */
+export function readText<T>(decode: () => T): T {
   try {
-    return JSON.parse(typeof json === "string" ? json : decoder.decode(json));
+    return decode();
+  } catch (error) {
+    throw badRequest(asError(error).message);
+  }
+}
+
+/** @throws {HttpError} 400: it is not JSON. */
+export function parseJson(json: string): unknown {
+  try {
+    return JSON.parse(json);
   } catch {
     throw badRequest("it is not valid JSON");
   }
@@ -54,29 +66,29 @@ export function parseJson(json: Uint8Array | string): unknown {
 /**
  * Reads a whole body.
  *
- * @throws {HttpError} 400, 408 or 413.
+ * @throws {HttpError} 400, 408, 413 or 415.
  */
 export async function readBytes(
-  request: Request,
+  request: HonoRequest,
   limits: BodyLimits,
   clock: Clock,
 ): Promise<Uint8Array> {
   const { maxBodyBytes, bodyTimeoutMs } = limits;
-  const { headers } = request;
+  const { headers, bodyUsed } = request.raw;
   const length = Number(headers.get("content-length"));
-  if (length > maxBodyBytes) throw overLimit(413, "maxBodyBytes", maxBodyBytes);
+  const isPlain = !bodyUsed && !headers.has("transfer-encoding") &&
+    !headers.has("content-encoding");
   // The server ends such a body at its length, and reads it faster without a stream.
-  if (length > 0 && !headers.has("transfer-encoding") && !headers.has("content-encoding")) {
-    const whole = await inTime(request.arrayBuffer(), bodyTimeoutMs, clock);
+  if (isPlain && length > 0 && length <= maxBodyBytes) {
+    const whole = await inTime(request.raw.arrayBuffer().catch(brokenOff), bodyTimeoutMs, clock);
     if (whole.byteLength > maxBodyBytes) throw overLimit(413, "maxBodyBytes", maxBodyBytes);
     return new Uint8Array(whole);
   }
-  const reader = request.body?.getReader();
-  if (reader === undefined) return new Uint8Array();
+  const { chunks, cancel } = openBody(request, { name: "maxBodyBytes", maxBytes: maxBodyBytes });
   try {
-    return await inTime(readAll(reader, maxBodyBytes), bodyTimeoutMs, clock);
+    return await inTime(readAll(chunks), bodyTimeoutMs, clock);
   } catch (error) {
-    reader.cancel().catch(() => {}); // the body may have failed by itself
+    void cancel();
     throw error;
   }
 }
@@ -84,18 +96,12 @@ export async function readBytes(
 /**
  * Waits for a part of a body.
  *
- * @throws {HttpError} 408: it is late. 400: the body broke off.
+ * @throws {HttpError} 408: it is late.
  */
 export function inTime<T>(reading: Promise<T>, timeoutMs: number, clock: Clock): Promise<T> {
   return new Promise((resolve, reject) => {
     const timer = clock.setTimer(() => reject(tooSlow(timeoutMs)), timeoutMs);
-    reading.then((value) => {
-      timer.cancel();
-      resolve(value);
-    }, (error) => {
-      timer.cancel();
-      reject(error instanceof HttpError ? error : badRequest("its body broke off"));
-    });
+    reading.then(resolve, reject).finally(() => timer.cancel());
   });
 }
 
@@ -105,21 +111,18 @@ export function tooSlow(timeoutMs: number): HttpError {
   return new HttpError(408, "timeout", message);
 }
 
-async function readAll(
-  reader: Pick<ReadableStreamDefaultReader<Uint8Array>, "read" | "cancel">,
-  maxBytes: number,
-): Promise<Uint8Array> {
+async function readAll(chunks: AsyncIterable<Uint8Array>): Promise<Uint8Array> {
   let bytes: Uint8Array = new Uint8Array();
   let length = 0;
-  for (let next; !(next = await reader.read()).done; length += next.value.length) {
-    const end = length + next.value.length;
-    if (end > maxBytes) throw overLimit(413, "maxBodyBytes", maxBytes);
+  for await (const chunk of chunks) {
+    const end = length + chunk.length;
     if (end > bytes.length) {
       const larger = new Uint8Array(Math.max(end, 2 * length));
       larger.set(bytes);
       bytes = larger;
     }
-    bytes.set(next.value, length);
+    bytes.set(chunk, length);
+    length = end;
   }
   return bytes.subarray(0, length);
 }

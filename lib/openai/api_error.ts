@@ -43,14 +43,8 @@ export function invalidAnswer(why: string): HttpError {
   return new HttpError(500, "actor-error", cause.message, { cause });
 }
 
-/** 503 from a router that shuts down. */
-export class DrainingError extends HttpError {
-  constructor() {
-    super(503, "shutdown", "Cannot take the request: the server is shutting down");
-  }
-
-  /** Closes the connection, so that the client's retry can reach another router. */
-  override get headers(): Record<string, string> {
-    return { ...super.headers, connection: "close" };
-  }
+/** 503 from a router that shuts down. The connection closes, so a retry can reach another router. */
+export function draining(): HttpError {
+  const message = "Cannot take the request: the server is shutting down";
+  return new HttpError(503, "shutdown", message, { headers: { connection: "close" } });
 }

@@ -4,7 +4,13 @@
  * @module
  */
 
-import { type Context, type Hono, HttpApp } from "../http/http_app.ts";
+import {
+  type Context,
+  type Hono,
+  type HonoRequest,
+  HttpApp,
+  type RouteHandler,
+} from "../http/http_app.ts";
 import { keepOpen } from "../http/long_response_settings.ts";
 import { readJson } from "../http/request_body.ts";
 import { hostOf } from "../system/services/service_host.ts";
@@ -77,8 +83,8 @@ class OpenaiApp<User> {
     const catalog = this.#catalog = new Catalog(settings, options.allow);
     this.#limits = settings.limits;
     this.http = new HttpApp(options, (error) => JSON.stringify(errorBody(error)));
-    this.#route("POST", "/v1/chat/completions", (visit) => this.#chat(visit));
-    this.#route("POST", "/v1/embeddings", (visit) => this.#embed(visit));
+    this.#route("POST", "/v1/chat/completions", (visit, { req }) => this.#chat(visit, req));
+    this.#route("POST", "/v1/embeddings", (visit, { req }) => this.#embed(visit, req));
     this.#route("GET", "/v1/models", async (visit) => Response.json(await catalog.list(visit)));
     this.#route("GET", "/v1/models/:name{.+}", async (visit, { req }) => {
       const model = await catalog.find(req.param("name") ?? "", visit);
@@ -87,15 +93,16 @@ class OpenaiApp<User> {
   }
 
   #route(method: "GET" | "POST", path: string, handler: Handler): void {
-    this.http.route(method, path, async (context, system) => {
+    const answer: RouteHandler = async (context, system) => {
       const request = context.req.raw;
       keepOpen(request, context.env);
       return await handler({ system, request, ...await this.http.identify(request) }, context);
-    });
+    };
+    this.http.route(path, method === "GET" ? { GET: answer, HEAD: answer } : { POST: answer });
   }
 
-  async #chat(visit: Visit): Promise<Response> {
-    const request = chatRequestOf(await this.#bodyOf(visit));
+  async #chat(visit: Visit, req: HonoRequest): Promise<Response> {
+    const request = chatRequestOf(await this.#bodyOf(visit, req));
     const routed = new RoutedRequest(await this.#catalog.find(request.model, visit), visit);
     const report = (error: unknown) =>
       this.http.report(error, visit.system, { model: request.model });
@@ -109,8 +116,8 @@ class OpenaiApp<User> {
     }
   }
 
-  async #embed(visit: Visit): Promise<Response> {
-    const request = embeddingRequestOf(await this.#bodyOf(visit));
+  async #embed(visit: Visit, req: HonoRequest): Promise<Response> {
+    const request = embeddingRequestOf(await this.#bodyOf(visit, req));
     const routed = new RoutedRequest(await this.#catalog.find(request.options.model, visit), visit);
     const args = [request.texts, request.options];
     try {
@@ -122,7 +129,7 @@ class OpenaiApp<User> {
     }
   }
 
-  #bodyOf({ request, system }: Visit): Promise<unknown> {
-    return readJson(request, this.#limits, hostOf(system).clock);
+  #bodyOf({ system }: Visit, req: HonoRequest): Promise<unknown> {
+    return readJson(req, this.#limits, hostOf(system).clock);
   }
 }

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { HttpError } from "../http/http_error.ts";
+import { decide, HttpError } from "../http/http_error.ts";
 import { InFlightCalls } from "../system/resolving/in_flight_calls.ts";
 import { hostOf } from "../system/services/service_host.ts";
 import { unknownModel } from "./api_error.ts";
@@ -38,7 +38,14 @@ export class Catalog<User> {
   /** The body of `/v1/models`. */
   async list(visit: Visit): Promise<object> {
     const models = [...this.#models.values()];
-    const allowed = await Promise.all(models.map(({ name }) => this.#allows(name, visit)));
+    const allowed = await Promise.all(
+      models.map(({ name }) =>
+        this.#allows(name, visit).catch((error) => {
+          if (error instanceof HttpError && error.status === 403) return false;
+          throw error;
+        })
+      ),
+    );
     const data = models.filter((_, at) => allowed[at]).map((model) => this.describe(model, visit));
     return { object: "list", data };
   }
@@ -51,6 +58,7 @@ export class Catalog<User> {
 
   async #allows(model: string, { user, request }: Visit): Promise<boolean> {
     const access = { user: user as User, model, request }; // `identify` has returned it
-    return this.#allow === undefined || await this.#allow(access) === true;
+    const allow = this.#allow;
+    return allow === undefined || await decide(() => allow(access)) === true;
   }
 }

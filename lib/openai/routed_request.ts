@@ -9,7 +9,7 @@ import { ClientCall } from "../http/client_call.ts";
 import { HttpError } from "../http/http_error.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
 import { hostOf } from "../system/services/service_host.ts";
-import { DrainingError } from "./api_error.ts";
+import { draining } from "./api_error.ts";
 import { Attempt } from "./attempt.ts";
 import { type Failure, failureOf } from "./failover_decision.ts";
 import type { ChatMessage } from "./model.ts";
@@ -44,7 +44,7 @@ export class RoutedRequest {
   /** @throws {HttpError} 503: the system is shutting down. */
   constructor(model: ModelInstances, visit: Visit) {
     const { system, request } = visit;
-    if (hostOf(system).draining.aborted) throw new DrainingError();
+    if (hostOf(system).draining.aborted) throw draining();
     this.#model = model;
     this.#visit = visit;
     this.#work = hostOf(system).onShutdown("finish", () => this.#drain());

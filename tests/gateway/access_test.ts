@@ -68,7 +68,6 @@ test("gateway: of all actors, methods, attributes and hooks only the named metho
       "GET /topics/events",
       "POST /topics/news",
       "POST /queues/jobs",
-      "GET /actors/desk/add",
     ]
   ) {
     const [method = "", path = ""] = request.split(" ");

@@ -56,7 +56,7 @@ test("gateway: the key of an entity comes from the URL, and allow sees the same 
     `${"x".repeat(1_100)}/about`,
   ];
   for (const path of hidden) assert.equal(await post(`Room/${path}`), "404 actor-not-found");
-  assert.match(await brief(fetch(`${site.url}/entities/Room/a/about`, by("ann"))), /^404/);
+  assert.match(await brief(fetch(`${site.url}/entities/Room/a/about`, by("ann"))), /^405/);
   for (const [name, method] of [["Room", "onIdle"], ["*", "say"]] as const) {
     assert.throws(() => gateway({ entities: { [name]: [method] } }), TypeError);
   }

@@ -11,7 +11,8 @@ test("gateway: a wrong request is told what was expected", async () => {
   const cases: [path: string, init: RequestInit, message: RegExp][] = [
     ["note?args=[1]", {}, /octet-stream/],
     ["note", { headers: { "content-type": "image/png" } }, /octet-stream/],
-    ["note", { method: "PUT" }, /"PUT \/actors\/desk\/note".*POST \/actors/],
+    ["note", { method: "PUT" }, /PUT .*expected POST/],
+    ["/actor/desk/note", {}, /"POST \/actor\/desk\/note".*POST \/actors/],
     ["nope", {}, /"desk\/nope"/],
     ["/queues/jobs", { body: "{}" }, /column "id"/],
   ];

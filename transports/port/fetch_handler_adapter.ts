@@ -7,6 +7,7 @@
 import { type IncomingMessage, type ServerResponse, STATUS_CODES } from "node:http";
 import type { Duplex } from "node:stream";
 import { refuse } from "./refusal.ts";
+import { urlOf } from "./request_target.ts";
 
 /** The largest request body in bytes; a larger one is refused with 413. */
 const MAX_BODY_BYTES = 1_048_576;
@@ -125,17 +126,16 @@ export function toRequest(
   content: Uint8Array<ArrayBuffer> | ReadableStream<Uint8Array> | null,
   signal: AbortSignal | null = null,
 ): Request | undefined {
-  const { method = "GET", url = "/", socket } = incoming;
-  const origin = `${"encrypted" in socket && socket.encrypted ? "https" : "http"}://${
-    incoming.headers.host ?? "localhost"
-  }`;
+  const { method = "GET", url: target = "/", socket } = incoming;
+  const scheme = "encrypted" in socket && socket.encrypted ? "https" : "http";
+  const url = urlOf(scheme, incoming.headers.host ?? "localhost", target);
   const body = method === "GET" || method === "HEAD" ? null : content;
   const headers = Object.entries(incoming.headers).map((
     [name, value],
   ): [string, string] => [name, `${value}`]);
   const init = { method, headers, body, signal, duplex: "half" as const };
   try {
-    return new Request(new URL(url, origin).href, init);
+    return url === undefined ? undefined : new Request(url, init);
   } catch {
     return undefined;
   }

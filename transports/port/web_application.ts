@@ -16,6 +16,7 @@ import { endsWithin, systemClock } from "../../lib/world/clock.ts";
 import { makeUpgradeServer, type UpgradeServer, type WebSocketLike } from "../websockets/ws.ts";
 import { answerOnSocket, toRequest } from "./fetch_handler_adapter.ts";
 import { refuse } from "./refusal.ts";
+import { pathOf } from "./request_target.ts";
 import { exchange } from "./web_exchange.ts";
 
 /** Milliseconds for the last bytes of a response or a WebSocket that is being closed. */
@@ -44,8 +45,8 @@ export class WebApplication {
   }
 
   /** Whether a request is for the application. */
-  serves({ url = "/" }: IncomingMessage): boolean {
-    return this.#application.serves(url.split("?", 1)[0] ?? url);
+  serves({ url }: IncomingMessage): boolean {
+    return this.#application.serves(pathOf(url));
   }
 
   /** Answers a request, and then waits for the next one. */

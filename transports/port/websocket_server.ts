@@ -11,6 +11,7 @@ import type { Connection, ListenOptions } from "../../lib/contracts/transport.ts
 import type { HttpSocket } from "./http_sockets.ts";
 import { joinBytes, protocolOf } from "./protocol.ts";
 import { fail, refuse } from "./refusal.ts";
+import { pathOf } from "./request_target.ts";
 import type { SocketEnd } from "../sockets/socket_connection.ts";
 import { WebSocketConnection } from "../websockets/websocket_connection.ts";
 import { tunnelOf } from "../websockets/websocket_tunnel.ts";
@@ -39,10 +40,7 @@ export function acceptUpgrades(
   let isClosed = false;
   let server: Promise<UpgradeServer> | undefined;
   const upgrade: NodeUpgrades["upgrade"] = (request, socket, head) => {
-    const path = URL.parse(request.url ?? "/", "http://localhost")?.pathname;
-    if (path !== WEBSOCKET_PATH) {
-      return refuse(socket, path === undefined ? "400 Bad Request" : "404 Not Found");
-    }
+    if (pathOf(request.url) !== WEBSOCKET_PATH) return refuse(socket, "404 Not Found");
     // Only browsers send this header, and they let any page open a WebSocket, even to loopback.
     if (request.headers.origin !== undefined) return refuse(socket, "403 Forbidden");
     const remoteAddress = `${request.socket.remoteAddress}:${request.socket.remotePort}`;

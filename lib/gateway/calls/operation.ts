@@ -9,7 +9,7 @@
 import { ReplyStream } from "../../actor/reply_stream.ts";
 import { PulsingTimeoutError } from "../../errors.ts";
 import { ClientCall } from "../../http/client_call.ts";
-import { badRequest, HttpError } from "../../http/http_error.ts";
+import { badRequest, decide, HttpError } from "../../http/http_error.ts";
 import type { Timer } from "../../world/clock.ts";
 import { hasMethods, type Target } from "../exposure.ts";
 import { validate } from "../schema.ts";
@@ -203,7 +203,7 @@ export class Operation<T extends Encoded> implements Work {
     const { kind, name: actor, key, method } = this.#request.target;
     if (allow === undefined) return;
     const call = { request, user, kind, actor, method, args };
-    if (await allow(key === undefined ? call : { ...call, key }) === true) return;
+    if (await decide(() => allow(key === undefined ? call : { ...call, key })) === true) return;
     throw new HttpError(
       403,
       "forbidden",

@@ -5,8 +5,9 @@
  */
 
 import { CONNECTION_HEADER, MAX_MESSAGE_BYTES, PIECE_BYTES } from "../../client/protocol/frames.ts";
-import { wantsWebSocket } from "../../http/http_app.ts";
-import { badRequest, notFound, overLimit } from "../../http/http_error.ts";
+import { openBody } from "../../http/body_stream.ts";
+import { type HonoRequest, wantsWebSocket } from "../../http/http_app.ts";
+import { badRequest, notFound } from "../../http/http_error.ts";
 import { keepOpen, STREAM_HEADERS } from "../../http/long_response_settings.ts";
 import { inTime, readBytes } from "../../http/request_body.ts";
 import type { AcceptedSocket } from "../../contracts/http_handler.ts";
@@ -40,13 +41,13 @@ export class Connections {
   }
 
   /** Opens a connection whose frames are the response, or takes frames for such a connection. */
-  async post(request: Request, env: unknown): Promise<Response> {
-    const id = request.headers.get(CONNECTION_HEADER);
-    if (id === null) return this.#openResponse(request, env);
+  async post(request: HonoRequest, env: unknown): Promise<Response> {
+    const id = request.raw.headers.get(CONNECTION_HEADER);
+    if (id === null) return this.#openResponse(request.raw, env);
     const { settings: { limits: { bodyTimeoutMs } }, resources: { clock } } = this.#gatewayState;
     const connection = this.#find(id);
-    const isLong = Number(request.headers.get("content-length") ?? Infinity) > PIECE_BYTES;
-    if (isLong && request.body && !request.bodyUsed) await this.#readInPieces(request.body, id);
+    const isLong = Number(request.header("content-length") ?? Infinity) > PIECE_BYTES;
+    if (isLong) await this.#readInPieces(request, id);
     else {
       const limits = { maxBodyBytes: MAX_MESSAGE_BYTES, bodyTimeoutMs };
       connection.onBytes(await readBytes(request, limits, clock));
@@ -61,20 +62,18 @@ export class Connections {
   }
 
   /** On a slow line, the whole body may take longer than `bodyTimeoutMs`. Only a gap may not. */
-  async #readInPieces(body: ReadableStream<Uint8Array>, id: string): Promise<void> {
+  async #readInPieces(request: HonoRequest, id: string): Promise<void> {
     const { settings: { limits: { bodyTimeoutMs } }, resources: { clock } } = this.#gatewayState;
-    const reader = body.getReader();
+    const { chunks, cancel } = openBody(request, {
+      name: "maxBodyBytes",
+      maxBytes: MAX_MESSAGE_BYTES,
+      wait: (reading) => inTime(reading, bodyTimeoutMs, clock),
+    });
     try {
-      for (let length = 0;;) {
-        const { done, value } = await inTime(reader.read(), bodyTimeoutMs, clock);
-        if (done) return;
-        length += value.length;
-        if (length > MAX_MESSAGE_BYTES) throw overLimit(413, "maxBodyBytes", MAX_MESSAGE_BYTES);
-        this.#find(id).onBytes(value);
-      }
+      for await (const chunk of chunks) this.#find(id).onBytes(chunk);
     } catch (error) {
       this.#byId.get(id)?.abort(error); // a part of its frames is missing
-      reader.cancel().catch(() => {}); // the body may have failed by itself
+      void cancel();
       throw error;
     }
   }

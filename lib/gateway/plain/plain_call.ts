@@ -4,7 +4,7 @@
  * @module
  */
 
-import { wantsWebSocket } from "../../http/http_app.ts";
+import { type HonoRequest, wantsWebSocket } from "../../http/http_app.ts";
 import { badRequest } from "../../http/http_error.ts";
 import { parseJson, readJson } from "../../http/request_body.ts";
 import { Operation } from "../calls/operation.ts";
@@ -25,6 +25,7 @@ export async function answerCall(
   gatewayState: GatewayState,
   caller: Caller,
   target: Target,
+  req: HonoRequest,
 ): Promise<Response> {
   const { request } = caller;
   const { headers } = request;
@@ -37,7 +38,7 @@ export async function answerCall(
     traceparent: headers.get("traceparent") ?? undefined,
     lastItemId: headers.get("last-event-id") || undefined,
     encode: toJson,
-    readArgs: () => readArgs(request, target, gatewayState, (reason) => operation.abort(reason)),
+    readArgs: () => readArgs(req, target, gatewayState, (reason) => operation.abort(reason)),
   });
   const onLeft = () => operation.detach();
   const { clock } = gatewayState.resources;
@@ -45,7 +46,7 @@ export async function answerCall(
   const outcome = await operation.run().finally(() => timer.cancel());
   if ("value" in outcome) return new Response(outcome.value, JSON_RESPONSE);
   watch(request, onLeft);
-  const format = headers.get("accept")?.includes(LINES.contentType) ? LINES : EVENTS;
+  const format = headers.get("accept")?.toLowerCase().includes(LINES.contentType) ? LINES : EVENTS;
   return streamResponse(outcome, { format, gatewayState, operation, caller });
 }
 
@@ -61,20 +62,21 @@ function timeoutOf(header: string | null): number | undefined {
 }
 
 async function readArgs(
-  request: Request,
+  request: HonoRequest,
   { kind }: Target,
   gatewayState: GatewayState,
   abort: (reason: unknown) => unknown,
 ): Promise<unknown> {
   if (request.method === "GET") return [];
-  const form = hasMethods(kind) ? uploadForm(request.headers.get("content-type")) : undefined;
+  const type = request.header("content-type")?.toLowerCase() ?? "";
+  const form = hasMethods(kind) ? uploadForm(type) : undefined;
   if (form !== undefined) {
-    const others = checkShape(parseJson(new URL(request.url).searchParams.get("args") ?? "[]"));
+    const others = argsInQuery(request.url);
     return Array.isArray(others)
       ? [...others, uploadOf(request, form, gatewayState, abort)]
       : others;
   }
-  if (hasMethods(kind) && looksLikeUpload(request)) {
+  if (hasMethods(kind) && looksLikeUpload(request.url, type)) {
     throw badRequest(
       `an upload and "?args" need the type application/octet-stream or ${LINES.contentType}`,
     );
@@ -87,12 +89,27 @@ async function readArgs(
   return [value];
 }
 
-function looksLikeUpload({ url, headers }: Request): boolean {
-  return /[?&]args=/.test(url) ||
-    /^(?:multipart|image|audio|video)\//.test(headers.get("content-type") ?? "");
+function argsInQuery(url: string): unknown {
+  const { search, searchParams } = new URL(url);
+  if (!hasUtf8Escapes(search)) throw badRequest("the escapes in its query are not valid UTF-8");
+  return checkShape(parseJson(searchParams.get("args") ?? "[]"));
 }
 
-function uploadForm(contentType: string | null): "bytes" | "lines" | undefined {
-  if (contentType?.startsWith("application/octet-stream")) return "bytes";
-  return contentType?.startsWith(LINES.contentType) ? "lines" : undefined;
+/** Whether the escaped bytes in a part of a URL are text. Parsers would garble them otherwise. */
+export function hasUtf8Escapes(part: string): boolean {
+  try {
+    part.match(/(?:%[\da-f]{2})+/gi)?.forEach((escapes) => decodeURIComponent(escapes));
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+function looksLikeUpload(url: string, type: string): boolean {
+  return /[?&]args=/.test(url) || /^(?:multipart|image|audio|video)\//.test(type);
+}
+
+function uploadForm(type: string): "bytes" | "lines" | undefined {
+  if (type.startsWith("application/octet-stream")) return "bytes";
+  return type.startsWith(LINES.contentType) ? "lines" : undefined;
 }

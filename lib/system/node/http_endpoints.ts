@@ -72,10 +72,8 @@ export function answerHttp(
     return Response.json({ error: "not found" }, { status: 404 });
   }
   if (request.method !== "GET" && request.method !== "HEAD") {
-    return Response.json({ error: "method not allowed" }, {
-      status: 405,
-      headers: { allow: "GET" },
-    });
+    const headers = { allow: "GET, HEAD" };
+    return Response.json({ error: "method not allowed" }, { status: 405, headers });
   }
   if (pathname === "/metrics") return answerScrape(request, metrics);
   if (isHealth) return Response.json({ status: "ok", ...state });

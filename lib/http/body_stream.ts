@@ -1,0 +1,118 @@
+/**
+ * The bytes of a request body: decompressed, bounded, and also if a middleware has read them.
+ *
+ * @module
+ */
+
+import { pipeline, type Transform } from "node:stream";
+import { createGunzip, createInflate } from "node:zlib";
+import type { HonoRequest } from "./http_app.ts";
+import { badRequest, HttpError, overLimit } from "./http_error.ts";
+
+/**
+ * These grow a thousandfold at most. With Brotli or Zstandard, one packet could fill any limit.
+ *
+ * `DecompressionStream` does not fit: on Deno it inflates a whole chunk before a limit can apply.
+ */
+const INFLATERS: ReadonlyMap<string, () => Transform> = new Map([
+  ["gzip", createGunzip],
+  ["x-gzip", createGunzip],
+  ["deflate", createInflate],
+]);
+
+type Chunks = AsyncGenerator<Uint8Array, undefined>;
+
+/** How a body is bounded. */
+export interface BodyBounds {
+  /** The name of the limit that `maxBytes` comes from. */
+  readonly name: string;
+  /** Holds for the bytes that arrive, and for those that they decompress to. */
+  readonly maxBytes: number;
+  /** Bounds each wait for the client. */
+  readonly wait?: <T>(reading: Promise<T>) => Promise<T>;
+}
+
+/** A body that is read, and decompressed, only as fast as its chunks are taken. */
+export interface OpenBody {
+  /** Throws an `HttpError`: 400 if the body is broken, 413 if it is too large. */
+  readonly chunks: Chunks;
+  /** Discards the rest. Never rejects. */
+  cancel(): Promise<void>;
+}
+
+/** @throws {HttpError} 413: the declared length is too large. 415: the encoding is unknown. */
+export function openBody(request: HonoRequest, bounds: BodyBounds): OpenBody {
+  const { name, maxBytes, wait = (reading) => reading } = bounds;
+  if (Number(request.header("content-length")) > maxBytes) throw overLimit(413, name, maxBytes);
+  const inflater = inflaterOf(request.header("content-encoding"));
+  const reader = (request.raw.bodyUsed ? bodyReadBefore(request) : request.raw.body)?.getReader();
+  async function* arriving(): Chunks {
+    for (let next; reader && !(next = await wait(reader.read().catch(brokenOff))).done;) {
+      yield next.value;
+    }
+  }
+  const sent = bounded(arriving(), bounds);
+  const chunks = inflater === undefined ? sent : bounded(inflated(sent, inflater), bounds);
+  const cancel = async () => {
+    chunks.return(undefined).catch(() => {}); // frees the inflater
+    await reader?.cancel().catch(() => {}); // the body may have failed by itself
+  };
+  return { chunks, cancel };
+}
+
+/** Throws 400 for the failure of a read. */
+export function brokenOff(error: unknown): never {
+  throw error instanceof HttpError ? error : badRequest("its body broke off");
+}
+
+function inflaterOf(header = ""): (() => Transform) | undefined {
+  const encoding = header.toLowerCase();
+  const inflater = INFLATERS.get(encoding);
+  if (inflater !== undefined || encoding === "" || encoding === "identity") return inflater;
+  const message = `Cannot read a body encoded as "${header.slice(0, 64)}": use gzip or deflate`;
+  const headers = { "accept-encoding": "gzip, deflate" };
+  throw new HttpError(415, "invalid-message", message, { headers });
+}
+
+/** Hono keeps a body that a middleware has read through `c.req`. */
+function bodyReadBefore(request: HonoRequest): ReadableStream<Uint8Array> {
+  const [firstForm] = Object.keys(request.bodyCache);
+  if (firstForm === undefined) {
+    throw new TypeError(
+      'Cannot read the body: it was read from the raw request, use "c.req.json()" or a clone',
+    );
+  }
+  return new ReadableStream({
+    async start(controller) {
+      if (firstForm === "text") checkNotGarbled(await request.text(), request);
+      controller.enqueue(new Uint8Array(await request.arrayBuffer()));
+      controller.close();
+    },
+  });
+}
+
+/** Hono has replaced invalid bytes. Only the length tells them from a U+FFFD that was sent. */
+function checkNotGarbled(text: string, request: HonoRequest): void {
+  const at = text.indexOf("\ufffd");
+  if (at < 0 || `${new Blob([text]).size}` === request.header("content-length")) return;
+  const line = text.slice(0, at).split("\n").length;
+  throw badRequest(`line ${line} is not valid UTF-8, save the text as UTF-8`);
+}
+
+async function* bounded(chunks: Chunks, { name, maxBytes }: BodyBounds): Chunks {
+  let length = 0;
+  for await (const chunk of chunks) {
+    if ((length += chunk.length) > maxBytes) throw overLimit(413, name, maxBytes);
+    yield chunk;
+  }
+}
+
+async function* inflated(chunks: Chunks, inflater: () => Transform): Chunks {
+  try {
+    // The loop gets the errors of both stages. The chunks of zlib share a buffer, so they are copied.
+    for await (const chunk of pipeline(chunks, inflater(), () => {})) yield new Uint8Array(chunk);
+  } catch (error) {
+    if (error instanceof HttpError) throw error;
+    throw badRequest('its body is not what "content-encoding" says, or is cut off');
+  }
+}
