@@ -136,14 +136,13 @@ export function isActorAddress(text: string): boolean {
  *
  * @throws {TypeError} The scheme, the path or an id is malformed.
  *
- * @example Reads the three forms
+ * @example Reads the address of a name
  * ```ts
- * import { formatAddress, parseAddress } from "./address.ts";
+ * import { parseAddress } from "./address.ts";
  * import assert from "node:assert/strict";
  *
  * const named = parseAddress("actor:///services/echo");
  * assert.deepEqual(named, { kind: "named", path: "services/echo" });
- * assert.equal(formatAddress(named), "actor:///services/echo");
  * ```
  */
 export function parseAddress(text: string): ActorAddress {
@@ -158,15 +157,12 @@ export function parseAddress(text: string): ActorAddress {
   return { kind: "instance", path: parsePath(rest.slice(0, at)), nodeId };
 }
 
-/** Formats an address for {@link parseAddress}. */
-export function formatAddress(address: ActorAddress): string {
-  switch (address.kind) {
-    case "named":
-      return `${ADDRESS_SCHEME}/${address.path}`;
-    case "instance":
-      return `${ADDRESS_SCHEME}/${address.path}@${address.nodeId}`;
-    case "actor":
-      return `${ADDRESS_SCHEME}${address.actorId}`;
+/** Whether a text is an actor path in its normal form. */
+export function isPath(text: string): boolean {
+  try {
+    return parsePath(text) === text;
+  } catch {
+    return false;
   }
 }
 

@@ -2,7 +2,6 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import {
   type ActorAddress,
-  formatAddress,
   formatHostPort,
   isId,
   isLoopbackHost,
@@ -98,10 +97,9 @@ const addresses: readonly (readonly [text: string, address: ActorAddress])[] = [
   [`actor://${NODE}`, { kind: "actor", actorId: NODE }],
 ];
 
-test("parseAddress and formatAddress round-trip the three forms", () => {
+test("parseAddress reads the three forms", () => {
   for (const [text, address] of addresses) {
     assert.deepEqual(parseAddress(text), address);
-    assert.equal(formatAddress(address), text);
   }
 });
 

@@ -8,7 +8,7 @@
  */
 
 import { isMetadata } from "../../actor/metadata.ts";
-import { type ActorId, type ActorPath, isId, type NodeId, parsePath } from "../../address.ts";
+import { type ActorId, type ActorPath, isId, isPath, type NodeId } from "../../address.ts";
 import { ChangedNames } from "./changed_names.ts";
 import { type NameList, OwnedNames, type RegistryEntry } from "./owned_names.ts";
 
@@ -234,14 +234,6 @@ export function readEntry(value: unknown): RegistryEntry | undefined {
     ...(isText(className) && { className }),
     ...(isMetadata(metadata) && { metadata }),
   };
-}
-
-function isPath(path: string): boolean {
-  try {
-    return parsePath(path) === path;
-  } catch {
-    return false;
-  }
 }
 
 function isText(value: unknown): value is string {

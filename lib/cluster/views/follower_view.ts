@@ -22,14 +22,10 @@ import type { Load } from "../gossip/loads.ts";
 import { isGone, isReachable, type MemberRecord, type MemberUpdate } from "../membership/member.ts";
 import type { ClusterView } from "./cluster_view.ts";
 import type { NameList } from "../gossip/owned_names.ts";
-import { RunningTime } from "./running_time.ts";
-import type { ClusterSettings } from "../settings.ts";
 import { type ViewOptions, ViewTables } from "./view_tables.ts";
 
 /** The view of a follower. */
 export class FollowerView extends ViewTables implements ClusterView {
-  readonly #settings: ClusterSettings;
-  readonly #time: RunningTime;
   /** How long members that a new head does not know are kept, in milliseconds. */
   readonly #graceMs: number;
   /** The head, at the address of its link: it may not know its own host. */
@@ -47,8 +43,6 @@ export class FollowerView extends ViewTables implements ClusterView {
   constructor(options: ViewOptions) {
     super(options);
     const { settings, random, limits, now } = options;
-    this.#settings = settings;
-    this.#time = new RunningTime(settings.stallThresholdMs);
     this.#graceMs = reconnectTimeMs(limits) + settings.pushPullIntervalMs;
     this.#nextProbeAt = now + randomInteger(random, settings.probeIntervalMs);
     this.#nextSyncAt = now + settings.pushPullIntervalMs;
@@ -61,7 +55,7 @@ export class FollowerView extends ViewTables implements ClusterView {
 
   /** Follows a head that was linked; a different one before it is dead. */
   follow(head: MemberRecord, at: number): void {
-    const now = this.#advance(at);
+    const now = this.advance(at);
     const before = this.#head;
     if (before?.nodeId === head.nodeId) return; // linkUp() has handled it
     if (before !== undefined) this.#declareDead(before.nodeId, now);
@@ -73,14 +67,14 @@ export class FollowerView extends ViewTables implements ClusterView {
   }
 
   linkUp(peer: MemberRecord, _isDialler: boolean, at: number): void {
-    const now = this.#advance(at);
+    const now = this.advance(at);
     if (peer.nodeId === this.#head?.nodeId) this.#headLinked(peer, now, false);
     else if (this.member(peer.nodeId) !== undefined) this.#merge(peer, now);
   }
 
   /** Suspects the head if its link has ended. It is never declared dead: this node waits for it. */
   linkLost(nodeId: NodeId, at: number): void {
-    const now = this.#advance(at);
+    const now = this.advance(at);
     this.fullComparisons.giveUp(nodeId);
     if (nodeId === this.#head?.nodeId) this.membership.suspect(nodeId, now);
   }
@@ -90,18 +84,18 @@ export class FollowerView extends ViewTables implements ClusterView {
   }
 
   askAll(nodeId: NodeId, at: number): void {
-    const now = this.#advance(at);
+    const now = this.advance(at);
     if (nodeId === this.#head?.nodeId) this.#askHead(nodeId, now);
   }
 
   refute(incarnation: number, at: number): void {
-    this.#merge({ ...this.self, status: "dead", incarnation }, this.#advance(at));
+    this.#merge({ ...this.self, status: "dead", incarnation }, this.advance(at));
   }
 
   receive(from: NodeId, value: unknown, at: number): void {
     const message = readMessage(value);
     if (message === undefined) return;
-    const now = this.#advance(at);
+    const now = this.advance(at);
     if (from !== this.#head?.nodeId) return this.#mergeLeave(from, message, now);
     this.#heardAt = now;
     this.#mergeUpdates(message, now);
@@ -111,16 +105,16 @@ export class FollowerView extends ViewTables implements ClusterView {
   }
 
   tick(at: number): void {
-    const now = this.#advance(at);
+    const now = this.advance(at);
     if (this.#nextProbeAt <= now) this.#probe(now);
     if (this.#nextSyncAt > now) return;
-    this.#nextSyncAt = now + this.#settings.pushPullIntervalMs;
-    this.cleanUp(now, this.#settings.deadMemberRetentionMs);
+    this.#nextSyncAt = now + this.settings.pushPullIntervalMs;
+    this.cleanUp(now, this.settings.deadMemberRetentionMs);
     this.#compare(this.antiEntropy.digest());
   }
 
   nextTickAt(): number {
-    return this.#time.nextTimerAt(Math.min(this.#nextProbeAt, this.#nextSyncAt));
+    return this.time.nextTimerAt(Math.min(this.#nextProbeAt, this.#nextSyncAt));
   }
 
   override takeOutgoing(): readonly OutgoingMessage[] {
@@ -129,11 +123,6 @@ export class FollowerView extends ViewTables implements ClusterView {
       this.#updates = [];
     }
     return super.takeOutgoing();
-  }
-
-  #advance(at: number): number {
-    this.#time.advance(at);
-    return this.#time.now;
   }
 
   #headLinked(head: MemberRecord, now: number, isFirst: boolean): void {
@@ -155,7 +144,7 @@ export class FollowerView extends ViewTables implements ClusterView {
 
   /** Tells the head that this node is alive, and suspects a head that was silent for too long. */
   #probe(now: number): void {
-    const { probeIntervalMs, missedProbes } = this.#settings;
+    const { probeIntervalMs, missedProbes } = this.settings;
     this.#nextProbeAt = now + probeIntervalMs;
     const head = this.#head;
     if (head === undefined) return;

@@ -21,9 +21,7 @@ import {
   supersedes,
 } from "../membership/member.ts";
 import { type DialFailure, Prober, type ProberHost } from "../membership/prober.ts";
-import type { ClusterSettings } from "../settings.ts";
 import type { ClusterView } from "./cluster_view.ts";
-import { RunningTime } from "./running_time.ts";
 import { type ViewOptions, ViewTables } from "./view_tables.ts";
 
 /** Number of members that probe a new suspect, for each confirmation that is expected. */
@@ -40,9 +38,7 @@ const DEAD_PROBERS = 8;
 
 /** One node's view of its cluster, known by gossip. */
 export class GossipView extends ViewTables implements ClusterView {
-  readonly #settings: ClusterSettings;
   readonly #random: Random;
-  readonly #time: RunningTime;
   readonly #dissemination: Dissemination;
   readonly #prober: Prober;
   #nextSyncAt: number;
@@ -58,9 +54,7 @@ export class GossipView extends ViewTables implements ClusterView {
     super(options);
     const { limits, settings, random, now } = options;
     const { membership, reachability } = this;
-    this.#settings = settings;
     this.#random = random;
-    this.#time = new RunningTime(settings.stallThresholdMs);
     const send = this.send.bind(this);
     this.#dissemination = new Dissemination({ membership, reachability, limits, settings, send });
     const within = (intervalMs: number) => now + randomInteger(random, intervalMs);
@@ -79,11 +73,11 @@ export class GossipView extends ViewTables implements ClusterView {
   }
 
   linkUp(peer: MemberRecord, isDialler: boolean, at: number): void {
-    const now = this.#advance(at);
+    const now = this.advance(at);
     this.#passOn(this.membership.merge(peer, now), now);
     this.#checkPredecessors(peer.nodeId, isDialler, now);
     const isFirst = this.#newUntil === Infinity;
-    if (isFirst) this.#newUntil = now + this.#settings.probeIntervalMs;
+    if (isFirst) this.#newUntil = now + this.settings.probeIntervalMs;
     // The handshake may have changed the address of this node, when there was nobody to tell.
     if (isFirst && this.self.incarnation > 0) this.broadcast({ kind: "member", member: this.self });
     const isAsked = this.fullComparisons.isOpen(peer.nodeId);
@@ -95,32 +89,32 @@ export class GossipView extends ViewTables implements ClusterView {
   }
 
   linkLost(nodeId: NodeId, at: number): void {
-    const now = this.#advance(at);
+    const now = this.advance(at);
     this.fullComparisons.giveUp(nodeId);
     if (this.membership.get(nodeId)?.status === "alive") this.#prober.doubt(nodeId, now);
   }
 
   unreachable(nodeId: NodeId, at: number, failure?: DialFailure): void {
-    const now = this.#advance(at);
+    const now = this.advance(at);
     this.#prober.unreachable(nodeId, now, failure);
     this.fullComparisons.giveUp(nodeId);
     if (this.membership.get(nodeId)?.status === "alive") this.#prober.doubtOnce(nodeId, now);
   }
 
   refute(incarnation: number, at: number): void {
-    const now = this.#advance(at);
+    const now = this.advance(at);
     this.#passOn(this.membership.merge({ ...this.self, status: "dead", incarnation }, now), now);
   }
 
   askAll(nodeId: NodeId, at: number): void {
-    this.#askAll(nodeId, this.#advance(at));
+    this.#askAll(nodeId, this.advance(at));
   }
 
   /** Merges the updates in a message, then answers it. */
   receive(from: NodeId, value: unknown, at: number): void {
     const message = readMessage(value);
     if (message === undefined) return;
-    const now = this.#advance(at);
+    const now = this.advance(at);
     this.#mergeUpdates(from, message, now);
     this.addresses.heard(from, now);
     this.#answer(from, message, now);
@@ -128,7 +122,7 @@ export class GossipView extends ViewTables implements ClusterView {
   }
 
   tick(at: number): void {
-    const now = this.#advance(at);
+    const now = this.advance(at);
     this.#prober.tick(now);
     for (const nodeId of this.membership.takeExpired(now)) this.#endSuspicion(nodeId, now);
     if (this.#nextDeadProbeAt <= now) this.#probeDead(now);
@@ -137,7 +131,7 @@ export class GossipView extends ViewTables implements ClusterView {
   }
 
   nextTickAt(): number {
-    return this.#time.nextTimerAt(Math.min(
+    return this.time.nextTimerAt(Math.min(
       this.#prober.wakeAt,
       this.membership.nextSuspicionEnd,
       this.#nextSyncAt,
@@ -147,12 +141,12 @@ export class GossipView extends ViewTables implements ClusterView {
   }
 
   /** Advances the running time to an event, and takes account of a pause before it. */
-  #advance(at: number): number {
-    const pausedMs = this.#time.advance(at);
-    const { now } = this.#time;
+  override advance(at: number): number {
+    const pausedMs = this.time.advance(at);
+    const { now } = this.time;
     if (pausedMs === 0) return now;
-    this.#prober.health.adjust(1 + Math.floor(pausedMs / this.#settings.probeIntervalMs));
-    if (pausedMs >= this.#settings.deadMemberRetentionMs / 2) {
+    this.#prober.health.adjust(1 + Math.floor(pausedMs / this.settings.probeIntervalMs));
+    if (pausedMs >= this.settings.deadMemberRetentionMs / 2) {
       // The others may have forgotten members that this node still knows as alive.
       this.membership.suspectAll(now);
       this.#dissemination.clear();
@@ -259,27 +253,27 @@ export class GossipView extends ViewTables implements ClusterView {
       // Only of suspects: a member that can send but not receive has to become one.
       isHeard: (nodeId) =>
         this.member(nodeId)?.status === "suspect" &&
-        this.reachability.isHeard(nodeId, this.#settings.probeTimeoutMs),
+        this.reachability.isHeard(nodeId, this.settings.probeTimeoutMs),
       onFailed: (nodeId, failure) => {
-        const { now } = this.#time;
+        const { now } = this.time;
         const dead = failure === "other-node" ? this.declareDeadIfReplaced(nodeId, now) : undefined;
         this.#passOn(dead ?? this.membership.suspect(nodeId, now), now);
       },
       onFinalFailed: (nodeId, silent) => {
-        const { now } = this.#time;
+        const { now } = this.time;
         // This node may be the one that was cut off, and the others may be hearing it again.
         const isCutOff = silent === "everybody" && this.reachability.isLinked(nodeId);
         if (!isCutOff || !this.membership.extendSuspicion(nodeId, now)) {
           this.#declareDead(nodeId, now);
         }
       },
-      onFinalAnswered: (nodeId) => this.membership.restartSuspicion(nodeId, this.#time.now),
+      onFinalAnswered: (nodeId) => this.membership.restartSuspicion(nodeId, this.time.now),
     };
   }
 
   /** The time of a suspect has ended: it is dead unless it answers a final probe. */
   #endSuspicion(nodeId: NodeId, now: number): void {
-    if (this.#settings.lastProbeMs > 0) this.#prober.probeFinally(nodeId, now);
+    if (this.settings.lastProbeMs > 0) this.#prober.probeFinally(nodeId, now);
     else this.#declareDead(nodeId, now);
   }
 
@@ -290,7 +284,7 @@ export class GossipView extends ViewTables implements ClusterView {
   /** Dials a random dead member: it may be back, for example after a network partition. */
   #probeDead(now: number): void {
     const nodes = this.membership.ring.size + 1;
-    const intervalMs = this.#settings.deadProbeIntervalMs * Math.ceil(nodes / DEAD_PROBERS);
+    const intervalMs = this.settings.deadProbeIntervalMs * Math.ceil(nodes / DEAD_PROBERS);
     this.#nextDeadProbeAt = now + intervalMs;
     const dead = this.membership.dead();
     const member = dead[randomInteger(this.#random, Math.max(1, dead.length))];
@@ -300,8 +294,8 @@ export class GossipView extends ViewTables implements ClusterView {
   /** Compares with a random member. */
   #compareWithOne(now: number): void {
     const isHealing = now < this.#healingUntil;
-    this.#nextSyncAt = now + (isHealing ? HEALING_INTERVAL_MS : this.#settings.pushPullIntervalMs);
-    this.cleanUp(now, this.#settings.deadMemberRetentionMs);
+    this.#nextSyncAt = now + (isHealing ? HEALING_INTERVAL_MS : this.settings.pushPullIntervalMs);
+    this.cleanUp(now, this.settings.deadMemberRetentionMs);
     const [nodeId] = this.reachability.sample(1, 1);
     if (nodeId !== undefined) this.#compareWith(nodeId);
   }
@@ -324,7 +318,7 @@ export class GossipView extends ViewTables implements ClusterView {
 
   /** Whether this node is new: then the others know everything that it learns by comparing. */
   get #isNew(): boolean {
-    return this.#time.now < this.#newUntil;
+    return this.time.now < this.#newUntil;
   }
 
   /** Passes on a change that a comparison has found, unless the others know it already. */
@@ -361,7 +355,7 @@ export class GossipView extends ViewTables implements ClusterView {
 
   /** Lets a few random members probe a new suspect, so that the suspicion is decided sooner. */
   #witness(nodeId: NodeId, now: number): void {
-    const wanted = WITNESSES * (this.#settings.suspicionMultiplier - 2);
+    const wanted = WITNESSES * (this.settings.suspicionMultiplier - 2);
     const isChosen = randomFraction(this.#random) * this.membership.ring.size < wanted;
     if (isChosen) this.#prober.doubt(nodeId, now);
   }

@@ -23,14 +23,10 @@ import { listsOf, type Update } from "../gossip/updates.ts";
 import { isGone, isReachable, type MemberRecord, type MemberUpdate } from "../membership/member.ts";
 import type { DialFailure } from "../membership/prober.ts";
 import type { ClusterView } from "./cluster_view.ts";
-import { RunningTime } from "./running_time.ts";
-import type { ClusterSettings } from "../settings.ts";
 import { type ViewOptions, ViewTables } from "./view_tables.ts";
 
 /** The view of a head. */
 export class HeadView extends ViewTables implements ClusterView {
-  readonly #settings: ClusterSettings;
-  readonly #time: RunningTime;
   /** When the last message of each follower arrived. */
   readonly #heardAt = new Map<NodeId, number>();
   /** Updates of the current event. */
@@ -44,8 +40,6 @@ export class HeadView extends ViewTables implements ClusterView {
     // Only the head suspects members, so a suspicion does not wait for confirmations.
     super({ ...options, settings: { ...options.settings, suspicionMaxMultiplier: 1 } });
     const { settings, now } = options;
-    this.#settings = settings;
-    this.#time = new RunningTime(settings.stallThresholdMs);
     this.#nextCheckAt = now + settings.probeIntervalMs;
     this.#nextCleanupAt = now + settings.pushPullIntervalMs;
   }
@@ -56,7 +50,7 @@ export class HeadView extends ViewTables implements ClusterView {
   }
 
   linkUp(peer: MemberRecord, _isDialler: boolean, at: number): void {
-    const now = this.#advance(at);
+    const now = this.advance(at);
     this.#passOn(this.membership.merge(peer, now));
     for (const { nodeId, addr } of this.addresses.linked(peer.nodeId, now)) {
       this.send({ to: nodeId, addr, message: { kind: "gossip" } }); // shows who answers there
@@ -66,7 +60,7 @@ export class HeadView extends ViewTables implements ClusterView {
 
   /** Suspects the follower, and dials it: it has the time of a suspect to come back. */
   linkLost(nodeId: NodeId, at: number): void {
-    const now = this.#advance(at);
+    const now = this.advance(at);
     if (this.member(nodeId)?.status !== "alive") return;
     const suspect = this.membership.suspect(nodeId, now);
     this.#passOn(suspect);
@@ -76,13 +70,13 @@ export class HeadView extends ViewTables implements ClusterView {
   }
 
   unreachable(nodeId: NodeId, at: number, failure?: DialFailure): void {
-    const now = this.#advance(at);
+    const now = this.advance(at);
     if (failure === "other-node") this.#passOn(this.declareDeadIfReplaced(nodeId, now));
     this.linkLost(nodeId, at);
   }
 
   refute(incarnation: number, at: number): void {
-    const now = this.#advance(at);
+    const now = this.advance(at);
     this.#passOn(this.membership.merge({ ...this.self, status: "dead", incarnation }, now));
   }
 
@@ -92,7 +86,7 @@ export class HeadView extends ViewTables implements ClusterView {
   receive(from: NodeId, value: unknown, at: number): void {
     const message = readMessage(value);
     if (message === undefined) return;
-    const now = this.#advance(at);
+    const now = this.advance(at);
     this.#sender = from;
     this.#mergeUpdates(from, message, now);
     this.#noteHeard(from, now);
@@ -104,19 +98,19 @@ export class HeadView extends ViewTables implements ClusterView {
   }
 
   tick(at: number): void {
-    const now = this.#advance(at);
+    const now = this.advance(at);
     for (const nodeId of this.membership.takeExpired(now)) {
       this.#passOn(this.declareDeadIfSilent(nodeId, now));
     }
     if (this.#nextCheckAt <= now) this.#suspectSilent(now);
     if (this.#nextCleanupAt > now) return;
-    this.#nextCleanupAt = now + this.#settings.pushPullIntervalMs;
-    this.cleanUp(now, this.#settings.deadMemberRetentionMs);
+    this.#nextCleanupAt = now + this.settings.pushPullIntervalMs;
+    this.cleanUp(now, this.settings.deadMemberRetentionMs);
   }
 
   nextTickAt(): number {
     const { nextSuspicionEnd } = this.membership;
-    return this.#time.nextTimerAt(
+    return this.time.nextTimerAt(
       Math.min(nextSuspicionEnd, this.#nextCheckAt, this.#nextCleanupAt),
     );
   }
@@ -124,11 +118,6 @@ export class HeadView extends ViewTables implements ClusterView {
   override takeOutgoing(): readonly OutgoingMessage[] {
     this.#sendUpdates();
     return super.takeOutgoing();
-  }
-
-  #advance(at: number): number {
-    this.#time.advance(at);
-    return this.#time.now;
   }
 
   #mergeUpdates(from: NodeId, message: ClusterMessage, now: number): void {
@@ -178,7 +167,7 @@ export class HeadView extends ViewTables implements ClusterView {
 
   /** Suspects followers that have not sent anything for `missedProbes` intervals. */
   #suspectSilent(now: number): void {
-    const { probeIntervalMs, missedProbes } = this.#settings;
+    const { probeIntervalMs, missedProbes } = this.settings;
     this.#nextCheckAt = now + probeIntervalMs;
     const maxMs = missedProbes * probeIntervalMs;
     for (const [nodeId, heardAt] of this.#heardAt) {

@@ -21,6 +21,7 @@ import type { Ignored } from "./cluster_view.ts";
 import type { RegistryEntry } from "../gossip/owned_names.ts";
 import { type Registration, Registry } from "../gossip/registry.ts";
 import type { ClusterSettings } from "../settings.ts";
+import { RunningTime } from "./running_time.ts";
 import { WithdrawnNames } from "./withdrawn_names.ts";
 
 /** What a view is made of. */
@@ -38,6 +39,8 @@ export interface ViewOptions {
 
 /** The part of a `ClusterView` that does not depend on how updates reach other nodes. */
 export abstract class ViewTables {
+  readonly settings: ClusterSettings;
+  readonly time: RunningTime;
   readonly membership: Membership;
   readonly reachability: Reachability;
   readonly addresses: SharedAddresses;
@@ -57,6 +60,8 @@ export abstract class ViewTables {
 
   constructor({ self, limits, settings, random, silenceOf = () => undefined }: ViewOptions) {
     const { maxMembers, maxRegistryEntries } = limits;
+    this.settings = settings;
+    this.time = new RunningTime(settings.stallThresholdMs);
     this.membership = new Membership({ self, maxMembers, settings, random });
     this.reachability = new Reachability(this.membership.ring, settings, silenceOf);
     this.addresses = new SharedAddresses(this.membership, settings.probeIntervalMs);
@@ -68,6 +73,12 @@ export abstract class ViewTables {
 
   /** Sends an update to the other nodes, at once or later. */
   abstract broadcast(update: Update): void;
+
+  /** Begins an event at a time of the clock, and returns its running time. */
+  advance(at: number): number {
+    this.time.advance(at);
+    return this.time.now;
+  }
 
   get self(): MemberRecord {
     return this.membership.self;

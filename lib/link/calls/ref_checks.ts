@@ -4,7 +4,7 @@
  * @module
  */
 
-import { isId, parseHostPort, parsePath } from "../../address.ts";
+import { isId, isPath, parseHostPort } from "../../address.ts";
 import { faultOfNodeUrl, isNodeUrl } from "../../node_url.ts";
 import type { RefRecord } from "../../wire/codec.ts";
 
@@ -24,18 +24,8 @@ export function faultOf({ actorId, nodeId, address, path }: RefRecord): string |
 export function isAddress(text: string): boolean {
   if (text.length > MAX_ADDRESS_LENGTH) return false;
   if (isNodeUrl(text)) return faultOfNodeUrl(text) === undefined;
-  return doesNotThrow(() => parseHostPort(text));
-}
-
-/** Whether a text is an actor path in its normal form. */
-function isPath(text: string): boolean {
-  let path: string | undefined;
-  return doesNotThrow(() => path = parsePath(text)) && path === text;
-}
-
-function doesNotThrow(check: () => unknown): boolean {
   try {
-    check();
+    parseHostPort(text);
     return true;
   } catch {
     return false;
