@@ -16,7 +16,7 @@ const MAX_BACKOFF_MS = 300_000;
 /** The last time that a `Date` can hold. */
 const MAX_TIME_MS = 8.64e15;
 const AT = range("a Date, or milliseconds from 0 on", (ms) => ms >= 0 && ms <= MAX_TIME_MS);
-const OPTIONS = { afterMs: number(0, MAX_TIME_MS), at: anything, everyMs: number(1, MAX_TIME_MS) };
+const OPTIONS = { afterMs: anything, at: anything, everyMs: anything };
 
 /** One timer. A change makes a new object, and a new list. */
 export interface StoredTimer {
@@ -44,7 +44,9 @@ export function firstRun(when: ScheduleOptions, now: number): number {
   if ((afterMs ?? at ?? everyMs) === undefined || (afterMs !== undefined && at !== undefined)) {
     throw new TypeError('Cannot set the timer: expected either "afterMs" or "at", or "everyMs"');
   }
+  if (afterMs !== undefined) checkOption("schedule", "afterMs", afterMs, number(0, MAX_TIME_MS));
   if (time !== undefined) checkOption("schedule", "at", time, AT);
+  if (everyMs !== undefined) checkOption("schedule", "everyMs", everyMs, number(1, MAX_TIME_MS));
   return Math.ceil(time ?? now + (afterMs ?? everyMs ?? 0));
 }
 
