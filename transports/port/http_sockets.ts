@@ -37,17 +37,12 @@ export class HttpSockets {
     this.#options = options;
   }
 
-  /**
-   * Serves a socket from now on.
-   *
-   * @param head The bytes that were read from it before.
-   */
-  take(socket: Duplex, head: Uint8Array, known: HttpSocket): void {
+  /** Serves a paused socket from now on. */
+  take(socket: Duplex, known: HttpSocket): void {
     this.#known.set(socket, known);
-    socket.pause();
-    if (this.#server !== undefined) return serve(this.#server, socket, head);
+    if (this.#server !== undefined) return serve(this.#server, socket);
     this.#load().then((server) => {
-      if (!socket.destroyed) serve(server, socket, head);
+      if (!socket.destroyed) serve(server, socket);
     }, (thrown) => fail(socket, thrown, this.#options));
   }
 
@@ -62,8 +57,10 @@ export class HttpSockets {
   }
 }
 
-function serve(server: WebServer, socket: Duplex, head: Uint8Array): void {
+function serve(server: WebServer, socket: Duplex): void {
   server.take(socket);
-  socket.unshift(head);
   socket.resume();
+  // From here on the parser reads from the operating system directly. The stream would pass on what
+  // it holds only in the next tick, and on Deno later bytes can reach the parser before that.
+  socket.read(socket.readableLength);
 }

@@ -30,13 +30,6 @@ interface IncomingSocket {
   onAccepted(): void;
 }
 
-/** The beginning of a connection, inside of TLS if it is encrypted. */
-interface Beginning {
-  readonly head: Uint8Array;
-  readonly protocol: Protocol;
-  readonly trust: Trust | undefined;
-}
-
 /** Finds out the protocol of each new connection, and passes it to the code that serves it. */
 export class IncomingSockets {
   readonly #options: ListenOptions;
@@ -73,22 +66,21 @@ export class IncomingSockets {
     };
     socket.once("close", onIdentified);
     const incoming = { ...unknown, onIdentified };
-    readHead(socket, (head, protocol) => {
-      if (protocol === "tls") this.#secure(incoming, head);
-      else this.#serve(incoming, socket, { head, protocol, trust: undefined });
+    peek(socket, (protocol) => {
+      if (protocol === "tls") this.#secure(incoming);
+      else this.#serve(incoming, socket, protocol);
     });
   }
 
-  #secure(incoming: IncomingSocket, head: Uint8Array): void {
+  #secure(incoming: IncomingSocket): void {
     const { socket } = incoming;
     const { credentials, handshakeTimeoutMs } = this.#options;
     if (credentials === undefined) return this.#denyTls(incoming);
-    socket.pause();
     const onSecured = (secured: Secured) => this.#onSecured(incoming, secured);
     const tls = loadOutsideCalls(() => import("../sockets/tls.ts"));
     Promise.all([credentials(), tls]).then(([current, { acceptTls }]) => {
       if (socket.destroyed) return;
-      acceptTls(socket, { credentials: current, head, handshakeTimeoutMs, onSecured });
+      acceptTls(socket, { credentials: current, handshakeTimeoutMs, onSecured });
     }, (thrown) => {
       socket.destroy();
       this.#options.onUnserved?.(asError(thrown));
@@ -102,9 +94,9 @@ export class IncomingSockets {
       if (isNode && !isTrusted(trust)) this.#reportUntrusted(incoming, trust);
     };
     socket.once("close", onClose);
-    readHead(socket, (head, protocol) => {
+    peek(socket, (protocol) => {
       socket.off("close", onClose);
-      this.#serve(incoming, socket, { head, protocol, trust });
+      this.#serve(incoming, socket, protocol, trust);
     });
   }
 
@@ -119,33 +111,29 @@ export class IncomingSockets {
     this.#options.onUntrusted?.(remoteAddress, fault);
   }
 
-  #serve(incoming: IncomingSocket, socket: Duplex, { head, protocol, trust }: Beginning): void {
+  #serve(incoming: IncomingSocket, socket: Duplex, protocol: Protocol, trust?: Trust): void {
     const { remoteAddress, onIdentified, onAccepted } = incoming;
     if (protocol === "pulsing") {
       onIdentified();
       onAccepted();
-      const connection = new SocketConnection(socket, { remoteAddress, trust, early: head });
-      return this.#options.accept(connection);
+      return this.#options.accept(new SocketConnection(socket, { remoteAddress, trust }));
     }
     if (incoming.isTunnel) return void incoming.socket.destroy();
     const onTunnel = (tunnel: Duplex) =>
       this.#identify({ socket: tunnel, isTunnel: true, remoteAddress, onAccepted });
-    this.#httpSockets.take(socket, head, { trust, onIdentified, onAccepted, onTunnel });
+    this.#httpSockets.take(socket, { trust, onIdentified, onAccepted, onTunnel });
   }
 }
 
-/** Reads until the protocol is known; the bytes after that stay in the socket. */
-function readHead(
-  socket: Duplex,
-  onKnown: (head: Uint8Array, protocol: Protocol) => void,
-): void {
+/** Reads until the protocol is known, and leaves the socket paused with all its bytes put back. */
+function peek(socket: Duplex, onKnown: (protocol: Protocol) => void): void {
   let head: Uint8Array | undefined;
   const onData = (bytes: Uint8Array) => {
     head = joinBytes(head, bytes);
     const protocol = protocolOf(head);
     if (protocol === undefined) return;
-    socket.off("data", onData);
-    onKnown(head, protocol);
+    socket.pause().off("data", onData).unshift(head);
+    onKnown(protocol);
   };
   socket.on("error", () => {}); // without a listener it would end the process; "close" follows
   socket.on("data", onData);

@@ -77,7 +77,7 @@ interface Acceptor extends Pick<ListenOptions, "handshakeTimeoutMs"> {
 /** Accepts a WebSocket that begins with the magic or with TLS, and closes any other one. */
 function identify(
   socket: WebSocketLike,
-  end: Omit<SocketEnd, "early">,
+  end: SocketEnd,
   options: Acceptor,
   onIdentified: () => void,
 ): void {

@@ -21,8 +21,6 @@ export interface SocketEnd {
   readonly remoteAddress: string;
   /** How far its certificate is trusted; absent when the socket is not encrypted. */
   readonly trust?: Trust | undefined;
-  /** Bytes that were read from the socket before. */
-  readonly early?: Uint8Array;
 }
 
 /** Sends and receives bytes on a socket without a copy. */
@@ -31,7 +29,6 @@ export class SocketConnection implements Connection {
   readonly trust: Trust | undefined;
   readonly #socket: Duplex;
   #handler: ConnectionHandler | undefined = undefined;
-  #early: Uint8Array[] = [];
   #isPaused = false;
   #isClosed = false;
   #isFull = false;
@@ -40,11 +37,10 @@ export class SocketConnection implements Connection {
   #error: Error | undefined = undefined;
 
   /** @param socket A connected socket, with or without TLS, that has no listener for data. */
-  constructor(socket: Duplex, { remoteAddress, trust, early }: SocketEnd) {
+  constructor(socket: Duplex, { remoteAddress, trust }: SocketEnd) {
     this.#socket = socket;
     this.remoteAddress = remoteAddress;
     this.trust = trust;
-    if (early !== undefined) this.#early.push(early);
     // Without a listener, an error would end the process. The "close" that follows reports it.
     socket.on("error", (error) => this.#error = error);
   }
@@ -65,7 +61,6 @@ export class SocketConnection implements Connection {
       this.#isClosed = true;
       handler.onClose(this.#error);
     });
-    for (const bytes of this.#early.splice(0)) handler.onBytes(bytes);
     if (!this.#isPaused) socket.resume();
   }
 

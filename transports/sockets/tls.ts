@@ -43,8 +43,6 @@ export interface Secured {
 /** Options of {@link acceptTls}. */
 export interface AcceptTlsOptions {
   readonly credentials: Credentials;
-  /** The bytes that were read from the socket before. */
-  readonly head: Uint8Array;
   /** How long the TLS handshake may take; then the library closes the socket. */
   readonly handshakeTimeoutMs: number;
   /** Called when the handshake is complete; not called if it fails. */
@@ -52,14 +50,14 @@ export interface AcceptTlsOptions {
 }
 
 /**
- * Begins TLS on a socket that was accepted.
+ * Begins TLS on a socket that was accepted, and is paused.
  *
  * Each socket has its own server object, which costs 0.05 ms: a shared one would not tell whose
  * handshake is complete.
  */
 export function acceptTls(
   socket: Duplex,
-  { credentials, head, handshakeTimeoutMs, onSecured }: AcceptTlsOptions,
+  { credentials, handshakeTimeoutMs, onSecured }: AcceptTlsOptions,
 ): void {
   const server = createServer({
     ...contextOf(credentials),
@@ -69,9 +67,8 @@ export function acceptTls(
     handshakeTimeout: handshakeTimeoutMs,
   });
   server.on("secureConnection", (secured: TLSSocket) => onSecured(securedOf(secured, credentials)));
+  // TLS reads what the socket holds in the next tick. Resuming the socket here could drop that.
   server.emit("connection", socket);
-  socket.unshift(head);
-  socket.resume();
 }
 
 /**

@@ -32,7 +32,7 @@ export class WebSocketConnection implements Connection {
   #error: Error | undefined = undefined;
   readonly #onSent = (): void => this.#checkRoom();
 
-  constructor(socket: WebSocketLike, { remoteAddress, trust }: Omit<SocketEnd, "early">) {
+  constructor(socket: WebSocketLike, { remoteAddress, trust }: SocketEnd) {
     this.#socket = socket;
     this.remoteAddress = remoteAddress;
     this.trust = trust;
