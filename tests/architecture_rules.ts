@@ -52,7 +52,8 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
   ],
   "lib/gateway": [
     ...["lib", "lib/world", "lib/actor", "lib/system", "lib/http", "lib/client"],
-    ...["lib/wire/codec_hooks.ts", "lib/wire/decoder.ts", "lib/entity/entity.ts"],
+    ...["lib/wire/codec_hooks.ts", "lib/wire/decoder.ts"],
+    ...["lib/entity/entity.ts", "lib/entity/key.ts"],
     ...["lib/queue/bucket_name.ts", "transports/port/request_target.ts"],
   ],
   "lib/http": ["lib", "lib/world", "lib/actor", "lib/system", "transports/port/request_target.ts"],

@@ -1,19 +1,16 @@
 /**
  * `entity`, which declares a class with one actor per key.
  *
- * This is the only file of the folder that every program loads. It has all that must answer at once:
- * the checks of options and keys, and proxies. The rest is loaded through `node_entities.ts`.
+ * Every program loads this file, with all that must answer at once: the checks of options and keys,
+ * and proxies. The rest of the folder is loaded through `node_entities.ts`.
  *
  * @module
  */
 
-import { ActorRef, type ActorTarget } from "../actor/actor_ref.ts";
-import type { CallOptions } from "../actor/calls/call_options.ts";
-import type { OnRefused } from "../actor/calls/refusal.ts";
-import { tellPromise } from "../actor/calls/tell_promise.ts";
+import { ActorRef } from "../actor/actor_ref.ts";
 import { CHANGES, type Method, methodsOf } from "../actor/classes/methods.ts";
 import { type AnyProxy, typedProxy } from "../actor/classes/proxy.ts";
-import { bindTurn, currentEnvelope, currentGate } from "../actor/current_call.ts";
+import { captureSender, currentEnvelope } from "../actor/current_call.ts";
 import type { EntityKey } from "../actor/entity_context.ts";
 import { PulsingRuntimeError } from "../errors.ts";
 import {
@@ -32,13 +29,7 @@ import {
 } from "../options.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
 import { getSystem } from "../system/global.ts";
-import { ENTITY_ID } from "../system/node/ref_table.ts";
-import {
-  type HostedSystem,
-  hostOf,
-  onEachNode,
-  type ServiceHost,
-} from "../system/services/service_host.ts";
+import { hostOf, onEachNode, type ServiceHost } from "../system/services/service_host.ts";
 import type { RefRecord } from "../wire/codec_hooks.ts";
 import { LateModule } from "../world/late_module.ts";
 import type {
@@ -51,12 +42,9 @@ import type {
   EntityProxy,
   StateOf,
 } from "./entity_types.ts";
-import type { Router } from "./calls/router.ts";
+import { type CallRouter, type EntityCall, EntityTarget } from "./entity_target.ts";
+import { checkClassName, HOST_PREFIX, keyText } from "./key.ts";
 
-/** With the name of a class, the path of the actor that hosts its entities on each node. */
-export const HOST_PREFIX = "system/entities/";
-
-const MAX_KEY_BYTES = 1_024;
 const BACKENDS: readonly unknown[] = ["memory", "sqlite", "nats"];
 const BACKEND = check(
   '"memory", "sqlite", "nats" or a function',
@@ -153,91 +141,6 @@ export function attachEntity({ form, path = "", className }: RefRecord, system: 
   }
 }
 
-/** The form of a key in messages and storages. JSON gives different keys different texts. */
-export function keyText(key: unknown): string {
-  const isList = Array.isArray(key) && key.length > 0 &&
-    key.findIndex((part) => typeof part !== "string") < 0;
-  if (typeof key !== "string" && !isList) {
-    const shown = Object(key) === key ? "" : ` ${String(key)}`;
-    throw new TypeError(
-      `Cannot use the key${shown}: expected a string or a non-empty array of strings`,
-    );
-  }
-  const text = JSON.stringify(key);
-  const isShort = 3 * text.length <= MAX_KEY_BYTES;
-  if (isShort || new TextEncoder().encode(text).length <= MAX_KEY_BYTES) return text;
-  throw new RangeError(`Cannot use the key: it is longer than ${MAX_KEY_BYTES} bytes`);
-}
-
-/** @throws {TypeError} The name does not fit into paths, file names and NATS subjects. */
-export function checkClassName(name: unknown): string {
-  if (typeof name === "string" && /^[\w-]{1,64}$/.test(name)) return name;
-  throw new TypeError(
-    `Cannot name entities "${String(name)}": expected 1 to 64 ASCII letters, digits, "_" and "-"`,
-  );
-}
-
-/** What a reference to an entity points to: a key, wherever its actor is. */
-export class EntityTarget implements ActorTarget {
-  readonly actorId: string = ENTITY_ID;
-  readonly nodeId: string = ENTITY_ID;
-  readonly address: undefined = undefined;
-  readonly path: string;
-  readonly className: string;
-  readonly entityKey: string;
-  readonly identity: string;
-  readonly #system: () => HostedSystem;
-
-  /** @param system Asked at each call, so that a proxy can be made before its system. */
-  constructor(name: string, key: string, system: () => HostedSystem) {
-    this.path = HOST_PREFIX + name;
-    this.className = name;
-    this.entityKey = key;
-    this.identity = name + key;
-    this.#system = system;
-  }
-
-  ask(
-    method: string | undefined,
-    payload: unknown,
-    options?: CallOptions,
-    onRefused?: OnRefused,
-  ): Promise<unknown> {
-    return currentGate()?.ask(this, method, payload, options, onRefused) ??
-      this.#route(payload, (to, copy) => to.ask(this.entityKey, method, copy, options, onRefused));
-  }
-
-  tell(method: string | undefined, payload: unknown, options?: CallOptions): Promise<void> {
-    return currentGate()?.tell(this, method, payload, options) ??
-      tellPromise(
-        this.#route(payload, (to, copy) => to.tell(this.entityKey, method, copy, options)),
-      );
-  }
-
-  watch(): never {
-    throw new PulsingRuntimeError("Cannot watch an entity: it never ends", { kind: "unsupported" });
-  }
-
-  unwatch(): void {}
-
-  #route<R>(payload: unknown, send: (router: Router, payload: unknown) => Promise<R>): Promise<R> {
-    try {
-      const services = hostOf(this.#system());
-      if (code.loaded !== undefined && waitingCalls === 0) {
-        return send(code.loaded.routerOf(services, this.className), payload);
-      }
-      const [copy, sendForCaller] = [services.refs.copy(payload), bindTurn(send)];
-      waitingCalls++;
-      return code.load().then(({ routerOf }) => {
-        waitingCalls--;
-        return sendForCaller(routerOf(services, this.className), copy);
-      });
-    } catch (error) {
-      return Promise.reject(error);
-    }
-  }
-}
-
 function refAt(
   name: string,
   key: unknown,
@@ -247,8 +150,26 @@ function refAt(
   checkOptions("at", options, { system: anything });
   const { system } = options;
   const ofCaller = () => currentEnvelope()?.cell?.node.system as ActorSystem | undefined; // a node's
-  const chosen = () => system ?? ofCaller() ?? fallback ?? getSystem();
-  return new ActorRef(new EntityTarget(name, keyText(key), chosen));
+  const router = () => routerOf(hostOf(system ?? ofCaller() ?? fallback ?? getSystem()), name);
+  return new ActorRef(new EntityTarget(name, keyText(key), router));
+}
+
+/** The router of a class, or one that keeps its calls until the code is loaded. */
+function routerOf(services: ServiceHost, name: string): CallRouter {
+  if (code.loaded !== undefined && waitingCalls === 0) return code.loaded.routerOf(services, name);
+  const later = <R>(call: EntityCall, send: (to: CallRouter, call: EntityCall) => Promise<R>) => {
+    const copy = { ...call, payload: services.refs.copy(call.payload) };
+    const sender = captureSender(services.node);
+    waitingCalls++;
+    return code.load().then(({ routerOf }) => {
+      waitingCalls--;
+      return sender.run(() => send(routerOf(services, name), copy));
+    });
+  };
+  return {
+    ask: (call) => later(call, (to, copy) => to.ask(copy)),
+    tell: (call) => later(call, (to, copy) => to.tell(copy)),
+  };
 }
 
 function define(cls: EntityClass, options: EntityOptions): EntityDefinition {

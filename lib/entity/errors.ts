@@ -4,7 +4,7 @@
  * @module
  */
 
-import { asError, isPulsingError, PulsingRuntimeError } from "../errors.ts";
+import { asError, isActorGone, isPulsingError, PulsingRuntimeError } from "../errors.ts";
 
 const SHOWN_KEY_LENGTH = 64;
 
@@ -20,6 +20,11 @@ export function notHere(name: string, nodeId: string): PulsingRuntimeError {
     `Cannot reach the entity of "${name}": its key does not belong to node ${nodeId}`,
     { kind: "not-owner", retryable: true, nodeId },
   );
+}
+
+/** Whether a refusal means that the key has, or will get, another owner. */
+export function isElsewhere(error: unknown): boolean {
+  return isActorGone(error) || isPulsingError(error, "not-owner");
 }
 
 /** Fails the running call of an instance whose record another instance has changed. */
@@ -42,5 +47,12 @@ export function storageFailed(verb: string, actor: string, cause: unknown): Erro
     retryable: !isMisuse,
     actor,
     cause,
+  });
+}
+
+/** The error for a text that is no key. */
+export function malformedKey(): PulsingRuntimeError {
+  return new PulsingRuntimeError("Cannot reach the entity: its key is malformed", {
+    kind: "invalid-message",
   });
 }

@@ -6,9 +6,15 @@
 
 import type { ActorTarget } from "../actor/actor_ref.ts";
 import type { Metadata } from "../actor/metadata.ts";
+import { isPulsingError, PulsingRuntimeError } from "../errors.ts";
 import type { ServiceHost } from "../system/services/service_host.ts";
-import { HOST_PREFIX } from "./entity.ts";
+import { Backoff } from "../world/backoff.ts";
+import { HOST_PREFIX } from "./key.ts";
 import { eligible, hashOf, type Host, ownerAmong } from "./placement.ts";
+
+const [FIRST_PAUSE_MS, LAST_PAUSE_MS] = [5, 250];
+/** How long a call without a deadline waits for any host, and for one that accepts it. */
+const [NO_HOST_MS, NO_OWNER_MS] = [5_000, 60_000];
 
 /** A host, and the way to it. */
 export interface KnownHost extends Host {
@@ -21,7 +27,7 @@ export class KnownHosts {
   readonly path: string;
   /** Why this node cannot open the storage, for callers that find no host. */
   failure: Error | undefined = undefined;
-  readonly #services: ServiceHost;
+  readonly services: ServiceHost;
   #own: KnownHost | undefined = undefined;
   #isLeaving = false;
   #revision = -1;
@@ -29,7 +35,7 @@ export class KnownHosts {
   #current: readonly KnownHost[] = [];
 
   constructor(services: ServiceHost, name: string) {
-    this.#services = services;
+    this.services = services;
     this.name = name;
     this.path = HOST_PREFIX + name;
   }
@@ -55,6 +61,29 @@ export class KnownHosts {
     return this.#own !== undefined && this.of(key) === this.#own;
   }
 
+  /** Resolves when the hosts may have changed, or after a time. Rejects when the system ends. */
+  changed(timeoutMs: number = LAST_PAUSE_MS): Promise<unknown> {
+    const { cluster, ended } = this.services;
+    return cluster.until(() => true, timeoutMs, ended, this.path);
+  }
+
+  /** Why the search for an owner is over; `undefined` while it goes on. */
+  reasonToGiveUp(waitedMs: number, refusal: Error | undefined): Error | undefined {
+    const { ended } = this.services;
+    if (ended.aborted) return ended.reason;
+    if (this.current.length > 0) return waitedMs >= NO_OWNER_MS ? refusal : undefined;
+    const isLasting = isPulsingError(this.failure) && !this.failure.retryable;
+    return isLasting || waitedMs >= NO_HOST_MS ? this.noHost() : undefined;
+  }
+
+  /** The error for a call when no node hosts the class. */
+  noHost(): Error {
+    return this.failure ?? new PulsingRuntimeError(
+      `Cannot reach the entities of "${this.name}": no node has declared the class with entity()`,
+      { kind: "no-instance", retryable: true, actor: this.path },
+    );
+  }
+
   /** Adds the host of this node. */
   enter(target: ActorTarget, metadata: Metadata): void {
     this.#own = knownHost(target, metadata);
@@ -75,7 +104,7 @@ export class KnownHosts {
   }
 
   #refresh(): void {
-    const { cluster, refs, node } = this.#services;
+    const { cluster, refs, node } = this.services;
     if (cluster.revision === this.#revision) return;
     this.#revision = cluster.revision;
     // The own host is not taken from the registry, where a draining node has no names.
@@ -86,6 +115,11 @@ export class KnownHosts {
     const next = eligible(own === undefined ? others : [own, ...others]);
     if (idsOf(next) !== idsOf(this.#current)) this.#current = next;
   }
+}
+
+/** The pauses between the tries of a call that looks for an owner. */
+export function searchPauses(): Backoff {
+  return new Backoff(FIRST_PAUSE_MS, LAST_PAUSE_MS);
 }
 
 function knownHost(target: ActorTarget, { backend, storage, version, since }: Metadata): KnownHost {

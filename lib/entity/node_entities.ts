@@ -2,10 +2,15 @@
  * The entities of each system: a router for every class that it calls, a host for those it runs.
  *
  * ```text
- * proxy ─► Router ─► Lane ══ link ══► EntityHost ─► Slot ─► EntityCell ─► the method
- *            │                          │   │                   │
- *            └────── KnownHosts ────────┘   Handover, Alarms    RecordWriter ─► EntityStorage
+ * EntityTarget ─► Router ─► Lane ═ call_address ═► EntityHost ─► Slot ─► EntityCell ─► the method
+ *                   │                                │   │                   │
+ *                   └────────── KnownHosts ──────────┘   Handover, Alarms    RecordWriter ─► storage
  * ```
+ *
+ * A call can wait in three places, each for one thing. In the lane it waits for its key to have an
+ * owner. In the slot it waits for an instance that has the stored state. In the mailbox of the cell
+ * it waits for the calls before it. What ends a cell gives the mailbox back to the slot, and what
+ * moves a key gives the slot back to the lanes.
  *
  * @module
  */
@@ -34,8 +39,8 @@ export function host(services: ServiceHost, definition: EntityDefinition): void 
   if (services.draining.aborted) return;
   const { name } = definition;
   const { lifecycles } = services.service(NodeEntities);
-  const [{ owners }, earlier] = [routerOf(services, name), lifecycles.get(name)?.close()];
-  lifecycles.set(name, new HostLifecycle(services.inRoom("entity"), definition, owners, earlier));
+  const [router, earlier] = [routerOf(services, name), lifecycles.get(name)?.close()];
+  lifecycles.set(name, new HostLifecycle(services.inRoom("entity"), definition, router, earlier));
 }
 
 /** Undoes {@link host} on all systems. */

@@ -1,28 +1,14 @@
 /**
  * What nodes say to the host of a class. All of it travels in ordinary calls.
  *
+ * `call_address.ts` has the form of a call that is for an entity.
+ *
  * @module
  */
 
 import type { EntityKey } from "../actor/entity_context.ts";
 import type { NodeId } from "../address.ts";
 import type { EntityRecord, StoredEntity } from "./storage.ts";
-
-/**
- * Marks a call to a host as one for an entity. Its value is `<ticket> <key>`.
- *
- * A host that has refused a value refuses all later calls with it, so none overtakes a refused one.
- * The sender repeats them in their order, with a new ticket.
- */
-export const KEY_HEADER = ":key";
-
-/**
- * Begins the method of a call whose last argument is the value of {@link KEY_HEADER}.
- *
- * A header makes a call about a quarter slower (`bench/entity_bench.ts`). So it is used only where
- * an interceptor or a trace of the sender would see the changed method and arguments.
- */
-export const KEY_MARK = "@";
 
 /** A method of every entity that does nothing. Like any call, it is refused if it closes a cycle. */
 export const PROBE = "$probe";
@@ -87,19 +73,3 @@ export interface InspectedEntity {
     readonly failures: number;
   }[];
 }
-
-/** Keeps the last results of a conversion. A text that is made anew is hashed anew by each map. */
-export function remembering<R>(convert: (text: string) => R): (text: string) => R {
-  const known = new Map<string, R>();
-  return (text) => {
-    let result = known.get(text);
-    if (result !== undefined) return result;
-    if (known.size >= MAX_REMEMBERED) known.clear();
-    result = convert(text);
-    if (text.length <= MAX_REMEMBERED) known.set(text, result);
-    return result;
-  };
-}
-
-/** Both the number of texts and the length of each. */
-const MAX_REMEMBERED = 256;

@@ -11,7 +11,7 @@ import { CHANGES, isPublicName } from "../actor/classes/methods.ts";
 import { DEFAULT_NAMESPACE, lookupPath } from "../address.ts";
 import { STATE_SUFFIX } from "../queue/bucket_name.ts";
 import { isSchema, type Schema } from "./schema.ts";
-import { checkClassName, keyText } from "../entity/entity.ts";
+import { checkClassName, keyText } from "../entity/key.ts";
 import type { EntityKey } from "../actor/entity_context.ts";
 
 /**

@@ -6,7 +6,8 @@
 
 import type { ActorRef, ActorTarget } from "../actor/actor_ref.ts";
 import type { CallOptions } from "../actor/calls/call_options.ts";
-import { entity, EntityTarget } from "../entity/entity.ts";
+import { entity } from "../entity/entity.ts";
+import { EntityTarget } from "../entity/entity_target.ts";
 import type { HostStats, InspectedEntity } from "../entity/protocol.ts";
 import { isPulsingError, PulsingRuntimeError } from "../errors.ts";
 import type { ActorSystem } from "../system/actor_system.ts";

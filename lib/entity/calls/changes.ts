@@ -9,16 +9,17 @@
 
 import { type CallOptions, withCallOptions } from "../../actor/calls/call_options.ts";
 import { Envelope } from "../../actor/calls/envelope.ts";
-import { type OnRefused, refused } from "../../actor/calls/refusal.ts";
+import { refused } from "../../actor/calls/refusal.ts";
 import { CHANGES } from "../../actor/classes/methods.ts";
 import { currentEnvelope, runAcrossTurns } from "../../actor/current_call.ts";
 import { ReplyStream, type StreamSource } from "../../actor/reply_stream.ts";
 import { isPulsingError } from "../../errors.ts";
 import { sleep } from "../../world/clock.ts";
-import { labelOf } from "../errors.ts";
+import type { EntityCall } from "../entity_target.ts";
+import { isElsewhere, labelOf } from "../errors.ts";
+import { type KnownHosts, searchPauses } from "../known_hosts.ts";
 import { WATCH_MS, type Watched } from "../protocol.ts";
 import { isSameBytes, type RecordCodec } from "../record_codec.ts";
-import { isElsewhere, type LaneHost, LAST_PAUSE_MS, reasonToGiveUp } from "./lane.ts";
 import type { ActorTarget } from "../../actor/actor_ref.ts";
 
 type Step = IteratorResult<unknown, undefined>;
@@ -27,14 +28,12 @@ const DONE: Step = { done: true, value: undefined };
 
 /** Resolves with the stream when it has the current state. The deadline applies until then. */
 export function openChanges(
-  host: LaneHost,
+  owners: KnownHosts,
   codec: RecordCodec,
-  key: string,
-  options: CallOptions | undefined,
-  onRefused: OnRefused | undefined,
+  { key, options, onRefused }: Pick<EntityCall, "key" | "options" | "onRefused">,
 ): Promise<unknown> {
-  const { clock, nodeId } = host.services;
-  const target = { path: undefined, actorId: labelOf(host.owners.name, key), nodeId };
+  const { clock, nodeId } = owners.services;
+  const target = { path: undefined, actorId: labelOf(owners.name, key), nodeId };
   const wait = {
     clock,
     options: options ?? {},
@@ -43,7 +42,7 @@ export function openChanges(
     from: currentEnvelope(),
   };
   return withCallOptions(wait, (deadline) => {
-    const changes = new Changes(host, codec, key, options);
+    const changes = new Changes(owners, codec, key, options);
     const reply = changes.open(deadline).then(() => new ReplyStream(changes), (error) => {
       return refused(error, isPulsingError(error) && error.retryable ? onRefused : undefined);
     });
@@ -52,7 +51,7 @@ export function openChanges(
 }
 
 class Changes implements StreamSource<unknown> {
-  readonly #host: LaneHost;
+  readonly #owners: KnownHosts;
   readonly #codec: RecordCodec;
   readonly #key: string;
   readonly #cancelled = new AbortController();
@@ -65,22 +64,27 @@ class Changes implements StreamSource<unknown> {
   #first: Step | undefined = undefined;
   #lastPull: Promise<unknown> = Promise.resolve();
 
-  constructor(host: LaneHost, codec: RecordCodec, key: string, options: CallOptions | undefined) {
-    this.#host = host;
+  constructor(
+    owners: KnownHosts,
+    codec: RecordCodec,
+    key: string,
+    options: CallOptions | undefined,
+  ) {
+    this.#owners = owners;
     this.#codec = codec;
     this.#key = key;
     this.#sender.sentDuring(currentEnvelope());
-    const signal = AbortSignal.any([this.#cancelled.signal, host.services.draining]);
+    const signal = AbortSignal.any([this.#cancelled.signal, owners.services.draining]);
     this.#options = { ...options, timeoutMs: 2 * WATCH_MS, signal };
   }
 
   async open(deadline: number): Promise<void> {
-    const { clock } = this.#host.services;
+    const { clock } = this.#owners.services;
     const began = clock.now();
     this.#first = await this.#next((error) => {
       const isMoving = isElsewhere(error) || isPulsingError(error, "node-lost");
       if (error !== undefined && !isMoving) return error;
-      return reasonToGiveUp(this.#host, deadline === 0 ? clock.now() - began : 0, error);
+      return this.#owners.reasonToGiveUp(deadline === 0 ? clock.now() - began : 0, error);
     });
   }
 
@@ -108,14 +112,13 @@ class Changes implements StreamSource<unknown> {
 
   /** @param failureAfter Decides after a failed try, which has no error if there was no host. */
   async #next(failureAfter: (error: Error | undefined) => Error | undefined): Promise<Step> {
-    for (let pauseMs = 5;;) {
+    for (const pauses = searchPauses();;) {
       const answer = await this.#watch()?.catch((error: Error) => error);
       this.#options.signal.throwIfAborted();
       if (answer === undefined || answer instanceof Error) {
         const failure = failureAfter(answer);
         if (failure !== undefined) throw failure;
-        await sleep(this.#host.services.clock, pauseMs, this.#options.signal);
-        pauseMs = Math.min(2 * pauseMs, LAST_PAUSE_MS);
+        await sleep(this.#owners.services.clock, pauses.next(), this.#options.signal);
         continue;
       }
       const { revision, state } = answer;
@@ -126,7 +129,7 @@ class Changes implements StreamSource<unknown> {
   }
 
   #watch(): Promise<Watched> | undefined {
-    const target = this.#host.owners.of(this.#key)?.target;
+    const target = this.#owners.of(this.#key)?.target;
     if (target !== this.#target) this.#revision = -1; // in memory, an owner may count anew
     this.#target = target;
     const ask = () => target?.ask("watch", [this.#key, this.#revision], this.#options);

@@ -10,32 +10,20 @@
 
 import type { ActorTarget } from "../../actor/actor_ref.ts";
 import { type CallOptions, withCallOptions } from "../../actor/calls/call_options.ts";
-import { Envelope } from "../../actor/calls/envelope.ts";
-import { type OnRefused, refused } from "../../actor/calls/refusal.ts";
-import { currentEnvelope, runAcrossTurns, withoutGate } from "../../actor/current_call.ts";
-import {
-  isActorGone,
-  isPulsingError,
-  PulsingRuntimeError,
-  PulsingTimeoutError,
-} from "../../errors.ts";
-import { labelOf } from "../errors.ts";
-import type { KnownHosts } from "../known_hosts.ts";
-import { KEY_HEADER, KEY_MARK, remembering } from "../protocol.ts";
-import type { TraceScope } from "../../actor/call_observer.ts";
+import { refused } from "../../actor/calls/refusal.ts";
+import { captureSender, type Sender } from "../../actor/current_call.ts";
+import { isPulsingError, PulsingRuntimeError, PulsingTimeoutError } from "../../errors.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
+import { addressOf, askHost } from "../call_address.ts";
+import type { EntityCall } from "../entity_target.ts";
+import { isElsewhere, labelOf } from "../errors.ts";
+import { type KnownHosts, searchPauses } from "../known_hosts.ts";
 
-const FIRST_PAUSE_MS = 5;
-/** The longest pause between two tries. */
-export const LAST_PAUSE_MS = 250;
-
-/** What a lane needs of its router. */
-export interface LaneHost {
+/** What the lanes of one class share. */
+export interface LaneRouter {
   readonly services: ServiceHost;
   readonly owners: KnownHosts;
-  /** Aborts when the system has shut down. */
-  readonly ended: AbortSignal;
-  /** See {@link KEY_HEADER}. */
+  /** A ticket that no host has refused yet; see `call_address.ts`. */
   readonly ticket: string;
   /** The held calls of all lanes. */
   heldCalls: number;
@@ -43,19 +31,13 @@ export interface LaneHost {
   countOpen(change: 1 | -1): void;
   renewTicket(): void;
   onIdle(lane: Lane): void;
-  /** The error for a call when no node hosts the class. */
-  noHost(): Error;
 }
 
-interface Call {
+/** A call that has not been answered. */
+interface OpenCall {
+  readonly call: EntityCall;
   readonly serial: number;
-  readonly method: string | undefined;
-  readonly options: CallOptions | undefined;
-  readonly onRefused: OnRefused | undefined;
-  readonly from: Envelope | undefined;
-  readonly scope: TraceScope | undefined;
-  readonly deadline: number;
-  readonly payload: unknown;
+  readonly sender: Sender;
   /** Whether a shutdown waits for it. */
   isCounted: boolean;
   /** When it was first tried again. */
@@ -68,121 +50,84 @@ type Sent = { readonly reply: Promise<unknown> };
 /** Sends, holds and repeats the calls to one key. */
 export class Lane {
   readonly key: string;
-  /** Whether the router lists it among the idle lanes. */
-  isKept = false;
-  readonly #host: LaneHost;
-  readonly #held = new Map<Call, (sent: Sent) => void>();
-  /** The ticket and the key. */
+  readonly #router: LaneRouter;
+  readonly #held = new Map<OpenCall, (sent: Sent) => void>();
+  readonly #pauses = searchPauses();
   #address: string;
   /** Where the calls under way went; `undefined` after a refusal. */
   #target: ActorTarget | undefined = undefined;
-  #refusal: Error | undefined = undefined;
   #underWay = 0;
   #serial = 0;
-  #pauseMs = FIRST_PAUSE_MS;
+  #refusal: Error | undefined = undefined;
   #isPausing = false;
 
-  constructor(host: LaneHost, key: string) {
-    this.#host = host;
+  constructor(router: LaneRouter, key: string) {
+    this.#router = router;
     this.key = key;
-    this.#address = `${this.#host.ticket} ${this.key}`;
+    this.#address = addressOf(router.ticket, key);
   }
 
   get isIdle(): boolean {
     return this.#underWay === 0 && this.#held.size === 0 && !this.#isPausing;
   }
 
-  /** @param payload A copy, which the caller cannot change. */
-  ask(
-    method: string | undefined,
-    payload: unknown,
-    options: CallOptions | undefined,
-    onRefused: OnRefused | undefined,
-  ): Promise<unknown> {
-    const { services: { node }, owners } = this.#host;
-    const timeoutMs = options?.timeoutMs;
-    const deadline = timeoutMs === undefined ? Infinity : node.clock.now() + timeoutMs;
-    const from = currentEnvelope();
-    const call = {
-      serial: this.#serial++,
-      method,
-      payload,
-      options,
-      onRefused,
-      from,
-      // A loop outside of any actor must not prolong a shutdown with new calls.
-      isCounted: from !== undefined || !node.isDraining,
-      scope: node.observer?.scope(),
-      deadline,
-      retriedAt: undefined,
-    };
-    if (call.isCounted) this.#host.countOpen(1);
+  /** @param call Its payload is a copy, which the caller cannot change. */
+  ask(call: EntityCall): Promise<unknown> {
+    const { services: { node }, owners } = this.#router;
+    const sender = captureSender(node, call.options);
+    // A loop outside of any actor must not prolong a shutdown with new calls.
+    const isCounted = sender.from !== undefined || !node.isDraining;
+    const open = { call, serial: this.#serial++, sender, isCounted, retriedAt: undefined };
+    if (isCounted) this.#router.countOpen(1);
     const target = owners.of(this.key)?.target;
     const isInOrder = this.#held.size === 0 && (this.#underWay === 0 || target === this.#target);
-    if (target !== undefined && isInOrder) return this.#send(call, target, options);
-    return this.#hold(call).finally(() => this.#onEnd(call));
+    if (target !== undefined && isInOrder) return this.#send(open, target, call.options);
+    return this.#hold(open).finally(() => this.#onEnd(open));
   }
 
-  #send(call: Call, target: ActorTarget, options: CallOptions | undefined): Promise<unknown> {
+  #send(open: OpenCall, target: ActorTarget, options: CallOptions | undefined): Promise<unknown> {
+    const { method, payload } = open.call;
     let isRefused = false;
-    this.#target = target;
-    this.#underWay++;
-    const reply = this.#ask(call, target, options, (error) => {
-      if (!isElsewhere(error)) return refused(error, call.onRefused);
+    const onRefused = (error: Error) => {
+      if (!isElsewhere(error)) return refused(error, open.call.onRefused);
       isRefused = true;
       this.#onRefusal(error);
-      return this.#hold(call);
-    });
-    return reply.then((value) => {
-      this.#onEnd(call);
+      return this.#hold(open);
+    };
+    this.#target = target;
+    this.#underWay++;
+    const attempt = { method, payload, options, onRefused };
+    return askHost(this.#router.services.node, target, this.#address, attempt).then((value) => {
+      this.#onEnd(open);
       if (!isRefused) this.#onAnswer();
       return value;
     }, (error) => {
-      this.#onEnd(call);
+      this.#onEnd(open);
       // A call with a stream in it cannot be repeated, so its refusal arrives as a failure.
       if (isPulsingError(error, "not-owner")) this.#renewTicket();
       if (!isRefused) this.#onAnswer();
-      throw this.#asCalled(error, call);
+      throw this.#asCalled(error, open.call);
     });
   }
 
-  /** The timeout of one try names the host, the marked method and only the time that was left. */
-  #asCalled(error: unknown, { method = "ask", options }: Call): unknown {
-    if (!(error instanceof PulsingTimeoutError) || error.actor !== this.#host.owners.path) {
-      return error;
-    }
+  /** The timeout of one try names the host, the method on the wire and the time that was left. */
+  #asCalled(error: unknown, { method = "ask", options }: EntityCall): unknown {
+    const isOfTry = error instanceof PulsingTimeoutError &&
+      error.actor === this.#router.owners.path;
+    if (!isOfTry) return error;
     const subject = { actor: this.#label, ...(error.nodeId && { nodeId: error.nodeId }) };
     return new PulsingTimeoutError(method, options?.timeoutMs ?? error.durationMs, subject);
   }
 
-  #ask(
-    { method, payload: args }: Call,
-    target: ActorTarget,
-    given: CallOptions | undefined,
-    onRefused: OnRefused,
-  ): Promise<unknown> {
-    const { node } = this.#host.services;
-    try {
-      const isWatched = node.interceptors !== undefined || node.observer !== undefined;
-      if (method !== undefined && Array.isArray(args) && (!isWatched || method[0] === KEY_MARK)) {
-        return target.ask(marked(method), [...args, this.#address], given, onRefused);
-      }
-      const headers = { ...given?.headers, [KEY_HEADER]: this.#address };
-      return target.ask(method, args, { ...given, headers }, onRefused);
-    } catch (error) {
-      return Promise.reject(error);
-    }
-  }
-
-  #onEnd(call: Call): void {
-    if (call.isCounted) this.#host.countOpen(-1);
-    call.isCounted = false;
+  #onEnd(open: OpenCall): void {
+    if (open.isCounted) this.#router.countOpen(-1);
+    open.isCounted = false;
   }
 
   #onAnswer(): void {
     this.#underWay--;
     this.#refusal = undefined;
-    this.#pauseMs = FIRST_PAUSE_MS;
+    this.#pauses.reset();
     this.#advance();
   }
 
@@ -194,113 +139,79 @@ export class Lane {
 
   #renewTicket(): void {
     this.#target = undefined;
-    this.#host.renewTicket();
-    this.#address = `${this.#host.ticket} ${this.key}`;
+    this.#router.renewTicket();
+    this.#address = addressOf(this.#router.ticket, this.key);
   }
 
-  async #hold(call: Call): Promise<unknown> {
-    const host = this.#host;
+  async #hold(open: OpenCall): Promise<unknown> {
+    const router = this.#router;
+    const { services: { limits }, owners } = router;
     let sent: Sent;
     try {
-      if (++host.heldCalls > host.services.limits.maxPendingCalls) throw tooManyHeld(this.#label);
-      sent = await this.#whenSent(call) as Sent; // `#release` resolves with it
+      if (++router.heldCalls > limits.maxPendingCalls) throw tooManyHeld(this.#label);
+      sent = await this.#whenSent(open) as Sent; // `#release` resolves with it
     } catch (error) {
       if (!isPulsingError(error) || !error.retryable) throw error;
-      const hasNoHost = error.kind === "timeout" && host.owners.current.length === 0;
-      sent = { reply: refused(hasNoHost ? host.noHost() : error, call.onRefused) };
+      const hasNoHost = error.kind === "timeout" && owners.current.length === 0;
+      sent = { reply: refused(hasNoHost ? owners.noHost() : error, open.call.onRefused) };
     } finally {
-      host.heldCalls--;
+      router.heldCalls--;
       this.#advance();
     }
     return await sent.reply;
   }
 
-  #whenSent(call: Call): Promise<unknown> {
-    const { clock, nodeId } = this.#host.services;
+  #whenSent(open: OpenCall): Promise<unknown> {
+    const { clock, nodeId } = this.#router.services;
+    const { sender, call: { method: operation = "ask" } } = open;
     const target = { path: undefined, actorId: this.#label, nodeId };
-    const [options, operation] = [this.#withTimeLeft(call) ?? {}, call.method ?? "ask"];
-    return withCallOptions({ clock, options, operation, target, from: call.from }, () => {
-      const reply = new Promise<Sent>((resolve) => this.#held.set(call, resolve));
+    const options = sender.optionsLeft() ?? {};
+    return withCallOptions({ clock, options, operation, target, from: sender.from }, () => {
+      const reply = new Promise<Sent>((resolve) => this.#held.set(open, resolve));
       this.#advance();
-      return { reply, cancel: () => void this.#held.delete(call) };
+      return { reply, cancel: () => void this.#held.delete(open) };
     });
   }
 
   /** Once nothing is under way, sends the held calls after a pause or a change of the hosts. */
   #advance(): void {
     if (this.#underWay > 0 || this.#isPausing) return;
-    if (this.#held.size === 0) return this.#host.onIdle(this);
-    const { services: { cluster }, owners, ended } = this.#host;
+    if (this.#held.size === 0) return this.#router.onIdle(this);
     const release = () => this.#release();
     this.#isPausing = true;
-    cluster.until(() => true, this.#pauseMs, ended, owners.path).then(release, release);
-    this.#pauseMs = Math.min(2 * this.#pauseMs, LAST_PAUSE_MS);
+    this.#router.owners.changed(this.#pauses.next()).then(release, release);
   }
 
   #release(): void {
-    const target = this.#host.owners.of(this.key)?.target;
-    const held = [...this.#held].sort(([one], [other]) => one.serial - other.serial);
+    const target = this.#router.owners.of(this.key)?.target;
+    const inOrder = [...this.#held].sort(([one], [other]) => one.serial - other.serial);
     // If all held calls were cancelled during the pause, newer ones may be under way.
-    for (const [call, resolve] of this.#underWay > 0 ? [] : held) {
-      const failure = this.#failureOf(call);
-      if (failure === undefined && target === undefined) continue;
-      this.#held.delete(call);
-      const reply = failure === undefined && target !== undefined
-        ? this.#resend(call, target)
-        : refused(failure ?? this.#host.noHost(), call.onRefused);
+    for (const [open, resolve] of this.#underWay > 0 ? [] : inOrder) {
+      const reply = this.#retry(open, target);
+      if (reply === undefined) continue;
       reply.catch(() => {}); // `#hold` awaits it a few microtasks later
       resolve({ reply });
-      if (this.#held.has(call)) break; // refused at once: the others must not overtake it
+      if (this.#held.has(open)) break; // refused at once: the others must not overtake it
     }
     this.#isPausing = false;
     this.#advance();
   }
 
-  #resend(call: Call, target: ActorTarget): Promise<unknown> {
-    const send = () => this.#send(call, target, this.#withTimeLeft(call));
-    const run = () =>
-      runAcrossTurns(call.from ?? new Envelope(undefined, undefined), () => withoutGate(send));
-    return call.scope?.(run) ?? run();
-  }
-
-  #failureOf(call: Call): Error | undefined {
-    const now = this.#host.services.clock.now();
-    call.retriedAt ??= now;
-    const waitedMs = call.deadline === Infinity ? now - call.retriedAt : 0;
-    return reasonToGiveUp(this.#host, waitedMs, this.#refusal);
-  }
-
-  #withTimeLeft({ options, deadline }: Call): CallOptions | undefined {
-    if (deadline === Infinity) return options;
-    return { ...options, timeoutMs: Math.max(0, deadline - this.#host.services.clock.now()) };
+  /** Sends a held call or gives it up; `undefined` if it has to wait for a host. */
+  #retry(open: OpenCall, target: ActorTarget | undefined): Promise<unknown> | undefined {
+    const [{ services: { clock }, owners }, { sender }] = [this.#router, open];
+    const now = clock.now();
+    open.retriedAt ??= now;
+    const waitedMs = sender.timeLeft() === Infinity ? now - open.retriedAt : 0;
+    const failure = owners.reasonToGiveUp(waitedMs, this.#refusal);
+    if (failure !== undefined || target !== undefined) this.#held.delete(open);
+    if (failure !== undefined) return refused(failure, open.call.onRefused);
+    return target && sender.run(() => this.#send(open, target, sender.optionsLeft()));
   }
 
   get #label(): string {
-    return labelOf(this.#host.owners.name, this.key);
+    return labelOf(this.#router.owners.name, this.key);
   }
-}
-
-const marked = remembering((method) => KEY_MARK + method);
-
-/** How long a call without a deadline waits for any host, and for one that accepts it. */
-const [NO_HOST_MS, NO_OWNER_MS] = [5_000, 60_000];
-
-/** Why the search for an owner is over; `undefined` while it goes on. */
-export function reasonToGiveUp(
-  host: LaneHost,
-  waitedMs: number,
-  refusal: Error | undefined,
-): Error | undefined {
-  const { owners: { current, failure }, ended } = host;
-  if (ended.aborted) return ended.reason;
-  if (current.length > 0) return waitedMs >= NO_OWNER_MS ? refusal : undefined;
-  const isLasting = isPulsingError(failure) && !failure.retryable;
-  return isLasting || waitedMs >= NO_HOST_MS ? host.noHost() : undefined;
-}
-
-/** Whether a refusal means that the key has, or will get, another owner. */
-export function isElsewhere(error: unknown): boolean {
-  return isActorGone(error) || isPulsingError(error, "not-owner");
 }
 
 function tooManyHeld(actor: string): PulsingRuntimeError {

@@ -4,102 +4,86 @@
  * @module
  */
 
-import { type CallOptions, checkCallOptions } from "../../actor/calls/call_options.ts";
-import type { OnRefused } from "../../actor/calls/refusal.ts";
+import type { ActorOperations } from "../../actor/actor_ref.ts";
+import { checkCallOptions } from "../../actor/calls/call_options.ts";
 import { Envelope } from "../../actor/calls/envelope.ts";
 import { CHANGES } from "../../actor/classes/methods.ts";
 import { currentEnvelope, runAcrossTurns } from "../../actor/current_call.ts";
-import { PulsingRuntimeError } from "../../errors.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
+import type { CallRouter, EntityCall } from "../entity_target.ts";
 import { labelOf } from "../errors.ts";
 import { KnownHosts } from "../known_hosts.ts";
 import { RecordCodec } from "../record_codec.ts";
 import { openChanges } from "./changes.ts";
-import { Lane, type LaneHost, LAST_PAUSE_MS } from "./lane.ts";
+import { Lane, type LaneRouter } from "./lane.ts";
 import { machineOf } from "../../world/clock.ts";
 import { ReplyStream } from "../../actor/reply_stream.ts";
 
-/** Lanes without calls that are kept, which saves a busy key from making one for each call. */
+/** Lanes without calls that are kept. A new one for each call makes a local call 30 % slower. */
 const KEPT_LANES = 256;
 
 /** Has a lane for each key with calls under way. */
-export class Router implements LaneHost {
+export class Router implements CallRouter, LaneRouter {
   readonly services: ServiceHost;
   readonly owners: KnownHosts;
-  readonly ended: AbortSignal;
+  ticket = "";
   heldCalls = 0;
   readonly #lanes = new Map<string, Lane>();
-  readonly #idle: Lane[] = [];
+  readonly #idle = new Set<Lane>();
   #codec: RecordCodec | undefined = undefined;
   #tells = 0;
   #openCalls = 0;
   #allAnswered: PromiseWithResolvers<void> | undefined = undefined;
-  #ticket = "";
 
   constructor(services: ServiceHost, name: string) {
     this.services = services;
     this.owners = new KnownHosts(this.services, name);
-    this.ended = services.ended;
     this.renewTicket();
     services.onShutdown("deliver", () => this.#whenAnswered());
   }
 
-  get ticket(): string {
-    return this.#ticket;
-  }
-
   renewTicket(): void {
-    this.#ticket = this.services.random.next().toString(36);
+    this.ticket = this.services.random.next().toString(36);
   }
 
-  ask(
-    key: string,
-    method: string | undefined,
-    payload: unknown,
-    options?: CallOptions,
-    onRefused?: OnRefused,
-  ): Promise<unknown> {
+  ask(call: EntityCall): Promise<unknown> {
     const machine = machineOf(this.services.clock);
-    if (machine === undefined) return this.#ask(key, method, payload, options, onRefused);
+    if (machine === undefined) return this.#ask(call);
     // A proxy has no system before its call, so the simulator gets a target for this one call.
-    const [ask, tell] = [this.#ask.bind(this, key), this.tell.bind(this, key)];
-    const target = { path: labelOf(this.owners.name, key), ask, tell };
+    const { key } = call;
+    const target: Pick<ActorOperations, "ask" | "tell"> & { path: string } = {
+      path: labelOf(this.owners.name, key),
+      ask: (method, payload, options, onRefused) =>
+        this.#ask({ key, method, payload, options, onRefused }),
+      tell: () => this.tell(call),
+    };
     machine.adoptTarget(target);
-    return target.ask(method, payload, options, onRefused);
+    return target.ask(call.method, call.payload, call.options, call.onRefused);
   }
 
-  #ask(
-    key: string,
-    method: string | undefined,
-    payload: unknown,
-    given?: CallOptions,
-    onRefused?: OnRefused,
-  ): Promise<unknown> {
+  #ask({ key, method, payload, options: given, onRefused }: EntityCall): Promise<unknown> {
     const { node, refs } = this.services;
     const options = node.withTimeout?.({ path: undefined, className: undefined }, given) ?? given;
     if (method === CHANGES) {
-      return openChanges(this, this.#codec ??= new RecordCodec(refs), key, options, onRefused);
+      this.#codec ??= new RecordCodec(refs);
+      return openChanges(this.owners, this.#codec, { key, options, onRefused });
     }
     if (options !== undefined) checkCallOptions(options);
     // An argument may become part of the state, and a refused call is sent again as it was made.
     const copy = method !== undefined && isFlatList(payload) ? payload : refs.copy(payload);
     let lane = this.#lanes.get(key);
     if (lane === undefined) this.#lanes.set(key, lane = new Lane(this, key));
-    return lane.ask(method, copy, options, onRefused);
+    return lane.ask({ key, method, payload: copy, options, onRefused });
   }
 
   /** A tell travels as an ask, because only a refusal shows that the key has moved. */
-  async tell(
-    key: string,
-    method: string | undefined,
-    payload: unknown,
-    options?: CallOptions,
-  ): Promise<void> {
+  async tell(call: EntityCall): Promise<void> {
+    const { key, method, options } = call;
     const { logger, limits } = this.services.node;
     const detached = new Envelope(undefined, undefined); // has the trace, but not the deadline
     detached.sentDuring(currentEnvelope());
     const endless = { ...options, timeoutMs: Infinity };
-    const reply = runAcrossTurns(detached, () => this.ask(key, method, payload, endless));
+    const reply = runAcrossTurns(detached, () => this.ask({ ...call, options: endless }));
     const actor = labelOf(this.owners.name, key);
     const handled = reply
       .then((answer) => answer instanceof ReplyStream ? answer.cancel() : undefined)
@@ -113,11 +97,9 @@ export class Router implements LaneHost {
 
   /** Rejects if the call fails first, so that a tell to a class that nobody hosts does. */
   async #untilHosted(reply: Promise<unknown>): Promise<void> {
-    const { owners, ended, services: { cluster } } = this;
     const answered = reply.then(() => true);
-    while (owners.current.length === 0) {
-      const changed = cluster.until(() => true, LAST_PAUSE_MS, ended, owners.path);
-      if (await Promise.race([answered, changed.then(() => false)])) return;
+    while (this.owners.current.length === 0) {
+      if (await Promise.race([answered, this.owners.changed().then(() => false)])) return;
     }
   }
 
@@ -133,21 +115,9 @@ export class Router implements LaneHost {
   }
 
   onIdle(lane: Lane): void {
-    if (lane.isKept) return;
-    lane.isKept = true;
-    if (this.#idle.push(lane) <= KEPT_LANES) return;
-    for (const old of this.#idle.splice(0, KEPT_LANES / 2)) {
-      old.isKept = false;
-      if (old.isIdle) this.#lanes.delete(old.key);
-    }
-  }
-
-  noHost(): Error {
-    const { name, path, failure } = this.owners;
-    return failure ?? new PulsingRuntimeError(
-      `Cannot reach the entities of "${name}": no node has declared the class with entity()`,
-      { kind: "no-instance", retryable: true, actor: path },
-    );
+    if (this.#idle.add(lane).size <= KEPT_LANES) return;
+    for (const { key } of this.#idle) if (this.#lanes.get(key)?.isIdle) this.#lanes.delete(key);
+    this.#idle.clear();
   }
 }
 

@@ -6,18 +6,19 @@
 
 import type { Envelope } from "../../actor/calls/envelope.ts";
 import { deadLetterOf } from "../../actor/dead_letters.ts";
-import { PulsingRuntimeError } from "../../errors.ts";
+import type { PulsingRuntimeError } from "../../errors.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
 import type { Timer } from "../../world/clock.ts";
 import type { LogFields } from "../../world/logger.ts";
 import { RateLimitedWarnings } from "../../world/rate_limited_warnings.ts";
 import type { EntityDefinition } from "../entity_types.ts";
-import { keyText } from "../entity.ts";
-import { notHere } from "../errors.ts";
+import { type CallAddress, RefusedAddresses } from "../call_address.ts";
+import type { CallRouter } from "../entity_target.ts";
+import { isKeyText } from "../key.ts";
+import { malformedKey, notHere } from "../errors.ts";
 import type { EntityHome } from "../instance/entity_cell.ts";
 import { MemoryStorage } from "../memory_storage.ts";
 import type { KnownHost, KnownHosts } from "../known_hosts.ts";
-import { KEY_HEADER } from "../protocol.ts";
 import { RecordCodec, type RecordContent } from "../record_codec.ts";
 import type { EntityStorage } from "../storage.ts";
 import { earliest } from "../timer_schedule.ts";
@@ -30,8 +31,9 @@ import { ChangeWatchers } from "./change_watchers.ts";
 
 /** The time between two looks for due timers. */
 const TICK_MS = 1_000;
-/** Refused tickets are remembered in two generations of this size. */
-const MAX_TICKETS = 8_192;
+
+/** The router of the same class on the same node. */
+export type HostRouter = CallRouter & { readonly owners: KnownHosts };
 
 /** Puts the parts of a host together, and leads each call to the slot of its key. */
 export class EntityHost implements EntityHome {
@@ -39,6 +41,7 @@ export class EntityHost implements EntityHome {
   readonly definition: EntityDefinition;
   readonly storage: EntityStorage;
   readonly codec: RecordCodec;
+  readonly router: CallRouter;
   readonly owners: KnownHosts;
   readonly slots: Map<string, Slot> = new Map();
   readonly awake: AwakeEntities;
@@ -51,20 +54,20 @@ export class EntityHost implements EntityHome {
   readonly #alarms = new Alarms(this);
   readonly #closed = new AbortController();
   readonly #warnings: RateLimitedWarnings;
-  #refused = new Set<string>();
-  #refusedBefore = new Set<string>();
+  readonly #refused = new RefusedAddresses();
   #seenOwners: readonly KnownHost[] = [];
   #tick: Timer | undefined = undefined;
 
   constructor(
     services: ServiceHost,
     definition: EntityDefinition,
-    owners: KnownHosts,
+    router: HostRouter,
     storage: EntityStorage,
   ) {
     const { node, refs } = this.services = services;
     this.definition = definition;
-    this.owners = owners;
+    this.router = router;
+    const owners = this.owners = router.owners;
     this.storage = storage;
     this.awake = new AwakeEntities(definition, node.clock);
     const isInMemory = definition.backend === "memory" && storage instanceof MemoryStorage;
@@ -89,11 +92,10 @@ export class EntityHost implements EntityHome {
     this.#onTick();
   }
 
-  /** @param address The value of {@link KEY_HEADER}. */
-  route(envelope: Envelope, key: string, address: string): void {
-    const wasRefused = this.#refused.size > 0 &&
-      (this.#refused.has(address) || this.#refusedBefore.has(address));
-    if (wasRefused || !this.owners.isOwn(key)) return this.turnAway([envelope]);
+  /** Takes a call for an entity. */
+  route(envelope: Envelope, address: CallAddress): void {
+    const { key } = address;
+    if (this.#refused.has(address) || !this.owners.isOwn(key)) return this.turnAway([envelope]);
     const slot = this.slots.get(key) ?? (isKeyText(key) ? this.slotOf(key) : undefined);
     if (slot === undefined) this.refuse(envelope, malformedKey());
     else slot.post(envelope);
@@ -116,10 +118,7 @@ export class EntityHost implements EntityHome {
   turnAway(envelopes: readonly Envelope[]): void {
     let error: PulsingRuntimeError | undefined;
     for (const envelope of envelopes) {
-      if (this.#refused.size >= MAX_TICKETS) {
-        [this.#refusedBefore, this.#refused] = [this.#refused, new Set()];
-      }
-      this.#refused.add(envelope.headers?.[KEY_HEADER] ?? "");
+      this.#refused.add(envelope);
       this.refuse(envelope, error ??= notHere(this.definition.name, this.services.nodeId));
     }
   }
@@ -208,20 +207,4 @@ export class EntityHost implements EntityHome {
       this.warn("this node gets no keys: others use another storage", fields);
     }
   }
-}
-
-/** Whether a text of another node is a key in its only form. */
-export function isKeyText(text: string): boolean {
-  try {
-    return keyText(JSON.parse(text)) === text;
-  } catch {
-    return false;
-  }
-}
-
-/** The error for a text that is none. */
-export function malformedKey(): PulsingRuntimeError {
-  return new PulsingRuntimeError("Cannot reach the entity: its key is malformed", {
-    kind: "invalid-message",
-  });
 }

@@ -14,20 +14,19 @@ import type { Metadata } from "../../actor/metadata.ts";
 import type { SpawnCellOptions } from "../../actor/spawn_options.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import { runtimeActor } from "../../system/services/runtime_actor_marks.ts";
-import { keyText } from "../entity.ts";
-import {
-  type HandoverStatus,
-  type HostCounters,
-  type HostStats,
-  type InspectedEntity,
-  KEY_HEADER,
-  KEY_MARK,
-  type MovedRecord,
-  remembering,
-  type Watched,
+import { takeAddress } from "../call_address.ts";
+import { malformedKey } from "../errors.ts";
+import { isKeyText, keyText } from "../key.ts";
+import type {
+  HandoverStatus,
+  HostCounters,
+  HostStats,
+  InspectedEntity,
+  MovedRecord,
+  Watched,
 } from "../protocol.ts";
 import { load } from "./activation.ts";
-import { type EntityHost, isKeyText, malformedKey } from "./entity_host.ts";
+import type { EntityHost } from "./entity_host.ts";
 
 /** Keys in one answer to `handover`. */
 const MAX_BUSY_KEYS = 4_096;
@@ -66,26 +65,10 @@ class HostCell extends ActorCell {
   }
 
   override post(envelope: Envelope): PulsingRuntimeError | undefined {
-    const { method, payload, headers } = envelope;
-    const isMarked = method?.[0] === KEY_MARK && Array.isArray(payload);
-    const text: unknown = isMarked ? payload.pop() : headers?.[KEY_HEADER];
-    if (typeof text !== "string") return super.post(envelope);
-    const address = addressOf(text);
-    if (isMarked) {
-      envelope.method = unmarked(method);
-      envelope.headers = headers === undefined
-        ? address.headers
-        : { ...headers, ...address.headers };
-    }
-    return void this.#host.route(envelope, address.key, text);
+    const address = takeAddress(envelope);
+    return address === undefined ? super.post(envelope) : void this.#host.route(envelope, address);
   }
 }
-
-const unmarked = remembering((method) => method.slice(KEY_MARK.length));
-const addressOf = remembering((text) => ({
-  key: text.slice(text.indexOf(" ") + 1),
-  headers: Object.freeze({ [KEY_HEADER]: text }),
-}));
 
 class HostActor {
   readonly onStop: () => Promise<void>;

@@ -15,10 +15,9 @@ import { RateLimitedWarnings } from "../../world/rate_limited_warnings.ts";
 import { backendOf } from "../backends.ts";
 import type { EntityDefinition } from "../entity_types.ts";
 import { storageFailed } from "../errors.ts";
-import type { KnownHosts } from "../known_hosts.ts";
 import type { EntityStorage } from "../storage.ts";
 import { Backoff } from "../../world/backoff.ts";
-import { EntityHost } from "./entity_host.ts";
+import { EntityHost, type HostRouter } from "./entity_host.ts";
 import { spawnHostActor } from "./host_actor.ts";
 
 const [FIRST_RETRY_MS, LAST_RETRY_MS] = [100, 5_000];
@@ -27,7 +26,7 @@ const [FIRST_RETRY_MS, LAST_RETRY_MS] = [100, 5_000];
 export class HostLifecycle {
   readonly definition: EntityDefinition;
   readonly #services: ServiceHost;
-  readonly #owners: KnownHosts;
+  readonly #router: HostRouter;
   readonly #leaving = new AbortController();
   readonly #registrations: Disposable[] = [];
   readonly #started: Promise<void>;
@@ -39,12 +38,12 @@ export class HostLifecycle {
   constructor(
     services: ServiceHost,
     definition: EntityDefinition,
-    owners: KnownHosts,
+    router: HostRouter,
     earlier: Promise<void> | undefined,
   ) {
     this.#services = services;
     this.definition = definition;
-    this.#owners = owners;
+    this.#router = router;
     this.#registrations.push(services.onShutdown("finish", () => this.#leave()));
     this.#started = runInBackground(() => this.#start(earlier));
   }
@@ -74,7 +73,7 @@ export class HostLifecycle {
     const host = this.#host = new EntityHost(
       this.#services,
       this.definition,
-      this.#owners,
+      this.#router,
       storage,
     );
     ended.addEventListener("abort", () => void host.close(), { signal: host.closed });
@@ -95,15 +94,15 @@ export class HostLifecycle {
     const opening = { name, storagePath, backendOptions, nodeId, clock, random, logger };
     const warnings = new RateLimitedWarnings(clock, logger);
     const { signal } = this.#leaving;
-    this.#owners.failure = undefined;
+    this.#router.owners.failure = undefined;
     const backoff = new Backoff(FIRST_RETRY_MS, LAST_RETRY_MS);
     while (!signal.aborted) {
       try {
         const storage = checked(await (await backendOf(backend))(opening));
-        this.#owners.failure = undefined;
+        this.#router.owners.failure = undefined;
         return storage;
       } catch (thrown) {
-        const error = this.#owners.failure = storageFailed("open", `"${name}"`, thrown);
+        const error = this.#router.owners.failure = storageFailed("open", `"${name}"`, thrown);
         warnings.warn("open", "the storage of entities cannot be opened", { entity: name, error });
         await sleep(clock, backoff.next(), signal).catch(() => {}); // ends the loop
       }

@@ -14,7 +14,7 @@ import type { Envelope } from "../../actor/calls/envelope.ts";
 import { ObservedPromise, unawaited } from "../../actor/calls/await_detection.ts";
 import { runAcrossTurns, withoutGate } from "../../actor/current_call.ts";
 import { isPulsingError } from "../../errors.ts";
-import { EntityTarget } from "../entity.ts";
+import { EntityTarget } from "../entity_target.ts";
 import { labelOf } from "../errors.ts";
 import { PROBE } from "../protocol.ts";
 

@@ -12,6 +12,7 @@ import type { ActorId } from "../../address.ts";
 import type { PulsingRuntimeError } from "../../errors.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
 import type { EntityDefinition } from "../entity_types.ts";
+import type { CallRouter } from "../entity_target.ts";
 import { labelOf } from "../errors.ts";
 import type { RecordCodec, RecordContent } from "../record_codec.ts";
 import type { EntityStorage } from "../storage.ts";
@@ -24,6 +25,7 @@ import { LocalAsk } from "../../actor/calls/local_ask.ts";
 /** What the entities of one class on one node share. */
 export interface EntityHome {
   readonly services: ServiceHost;
+  readonly router: CallRouter;
   readonly definition: EntityDefinition;
   readonly storage: EntityStorage;
   readonly codec: RecordCodec;

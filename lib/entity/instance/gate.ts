@@ -6,35 +6,35 @@
 
 import type { ActorOperations } from "../../actor/actor_ref.ts";
 import { tellPromise } from "../../actor/calls/tell_promise.ts";
-import { bindTurn, currentEnvelope, withoutGate } from "../../actor/current_call.ts";
+import { captureSender, currentEnvelope, withoutGate } from "../../actor/current_call.ts";
 import type { OutputGate } from "../../actor/entity_context.ts";
-import type { RefTable } from "../../system/node/ref_table.ts";
+import type { ServiceHost } from "../../system/services/service_host.ts";
 import type { RecordWriter } from "./record_writer.ts";
 import { CyclicCall, waitsFor } from "./cyclic_call.ts";
 
 /** The gate of one instance. After a failed write it lets nothing through. */
 export class Gate implements OutputGate {
   readonly #writer: RecordWriter;
-  readonly #refs: RefTable;
+  readonly #services: ServiceHost;
   readonly #commit: () => void;
 
   /** @param commit Commits the changes of the running code, if that may make any. */
-  constructor(writer: RecordWriter, refs: RefTable, commit: () => void) {
+  constructor(writer: RecordWriter, services: ServiceHost, commit: () => void) {
     this.#writer = writer;
-    this.#refs = refs;
+    this.#services = services;
     this.#commit = commit;
   }
 
   pass<M, R>(message: M, send: (message: M) => Promise<R>): Promise<R> {
     try {
       // The message may hold parts of the state, which change and may be undone.
-      const copy = this.#refs.copy(message) as M; // a copy has the type of its original
+      const copy = this.#services.refs.copy(message) as M; // a copy has the type of its original
       this.#commit();
-      const release = () => withoutGate(() => send(copy));
-      if (this.#writer.isSettled) return release();
+      const release = () => send(copy);
+      if (this.#writer.isSettled) return withoutGate(release);
       const { promise, resolve, reject } = Promise.withResolvers<R>();
-      const scope = currentEnvelope()?.cell?.node.observer?.scope();
-      this.#writer.after(bindTurn(() => resolve(scope?.(release) ?? release()))).catch((error) => {
+      const sender = captureSender(this.#services.node);
+      this.#writer.after(() => resolve(sender.run(release))).catch((error) => {
         promise.catch(() => {}); // the call fails with the same error, also if it ignores this one
         reject(error);
       });

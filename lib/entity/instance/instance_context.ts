@@ -17,7 +17,7 @@ import type { EntityCell } from "./entity_cell.ts";
 import { Gate } from "./gate.ts";
 import type { WorkingState } from "./working_state.ts";
 import { ActorRef } from "../../actor/actor_ref.ts";
-import { EntityTarget } from "../entity.ts";
+import { EntityTarget } from "../entity_target.ts";
 
 /** The key, the timers and the gate of one instance. */
 export class InstanceContext implements EntityScope {
@@ -26,12 +26,12 @@ export class InstanceContext implements EntityScope {
 
   constructor(cell: EntityCell) {
     this.#cell = cell;
-    this.gate = new Gate(cell.writer, cell.home.services.refs, () => this.#ownState?.commit());
+    this.gate = new Gate(cell.writer, cell.home.services, () => this.#ownState?.commit());
   }
 
   get self(): ActorRef {
-    const { home: { services, definition }, key } = this.#cell;
-    return new ActorRef(new EntityTarget(definition.name, key, () => services.system));
+    const { home: { router, definition }, key } = this.#cell;
+    return new ActorRef(new EntityTarget(definition.name, key, () => router));
   }
 
   get key(): EntityKey {

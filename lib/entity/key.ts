@@ -1,0 +1,43 @@
+/**
+ * What identifies an entity: the name of its class, and its key.
+ *
+ * @module
+ */
+
+/** With the name of a class, the path of the actor that hosts its entities on each node. */
+export const HOST_PREFIX = "system/entities/";
+
+const MAX_KEY_BYTES = 1_024;
+
+/** The form of a key in messages and storages. JSON gives different keys different texts. */
+export function keyText(key: unknown): string {
+  const isList = Array.isArray(key) && key.length > 0 &&
+    key.findIndex((part) => typeof part !== "string") < 0;
+  if (typeof key !== "string" && !isList) {
+    const shown = Object(key) === key ? "" : ` ${String(key)}`;
+    throw new TypeError(
+      `Cannot use the key${shown}: expected a string or a non-empty array of strings`,
+    );
+  }
+  const text = JSON.stringify(key);
+  const isShort = 3 * text.length <= MAX_KEY_BYTES;
+  if (isShort || new TextEncoder().encode(text).length <= MAX_KEY_BYTES) return text;
+  throw new RangeError(`Cannot use the key: it is longer than ${MAX_KEY_BYTES} bytes`);
+}
+
+/** Whether a text of another node is a key in its only form. */
+export function isKeyText(text: string): boolean {
+  try {
+    return keyText(JSON.parse(text)) === text;
+  } catch {
+    return false;
+  }
+}
+
+/** @throws {TypeError} The name does not fit into paths, file names and NATS subjects. */
+export function checkClassName(name: unknown): string {
+  if (typeof name === "string" && /^[\w-]{1,64}$/.test(name)) return name;
+  throw new TypeError(
+    `Cannot name entities "${String(name)}": expected 1 to 64 ASCII letters, digits, "_" and "-"`,
+  );
+}
