@@ -386,8 +386,8 @@ class Reply {
       throw new TypeError("Cannot reply to the message: the behavior is done with it");
     }
     this.#state = "given";
-    this.value = value;
-    discardPromise(value); // an error of the handler replaces the reply
+    this.value = isPromise(value) ? Promise.resolve(value) : value; // calls its `then` only once
+    discardPromise(this.value); // an error of the handler replaces the reply
   }
 
   close(): void {

@@ -1,7 +1,6 @@
 /** Interceptors together with deadlines, restarts, delayed calls and streams. */
 
 import assert from "node:assert/strict";
-import { methodsOf } from "../../lib/actor/classes/methods.ts";
 import { ManualClock } from "../../lib/testing/mod.ts";
 import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
@@ -26,17 +25,6 @@ async function started(options: pul.InitOptions = {}) {
 }
 
 const logger = pul.silentLogger;
-
-test("a sync method stays one though interceptors saw it", async () => {
-  const nodes = await ManualNodes.listening(1);
-  await using _ = nodes;
-  const cell = await nodes.at(0).spawn(Sync);
-  await cell.ref.asType(Sync).echo(1);
-  assert.equal(methodsOf(Sync).get("echo")?.form, "sync");
-  using __ = nodes.at(0).node.intercept((_call, next) => next());
-  await cell.ref.asType(Sync).echo(1);
-  assert.equal(methodsOf(Sync).get("echo")?.form, "sync");
-});
 
 for (const change of ["added", "removed"]) {
   test(`an interceptor ${change} while a call runs does not keep its throw from restarting the actor`, async () => {

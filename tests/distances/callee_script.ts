@@ -3,6 +3,7 @@
 import process from "node:process";
 import * as pul from "../../mod.ts";
 import { LINKS, nodeOptions } from "./node_options.ts";
+import "../actor/context_witness.ts";
 import "./class_subjects.ts";
 import "./keeper.ts";
 import "./subjects.ts";

@@ -5,6 +5,7 @@
  */
 
 import * as pul from "../../mod.ts";
+import { EVERY_CONTEXT, Witness, witness } from "../actor/context_witness.ts";
 import { anId, type Case, failureOf, kindOf, type Scene } from "./scene.ts";
 import { shown } from "./outcome.ts";
 import { Gate, Sequential, Streams, Subject } from "./subjects.ts";
@@ -199,6 +200,15 @@ export const CANCEL_CASES: readonly Case[] = [
       return [taken, shown(failure), (await streams.state()).aborted];
     },
     expected: [[0, 1], shown(new Error("enough")), 1],
+  },
+  {
+    name: "context: holds after a plain result, and in the finally of a cancelled stream",
+    async act(scene) {
+      const far = await scene.far(Witness);
+      const ask = (way: string, options = {}) => far.$with(options).work(way);
+      return await witness(ask, (condition) => scene.until(condition));
+    },
+    expected: EVERY_CONTEXT,
   },
 ];
 

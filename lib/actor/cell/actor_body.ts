@@ -100,9 +100,9 @@ export class ClassBody implements ActorBody {
     if (known !== undefined) return this.#current(known);
     if (name === READ_ATTRIBUTE) {
       const body = (attribute: unknown) => this.#attribute(`${attribute}`);
-      return { name, body, form: "unknown" };
+      return { name, body, form: "plain" };
     }
-    if (name === LIST_METHODS) return { name, body: () => this.methodNames(), form: "sync" };
+    if (name === LIST_METHODS) return { name, body: () => this.methodNames(), form: "plain" };
     if (!isPublicName(name)) throw invalidMethod(name, "");
     if (hasHook(this.#instance, name)) {
       throw invalidMethod(name, " is a hook, which only the runtime calls");
@@ -110,7 +110,7 @@ export class ClassBody implements ActorBody {
     if (!Object.hasOwn(this.#instance, name)) throw notFound(name);
     const isOfClient = envelope.headers?.[GATEWAY_HEADER] !== undefined;
     if (isOfClient && typeof this.#instance[name] !== "function") throw notFound(name);
-    return { name, body: this.#ownProperty(name), form: "unknown" };
+    return { name, body: this.#ownProperty(name), form: "plain" };
   }
 
   #attribute(name: string): unknown {

@@ -13,12 +13,12 @@ import type { ActorHooks } from "../actor_interfaces.ts";
 import { Envelope } from "../calls/envelope.ts";
 import { incomingCall } from "../calls/intercepted_call.ts";
 import type { Interceptors } from "../calls/interceptors.ts";
-import { isThenable, learnForm, type Method } from "../classes/methods.ts";
+import { isThenable, type Method } from "../classes/methods.ts";
 import { enterTurn, leaveTurn, runAcrossTurns } from "../current_call.ts";
 import type { Terminated } from "../termination_notice.ts";
 import { DelayedTimers } from "../delayed_calls.ts";
 import { Mailbox } from "../mailbox.ts";
-import { iteratorOf, ReplyStream } from "../reply_stream.ts";
+import { isStream, iteratorOf, ReplyStream } from "../reply_stream.ts";
 import type { ActorBody } from "./actor_body.ts";
 import type { ActorCell } from "./actor_cell.ts";
 import { closeLateStream, failCall, isCallersError, logLateFailure } from "./call_failure.ts";
@@ -204,9 +204,7 @@ export class ActorRunner {
       const method = body.lookup(envelope);
       const { interceptors } = this.cell.node;
       if (interceptors === undefined) {
-        const result = this.#run(body, method, envelope);
-        if (method.form !== "sync" || typeof result === "object") learnForm(method, result);
-        this.#succeed(envelope, result);
+        this.#succeed(envelope, this.#run(body, method, envelope));
       } else {
         const running = this.#addRunning(envelope); // before the call, which may fail at once
         const result = this.#runIntercepted(interceptors, body, method, envelope);
@@ -274,9 +272,8 @@ export class ActorRunner {
 
   #run(body: ActorBody, method: Method, envelope: Envelope): unknown {
     try {
-      return method.form === "sync" || method.form === "stream"
-        ? body.run(method, envelope)
-        : runInScope(body, method, envelope);
+      // Also for a method that returns a plain value: it may have started a timer or a promise.
+      return runAcrossTurns(envelope, () => body.run(method, envelope));
     } catch (error) {
       this.failed(envelope, error); // at once, so that the next message is for the new object
       throw error;
@@ -333,11 +330,14 @@ export class ActorRunner {
   /** Answers with an object. Errors of its getters are thrown before the answer is sent. */
   #answer(envelope: Envelope, result: object): void {
     if (isThenable(result)) {
-      return this.#answerLater(envelope, result, this.#addRunning(envelope), (error) => {
+      const promise = result.constructor === Promise ? result : inCall(envelope, adopt, result);
+      return this.#answerLater(envelope, promise, this.#addRunning(envelope), (error) => {
         this.failed(envelope, error);
       });
     }
-    const iterator = iteratorOf(result) ?? messageIterator(envelope, result);
+    const iterator = isStream(result)
+      ? inCall(envelope, iteratorOf, result)
+      : messageIterator(envelope, result);
     if (iterator === undefined) {
       const value = this.#body === undefined ? result : this.#body.unwrap(envelope, result);
       const { clone } = this.cell.node;
@@ -346,7 +346,7 @@ export class ActorRunner {
       return envelope.done();
     }
     const running = this.#running ??= new RunningCalls();
-    const stream = new LocalStream(this, envelope, envelope.observed?.stream(iterator) ?? iterator);
+    const stream = new LocalStream(this, envelope, iterator);
     if (!envelope.wantsReply) return void stream.cancel();
     running.addStream(envelope, stream);
     envelope.succeed(new ReplyStream(stream));
@@ -394,9 +394,13 @@ export class ActorRunner {
   }
 }
 
-/** A function of its own: a closure makes every call of the function around it allocate. */
-function runInScope(body: ActorBody, method: Method, envelope: Envelope): unknown {
-  return runAcrossTurns(envelope, () => body.run(method, envelope));
+/** Opens a result in the context of its call: a thenable or an iterable may begin its work now. */
+function inCall<T, R>(envelope: Envelope, open: (result: T) => R, result: T): R {
+  return runAcrossTurns(envelope, () => open(result));
+}
+
+function adopt(thenable: PromiseLike<unknown>): Promise<unknown> {
+  return Promise.resolve(thenable);
 }
 
 /**

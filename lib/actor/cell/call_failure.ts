@@ -9,7 +9,7 @@ import type { Envelope } from "../calls/envelope.ts";
 import { Refusal } from "../calls/refusal.ts";
 import { iteratorOf } from "../reply_stream.ts";
 import type { ActorCell } from "./actor_cell.ts";
-import { enterTurn, leaveTurn } from "../current_call.ts";
+import { enterTurn, leaveTurn, runAcrossTurns } from "../current_call.ts";
 
 /** Answers a message with an error and logs the error. */
 export function failCall(cell: ActorCell, envelope: Envelope, error: unknown): void {
@@ -53,7 +53,7 @@ export async function closeLateStream(
 ): Promise<void> {
   if (typeof answer !== "object" || answer === null) return;
   try {
-    await iteratorOf(answer)?.return?.();
+    await runAcrossTurns(envelope, () => iteratorOf(answer)?.return?.());
   } catch (error) {
     logLateFailure(cell, envelope, error);
   }

@@ -8,7 +8,7 @@ import { asActorError } from "../../errors.ts";
 import type { ActorCell } from "./actor_cell.ts";
 import type { ActorRunner } from "./actor_runner.ts";
 import { logLateFailure } from "./call_failure.ts";
-import { enterTurn, isRunningCall, leaveTurn, runAcrossTurns } from "../current_call.ts";
+import { isRunningCall, runAcrossTurns } from "../current_call.ts";
 import type { Envelope } from "../calls/envelope.ts";
 import { LocalAsk } from "../calls/local_ask.ts";
 import { StreamEnd, type StreamSource } from "../reply_stream.ts";
@@ -22,6 +22,7 @@ export class LocalStream implements StreamSource<unknown> {
   readonly #envelope: Envelope;
   readonly #iterator: AsyncIterator<unknown> | Iterator<unknown>;
   readonly #isAsync: boolean;
+  readonly #isAsyncGenerator: boolean;
   readonly #isReadHere: boolean;
   readonly #next = () => this.#iterator.next();
   readonly #end = new StreamEnd();
@@ -30,6 +31,8 @@ export class LocalStream implements StreamSource<unknown> {
   #closing: Promise<void> | undefined = undefined;
   /** Settles the read that waits for the producer. */
   #endWait: ((last: Step | Promise<Step>) => void) | undefined = undefined;
+  /** The newest request to the producer, until it is answered. */
+  #lastStep: PromiseLike<unknown> | undefined = undefined;
 
   constructor(
     runner: ActorRunner,
@@ -39,8 +42,9 @@ export class LocalStream implements StreamSource<unknown> {
     this.#cell = runner.cell;
     this.#runner = runner;
     this.#envelope = envelope;
-    this.#iterator = iterator;
+    this.#iterator = envelope.observed?.stream(iterator) ?? iterator;
     this.#isAsync = Symbol.asyncIterator in iterator;
+    this.#isAsyncGenerator = Reflect.get(iterator, Symbol.toStringTag) === "AsyncGenerator";
     this.#isReadHere = envelope instanceof LocalAsk;
     envelope.whenCancelled(() => void this.#close());
     if (envelope.isCancelled) void this.#close();
@@ -72,8 +76,7 @@ export class LocalStream implements StreamSource<unknown> {
   /**
    * Gives items to `take` until it returns `false`. It must not throw.
    *
-   * Unlike `pull` this enters the context of the call only once, which takes 450 ns on Deno, and
-   * makes no promise for each item.
+   * Unlike `pull` this enters the context of the call only once, and makes no promise for each item.
    *
    * @returns As `pull`, but `take` has had the item already.
    */
@@ -82,7 +85,7 @@ export class LocalStream implements StreamSource<unknown> {
     return this.#unlessClosed(runAcrossTurns(this.#envelope, async () => {
       for (;;) {
         const step = await this.#iterator.next();
-        if (this.#isOver || step.done || !take(step.value)) return step;
+        if (this.#isOver || step.done || !take(step.value) || this.#isOver) return step;
       }
     }));
   }
@@ -103,41 +106,47 @@ export class LocalStream implements StreamSource<unknown> {
   #pull(): Promise<Step> {
     if (this.#isOver) return Promise.resolve(this.#last());
     try {
-      const step = this.#step();
+      const step = this.#request(this.#next);
       return "then" in step ? this.#unlessClosed(step) : Promise.resolve(this.#produced(step));
     } catch (error) {
       return Promise.reject(this.#failed(error));
     }
   }
 
-  #step(): IteratorResult<unknown> | Promise<IteratorResult<unknown>> {
-    if (this.#isAsync) return runAcrossTurns(this.#envelope, this.#next);
-    const previous = enterTurn(this.#envelope);
-    try {
-      return this.#iterator.next();
-    } finally {
-      leaveTurn(previous);
-    }
+  /**
+   * Asks the producer for an item or for its end, in the context of the call.
+   *
+   * An async generator that is busy queues such a request, and V8 (seen in 15.0) then runs it without
+   * any async context. So the request waits here instead.
+   */
+  #request<R>(request: () => R | PromiseLike<R>): R | PromiseLike<R> {
+    const busy = this.#isAsyncGenerator ? this.#lastStep : undefined;
+    return runAcrossTurns(this.#envelope, busy ? () => busy.then(request, request) : request);
   }
 
   /** Waits for an item or for the end of the stream. */
   #unlessClosed(step: PromiseLike<IteratorResult<unknown>>): Promise<Step> {
     return new Promise((resolve, reject) => {
       this.#endWait = resolve;
+      this.#lastStep = step;
       Promise.resolve(step).then((result) => {
-        this.#endWait = undefined;
+        this.#answered(step);
         try {
           resolve(this.#produced(result));
         } catch (error) {
           reject(this.#failed(error)); // the iterator gave no object
         }
       }, (error) => {
-        this.#endWait = undefined;
+        this.#answered(step);
         if (!this.#isOver) return reject(this.#failed(error));
         logLateFailure(this.#cell, this.#envelope, error);
         reject(asActorError(error, this.#cell.label));
       });
     });
+  }
+
+  #answered(step: PromiseLike<unknown>): void {
+    if (step === this.#lastStep) this.#endWait = this.#lastStep = undefined;
   }
 
   #produced(result: IteratorResult<unknown>): Step | Promise<Step> {
@@ -185,7 +194,8 @@ export class LocalStream implements StreamSource<unknown> {
 
   async #runFinally(): Promise<void> {
     try {
-      await runAcrossTurns(this.#envelope, () => this.#iterator.return?.());
+      if (this.#isAsyncGenerator) await undefined; // its own code may have cancelled it just now
+      await this.#request(() => this.#iterator.return?.());
       if (this.#failure === undefined) this.#runner.handledMessage(this.#envelope);
     } catch (error) {
       this.#cell.node.logger.warn("a stream's finally block failed", {

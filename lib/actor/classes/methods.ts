@@ -6,16 +6,14 @@
 
 import { hasHook } from "../has_hook.ts";
 
-/** How a method returns its result. */
+/** How a method is declared. */
 export type MethodForm =
   /** A generator function, whose result is a stream. */
   | "stream"
-  /** It may continue after an `await`. */
+  /** An async function, whose result is a promise. */
   | "async"
-  /** An ordinary function that has not been called yet. */
-  | "unknown"
-  /** An ordinary function that returned its result synchronously. */
-  | "sync";
+  /** An ordinary function. Each call may return a value, a promise or a stream. */
+  | "plain";
 
 /** One public method of an actor class. */
 export interface Method {
@@ -23,8 +21,8 @@ export interface Method {
   readonly name: string;
   /** The function, from the class or a base class. */
   readonly body: (...args: unknown[]) => unknown;
-  /** How it returns its result. For ordinary functions this is learnt from their calls. */
-  form: MethodForm;
+  /** How it returns its result, as far as its declaration shows. */
+  readonly form: MethodForm;
 }
 
 /** The public methods of a class by name. */
@@ -105,14 +103,7 @@ export function replacementOf(declared: Method, replacement: unknown): Method {
 export function formOf(body: object): MethodForm {
   const prototype: unknown = Object.getPrototypeOf(body);
   if (GENERATOR_PROTOTYPES.has(prototype)) return "stream";
-  return prototype === ASYNC_PROTOTYPE ? "async" : "unknown";
-}
-
-/** Updates the form of an ordinary function after a call. */
-export function learnForm(method: Method, result: unknown): void {
-  if (method.form === "async" || method.form === "stream") return;
-  if (typeof result === "object" && result !== null && isThenable(result)) method.form = "async";
-  else if (method.form === "unknown") method.form = "sync";
+  return prototype === ASYNC_PROTOTYPE ? "async" : "plain";
 }
 
 /** Whether a value is a promise or has a `then` method. */

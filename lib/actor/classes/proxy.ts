@@ -275,8 +275,7 @@ function proxyMethod(name: string, form: MethodForm): (...args: unknown[]) => un
       return function (this: ProxyBase, ...args) {
         return targetOf(this, name).ask(name, args, this[OPTIONS]);
       };
-    case "sync":
-    case "unknown":
+    case "plain":
       return function (this: ProxyBase, ...args) {
         return makeIterable(targetOf(this, name).ask(name, args, this[OPTIONS]));
       };

@@ -36,7 +36,7 @@ export class TimerCall extends LocalAsk {
 }
 
 const TIMER: Method = { name: "$timer", body: () => {}, form: "async" };
-const NOTHING: Method = { name: PROBE, body: () => {}, form: "sync" };
+const NOTHING: Method = { name: PROBE, body: () => {}, form: "plain" };
 const HOOK_END: TurnEnd = { succeeded: () => {} };
 
 /** One instance of the user's class. */
