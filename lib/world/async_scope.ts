@@ -8,6 +8,16 @@
 
 import { AsyncLocalStorage } from "node:async_hooks";
 
+type Storage<T> = Pick<AsyncLocalStorage<T>, "enterWith" | "getStore"> & {
+  run<A extends unknown[], R>(value: T, body: (...args: A) => R, ...args: A): R;
+};
+
+/** The record that Deno hands from code to its callbacks. Its `AsyncLocalStorage` is built on it. */
+export interface ContextSlot {
+  getAsyncContext(): Readonly<Record<symbol, unknown>> | undefined;
+  setAsyncContext(context: object | undefined): void;
+}
+
 const outside = AsyncLocalStorage.snapshot();
 const loading = new Set<Promise<unknown>>();
 
@@ -44,11 +54,11 @@ export function captureScopes(): <R>(body: () => R) => R {
 
 /** A variable that has its own value in each call, also after an `await`. */
 export class AsyncScope<T> {
-  readonly #storage = new AsyncLocalStorage<T>();
+  readonly #storage: Storage<T> = slot ? new SlotStorage(slot) : new AsyncLocalStorage<T>();
 
   /** Runs `body`, and everything that it starts, with a value. */
-  run<R>(value: T, body: () => R): R {
-    return this.#storage.run(value, body);
+  run<A extends unknown[], R>(value: T, body: (...args: A) => R, ...args: A): R {
+    return this.#storage.run(value, body, ...args);
   }
 
   /** Runs `body`, and everything that it starts, without a value. */
@@ -71,3 +81,57 @@ export class AsyncScope<T> {
     return this.#storage.getStore();
   }
 }
+
+/**
+ * A variable with an entry of its own in the {@link ContextSlot}.
+ *
+ * Every call enters a scope. Deno's `AsyncLocalStorage` takes 500 ns for that, mostly for an entry in
+ * a `WeakMap`, which is more than all the rest of a local call (`bench/local_bench.ts`).
+ */
+class SlotStorage<T> implements Storage<T> {
+  readonly #key = Symbol();
+  readonly #slot: ContextSlot;
+
+  constructor(slot: ContextSlot) {
+    this.#slot = slot;
+  }
+
+  run<A extends unknown[], R>(value: T, body: (...args: A) => R, ...args: A): R {
+    const outer = this.#slot.getAsyncContext();
+    this.enterWith(value);
+    try {
+      return body(...args);
+    } finally {
+      this.#slot.setAsyncContext(outer);
+    }
+  }
+
+  enterWith(value: T): void {
+    this.#slot.setAsyncContext({ ...this.#slot.getAsyncContext(), [this.#key]: value });
+  }
+
+  getStore(): T | undefined {
+    return this.#slot.getAsyncContext()?.[this.#key] as T | undefined; // set by `enterWith`
+  }
+}
+
+/**
+ * Whether variables in a slot and those of `AsyncLocalStorage` keep each other's values.
+ *
+ * The slot is not a public API of Deno. Where it is missing or has changed, scopes are only slower.
+ */
+export function isUsableSlot(slot: ContextSlot): boolean {
+  const [own, other] = [new SlotStorage<number>(slot), new AsyncLocalStorage<number>()];
+  const hasBoth = () => own.getStore() === 1 && other.getStore() === 2;
+  try {
+    return own.run(1, () => other.run(2, hasBoth)) && other.run(2, () => own.run(1, hasBoth)) &&
+      own.run(1, () => other.run(2, captureScopes))(hasBoth) &&
+      own.run(1, () => outside(() => own.getStore() === undefined));
+  } catch {
+    return false;
+  }
+}
+
+const deno = Reflect.get(Object(globalThis), "Deno");
+const core: ContextSlot | undefined = deno?.[deno.internal]?.core;
+const slot = core !== undefined && isUsableSlot(core) ? core : undefined;

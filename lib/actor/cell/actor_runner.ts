@@ -171,7 +171,7 @@ export class ActorRunner {
     const { hooks } = this;
     if (hooks === undefined) return undefined;
     try {
-      const result = runAcrossTurns(this.hookEnvelope, () => hook(hooks, argument));
+      const result = runAcrossTurns(this.hookEnvelope, hook, hooks, argument);
       return Object(result) === result ? Promise.resolve(result) : undefined;
     } catch (error) {
       return Promise.reject(error);
@@ -273,7 +273,7 @@ export class ActorRunner {
   #run(body: ActorBody, method: Method, envelope: Envelope): unknown {
     try {
       // Also for a method that returns a plain value: it may have started a timer or a promise.
-      return runAcrossTurns(envelope, () => body.run(method, envelope));
+      return runAcrossTurns(envelope, runMethod, body, method, envelope);
     } catch (error) {
       this.failed(envelope, error); // at once, so that the next message is for the new object
       throw error;
@@ -329,14 +329,17 @@ export class ActorRunner {
 
   /** Answers with an object. Errors of its getters are thrown before the answer is sent. */
   #answer(envelope: Envelope, result: object): void {
+    // A thenable or an iterable may begin its work when it is opened, so that needs the context.
     if (isThenable(result)) {
-      const promise = result.constructor === Promise ? result : inCall(envelope, adopt, result);
+      const promise = result.constructor === Promise
+        ? result
+        : runAcrossTurns(envelope, adopt, result);
       return this.#answerLater(envelope, promise, this.#addRunning(envelope), (error) => {
         this.failed(envelope, error);
       });
     }
     const iterator = isStream(result)
-      ? inCall(envelope, iteratorOf, result)
+      ? runAcrossTurns(envelope, iteratorOf, result)
       : messageIterator(envelope, result);
     if (iterator === undefined) {
       const value = this.#body === undefined ? result : this.#body.unwrap(envelope, result);
@@ -394,9 +397,9 @@ export class ActorRunner {
   }
 }
 
-/** Opens a result in the context of its call: a thenable or an iterable may begin its work now. */
-function inCall<T, R>(envelope: Envelope, open: (result: T) => R, result: T): R {
-  return runAcrossTurns(envelope, () => open(result));
+/** A closure in its place would take a third of a tell on Bun. */
+function runMethod(body: ActorBody, method: Method, envelope: Envelope): unknown {
+  return body.run(method, envelope);
 }
 
 function adopt(thenable: PromiseLike<unknown>): Promise<unknown> {
