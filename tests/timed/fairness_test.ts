@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
+import { fileURLToPath } from "node:url";
 import * as pul from "../../mod.ts";
 import { ownRuntime, runtimeCommand } from "../../lib/testing/processes/child_process.ts";
 import { eventually, test } from "../harness.ts";
@@ -36,7 +37,7 @@ async function p99(call: () => PromiseLike<unknown>): Promise<number> {
 /** A peer in a process of its own; see `flood_script.ts`. */
 async function flooding(address: string, actorId: string, what: string): Promise<AsyncDisposable> {
   const { command, args } = await runtimeCommand(ownRuntime);
-  const script = new URL("./flood_script.ts", import.meta.url).pathname;
+  const script = fileURLToPath(new URL("./flood_script.ts", import.meta.url));
   const child = spawn(command, [...args, script, address, actorId, what], {
     stdio: ["ignore", "pipe", "inherit"],
   });
