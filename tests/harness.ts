@@ -5,6 +5,8 @@
  * @module
  */
 
+import process from "node:process";
+import { type Need, whyNotOn } from "./needs.ts";
 import { isLong } from "./test_length.ts";
 
 /** The runtime that executes this file. */
@@ -18,6 +20,8 @@ export interface TestOptions {
    * @default 180000
    */
   readonly timeoutMs?: number;
+  /** What it needs of the operating system. Where that is missing it is skipped, with the reason. */
+  readonly needs?: readonly Need[];
 }
 
 /** How {@link eventually} waits. */
@@ -61,10 +65,12 @@ const runner: Runner = runtime === "bun"
  *
  * @param name Symbol and criterion in plain words.
  * @param fn The test; it fails by throwing.
- * @param options How long it may take.
+ * @param options How long it may take, and what it needs.
  */
 export function test(name: string, fn: TestBody, options: TestOptions = {}): void {
-  runner.test(name, fn, options.timeoutMs ?? DEFAULT_TIMEOUT_MS);
+  const whyNot = whyNotOn(process.platform, options.needs ?? []);
+  if (whyNot === undefined) runner.test(name, fn, options.timeoutMs ?? DEFAULT_TIMEOUT_MS);
+  else skip(name, whyNot);
 }
 
 /**

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { eventually, runtime, test } from "./harness.ts";
+import { whyNotOn } from "./needs.ts";
 
 test("runtime names the runtime that executes the test", () => {
   assert.equal(runtime === "bun", "Bun" in globalThis);
@@ -28,4 +29,12 @@ test("eventually tells what it waited for and what it saw last", async () => {
   await assert.rejects(eventually(() => Promise.reject(error), options), (thrown) => {
     return thrown instanceof Error && thrown.cause === error && /refused/.test(thrown.message);
   });
+});
+
+test("whyNotOn names all that a system lacks of what a test needs", () => {
+  const needs = ["POSIX signals", "/proc", "127.0.0.2"] as const;
+  assert.equal(whyNotOn("linux", needs), undefined);
+  assert.equal(whyNotOn("darwin", needs), "darwin has no /proc and no 127.0.0.2");
+  assert.equal(whyNotOn("win32", needs), "win32 has no POSIX signals and no /proc");
+  assert.equal(whyNotOn("win32", []), undefined);
 });

@@ -10,6 +10,7 @@ import {
   type ProcessClusterOptions,
   type Runtime,
 } from "../../lib/testing/mod.ts";
+import { parseHostPort } from "../../lib/address.ts";
 import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
 import { startScript } from "../other_runtime.ts";
@@ -68,7 +69,7 @@ test("ProcessCluster: nodes of both runtimes see each other, answer and print", 
 });
 
 test("ProcessCluster.kill: the others find out, calls to the node fail", async () => {
-  await using all = await start();
+  await using all = await start({ args: ["watchful"] });
   const { nodeId, pid } = all.cluster.nodes[1]!;
   const lost = await all.subject(1);
   await all.cluster.kill(1);
@@ -91,7 +92,7 @@ for (const index of [0, 1]) {
     all.cluster.thaw(index);
     assert.equal(await waiting, 2);
     assert.equal(all.cluster.nodes[index]!.state, "running");
-  });
+  }, { needs: ["POSIX signals"] });
 }
 
 test("ProcessCluster.stop is seen as left; restart brings a new node to the address", async () => {
@@ -104,20 +105,20 @@ test("ProcessCluster.stop is seen as left; restart brings a new node to the addr
     await all.cluster.until(async () => await all.status(other, nodeId) === "left");
     await all.cluster.restart(index);
     const again = all.cluster.nodes[index]!;
+    assert.ok(parseHostPort(addr).port < 32_768, "the system gives this port to nobody else");
     assert.deepEqual([again.addr, again.state], [addr, "running"]);
     assert.ok(again.nodeId !== nodeId && again.pid !== pid);
     await all.cluster.until(async () => await all.status(other, again.nodeId) === "alive");
     assert.equal((await (await all.subject(index)).where()).pid, again.pid);
   }
-});
+}, { needs: ["POSIX signals"] });
 
 test("ProcessCluster.add: the new node is seen by all", async () => {
   await using all = await start({ runtimes: ["deno"] });
   const added = await all.cluster.add("bun");
   assert.deepEqual([added.index, added.runtime], [1, "bun"]);
   assert.equal(all.cluster.nodes[1], added);
-  // A machine that is busy with other tests may have it suspected already.
-  assert.match(String(await all.status(0, added.nodeId)), /^(alive|suspect)$/);
+  assert.equal(await all.status(0, added.nodeId), "alive");
 });
 
 test("ProcessCluster: a node that ends by itself is crashed, and can be restarted", async () => {
@@ -139,7 +140,7 @@ test("ProcessCluster.stop: who does not end in time is killed, and that is told"
   assert.ok(pul.isPulsingError(error, "timeout"), String(error));
   assert.match(error.message, /^Cannot stop node 0: not done in 300 ms, it ended by SIGKILL/);
   assert.ok(!isThere(pid));
-});
+}, { needs: ["POSIX signals"] });
 
 for (const runtime of MIXED) {
   test(`ProcessCluster: a ${runtime} script that throws fails the start and is shown`, async () => {
@@ -155,7 +156,7 @@ test("ProcessCluster: a script that never joins fails the start and is killed", 
   const error = await failureOf(start(slow));
   assert.ok(pul.isPulsingError(error, "join-failed"), String(error));
   assert.match(error.message, /it did not join in 500 ms, it ended by SIGKILL/);
-});
+}, { needs: ["POSIX signals"] });
 
 test("ProcessCluster: an aborted start ends what it has begun", async () => {
   const stop = new AbortController();
@@ -165,6 +166,22 @@ test("ProcessCluster: an aborted start ends what it has begun", async () => {
   };
   await assert.rejects(start({ args: ["silent"], signal: stop.signal, output }), /enough/);
   assert.equal(begun.size, 2);
+});
+
+test("ProcessCluster: on Windows, freeze and stop are refused and leave the node running", async () => {
+  await using all = await start({ runtimes: [ownRuntime] });
+  const platform = Object.getOwnPropertyDescriptor(process, "platform")!;
+  const refusal = { kind: "unsupported", message: /Windows has no signal for it/ };
+  Object.defineProperty(process, "platform", { value: "win32", configurable: true });
+  let stopped: Promise<void>;
+  try {
+    assert.throws(() => all.cluster.freeze(0), refusal);
+    stopped = all.cluster.stop(0);
+  } finally {
+    Object.defineProperty(process, "platform", platform);
+  }
+  await assert.rejects(stopped, refusal);
+  assert.equal(await (await all.subject(0)).echo(1), 1);
 });
 
 test("ProcessCluster: misuse is refused", async () => {
@@ -197,7 +214,7 @@ test("ProcessCluster.until tells states and views when time is over", async () =
     assert.match(error.message, /node 0 \(deno, running\) sees .*0 alive/);
     assert.match(error.message, /node 1 \(bun, frozen\)/);
   }
-});
+}, { needs: ["POSIX signals"] });
 
 test("ProcessCluster: disposal leaves no process, a frozen one included", async () => {
   const all = await start();
@@ -207,7 +224,7 @@ test("ProcessCluster: disposal leaves no process, a frozen one included", async 
   await all.cluster[Symbol.asyncDispose]();
   assert.ok(!pids.some(isThere));
   assert.deepEqual(all.cluster.nodes.map((node) => node.state), ["stopped", "stopped"]);
-});
+}, { needs: ["POSIX signals"] });
 
 test("ProcessCluster: nodes whose test was killed end by themselves", async () => {
   const abandoned = new URL("../system/abandoned_script.ts", import.meta.url);

@@ -4,7 +4,6 @@ import process from "node:process";
 import { SETTINGS_VARIABLE } from "../../lib/testing/processes/process_protocol.ts";
 import { joinTestCluster } from "../../lib/testing/mod.ts";
 import * as pul from "../../mod.ts";
-import { QUICK_GOSSIP } from "../cluster/quick_gossip.ts";
 
 /** What a test asks a node. */
 export class Subject {
@@ -31,8 +30,8 @@ class Deaf {
   }
 }
 
-/** The settings of all nodes of a test. */
-export const GOSSIP: pul.ClusterSettings = QUICK_GOSSIP;
+/** News travels fast, and a process that has to wait for a core is not taken for dead. */
+export const GOSSIP: pul.GossipOptions = { preset: "wan", gossipIntervalMs: 50 };
 
 if (import.meta.main) await main(process.argv[2]);
 
@@ -44,7 +43,7 @@ async function main(flaw: string | undefined): Promise<void> {
   }
   process.stdout.write("half a line ");
   const limits = flaw === "deaf" ? { shutdownTimeoutMs: 60_000 } : {};
-  const system = await joinTestCluster({ gossip: GOSSIP, limits });
+  const system = await joinTestCluster({ gossip: flaw === "watchful" ? "lan" : GOSSIP, limits });
   if (flaw === "deaf") await system.spawnClass(Deaf);
   await system.spawnClass(Subject, { name: "subject" });
   process.stderr.write("serving\n");

@@ -7,7 +7,7 @@
  * @module
  */
 
-import { type ChildProcess as Child, execFile, spawn } from "node:child_process";
+import { type ChildProcess as Child, exec, execFile, spawn } from "node:child_process";
 import process from "node:process";
 import type { Readable } from "node:stream";
 import { fileURLToPath } from "node:url";
@@ -42,7 +42,7 @@ export interface ChildOptions {
 }
 
 /** The signals to shut down, kill, pause and resume a process. */
-export type Signal = "SIGTERM" | "SIGKILL" | "SIGSTOP" | "SIGCONT";
+export type Signal = "SIGTERM" | "SIGINT" | "SIGKILL" | "SIGSTOP" | "SIGCONT";
 
 /** The versions with which this package is tested. */
 export const TESTED_VERSIONS: Required<RuntimeVersions> = {
@@ -113,9 +113,10 @@ async function find(runtime: Runtime, wanted: string): Promise<RuntimeCommand> {
 /** The output of a program; `undefined` if it cannot be started or fails. */
 export function printedBy(program: string, args: readonly string[]): Promise<string | undefined> {
   return new Promise((resolve) => {
-    execFile(program, args, (error, stdout) => {
-      resolve(error === null ? String(stdout).trim() : undefined);
-    });
+    const onEnd = (error: unknown, stdout: string) => resolve(error ? undefined : stdout.trim());
+    // On Windows, `npx` and the programs that npm installs are batch files, which need a shell.
+    if (process.platform !== "win32" || /[\\/]/.test(program)) execFile(program, args, onEnd);
+    else exec([program, ...args.map((arg) => `"${arg}"`)].join(" "), onEnd);
   });
 }
 
@@ -146,6 +147,11 @@ export class ChildProcess implements AsyncDisposable {
   /** The process id; 0 if the process could not be started. */
   get pid(): number {
     return this.#child.pid ?? 0;
+  }
+
+  /** Whether a signal can pause the process or ask it to end. On Windows it can only be killed. */
+  get hasSignals(): boolean {
+    return process.platform !== "win32";
   }
 
   /** Sends a signal. Does nothing if the process has ended. */

@@ -4,9 +4,14 @@
  * @module
  */
 
-import { PulsingRuntimeError } from "../../errors.ts";
+import { isPulsingError, PulsingRuntimeError } from "../../errors.ts";
 import { ActorSystem } from "../../system/actor_system.ts";
 import type { InitOptions } from "../../system/options/init_options.ts";
+import { randomInteger, systemRandom } from "../../world/random.ts";
+import { ANY_PORT } from "./process_protocol.ts";
+
+/** Ports below those that systems hand out by themselves. */
+const PORTS = { first: 20_000, count: 10_000, tries: 20 };
 
 /**
  * Options of a node in a {@link ProcessCluster}: those of a system that the cluster does not set.
@@ -46,11 +51,30 @@ export async function joinTestCluster(options: TestNodeOptions = {}): Promise<Ac
   if (settings === undefined) throw notStartedByCluster();
   const { tcp } = await import("../../../transports/tcp.ts");
   const { addr, cluster, joinTimeoutMs, seeds } = settings;
-  const starting = ActorSystem.start({ ...options, addr, cluster, joinTimeoutMs, seeds }, tcp);
+  const start = (addr: string) =>
+    ActorSystem.start({ ...options, addr, cluster, joinTimeoutMs, seeds }, tcp);
+  const starting = addr === ANY_PORT ? startOnLastingPort(start) : start(addr);
   shutDownOnSigterm(async () => await (await starting).shutdown());
   const system = await starting;
   reportToParent({ nodeId: system.nodeId, addr: system.addr ?? addr });
   return system;
+}
+
+/**
+ * Starts a node on a port that is still free when the node is restarted.
+ *
+ * Port 0 would not do: the system may give such a port to any other socket while the node is down.
+ */
+async function startOnLastingPort(
+  start: (addr: string) => Promise<ActorSystem>,
+): Promise<ActorSystem> {
+  for (let tries = 1;; tries++) {
+    try {
+      return await start(`127.0.0.1:${PORTS.first + randomInteger(systemRandom, PORTS.count)}`);
+    } catch (error) {
+      if (tries === PORTS.tries || !isPulsingError(error, "listen-failed")) throw error;
+    }
+  }
 }
 
 function notStartedByCluster(): PulsingRuntimeError {

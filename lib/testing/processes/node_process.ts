@@ -8,7 +8,7 @@ import type { NodeId } from "../../address.ts";
 import { type Clock, endsWithin } from "../../world/clock.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import type { ChildProcess, Runtime } from "./child_process.ts";
-import { type NodeReport, readReport } from "./process_protocol.ts";
+import { ANY_PORT, type NodeReport, readReport } from "./process_protocol.ts";
 import type { Launch, OutputStream } from "./process_cluster_options.ts";
 
 /** The state of a node in a {@link ProcessCluster}. */
@@ -56,9 +56,6 @@ export interface NodeProcessOptions {
   /** Called with each line that the script prints. */
   output(line: string, stream: OutputStream): void;
 }
-
-/** Where a node listens at its first start. */
-const ANY_PORT = "127.0.0.1:0";
 
 /** How many lines of the latest output to keep for error messages. */
 const KEPT_LINES = 40;
@@ -138,7 +135,7 @@ export class NodeProcess implements ProcessNode, AsyncDisposable {
    */
   async stop(): Promise<void> {
     const { index, stopTimeoutMs } = this.#options;
-    this.#check("stop", "running");
+    this.#checkSignal("stop");
     if (!await this.#shutDown()) {
       throw new PulsingRuntimeError(
         `Cannot stop node ${index}: not done in ${stopTimeoutMs} ms, ${this.endReport}`,
@@ -160,7 +157,7 @@ export class NodeProcess implements ProcessNode, AsyncDisposable {
 
   /** Pauses the process. */
   freeze(): void {
-    this.#check("freeze", "running");
+    this.#checkSignal("freeze");
     this.#child?.signal("SIGSTOP");
     this.#state = "frozen";
   }
@@ -238,6 +235,16 @@ export class NodeProcess implements ProcessNode, AsyncDisposable {
       `Cannot do "${verb}" to node ${index}: it is "${this.#state}", not ${
         states.map((state) => `"${state}"`).join(" or ")
       }`,
+      { kind: "unsupported" },
+    );
+  }
+
+  /** @throws {PulsingRuntimeError} Kind `"unsupported"`: the node cannot be sent a signal. */
+  #checkSignal(verb: string): void {
+    this.#check(verb, "running");
+    if (this.#child?.hasSignals) return;
+    throw new PulsingRuntimeError(
+      `Cannot do "${verb}" to node ${this.index}: Windows has no signal for it, use "kill" or a TestCluster`,
       { kind: "unsupported" },
     );
   }

@@ -18,13 +18,11 @@ import {
   prepareLaunch,
   type ProcessClusterOptions,
 } from "./process_cluster_options.ts";
+import { ANY_PORT } from "./process_protocol.ts";
 import { until, type UntilOptions } from "../time/wait_until.ts";
 
 /** Creates a node, without starting its process. */
 export type MakeProcess = (index: number, runtime: Runtime) => NodeProcess;
-
-/** Where the node of the test listens. */
-const ANY_PORT = "127.0.0.1:0";
 
 /** How long a node may take to list its members, in milliseconds. It is on the same machine. */
 const ANSWER_TIMEOUT_MS = 2_000;
@@ -123,7 +121,7 @@ export class ProcessCluster implements AsyncDisposable {
    * @returns Resolves when the process has ended.
    * @throws {PulsingRuntimeError} Kind `"timeout"`: the process did not end in time, and was
    * killed. Kind `"shutdown"`: it has ended with another code than 0. Kind `"unsupported"`: the
-   * node does not run.
+   * node does not run, or the system is Windows.
    */
   async stop(index: number): Promise<void> {
     await this.#node(index).stop();
@@ -146,7 +144,8 @@ export class ProcessCluster implements AsyncDisposable {
    * Its connections stay open, but it does not answer.
    *
    * @param index The index of the node.
-   * @throws {PulsingRuntimeError} Kind `"unsupported"`: the node does not run.
+   * @throws {PulsingRuntimeError} Kind `"unsupported"`: the node does not run, or the system is
+   * Windows.
    */
   freeze(index: number): void {
     this.#node(index).freeze();

@@ -9,6 +9,9 @@
 
 import type { NodeId } from "../../address.ts";
 
+/** The address of a node that is to choose its port. */
+export const ANY_PORT = "127.0.0.1:0";
+
 /** What a process needs to know to join its cluster. */
 export interface NodeSettings {
   /** `host:port` where to listen. The port is 0 at the first start, and then stays the same. */
