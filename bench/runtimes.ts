@@ -26,6 +26,6 @@ export async function outputOn(
   file: string,
   args: readonly string[],
 ): Promise<string> {
-  const run = runtime === "bun" ? [...await bunCommand(), "run"] : [process.execPath, "run", "-A"];
+  const run = runtime === "bun" ? [await bunCommand(), "run"] : [process.execPath, "run", "-A"];
   return await outputOf([...run, fileURLToPath(new URL(file, import.meta.url)), ...args]);
 }

@@ -32,7 +32,7 @@ interface Outcome {
 const folder = new URL("./", import.meta.url);
 const runtimes: Readonly<Record<string, readonly string[]>> = {
   deno: [Deno.execPath(), "run", "-A"],
-  bun: [...await bunCommand(), "run"],
+  bun: [await bunCommand(), "run"],
 };
 
 const known = examples();

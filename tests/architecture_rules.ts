@@ -355,6 +355,11 @@ export const language: Rule = (file) =>
     findAll(withoutExcused(file), pattern).map((found) => `${found} is ${what}`)
   );
 
+/** The `pathname` of a file's URL is no path: it has `%20` for a space, and `/C:` on Windows. */
+export const filePaths: Rule = (file) =>
+  findAll(file, /\bnew URL\([^;()]*(?:import\.meta\.url|[fF]older|root|ROOT),?\s*\)\s*\.pathname/g)
+    .map((found) => `${found} is no path, use fileURLToPath`);
+
 /** Blanks the lines whose `any` is excused by the linter's directive with a reason. */
 function withoutExcused(file: SourceFile): SourceFile {
   const lines = file.text.split("\n");

@@ -9,6 +9,7 @@ import {
   apart,
   circles,
   dataOnly,
+  filePaths,
   language,
   lateImports,
   names,
@@ -213,6 +214,18 @@ const cases: Readonly<Record<string, Case>> = {
       '// eval(text)\nconst a = "new Function(text)"; const b = /eval\\(/;',
     ],
   },
+  "the URL of a file is no path": {
+    rule: filePaths,
+    bad: [
+      'const a = new URL("./a.ts", import.meta.url).pathname;',
+      "const a = new URL(import.meta.url)\n  .pathname;",
+      "run(new URL(`${name}.ts`, folder).pathname);",
+    ],
+    good: [
+      'const a = fileURLToPath(new URL("./a.ts", import.meta.url));',
+      "const a = new URL(request.url).pathname;",
+    ],
+  },
   "the language's quiet half": {
     rule: language,
     bad: [
@@ -314,6 +327,8 @@ test("architecture: what is loaded late is loaded outside of all calls", () => {
 test("architecture: no unexplained any, default export, enum, private or namespace", () => {
   holds(language, EVERYTHING);
 });
+
+test("architecture: no URL of a file is used as a path", () => holds(filePaths, EVERYTHING));
 
 function holds(rule: Rule, places: readonly string[]): void {
   const files = sourceFiles(...places);

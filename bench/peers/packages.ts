@@ -8,6 +8,7 @@ import { execFileSync } from "node:child_process";
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { fileURLToPath } from "node:url";
+import process from "node:process";
 
 const VERSIONS = {
   "capnweb": "0.12.0",
@@ -31,6 +32,9 @@ export function install(): void {
   if (existsSync(INSTALLED) && readFileSync(INSTALLED, "utf8") === manifest) return;
   mkdirSync(FOLDER, { recursive: true });
   writeFileSync(MANIFEST, manifest);
-  execFileSync("npm", ["install", "--ignore-scripts", "--no-audit", "--no-fund"], { cwd: FOLDER });
+  execFileSync("npm", ["install", "--ignore-scripts", "--no-audit", "--no-fund"], {
+    cwd: FOLDER,
+    shell: process.platform === "win32", // there it is a batch file
+  });
   writeFileSync(INSTALLED, manifest);
 }

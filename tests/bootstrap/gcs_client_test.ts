@@ -11,6 +11,7 @@ import { ManualClock } from "../../lib/testing/mod.ts";
 import { FakeGcs, type GcsFault } from "./fake_gcs.ts";
 import { eventually, test } from "../harness.ts";
 import { TEST_CREDENTIALS } from "../transports/test_certificates.ts";
+import { freeAddress } from "../transports/loopback.ts";
 
 const { signal } = new AbortController();
 
@@ -130,9 +131,7 @@ test("an abort ends a question at once, with its reason", async () => {
 });
 
 test("nobody at the address is an error that may pass", async () => {
-  const closed = createServer();
-  const address = await listen(closed);
-  await new Promise((resolve) => closed.close(resolve));
+  const address = await freeAddress();
   assertFailure(await failureOf({ address }), "node-unreachable", /ECONNREFUSED/);
 });
 

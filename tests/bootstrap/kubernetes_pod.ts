@@ -14,7 +14,6 @@ import {
   type Runtime,
   runtimeCommand,
 } from "../../lib/testing/processes/child_process.ts";
-import { FakeTcpStore } from "./fake_tcp_store.ts";
 
 export const MANIFEST: URL = new URL("../../examples/kubernetes/pulsing.yaml", import.meta.url);
 const CONFIG = `--config=${fileURLToPath(new URL("../../deno.json", import.meta.url))}`;
@@ -74,9 +73,4 @@ export async function startPod(
     // deno-lint-ignore no-console -- what went wrong in the program
     onLine: (line, stream) => stream === "stderr" && console.error(line),
   });
-}
-
-export async function freePort(): Promise<number> {
-  await using store = await FakeTcpStore.start();
-  return store.port;
 }

@@ -9,7 +9,8 @@ import { ConfigMap } from "kubernetes-models/v1/ConfigMap";
 import { PodDisruptionBudget } from "kubernetes-models/policy/v1/PodDisruptionBudget";
 import { Service } from "kubernetes-models/v1/Service";
 import { eventually, mixedTest, test } from "../harness.ts";
-import { freePort, MANIFEST, read, startPod, writeProgram } from "./kubernetes_pod.ts";
+import { freePort } from "../transports/loopback.ts";
+import { MANIFEST, read, startPod, writeProgram } from "./kubernetes_pod.ts";
 
 const MODELS = { ConfigMap, Deployment, PodDisruptionBudget, Service };
 
@@ -126,5 +127,6 @@ for (const runtime of ["deno", "bun"] as const) {
         rmSync(folder, { recursive: true });
       }
     },
+    { needs: ["POSIX signals"] },
   );
 }

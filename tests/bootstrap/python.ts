@@ -76,6 +76,6 @@ export function pythonTest(
 ): void {
   const isThere = known.get(name) ?? canImport(name);
   known.set(name, isThere);
-  if (isThere) test(title, () => body(PYTHON), options);
+  if (isThere) test(title, () => body(PYTHON), { needs: ["sh"], ...options });
   else skip(title, `${PYTHON} cannot import ${name}, "deno task install:python" installs it`);
 }

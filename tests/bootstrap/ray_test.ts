@@ -11,6 +11,7 @@ import { decodeRecord, encodeRecord } from "../../lib/bootstrap/election/seed_lo
 import { FakeGcs, type GcsState } from "./fake_gcs.ts";
 import { eventually, test } from "../harness.ts";
 import { repetitions } from "../test_length.ts";
+import { freeAddress } from "../transports/loopback.ts";
 
 const ADDRESS = "127.0.0.1:0";
 const FIRST = "seed/pulsing/0000000000000001";
@@ -108,7 +109,7 @@ test("a port that another node has taken by now is not mistaken for the dead see
 });
 
 test("a dead seed has one successor among many newcomers", async () => {
-  await using head = await FakeGcs.start(logOf("127.0.0.1:1"));
+  await using head = await FakeGcs.start(logOf(await freeAddress()));
   const systems = await Promise.all(Array.from({ length: 8 }, () => nodeAt(head)));
   assert.deepEqual((await head.state()).added, [SECOND]);
   const successor = await seedIn(head, SECOND);
@@ -241,7 +242,7 @@ test("outside of Ray the start says so at once, also where a head has left its f
       message: /Ray has not started this process, set RAY_ADDRESS/,
     });
     await mkdir(join(folder, "ray"));
-    await writeFile(join(folder, "ray", "ray_current_cluster"), "127.0.0.1:1\n");
+    await writeFile(join(folder, "ray", "ray_current_cluster"), `${await freeAddress()}\n`);
     await assert.rejects(pul.initInsideRay({ environment }), {
       kind: "unsupported",
       message: /ray_current_cluster" names does not answer/,

@@ -7,10 +7,11 @@ import { TorchrunMeetingPoint } from "../../lib/bootstrap/torchrun/meeting_point
 import { readTorchrunSettings } from "../../lib/bootstrap/torchrun/settings.ts";
 import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
+import { freeAddress } from "../transports/loopback.ts";
 import { type FakeStoreOptions, FakeTcpStore } from "./fake_tcp_store.ts";
 
 const KEY = "/pulsing-ts/a-run/seed";
-const GONE = recordOf("127.0.0.1:1");
+const GONE = recordOf(await freeAddress());
 
 /** What a node that nobody has seen since has left in the store. */
 function recordOf(addr: string): string {
@@ -182,7 +183,7 @@ interface Failure {
 
 const FAILURES: Readonly<Record<string, Failure>> = {
   "without rank 0": { rank: 1, message: /3000 ms: .*rank 0 has not started a node$/ },
-  "whose rank 0 is gone": { rank: 1, seed: GONE, message: /Cannot reach node .*127.0.0.1:1/ },
+  "whose rank 0 is gone": { rank: 1, seed: GONE, message: /Cannot reach node .*127.0.0.1:\d+/ },
   "with a silent store": {
     rank: 0,
     store: { isSilent: true },

@@ -9,8 +9,10 @@ import { eventually, test } from "../harness.ts";
 import { BareNode } from "../leak/bare_node.ts";
 import { randomOf } from "../world/random_of_clock.ts";
 import { Mortal } from "../link/mortal_transport.ts";
+import { freeAddress } from "../transports/loopback.ts";
 import { NamedNodes } from "./named_nodes.ts";
 import { QUICK_GOSSIP } from "./quick_gossip.ts";
+import { assertJoinFails } from "./failed_join.ts";
 
 class Subject {
   produced = 0;
@@ -126,19 +128,18 @@ for (const [name, transport] of Object.entries(TRANSPORTS)) {
   });
 
   test(`over ${name}: a seed that nobody listens on is named with its error`, async () => {
-    const options = { addr: ADDR, transport: transport(), seeds: ["127.0.0.1:9"] };
+    const seed = await freeAddress();
+    const options = { addr: ADDR, transport: transport(), seeds: [seed] };
     const error = await failureOf(pul.actorSystem({ ...options, joinTimeoutMs: 200 }));
     assert.ok(pul.isPulsingError(error, "join-failed") && error.retryable, String(error));
-    assert.match(error.message, /127\.0\.0\.1:9/);
+    assert.ok(error.message.includes(seed), error.message);
   });
 
   test(`over ${name}: nodes of different clusters refuse each other by name`, async () => {
-    const common = { addr: ADDR, transport: transport(), joinTimeoutMs: 200 };
+    const common = { addr: ADDR, transport: transport() };
     await using blue = await pul.actorSystem({ ...common, cluster: "blue" });
     const seeds = [blue.addr!];
-    const error = await failureOf(pul.actorSystem({ ...common, cluster: "green", seeds }));
-    assert.ok(pul.isPulsingError(error, "join-failed"), String(error));
-    assert.match(error.message, /"blue"/);
+    await assertJoinFails({ ...common, cluster: "green", seeds }, /"blue"/);
     assert.equal(blue.members().length, 1);
   });
 }

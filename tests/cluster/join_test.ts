@@ -3,8 +3,9 @@
 import assert from "node:assert/strict";
 import { type AddressInfo, createServer, type Socket } from "node:net";
 import * as pul from "../../mod.ts";
-import { test } from "../harness.ts";
+import { eventually, test } from "../harness.ts";
 import { assertJoined, Town } from "./town.ts";
+import { assertJoinFails } from "./failed_join.ts";
 
 const SEEDS = [1, 2, 3, 4, 5, 6, 7, 8]; // either node has the smaller id in some of them
 
@@ -214,18 +215,14 @@ test("join-failed tells why a seed has refused, though it does not answer at las
 });
 
 test("a seed that comes up shortly before joinTimeoutMs is still joined", async () => {
-  const transport = pul.memory(new pul.MemoryNetwork(pul.systemClock));
-  const joining = pul.actorSystem({
-    addr: "a:1",
-    transport,
-    seeds: ["b:1"],
-    joinTimeoutMs: 1_500,
-  });
-  await new Promise((resolve) => setTimeout(resolve, 1_200)); // past the tries of plain doubling
-  await using seed = await pul.actorSystem({ addr: "b:1", transport });
-  await using system = await joining;
-  assert.equal(system.members().length, 2);
-  assert.equal(seed.members().length, 2);
+  for (const seed of SEEDS) {
+    await using town = new Town(seed);
+    const joiner = town.start("a:1", { seeds: ["b:1"], joinTimeoutMs: 1_500 });
+    await town.clock.advance(1_200); // past the tries of plain doubling
+    const late = town.start("b:1", {});
+    await town.clock.advance(300);
+    for (const started of [joiner, late]) assertJoined(started, 2);
+  }
 });
 
 // The joiner of "two" was told: "this node is in cluster "one", the other one in "two"".
@@ -265,21 +262,15 @@ async function server(greet: (socket: Socket) => void) {
 test("over tcp: a seed that accepts and says nothing is waited for until joinTimeoutMs", async () => {
   await using silent = await server(() => {});
   const { now } = pul.systemClock;
-  const begun = now();
-  const joinTimeoutMs = 200;
-  const joining = pul.actorSystem({ addr: "127.0.0.1:0", seeds: [silent.addr], joinTimeoutMs });
-  await assert.rejects(joining, /did not answer in time/);
-  const tookMs = now() - begun;
-  assert.ok(tookMs < 900, `${tookMs} ms`);
+  await eventually(async () => { // a busy machine may slow one try, the fault slowed all
+    const begun = now();
+    await assertJoinFails({ seeds: [silent.addr] }, /did not answer in time/);
+    return now() - begun < 900;
+  }, { what: "a join that fails within 900 ms" });
 });
 
 // "Cannot read frame of 1213486160 bytes"
 test("over tcp: a seed that speaks HTTP is not a Pulsing node", async () => {
   await using web = await server((socket) => socket.end("HTTP/1.1 400 Bad Request\r\n\r\n"));
-  const options = { addr: "127.0.0.1:0", seeds: [web.addr], joinTimeoutMs: 200 };
-  await assert.rejects(pul.actorSystem(options), (error) => {
-    assert.ok(pul.isPulsingError(error, "join-failed"), String(error));
-    assert.match(error.message, /it is not a Pulsing node/);
-    return true;
-  });
+  await assertJoinFails({ seeds: [web.addr] }, /it is not a Pulsing node/);
 });

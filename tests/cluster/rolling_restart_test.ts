@@ -12,4 +12,4 @@ mixedTest("a rolling restart of three workers breaks no call, no stream and no j
   assert.deepEqual(failures, []);
   assert.ok(counts.calls > 500 && counts.streams > 10 && counts.jobs > 100);
   assert.ok(slowestEndMs > 0.5 * streamMs && slowestEndMs < 5 * streamMs, `${slowestEndMs} ms`);
-});
+}, { needs: ["POSIX signals"] });

@@ -59,7 +59,7 @@ async function runCommands(): Promise<void> {
 }
 
 if (await printedBy("curl", ["--version"]) === undefined) skip(TITLE, "curl is not installed");
-else test(TITLE, runCommands);
+else test(TITLE, runCommands, { needs: ["sh"] });
 
 test("docs/gateway.md has every limit with its default", () => {
   const units: Record<string, number> = { "": 1, s: 1_000, MiB: 2 ** 20, GiB: 2 ** 30 };

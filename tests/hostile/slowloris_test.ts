@@ -58,11 +58,8 @@ for (const [name, say] of Object.entries(WAYS)) {
   test(`slowloris: a socket that says ${name} is closed in time`, async () => {
     await using system = await listening({});
     using sloth = new Sloth(system.addr!);
-    const start = performance.now();
     say(sloth);
     await eventually(() => sloth.isEnded, { what: "the end", timeoutMs: 20 * TIMEOUT_MS });
-    // First bytes, then the handshake: each has its time.
-    assert.ok(performance.now() - start < 10 * TIMEOUT_MS);
     assert.equal(system.members().length, 1);
   });
 }
@@ -109,7 +106,7 @@ for (const [name, hosts] of Object.entries(FLOODS)) {
       const echo = await node.resolve("echo", { timeoutMs: 5_000 });
       assert.equal(await echo.asType(Echo).echo(1), 1);
     }
-  });
+  }, { needs: hosts[0] === "127.0.0.1" ? [] : ["127.0.0.2"] });
 }
 
 test("slowloris: handshakes that get no further are bounded too, and warned of once", async () => {

@@ -12,6 +12,7 @@ import { makeCredentials, STRANGE_AUTHORITY } from "../transports/contract/secur
 import { eventually, test } from "../harness.ts";
 import { ENCRYPTING, SECRET, startNode } from "../link/tls_nodes.ts";
 import { BareNode } from "../leak/bare_node.ts";
+import { quietPort } from "../transports/loopback.ts";
 import { rawFrame } from "./raw_peer.ts";
 
 const TRANSPORTS = { tcp: pul.tcp, websocket: pul.websocket } as const;
@@ -42,8 +43,8 @@ class Impostor implements AsyncDisposable {
   }
 
   async listen(): Promise<string> {
-    await new Promise<void>((resolve) => this.#server.listen(0, "127.0.0.1", () => resolve()));
-    const { port } = this.#server.address() as { port: number }; // it listens on TCP
+    const port = await quietPort();
+    await new Promise<void>((resolve) => this.#server.listen(port, "127.0.0.1", () => resolve()));
     return `127.0.0.1:${port}`;
   }
 

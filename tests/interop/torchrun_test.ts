@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { eventually, mixedTest } from "../harness.ts";
 import { FakeTcpStore } from "../bootstrap/fake_tcp_store.ts";
+import { freePort } from "../transports/loopback.ts";
 import { startGroup } from "./rank_process.ts";
 
 const EVERYBODY = Array(3).fill("0:deno 1:bun 2:deno");
@@ -23,9 +24,7 @@ for (const variables of [{}, PASSPHRASE]) {
 
 /** A run whose ranks are told a host, and no store. */
 async function assertMeetWithoutStore(host: string): Promise<void> {
-  const free = await FakeTcpStore.start();
-  const { port } = free;
-  await free[Symbol.asyncDispose]();
+  const port = await freePort();
   const variables = { TORCHELASTIC_USE_AGENT_STORE: "False", MASTER_ADDR: host };
   await using group = await startGroup({ worldSize: 3, port, variables });
   assert.deepEqual(await group.say("called"), EVERYBODY);
@@ -43,6 +42,7 @@ mixedTest(
   async () => {
     await assertMeetWithoutStore("127.0.0.2");
   },
+  { needs: ["127.0.0.2"] },
 );
 
 mixedTest("a group that is killed and started again finds itself behind the old seed", async () => {
@@ -70,4 +70,4 @@ mixedTest("a rank that torchrun ends leaves the others first", async () => {
     assert.equal(await rank?.ended, "with code 143");
   }
   await eventually(() => first?.lines.filter((line) => line.startsWith("left")).length === 2);
-});
+}, { needs: ["POSIX signals"] });

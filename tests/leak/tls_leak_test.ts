@@ -17,4 +17,4 @@ test("1 000 refused TLS handshakes leave no socket, and the heap as it was", asy
   const left: Readonly<Record<string, number>> = JSON.parse(stdout);
   assert.equal(left.descriptors, 0, stdout);
   assert.ok(left.heapBytes! < MAX_BYTES, stdout);
-});
+}, { needs: ["/proc"] });

@@ -5,6 +5,8 @@ import { Buffer } from "node:buffer";
 import * as pul from "../../mod.ts";
 import { bytesOnly, reusing } from "./byte_transport.ts";
 import { eventually, test } from "../harness.ts";
+import { assertJoinFails } from "../cluster/failed_join.ts";
+import { freeAddress } from "../transports/loopback.ts";
 
 class Subject {
   readonly log: unknown[] = [];
@@ -170,27 +172,13 @@ test("two nodes that dial each other at once end with calls both ways", async ()
 });
 
 test("unreachable node: a call fails typed, and joining says which seed failed why", async () => {
-  const error = await pul.actorSystem({
-    addr: "127.0.0.1:0",
-    seeds: ["127.0.0.1:9", "127.0.0.1:10"],
-    joinTimeoutMs: 300,
-  }).catch((e: unknown) => e);
-  assert.ok(pul.isPulsingError(error, "join-failed"), String(error));
-  assert.match(error.message, /127\.0\.0\.1:9.*127\.0\.0\.1:10|127\.0\.0\.1:10.*127\.0\.0\.1:9/);
+  const seeds = [await freeAddress(), await freeAddress()];
+  await assertJoinFails({ seeds }, new RegExp(seeds.map((seed) => `(?=.*${seed})`).join("")));
 });
 
 test("nodes of different clusters refuse each other and say so", async () => {
   await using one = await pul.actorSystem({ addr: "127.0.0.1:0", cluster: "blue" });
-  const error = await pul.actorSystem({
-    addr: "127.0.0.1:0",
-    cluster: "green",
-    seeds: [one.addr!],
-    joinTimeoutMs: 300,
-  }).catch((e: unknown) => e);
-  assert.ok(
-    pul.isPulsingError(error, "join-failed") && /"blue"/.test(error.message),
-    String(error),
-  );
+  await assertJoinFails({ cluster: "green", seeds: [one.addr!] }, /"blue"/);
   assert.equal(one.members().length, 1);
 });
 

@@ -82,7 +82,7 @@ export function test(
       reconnectTimeWait: 20,
     });
     await body(buckets, server);
-  });
+  }, { needs: ["POSIX signals"] }); // they pause and interrupt the server
 }
 
 /** Appends ever smaller batches of one record, until not even an empty one fits. */

@@ -4,7 +4,8 @@ import type { JetStreamManager, StreamInfo } from "@nats-io/jetstream";
 import { NatsClient } from "../../lib/nats/client.ts";
 import { natsOptions } from "../../lib/nats/options.ts";
 import { sleep, systemClock } from "../../lib/world/clock.ts";
-import { freePorts, NatsProcess } from "./nats_server.ts";
+import { freePort } from "../transports/loopback.ts";
+import { NatsProcess } from "./nats_server.ts";
 
 const SIZE = 3;
 const HEALTHY_WITHIN_MS = 90_000;
@@ -109,7 +110,9 @@ export class NatsCluster implements AsyncDisposable {
   }
 
   async #start(): Promise<void> {
-    const ports = await freePorts(2 * SIZE);
+    const distinct = new Set<number>();
+    while (distinct.size < 2 * SIZE) distinct.add(await freePort());
+    const ports = [...distinct];
     const routes = ports.slice(SIZE).map((port) => `"nats://127.0.0.1:${port}"`);
     for (let index = 0; index < SIZE; index++) {
       const config = `server_name: s${index}

@@ -6,10 +6,10 @@
 
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import { writeFile } from "node:fs/promises";
-import { createServer } from "node:net";
 import { join } from "node:path";
 import process from "node:process";
 import { type TemporaryFolder, temporaryFolder } from "../temporary_folder.ts";
+import { freePort } from "../transports/loopback.ts";
 
 const { PULSING_TEST_NATS } = process.env;
 
@@ -58,7 +58,7 @@ export class NatsProcess implements AsyncDisposable {
     config = "",
     port = 0,
   ): Promise<NatsProcess> {
-    port ||= (await freePorts(1))[0]!;
+    port ||= await freePort();
     const server = new NatsProcess(await temporaryFolder(), options, port);
     try {
       await server.restart(config);
@@ -116,18 +116,4 @@ export class NatsProcess implements AsyncDisposable {
     await this.signal("SIGKILL");
     await this.#folder[Symbol.asyncDispose]();
   }
-}
-
-/** Ports below the ephemeral range: no outgoing connection takes one while its server is down. */
-export async function freePorts(count: number): Promise<number[]> {
-  const ports = new Set<number>();
-  for (let tries = 0; tries < 1_000; tries++) {
-    const port = 20_000 + Math.floor(Math.random() * 10_000);
-    const isFree = await new Promise((resolve) => {
-      const listener = createServer().once("error", () => resolve(false));
-      listener.listen(port, "127.0.0.1", () => listener.close(() => resolve(true)));
-    });
-    if (isFree && ports.add(port).size === count) return [...ports];
-  }
-  throw new Error(`Cannot find ${count} free ports: all that were tried are in use`);
 }

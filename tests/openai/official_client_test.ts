@@ -5,4 +5,4 @@ import { checkOfficialClient } from "./official_client.ts";
 
 test("openai: the official client works, also while workers restart and die", async () => {
   await checkOfficialClient();
-});
+}, { needs: ["POSIX signals"] });

@@ -87,22 +87,28 @@ for (const durability of ["always", "flush"] as const) {
   }
 }
 
-test("a frozen process keeps its bucket until its node is gone, and thaws as a stranger", async () => {
-  await using folder = await temporaryFolder();
-  await using writer = await startWriter(folder.path, "flush", otherRuntime, "freeze");
-  await eventually(() => writer.lines.at(-1) === "frozen", { what: "writes", timeoutMs: 20_000 });
-  await assert.rejects(open(folder.path), (error) => {
-    assert.ok(isPulsingError(error, "storage-in-use") && error.retryable);
-    assert.match(error.message, new RegExp(`process ${writer.process.pid}\\b`));
-    return true;
-  });
-  const storage = await open(folder.path, { isGone: (nodeId) => nodeId === NODE });
-  await expectWhole(storage);
-  const end = storage.end;
-  await storage.append({ count: 1, bytes: new Uint8Array(1) });
-  writer.process.signal("SIGCONT");
-  await eventually(() => writer.lines.at(-1) === "not-owner", { what: "the refusal" });
-  assert.equal(storage.end, end + 1);
-  assert.equal((await storage.read(end, { records: 9, bytes: 9 })).length, 1);
-  await storage.close();
-});
+test(
+  "a frozen process keeps its bucket until its node is gone, and thaws as a stranger",
+  async () => {
+    await using folder = await temporaryFolder();
+    await using writer = await startWriter(folder.path, "flush", otherRuntime, "freeze");
+    await eventually(() => writer.lines.at(-1) === "frozen", { what: "writes", timeoutMs: 20_000 });
+    await assert.rejects(open(folder.path), (error) => {
+      assert.ok(isPulsingError(error, "storage-in-use") && error.retryable);
+      assert.match(error.message, new RegExp(`process ${writer.process.pid}\\b`));
+      return true;
+    });
+    const storage = await open(folder.path, { isGone: (nodeId) => nodeId === NODE });
+    await expectWhole(storage);
+    const end = storage.end;
+    await storage.append({ count: 1, bytes: new Uint8Array(1) });
+    await eventually(() => {
+      writer.process.signal("SIGCONT"); // again and again: it says "frozen" before it stops
+      return writer.lines.at(-1) === "not-owner";
+    }, { what: "the refusal" });
+    assert.equal(storage.end, end + 1);
+    assert.equal((await storage.read(end, { records: 9, bytes: 9 })).length, 1);
+    await storage.close();
+  },
+  { needs: ["POSIX signals"] },
+);

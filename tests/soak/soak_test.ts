@@ -23,4 +23,4 @@ mixedTest("a short soak: nothing is lost, handled twice or mixed up", async () =
     [...result.faults.values()].reduce((sum, count) => sum + count, 0) >= DURATION_MS / 10_000,
   );
   for (const { who, heap } of result.memory) assert.ok(heap.length > 1, who);
-});
+}, { needs: ["POSIX signals"] });

@@ -5,16 +5,11 @@ import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { ChildProcess, runtimeCommand } from "../../lib/testing/processes/child_process.ts";
-import * as pul from "../../mod.ts";
 import { eventually, runtime, test } from "../harness.ts";
 import { temporaryFolder } from "../temporary_folder.ts";
+import { freeAddress } from "../transports/loopback.ts";
 
 const WATCHING = { deno: ["run", "--watch", "-A"], bun: ["--watch", "run"] };
-
-async function freeAddress(): Promise<string | undefined> {
-  await using system = await pul.actorSystem({ addr: "127.0.0.1:0" });
-  return system.addr;
-}
 
 test("a server under --watch listens again on its port after each change", async () => {
   await using folder = await temporaryFolder();

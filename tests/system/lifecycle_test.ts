@@ -331,13 +331,14 @@ test("a taken name is refused and the loser's constructor does not run", async (
 });
 
 test("resolving a missing name fails after the timeout, not before and not much later", async () => {
-  await using system = await pul.actorSystem();
-  const start = pul.systemClock.now();
-  const error = await system.resolve("nobody", { timeoutMs: 300 }).catch((error: unknown) => error);
-  const tookMs = pul.systemClock.now() - start;
-  assert.ok(error instanceof pul.PulsingRuntimeError, String(error));
-  assert.equal(error.kind, "actor-not-found");
-  assert.ok(tookMs >= 300 && tookMs < 1_000, `${tookMs} ms`);
+  const clock = new ManualClock();
+  await using system = await pul.actorSystem({ clock });
+  let error: unknown;
+  system.resolve("nobody", { timeoutMs: 300 }).catch((failure: unknown) => error = failure);
+  await clock.advance(299);
+  assert.equal(error, undefined);
+  await clock.advance(1);
+  assert.ok(pul.isPulsingError(error, "actor-not-found"), String(error));
 });
 
 test("a name that appears while it is waited for is found", async () => {

@@ -8,7 +8,7 @@ const [doing = ""] = process.argv.slice(2);
 // deno-lint-ignore no-console -- the test reads it
 const say = (text: string) => console.log(text);
 const options = { addr: "127.0.0.1:0", shutdownOnSignal: true, logger: pul.silentLogger };
-const limits = { shutdownTimeoutMs: 20_000 };
+const limits = { shutdownTimeoutMs: 60_000 };
 
 if (doing === "join") {
   const meetingPoint: pul.MeetingPoint = {
@@ -22,9 +22,11 @@ if (doing === "join") {
   await pul.init({ ...options, meetingPoint });
 }
 
-if (doing === "call" || doing === "hang") {
+if (doing.startsWith("call") || doing === "hang") {
   const system = await pul.init({ ...options, limits });
   const steps = await system.spawnClass(Steps);
+  // As a wrapper does that passes on the signal which its whole process group has got.
+  if (doing === "call and echo") process.once("SIGINT", () => process.kill(process.pid, "SIGINT"));
   const call = doing === "hang" ? steps.hang() : steps.walk(10, 50);
   say("begun");
   await call;
@@ -36,8 +38,10 @@ if (doing === "queue") {
   await (await system.queue.write("jobs", { numBuckets: 1 })).put([{ id: 1 }, { id: 2 }]);
   const jobs = await system.queue.read<{ id: number }>("jobs", { group: "workers" });
   for await (const { id } of jobs) {
-    say(`begun`);
-    await new Promise((resolve) => setTimeout(resolve, 500));
+    const signalled = new Promise((resolve) => process.once("SIGTERM", resolve));
+    say("begun");
+    await signalled;
+    await new Promise((resolve) => setTimeout(resolve, 100)); // the body outlasts the signal's turn
     await jobs.commit();
     say(`committed ${id}`);
   }

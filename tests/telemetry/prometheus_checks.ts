@@ -7,9 +7,9 @@ import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { ChildProcess } from "../../lib/testing/processes/child_process.ts";
 import { eventually } from "../harness.ts";
-import { freePort } from "../bootstrap/kubernetes_pod.ts";
 import { ROOT } from "../source_file.ts";
 import { temporaryFolder } from "../temporary_folder.ts";
+import { freeAddress } from "../transports/loopback.ts";
 import { METRICS_TOKEN, order, type ShopCluster } from "./shop_cluster.ts";
 
 const ALERTS = `${ROOT}examples/production/alerts.yaml`;
@@ -33,7 +33,7 @@ export async function checkPromtool({ addresses }: ShopCluster): Promise<string>
 
 export async function checkPrometheus(shop: ShopCluster): Promise<string> {
   await using folder = await temporaryFolder();
-  const address = `127.0.0.1:${await freePort()}`;
+  const address = await freeAddress();
   await using _server = startPrometheus(folder.path, address, shop.addresses);
   const ask = async (query: string): Promise<unknown[]> => {
     const response = await fetch(

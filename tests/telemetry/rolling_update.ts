@@ -10,8 +10,9 @@ import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 import * as pul from "../../mod.ts";
 import { eventually } from "../harness.ts";
-import { freePort, read, SECRET, startPod, writeProgram } from "../bootstrap/kubernetes_pod.ts";
+import { read, SECRET, startPod, writeProgram } from "../bootstrap/kubernetes_pod.ts";
 import { temporaryFolder } from "../temporary_folder.ts";
+import { freePort } from "../transports/loopback.ts";
 
 /** How long the proxy still sends requests to a pod that is deleted. */
 const PROXY_DELAY_MS = 4_000;

@@ -110,7 +110,7 @@ mixedTest("twelve processes form in time, and survive freezes and kill -9 of a t
   for (const index of [2, 7]) await freezeShortly(cluster, index);
   for (const index of [4, 5]) await freezeUntilSuspected(cluster, index);
   await killThird(cluster);
-});
+}, { needs: ["POSIX signals"] });
 
 /** A node that stands still shortly is never declared dead. */
 async function freezeShortly(cluster: ProcessCluster, index: number): Promise<void> {
@@ -218,4 +218,4 @@ mixedTest("a rolling restart of twelve processes fails no call", async () => {
   // On a busy machine one may be suspect for a moment.
   await cluster.until(() => allAgree(cluster), { what: "that all twelve are alive for all" });
   assert.ok(!living(cluster).some((nodeId) => replaced.includes(nodeId)));
-});
+}, { needs: ["POSIX signals"] });

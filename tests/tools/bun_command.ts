@@ -7,12 +7,14 @@
 import { printedBy, TESTED_VERSIONS } from "../../lib/testing/processes/child_process.ts";
 
 /**
- * The command that Bun's arguments follow: a Bun of another version than the pinned one is left
- * alone, and the right one is run through `npx`.
+ * The executable of the pinned Bun. One of another version is left alone, and `npx` fetches the
+ * right one. If that fails, it is `"bun"`.
  */
-export async function bunCommand(): Promise<readonly string[]> {
+export async function bunCommand(): Promise<string> {
   const { bun: version } = TESTED_VERSIONS;
-  return await printedBy("bun", ["--version"]) === version
-    ? ["bun"]
-    : ["npx", "-y", `bun@${version}`];
+  const printPath = ["-e", "console.log(process.execPath)"];
+  const path = await printedBy("bun", ["--version"]) === version
+    ? await printedBy("bun", printPath)
+    : await printedBy("npx", ["-y", `bun@${version}`, ...printPath]);
+  return path ?? "bun";
 }

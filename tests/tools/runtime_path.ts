@@ -7,9 +7,8 @@
  */
 
 import { symlink } from "node:fs/promises";
-import { delimiter, dirname, join } from "node:path";
+import { delimiter, dirname, isAbsolute, join } from "node:path";
 import process from "node:process";
-import { printedBy } from "../../lib/testing/processes/child_process.ts";
 import { bunCommand } from "./bun_command.ts";
 
 /**
@@ -18,11 +17,10 @@ import { bunCommand } from "./bun_command.ts";
  * @param folder Receives links to the executables, since npm names Bun's `bun.exe` on every system.
  */
 export async function putRuntimesOnPath(folder: string): Promise<void> {
-  const [program = "", ...args] = await bunCommand();
-  const bun = await printedBy(program, [...args, "-e", "console.log(process.execPath)"]);
+  const bun = await bunCommand();
   const folders = [folder];
   for (const [name, path] of Object.entries({ deno: process.execPath, bun })) {
-    if (path === undefined) continue;
+    if (!isAbsolute(path)) continue;
     if (process.platform === "win32") folders.push(dirname(path));
     else await symlink(path, join(folder, name));
   }

@@ -59,6 +59,7 @@ mixedTest(
     const second = await all.writer.publish(2, { mode: "wait-all", ...WAIT });
     assert.deepEqual([second.delivered, second.subscriberCount], [1, 1]);
   },
+  { needs: ["POSIX signals"] },
 );
 
 mixedTest("a stopped process delays nobody, and hears everything when it goes on", async () => {
@@ -68,7 +69,7 @@ mixedTest("a stopped process delays nobody, and hears everything when it goes on
   await all.hears(2, 100);
   all.cluster.thaw(1);
   await all.hears(1, 100);
-});
+}, { needs: ["POSIX signals"] });
 
 mixedTest(
   "the process of the broker is killed: what was published arrives, once and in order",

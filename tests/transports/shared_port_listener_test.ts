@@ -13,6 +13,7 @@ import { MAGIC } from "../../lib/wire/frame.ts";
 import { tcp } from "../../transports/tcp.ts";
 import { websocket } from "../../transports/websocket.ts";
 import { eventually, runtime, test } from "../harness.ts";
+import { quietPort } from "./loopback.ts";
 
 class Heard {
   bytes: number[] = [];
@@ -34,11 +35,10 @@ async function answer(request: Request): Promise<Response> {
   });
 }
 
-/** On 127.0.0.1, nodes of other tests may connect: they dial the ports of their dead members. */
-async function open(handshakeTimeoutMs = 5_000, host = "127.0.0.3") {
+async function open(handshakeTimeoutMs = 5_000) {
   const accepted: { connection: Connection; heard: Heard }[] = [];
   const listener: Listener = await tcp().listen({
-    address: `${host}:0`,
+    address: `127.0.0.1:${await quietPort()}`,
     handshakeTimeoutMs,
     maxPending: 1_024,
     http: answer,
@@ -65,7 +65,7 @@ async function exchange(address: string, ...pieces: (string | Uint8Array)[]): Pr
 }
 
 test("shared port: a POST body is echoed, every header line kept, twice on one port", async () => {
-  await using place = await open(5_000, "127.0.0.1"); // `fetch` may use a proxy for others
+  await using place = await open();
   for (const body of ["first", "x".repeat(300_000)]) {
     const response = await fetch(`http://${place.address}/`, { method: "POST", body });
     assert.deepEqual(response.headers.getSetCookie(), ["a=1", "b=2"]);
@@ -74,7 +74,7 @@ test("shared port: a POST body is echoed, every header line kept, twice on one p
 });
 
 test("shared port: a throwing handler answers 500 without the reason", async () => {
-  await using place = await open(5_000, "127.0.0.1"); // `fetch` may use a proxy for others
+  await using place = await open();
   const response = await fetch(`http://${place.address}/throw`);
   assert.equal(response.status, 500);
   assert.doesNotMatch(await response.text(), /secret/);
@@ -122,7 +122,7 @@ test("shared port: a flood from one host crowds out nobody of another", async ()
   );
   assert.ok(await isServed(honest));
   for (const socket of flood) socket.destroy();
-});
+}, { needs: ["127.0.0.2"] });
 
 test("shared port: a WebSocket that is silent or says no magic is never accepted", async () => {
   await using place = await open(100);

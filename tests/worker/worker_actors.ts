@@ -1,6 +1,6 @@
 /** The actors of the worker tests: workers import this module. */
 
-import { appendFileSync, writeFileSync } from "node:fs";
+import { appendFileSync, existsSync, writeFileSync } from "node:fs";
 import * as pul from "../../mod.ts";
 import { blockFor } from "../system/blocking.ts";
 
@@ -244,18 +244,20 @@ class FragileActor {
   onStop(reason: pul.TerminationReason): void {
     if (this.file !== undefined) appendFileSync(this.file, `${reason}\n`);
   }
-  spin(forMs: number): number {
-    blockFor(forMs);
-    return forMs;
+  /** Computes for so many milliseconds, or until a folder is gone and many probes more. */
+  spin(until: number | string): "done" {
+    while (typeof until === "string" && existsSync(until)) blockFor(5);
+    blockFor(typeof until === "number" ? until : 400);
+    return "done";
   }
   /** Makes another one in the same worker, of which nobody else knows. */
   async another(): Promise<pul.ActorRef> {
     return (await Fragile.spawn()).$ref;
   }
   /** Computes when its turn is long over. */
-  async spinLater(forMs: number): Promise<number> {
+  async spinLater(until: number | string): Promise<"done"> {
     await new Promise((resolve) => setTimeout(resolve, 1));
-    return this.spin(forMs);
+    return this.spin(until);
   }
   stop(): void {
     pul.context().stop();

@@ -9,6 +9,7 @@ import { currentEnvelope } from "../../lib/actor/current_call.ts";
 import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
 import { repetitions } from "../test_length.ts";
+import { temporaryFolder } from "../temporary_folder.ts";
 import { Counter, Fragile, Herald, Relay } from "./worker_actors.ts";
 
 const placement = "worker";
@@ -21,6 +22,14 @@ async function logged(
   const line = (level: string) => (message: string) => void lines.push(`${level} ${message}`);
   const logger = { debug() {}, info: line("info"), warn: line("warn"), error: line("error") };
   return { system: await pul.actorSystem({ workers: 1, ...options, logger }), lines };
+}
+
+/** A computation that lasts until the test ends it, however long the test has to wait for a core. */
+async function longJob() {
+  const folder = await temporaryFolder();
+  let ended: PromiseLike<void> | undefined;
+  const end = () => ended ??= folder[Symbol.asyncDispose]();
+  return { folder: folder.path, end, [Symbol.asyncDispose]: end };
 }
 
 /** Collects what it is told of ends. */
@@ -236,14 +245,16 @@ test("worker faults: a worker that computes is reported once, and nothing fails"
   const core = (await system.resolve("system/core")).asType(pul.SystemActor);
   const actor = await Fragile.spawn({ system, placement });
   const silent = () => lines.filter((line) => line.includes("no sign of life"));
-  const spinning = actor.spin(600);
+  await using job = await longJob();
+  const spinning = actor.spin(job.folder);
   const queued = actor.incr();
   await eventually(() => silent().length === 1);
   assert.deepEqual(
     [(await core.metrics()).workers, (await core.metrics()).silentWorkers],
     [1, 1],
   );
-  assert.equal(await spinning, 600);
+  await job.end();
+  assert.equal(await spinning, "done");
   assert.equal(await queued, 1);
   await eventually(async () => (await core.metrics()).silentWorkers === 0);
   assert.equal(silent().length, 1);
@@ -269,12 +280,14 @@ for (const how of ["spin", "spinLater"] as const) {
     await using _ = system;
     const actor = await Fragile.spawn({ system, placement });
     const other = await Fragile.spawn({ system, placement, name: "other" });
-    const spinning = actor[how](600);
+    await using job = await longJob();
+    const spinning = actor[how](job.folder);
     await eventually(() => lines.some((line) => line.includes("no sign of life")));
     const waiting = other.incr().catch((error: unknown) => error);
     system.kill("other");
     assert.ok(pul.isPulsingError(await waiting));
-    assert.equal(await spinning, 600);
+    await job.end();
+    assert.equal(await spinning, "done");
     assert.deepEqual(lines.filter((line) => line.includes("given up")), []);
   });
 }
@@ -285,10 +298,12 @@ test("worker faults: the kill of who made it in the worker cost an actor its lon
   await using _ = system;
   const maker = await Fragile.spawn({ system, placement, name: "maker" });
   const actor = (await maker.another()).asType(Fragile);
-  const spinning = actor.spinLater(600);
+  await using job = await longJob();
+  const spinning = actor.spinLater(job.folder);
   await eventually(() => lines.some((line) => line.includes("no sign of life")));
   system.kill("maker");
-  assert.equal(await spinning, 600);
+  await job.end();
+  assert.equal(await spinning, "done");
   assert.deepEqual(lines.filter((line) => line.includes("given up")), []);
 });
 
@@ -298,12 +313,14 @@ test("worker faults: a worker that was given up is counted until its thread ends
   await using _ = system;
   const core = (await system.resolve("system/core")).asType(pul.SystemActor);
   const actor = await Fragile.spawn({ system, placement, name: "spins" });
-  const spinning = actor.spin(1_000).catch((error: unknown) => error);
+  await using job = await longJob();
+  const spinning = actor.spin(job.folder).catch((error: unknown) => error);
   await eventually(async () => (await core.metrics()).silentWorkers === 1);
   system.kill("spins");
   assert.ok(pul.isPulsingError(await spinning, "call-interrupted"));
   await eventually(() => lines.some((line) => line.includes("given up")));
   assert.equal((await core.metrics()).silentWorkers, (await core.metrics()).workers);
+  await job.end();
   await eventually(async () => (await core.metrics()).workers === 0);
 });
 

@@ -20,4 +20,5 @@ mixedTest(
     }
     assert.ok(result.faults.has("kill"), summary(result));
   },
+  { needs: ["POSIX signals"] },
 );

@@ -15,6 +15,7 @@ import type {
 } from "../../../lib/contracts/transport.ts";
 import { MAGIC } from "../../../lib/wire/frame.ts";
 import { eventually, test } from "../../harness.ts";
+import { quietPort } from "../loopback.ts";
 
 /** One end of a connection, and everything that it has received. */
 class End implements ConnectionHandler {
@@ -116,7 +117,7 @@ export function transportContract(
   make: () => Transport,
   carries: "bytes" | "buffers" = "bytes",
 ): void {
-  const open = () => new Network(make()).open("127.0.0.1:0");
+  const open = async () => await new Network(make()).open(`127.0.0.1:${await quietPort()}`);
 
   test(`${name}: bytes of any length arrive in order, in both directions`, async () => {
     await using network = await open();
@@ -223,9 +224,10 @@ export function transportContract(
     });
   }
 
-  test(`${name}: port 0 becomes a real port that is free again after close`, async () => {
+  test(`${name}: port 0 becomes a real port, and a port is free again after close`, async () => {
+    await using any = await new Network(make()).open("127.0.0.1:0");
+    assert.match(any.listener.address, /:[1-9]\d*$/);
     const first = await open();
-    assert.match(first.listener.address, /:[1-9]\d*$/);
     const { address } = first.listener;
     await assert.rejects(
       new Network(first.transport).open(address),

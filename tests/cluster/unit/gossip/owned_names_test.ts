@@ -5,6 +5,7 @@ import fc from "fast-check";
 import { OwnedNames, type RegistryEntry } from "../../../../lib/cluster/gossip/owned_names.ts";
 import { test } from "../../../harness.ts";
 import { entry, id } from "../fixtures.ts";
+import { cpuMsOf } from "../../../world/cpu_time.ts";
 
 /** The changes of an owner, which start and stop a few names. */
 const HISTORY = fc.array(fc.integer({ min: 0, max: 3 }), { minLength: 1, maxLength: 14 })
@@ -186,9 +187,10 @@ test("OwnedNames: an old version never brings a stopped name back (property)", (
 // It would take minutes if each change that closes a gap searched all entries above it.
 test("100 000 changes in order are fast below 100 000 others that are out of order", () => {
   const names = new OwnedNames(id(1));
-  const start = performance.now();
-  for (let version = 1; version <= 100_000; version++) names.merge(entry(1, 1e9 + version));
-  for (let version = 1; version <= 100_000; version++) names.merge(entry(1, version));
+  const cpuMs = cpuMsOf(() => {
+    for (let version = 1; version <= 100_000; version++) names.merge(entry(1, 1e9 + version));
+    for (let version = 1; version <= 100_000; version++) names.merge(entry(1, version));
+  });
   assert.deepEqual([names.floor, names.size], [100_000, 200_000]);
-  assert.ok(performance.now() - start < 10_000);
+  assert.ok(cpuMs < 10_000, `${cpuMs} ms`);
 });

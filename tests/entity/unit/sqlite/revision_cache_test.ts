@@ -23,17 +23,21 @@ function open(path: string) {
   };
 }
 
-test("RevisionCache: what is read during a write is not kept, also through a link to the file", async () => {
-  await using folder = await temporaryFolder();
-  using reader = open(`${folder.path}/file`);
-  symlinkSync(`${folder.path}/file`, `${folder.path}/link`);
-  using writer = open(`${folder.path}/link`);
-  for (const before of [1, 2]) {
-    assert.equal(reader.read(), before);
-    writer.write(() => (writer.raise(), assert.equal(reader.read(), before)));
-    assert.deepEqual([reader.read(), writer.read()], [before + 1, before + 1]);
-  }
-});
+test(
+  "RevisionCache: what is read during a write is not kept, also through a link to the file",
+  async () => {
+    await using folder = await temporaryFolder();
+    using reader = open(`${folder.path}/file`);
+    symlinkSync(`${folder.path}/file`, `${folder.path}/link`);
+    using writer = open(`${folder.path}/link`);
+    for (const before of [1, 2]) {
+      assert.equal(reader.read(), before);
+      writer.write(() => (writer.raise(), assert.equal(reader.read(), before)));
+      assert.deepEqual([reader.read(), writer.read()], [before + 1, before + 1]);
+    }
+  },
+  { needs: ["symbolic links"] },
+);
 
 test("RevisionCache: a commit is seen although its writer dies right after it", async () => {
   await using folder = await temporaryFolder();

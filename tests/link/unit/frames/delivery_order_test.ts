@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import { DeliveryOrder } from "../../../../lib/link/frames/delivery_order.ts";
 import { test } from "../../../harness.ts";
+import { cpuMsOf } from "../../../world/cpu_time.ts";
 
 test("DeliveryOrder: a message waits for the large one before it in its lane, and for no other", () => {
   const order = new DeliveryOrder();
@@ -63,11 +64,12 @@ test("DeliveryOrder: 200 000 large messages of one lane that complete last first
   const order = new DeliveryOrder();
   const count = 200_000;
   let done = 0;
-  const start = performance.now();
-  for (let number = 1; number <= count; number++) order.reserve("a", number);
-  for (let number = count; number > 0; number--) order.run("a", number, () => done++);
+  const cpuMs = cpuMsOf(() => {
+    for (let number = 1; number <= count; number++) order.reserve("a", number);
+    for (let number = count; number > 0; number--) order.run("a", number, () => done++);
+  });
   assert.equal(done, count);
-  assert.ok(performance.now() - start < 5_000);
+  assert.ok(cpuMs < 5_000, `${cpuMs} ms`);
 });
 
 test("DeliveryOrder: close delivers what waits, but no incomplete large message", () => {
