@@ -8,9 +8,9 @@
  */
 
 import { errorJson } from "../gateway/plain/json.ts";
-import { type Hono, HttpApp, type RouteHandler } from "../http/http_app.ts";
+import { APP_OPTIONS, type Hono, HttpApp, type RouteHandler } from "../http/http_app.ts";
 import { keepOpen } from "../http/long_response_settings.ts";
-import { checkNames } from "../options.ts";
+import { callback, readOptions } from "../options.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
 import { randomId, systemRandom } from "../world/random.ts";
 import { ContentCache } from "./content_cache.ts";
@@ -18,6 +18,8 @@ import type { DashboardOptions } from "./dashboard_options.ts";
 import { answerCall } from "./manual_call.ts";
 import { shell } from "./page/shell.ts";
 import { placeOf } from "./place.ts";
+
+const OPTIONS = { identify: callback, allow: callback, system: APP_OPTIONS.system };
 
 const HEADERS = { "cache-control": "no-store", "x-content-type-options": "nosniff" };
 
@@ -60,11 +62,7 @@ export function pageApp(
   options: Partial<DashboardOptions>,
   failure?: () => Error | undefined,
 ): Hono {
-  checkNames("the dashboard", options, new Set(["identify", "allow", "system"]));
-  const { allow } = options;
-  if (allow !== undefined && typeof allow !== "function") {
-    throw new TypeError('Cannot set option "allow": expected a function');
-  }
+  const { allow } = readOptions("the dashboard", options, OPTIONS);
   const app = new HttpApp(options, errorJson);
   const systems = new WeakMap<ActorSystem, ContentCache>();
   const show: RouteHandler = async ({ req }, system) => {

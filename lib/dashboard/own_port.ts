@@ -6,6 +6,7 @@
 
 import { listenOnSharedPort } from "../../transports/port/listener.ts";
 import { parseHostPort } from "../address.ts";
+import { checkOption, integer } from "../options.ts";
 import { getSystem } from "../system/global.ts";
 import { hostOf } from "../system/services/service_host.ts";
 import { pageApp } from "./dashboard.ts";
@@ -55,7 +56,7 @@ export async function servePage(
   const app = pageApp({ ...options, system }, failure);
   const { limits, logger, ended } = hostOf(system);
   const listener = await listenOnSharedPort({
-    address: `127.0.0.1:${checkPort(port)}`,
+    address: `127.0.0.1:${checkOption("", "port", port, integer(0, 65_535))}`,
     accept: (connection) => connection.abort(),
     handshakeTimeoutMs: limits.handshakeTimeoutMs,
     maxPending: limits.maxHandshakes,
@@ -73,11 +74,6 @@ export async function servePage(
   ended.addEventListener("abort", close);
   if (ended.aborted) await close().then(() => ended.throwIfAborted());
   return { url: `http://${listener.address}/`, close, [Symbol.asyncDispose]: close };
-}
-
-function checkPort(port: number): number {
-  if (Number.isInteger(port) && port >= 0 && port <= 65_535) return port;
-  throw new RangeError(`Cannot set option "port" to ${port}: expected a number from 0 to 65535`);
 }
 
 function refusalOf({ headers }: Request, hosts: readonly string[]): Response | undefined {

@@ -4,9 +4,15 @@
  * @module
  */
 
-import { resolveAppLimits } from "../http/app_limit_checks.ts";
-import { APP_OPTION_NAMES, type AppOptions } from "../http/http_app.ts";
-import { checkNames } from "../options.ts";
+import { APP_OPTIONS, type AppOptions, readLimits } from "../http/http_app.ts";
+import {
+  anything,
+  callback,
+  type OptionTable,
+  positive,
+  readOptions,
+  withDefault,
+} from "../options.ts";
 import type { QueueWriteOptions } from "../contracts/queues.ts";
 import { type Exposed, Exposure } from "./exposure.ts";
 import { GATEWAY_LIMITS, type GatewayLimits } from "./gateway_limits.ts";
@@ -58,7 +64,7 @@ export interface GatewayOptions<User = unknown> extends AppOptions<User> {
    * @default 30_000
    */
   readonly resumeMs?: number;
-  /** Decides on each call. Anything but `true` is answered with 403. */
+  /** Decides on each call. Anything but `true` is answered with 403. It may throw as `identify`. */
   readonly allow?: (call: GatewayCall<User>) => boolean | Promise<boolean>;
   /**
    * Names the client that the limits count a request for. Set it for anonymous users behind a proxy.
@@ -78,24 +84,21 @@ export interface GatewaySettings
   readonly resumeMs: number;
 }
 
-const FUNCTION_NAMES = ["allow", "clientKey", "queueOptions"] as const;
-const NAMES = new Set([
-  ...["actors", "entities", "topics", "queues", "resumable", "resumeMs", "limits"],
-  ...FUNCTION_NAMES,
-  ...APP_OPTION_NAMES,
-]);
+/** `Exposure` checks what is exposed. */
+const GATEWAY_OPTIONS = {
+  ...APP_OPTIONS,
+  ...{ actors: anything, entities: anything, topics: anything, queues: anything },
+  queueOptions: callback,
+  resumable: anything,
+  resumeMs: withDefault(positive, 30_000),
+  allow: callback,
+  clientKey: callback,
+  limits: anything,
+} satisfies OptionTable<GatewayOptions>;
 
 /** @throws {TypeError | RangeError} An option is unknown or has a wrong value. */
 export function resolveGatewayOptions(options: GatewayOptions): GatewaySettings {
-  checkNames("the gateway", options, NAMES);
-  for (const name of FUNCTION_NAMES) {
-    if (options[name] === undefined || typeof options[name] === "function") continue;
-    throw new TypeError(`Cannot set option "${name}": expected a function`);
-  }
-  const { resumeMs = 30_000 } = options;
-  if (typeof resumeMs !== "number" || !(resumeMs > 0)) {
-    throw new RangeError(`Cannot set option "resumeMs" to ${resumeMs}: expected a positive number`);
-  }
-  const limits = resolveAppLimits(GATEWAY_LIMITS, options.limits);
-  return { ...options, exposure: new Exposure(options), limits, resumeMs };
+  const read = readOptions("the gateway", options, GATEWAY_OPTIONS);
+  const limits = readLimits(GATEWAY_LIMITS, read.limits);
+  return { ...read, exposure: new Exposure(read), limits };
 }

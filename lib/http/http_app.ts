@@ -7,6 +7,7 @@
 import { type Context, Hono, type HonoRequest, type Next } from "hono";
 import { cors } from "hono/cors";
 import { isAmbiguous } from "../../transports/port/request_target.ts";
+import { anything, boolean, callback, type Check, check, range, readOptions } from "../options.ts";
 import { ActorSystem } from "../system/actor_system.ts";
 import { getSystem } from "../system/global.ts";
 import { hostOf } from "../system/services/service_host.ts";
@@ -62,8 +63,20 @@ export interface AppOptions<User = unknown> {
   readonly exposeErrors?: boolean;
 }
 
-/** The names of {@link AppOptions}. */
-export const APP_OPTION_NAMES: readonly string[] = ["system", "identify", "cors", "exposeErrors"];
+/** The checks of {@link AppOptions}, for the table of each app. */
+export const APP_OPTIONS: Readonly<Record<keyof AppOptions, Check>> = {
+  system: check("an ActorSystem", (value) => value instanceof ActorSystem),
+  identify: callback,
+  cors: anything, // see `originTest`
+  exposeErrors: boolean,
+};
+
+/** @throws {TypeError | RangeError} A limit is unknown, or is not a positive number. */
+export function readLimits<L extends object>(defaults: L, given?: Partial<L>): L {
+  const positive = range("a positive number", (value) => value > 0);
+  const table = Object.fromEntries(Object.keys(defaults).map((name) => [name, positive]));
+  return { ...defaults, ...readOptions('"limits"', given, table) };
+}
 
 /** The user of a request. Both fields are `undefined` in an app without `identify`. */
 export interface Identity {
@@ -85,10 +98,9 @@ export class HttpApp {
 
   /**
    * @param formatError Makes the JSON body of an error answer.
-   * @throws {TypeError} An option is malformed.
+   * @throws {TypeError} The option `cors` is malformed.
    */
   constructor(options: AppOptions, formatError: (error: HttpError) => string) {
-    checkOptions(options);
     this.#options = options;
     this.#formatError = formatError;
     this.#allowsOrigin = originTest(options.cors);
@@ -212,16 +224,4 @@ function withoutCookies(request: Request): Request {
   const headers = new Headers(request.headers);
   headers.delete("cookie");
   return new Request(request.url, { method: request.method, headers });
-}
-
-function checkOptions({ system, identify, exposeErrors = false }: AppOptions): void {
-  if (system !== undefined && !(system instanceof ActorSystem)) {
-    throw new TypeError('Cannot set option "system": expected an ActorSystem');
-  }
-  if (identify !== undefined && typeof identify !== "function") {
-    throw new TypeError('Cannot set option "identify": expected a function');
-  }
-  if (typeof exposeErrors !== "boolean") {
-    throw new TypeError('Cannot set option "exposeErrors": expected a boolean');
-  }
 }

@@ -7,7 +7,7 @@
  * @module
  */
 
-import { checkNames } from "../options.ts";
+import { anything, checkOptions } from "../options.ts";
 
 /** The pages of other origins that may use an app. */
 export interface CorsOptions {
@@ -30,7 +30,7 @@ export function originTest(cors: CorsOptions = { origin: [] }): (origin: string)
   if (cors?.origin === undefined) {
     throw new TypeError('Cannot set option "cors": expected { origin: "https://example.com" }');
   }
-  checkNames('"cors"', cors, new Set(["origin", "credentials"]));
+  checkOptions('"cors"', cors, { origin: anything, credentials: anything });
   const { origin, credentials } = cors;
   if (typeof origin === "function") return (candidate) => origin(candidate) === true;
   if (origin === "*") {

@@ -5,11 +5,21 @@
  */
 
 import { pathOfName } from "../address.ts";
-import { resolveAppLimits } from "../http/app_limit_checks.ts";
-import { APP_OPTION_NAMES, type AppOptions } from "../http/http_app.ts";
+import { APP_OPTIONS, type AppOptions, readLimits } from "../http/http_app.ts";
 import { BODY_LIMITS, type BodyLimits } from "../http/request_body.ts";
-import { checkNames } from "../options.ts";
-import { isCount, isFields, isText } from "./type_guards.ts";
+import {
+  anything,
+  boolean,
+  callback,
+  check,
+  integer,
+  type OptionTable,
+  readOptions,
+  required,
+  text,
+  withDefault,
+} from "../options.ts";
+import { isFields, isText } from "./type_guards.ts";
 
 /**
  * Options of `openai`.
@@ -119,8 +129,20 @@ export const OPENAI_LIMITS: OpenaiLimits = {
   maxAnswerChars: 16_777_216,
 };
 
-const OPTION_NAMES = new Set([...APP_OPTION_NAMES, "models", "allow", "limits"]);
-const MODEL_OPTION_NAMES = new Set(["actor", "maxRequestsPerInstance", "prefixAffinity"]);
+const hasModels = (value: unknown) => isFields(value) && Object.keys(value).length > 0;
+
+const OPENAI_OPTIONS = {
+  ...APP_OPTIONS,
+  models: required(check("an object with at least one model", hasModels)),
+  allow: callback,
+  limits: anything,
+} satisfies OptionTable<OpenaiOptions>;
+
+const MODEL_OPTIONS = {
+  actor: required(text),
+  maxRequestsPerInstance: withDefault(integer(1), 64),
+  prefixAffinity: withDefault(boolean, false),
+} satisfies OptionTable<ModelOptions>;
 
 /**
  * Checks the options and fills in the defaults.
@@ -129,31 +151,15 @@ const MODEL_OPTION_NAMES = new Set(["actor", "maxRequestsPerInstance", "prefixAf
  * @throws {RangeError} A number is out of range.
  */
 export function settingsOf<User>(options: OpenaiOptions<User>): Settings {
-  checkNames("openai", options, OPTION_NAMES);
-  if (!isFields(options?.models) || Object.keys(options.models).length === 0) {
-    throw new TypeError('Cannot set option "models": expected an object with at least one model');
-  }
-  if (options.allow !== undefined && typeof options.allow !== "function") {
-    throw new TypeError('Cannot set option "allow": expected a function');
-  }
+  const { models, limits } = readOptions("openai", options, OPENAI_OPTIONS);
   return {
-    models: Object.entries(options.models).map(([name, model]) => [name, modelOf(name, model)]),
-    limits: resolveAppLimits(OPENAI_LIMITS, options.limits),
+    models: Object.entries(models).map(([name, model]) => [name, modelOf(name, model)]),
+    limits: readLimits(OPENAI_LIMITS, limits),
   };
 }
 
 function modelOf(name: string, given: string | ModelOptions): Required<ModelOptions> {
   const options = isText(given) ? { actor: given } : { ...given };
-  checkNames(`model "${name}"`, options, MODEL_OPTION_NAMES);
-  const { actor, maxRequestsPerInstance: most = 64, prefixAffinity = false } = options;
-  if (!isText(actor)) throw new TypeError(`Cannot serve "${name}": expected the name of an actor`);
-  if (typeof prefixAffinity !== "boolean") {
-    throw new TypeError(`Cannot set "prefixAffinity" of "${name}": expected a boolean`);
-  }
-  if (!isCount(most) || most === 0) {
-    throw new RangeError(
-      `Cannot set "maxRequestsPerInstance" of "${name}" to ${most}: expected a positive integer`,
-    );
-  }
-  return { actor: pathOfName(actor), maxRequestsPerInstance: most, prefixAffinity };
+  const model = readOptions(`model "${name}"`, options, MODEL_OPTIONS);
+  return { ...model, actor: pathOfName(model.actor) };
 }
