@@ -73,19 +73,24 @@ export class Sources implements AsyncDisposable {
     return checkout;
   }
 
-  /** The project in which a package manager has installed the package. */
-  async installed(manager: "bun" | "npm", source: Source): Promise<Project> {
-    const known = this.#installs.get(`${manager} ${source}`);
+  /** The project in which a package manager has installed the package, beside `others`. */
+  async installed(
+    manager: "bun" | "npm",
+    source: Source,
+    others: Variables = {},
+  ): Promise<Project> {
+    const key = JSON.stringify([manager, source, others]);
+    const known = this.#installs.get(key);
     if (known !== undefined) return known;
     const dependency = this.#dependencies.get(source) ?? await this.#make(source);
     this.#dependencies.set(source, dependency);
     const project = this.project({
       ".npmrc": `@jsr:registry=${this.registry.url}`,
-      "package.json": { type: "module", dependencies: { [config.name]: dependency } },
+      "package.json": { type: "module", dependencies: { [config.name]: dependency, ...others } },
     });
     if (manager === "bun") await project.run(BUN, "install");
     else await project.run("npm", "install", "--install-links");
-    this.#installs.set(`${manager} ${source}`, project);
+    this.#installs.set(key, project);
     return project;
   }
 

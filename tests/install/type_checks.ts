@@ -24,6 +24,28 @@ const echo = await remote(class Echo { echo(n: number) { return n; } }).spawn();
 // @ts-expect-error
 echo.echo("text");`;
 
+/** The oldest Hono that the package accepts, and the newest. */
+const HONO_VERSIONS = ["5.0.0", "5"];
+
+/** Hono's class has private members, so this compiles only if the project has one copy of it. */
+const OWN_HONO_APP = `import { Hono } from "hono";
+import { actorSystem } from "${config.name}";
+import { dashboard } from "${config.name}/dashboard";
+import { gateway } from "${config.name}/gateway";
+import { openai } from "${config.name}/openai";
+const system = await actorSystem();
+await system.spawnClass(class Echo { echo(n: number) { return n; } }, { name: "echo" });
+const own = new Hono<{ Variables: { body: string } }>();
+own.use(async (c, next) => (c.set("body", await c.req.text()), next()));
+own.route("/api", gateway({ system, actors: { echo: ["echo"] } }));
+own.route("/", openai({ system, models: { echo: "echo" } }));
+own.route("/ops", dashboard({ system, identify: () => "ann" }));
+for (const [method, status] of [["POST", 200], ["PUT", 405]] as const) {
+  const response = await own.request("/api/actors/echo/echo", { method, body: "[1]" });
+  if (response.status !== status) throw new Error(await response.text());
+}
+await system.shutdown();`;
+
 /** What projects know of their runtime. */
 const SETTINGS = {
   "@types/node": { types: ["node"], lib: ["esnext"], module: "nodenext" },
@@ -51,7 +73,43 @@ export const TYPE_CHECKS: readonly Way[] = [
       return checks.succeeds("deno check --all", project, [DENO, "check", "--all", "probe.ts"]);
     },
   },
+  ...(["npm", "bun", "deno"] as const).map(withOwnHono),
 ];
+
+function withOwnHono(manager: "npm" | "bun" | "deno"): Way {
+  return {
+    name: `types, jsr, ${manager} install, the project's own hono`,
+    short: manager === "npm" ? "all" : "none",
+    async check(sources, checks) {
+      for (const hono of HONO_VERSIONS) {
+        const project = manager === "deno"
+          ? sources.project({
+            "deno.json": {
+              imports: { hono: `npm:hono@${hono}`, [config.name]: `jsr:${config.name}` },
+            },
+          })
+          : await sources.installed(manager, "jsr", { hono });
+        const compilerOptions = {
+          strict: true,
+          noEmit: true,
+          target: "esnext",
+          ...SETTINGS.neither,
+        };
+        const tsconfig = { compilerOptions, files: ["own.ts"] };
+        project.write({ "tsconfig.check.json": tsconfig, "own.ts": OWN_HONO_APP });
+        if (manager === "deno") {
+          await checks.succeeds(`hono@${hono}`, project, [DENO, "run", "-A", "--check", "own.ts"]);
+          continue;
+        }
+        await checks.succeeds(`hono@${hono}`, project, [NODE, TSC, "-p", "tsconfig.check.json"]);
+        await checks.succeeds(`hono@${hono} runs`, project, [
+          manager === "bun" ? BUN : NODE,
+          "own.ts",
+        ]);
+      }
+    },
+  };
+}
 
 function withTsc(
   manager: "bun" | "npm",
