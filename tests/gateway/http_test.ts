@@ -38,6 +38,14 @@ for (const server of SERVERS) {
     assert.equal(await brief(site.post("broken", [], LINES)), `200 1\n${HIDDEN}\n`);
   });
 
+  test(`gateway in ${server}: an answer that is not a stream has a length`, async () => {
+    await using site = await startSite({}, server);
+    for (const method of ["echo", "refuse"]) {
+      await using client = new RawHttp(site.addr, call(method, "[1]"));
+      await client.sees(/^content-length: [1-9]/im);
+    }
+  });
+
   test(`gateway in ${server}: a slow reader pauses the generator, and leaving ends it`, async () => {
     await using site = await startSite({}, server);
     await using client = new RawHttp(site.addr, call("count", "[2000, 65536]"));

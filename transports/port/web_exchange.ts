@@ -94,26 +94,45 @@ async function respond(
   const reader = response.body?.getReader();
   const cancel = () => void reader?.cancel().catch(() => {}); // nobody is left to tell
   // The head leaves with the first chunk, unless that takes a while.
-  const head = setImmediate(() => outgoing.headersSent || outgoing.flushHeaders());
+  const late = Promise.withResolvers<false>();
+  const head = setImmediate(() => {
+    if (!outgoing.headersSent) outgoing.flushHeaders();
+    late.resolve(false);
+  });
   request.signal.addEventListener("abort", cancel);
   try {
+    let last: Uint8Array | undefined;
     if (request.method === "HEAD" || request.signal.aborted) cancel();
-    else if (reader !== undefined) await copy(reader, outgoing, request.signal);
-    outgoing.end();
+    else if (reader !== undefined) {
+      last = await copy(reader, outgoing, request.signal, late.promise);
+    }
+    outgoing.end(last);
   } finally {
     clearImmediate(head);
     request.signal.removeEventListener("abort", cancel);
   }
 }
 
+/**
+ * Writes a body, or returns it if it is one chunk that is complete before `late`.
+ *
+ * Such a body leaves with its length. Caddy 2.6 cuts off some quick answers that have none.
+ */
 async function copy(
   reader: Pick<ReadableStreamDefaultReader<Uint8Array>, "read" | "cancel">,
   outgoing: ServerResponse,
   signal: AbortSignal,
-): Promise<void> {
+  late: Promise<false>,
+): Promise<Uint8Array | undefined> {
+  let ahead: ReturnType<typeof reader.read> | undefined;
   for (let count = 1;; count++) {
-    const { done, value } = await reader.read();
+    const { done, value } = await (ahead ?? reader.read());
     if (done || signal.aborted) return;
+    ahead = count === 1 ? reader.read() : undefined;
+    const isWhole = ahead &&
+      await Promise.race([ahead.then(({ done }) => done, () => false), late]);
+    if (signal.aborted) return;
+    if (isWhole) return value;
     if (!outgoing.write(value)) await drained(outgoing, signal);
     if (count % CHUNKS_PER_TURN === 0) await new Promise((resolve) => setImmediate(resolve));
   }
