@@ -31,7 +31,7 @@ export async function startRelay(address: string, options: RelayOptions = {}): P
     const gateway = connect(parseHostPort(address));
     for (const [from, to] of [[client, gateway], [gateway, client]] as const) {
       sockets.add(from.setNoDelay());
-      from.on("error", () => {}).on("close", () => sockets.delete(from));
+      from.on("error", () => to.destroy()).on("close", () => sockets.delete(from));
       (options.bytesPerMs ? from.pipe(slowLine(options.bytesPerMs, to)) : from).pipe(to);
     }
     client.prependOnceListener("data", (head) => {
