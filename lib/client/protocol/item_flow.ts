@@ -26,10 +26,15 @@ export class ItemSender {
     this.#credit = credit;
   }
 
-  /** Resolves when the source has ended or the sender is stopped; rejects if the source fails. */
+  /**
+   * Resolves when the source has ended or the sender is stopped; rejects if the source fails.
+   *
+   * @param pause Returns a promise while items must be held back.
+   */
   async run(
     pull: () => Promise<IteratorResult<Uint8Array, unknown>>,
     send: (item: Uint8Array) => void,
+    pause?: () => Promise<void> | undefined,
   ): Promise<void> {
     while (!this.#isStopped) {
       if (this.#credit <= 0) {
@@ -37,6 +42,8 @@ export class ItemSender {
         continue;
       }
       const { done, value } = await pull();
+      const paused = pause?.();
+      if (paused) await paused;
       if (done || this.#isStopped) return;
       this.#credit -= value.length + ITEM_BYTES;
       send(value);

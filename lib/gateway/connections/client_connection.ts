@@ -28,7 +28,7 @@ import { ConnectionCalls, encodeFailure } from "./connection_calls.ts";
 const MAX_HELLO_BYTES = 16_384;
 
 /** Items leave together at the end of a turn of the event loop, or after this many bytes or ms. */
-const BATCH_BYTES = 32_768;
+const BATCH_BYTES = PIECE_BYTES - 2_048; // with its last item, a batch is usually one message
 const BATCH_MS = 4;
 
 /** Milliseconds for the client to close an idle connection during a shutdown. */

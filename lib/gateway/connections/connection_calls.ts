@@ -152,12 +152,11 @@ export class ConnectionCalls {
       const outcome = await call.operation.run();
       if ("value" in outcome) return send(Frame.reply, outcome.value);
       send(Frame.open, encode(outcome.streamId));
-      const pull = async () => {
-        const next = await outcome.items.pull();
-        if (this.#pause) await this.#pause.promise;
-        return next;
-      };
-      await call.sender.run(pull, (item) => send(Frame.item, item));
+      await call.sender.run(
+        () => outcome.items.pull(),
+        (item) => send(Frame.item, item),
+        () => this.#pause?.promise,
+      );
       send(Frame.end);
     } catch (error) {
       send(Frame.failure, encodeFailure(toHttpError(error)));
