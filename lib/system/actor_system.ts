@@ -29,7 +29,8 @@ import { checkMountOptions, MountedActors, type MountOptions } from "./mounted_a
 import { NodeLifecycle } from "./node_lifecycle.ts";
 import { NodeParts } from "./node_parts.ts";
 import type { InitOptions } from "./options/init_options.ts";
-import { resolveOptions, type SystemOptions } from "./options/system_options.ts";
+import { resolveOptions } from "./options/init_option_checks.ts";
+import type { SystemOptions } from "./options/system_options.ts";
 import { defaultTransport, namedTransport } from "./options/named_transports.ts";
 import { Placement } from "./placement.ts";
 import type { Resolver } from "./resolving/resolver.ts";

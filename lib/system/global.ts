@@ -15,7 +15,7 @@ import { type ActorContext, ActorSystem } from "./actor_system.ts";
 import type { MountOptions } from "./mounted_actors.ts";
 import { defaultTransport } from "./options/named_transports.ts";
 import type { InitOptions } from "./options/init_options.ts";
-import { isSameOptions } from "./options/system_options.ts";
+import { isSameOptions } from "./options/init_option_checks.ts";
 import type { SpawnOptions } from "../actor/spawn_options.ts";
 import type { ResolveOptions } from "./resolving/resolve_options.ts";
 import { hostOf } from "./services/service_host.ts";

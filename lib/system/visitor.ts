@@ -18,7 +18,8 @@ import type { NetworkAccess, NetworkParts } from "./network.ts";
 import { ClusterNetwork, createAuthentication } from "./network/cluster_network.ts";
 import { namedTransport } from "./options/named_transports.ts";
 import type { InitOptions } from "./options/init_options.ts";
-import { resolveOptions, type SystemOptions } from "./options/system_options.ts";
+import { resolveOptions } from "./options/init_option_checks.ts";
+import type { SystemOptions } from "./options/system_options.ts";
 import { untilAborted } from "./services/waiting.ts";
 import { SystemActor } from "./system_actor.ts";
 

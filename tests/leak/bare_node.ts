@@ -24,7 +24,7 @@ import type { NodeCertificates } from "../../lib/link/handshake/node_certificate
 import type { ActorSystem } from "../../lib/system/actor_system.ts";
 import { ClusterNetwork } from "../../lib/system/network/cluster_network.ts";
 import { NodeParts } from "../../lib/system/node_parts.ts";
-import { resolveOptions } from "../../lib/system/options/system_options.ts";
+import { resolveOptions } from "../../lib/system/options/init_option_checks.ts";
 import { Workers } from "../../lib/system/workers/workers.ts";
 import type { Listener, Transport } from "../../lib/contracts/transport.ts";
 import { NodeLog } from "../../lib/system/node_log.ts";

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { parseHostPort } from "../../lib/address.ts";
 import { fromWireAddress, toWireAddress, upgradeUrlOf } from "../../lib/node_url.ts";
-import { resolveOptions } from "../../lib/system/options/system_options.ts";
+import { resolveOptions } from "../../lib/system/options/init_option_checks.ts";
 import { variableOptions } from "../../lib/system/options/environment_options.ts";
 import { test } from "../harness.ts";
 

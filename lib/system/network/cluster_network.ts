@@ -9,7 +9,6 @@ import { isNodeUrl } from "../../node_url.ts";
 import { Cluster, type ClusterOptions } from "../../cluster/cluster.ts";
 import { Links, type LinksHost } from "../../link/links.ts";
 import type { Listener } from "../../contracts/transport.ts";
-import type { ActorSystem } from "../actor_system.ts";
 import type { MeetingPoint } from "../meeting_point.ts";
 import { MeetingPointClient, meetNode } from "../meeting_point_client.ts";
 import type { Network, NetworkAccess, NetworkParts, NodeCluster } from "../network.ts";
@@ -71,13 +70,12 @@ export class ClusterNetwork implements Network {
     const { node, links, cluster, host: { transport, certificates } } = this;
     // Made before it is needed: a failure is to fail the start, not the first link.
     if (certificates !== undefined) await certificates.current();
-    const system = node.system as ActorSystem; // the node is a part of it
     const listener = this.#listener = await transport.listen({
       address: addr,
       accept: (connection) => links.accept(connection),
       http: (request) =>
         answerHttp(request, { ...this.#state(), readiness: readiness() }, this.#metrics),
-      ...(http && { application: applicationOf(http, system, this.#options) }),
+      ...(http && { application: applicationOf(http, node.system, this.#options) }),
       handshakeTimeoutMs: limits.handshakeTimeoutMs,
       onUntrusted: (remoteAddress, fault) => links.refused(remoteAddress, fault),
       onUnserved: (error) => links.unserved(error),

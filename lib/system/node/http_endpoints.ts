@@ -6,8 +6,6 @@
 
 import type { NodeId } from "../../address.ts";
 import type { HttpApplication } from "../../contracts/http_handler.ts";
-import type { ActorSystem } from "../actor_system.ts";
-import type { HttpHandler } from "../options/init_options.ts";
 import type { SystemOptions } from "../options/system_options.ts";
 import { inRoom } from "../../world/logger.ts";
 
@@ -43,8 +41,8 @@ export interface MetricsEndpoint {
 
 /** Serves the option `http` on all paths that the node does not keep for itself. */
 export function applicationOf(
-  http: HttpHandler,
-  system: ActorSystem,
+  http: NonNullable<SystemOptions["http"]>,
+  system: unknown,
   { limits, logger }: SystemOptions,
 ): HttpApplication {
   return {

@@ -14,7 +14,7 @@ import { ActorSystem } from "../actor_system.ts";
 import { setWorkerSystem } from "../global.ts";
 import type { NetworkParts } from "../network.ts";
 import { ClusterNetwork } from "../network/cluster_network.ts";
-import { resolveOptions } from "../options/system_options.ts";
+import { resolveOptions } from "../options/init_option_checks.ts";
 import { ParentNode } from "./parent_node.ts";
 import { currentOrigin } from "../node_log.ts";
 

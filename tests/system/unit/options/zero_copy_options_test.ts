@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { silentLogger } from "../../../../lib/world/logger.ts";
-import { resolveOptions } from "../../../../lib/system/options/system_options.ts";
+import { resolveOptions } from "../../../../lib/system/options/init_option_checks.ts";
 import { zeroCopyVariables } from "../../../../lib/system/options/zero_copy_options.ts";
 import { test } from "../../../harness.ts";
 import { recordingLogger } from "../../../leak/bare_node.ts";

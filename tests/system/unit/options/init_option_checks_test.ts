@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import type { InitOptions } from "../../../../lib/system/options/init_options.ts";
-import { resolveOptions } from "../../../../lib/system/options/system_options.ts";
+import { resolveOptions } from "../../../../lib/system/options/init_option_checks.ts";
 import { test } from "../../../harness.ts";
 
 const addr = "a:1";

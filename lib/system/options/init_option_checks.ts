@@ -1,0 +1,177 @@
+/**
+ * Checks the options of `init`, and fills in their defaults.
+ *
+ * @module
+ */
+
+import { withListenHost } from "../../address.ts";
+import { systemClock } from "../../world/clock.ts";
+import { resolveClusterSettings } from "../../cluster/settings.ts";
+import { systemEnvironment } from "../../world/environment.ts";
+import { type Limits, resolveLimits } from "../../limits.ts";
+import { completeLogger } from "../../world/logger.ts";
+import {
+  anything,
+  boolean,
+  check,
+  duration,
+  integer,
+  isText,
+  list,
+  oneOf,
+  type OptionTable,
+  orNull,
+  positive,
+  readOptions,
+  secret,
+  text,
+  typed,
+  withDefault,
+} from "../../options.ts";
+import { systemRandom } from "../../world/random.ts";
+import type { NodeRole } from "../../link/handshake/handshake_messages.ts";
+import { checkAddresses, checkHead, checkMeetingPoint } from "./address_checks.ts";
+import { isTransportName } from "./named_transports.ts";
+import type { InitOptions } from "./init_options.ts";
+import type { SystemOptions } from "./system_options.ts";
+import { ZERO_COPY_MODES, zeroCopyVariables } from "./zero_copy_options.ts";
+import { variableLogger } from "../node_log.ts";
+
+/** The name is part of every handshake. */
+const LONGEST_CLUSTER_NAME = 256;
+
+const INIT_OPTIONS = {
+  addr: anything,
+  seeds: list,
+  meetingPoint: check('an object with "join"', (point) => typeof Object(point).join === "function"),
+  isHeadNode: boolean,
+  headAddr: anything,
+  advertise: anything,
+  cluster: withDefault(
+    check(
+      `a text of 1 to ${LONGEST_CLUSTER_NAME} characters`,
+      (name) => isText(name) && name !== "" && name.length <= LONGEST_CLUSTER_NAME,
+    ),
+    "pulsing",
+  ),
+  passphrase: secret(text),
+  acceptedPassphrase: secret(text),
+  joinTimeoutMs: orNull(withDefault(typed(duration), 10_000)),
+  callTimeoutMs: orNull(typed(positive)),
+  shutdownOnSignal: orNull(withDefault(boolean, false)),
+  transport: check(
+    '"tcp", "websocket" or a transport',
+    (one) => !isText(one) || isTransportName(one),
+  ),
+  mailboxCapacity: anything,
+  workers: integer(1),
+  isolate: withDefault(oneOf("reference", "clone"), "reference"),
+  logger: orNull(anything),
+  sendStacks: orNull(withDefault(boolean, false)),
+  clock: orNull(withDefault(anything, systemClock)),
+  random: orNull(withDefault(anything, systemRandom)),
+  limits: anything,
+  zeroCopy: orNull(oneOf(...ZERO_COPY_MODES)),
+  environment: orNull(withDefault(anything, systemEnvironment)),
+  gossip: anything,
+  http: secret(check("a function, such as app.fetch", (http) => typeof http === "function")),
+  telemetry: orNull(boolean),
+  metricsToken: orNull(anything),
+} satisfies OptionTable<InitOptions>;
+
+/**
+ * Checks options and fills in the defaults.
+ *
+ * @throws {TypeError} An option is unknown, malformed, or contradicts another one.
+ * @throws {RangeError} A number is out of range.
+ */
+export function resolveOptions(options: InitOptions): SystemOptions {
+  const { isHeadNode: _, mailboxCapacity, environment, ...read } = readOptions(
+    "",
+    options,
+    INIT_OPTIONS,
+  );
+  const { addr, passphrase, acceptedPassphrase, callTimeoutMs } = read;
+  const role = roleOf(options);
+  checkAddresses(options, role);
+  checkHead(options);
+  checkMeetingPoint(options);
+  if (acceptedPassphrase && !passphrase) {
+    throw new TypeError(
+      'Cannot set option "acceptedPassphrase": set "passphrase" as well, which this node proves',
+    );
+  }
+  if (read.http !== undefined && addr === undefined) {
+    throw new TypeError('Cannot set option "http" without "addr": the node would have no port');
+  }
+  const short = mailboxCapacity === undefined ? {} : { mailboxCapacity };
+  const logger = completeLogger(read.logger ?? variableLogger(environment));
+  const hasDenoTelemetry = /^(true|1)$/i.test(environment.get("OTEL_DENO") ?? "");
+  const variables = zeroCopyVariables(environment, logger);
+  return {
+    ...read,
+    addr: addr && withListenHost(addr),
+    seeds: read.seeds ?? [],
+    role,
+    passphrase: passphrase || undefined,
+    acceptedPassphrase: acceptedPassphrase || undefined,
+    callTimeoutMs: callTimeoutMs === Infinity ? undefined : callTimeoutMs,
+    logger,
+    limits: resolveLimits({ ...variables.limits, ...overridesOf(read.limits), ...short }),
+    zeroCopy: read.zeroCopy ?? variables.mode,
+    gossip: resolveClusterSettings(read.gossip),
+    telemetry: read.telemetry ?? (hasDenoTelemetry && !options.clock),
+    metricsToken: checkToken(read.metricsToken ?? environment.get("PULSING_METRICS_TOKEN")?.trim()),
+  };
+}
+
+/** Whether two sets of options ask for the same system. */
+export function isSameOptions(one: InitOptions, other: InitOptions): boolean {
+  return Object.keys(INIT_OPTIONS)
+    .every((name) => isSameValue(Reflect.get(one, name), Reflect.get(other, name)));
+}
+
+function isSameValue(one: unknown, other: unknown): boolean {
+  if (one === other) return true;
+  if (!isPlain(one) || !isPlain(other)) return false;
+  const names = Object.keys(one);
+  return names.length === Object.keys(other).length &&
+    names.every((name) => Object.hasOwn(other, name) && one[name] === other[name]);
+}
+
+/**
+ * Arrays and plain objects are compared by content, one level deep; all other objects by identity.
+ */
+function isPlain(value: unknown): value is Record<string, unknown> {
+  if (typeof value !== "object" || value === null) return false;
+  return Array.isArray(value) || Object.getPrototypeOf(value) === Object.prototype;
+}
+
+function checkToken(token: unknown): string | undefined {
+  if (token === undefined || token === "") return undefined;
+  if (typeof token === "string" && /^[!-~]+$/.test(token)) return token;
+  throw new TypeError(
+    'Cannot use "metricsToken" or PULSING_METRICS_TOKEN: expected ASCII text without spaces',
+  );
+}
+
+/** The limits of the options, checked alone, so that an error is not about a variable. */
+function overridesOf(limits: Partial<Limits> = {}): Partial<Limits> {
+  resolveLimits(limits);
+  return Object.fromEntries(Object.entries(limits).filter(([, value]) => value !== undefined));
+}
+
+/** Whether a node is the head or a follower. */
+function roleOf({ isHeadNode = false, headAddr, seeds = [] }: InitOptions): NodeRole | undefined {
+  if (isHeadNode && headAddr !== undefined) {
+    throw new TypeError('Cannot set both "headAddr" and "isHeadNode": a node is one or the other');
+  }
+  if (!isHeadNode && headAddr === undefined) return undefined;
+  if (seeds.length > 0) {
+    const head = isHeadNode ? "isHeadNode" : "headAddr";
+    throw new TypeError(
+      `Cannot set both "seeds" and "${head}": seeds are for nodes that gossip, leave one of them out`,
+    );
+  }
+  return isHeadNode ? "head" : "follower";
+}
