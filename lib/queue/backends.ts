@@ -1,32 +1,15 @@
 /**
- * The backends of queues, by name.
+ * The names of the backends of queues, and the backends that users have registered.
+ *
+ * Every program loads this file, so it imports no backend; see `backend_loading.ts`.
  *
  * @module
  */
 
-import { loadOutsideCalls } from "../world/async_scope.ts";
-import type { QueueDefinition } from "./definition.ts";
-import { openMemoryBucket } from "./memory_storage.ts";
 import type { Backend } from "./storage.ts";
 
-const loadSqlite = () => loadOutsideCalls(() => import("./sqlite/storage.ts"));
-
-/**
- * The backends of this library. Those that need a database are loaded when they are first used.
- *
- * The NATS packages are downloaded even by programs that never load them: 0.3 MB, as measured by
- * `deno task bench start`. Deno fetches every import that it can see, and JSR lists every such
- * package as a dependency. An import hidden from them would fail offline, in compiled programs, and
- * wherever the user has not installed NATS. The same goes for certificates (0.4 MB) and `ws`.
- */
-const builtIn: ReadonlyMap<string, () => Backend | Promise<Backend>> = new Map<
-  string,
-  () => Backend | Promise<Backend>
->([
-  ["memory", () => openMemoryBucket],
-  ["sqlite", async () => (await loadSqlite()).openSqliteBucket],
-  ["nats", async () => (await loadOutsideCalls(() => import("./nats/storage.ts"))).openNatsBucket],
-]);
+/** The backends of this library. */
+export const BUILT_IN = ["memory", "sqlite", "nats"] as const;
 
 const registered = new Map<string, Backend>();
 
@@ -91,32 +74,10 @@ export function registerBackend(name: string, backend: Backend): void {
 
 /** The names of all backends that this process knows. */
 export function listBackends(): string[] {
-  return [...new Set([...builtIn.keys(), ...registered.keys()])];
+  return [...new Set([...BUILT_IN, ...registered.keys()])];
 }
 
-/**
- * Finds a backend.
- *
- * @throws {TypeError} No backend of this process has the name.
- */
-export async function backendNamed(name: string): Promise<Backend> {
-  const backend = registered.get(name) ?? await builtIn.get(name)?.();
-  if (backend !== undefined) return backend;
-  const known = listBackends().join(", ");
-  throw new TypeError(
-    `Cannot open queue with backend "${name}": Unknown backend, known are ${known}; call ` +
-      "registerBackend on every node",
-  );
-}
-
-/** Makes the folder of a queue in files absolute: each node may run in a different folder. */
-export async function withStorageFolder(requested: QueueDefinition): Promise<QueueDefinition> {
-  if (requested.backend !== "sqlite") return requested;
-  const { folderOf } = await loadSqlite();
-  const storagePath = folderOf(requested.storagePath);
-  return {
-    ...requested,
-    storagePath,
-    ...(requested.storagePath === undefined && { isAnyPath: true }),
-  };
+/** The backend that a user has registered under a name. */
+export function registeredBackend(name: string): Backend | undefined {
+  return registered.get(name);
 }

@@ -20,7 +20,7 @@ import { TimeSlice } from "../world/time_slice.ts";
 import type { ServiceHost } from "../system/services/service_host.ts";
 import { Waiting } from "../system/services/waiting.ts";
 import { checkArgument } from "../options.ts";
-import { withStorageFolder } from "./backends.ts";
+import { withStorageFolder } from "./backend_loading.ts";
 import { SelectedBuckets } from "./clients/selected_buckets.ts";
 import { GroupBuckets } from "./clients/group_buckets.ts";
 import { QueueHandle } from "./clients/queue_handle.ts";

@@ -7,7 +7,7 @@
 import { randomId } from "../../world/random.ts";
 import { isGone } from "../../service/key_owners.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
-import { backendNamed } from "../backends.ts";
+import { backendNamed } from "../backend_loading.ts";
 import { BucketLog, isVolatile } from "../bucket_log.ts";
 import { type BucketName, STATE_SUFFIX } from "../bucket_name.ts";
 import type { FullDefinition, QueueDefinition } from "../definition.ts";

@@ -1,0 +1,55 @@
+/**
+ * Finds the backend of a queue by its name, and loads it.
+ *
+ * @module
+ */
+
+import { loadOutsideCalls } from "../world/async_scope.ts";
+import { BUILT_IN, listBackends, registeredBackend } from "./backends.ts";
+import type { QueueDefinition } from "./definition.ts";
+import { openMemoryBucket } from "./memory_storage.ts";
+import type { Backend } from "./storage.ts";
+
+const loadSqlite = () => loadOutsideCalls(() => import("./sqlite/storage.ts"));
+
+/**
+ * Backends that need a database are loaded when they are first used.
+ *
+ * The NATS packages are downloaded even by programs that never load them: 0.3 MB, as measured by
+ * `deno task bench start`. Deno fetches every import that it can see, and JSR lists every such
+ * package as a dependency. An import hidden from them would fail offline, in compiled programs, and
+ * wherever the user has not installed NATS. The same goes for certificates (0.4 MB) and `ws`.
+ */
+const builtIn: Readonly<Record<typeof BUILT_IN[number], () => Backend | Promise<Backend>>> = {
+  memory: () => openMemoryBucket,
+  sqlite: async () => (await loadSqlite()).openSqliteBucket,
+  nats: async () => (await loadOutsideCalls(() => import("./nats/storage.ts"))).openNatsBucket,
+};
+
+/**
+ * Finds a backend.
+ *
+ * @throws {TypeError} No backend of this process has the name.
+ */
+export async function backendNamed(name: string): Promise<Backend> {
+  const own = BUILT_IN.find((one) => one === name);
+  const backend = registeredBackend(name) ?? await (own && builtIn[own]());
+  if (backend !== undefined) return backend;
+  const known = listBackends().join(", ");
+  throw new TypeError(
+    `Cannot open queue with backend "${name}": Unknown backend, known are ${known}; call ` +
+      "registerBackend on every node",
+  );
+}
+
+/** Makes the folder of a queue in files absolute: each node may run in a different folder. */
+export async function withStorageFolder(requested: QueueDefinition): Promise<QueueDefinition> {
+  if (requested.backend !== "sqlite") return requested;
+  const { folderOf } = await loadSqlite();
+  const storagePath = folderOf(requested.storagePath);
+  return {
+    ...requested,
+    storagePath,
+    ...(requested.storagePath === undefined && { isAnyPath: true }),
+  };
+}
