@@ -12,16 +12,13 @@ type Cursor = Pick<BucketCursor, "available" | "onFilled">;
 /** An index of one list of cursors. A cursor reports to the newest index that has it. */
 export class FilledCursors<C extends Cursor = BucketCursor> {
   readonly all: readonly C[];
-  /** A bit for each cursor that may have records. The search that finds it empty clears the bit. */
-  readonly #bits: Int32Array;
+  /** The indexes of the cursors that may have records, ascending. A search removes empty ones. */
+  readonly #filled: number[];
 
   constructor(all: readonly C[]) {
     this.all = all;
-    const bits = this.#bits = new Int32Array(Math.ceil(all.length / 32));
-    for (const [index, cursor] of all.entries()) {
-      cursor.onFilled = () => bits[index >> 5] = (bits[index >> 5] ?? 0) | 1 << index % 32;
-      cursor.onFilled();
-    }
+    this.#filled = [...all.keys()];
+    for (const [index, cursor] of all.entries()) cursor.onFilled = () => this.#add(index);
   }
 
   /** Whether they have at least this many records together. */
@@ -49,16 +46,28 @@ export class FilledCursors<C extends Cursor = BucketCursor> {
     return found.sort((one, other) => one - other);
   }
 
+  #add(index: number): void {
+    const at = this.#placeOf(index);
+    if (this.#filled[at] !== index) this.#filled.splice(at, 0, index);
+  }
+
   #from(first: number): number {
-    const bits = this.#bits;
-    for (let word = first >> 5, mask = -1 << first % 32; word < bits.length; word++, mask = -1) {
-      for (let left = (bits[word] ?? 0) & mask; left !== 0; left &= left - 1) {
-        const lowest = left & -left;
-        const index = 32 * word + 31 - Math.clz32(lowest);
-        if (this.all[index]?.available !== 0) return index;
-        bits[word] = (bits[word] ?? 0) ^ lowest;
-      }
+    const filled = this.#filled;
+    const at = this.#placeOf(first);
+    let end = at;
+    while (end < filled.length && this.all[filled[end] ?? 0]?.available === 0) end++;
+    if (end > at) filled.splice(at, end - at);
+    return filled[at] ?? -1;
+  }
+
+  /** Where an index is in the list, or would be. */
+  #placeOf(index: number): number {
+    let low = 0;
+    for (let high = this.#filled.length; low < high;) {
+      const middle = Math.floor((low + high) / 2);
+      if ((this.#filled[middle] ?? 0) < index) low = middle + 1;
+      else high = middle;
     }
-    return -1;
+    return low;
   }
 }
