@@ -18,7 +18,6 @@ import type {
   StoredEntity,
 } from "../storage.ts";
 import { type Database, openFile, pathOf, type Statement } from "./file.ts";
-import { RevisionCache } from "./revision_cache.ts";
 import { WriteCounter } from "./write_counter.ts";
 import { inTransaction } from "../../sqlite/transaction.ts";
 
@@ -49,11 +48,10 @@ class SqliteStorage implements EntityStorage {
   readonly #opening: EntityOpening;
   readonly #database: Database;
   readonly #sql: Readonly<
-    Record<"load" | "insert" | "update" | "due" | "count", Statement>
+    Record<"load" | "revision" | "insert" | "update" | "due" | "count", Statement>
   >;
   /** Simulated nodes have no real file. */
   readonly #counter: WriteCounter | undefined;
-  readonly #revisions: RevisionCache;
   #writes: Write[] = [];
   #isClosed = false;
 
@@ -63,6 +61,7 @@ class SqliteStorage implements EntityStorage {
     this.#database = database;
     this.#sql = {
       load: database.prepare("SELECT revision, record AS bytes FROM entities WHERE key = ?"),
+      revision: database.prepare("SELECT revision FROM entities WHERE key = ?"),
       insert: database.prepare("INSERT INTO entities VALUES (?, 1, ?, ?) ON CONFLICT DO NOTHING"),
       update: database.prepare(
         "UPDATE entities SET revision = revision + 1, due_at = ?, record = ? " +
@@ -75,7 +74,6 @@ class SqliteStorage implements EntityStorage {
       count: database.prepare("SELECT count(*) AS count FROM entities"),
     };
     this.#counter = machineOf(opening.clock) ? undefined : new WriteCounter(pathOf(opening));
-    this.#revisions = new RevisionCache(database, this.#counter, opening.clock);
   }
 
   load(key: string): StoredEntity | undefined | Promise<StoredEntity | undefined> {
@@ -83,7 +81,7 @@ class SqliteStorage implements EntityStorage {
   }
 
   revision(key: string): number | Promise<number> {
-    return this.#read(() => this.#revisions.of(key));
+    return this.#read(() => Number(this.#sql.revision.get(key)?.["revision"] ?? 0));
   }
 
   store(key: string, record: EntityRecord, expected: number): Promise<number | undefined> {

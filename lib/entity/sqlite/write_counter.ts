@@ -1,13 +1,12 @@
 /**
  * Counts the transactions of all processes in a small file beside the database.
  *
- * The file has two numbers: the last transaction that has begun, and the last that has ended. While
- * both stay at one value, nothing is committed. One system call finds that out, whereas any query
- * takes and releases a lock. If a writer dies between the two, they differ until the next write. Only
- * running processes compare them, so the file is never synced.
+ * Nodes of version 0.1 read the file, and keep the revisions that they know while it does not change.
+ * This version only writes it, for them. The file can go when they no longer share a database with it.
  *
- * SQLite's own `-shm` file has such a number too. But closing a second descriptor of that file would
- * release the locks of all connections of the process.
+ * It has two numbers: the last transaction that has begun, and the last that has ended. While both
+ * stay at one value, nothing is committed. If a writer dies between the two, they differ until the
+ * next write. Only running processes compare them, so the file is never synced.
  *
  * @module
  */
@@ -24,18 +23,10 @@ export class WriteCounter {
   readonly #numbers = new Uint32Array(2);
   readonly #bytes = new Uint8Array(this.#numbers.buffer);
   readonly #file: number;
-  #isClosed = false;
 
   constructor(databasePath: string) {
     const path = `${realpathSync(databasePath)}-writes`;
     this.#file = openSync(path, constants.O_RDWR | constants.O_CREAT);
-  }
-
-  /** The number of the last transaction; `undefined` unless it has certainly ended. */
-  settled(): number | undefined {
-    if (this.#isClosed) return undefined;
-    const begun = this.#read();
-    return begun === this.#numbers[ENDED] ? begun : undefined;
   }
 
   /** Runs a transaction. It is counted under the write lock, before anybody can see its changes. */
@@ -52,15 +43,13 @@ export class WriteCounter {
   }
 
   close(): void {
-    this.#isClosed = true;
     closeSync(this.#file);
   }
 
-  /** Reads both numbers and returns the first. In a new file they are 0. */
+  /** The number of the last transaction that has begun; 0 in a new file. */
   #read(): number {
-    const length = readSync(this.#file, this.#bytes, 0, 2 * WIDTH, 0);
-    if (length < 2 * WIDTH) this.#bytes.fill(0, length);
-    return this.#numbers[BEGUN] ?? 0;
+    const length = readSync(this.#file, this.#bytes, 0, WIDTH, 0);
+    return length < WIDTH ? 0 : this.#numbers[BEGUN] ?? 0;
   }
 
   #write(index: number, number: number): void {
