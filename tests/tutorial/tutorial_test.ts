@@ -34,7 +34,21 @@ test("each step of the tutorial prints what the page shows", async () => {
   const steps = stepsOf(PAGE.replaceAll("7700", await freePort()));
   assert.equal(new Set(steps.map(({ kind }) => kind)).size, 4);
   for (const step of steps) await reader.follow(step);
+  if (isLong && runtime === "deno") {
+    await reader.follow({ kind: "run", deno: "deno check -q", bun: "", shown: "" });
+  }
 }, { timeoutMs: 600_000 });
+
+// `deno test --doc` cannot run this one, because a worker has to import it from a file.
+test("the program of docs/workers.md prints what its comment says", async () => {
+  const page = readFileSync(`${ROOT}docs/workers.md`, "utf8");
+  const [, text = "", shown = ""] = /^```ts ignore\s+([^]*?\/\/ (\d+)[^]*?)^```/m.exec(page) ?? [];
+  await using folder = await temporaryFolder();
+  link(folder.path);
+  await using reader = new Reader(folder.path);
+  await reader.follow({ kind: "save", name: "main.ts", text });
+  await reader.follow({ kind: "run", deno: "deno run -R main.ts", bun: "bun main.ts", shown });
+});
 
 test("isShown notices other output, and warnings that the page does not show", () => {
   const [quiet, warned] = [{ stdout: "a\nb\n", stderr: "" }, { stdout: "a", stderr: "pulsing x" }];
@@ -78,9 +92,7 @@ class Reader implements AsyncDisposable {
   }
 
   async #run(args: readonly string[], shown: string): Promise<void> {
-    // The long form also checks the types of each program.
-    const all = isLong && args[0] === "run" ? args.toSpliced(1, 0, "-q", "--check") : args;
-    const run = start(process.execPath, all, this.#folder);
+    const run = start(process.execPath, args, this.#folder);
     const diagnosis = () => `${args.join(" ")}\n${run.printed.stdout}${run.printed.stderr}`;
     if (args.includes("server.ts")) {
       this.#server = run;
