@@ -75,11 +75,6 @@ export class Link implements StreamLink, KeptLink {
   readonly #peerName: string;
   #heardAt: number;
   #isUp = true;
-  /** The number of frames taken in this turn of the event loop. */
-  #turnFrames = 0;
-  /** Whether the last frame was an ask that found the node idle. */
-  #isUrgent = false;
-  readonly #endTurn = (): void => void (this.#turnFrames = 0);
 
   /** @param peerName What the errors of the link call the peer. */
   constructor(
@@ -247,8 +242,6 @@ export class Link implements StreamLink, KeptLink {
 
   /** Takes a frame that follows the handshake. */
   onFrame(kind: number, bytes: Uint8Array, start: number, end: number): void {
-    this.#countFrame();
-    this.#isUrgent = kind === FrameKind.ask && this.#host.isIdle();
     if (!this.#isUp) return;
     try { // as in #receive, without a closure for each frame
       this.#receiver.frame(kind, bytes, start, end);
@@ -260,31 +253,12 @@ export class Link implements StreamLink, KeptLink {
 
   /** Takes a part of a `chunk` frame, of which `left` bytes are still to come. */
   onChunkPart(bytes: Uint8Array, start: number, end: number, left: number): void {
-    this.#countFrame();
     this.#receive(() => this.#receiver.chunkPart(bytes, start, end, left));
   }
 
   /** Takes buffers that the peer handed over. */
   onHanded(buffers: readonly ArrayBuffer[]): void {
-    this.#countFrame();
     this.#receive(() => this.#receiver.buffers(buffers));
-  }
-
-  /**
-   * Called when all frames of one read were taken; answers a single ask at once.
-   *
-   * Left to the microtask queue, its answer would arrive 3 µs later in a round trip of 55
-   * (`deno task bench wire`), because the runtimes poll the socket once more before they run it.
-   *
-   * Only the first ask of a turn, on an idle node, is answered like this. Otherwise it would
-   * overtake the work of earlier frames, and a peer that asks again at once would keep the event
-   * loop busy with its socket.
-   */
-  readEnded(): void {
-    if (this.#turnFrames !== 1 || !this.#isUrgent) return;
-    this.#isUrgent = false;
-    this.#host.runNow();
-    this.#outbox.flush();
   }
 
   /** Called when the connection has room again. */
@@ -318,10 +292,6 @@ export class Link implements StreamLink, KeptLink {
   get #hasWork(): boolean {
     return this.pendingCount > 0 || this.isLeaving || this.#bulk.queuedBytes > 0 ||
       this.#receiver.isReceivingBulk || this.#outbox.bufferedBytes > 0;
-  }
-
-  #countFrame(): void {
-    if (this.#turnFrames++ === 0) void SETTLED.then(this.#endTurn);
   }
 
   /** Takes what has arrived; ends the link when it breaks the protocol. */
@@ -378,8 +348,6 @@ export class Link implements StreamLink, KeptLink {
     });
   }
 }
-
-const SETTLED: Promise<void> = Promise.resolve();
 
 /** Tells the codec how references, streams and buffers cross this link. */
 function codecHooks(

@@ -55,10 +55,6 @@ export interface LinkHost {
   /** Whether errors are sent with their stacks. */
   readonly sendsStacks: boolean;
   readonly counters: ByteCounters;
-  /** Whether no actor of this node has anything to do. */
-  isIdle(): boolean;
-  /** Lets actors handle their messages before this returns. */
-  runNow(): void;
   /** Finds the target of a message by the name that the peer uses for it: mostly an actor id. */
   cellWithId(target: string): Addressee | undefined;
   /** Returns how an actor ended that is not on this node. */

@@ -54,7 +54,6 @@ class LinkReader implements ConnectionHandler, FrameSink {
   onBytes(bytes: Uint8Array): void {
     try {
       this.#reader.push(bytes);
-      this.#link.readEnded();
     } catch (error) {
       this.#link.abort(asError(error));
     }

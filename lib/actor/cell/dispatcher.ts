@@ -47,7 +47,6 @@ export class Dispatcher {
   #handled = 0;
   readonly #slice: TimeSlice;
   readonly #run = (): void => this.#runAll();
-  readonly #runDue = (): void => this.#runReady();
   readonly #queueRun = (): void => this.#queue();
   /** Called with each actor before its turn, and with `undefined` after it. */
   onTurn: ((runnable: Runnable | undefined) => void) | undefined = undefined;
@@ -70,21 +69,6 @@ export class Dispatcher {
   schedule(runnable: Runnable): void {
     this.#ready.push(runnable);
     if (!this.#isScheduled) this.#scheduleRun();
-  }
-
-  /** Whether nothing is scheduled. */
-  get isIdle(): boolean {
-    return !this.#isScheduled;
-  }
-
-  /**
-   * Runs the scheduled actors at once.
-   *
-   * For callbacks of the event loop, which may serve other sockets before it runs microtasks. The
-   * microtask that was queued for these actors still runs.
-   */
-  runNow(): void {
-    if (this.#ready.length > 0) outsideCalls(this.#runDue);
   }
 
   /**

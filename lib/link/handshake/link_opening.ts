@@ -187,7 +187,6 @@ class LinkOpening implements ConnectionHandler, FrameSink {
     try {
       const frames = this.#magicSeen < MAGIC.length ? this.#skipMagic(bytes) : bytes;
       const taken = this.#reader.push(frames);
-      this.#link?.readEnded();
       if (taken === frames.length) return frames === bytes && this.#reader.canRelease;
       this.#turns.putBack(() => void this.#read(frames.subarray(taken)));
     } catch (error) {

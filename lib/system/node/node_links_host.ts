@@ -63,8 +63,6 @@ export function nodeLinksHost(parts: LinkedParts): LinksHost {
     sendsStacks,
     counters: node.bytes,
     transport,
-    isIdle: () => node.dispatcher.isIdle,
-    runNow: () => node.dispatcher.runNow(),
     copy: (message) => refs.copy(message),
     cellWithId: (actorId) => node.cellWithId(actorId) ?? addressee?.(actorId),
     endOf: (actorId) => node.endOf(actorId),

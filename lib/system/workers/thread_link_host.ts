@@ -30,8 +30,6 @@ export function threadHost(
     sendsStacks: true, // they stay within the process
     counters: node.bytes,
     slabs: new SlabPool(node.limits),
-    isIdle: () => node.dispatcher.isIdle,
-    runNow: () => node.dispatcher.runNow(),
     endOf: (actorId) => node.endOf(actorId),
     attachRef: (record) => refs.attach(record),
     detachRef: (value) => refs.detach(value),

@@ -74,33 +74,3 @@ test("Dispatcher runs the other actors when the turn of one throws", async () =>
   await Promise.resolve();
   assert.deepEqual(turns, ["b1"]);
 });
-
-test("runNow runs the scheduled actors at once", async () => {
-  const turns: string[] = [];
-  const { dispatcher } = dispatcherOf({ throughput: 3, turnMessages: 100 });
-  assert.equal(dispatcher.isIdle, true);
-  for (const name of ["a", "b"]) dispatcher.schedule(new Busy(name, 4, turns));
-  dispatcher.runNow();
-  assert.deepEqual(turns.splice(0), ["a3", "b3", "a1", "b1"]);
-  dispatcher.schedule(new Busy("c", 1, turns));
-  assert.deepEqual([turns, dispatcher.isIdle], [[], false]);
-  await Promise.resolve();
-  assert.deepEqual([turns, dispatcher.isIdle], [["c1"], true]);
-});
-
-test("runNow does not add runs to those that wait for the event loop", async () => {
-  const deferred: (() => void)[] = [];
-  const clock = Object.assign(new ManualClock(), {
-    defer: (callback: () => void) => void deferred.push(callback),
-  });
-  const limits = resolveLimits({ throughput: 2, turnMessages: 4 });
-  const dispatcher = new Dispatcher(clock, limits, silentLogger);
-  const busy = new Busy("a", 1_000, []);
-  dispatcher.schedule(busy);
-  for (let turn = 0; turn < 10; turn++) {
-    dispatcher.runNow();
-    await Promise.resolve();
-    assert.equal(deferred.length, 1, "runs that wait for the event loop");
-    deferred.shift()?.();
-  }
-});
