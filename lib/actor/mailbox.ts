@@ -22,12 +22,6 @@ export type MailboxOverflow =
    */
   | "drop-oldest";
 
-/** The number of waiting senders from which further ones may wait in groups. */
-const SINGLE_WAITERS = 256;
-
-/** The places in the mailbox that one such group spans; a power of 2. */
-const GROUP_PLACES = 64;
-
 /** Shared by all mailboxes that have never held a message. */
 const NO_SLOTS: (Envelope | undefined)[] = [];
 
@@ -45,11 +39,6 @@ export class Mailbox {
   #slots: (Envelope | undefined)[] = NO_SLOTS;
   #head = 0;
   #length = 0;
-  /**
-   * Room beyond the bound for tells whose group was taken before they had a place: their senders do
-   * not wait any more. `undefined` while no tells wait in groups.
-   */
-  #earlyPlaces: number | undefined = undefined;
 
   /**
    * @param capacity Envelopes that the mailbox holds.
@@ -74,24 +63,10 @@ export class Mailbox {
   }
 
   /**
-   * Lets the next envelope, a tell, wait together with one that is fewer than 64 places ahead.
-   *
-   * @returns The promise that they share; `undefined` if the tell needs its own.
-   */
-  joinGroup(): Promise<void> | undefined {
-    if (this.#length < this.#capacity + SINGLE_WAITERS) return undefined;
-    const next = this.#head + this.#length;
-    const first = next & -GROUP_PLACES;
-    if (first === next) return undefined;
-    this.#earlyPlaces ??= 0;
-    return this.#slots[first & (this.#slots.length - 1)]?.sharedWait;
-  }
-
-  /**
    * Adds an envelope; returns `false` when there is no place left, not even for a waiting sender.
    */
   push(envelope: Envelope): boolean {
-    if (this.#length >= this.#bound + (this.#earlyPlaces ?? 0)) return false;
+    if (this.#length >= this.#bound) return false;
     if (this.#length === this.#slots.length) this.#grow();
     this.#slots[(this.#head + this.#length) & (this.#slots.length - 1)] = envelope;
     this.#length++;
@@ -107,9 +82,6 @@ export class Mailbox {
     this.#head = (this.#head + 1) & (slots.length - 1);
     this.#length--;
     if (this.#length >= this.#capacity) {
-      if (this.#earlyPlaces !== undefined) {
-        this.#earlyPlaces = this.#length > this.#capacity ? GROUP_PLACES - 1 : undefined;
-      }
       const last = (this.#head + this.#capacity - 1) & (slots.length - 1);
       (slots[last] as Envelope).accepted(); // filled, since it is below the length
     }
@@ -126,7 +98,6 @@ export class Mailbox {
     this.#slots = NO_SLOTS;
     this.#head = 0;
     this.#length = 0;
-    this.#earlyPlaces = undefined;
     return all;
   }
 

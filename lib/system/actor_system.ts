@@ -16,6 +16,7 @@ import { type ActorClass, type ActorProxy, typedProxy } from "../actor/classes/p
 import { definitionOf } from "../actor/classes/remote_class.ts";
 import type { ClassSpawnOptions, SpawnArguments, SpawnOptions } from "../actor/spawn_options.ts";
 import { type ActorId, isId, lookupPath, type NodeId, pathOfName } from "../address.ts";
+import { microtasksDone } from "../world/microtask.ts";
 import type { Member } from "../cluster/membership/member.ts";
 import { PulsingRuntimeError } from "../errors.ts";
 import type { Queues } from "../contracts/queues.ts";
@@ -392,7 +393,9 @@ export class ActorSystem implements AsyncDisposable {
     try {
       const cell = this.#cellOf(name);
       if (cell === undefined) return Promise.resolve(this.#threads.stop(name));
+      const refuses = cell.mailboxLength > 0; // their senders get the errors before this resolves
       const stopped = cell.stop("stopped", currentEnvelope());
+      if (refuses) return stopped.then(microtasksDone).then(() => this.#threads.onStopped(cell));
       if (cell.state !== "stopped") return stopped.then(() => this.#threads.onStopped(cell));
       return Promise.resolve(this.#threads.onStopped(cell)); // an idle actor stops synchronously
     } catch (error) {

@@ -6,7 +6,6 @@
 
 import { withDefaultTimeout } from "../actor/calls/call_options.ts";
 import { ClassBody } from "../actor/cell/actor_body.ts";
-import type { ActorCell } from "../actor/cell/actor_cell.ts";
 import type { WithTimeout } from "../actor/cell/cell_node.ts";
 import { methodsOf } from "../actor/classes/methods.ts";
 import { currentEnvelope } from "../actor/current_call.ts";
@@ -18,7 +17,7 @@ import { LocalNode } from "./node/local_node.ts";
 import type { SystemOptions } from "./options/system_options.ts";
 import { RefTable } from "./node/ref_table.ts";
 import { RemoteTargetHost } from "./node/remote_target_host.ts";
-import { isRuntimeActor, isRuntimeClass } from "./services/runtime_actor_marks.ts";
+import { isRuntimeClass } from "./services/runtime_actor_marks.ts";
 import { type HostedSystem, ServiceHost } from "./services/service_host.ts";
 import { Resolver } from "./resolving/resolver.ts";
 import { Spawning } from "./spawning.ts";
@@ -128,19 +127,12 @@ export class NodeParts<N extends Network = Network> {
       onNamed: (cell, metadata) => threads.onNamed(cell, metadata),
       onReleased: (cell) => threads.onReleased(cell),
       onLocalChange: (path) => this.cluster.changedLocally(path),
-      hasSubstitute: (cell) => this.#hasSubstitute(cell),
       spawnChild: (parent, actor, options) => this.spawning.child(parent, actor, options),
       ...(threads.nodeId === undefined && { systemActor: () => this.#systemActor() }),
       zeroCopy,
       withTimeout: callTimeoutMs === undefined ? undefined : defaultTimeout(callTimeoutMs),
       ...(isolate === "clone" && { clone: (value, role) => this.refs.copy(value, role) }),
     });
-  }
-
-  #hasSubstitute(cell: ActorCell): boolean {
-    if (isRuntimeActor(cell)) return true; // their callers follow keys, which can move at any time
-    const instances = cell.path === undefined ? [] : this.cluster.names.instances(cell.path);
-    return instances.some(({ actorId }) => actorId !== cell.actorId);
   }
 
   #systemActor(): ClassBody {

@@ -20,3 +20,9 @@ export function inMicrotask(callback: () => void): void {
 export function rejectSoon(error: unknown): Promise<never> {
   return new Promise((_, reject) => inMicrotask(() => reject(error)));
 }
+
+/** From within a microtask: resolves when none is left, before any timer or I/O. */
+export function microtasksDone(): Promise<void> {
+  // The global is loaded on first use; importing "node:process" would slow every start on Deno.
+  return new Promise((resolve) => globalThis.process.nextTick(resolve));
+}

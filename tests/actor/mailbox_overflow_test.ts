@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
-import { eventually, test } from "../harness.ts";
+import { test } from "../harness.ts";
 import { ManualNodes } from "../link/manual_nodes.ts";
 
 /** An actor that is held at its first message, on its own node or on another one. */
@@ -47,7 +47,7 @@ test("100 tells to a mailbox of 10 arrive in order, and their sender waits for e
   assert.equal(at.letters.count, 0);
 });
 
-test("a burst of tells is taken in order, and none more than 63 places early", async () => {
+test("a burst of tells is taken in order, each when it has its place", async () => {
   await using nodes = await ManualNodes.listening(1);
   const log: unknown[] = [];
   const early: number[] = [];
@@ -62,8 +62,7 @@ test("a burst of tells is taken in order, and none more than 63 places early", a
   await nodes.now(Promise.all(told));
   await nodes.now(cell.ref.ask("last"));
   assert.deepEqual(log, [...countdown(1_000), "last"]);
-  assert.deepEqual(new Set(early.slice(10, 10 + 256)), new Set([0]));
-  assert.deepEqual([Math.min(...early.slice(10)), Math.max(...early)], [0, 63]);
+  assert.deepEqual(new Set(early.slice(10)), new Set([0]));
 });
 
 test("senders that awaited every tell were refused when they were as many as may wait", async () => {
@@ -78,17 +77,18 @@ test("senders that awaited every tell were refused when they were as many as may
   assert.equal(await counter.ask("how many"), 5_000);
 });
 
-test("a stop after a burst of tells logged all their refusals in one turn", async () => {
-  let logged = 0;
-  const logger = { ...pul.silentLogger, debug: () => void logged++ };
-  await using system = await pul.actorSystem({ logger });
-  const idle = await system.spawn({ receive() {} });
-  const before = logged;
-  const told = countdown(10_000).map((n) => idle.tell(n));
-  const stopped = system.stop(idle.actorId);
-  assert.ok(logged - before < 2_000, `${logged - before}`);
-  await Promise.allSettled([stopped, ...told]);
-  await eventually(() => logged - before >= 10_000);
+test("a mailbox holds no more than its capacity and its waiters while it is emptied", async () => {
+  await using nodes = await ManualNodes.listening(1, { limits: { mailboxWaiters: 990 } });
+  const lengths: number[] = [];
+  const cell = await nodes.at(0).spawnReceiver({
+    receive(message) {
+      if (message !== 0) return;
+      for (const _ of countdown(100)) void cell.ref.tell("more");
+      lengths.push(cell.mailboxLength);
+    },
+  }, { mailboxCapacity: 10 });
+  await nodes.now(Promise.all(countdown(1_000).map((n) => cell.ref.tell(n))));
+  assert.deepEqual(lengths, [1_000]);
 });
 
 test("every tell of a burst that has no place rejects when its actor stops", async () => {

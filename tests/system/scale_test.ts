@@ -193,22 +193,27 @@ test("stops of many actors end over several turns, in their order", async () => 
   assert.deepEqual(stopped, numbers);
 });
 
-test("the calls of a long mailbox are rejected over several turns, in their order", async () => {
-  await using system = await pul.actorSystem({ clock: hastyClock() });
-  const ref = await system.spawn({ receive() {} });
-  const failed: number[] = [];
-  const numbers = Array.from({ length: 10_000 }, (_, index) => index);
-  const calls = numbers.map((index) => ref.ask(index).catch(() => failed.push(index)));
-  const atTurn = new Promise<number>((resolve) => systemClock.defer(() => resolve(failed.length)));
-  await system.stop(ref.actorId);
-  assert.equal(system.deadLetters.count, 10_000);
-  await Promise.all(calls);
-  assert.ok(await atTurn < 9_000);
-  assert.deepEqual(failed, numbers);
-});
-
 for (const kind of ["ask", "tell"] as const) {
-  test(`refused ${kind}s by name take several turns, and never follow later messages`, async () => {
+  for (const by of ["id", "name"]) {
+    test(`the ${kind}s by ${by} of a long mailbox have failed in their order when stop resolves`, async () => {
+      for (const hooks of [{}, { onStop() {} }]) {
+        await using system = await pul.actorSystem({ clock: hastyClock() });
+        const own = await system.spawn({ receive() {}, ...hooks }, {
+          name: "sink",
+          mailboxCapacity: 1,
+        });
+        const ref = by === "id" ? own : await system.resolve("sink");
+        void ref.tell("fills the mailbox");
+        const failed: number[] = [];
+        const numbers = Array.from({ length: 3_000 }, (_, index) => index);
+        for (const index of numbers) ref[kind](index).catch(() => failed.push(index));
+        await system.stop("sink");
+        assert.deepEqual(failed, numbers);
+      }
+    });
+  }
+
+  test(`refused ${kind}s by name never follow later messages`, async () => {
     await using system = await pul.actorSystem({ clock: hastyClock() });
     await system.spawn({ receive() {} }, { name: "sink", mailboxCapacity: 1 });
     const ref = await system.resolve("sink");
@@ -221,7 +226,6 @@ for (const kind of ["ask", "tell"] as const) {
     const handled: unknown[] = [];
     await system.spawn({ receive: (message) => void handled.push(message) }, { name: "sink" });
     await ref.ask("later");
-    assert.ok(failed.length < numbers.length);
     await Promise.all(sent);
     assert.deepEqual(failed, numbers);
     assert.deepEqual(handled, ["later"]);

@@ -219,11 +219,6 @@ export class Envelope {
   /** Tells a sender that waits for a place in the mailbox that it has one, or why it gets none. */
   accepted(_refusal?: Error): void {}
 
-  /** The promise of a waiting tell, if the tells right behind it may return it too. */
-  get sharedWait(): Promise<void> | undefined {
-    return undefined;
-  }
-
   /**
    * Adds a callback for the case that the caller gives up.
    *

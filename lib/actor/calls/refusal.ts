@@ -8,30 +8,12 @@
 
 import { rejectSoon } from "../../world/microtask.ts";
 
-const lateRefusals = new WeakSet<Error>();
-
 /** The fallback for a call that no actor handled. Its result becomes the answer. */
 export type OnRefused = (error: Error) => Promise<unknown>;
 
 /** Rejects a call that no actor handled, or has `onRefused` answer it. */
 export function refused(error: Error, onRefused: OnRefused | undefined): Promise<unknown> {
   return onRefused === undefined ? rejectSoon(error) : onRefused(error);
-}
-
-/**
- * Marks an error that reaches its senders some turns after their messages were refused.
- *
- * No other actor could take the messages then. One that has appeared since must not get them: it may
- * have handled later messages of the same sender.
- */
-export function lateRefusal(error: Error): Error {
-  lateRefusals.add(error);
-  return error;
-}
-
-/** Whether an error was given to {@link lateRefusal}. */
-export function isLateRefusal(error: Error): boolean {
-  return lateRefusals.has(error);
 }
 
 /**

@@ -15,11 +15,6 @@ export class WaitingTell extends Envelope {
   readonly taken: Promise<void> = new Promise((resolve) => this.#resolve = resolve);
   onRefused: OnRefused | undefined = undefined;
 
-  /** Not shared if this tell has a fallback: it may then resolve although the others are refused. */
-  override get sharedWait(): Promise<void> | undefined {
-    return this.onRefused === undefined ? this.taken : undefined;
-  }
-
   override accepted(refusal?: Error): void {
     const resolve = this.#resolve;
     this.#resolve = undefined;

@@ -146,10 +146,6 @@ export class ActorCell extends GatedTarget implements ActorTarget, Inbox, Runnab
     return this.#mailbox.isFull && this.#mailbox.overflow === "wait";
   }
 
-  joinGroup(): Promise<void> | undefined {
-    return this.#mailbox.joinGroup();
-  }
-
   /** Whether the next message waits until the current one is answered. */
   get isSequential(): boolean {
     return this.#isInStart || this.#runner.isSequential;

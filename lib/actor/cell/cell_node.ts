@@ -79,8 +79,6 @@ export interface CellNode {
   readonly clone?: Clone;
   /** Called when an actor begins a restart. */
   readonly onRestart?: ((cell: ActorCell) => void) | undefined;
-  /** Whether another actor could take the messages that this one refuses. */
-  hasSubstitute(cell: ActorCell): boolean;
   /** Removes an actor that has ended, which frees its name. */
   release(cell: ActorCell): void;
   /** Remembers how an actor ended, for watchers that come later. */

@@ -27,8 +27,6 @@ export interface Inbox extends ActorIdentity {
   readonly node: CellNode;
   /** Whether the sender of the next message has to wait for a place in the mailbox. */
   readonly mustWait: boolean;
-  /** Returns the promise of a waiting tell, if the next tell may share it. */
-  joinGroup(): Promise<void> | undefined;
   /**
    * Puts a message in the mailbox.
    *
@@ -74,16 +72,13 @@ export function tellLocally(
   const { clone } = inbox.node;
   const copy = clone === undefined ? payload : copyOf(clone, method, payload);
   if (clone !== undefined && copy instanceof CopyFailure) return failedTell(copy.error);
-  const { mustWait } = inbox;
-  // A promise for each tell of a burst would take half of its time (`bench peers local-tell`).
-  const shared = mustWait && onRefused === undefined ? inbox.joinGroup() : undefined;
-  const waiting = mustWait && shared === undefined ? new WaitingTell(method, copy) : undefined;
+  const waiting = inbox.mustWait ? new WaitingTell(method, copy) : undefined;
   const envelope = waiting ?? new Envelope(method, copy);
   envelope.sentDuring(currentEnvelope());
   if (options !== undefined) setOptions(envelope, options);
   const refusal = inbox.post(envelope);
   if (refusal !== undefined) return refusedTell(refusal, onRefused);
-  if (waiting === undefined) return shared ?? SETTLED;
+  if (waiting === undefined) return SETTLED;
   waiting.onRefused = onRefused; // not earlier: a refusal in `post` would call it a second time
   return waiting.taken;
 }

@@ -73,8 +73,6 @@ export interface LocalNodeOptions {
   onLocalChange(path?: ActorPath): void;
   /** Called for messages that reached no actor; of a large burst, only for the last ones. */
   readonly onDeadLetter?: (letter: DeadLetter) => void;
-  /** Whether another actor could take the messages that this one refuses. */
-  hasSubstitute(cell: ActorCell): boolean;
   /** Starts an actor as the child of another one. */
   spawnChild: CellNode["spawnChild"];
   /** Makes the system actor; absent in workers, which have none. */
@@ -210,10 +208,6 @@ export class LocalNode implements CellNode {
         }
       },
     };
-  }
-
-  hasSubstitute(cell: ActorCell): boolean {
-    return this.#options.hasSubstitute(cell);
   }
 
   ended(notice: Terminated): void {

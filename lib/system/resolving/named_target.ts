@@ -9,7 +9,7 @@ import { type CallOptions, checkCallOptions } from "../../actor/calls/call_optio
 import { discardPromise } from "../../actor/classes/discard_promise.ts";
 import { captureSender, GatedTarget, type Sender } from "../../actor/current_call.ts";
 import type { Watcher } from "../../actor/termination_notice.ts";
-import { isLateRefusal, type OnRefused, refused } from "../../actor/calls/refusal.ts";
+import { type OnRefused, refused } from "../../actor/calls/refusal.ts";
 import { tellPromise } from "../../actor/calls/tell_promise.ts";
 import type { ActorId, ActorPath, NodeId } from "../../address.ts";
 import { type Clock, machineOf } from "../../world/clock.ts";
@@ -262,11 +262,8 @@ export class NamedTarget extends GatedTarget implements ActorTarget {
   }
 
   /** The actor for the next attempt; `undefined` if all were tried. */
-  #next({ method, payload, tried, refusal }: Attempt): ActorTarget | undefined {
+  #next({ method, payload, tried }: Attempt): ActorTarget | undefined {
     const call = { method, payload };
-    if (refusal !== undefined && isLateRefusal(refusal)) {
-      return chooseBy<never>(this.#query.policy, [], call); // as at the time of the refusal
-    }
     return this.#query.choice === "once"
       ? this.#keepOrChoose(call, tried)
       : this.#choose(call, tried);
