@@ -18,7 +18,6 @@ import { fromHex } from "../world/hex.ts";
 import { randomId } from "../world/random.ts";
 import { TimeSlice } from "../world/time_slice.ts";
 import type { ServiceHost } from "../system/services/service_host.ts";
-import { Waiting } from "../system/services/waiting.ts";
 import { checkArgument } from "../options.ts";
 import { withStorageFolder } from "./backend_loading.ts";
 import { SelectedBuckets } from "./clients/selected_buckets.ts";
@@ -77,8 +76,7 @@ async function write<T extends object>(
     await handle.retain({ ...options.retention }, options.signal);
   }
   const { bucketColumn = "", numBuckets = 0 } = handle.definition; // `open` has learnt both
-  const { clock, random, observer, limits: { maxMessageBytes } } = host;
-  const waiting = new Waiting(clock);
+  const { clock, random, limits: { maxMessageBytes } } = host;
   const writerId = fromHex(randomId(random));
   return new ShardedWriter({
     handle,
@@ -90,8 +88,7 @@ async function write<T extends object>(
     writerId,
     clock,
     slice: new TimeSlice(clock),
-    waiting,
-    observer,
+    host,
   });
 }
 
@@ -102,7 +99,6 @@ async function read<T extends object>(
 ): Promise<QueueReader<T>> {
   const terms = leaseTermsOf(queue, options);
   const handle = await open(host, queue, options);
-  const waiting = new Waiting(host.clock);
   const { group } = options;
   const buckets = group === undefined ? new SelectedBuckets(handle, options) : new GroupBuckets({
     handle,
@@ -110,7 +106,6 @@ async function read<T extends object>(
     leaseMs: terms.leaseMs,
     reader: randomId(host.random),
     host,
-    waiting,
   });
   try {
     await buckets.begin(options.signal);

@@ -6,13 +6,12 @@
 
 import { PulsingRuntimeError } from "../errors.ts";
 import type { MessageCallback, TopicReader, TopicWaitOptions } from "../contracts/topics.ts";
-import { WAIT_OPTIONS, type Waiting } from "../system/services/waiting.ts";
+import { WAIT_OPTIONS, within } from "../system/services/waiting.ts";
 import type { EvictionCause } from "./broker_protocol.ts";
 import type { Inbox, InboxOwner } from "./session/inbox.ts";
 import { MessageIterator } from "./message_iterator.ts";
 import { MAX_FAILURES } from "./broker/subscriber.ts";
 import type { TopicSession } from "./session/topic_session.ts";
-import type { Logger } from "../world/logger.ts";
 import type { ObservedWork, ServiceHost } from "../system/services/service_host.ts";
 import { callback as aFunction, checkArgument, checkOptions } from "../options.ts";
 
@@ -21,9 +20,7 @@ export interface ReaderParts {
   readonly topic: string;
   readonly readerId: string;
   readonly capacity: number;
-  readonly logger: Logger;
-  readonly waiting: Waiting;
-  readonly observer?: ServiceHost["observer"];
+  readonly host: ServiceHost;
   /** Returns the session of this node for the topic. */
   session(): TopicSession;
 }
@@ -100,7 +97,7 @@ export class Reader<T> implements TopicReader<T>, InboxOwner {
       this.#running = { session, ...session.join(this) };
     }
     const operation = `start reader of topic "${this.topic}"`;
-    await this.#parts.waiting.within(this.#running.joined, operation, options);
+    await within(this.#parts.host.clock, this.#running.joined, operation, options);
   }
 
   async stop(): Promise<void> {
@@ -143,7 +140,7 @@ export class Reader<T> implements TopicReader<T>, InboxOwner {
       ...this.#callbacks,
       ...[...this.#iterators].map((iterator) => (one: T) => iterator.put(one)),
     ];
-    this.#work = this.#parts.observer?.()?.begin({
+    this.#work = this.#parts.host.observer()?.begin({
       kind: "process",
       service: "topic",
       name: this.topic,
@@ -166,7 +163,7 @@ export class Reader<T> implements TopicReader<T>, InboxOwner {
     if (error === undefined) return;
     for (const callback of this.#onEvicted) this.#call(() => callback(error));
     const isHeard = this.#onEvicted.length > 0 || this.#iterators.size > 0;
-    if (!isHeard) this.#parts.logger.warn("a reader was evicted", { error });
+    if (!isHeard) this.#parts.host.logger.warn("a reader was evicted", { error });
   }
 
   #handle(
@@ -216,7 +213,11 @@ export class Reader<T> implements TopicReader<T>, InboxOwner {
   #failed(error: unknown): void {
     this.#work?.end(error);
     const { topic, readerId } = this;
-    this.#parts.logger.error("a callback of a topic's reader failed", { topic, readerId, error });
+    this.#parts.host.logger.error("a callback of a topic's reader failed", {
+      topic,
+      readerId,
+      error,
+    });
   }
 }
 

@@ -22,7 +22,6 @@ import type {
   TopicWriteOptions,
   TopicWriter,
 } from "../contracts/topics.ts";
-import { Waiting } from "../system/services/waiting.ts";
 import { Reader } from "./reader.ts";
 import { shutDown } from "./topic_errors.ts";
 import { TopicSession } from "./session/topic_session.ts";
@@ -42,12 +41,10 @@ export function topicsOf(host: ServiceHost): Topics {
 /** Opens topics, and has one session for each topic that is used. */
 class SystemTopics implements Topics {
   readonly #host: ServiceHost;
-  readonly #waiting: Waiting;
   readonly #sessions = new Map<string, TopicSession>();
 
   constructor(host: ServiceHost) {
     this.#host = host.inRoom("topic");
-    this.#waiting = new Waiting(host.clock);
     host.onShutdown("finish", () => this.#endReaders());
   }
 
@@ -59,8 +56,7 @@ class SystemTopics implements Topics {
       topic: checkArgument("topic", name, nonEmptyText),
       writerId,
       isNamed: options.writerId !== undefined,
-      waiting: this.#waiting,
-      observer: this.#host.observer,
+      host: this.#host,
       session: () => this.#sessionOf(name),
     });
   }
@@ -77,9 +73,7 @@ class SystemTopics implements Topics {
       topic: checkArgument("topic", name, nonEmptyText),
       readerId,
       capacity: outboxCapacity,
-      logger: this.#host.logger,
-      waiting: this.#waiting,
-      observer: this.#host.observer,
+      host: this.#host,
       session: () => this.#sessionOf(name),
     });
   }

@@ -12,7 +12,7 @@ import type {
   TopicWaitOptions,
   TopicWriter,
 } from "../contracts/topics.ts";
-import { WAIT_OPTIONS, type Waiting } from "../system/services/waiting.ts";
+import { WAIT_OPTIONS, within } from "../system/services/waiting.ts";
 import type { TopicSession } from "./session/topic_session.ts";
 import type { ServiceHost } from "../system/services/service_host.ts";
 import { currentGate } from "../service/run_outside_call.ts";
@@ -30,8 +30,7 @@ export interface WriterParts {
   readonly writerId: string;
   /** Whether the user has chosen the id: then a reader may have the same one. */
   readonly isNamed: boolean;
-  readonly waiting: Waiting;
-  readonly observer?: ServiceHost["observer"];
+  readonly host: ServiceHost;
   /** Returns the session of this node for the topic. */
   session(): TopicSession;
 }
@@ -52,7 +51,7 @@ export class Writer<T> implements TopicWriter<T> {
   }
 
   publish(message: T, options: PublishOptions = NO_OPTIONS): Promise<PublishResult> {
-    const work = this.#parts.observer?.()?.begin({
+    const work = this.#parts.host.observer()?.begin({
       kind: "send",
       service: "topic",
       name: this.topic,
@@ -80,8 +79,9 @@ export class Writer<T> implements TopicWriter<T> {
 
   async stats(options: TopicWaitOptions = {}): Promise<TopicStats> {
     checkOptions("stats", options, WAIT_OPTIONS);
-    const { waiting, session } = this.#parts;
-    return await waiting.within(
+    const { host, session } = this.#parts;
+    return await within(
+      host.clock,
       session().stats(),
       `ask for stats of topic "${this.topic}"`,
       options,

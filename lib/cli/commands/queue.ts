@@ -10,7 +10,7 @@ import { counted, sum } from "../../survey/number_formats.ts";
 import { gapIn, type Snapshot } from "../../survey/snapshot.ts";
 import { Survey } from "../../survey/survey.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
-import { Waiting } from "../../system/services/waiting.ts";
+import { within } from "../../system/services/waiting.ts";
 import type { Command, Invocation } from "../command.ts";
 import { CommandError } from "../exit_codes.ts";
 import { figure, queueTable } from "../text/cluster_tables.ts";
@@ -189,5 +189,5 @@ function withDeadLetters<R>(
   const work = system.queue.deadLetters(stats.queue, group === undefined ? {} : { group }).then(
     use,
   );
-  return new Waiting(clock).within(work, "reach the failed jobs", { timeoutMs, signal });
+  return within(clock, work, "reach the failed jobs", { timeoutMs, signal });
 }

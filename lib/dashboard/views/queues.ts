@@ -7,7 +7,7 @@
 import { count } from "../../survey/number_formats.ts";
 import { type GroupRow, groupRows, type Snapshot } from "../../survey/snapshot.ts";
 import { hostOf } from "../../system/services/service_host.ts";
-import { Waiting } from "../../system/services/waiting.ts";
+import { within } from "../../system/services/waiting.ts";
 import { type Html, markup } from "../page/html.ts";
 import { card, type Column, figure, link, table, time, toned } from "../page/parts.ts";
 import type { Scene, View } from "../view.ts";
@@ -65,11 +65,7 @@ async function failedJobs({ system, place: { name, key }, timeoutMs }: Scene): P
   const listing = system.queue.deadLetters(name, { group: key }).then((dead) =>
     dead.list({ limit: MAX_JOBS })
   );
-  const jobs = await new Waiting(hostOf(system).clock).within(
-    listing,
-    "list the failed jobs",
-    { timeoutMs },
-  );
+  const jobs = await within(hostOf(system).clock, listing, "list the failed jobs", { timeoutMs });
   const columns: Column<typeof jobs[number]>[] = [
     { title: "Job", cell: ({ jobId }) => jobId },
     { title: "Last error", kind: "prose", cell: ({ error }) => error.message },

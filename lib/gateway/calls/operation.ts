@@ -78,7 +78,7 @@ export class Operation<T extends Encoded> implements Work {
     this.#gatewayState = gatewayState;
     this.#request = request;
     const { caller, target, traceparent } = request;
-    this.#observed = gatewayState.resources.observer?.()?.begin({
+    this.#observed = gatewayState.resources.observer()?.begin({
       kind: "request",
       name: `gateway ${target.method}`,
       traceparent,

@@ -6,7 +6,7 @@
 
 import type { Clock } from "../../world/clock.ts";
 import { isPulsingError } from "../../errors.ts";
-import { Waiting } from "../../system/services/waiting.ts";
+import { within } from "../../system/services/waiting.ts";
 import type { BucketName } from "../bucket_name.ts";
 import type { BatchLabel } from "../job_messages.ts";
 import type { ServedBucket } from "./served_bucket.ts";
@@ -64,7 +64,7 @@ function append(
   const offset = served().jobs.put(request, labels, from);
   if (!(offset instanceof Promise)) return offset; // storages in memory and files answer at once
   const operation = `store in bucket ${name.bucketId} of queue "${name.queue}"`;
-  return new Waiting(clock).within(offset, operation, { timeoutMs: patienceMs });
+  return within(clock, offset, operation, { timeoutMs: patienceMs });
 }
 
 /**

@@ -9,7 +9,7 @@ import type { Timer } from "../../world/clock.ts";
 import type { QueueWaitOptions } from "../../contracts/queues.ts";
 import { runInBackground } from "../../service/run_outside_call.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
-import type { Waiting } from "../../system/services/waiting.ts";
+import { within } from "../../system/services/waiting.ts";
 import { BucketCursor } from "./bucket_cursor.ts";
 import type { GroupUpdate } from "../groups/bucket_group.ts";
 import { Notifier } from "../notifier.ts";
@@ -27,7 +27,6 @@ export interface GroupBucketsOptions {
   /** How long it keeps a bucket of another one's share while it neither commits nor reads on. */
   readonly leaseMs: number;
   readonly host: ServiceHost;
-  readonly waiting: Waiting;
 }
 
 /** How long a reader keeps a bucket of another one's share if it reads on without a commit. */
@@ -90,10 +89,10 @@ export class GroupBuckets implements ReaderBuckets {
     if (numBuckets === undefined || this.#hasJoined) return;
     this.#hasJoined = true;
     const all = this.#seats.join(numBuckets);
-    const { waiting, handle, group } = this.#options;
+    const { host, handle, group } = this.#options;
     const operation = `join group "${group}" of queue "${handle.queue}"`;
     const either = AbortSignal.any([signal, this.#closed.signal, draining]);
-    await waiting.within(all, operation, { timeoutMs: DEFAULT_TIMEOUT_MS, signal: either });
+    await within(host.clock, all, operation, { timeoutMs: DEFAULT_TIMEOUT_MS, signal: either });
   }
 
   async change(signal: AbortSignal): Promise<void> {
@@ -103,10 +102,10 @@ export class GroupBuckets implements ReaderBuckets {
   }
 
   async commit(options: QueueWaitOptions): Promise<void> {
-    const { waiting, handle, group } = this.#options;
+    const { host, handle, group } = this.#options;
     const operation = `commit in group "${group}" of queue "${handle.queue}"`;
     const all = [...this.#held].map(([bucketId, held]) => this.#commit(bucketId, held));
-    await waiting.within(Promise.all(all), operation, options);
+    await within(host.clock, Promise.all(all), operation, options);
     if (this.#uncommitted.size === 0) return;
     const error = this.#notCommitted([...this.#uncommitted]);
     this.#uncommitted.clear();

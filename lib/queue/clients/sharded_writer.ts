@@ -14,7 +14,7 @@ import type {
   QueueWriter,
   RecordPlace,
 } from "../../contracts/queues.ts";
-import { WAIT_OPTIONS, type Waiting } from "../../system/services/waiting.ts";
+import { WAIT_OPTIONS, within } from "../../system/services/waiting.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
 import type { PutLabel } from "../job_messages.ts";
 import { checkDelay, DELAY, JOB_ID } from "../job_options.ts";
@@ -29,8 +29,7 @@ export interface ShardedWriterOptions extends BucketWriterOptions {
   readonly handle: QueueHandle;
   readonly bucketColumn: string;
   readonly numBuckets: number;
-  readonly waiting: Waiting;
-  readonly observer: ServiceHost["observer"];
+  readonly host: ServiceHost;
 }
 
 /** The records of one list that go to one bucket. */
@@ -76,7 +75,7 @@ export class ShardedWriter<T extends object> implements QueueWriter<T> {
     const gated = currentGate()?.pass(what, (copy) => this.#put(copy, options));
     if (gated !== undefined) return gated;
     // The usual put skips a promise and the checks of options; see `bench/queue_bench.ts`.
-    const isPlain = options === NO_OPTIONS && !this.#isClosed && !this.#options.observer?.();
+    const isPlain = options === NO_OPTIONS && !this.#isClosed && !this.#options.host.observer();
     if (isPlain && !isList(what)) return this.#putOne(what, DEFAULT_TIMEOUT_MS);
     return this.#put(what, options);
   }
@@ -96,7 +95,7 @@ export class ShardedWriter<T extends object> implements QueueWriter<T> {
       );
     }
     const count = isList(what) ? what.length : 1;
-    const work = this.#options.observer?.()?.begin({
+    const work = this.#options.host.observer()?.begin({
       kind: "send",
       service: "queue",
       name: this.queue,
@@ -109,12 +108,12 @@ export class ShardedWriter<T extends object> implements QueueWriter<T> {
       : this.#putOne(what, timeoutMs, label);
     const put = work?.endWith(stored) ?? stored;
     if (options.timeoutMs === undefined && options.signal === undefined) return await put;
-    return await this.#options.waiting.within(put, `put into queue "${this.queue}"`, options);
+    return await within(this.#options.clock, put, `put into queue "${this.queue}"`, options);
   }
 
   async flush(options: QueueWaitOptions = NO_OPTIONS): Promise<void> {
     checkOptions("flush", options, WAIT_OPTIONS);
-    const { handle, waiting } = this.#options;
+    const { handle, clock } = this.#options;
     const { timeoutMs = DEFAULT_TIMEOUT_MS, signal } = options;
     signal?.throwIfAborted();
     const operation = `flush queue "${this.queue}"`;
@@ -122,7 +121,7 @@ export class ShardedWriter<T extends object> implements QueueWriter<T> {
       await this.#settled();
       await handle.each(operation, ({ actor }) => actor.flush(), options);
     };
-    await waiting.within(flush(), operation, { timeoutMs, signal });
+    await within(clock, flush(), operation, { timeoutMs, signal });
   }
 
   async stats(options?: QueueWaitOptions): Promise<QueueStats> {

@@ -8,7 +8,7 @@ import type { JobHandler, QueueWorker } from "../../contracts/jobs.ts";
 import type { QueueWaitOptions } from "../../contracts/queues.ts";
 import { runInBackground } from "../../service/run_outside_call.ts";
 import type { ObservedWork, ServiceHost } from "../../system/services/service_host.ts";
-import { WAIT_OPTIONS, Waiting } from "../../system/services/waiting.ts";
+import { WAIT_OPTIONS, within } from "../../system/services/waiting.ts";
 import { isWithinWork, runWithinWork } from "../../service/within_work.ts";
 import { randomFraction } from "../../world/random.ts";
 import type { JobOutcome } from "../job_messages.ts";
@@ -68,9 +68,7 @@ export class JobWorker<T> implements QueueWorker {
   /** @returns `undefined` for one of its own jobs, which would wait for itself. */
   #end(options: QueueWaitOptions): Promise<void> | undefined {
     this.#closing.abort();
-    new Waiting(this.#host.clock).within(this.#ended, "close", options).catch(() =>
-      this.#late.abort()
-    );
+    within(this.#host.clock, this.#ended, "close", options).catch(() => this.#late.abort());
     return [...this.#running].some(isWithinWork) ? undefined : this.#ended;
   }
 

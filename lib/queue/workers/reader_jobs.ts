@@ -8,7 +8,7 @@ import type { TakenRecord } from "../../contracts/jobs.ts";
 import { checkOptions } from "../../options.ts";
 import type { QueueGetOptions } from "../../contracts/queues.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
-import { Waiting } from "../../system/services/waiting.ts";
+import { within } from "../../system/services/waiting.ts";
 import { endsWithin } from "../../world/clock.ts";
 import { DEFAULT_TIMEOUT_MS } from "../clients/default_timeout.ts";
 import type { QueueHandle } from "../clients/queue_handle.ts";
@@ -117,9 +117,8 @@ export class ReaderJobs<T> implements JobTaker<T> {
 
   async #settle(job: HeldJob, outcome: JobOutcome): Promise<void> {
     const { queue } = this.#handle;
-    const waiting = new Waiting(this.#host.clock);
     const operation = `finish job "${job.jobId}" of queue "${queue}"`;
-    const isAccepted = await waiting.within(job.settle(outcome), operation, {
+    const isAccepted = await within(this.#host.clock, job.settle(outcome), operation, {
       timeoutMs: DEFAULT_TIMEOUT_MS,
     });
     if (!isAccepted) throw leaseEnded(queue, job);

@@ -107,8 +107,6 @@ export class ServiceHost {
    * Unlike a subscription of users it goes on while running calls finish.
    */
   readonly nodeEvents: (signal: AbortSignal) => AsyncIterable<unknown>;
-  /** Measures and traces work; `undefined` while nothing asks for that, so do not keep the result. */
-  readonly observer = (): CallObserver | undefined => this.node.observer;
   readonly #root: ServiceHost;
   readonly #registry: Registry;
 
@@ -136,6 +134,11 @@ export class ServiceHost {
   /** The members of the cluster as this node sees them, itself included. */
   members(): readonly Member[] {
     return this.cluster.members();
+  }
+
+  /** Measures and traces work; `undefined` while nothing asks for that, so do not keep it. */
+  observer(): CallObserver | undefined {
+    return this.node.observer;
   }
 
   /** The same host, with a logger whose entries belong to a room. */

@@ -17,32 +17,28 @@ export interface WaitOptions {
 /** The checks of these options, for `checkOptions`. */
 export const WAIT_OPTIONS: OptionTable<WaitOptions> = { timeoutMs: duration, signal: abortSignal };
 
-/** Waits for promises, with timeouts on one clock. */
-export class Waiting {
-  readonly #clock: Clock;
-
-  constructor(clock: Clock) {
-    this.#clock = clock;
-  }
-
-  /**
-   * Waits for a promise. After a timeout or an abort, the work behind it goes on.
-   *
-   * @param operation The name of the work in the timeout error.
-   * @throws {PulsingTimeoutError} The promise has not settled in time.
-   * @throws The signal's reason.
-   */
-  async within<R>(work: Promise<R>, operation: string, options: WaitOptions): Promise<R> {
-    const { timeoutMs = Infinity, signal } = options;
-    const late = new AbortController();
-    const expire = () => late.abort(new PulsingTimeoutError(operation, timeoutMs));
-    const timer = timeoutMs === Infinity ? undefined : this.#clock.setTimer(expire, timeoutMs);
-    const either = signal === undefined ? late.signal : AbortSignal.any([signal, late.signal]);
-    try {
-      return await untilAborted(work, either);
-    } finally {
-      timer?.cancel();
-    }
+/**
+ * Waits for a promise. After a timeout or an abort, the work behind it goes on.
+ *
+ * @param operation The name of the work in the timeout error.
+ * @throws {PulsingTimeoutError} The promise has not settled in time.
+ * @throws The signal's reason.
+ */
+export async function within<R>(
+  clock: Clock,
+  work: Promise<R>,
+  operation: string,
+  options: WaitOptions,
+): Promise<R> {
+  const { timeoutMs = Infinity, signal } = options;
+  const late = new AbortController();
+  const expire = () => late.abort(new PulsingTimeoutError(operation, timeoutMs));
+  const timer = timeoutMs === Infinity ? undefined : clock.setTimer(expire, timeoutMs);
+  const either = signal === undefined ? late.signal : AbortSignal.any([signal, late.signal]);
+  try {
+    return await untilAborted(work, either);
+  } finally {
+    timer?.cancel();
   }
 }
 

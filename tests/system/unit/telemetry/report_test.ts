@@ -68,7 +68,7 @@ test("report: waiting and handling are measured apart, with rates since the last
 test("report: a node measures only from the first report until a minute after the last", async () => {
   await using stage = await start();
   const clerk = await stage.clerk("clerk");
-  const isMeasuring = () => hostOf(stage.system).observer?.() !== undefined;
+  const isMeasuring = () => hostOf(stage.system).observer() !== undefined;
   assert.equal(isMeasuring(), false);
   await stage.report();
   await stage.cluster.run(clerk.work(59_000));
