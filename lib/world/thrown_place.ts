@@ -18,9 +18,10 @@ const OWN_FOLDERS: readonly string[] = ownFolders(import.meta.url);
 /**
  * Returns the place where the user's code threw an error, as a stack shows it.
  *
+ * @param own The folders whose frames are not the user's.
  * @returns `undefined` for errors of the runtime itself, and for those without a stack.
  */
-export function placeOf(error: Error): string | undefined {
+export function placeOf(error: Error, own: readonly string[] = OWN_FOLDERS): string | undefined {
   const thrown = isPulsingError(error, "actor-error") && error.cause instanceof Error
     ? error.cause
     : error;
@@ -28,12 +29,17 @@ export function placeOf(error: Error): string | undefined {
   if (family === "PulsingRuntimeError") return undefined;
   const frames = [...`${thrown.stack}`.matchAll(FRAME)].map(([, frame = ""]) => frame)
     .filter((frame) => !RUNTIME_FRAME.test(frame));
-  const place = frames.find((frame) => !OWN_FOLDERS.some((folder) => frame.includes(folder)));
+  const place = frames.find((frame) => !own.some((folder) => frame.includes(folder)));
   // A timeout, for example, was made by the runtime: its first frame says nothing.
   return place ?? (family === undefined ? frames[0] : undefined);
 }
 
-function ownFolders(url: string): string[] {
-  const [, root] = /^\w+:\/\/[^/]*(\/.*)lib\/world\/\w+\.[jt]s$/.exec(decodeURI(url)) ?? [];
-  return root === undefined ? [] : [`${root}lib/`, `${root}transports/`];
+/** The folders of the package with this module, as stacks spell them: as URLs or as paths. */
+export function ownFolders(url: string): string[] {
+  const [, root] = /^\w+:\/\/[^/]*(\/.*)lib\/world\/\w+\.[jt]s$/.exec(url) ?? [];
+  if (root === undefined) return [];
+  return [`${root}lib/`, `${root}transports/`].flatMap((folder) => {
+    const path = decodeURIComponent(folder);
+    return [folder, /^\/\w:/.test(path) ? path.slice(1).replaceAll("/", "\\") : path];
+  });
 }

@@ -8,7 +8,7 @@ import {
   PulsingTimeoutError,
 } from "../../../lib/errors.ts";
 import { resolveLimits } from "../../../lib/limits.ts";
-import { placeOf } from "../../../lib/world/thrown_place.ts";
+import { ownFolders, placeOf } from "../../../lib/world/thrown_place.ts";
 import { test } from "../../harness.ts";
 
 const HERE = /thrown_place_test\.ts:\d+:\d+\)?$/;
@@ -42,5 +42,20 @@ test("placeOf is undefined where no code of the user threw", () => {
   bare.stack = "Error: a";
   for (const error of [new PulsingRuntimeError("Cannot go"), timeout, bare]) {
     assert.equal(placeOf(error), undefined);
+  }
+});
+
+test("placeOf took frames of this package for the user's in a folder with a space", () => {
+  const spellings = [
+    ["file:///my%20r%C3%A9po/", "file:///my%20r%C3%A9po/lib/limits.ts"],
+    ["file:///my%20r%C3%A9po/", "/my répo/transports/tcp.ts"],
+    ["file:///a%23b/", "/a#b/lib/limits.ts"],
+    ["file:///C:/my%20app/", "file:///C:/my%20app/lib/limits.ts"],
+    ["file:///C:/my%20app/", "C:\\my app\\lib\\limits.ts"],
+  ];
+  for (const [root, file] of spellings) {
+    const error = new TypeError("bad");
+    error.stack = `TypeError: bad\n    at check (${file}:1:2)\n    at /app/main.ts:3:4`;
+    assert.equal(placeOf(error, ownFolders(`${root}lib/world/a.ts`)), "/app/main.ts:3:4", file);
   }
 });
