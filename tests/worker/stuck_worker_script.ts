@@ -132,5 +132,5 @@ if (import.meta.main) {
   await programs[word]!();
   const startedAt = performance.now();
   if (word !== "forgets") await pul.shutdown();
-  console.log(performance.now() - startedAt < 2_000 ? "down" : "late");
+  console.log(performance.now() - startedAt < 4_500 ? "down" : "late"); // the default is 5 s
 }

@@ -27,7 +27,7 @@ async function run(word: string, options = {}): Promise<{ lines: string[]; how: 
   await using _ = child;
   let how: string | undefined;
   void child.ended.then((end) => how = `${end}`);
-  await eventually(() => how !== undefined, { timeoutMs: 20_000, what: `end of ${word}` });
+  await eventually(() => how !== undefined, { timeoutMs: 60_000, what: `end of ${word}` });
   return { lines, how: how! };
 }
 

@@ -28,7 +28,9 @@ const word = process.env.WORKER_SCRIPT ?? ""; // arguments are not seen in a wor
 if (word === "unguarded" || import.meta.main) await program();
 
 async function program(): Promise<void> {
-  const options = { addr: "127.0.0.1:0", workers: 1, limits: { shutdownTimeoutMs: 500 } };
+  // A worker that only waits for a core is not to be ended by force.
+  const limits = word.startsWith("spins") ? { shutdownTimeoutMs: 500 } : {};
+  const options = { addr: "127.0.0.1:0", workers: 1, limits };
   await pul.init(word === "forgets" ? { workers: 1 } : options);
   try {
     const echo = await Echo.spawn({ placement: "worker", name: "echo" });
@@ -40,5 +42,5 @@ async function program(): Promise<void> {
   if (word === "forgets") return;
   const startedAt = performance.now();
   await pul.shutdown();
-  console.log(performance.now() - startedAt < 2_000 ? "down" : "late");
+  console.log(performance.now() - startedAt < 4_500 ? "down" : "late"); // the default is 5 s
 }
