@@ -6,6 +6,7 @@
 
 import { pipeline, type Transform } from "node:stream";
 import { createGunzip, createInflate } from "node:zlib";
+import type { Clock } from "../world/clock.ts";
 import type { HonoRequest } from "./http_app.ts";
 import { badRequest, HttpError, overLimit } from "./http_error.ts";
 
@@ -28,6 +29,7 @@ export interface BodyBounds {
   readonly name: string;
   /** Holds for the bytes that arrive, and for those that they decompress to. */
   readonly maxBytes: number;
+  readonly clock: Clock;
   /** Bounds each wait for the client. */
   readonly wait?: <T>(reading: Promise<T>) => Promise<T>;
 }
@@ -42,7 +44,7 @@ export interface OpenBody {
 
 /** @throws {HttpError} 413: the declared length is too large. 415: the encoding is unknown. */
 export function openBody(request: HonoRequest, bounds: BodyBounds): OpenBody {
-  const { name, maxBytes, wait = (reading) => reading } = bounds;
+  const { name, maxBytes, clock, wait = (reading) => reading } = bounds;
   if (Number(request.header("content-length")) > maxBytes) throw overLimit(413, name, maxBytes);
   const inflater = inflaterOf(request.header("content-encoding"));
   const reader = (request.raw.bodyUsed ? bodyReadBefore(request) : request.raw.body)?.getReader();
@@ -52,7 +54,7 @@ export function openBody(request: HonoRequest, bounds: BodyBounds): OpenBody {
     }
   }
   const sent = bounded(arriving(), bounds);
-  const chunks = inflater === undefined ? sent : bounded(inflated(sent, inflater), bounds);
+  const chunks = inflater === undefined ? sent : bounded(inflated(sent, inflater, clock), bounds);
   const cancel = async () => {
     chunks.return(undefined).catch(() => {}); // frees the inflater
     await reader?.cancel().catch(() => {}); // the body may have failed by itself
@@ -107,10 +109,14 @@ async function* bounded(chunks: Chunks, { name, maxBytes }: BodyBounds): Chunks 
   }
 }
 
-async function* inflated(chunks: Chunks, inflater: () => Transform): Chunks {
+async function* inflated(chunks: Chunks, inflater: () => Transform, clock: Clock): Chunks {
   try {
-    // The loop gets the errors of both stages. The chunks of zlib share a buffer, so they are copied.
-    for await (const chunk of pipeline(chunks, inflater(), () => {})) yield new Uint8Array(chunk);
+    // The loop gets the errors of both stages.
+    for await (const chunk of pipeline(chunks, inflater(), () => {})) {
+      yield new Uint8Array(chunk); // zlib's chunks share a buffer
+      // On Deno, zlib would otherwise keep the event loop until the whole body is inflated.
+      await new Promise<void>((resolve) => clock.defer(resolve));
+    }
   } catch (error) {
     if (error instanceof HttpError) throw error;
     throw badRequest('its body is not what "content-encoding" says, or is cut off');

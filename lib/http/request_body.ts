@@ -84,7 +84,8 @@ export async function readBytes(
     if (whole.byteLength > maxBodyBytes) throw overLimit(413, "maxBodyBytes", maxBodyBytes);
     return new Uint8Array(whole);
   }
-  const { chunks, cancel } = openBody(request, { name: "maxBodyBytes", maxBytes: maxBodyBytes });
+  const bounds = { name: "maxBodyBytes", maxBytes: maxBodyBytes, clock };
+  const { chunks, cancel } = openBody(request, bounds);
   try {
     return await inTime(readAll(chunks), bodyTimeoutMs, clock);
   } catch (error) {

@@ -6,6 +6,7 @@ import { Buffer } from "node:buffer";
 import { brotliCompressSync, deflateSync, gzipSync } from "node:zlib";
 import { connect } from "../../lib/client/mod.ts";
 import { openBody } from "../../lib/http/body_stream.ts";
+import { systemClock } from "../../lib/world/clock.ts";
 import { test } from "../harness.ts";
 import { head, RawHttp } from "../transports/raw_http.ts";
 import { ECHOES, startAllApps } from "./all_apps.ts";
@@ -109,6 +110,14 @@ for (const server of SERVERS) {
     assert.match(await apps.post(SUM, BOMB, { ...LINES, ...GZIP }), /^413 .*maxBodyBytes/);
   });
 
+  test(`gateway in ${server}: a bomb of empty lines ends with the deadline of its call`, async () => {
+    await using apps = await startAllApps(server);
+    const bomb = new Uint8Array(Buffer.concat(Array(200).fill(gzip("\n".repeat(2 ** 20)))));
+    const headers = { ...LINES, ...GZIP, "pulsing-timeout-ms": "100" };
+    assert.match(await apps.post(SUM, bomb, headers), /^504 /);
+    assert.equal(await apps.post("/actors/desk/add", "[1, 2]"), "200 3");
+  });
+
   test(`gateway in ${server}: a compressed body that stalls, or never yields a byte, is ended`, async () => {
     const limits = { maxBodyBytes: 2_000, maxUploadBytes: 2_000, bodyTimeoutMs: 300 };
     await using apps = await startAllApps(server, { limits });
@@ -157,12 +166,20 @@ for (const server of SERVERS) {
   });
 }
 
-test("openBody inflates a bomb in small chunks, and stops when it is cancelled", async () => {
+test("openBody inflates a bomb in small chunks, lets other work run, and stops when it is cancelled", async () => {
   const raw = new Request("http://localhost", { method: "POST", body: BOMB, headers: GZIP });
   const request = { raw, header: (name: string) => raw.headers.get(name) ?? undefined };
-  const body = openBody(request as HonoRequest, { name: "none", maxBytes: Infinity });
+  const body = openBody(request as HonoRequest, {
+    name: "none",
+    maxBytes: Infinity,
+    clock: systemClock,
+  });
   const { value } = await body.chunks.next();
   assert.ok(value!.buffer.byteLength <= 262_144, `${value!.buffer.byteLength} bytes at once`);
+  let hasTurned = false;
+  systemClock.defer(() => hasTurned = true);
+  await body.chunks.next();
+  assert.ok(hasTurned);
   await body.cancel();
   assert.equal((await body.chunks.next()).done, true);
 });

@@ -148,6 +148,11 @@ export class Operation<T extends Encoded> implements Work {
     return reason;
   }
 
+  /** @throws {HttpError} The call has failed or was aborted. */
+  checkWanted(): void {
+    if (this.#failure !== undefined) throw this.#failure;
+  }
+
   async #run(): Promise<Outcome<T>> {
     const request = this.#request;
     const { target, lastItemId } = request;
@@ -161,7 +166,7 @@ export class Operation<T extends Encoded> implements Work {
     await this.#checked(() => this.#authorize(args));
     await request.turn;
     const result = await this.#send(args);
-    this.#checkWanted();
+    this.checkWanted();
     if (result instanceof ReplyStream) return this.#open(result, args);
     const isOneRecord = target.kind === "queue" && !Array.isArray(given[0]);
     const value = request.encode(isOneRecord && Array.isArray(result) ? result[0] : result);
@@ -190,7 +195,7 @@ export class Operation<T extends Encoded> implements Work {
   }
 
   async #checked<R>(check: () => Promise<R>): Promise<R> {
-    this.#checkWanted();
+    this.checkWanted();
     try {
       return await (this.#check = check());
     } finally {
@@ -212,7 +217,7 @@ export class Operation<T extends Encoded> implements Work {
   }
 
   #send(args: unknown[]): Promise<unknown> {
-    this.#checkWanted();
+    this.checkWanted();
     const { destinations, resources: { clock } } = this.#gatewayState;
     const { deadline } = this.#call;
     const hasOwnDeadline = this.#request.timeoutMs !== undefined && deadline !== 0;
@@ -243,7 +248,7 @@ export class Operation<T extends Encoded> implements Work {
     if (streamId === undefined) throw expired();
     const find = () => this.#gatewayState.store.find(streamId, { userKey, target, encode });
     await this.#checked(() => this.#authorize(find().args));
-    this.#checkWanted();
+    this.checkWanted();
     const { stream, args } = find(); // it may have expired meanwhile
     this.#items = stream.attach(Number(seen));
     this.#streamArgs = args;
@@ -254,7 +259,7 @@ export class Operation<T extends Encoded> implements Work {
   async #pull(stream: ReplyStream<unknown>): Promise<IteratorResult<T, undefined>> {
     try {
       const next = await stream.next();
-      this.#checkWanted();
+      this.checkWanted();
       if (!next.done) return { done: false, value: this.#request.encode(next.value) };
       this.#end();
       return next;
@@ -267,10 +272,6 @@ export class Operation<T extends Encoded> implements Work {
   #giveUp(): void {
     if (this.#items) this.#observed?.end(); // to leave a stream is no error
     if (!this.#isOver) this.abort(new DOMException("The client has left", "AbortError"));
-  }
-
-  #checkWanted(): void {
-    if (this.#failure !== undefined) throw this.#failure;
   }
 
   #answered(): void {

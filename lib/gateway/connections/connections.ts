@@ -67,6 +67,7 @@ export class Connections {
     const { chunks, cancel } = openBody(request, {
       name: "maxBodyBytes",
       maxBytes: MAX_MESSAGE_BYTES,
+      clock,
       wait: (reading) => inTime(reading, bodyTimeoutMs, clock),
     });
     try {

@@ -38,7 +38,7 @@ export async function answerCall(
     traceparent: headers.get("traceparent") ?? undefined,
     lastItemId: headers.get("last-event-id") || undefined,
     encode: toJson,
-    readArgs: () => readArgs(req, target, gatewayState, (reason) => operation.abort(reason)),
+    readArgs: () => readArgs(req, target, gatewayState, operation),
   });
   const onLeft = () => operation.detach();
   const { clock } = gatewayState.resources;
@@ -65,7 +65,7 @@ async function readArgs(
   request: HonoRequest,
   { kind }: Target,
   gatewayState: GatewayState,
-  abort: (reason: unknown) => unknown,
+  operation: Operation<string>,
 ): Promise<unknown> {
   if (request.method === "GET") return [];
   const type = request.header("content-type")?.toLowerCase() ?? "";
@@ -73,7 +73,7 @@ async function readArgs(
   if (form !== undefined) {
     const others = argsInQuery(request.url);
     return Array.isArray(others)
-      ? [...others, uploadOf(request, form, gatewayState, abort)]
+      ? [...others, uploadOf(request, form, gatewayState, operation)]
       : others;
   }
   if (hasMethods(kind) && looksLikeUpload(request.url, type)) {

@@ -11,34 +11,37 @@ import { HttpError, overLimit } from "../../http/http_error.ts";
 import { inTime, parseJson, readText } from "../../http/request_body.ts";
 import { LineDecoder } from "../../world/text_decoding.ts";
 import type { GatewayState } from "../calls/gateway_state.ts";
+import type { Operation } from "../calls/operation.ts";
 import { checkShape } from "../../http/shape_check.ts";
 
 /**
  * Makes a stream of the bytes of a body, or of the values of its JSON lines.
  *
- * @param abort Aborts the call before the actor sees an error, which then is not the actor's failure.
+ * @param operation Is aborted before the actor sees an error, which then is not the actor's failure.
  * @throws {HttpError} 413: the declared length is too large. 415: the encoding is unknown.
  */
 export function uploadOf(
   request: HonoRequest,
   form: "bytes" | "lines",
   gatewayState: GatewayState,
-  abort: (reason: unknown) => unknown,
+  operation: Operation<string>,
 ): ReadableStream<unknown> {
   const { maxUploadBytes, maxBodyBytes, bodyTimeoutMs } = gatewayState.settings.limits;
+  const { clock } = gatewayState.resources;
   const { chunks, cancel } = openBody(request, {
     name: "maxUploadBytes",
     maxBytes: maxUploadBytes,
-    wait: (reading) => inTime(reading, bodyTimeoutMs, gatewayState.resources.clock),
+    clock,
+    wait: (reading) => inTime(reading, bodyTimeoutMs, clock),
   });
   const items: AsyncGenerator<unknown, undefined> = form === "bytes"
     ? chunks
-    : valuesOf(chunks, maxBodyBytes);
+    : valuesOf(chunks, maxBodyBytes, operation);
   const fail = (error: unknown) => {
     void cancel();
     // Clients repeat a 408, but the method has begun.
     const isStalled = error instanceof HttpError && error.status === 408;
-    throw abort(isStalled ? new HttpError(504, "timeout", error.message) : error);
+    throw operation.abort(isStalled ? new HttpError(504, "timeout", error.message) : error);
   };
   return toWebStream({ pull: () => items.next().catch(fail), cancel });
 }
@@ -46,9 +49,11 @@ export function uploadOf(
 async function* valuesOf(
   chunks: AsyncIterable<Uint8Array>,
   maxBytes: number,
+  operation: Operation<string>,
 ): AsyncGenerator<unknown, undefined> {
   const decoder = new LineDecoder();
   for await (const chunk of chunks) {
+    operation.checkWanted(); // empty lines never reach the actor, so it could not stop them
     for (const value of valuesIn(decoder.push(chunk), maxBytes)) yield value;
     if (decoder.pendingBytes > maxBytes) throw overLimit(413, "maxBodyBytes", maxBytes);
   }
