@@ -71,8 +71,8 @@ class Reader implements AsyncDisposable {
         return writeFileSync(join(this.#folder, step.name), step.text);
       case "interrupt":
         assert.ok(this.#server?.child.kill("SIGINT"), "the server still runs");
-        await this.#server?.ended;
-        return assert.equal(this.#server?.printed.stderr, "");
+        // Windows has no signals, and ends the process without its shutdown.
+        return assert.equal(await this.#server?.ended, process.platform === "win32" ? null : 130);
       case "run":
         return await this.#run(step[runtime].split(" ").slice(1), step.shown);
       case "browse": {
