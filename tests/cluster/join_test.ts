@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { type AddressInfo, createServer, type Socket } from "node:net";
+import { TestCluster } from "../../lib/testing/mod.ts";
 import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
 import { assertJoined, Town } from "./town.ts";
@@ -222,6 +223,14 @@ test("a seed that comes up shortly before joinTimeoutMs is still joined", async 
     const late = town.start("b:1", {});
     await town.clock.advance(300);
     for (const started of [joiner, late]) assertJoined(started, 2);
+  }
+});
+
+test("twelve nodes that start together all see each other within a second", async () => {
+  for (const seed of SEEDS) {
+    await using cluster = await TestCluster.start(12, { seed, gossip: "lan" });
+    assert.ok(cluster.now() < 1_000, `seed ${seed}: ${cluster.now()} ms`);
+    for (const { system } of cluster.nodes) assert.equal(system.members().length, 12);
   }
 });
 

@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import { sleep } from "../../lib/world/clock.ts";
-import { ChildProcess, runtimeCommand } from "../../lib/testing/processes/child_process.ts";
 import { ProcessCluster, type Runtime } from "../../lib/testing/mod.ts";
 import * as pul from "../../mod.ts";
 import { mixedTest } from "../harness.ts";
@@ -10,9 +9,6 @@ import { repetitions } from "../test_length.ts";
 import { GOSSIP, Service } from "./twelve_script.ts";
 
 const SIZE = 12;
-const FORMS_WITHIN_MS = 3_000;
-/** On a slower machine: how many times what twelve bare runtimes take to start and end. */
-const FORMS_WITHIN_STARTS = 20;
 /** Long enough to miss an answer, too short to be declared dead for. */
 const SHORT_FREEZE_MS = 100;
 /** When a node that stands still is suspected at the latest. */
@@ -23,7 +19,6 @@ const NAME_WITHIN_MS = 20_000;
 const CLIENTS = 12;
 
 const script = new URL("./twelve_script.ts", import.meta.url);
-const bare = new URL("./bare_script.ts", import.meta.url);
 const runtimes = Array.from({ length: SIZE }, (_, n): Runtime => n % 2 === 0 ? "deno" : "bun");
 const options = {
   script,
@@ -32,44 +27,6 @@ const options = {
   output: () => {},
 };
 const clock = pul.systemClock;
-
-/** Starts them, and measures until every one sees every other one. */
-async function startTwelve(): Promise<{ cluster: ProcessCluster; formedMs: number }> {
-  const began = clock.now();
-  const cluster = await ProcessCluster.start(options);
-  return { cluster, formedMs: clock.now() - began };
-}
-
-/** How long the runtimes take to start and end, twelve at once: a control without this library. */
-async function startBare(): Promise<number> {
-  const commands = await Promise.all(runtimes.map((runtime) => runtimeCommand(runtime)));
-  const began = clock.now();
-  await Promise.all(commands.map(async (command) => {
-    await using child = new ChildProcess({ command, script: bare, onLine: () => {} });
-    assert.equal(await child.ended, "with code 0");
-  }));
-  return clock.now() - began;
-}
-
-/**
- * Starts them in time: a machine that is busy with something else gets two more tries.
- *
- * What is fetched and compiled once is no part of it: on a new machine that takes seconds.
- */
-async function formTwelve(): Promise<ProcessCluster> {
-  const first = await ProcessCluster.start({ ...options, runtimes: ["deno", "bun"] });
-  await first[Symbol.asyncDispose]();
-  for (let tries = 1;; tries++) {
-    const bareMs = await startBare();
-    const { cluster, formedMs } = await startTwelve();
-    const figures = `formed in ${Math.round(formedMs)} ms, bare ones in ${Math.round(bareMs)} ms`;
-    // deno-lint-ignore no-console -- the figure is what the test is for
-    console.log(`twelve processes: ${figures}`);
-    if (formedMs <= Math.max(FORMS_WITHIN_MS, FORMS_WITHIN_STARTS * bareMs)) return cluster;
-    await cluster[Symbol.asyncDispose]();
-    assert.ok(tries < 3, figures);
-  }
-}
 
 /** The nodes that answer: those that run, and the test's own. */
 function living(cluster: ProcessCluster): string[] {
@@ -104,13 +61,17 @@ async function statusesOf(cluster: ProcessCluster, nodeId: string): Promise<Set<
 const serviceOf = async ({ system }: ProcessCluster, nodeId: string) =>
   (await system.resolve(`service-of-${nodeId}`, { timeoutMs: NAME_WITHIN_MS })).asType(Service);
 
-mixedTest("twelve processes form in time, and survive freezes and kill -9 of a third", async () => {
-  await using cluster = await formTwelve();
-  assert.ok(await allAgree(cluster));
-  for (const index of [2, 7]) await freezeShortly(cluster, index);
-  for (const index of [4, 5]) await freezeUntilSuspected(cluster, index);
-  await killThird(cluster);
-}, { needs: ["POSIX signals"] });
+mixedTest(
+  "twelve processes form a cluster, and survive freezes and kill -9 of a third",
+  async () => {
+    await using cluster = await ProcessCluster.start(options);
+    assert.ok(await allAgree(cluster));
+    for (const index of [2, 7]) await freezeShortly(cluster, index);
+    for (const index of [4, 5]) await freezeUntilSuspected(cluster, index);
+    await killThird(cluster);
+  },
+  { needs: ["POSIX signals"] },
+);
 
 /** A node that stands still shortly is never declared dead. */
 async function freezeShortly(cluster: ProcessCluster, index: number): Promise<void> {
@@ -193,8 +154,7 @@ class Load implements AsyncDisposable {
 }
 
 mixedTest("a rolling restart of twelve processes fails no call", async () => {
-  const { cluster } = await startTwelve();
-  await using _cluster = cluster;
+  await using cluster = await ProcessCluster.start(options);
   const load = new Load(cluster.system);
   const replaced: string[] = [];
   {

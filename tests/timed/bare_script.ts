@@ -1,3 +1,0 @@
-/** Does nothing: what a process costs before it has loaded anything. */
-
-export {};
