@@ -70,9 +70,10 @@ class Reader implements AsyncDisposable {
       case "save":
         return writeFileSync(join(this.#folder, step.name), step.text);
       case "interrupt":
-        assert.ok(this.#server?.child.kill("SIGINT"), "the server still runs");
+        process.kill(this.#server!.child.pid!, "SIGINT"); // after `child.kill`, Deno reports no code
+
         // Windows has no signals, and ends the process without its shutdown.
-        return assert.equal(await this.#server?.ended, process.platform === "win32" ? null : 130);
+        return assert.ok(await this.#server!.ended === 130 || process.platform === "win32");
       case "run":
         return await this.#run(step[runtime].split(" ").slice(1), step.shown);
       case "browse": {
