@@ -13,6 +13,7 @@ import { printedBy, type Runtime } from "../../lib/testing/processes/child_proce
 import { readCommandLine, runTool } from "../tools/command_line.ts";
 import { eventually } from "../harness.ts";
 import { temporaryFolder } from "../temporary_folder.ts";
+import { shellLine } from "../tools/shell_line.ts";
 import { PIPE_CHECKS } from "./pipe_checks.ts";
 import { asProcess, commandOn, type Pulsing } from "./running_command.ts";
 import { type Open, TERMINAL_CHECKS, Window } from "./terminal_checks.ts";
@@ -58,7 +59,7 @@ async function runOn(runtime: Runtime, PULSING_PASSPHRASE: string): Promise<void
     await check(name, () => run(pulsing, addrs));
   }
 
-  const line = (await commandOn(runtime)).map((word) => `'${word}'`).join(" ");
+  const line = shellLine(await commandOn(runtime));
   const open: Open = (args, columns = 120, more = {}) =>
     new Window(folder.path, { ...env, ...more }, `${line} ${args}`, columns);
   if (await printedBy("tmux", ["-V"]) === undefined) {

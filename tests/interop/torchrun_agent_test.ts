@@ -8,6 +8,7 @@ import { runtimeCommand } from "../../lib/testing/processes/child_process.ts";
 import { runtime } from "../harness.ts";
 import { pythonTest } from "../bootstrap/python.ts";
 import { freePort } from "../transports/loopback.ts";
+import { shellLine } from "../tools/shell_line.ts";
 
 const SCRIPT = fileURLToPath(new URL("../bootstrap/torchrun_script.ts", import.meta.url));
 const ANSWERS = "called 0:deno 1:bun 2:deno";
@@ -27,7 +28,7 @@ interface Agent {
 async function torchrun(python: string, agent: Agent): Promise<{ code: number; output: string }> {
   const { options, args = [], variables = {} } = agent;
   const [deno, bun] = [await runtimeCommand("deno"), await runtimeCommand("bun")]
-    .map(({ command, args }) => `exec ${[command, ...args, SCRIPT].map(quoted).join(" ")} "$@"`);
+    .map(({ command, args }) => `exec ${shellLine([command, ...args, SCRIPT])} "$@"`);
   const choice = `if [ $((RANK % 2)) = 0 ]; then ${deno}; else ${bun}; fi`;
   const command = ["-m", "torch.distributed.run", ...options, "--no-python", "sh", "-c", choice];
   const child = spawn(python, [...command, "rank", ...args], {
@@ -42,10 +43,6 @@ async function torchrun(python: string, agent: Agent): Promise<{ code: number; o
     child.on("close", (code) => resolve(code ?? -1))
   );
   return { code, output };
-}
-
-function quoted(word: string): string {
-  return `'${word.replaceAll("'", "'\\''")}'`;
 }
 
 function assertAllCalled(runs: readonly { code: number; output: string }[]): void {
