@@ -6,10 +6,10 @@
 
 import type { Timer } from "../world/clock.ts";
 import { PulsingRuntimeError } from "../errors.ts";
-import { checkTimeout } from "./calls/call_options.ts";
-import type { CellNode } from "./cell/cell_node.ts";
+import type { Limits } from "../limits.ts";
+import { checkArgument, duration } from "../options.ts";
 import type { MethodName } from "./classes/proxy.ts";
-import { captureSender } from "./current_call.ts";
+import { captureSender, type SenderNode } from "./current_call.ts";
 
 /**
  * A proxy of the actor itself whose calls are sent after a delay.
@@ -53,9 +53,13 @@ export class DelayedTimers {
    * @throws {PulsingRuntimeError} kind `"limit-exceeded"`: `limits.delayedCalls` calls are due
    * already.
    */
-  add(node: CellNode, actor: string, delayMs: number, run: () => void): Timer {
-    if (delayMs === undefined) throw new RangeError("Cannot delay call: the time is missing");
-    checkTimeout(delayMs);
+  add(
+    node: SenderNode & { readonly limits: Limits },
+    actor: string,
+    delayMs: number,
+    run: () => void,
+  ): Timer {
+    checkArgument("delayMs", delayMs, duration);
     const timers = this.#timers;
     if (timers.size >= node.limits.delayedCalls) throw tooManyTimers(actor);
     const sender = captureSender(node);

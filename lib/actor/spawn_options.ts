@@ -5,19 +5,24 @@
  */
 
 import { type ActorId, type ActorPath, isId, type NodeId, pathOfName } from "../address.ts";
-import { checkNames } from "../options.ts";
-import { checkTimeout } from "./calls/call_options.ts";
+import {
+  anything,
+  checkOptions,
+  duration,
+  list,
+  type OptionTable,
+  orNull,
+  text,
+} from "../options.ts";
 import type { CellOptions } from "./cell/cell_node.ts";
 import type { MailboxOverflow } from "./mailbox.ts";
 import type { ActorClass } from "./classes/proxy.ts";
 import {
-  checkCapacity,
-  checkConcurrency,
-  checkOverflow,
+  CLASS_OPTIONS,
   type Concurrency,
   type RemoteClassDefinition,
 } from "./classes/remote_class.ts";
-import { resolveSupervision, SUPERVISION_NAMES, type SupervisionOptions } from "./supervision.ts";
+import { resolveSupervision, SUPERVISION_OPTIONS, type SupervisionOptions } from "./supervision.ts";
 import type { ActorCell } from "./cell/actor_cell.ts";
 
 /** The options for an actor with `receive`. */
@@ -107,21 +112,21 @@ export type SpawnedClass =
   & Partial<Pick<RemoteClassDefinition, "spawnDefaults">>;
 
 const PLACES: ReadonlySet<unknown> = new Set(["local", "worker", "remote"]);
-const SPAWN_NAMES: ReadonlySet<string> = new Set<keyof SpawnOptions>([
-  "name",
-  "public",
-  "mailboxCapacity",
-  "mailboxOverflow",
-  "timeoutMs",
-  "signal",
-  ...SUPERVISION_NAMES,
-]);
-const CLASS_SPAWN_NAMES: ReadonlySet<string> = new Set<string>([
-  ...SPAWN_NAMES,
-  "args",
-  "concurrency",
-  "placement",
-]);
+const SPAWN_OPTIONS = {
+  name: text,
+  public: anything,
+  mailboxCapacity: orNull(CLASS_OPTIONS.mailboxCapacity),
+  mailboxOverflow: orNull(CLASS_OPTIONS.mailboxOverflow),
+  timeoutMs: duration,
+  signal: anything,
+  ...SUPERVISION_OPTIONS,
+} satisfies OptionTable<SpawnOptions>;
+const CLASS_SPAWN_OPTIONS = {
+  ...SPAWN_OPTIONS,
+  args: list,
+  concurrency: CLASS_OPTIONS.concurrency,
+  placement: anything,
+} satisfies OptionTable<ClassSpawnOptions<[]>>;
 
 /**
  * Checks the options of a new actor and fills in those of its class.
@@ -149,22 +154,15 @@ function checked(
   options: ClassSpawnOptions<readonly unknown[]>,
   definition: SpawnedClass | undefined,
 ): SpawnCellOptions {
-  checkNames("spawn", options, definition === undefined ? SPAWN_NAMES : CLASS_SPAWN_NAMES);
-  const { args, concurrency, timeoutMs, signal } = options;
-  if (args !== undefined && !Array.isArray(args)) throw wrong("args", args, "a list");
-  const mailboxCapacity = options.mailboxCapacity ?? definition?.options.mailboxCapacity;
-  const mailboxOverflow = options.mailboxOverflow ?? definition?.options.mailboxOverflow ?? "wait";
+  checkOptions("spawn", options, definition === undefined ? SPAWN_OPTIONS : CLASS_SPAWN_OPTIONS);
   checkPlacement(options.placement);
-  checkConcurrency(concurrency);
-  checkCapacity(mailboxCapacity);
-  checkOverflow(mailboxOverflow);
-  checkTimeout(timeoutMs);
+  const { name, timeoutMs, signal } = options;
   signal?.throwIfAborted();
   return {
-    path: pathOf(options.name),
+    path: name === undefined ? undefined : pathOfName(name),
     className: definition?.name,
-    mailboxCapacity,
-    mailboxOverflow,
+    mailboxCapacity: options.mailboxCapacity ?? definition?.options.mailboxCapacity,
+    mailboxOverflow: options.mailboxOverflow ?? definition?.options.mailboxOverflow ?? "wait",
     supervision: resolveSupervision(options, definition?.options),
     isPublic: options.public ?? true,
     timeoutMs,
@@ -172,21 +170,12 @@ function checked(
   };
 }
 
-function pathOf(name: unknown): ActorPath | undefined {
-  if (name === undefined) return undefined;
-  if (typeof name !== "string") throw wrong("name", name, "a text");
-  return pathOfName(name);
-}
-
 /** @throws {TypeError} The value is neither a known placement nor the id of a node. */
 export function checkPlacement(placement: unknown): void {
   if (placement === undefined || PLACES.has(placement)) return;
   if (typeof placement === "string" && isId(placement)) return;
-  throw wrong("placement", placement, '"local", "worker", "remote" or the id of a node');
-}
-
-function wrong(option: string, value: unknown, expected: string): TypeError {
-  return new TypeError(
-    `Cannot spawn actor with ${option} "${String(value)}": expected ${expected}`,
+  throw new TypeError(
+    `Cannot spawn actor with placement "${String(placement)}": expected "local", "worker", ` +
+      '"remote" or the id of a node',
   );
 }

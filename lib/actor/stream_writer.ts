@@ -6,6 +6,7 @@
 
 import { asActorError, PulsingRuntimeError } from "../errors.ts";
 import { DEFAULT_STREAM_BUFFER, MAX_WAITING_READS, MAX_WAITING_WRITES } from "../fixed_limits.ts";
+import { checkOption, integer } from "../options.ts";
 import { currentEnvelope } from "./current_call.ts";
 import { ReplyStream, type StreamSource } from "./reply_stream.ts";
 
@@ -101,11 +102,7 @@ export function writtenStream<T>(
   label: string,
   { bufferSize = DEFAULT_STREAM_BUFFER, signal }: WrittenStreamOptions = {},
 ): { readonly stream: ReplyStream<T>; readonly writer: StreamWriter<T> } {
-  if (!Number.isSafeInteger(bufferSize) || bufferSize < 1) {
-    throw new RangeError(
-      `Cannot create stream ${label}: bufferSize ${String(bufferSize)} is no integer above 0`,
-    );
-  }
+  checkOption(`stream ${label}`, "bufferSize", bufferSize, integer(1));
   const queue = new ItemQueue<T>(label, bufferSize);
   const source = new QueueSource(queue);
   const writer = new StreamWriter(queue);

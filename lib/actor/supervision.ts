@@ -7,6 +7,20 @@
  */
 
 import { isPulsingError } from "../errors.ts";
+import {
+  callback,
+  checkOption,
+  duration,
+  integer,
+  number,
+  oneOf,
+  type OptionTable,
+  orNull,
+  positive,
+  range,
+  readOptions,
+} from "../options.ts";
+import { backoffMs as doubledMs } from "../world/backoff.ts";
 import { type Random, randomFraction } from "../world/random.ts";
 
 /** What happens to an actor when it fails. */
@@ -77,15 +91,15 @@ export interface Supervision {
   readonly restartOn: (error: unknown) => boolean;
 }
 
-/** The names of all supervision options. */
-export const SUPERVISION_NAMES: readonly (keyof SupervisionOptions)[] = Object.freeze([
-  "restartPolicy",
-  "maxRestarts",
-  "restartWindowMs",
-  "minBackoffMs",
-  "maxBackoffMs",
-  "restartOn",
-]);
+/** The checks of the options, for the tables of spawns and classes. */
+export const SUPERVISION_OPTIONS: OptionTable<SupervisionOptions> = {
+  restartPolicy: orNull(oneOf("never", "on-failure", "on_failure", "always")),
+  maxRestarts: range("an integer from 0 on", (n) => n === Infinity || integer(0).accepts(n)),
+  restartWindowMs: positive,
+  minBackoffMs: range("a finite number from 0 on", (n) => n >= 0 && n < Infinity),
+  maxBackoffMs: duration,
+  restartOn: orNull(callback),
+};
 
 /** Why an actor needs a new object. */
 export type RestartCause =
@@ -110,7 +124,7 @@ export type RestartDecision =
 
 const JITTER = 0.2;
 
-/** After so many doublings every backoff has reached its cap. One more would give Infinity. */
+/** After so many doublings every backoff has reached its cap. */
 const MAX_DOUBLINGS = 1_023;
 
 /**
@@ -151,9 +165,8 @@ export function backoffMs(
   earlier: number,
   random: Random,
 ): number {
-  const nominal = Math.min(minBackoffMs * 2 ** Math.min(earlier, MAX_DOUBLINGS), maxBackoffMs);
   const factor = 1 + JITTER * (2 * randomFraction(random) - 1);
-  return Math.min(nominal * factor, maxBackoffMs);
+  return Math.min(doubledMs(minBackoffMs, maxBackoffMs, earlier) * factor, maxBackoffMs);
 }
 
 /**
@@ -170,37 +183,21 @@ export function resolveSupervision(
   defaults: SupervisionOptions = {},
 ): Supervision | undefined {
   if (!hasOptions(options) && !hasOptions(defaults)) return undefined;
-  const policy = options.restartPolicy ?? defaults.restartPolicy ?? "never";
+  const merged = { ...checked(defaults), ...checked(options) };
+  const { restartPolicy: policy = "never", maxRestarts = 3, restartWindowMs = Infinity } = merged;
+  const { minBackoffMs = 100, maxBackoffMs = Math.max(30_000, minBackoffMs) } = merged;
+  checkOption("", "maxBackoffMs", maxBackoffMs, number(minBackoffMs));
+  if (policy === "never") return undefined;
   const restartPolicy = policy === "on_failure" ? "on-failure" : policy;
-  if (!isPolicy(restartPolicy)) {
-    throw new TypeError(
-      `Cannot set option "restartPolicy" to "${String(policy)}": expected "never", ` +
-        '"on-failure" or "always"',
-    );
-  }
-  const merged = { ...defaults, ...withoutUndefined(options) };
-  const { maxRestarts = 3, restartWindowMs = Infinity, minBackoffMs = 100 } = merged;
-  const { maxBackoffMs = Math.max(30_000, minBackoffMs) } = merged;
-  const restartOn = options.restartOn ?? defaults.restartOn ?? isFailure;
-  const isCount = Number.isSafeInteger(maxRestarts) || maxRestarts === Infinity;
-  const isWindow = typeof restartWindowMs === "number" && restartWindowMs > 0;
-  if (!isCount || maxRestarts < 0) throw outOfRange("maxRestarts", maxRestarts, "0 or more");
-  if (!isWindow) throw outOfRange("restartWindowMs", restartWindowMs, "above 0");
-  if (!Number.isFinite(minBackoffMs) || minBackoffMs < 0) {
-    throw outOfRange("minBackoffMs", minBackoffMs, "0 or more");
-  }
-  if (typeof maxBackoffMs !== "number" || !(maxBackoffMs >= minBackoffMs)) {
-    throw outOfRange("maxBackoffMs", maxBackoffMs, `minBackoffMs, ${minBackoffMs}, or more`);
-  }
-  if (typeof restartOn !== "function") {
-    throw new TypeError(
-      `Cannot set option "restartOn" to "${String(restartOn)}": expected a function`,
-    );
-  }
-  if (restartPolicy === "never") return undefined;
   const countsOnlyStarts = merged.maxRestarts === undefined;
   const limits = { maxRestarts, countsOnlyStarts, restartWindowMs, minBackoffMs, maxBackoffMs };
-  return { restartPolicy, ...limits, restartOn };
+  return { restartPolicy, ...limits, restartOn: merged.restartOn ?? isFailure };
+}
+
+/** Takes the supervision options that are set out of those of a spawn or a class. */
+function checked(all: SupervisionOptions): SupervisionOptions {
+  const own = Object.keys(SUPERVISION_OPTIONS).map((name) => [name, Reflect.get(all, name)]);
+  return readOptions("", Object.fromEntries(own), SUPERVISION_OPTIONS);
 }
 
 /** Whether any option is set. Most actors have none, which saves the checks. */
@@ -213,18 +210,4 @@ function hasOptions(options: SupervisionOptions): boolean {
 /** A `PulsingBusinessError` is a deliberate answer of the actor. */
 function isFailure(error: unknown): boolean {
   return !isPulsingError(error, "business");
-}
-
-function isPolicy(policy: unknown): policy is RestartPolicy {
-  return policy === "never" || policy === "on-failure" || policy === "always";
-}
-
-function outOfRange(name: string, value: unknown, expected: string): RangeError {
-  return new RangeError(
-    `Cannot set option "${name}" to ${String(value)}: expected a number, ${expected}`,
-  );
-}
-
-function withoutUndefined(options: SupervisionOptions): SupervisionOptions {
-  return Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined));
 }

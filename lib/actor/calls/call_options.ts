@@ -8,6 +8,14 @@ import { rejectSoon } from "../../world/microtask.ts";
 import type { Clock } from "../../world/clock.ts";
 import { PulsingTimeoutError } from "../../errors.ts";
 import { MAX_HEADER_LENGTH, MAX_HEADERS } from "../../fixed_limits.ts";
+import {
+  abortSignal,
+  check,
+  checkOptions,
+  duration,
+  type OptionTable,
+  text,
+} from "../../options.ts";
 import type { ActorIdentity } from "../actor_ref.ts";
 import type { CallHeaders, Envelope } from "./envelope.ts";
 import { AbortableSource, ReplyStream } from "../reply_stream.ts";
@@ -66,12 +74,12 @@ export interface CallWait {
   readonly from: Envelope | undefined;
 }
 
-const OPTION_NAMES: ReadonlySet<string> = new Set<keyof CallOptions>([
-  "timeoutMs",
-  "signal",
-  "headers",
-  "traceparent",
-]);
+const OPTIONS = {
+  timeoutMs: duration,
+  signal: abortSignal,
+  headers: check("texts by name", (value) => isObject(value) && !Array.isArray(value)),
+  traceparent: text,
+} satisfies OptionTable<CallOptions>;
 
 /**
  * Milliseconds that a call may take beyond the deadline of the message whose handler made it.
@@ -195,46 +203,25 @@ function bindStream(
  * @throws {RangeError} The timeout is negative or not a number, or the headers are too large.
  */
 export function checkCallOptions(options: CallOptions): void {
-  if (typeof options !== "object" || options === null) {
+  if (!isObject(options)) {
     throw new TypeError(`Cannot call with options "${String(options)}": expected an object`);
   }
-  for (const name in options) {
-    if (OPTION_NAMES.has(name)) continue;
-    const known = [...OPTION_NAMES].join(", ");
-    throw new TypeError(`Cannot set call option "${name}": expected one of ${known}`);
-  }
-  const { timeoutMs, signal, headers, traceparent } = options;
-  checkTimeout(timeoutMs);
-  if (signal !== undefined && !(signal instanceof AbortSignal)) {
-    throw new TypeError(`Cannot set call option "signal": expected an AbortSignal`);
-  }
-  if (traceparent !== undefined && typeof traceparent !== "string") {
-    throw new TypeError(`Cannot set call option "traceparent": expected a text`);
-  }
-  if (headers !== undefined) checkHeaders(headers);
+  checkOptions("a call", options, OPTIONS);
+  if (options.headers !== undefined) checkHeaders(options.headers);
 }
 
-function checkHeaders(headers: unknown): void {
-  if (typeof headers !== "object" || headers === null || Array.isArray(headers)) {
-    throw new TypeError('Cannot set call option "headers": expected texts by name');
-  }
+function checkHeaders(headers: CallHeaders): void {
   const entries: readonly [string, unknown][] = Object.entries(headers);
   let length = 0;
-  for (const [name, text] of entries) {
-    if (typeof text !== "string") {
+  for (const [name, value] of entries) {
+    if (typeof value !== "string") {
       throw new TypeError(`Cannot set header "${name}": expected a text`);
     }
-    length += name.length + text.length;
+    length += name.length + value.length;
   }
   if (entries.length <= MAX_HEADERS && length <= MAX_HEADER_LENGTH) return;
   throw new RangeError(
     `Cannot set ${entries.length} headers of ${length} characters: ` +
       `above ${MAX_HEADERS} or ${MAX_HEADER_LENGTH}, send it as an argument`,
   );
-}
-
-/** @throws {RangeError} The timeout is negative or not a number. */
-export function checkTimeout(timeoutMs: number | undefined): void {
-  if (timeoutMs === undefined || (typeof timeoutMs === "number" && timeoutMs >= 0)) return;
-  throw new RangeError(`Cannot wait ${String(timeoutMs)} ms: expected a number from 0 on`);
 }

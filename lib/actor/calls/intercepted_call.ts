@@ -5,7 +5,7 @@
  */
 
 import type { ActorId, NodeId } from "../../address.ts";
-import { checkNames } from "../../options.ts";
+import { anything, checkOptions, type OptionTable } from "../../options.ts";
 import type { Random } from "../../world/random.ts";
 import type { ActorRef, ActorTarget } from "../actor_ref.ts";
 import { formatTraceparent, parseTraceparent, TraceChain } from "./trace_chain.ts";
@@ -189,7 +189,7 @@ export class Call implements InterceptedCall {
     if (typeof changes !== "object" || changes === null) {
       throw new TypeError(`Cannot change the call to "${String(changes)}": expected an object`);
     }
-    checkNames("next", changes, CHANGE_NAMES);
+    checkOptions("next", changes, CHANGE_OPTIONS);
     const { payload = this.payload, headers } = changes;
     if (headers !== undefined && this.direction === "incoming") {
       throw new TypeError("Cannot change the headers of an incoming call: they have travelled");
@@ -202,7 +202,7 @@ export class Call implements InterceptedCall {
   }
 }
 
-const CHANGE_NAMES: ReadonlySet<string> = new Set<keyof CallChanges>(["payload", "headers"]);
+const CHANGE_OPTIONS = { payload: anything, headers: anything } satisfies OptionTable<CallChanges>;
 const NO_HEADERS: CallHeaders = Object.freeze({});
 
 /** Returns `undefined` for a malformed `traceparent`, which the standard requires to ignore. */

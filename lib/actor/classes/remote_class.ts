@@ -4,12 +4,24 @@
  * @module
  */
 
-import { checkNames } from "../../options.ts";
+import {
+  anything,
+  check,
+  checkOptions,
+  integer,
+  isText,
+  oneOf,
+  type OptionTable,
+} from "../../options.ts";
 import type { MailboxOverflow } from "../mailbox.ts";
 import { methodsOf, type MethodTable } from "./methods.ts";
 import type { ActorClass } from "./proxy.ts";
 import type { SpawnCellOptions } from "../spawn_options.ts";
-import { resolveSupervision, SUPERVISION_NAMES, type SupervisionOptions } from "../supervision.ts";
+import {
+  resolveSupervision,
+  SUPERVISION_OPTIONS,
+  type SupervisionOptions,
+} from "../supervision.ts";
 
 /** Whether async methods of one actor may overlap. */
 export type Concurrency =
@@ -69,14 +81,18 @@ export interface RemoteClassDefinition {
   spawnDefaults: SpawnCellOptions | undefined;
 }
 
-const CLASS_OPTIONS: ReadonlySet<string> = new Set<keyof ClassOptions>([
-  "concurrency",
-  "mailboxCapacity",
-  "mailboxOverflow",
-  "module",
-  "name",
-  ...SUPERVISION_NAMES,
-]);
+/** The checks of the options of a class. A spawn shares most of them. */
+export const CLASS_OPTIONS: OptionTable<ClassOptions> = {
+  concurrency: oneOf("interleaved", "sequential"),
+  mailboxCapacity: integer(1),
+  mailboxOverflow: oneOf("wait", "reject", "drop-oldest"),
+  module: check(
+    "the URL of the module, import.meta.url",
+    (url) => isText(url) && URL.canParse(url),
+  ),
+  name: anything,
+  ...SUPERVISION_OPTIONS,
+};
 const definitions = new WeakMap<object, RemoteClassDefinition>();
 const byName = new Map<string, RemoteClassDefinition>();
 /** By module and name; see {@link moduleKey}. */
@@ -142,12 +158,8 @@ function moduleKey(name: string, module: string): string {
 }
 
 function describeClass(cls: ActorClass, options: ClassOptions): RemoteClassDefinition {
-  checkNames(`class "${cls.name}"`, options, CLASS_OPTIONS);
+  checkOptions(`class "${cls.name}"`, options, CLASS_OPTIONS);
   const { name = cls.name, ...common } = options;
-  checkConcurrency(common.concurrency);
-  checkCapacity(common.mailboxCapacity);
-  checkOverflow(common.mailboxOverflow);
-  checkModule(common.module);
   resolveSupervision(common);
   const methods = methodsOf(cls);
   const definition = { name, cls, methods, options: common, spawnDefaults: undefined };
@@ -158,40 +170,6 @@ function describeClass(cls: ActorClass, options: ClassOptions): RemoteClassDefin
 /** The names of all classes that other nodes may spawn here. */
 export function definedNames(): readonly string[] {
   return [...byName.keys()];
-}
-
-/** @throws {RangeError} The capacity is not a positive integer. */
-export function checkCapacity(capacity: number | undefined): void {
-  if (capacity === undefined || (Number.isSafeInteger(capacity) && capacity > 0)) return;
-  throw new RangeError(`Cannot use mailbox capacity ${capacity}: expected a positive integer`);
-}
-
-/** @throws {TypeError} The value is not a {@link Concurrency}. */
-export function checkConcurrency(concurrency: unknown): void {
-  if (concurrency === undefined) return;
-  if (concurrency === "interleaved" || concurrency === "sequential") return;
-  throw new TypeError(
-    `Cannot set option "concurrency" to "${String(concurrency)}": expected "interleaved" or ` +
-      '"sequential"',
-  );
-}
-
-/** @throws {TypeError} The value is not a {@link MailboxOverflow}. */
-export function checkOverflow(overflow: unknown): void {
-  if (overflow === undefined || overflow === "wait") return;
-  if (overflow === "reject" || overflow === "drop-oldest") return;
-  throw new TypeError(
-    `Cannot set option "mailboxOverflow" to "${String(overflow)}": expected "wait", "reject" or ` +
-      '"drop-oldest"',
-  );
-}
-
-function checkModule(module: unknown): void {
-  if (module === undefined || (typeof module === "string" && URL.canParse(module))) return;
-  throw new TypeError(
-    `Cannot set option "module" to "${String(module)}": expected the URL of the module, ` +
-      "import.meta.url",
-  );
 }
 
 function inheritedOptions(cls: ActorClass): ClassOptions {

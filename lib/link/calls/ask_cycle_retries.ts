@@ -7,6 +7,7 @@
 import { type OnRefused, refused } from "../../actor/calls/refusal.ts";
 import { ObservedPromise } from "../../actor/calls/await_detection.ts";
 import { isPulsingError } from "../../errors.ts";
+import { backoffMs } from "../../world/backoff.ts";
 import type { Clock } from "../../world/clock.ts";
 import type { CallHead } from "./call_head.ts";
 
@@ -31,19 +32,19 @@ export function askWaiting(
   onRefused: OnRefused | undefined,
   clock: Clock,
 ): Promise<unknown> {
-  const attempt = (retryMs: number): Promise<unknown> =>
+  const attempt = (earlier: number): Promise<unknown> =>
     send((error) => {
       const mayWait = isPulsingError(error, "call-cycle") && !answer.isAwaited;
       if (!mayWait) return refused(error, onRefused);
       return new Promise((resolve) => {
-        const retry = () => resolve(attempt(Math.min(2 * retryMs, LONGEST_RETRY_MS)));
-        const timer = clock.setTimer(retry, retryMs);
+        const retry = () => resolve(attempt(earlier + 1));
+        const timer = clock.setTimer(retry, backoffMs(FIRST_RETRY_MS, LONGEST_RETRY_MS, earlier));
         answer.whenAwaited(() => {
           timer.cancel();
           retry();
         });
       });
     });
-  const answer = ObservedPromise.of(attempt(FIRST_RETRY_MS));
+  const answer = ObservedPromise.of(attempt(0));
   return answer;
 }

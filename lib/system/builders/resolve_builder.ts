@@ -5,9 +5,9 @@
  */
 
 import type { ActorRef } from "../../actor/actor_ref.ts";
-import { checkTimeout } from "../../actor/calls/call_options.ts";
 import type { NodeId } from "../../address.ts";
 import type { Policy } from "../../cluster/policies/policies.ts";
+import { checkOptions, duration } from "../../options.ts";
 
 /** The options that a {@link ResolveBuilder} has collected. */
 export interface ResolveSteps {
@@ -84,7 +84,7 @@ export class ResolveBuilder {
    * @throws {RangeError} The time is negative or not a number.
    */
   wait(timeoutMs: number, signal?: AbortSignal): ResolveBuilder {
-    checkTimeout(timeoutMs);
+    checkOptions("resolve", { timeoutMs }, { timeoutMs: duration });
     return this.#with({ timeoutMs, ...(signal !== undefined && { signal }) });
   }
 
