@@ -93,7 +93,7 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
  * may import each other.
  */
 const INNER_ROOMS: Readonly<Record<string, readonly string[]>> = {
-  "lib/actor/calls": ["lib/actor/cell/actor_cell.ts"], // a message knows the cell that handles it
+  "lib/actor/calls": [],
   "lib/actor/classes": ["lib/actor/calls"],
   "lib/actor/cell": ["lib/actor/calls", "lib/actor/classes"],
   "lib/link/frames": [],
@@ -379,22 +379,17 @@ function roomOf(path: string): string | undefined {
   return /^(?:transports|lib\/\w+(?=\/)|lib)(?=\/)/.exec(path)?.[0];
 }
 
-function localImports(file: SourceFile): string[] {
+export function localImports(file: SourceFile): string[] {
   return file.imports
     .filter((name) => name.startsWith("."))
     .map((name) => posix.join(posix.dirname(file.path), name));
 }
 
-/**
- * Finds the circles among the imports that exist at run time, each as the paths along it.
- *
- * @param importsOf The imports to follow instead.
- */
+/** Finds the circles among the imports that exist at run time, each as the paths along it. */
 export function circles(
   files: readonly SourceFile[],
-  importsOf: (file: SourceFile) => string[] = staticImports,
 ): string[] {
-  const unvisited = new Map(files.map((file) => [file.path, importsOf(file)]));
+  const unvisited = new Map(files.map((file) => [file.path, staticImports(file)]));
   const visit = (path: string, trail: readonly string[]): string[] => {
     if (trail.includes(path)) return [[...trail.slice(trail.indexOf(path)), path].join(" -> ")];
     const imports = unvisited.get(path) ?? [];

@@ -12,6 +12,7 @@ import {
   filePaths,
   language,
   lateImports,
+  localImports,
   names,
   packages,
   rooms,
@@ -290,6 +291,14 @@ test("architecture rule bites: circles of imports", () => {
 
 test("architecture: the published code has no circle of imports at run time", () => {
   assert.deepEqual(circles(sourceFiles(...PUBLISHED)), []);
+});
+
+test("architecture: messages and references do not know the cell, not even as a type", () => {
+  const imports = new Map(sourceFiles("lib/actor").map((file) => [file.path, localImports(file)]));
+  const known = new Set([...imports.keys()].filter((path) => path.startsWith("lib/actor/calls/")));
+  for (const path of known) for (const next of imports.get(path) ?? []) known.add(next);
+  assert.ok(known.has("lib/actor/actor_ref.ts"));
+  assert.deepEqual([...known].filter((path) => path.startsWith("lib/actor/cell/")), []);
 });
 
 test("architecture: _files are imported from their own folder", () =>

@@ -12,12 +12,7 @@ import type { CallOptions } from "./calls/call_options.ts";
 import type { Envelope } from "./calls/envelope.ts";
 import type { OnRefused } from "./calls/refusal.ts";
 import type { ActorCell } from "./cell/actor_cell.ts";
-
-/** What produces the items of a stream. */
-export type Producer = AsyncIterator<unknown> | Iterator<unknown>;
-
-/** Runs code in the trace of the moment at which the scope was taken. */
-export type TraceScope = <R>(body: () => R) => R;
+import type { TraceScope } from "./current_call.ts";
 
 /** The actor that a message is for. The `actorId` of a sleeping entity is empty. */
 export type Callee = Pick<
@@ -60,18 +55,6 @@ export interface SentCall {
   readonly method: string | undefined;
   readonly options: CallOptions | undefined;
   readonly onRefused?: OnRefused | undefined;
-}
-
-/** One message, from its arrival to its end. */
-export interface ObservedCall {
-  /** Gives the message to the runner of its actor. */
-  handle(cell: ActorCell): void;
-  /** The answer is a stream. Returns the producer to use. */
-  stream(producer: Producer): Producer;
-  /** Notes the error with which the call is going to end. */
-  failed(error: unknown): void;
-  /** The call or its stream has ended. Only the first time counts. */
-  end(): void;
 }
 
 /** Sending to a queue or topic, or working on what came from one. */

@@ -13,7 +13,7 @@ import { formatTraceparent } from "./calls/trace_chain.ts";
 import { observeWait } from "./calls/await_detection.ts";
 import { currentEnvelope } from "./current_call.ts";
 import { type DelayedCalls, delayedCalls } from "./delayed_calls.ts";
-import type { CallHeaders, Envelope } from "./calls/envelope.ts";
+import type { CallHeaders, Envelope, HandlingActor } from "./calls/envelope.ts";
 import { type ActorClass, type ActorProxy, refOfProxy } from "./classes/proxy.ts";
 import type { ClassSpawnOptions, SpawnOptions } from "./spawn_options.ts";
 import type {
@@ -139,8 +139,8 @@ export function currentContext(): CellContext {
 }
 
 /** Returns the context for the code that handles a message. */
-export function contextOf(cell: ActorCell, envelope: Envelope): CellContext {
-  return new MessageContext(cell, envelope);
+export function contextOf(cell: HandlingActor, envelope: Envelope): CellContext {
+  return new MessageContext(cell as ActorCell, envelope); // only cells handle messages
 }
 
 class MessageContext implements CellContext {

@@ -7,7 +7,6 @@
 import { AsyncScope } from "../world/async_scope.ts";
 import type { Clock } from "../world/clock.ts";
 import type { ActorOperations } from "./actor_ref.ts";
-import type { CallObserver, TraceScope } from "./call_observer.ts";
 import { type CallOptions, outerCall } from "./calls/call_options.ts";
 import type { Envelope } from "./calls/envelope.ts";
 import type { OnRefused } from "./calls/refusal.ts";
@@ -81,10 +80,13 @@ export function outsideCalls<R>(body: () => R): R {
   return scope.runOutside(body);
 }
 
+/** Runs code in the trace of the moment at which the scope was taken. */
+export type TraceScope = <R>(body: () => R) => R;
+
 /** What a {@link Sender} needs of its node. */
 export interface SenderNode {
   readonly clock: Clock;
-  readonly observer?: Pick<CallObserver, "scope"> | undefined;
+  readonly observer?: { scope(): TraceScope | undefined } | undefined;
 }
 
 /**

@@ -4,14 +4,7 @@
  * @module
  */
 
-import type { ActorHooks } from "./actor_interfaces.ts";
-
-const HOOK_NAMES: ReadonlySet<string> = new Set<keyof ActorHooks>([
-  "onStart",
-  "onStop",
-  "onTerminated",
-  "metadata",
-]);
+const HOOK_NAMES: ReadonlySet<string> = new Set(["onStart", "onStop", "onTerminated", "metadata"]);
 
 /**
  * Whether a member of an object is a hook.

@@ -48,7 +48,7 @@ export interface Owner extends Place {
 export type OwnerSource = Owner | (() => Owner | undefined);
 
 const scope = new AsyncScope<OwnerSource>();
-const actors = new WeakMap<ActorCell, Owner>();
+const actors = new WeakMap<object, Owner>();
 
 /** The owner of the running code; `undefined` if the code is not simulated. */
 export function currentOwner(): Owner | undefined {

@@ -1,6 +1,8 @@
 /** onStart, onStop, onTerminated and metadata: when they run, what they are told, what they throw. */
 
 import assert from "node:assert/strict";
+import { methodsOf } from "../../lib/actor/classes/methods.ts";
+import type { MethodName } from "../../lib/actor/classes/proxy.ts";
 import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
 import { oneNode, outcomeOf } from "./one_node.ts";
@@ -284,4 +286,17 @@ test("an actor without onTerminated may watch", async () => {
   await node.system.stop("other");
   await node.clock.settle();
   assert.deepEqual(node.complaints, []);
+});
+
+test("no hook of ActorHooks is a method of a proxy, by its type or at run time", () => {
+  class Hooked implements Required<pul.ActorHooks> {
+    onStart() {}
+    onStop() {}
+    onTerminated() {}
+    metadata() {
+      return {};
+    }
+  }
+  const typed: [MethodName<Hooked>] extends [never] ? true : false = true;
+  assert.deepEqual([typed, methodsOf(Hooked).size], [true, 0]);
 });

@@ -4,13 +4,14 @@
  * @module
  */
 
+import type { ActorId, NodeId } from "../../address.ts";
 import type { Random } from "../../world/random.ts";
 import type { ActorRef } from "../actor_ref.ts";
-import type { ActorCell } from "../cell/actor_cell.ts";
+import type { EntityScope } from "../entity_context.ts";
 import type { WaitingActor } from "./ask_cycle.ts";
+import type { Wait } from "./await_detection.ts";
 import { TraceChain, type TracePoint } from "./trace_chain.ts";
 import { ReplyStream } from "../reply_stream.ts";
-import type { ObservedCall } from "../call_observer.ts";
 
 interface RareState {
   isAbandoned: boolean;
@@ -36,6 +37,34 @@ let lastSerial = 0;
 /** Strings by name that travel with a call, for interceptors. */
 export type CallHeaders = Readonly<Record<string, string>>;
 
+/** What a message knows of the cell that handles it. */
+export interface HandlingActor {
+  readonly actorId: ActorId;
+  readonly nodeId: NodeId;
+  readonly label: string;
+  readonly ref: ActorRef;
+  readonly isSequential: boolean;
+  readonly waits: readonly Wait[] | undefined;
+  readonly entity: EntityScope | undefined;
+  readonly node: { readonly system: unknown; readonly random: Random };
+  readonly runner: { isOfHooks(envelope: Envelope): boolean };
+}
+
+/** What produces the items of a stream. */
+export type Producer = AsyncIterator<unknown> | Iterator<unknown>;
+
+/** One message, from its arrival to its end. */
+export interface ObservedCall {
+  /** Gives the message to the runner of its actor. */
+  handle(cell: HandlingActor): void;
+  /** The answer is a stream. Returns the producer to use. */
+  stream(producer: Producer): Producer;
+  /** Notes the error with which the call is going to end. */
+  failed(error: unknown): void;
+  /** The call or its stream has ended. Only the first time counts. */
+  end(): void;
+}
+
 /**
  * One message to one actor.
  *
@@ -49,7 +78,7 @@ export class Envelope {
   /** The arguments of the method in an array, or the message. */
   payload: unknown;
   /** The actor that handles the message; set when it begins. */
-  cell: ActorCell | undefined = undefined;
+  cell: HandlingActor | undefined = undefined;
   /** The message whose handler sent this one. Cleared when this message is done. */
   from: Envelope | undefined = undefined;
   /** Whether the actor has finished with the message. */

@@ -13,12 +13,11 @@ import { changedOptions, type InterceptedCall, outgoingCall } from "./intercepte
 import type { Interceptors } from "./interceptors.ts";
 import { iteratorOf, IteratorSource, ReplyStream } from "../reply_stream.ts";
 import { tellPromise } from "./tell_promise.ts";
-import type { CallObserver } from "../call_observer.ts";
 
 /** The called actor, and what its calls need to pass the interceptors. */
 export interface InterceptedTarget {
   readonly interceptors: Interceptors;
-  readonly observer?: CallObserver | undefined;
+  readonly observer?: { readonly traceparent: string | undefined } | undefined;
   readonly clock: Clock;
   readonly random: Random;
   readonly target: ActorTarget;
@@ -90,7 +89,7 @@ export function tellThrough(
 /** Lets interceptors see the span that is active, so that reading the trace begins no new one. */
 function traced(
   message: InterceptedMessage,
-  observer: CallObserver | undefined,
+  observer: InterceptedTarget["observer"],
 ): InterceptedMessage {
   const traceparent = observer?.traceparent;
   if (traceparent === undefined) return message;

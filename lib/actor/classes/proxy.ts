@@ -9,7 +9,6 @@
  */
 
 import type { ActorRef, ActorTarget } from "../actor_ref.ts";
-import type { ActorHooks } from "../actor_interfaces.ts";
 import { inspectAsString, showAs } from "../inspect_hooks.ts";
 import { type CallOptions, checkCallOptions } from "../calls/call_options.ts";
 import {
@@ -30,7 +29,7 @@ export type ActorClass = abstract new (...args: any[]) => object;
 /** The names of the methods that a proxy of `T` has: the public ones without hooks. */
 export type MethodName<T> = {
   [K in keyof T & string]: K extends
-    `_${string}` | `$${string}` | Exclude<keyof ActorHooks, "metadata"> ? never
+    `_${string}` | `$${string}` | "onStart" | "onStop" | "onTerminated" ? never
     : [K, T[K]] extends ["metadata", () => unknown] ? never
     : T[K] extends (...args: never[]) => unknown ? K
     : never;

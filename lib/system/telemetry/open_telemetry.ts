@@ -17,7 +17,7 @@ import { asError } from "../../errors.ts";
 import type { Instruments, Metric, Reading, Recorder } from "./metric.ts";
 import { errorType } from "./measurement.ts";
 import type { OpenSpan, SpanStart, Tracing } from "./tracer_contract.ts";
-import type { TraceScope } from "../../actor/call_observer.ts";
+import type { TraceScope } from "../../actor/current_call.ts";
 import { logActiveSpan } from "../node_log.ts";
 
 const SCOPE = "@pulsing/core";

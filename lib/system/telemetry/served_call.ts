@@ -4,7 +4,8 @@
  * @module
  */
 
-import type { Callee, ObservedCall, Producer } from "../../actor/call_observer.ts";
+import type { Callee } from "../../actor/call_observer.ts";
+import type { ObservedCall, Producer } from "../../actor/calls/envelope.ts";
 import { formatTraceparent } from "../../actor/calls/trace_chain.ts";
 import type { Envelope } from "../../actor/calls/envelope.ts";
 import type { ActorCell } from "../../actor/cell/actor_cell.ts";

@@ -15,8 +15,8 @@ import type {
   ObservedWork,
   RequestWork,
   SentCall,
-  TraceScope,
 } from "../../actor/call_observer.ts";
+import type { TraceScope } from "../../actor/current_call.ts";
 import {
   formatTraceparent,
   parseTraceparent,

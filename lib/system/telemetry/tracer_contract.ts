@@ -5,7 +5,7 @@
  */
 
 import type { TracePoint } from "../../actor/calls/trace_chain.ts";
-import type { TraceScope } from "../../actor/call_observer.ts";
+import type { TraceScope } from "../../actor/current_call.ts";
 
 /** How a span begins. */
 export interface SpanStart {
