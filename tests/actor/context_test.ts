@@ -90,6 +90,14 @@ test("context: a stream that cancels itself has it in its finally", async () => 
   assert.equal(await seen.promise, "own");
 });
 
+test("context: reaches a receive whose source does not show its second parameter", async () => {
+  await using system = await pul.actorSystem();
+  const rest = (...args: unknown[]) => args[1] !== undefined;
+  for (const receive of [rest, rest.bind(undefined), new Proxy(rest, {})]) {
+    assert.equal(await (await system.spawn({ receive })).ask(0), true);
+  }
+});
+
 test("a call can be iterated although its method has returned a promise before", async () => {
   class Either {
     get(count: number) {

@@ -186,7 +186,7 @@ const ONE_PARAMETER =
 function takesSecond(body: Method["body"]): boolean {
   if (body.length > 1) return true;
   const source = Function.prototype.toString.call(body);
-  return !ONE_PARAMETER.test(source) || /\b(?:arguments|eval)\b/.test(source);
+  return !ONE_PARAMETER.test(source) || /\b(?:arguments|eval|native code)\b/.test(source);
 }
 
 /** Builds the message that `receive` gets. Reading an attribute becomes a call of that name. */
