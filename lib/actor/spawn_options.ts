@@ -4,7 +4,7 @@
  * @module
  */
 
-import { type ActorId, type ActorPath, isId, type NodeId, pathOfName } from "../address.ts";
+import { type ActorId, isId, type NodeId, pathOfName } from "../address.ts";
 import {
   anything,
   checkOptions,
