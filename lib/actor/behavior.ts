@@ -6,7 +6,7 @@
 
 import type { Receiver } from "./actor_interfaces.ts";
 import type { CellContext } from "./context.ts";
-import { discardPromise } from "./classes/discard_promise.ts";
+import { discardPromise } from "./classes/methods.ts";
 import { initialStateFactory } from "./behavior_initial_state.ts";
 
 /**

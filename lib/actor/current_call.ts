@@ -54,12 +54,6 @@ export function leaveTurn(previous: Envelope | undefined): void {
   current = previous;
 }
 
-/** Wraps a callback so that it runs with the message that is current now, whoever calls it. */
-export function bindTurn<A extends unknown[], R>(body: (...args: A) => R): (...args: A) => R {
-  const envelope = currentEnvelope();
-  return (...args) => runAcrossTurns(envelope, body, ...args);
-}
-
 /** Runs code with a message, or with none. That also holds for all work that the code starts. */
 export function runAcrossTurns<A extends unknown[], R>(
   envelope: Envelope | undefined,

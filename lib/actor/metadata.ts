@@ -6,7 +6,7 @@
 
 import { asActorError } from "../errors.ts";
 import type { ActorHooks } from "./actor_interfaces.ts";
-import { hasHook } from "./has_hook.ts";
+import { hasHook } from "./classes/methods.ts";
 
 const MAX_ENTRIES = 32;
 const MAX_TEXT = 256;

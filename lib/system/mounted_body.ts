@@ -7,8 +7,7 @@
 import type { ActorHooks } from "../actor/actor_interfaces.ts";
 import type { ActorBody } from "../actor/cell/actor_body.ts";
 import type { Envelope } from "../actor/calls/envelope.ts";
-import type { Method } from "../actor/classes/methods.ts";
-import { hasHook } from "../actor/has_hook.ts";
+import { hasHook, type Method } from "../actor/classes/methods.ts";
 import { metadataOfMethod } from "../actor/metadata.ts";
 
 /** Delays the hooks of an object until the constructor that mounted it has returned. */

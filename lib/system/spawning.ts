@@ -9,10 +9,9 @@ import { ClassBody, ReceiverBody } from "../actor/cell/actor_body.ts";
 import { Behavior } from "../actor/behavior.ts";
 import type { ActorCell } from "../actor/cell/actor_cell.ts";
 import type { ActorRef } from "../actor/actor_ref.ts";
-import type { MethodTable } from "../actor/classes/methods.ts";
+import { discardPromise, type MethodTable } from "../actor/classes/methods.ts";
 import { type ActorClass, type ActorProxy, typedProxy } from "../actor/classes/proxy.ts";
 import type { ActorId } from "../address.ts";
-import { discardPromise } from "../actor/classes/discard_promise.ts";
 import { definitionOf, type RemoteClassDefinition } from "../actor/classes/remote_class.ts";
 import {
   cellOptionsOf,

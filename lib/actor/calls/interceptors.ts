@@ -4,7 +4,7 @@
  * @module
  */
 
-import { bindTurn } from "../current_call.ts";
+import { currentEnvelope, runAcrossTurns } from "../current_call.ts";
 import { Call, type CallChanges, type InterceptedCall } from "./intercepted_call.ts";
 
 /**
@@ -60,7 +60,8 @@ export class Interceptors {
    */
   async run(call: InterceptedCall, last: (call: InterceptedCall) => unknown): Promise<unknown> {
     // An interceptor may call `next` later. The call still belongs to the message of its sender.
-    return await step(this.#list, 0, call, bindTurn(last));
+    const from = currentEnvelope();
+    return await step(this.#list, 0, call, (changed) => runAcrossTurns(from, last, changed));
   }
 
   /**

@@ -17,6 +17,7 @@ import { GATEWAY_HEADER } from "../calls/call_user.ts";
 import type { Envelope } from "../calls/envelope.ts";
 import {
   formOf,
+  hasHook,
   isPublicName,
   LIST_METHODS,
   type Method,
@@ -24,7 +25,6 @@ import {
   READ_ATTRIBUTE,
   replacementOf,
 } from "../classes/methods.ts";
-import { hasHook } from "../has_hook.ts";
 
 /** The user's object in the form in which {@link ActorRunner} calls it. */
 export interface ActorBody {

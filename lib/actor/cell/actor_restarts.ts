@@ -5,7 +5,7 @@
  */
 
 import { asActorError } from "../../errors.ts";
-import { discardPromise } from "../classes/discard_promise.ts";
+import { discardPromise } from "../classes/methods.ts";
 import { decideRestart, type RestartCause, type Supervision } from "../supervision.ts";
 import type { ActorCell } from "./actor_cell.ts";
 

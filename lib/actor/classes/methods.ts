@@ -1,10 +1,8 @@
 /**
- * The public methods of an actor class, and how each of them returns its result.
+ * The public methods and the hooks of an actor class, and how each of them returns its result.
  *
  * @module
  */
-
-import { hasHook } from "../has_hook.ts";
 
 /** How a method is declared. */
 export type MethodForm =
@@ -40,6 +38,8 @@ export const CHANGES = "$changes";
 /** Names that methods must not have: a proxy with a method `then` would look like a promise. */
 const FORBIDDEN_NAMES: ReadonlySet<string> = new Set(["then"]);
 
+const HOOK_NAMES: ReadonlySet<string> = new Set(["onStart", "onStop", "onTerminated", "metadata"]);
+
 const GENERATOR_PROTOTYPES: ReadonlySet<unknown> = new Set([
   Object.getPrototypeOf(function* () {}),
   Object.getPrototypeOf(async function* () {}),
@@ -53,6 +53,29 @@ const replacements = new WeakMap<object, Method>();
 /** Whether a name is neither private nor reserved. */
 export function isPublicName(name: string): boolean {
   return name !== "" && name[0] !== "_" && name[0] !== "$" && name !== "constructor";
+}
+
+/**
+ * Whether a member of an object is a hook.
+ *
+ * A field that holds no function is data. The hook `metadata` gets no arguments, so a function of
+ * that name with parameters is an ordinary method.
+ *
+ * @param owner An actor's object, or the prototype of its class.
+ */
+export function hasHook(owner: object | undefined, name: string): boolean {
+  if (owner === undefined || !HOOK_NAMES.has(name)) return false;
+  if (typeof Reflect.get(owner, name) !== "function") return false;
+  return name !== "metadata" || !hasParameters(owner, name);
+}
+
+/** Also looks at the functions that a member hides: a wrapper seldom declares their parameters. */
+function hasParameters(owner: object, name: string): boolean {
+  for (let level: object | null = owner; level !== null; level = Object.getPrototypeOf(level)) {
+    const value: unknown = Object.getOwnPropertyDescriptor(level, name)?.value;
+    if (typeof value === "function" && value.length > 0) return true;
+  }
+  return false;
 }
 
 /**
@@ -109,6 +132,17 @@ export function formOf(body: object): MethodForm {
 /** Whether a value is a promise or has a `then` method. */
 export function isThenable(value: object): value is PromiseLike<unknown> {
   return typeof (value as Partial<PromiseLike<unknown>>).then === "function"; // may be undefined
+}
+
+/**
+ * Ignores the rejection of a promise that is not used; otherwise it would end the process.
+ *
+ * @returns Whether the value is a promise.
+ */
+export function discardPromise(value: unknown): boolean {
+  if (typeof value !== "object" || value === null || !isThenable(value)) return false;
+  Promise.resolve(value).catch(() => {}); // the caller reports that a promise was not expected
+  return true;
 }
 
 function isClassLevel(level: unknown): level is object {

@@ -6,7 +6,7 @@
 
 import type { ActorTarget } from "../../actor/actor_ref.ts";
 import { type CallOptions, checkCallOptions } from "../../actor/calls/call_options.ts";
-import { discardPromise } from "../../actor/classes/discard_promise.ts";
+import { discardPromise } from "../../actor/classes/methods.ts";
 import { captureSender, GatedTarget, type Sender } from "../../actor/current_call.ts";
 import type { Watcher } from "../../actor/termination_notice.ts";
 import { type OnRefused, refused } from "../../actor/calls/refusal.ts";
