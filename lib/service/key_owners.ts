@@ -104,10 +104,12 @@ export async function actorOn<C extends ActorClass>(
     const options = { name, args, public: false };
     return (await core.spawn({ className: definitionOf(cls).name, options })).asType(cls);
   } catch (error) {
-    if (!isPulsingError(error, "actor-exists")) throw error;
+    // The shutdown of another node is no reason for this one to give up: the key will move.
+    const isLeaving = isPulsingError(error, "shutdown") && !host.ended.aborted;
+    if (!isLeaving && !isPulsingError(error, "actor-exists")) throw error;
+    const other = isLeaving ? undefined : await core.find(name); // another caller was faster
+    if (other !== undefined) return other.asType(cls);
   }
-  const other = await core.find(name); // another caller was faster
-  if (other !== undefined) return other.asType(cls);
   throw new PulsingRuntimeError(`Cannot reach "${name}": it ended while it was looked for`, {
     kind: "no-instance",
     retryable: true,
