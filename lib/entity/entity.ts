@@ -8,7 +8,7 @@
  */
 
 import { ActorRef } from "../actor/actor_ref.ts";
-import { CHANGES, type Method, methodsOf } from "../actor/classes/methods.ts";
+import { CHANGES, methodsOf } from "../actor/classes/methods.ts";
 import { type AnyProxy, typedProxy } from "../actor/classes/proxy.ts";
 import { captureSender, currentEnvelope } from "../actor/current_call.ts";
 import type { EntityKey } from "../actor/entity_context.ts";
@@ -177,10 +177,8 @@ function define(cls: EntityClass, options: EntityOptions): EntityDefinition {
     throw new TypeError(`Cannot make entities of "${String(cls)}": expected a class or its name`);
   }
   const read = readOptions(`entity "${cls.name}"`, options, OPTIONS);
-  const methods = new Map<string, Method>();
-  for (const [name, method] of methodsOf(cls)) {
-    if (name !== "onIdle") methods.set(name, { ...method });
-  }
+  const methods = new Map(methodsOf(cls));
+  methods.delete("onIdle");
   methods.set(CHANGES, { name: CHANGES, body: () => {}, form: "stream" });
   const definition = { name: cls.name, ...read, cls, methods };
   checkClassName(definition.name);
