@@ -41,7 +41,8 @@ const control = single("plain actor", plain);
 report(
   "entity",
   await compare([
-    { control, measured: single("sqlite, nothing changed", sqlite), target },
+    // Lower than the others, since each call reads the revision from the database.
+    { control, measured: single("sqlite, nothing changed", sqlite), target: 0.55 },
     { control: many("plain actor", plain), measured: many("sqlite, nothing changed", sqlite) },
     { control, measured: single("sqlite, waking", wake), atMostMs: 5 },
     { control, measured: single("sqlite, changed", (value) => chatAt("sqlite").write(value)) },
