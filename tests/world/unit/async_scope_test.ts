@@ -37,7 +37,7 @@ for (const [name, later] of Object.entries(LATER)) {
 test("AsyncScope: ends with its function, also when that throws", () => {
   const scope = new AsyncScope<number>();
   scope.run(1, () => {
-    assert.throws(() => scope.run(2, assert.fail));
+    assert.throws(() => scope.run(2, () => assert.fail("thrown")));
     assert.equal(scope.get(), 1);
   });
   assert.equal(scope.get(), undefined);
