@@ -1,6 +1,4 @@
 /**
- * The only file that writes to the console.
- *
  * @module
  */
 
@@ -107,7 +105,7 @@ export function lineLogger(levels: LogLevels, format: (entry: LogEntry) => strin
   const usual = lowest.get(undefined) ?? LEVELS.indexOf("warn");
   return loggerOf((entry) => {
     if (LEVELS.indexOf(entry.level) < (lowest.get(entry.room) ?? usual)) return;
-    // deno-lint-ignore no-console -- only this file uses the console
+    // deno-lint-ignore no-console -- this is the log
     console.error(escapeControls(format(entry)));
   });
 }
