@@ -87,7 +87,10 @@ export type {
   EntityOpening,
   EntityRecord,
   EntityStorage,
+  ItemChange,
+  ItemQuery,
   StoredEntity,
+  StoredItem,
 } from "./lib/entity/storage.ts";
 
 // Errors.

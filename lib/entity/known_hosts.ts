@@ -11,6 +11,7 @@ import type { ServiceHost } from "../system/services/service_host.ts";
 import { Backoff } from "../world/backoff.ts";
 import { HOST_PREFIX } from "./key.ts";
 import { eligible, hashOf, type Host, ownerAmong } from "./placement.ts";
+import { FORMAT } from "./record_codec.ts";
 
 const [FIRST_PAUSE_MS, LAST_PAUSE_MS] = [5, 250];
 /** How long a call without a deadline waits for any host, and for one that accepts it. */
@@ -19,6 +20,8 @@ const [NO_HOST_MS, NO_OWNER_MS] = [5_000, 60_000];
 /** A host, and the way to it. */
 export interface KnownHost extends Host {
   readonly target: ActorTarget;
+  /** The highest format of records that it can read. */
+  readonly format: number;
 }
 
 /** Knows the owner of each key. */
@@ -84,6 +87,22 @@ export class KnownHosts {
     );
   }
 
+  /**
+   * Refuses something new while a node that does not know it has keys of the class.
+   *
+   * @param feature Such as "cron timers".
+   * @throws {PulsingRuntimeError} Kind `"unsupported"`.
+   */
+  requireUpgraded(feature: string): void {
+    const old = this.current.filter(({ format }) => format < FORMAT).map(({ nodeId }) => nodeId);
+    if (old.length === 0) return;
+    throw new PulsingRuntimeError(
+      `Cannot use ${feature} in "${this.name}": all its hosts need version 0.2.0 of this package, ` +
+        `upgrade node ${old.join(", ")}`,
+      { kind: "unsupported", actor: this.path },
+    );
+  }
+
   /** Adds the host of this node. */
   enter(target: ActorTarget, metadata: Metadata): void {
     this.#own = knownHost(target, metadata);
@@ -122,7 +141,8 @@ export function searchPauses(): Backoff {
   return new Backoff(FIRST_PAUSE_MS, LAST_PAUSE_MS);
 }
 
-function knownHost(target: ActorTarget, { backend, storage, version, since }: Metadata): KnownHost {
+function knownHost(target: ActorTarget, metadata: Metadata): KnownHost {
+  const { backend, storage, version, since, format } = metadata;
   const { nodeId } = target;
   return {
     nodeId,
@@ -131,6 +151,7 @@ function knownHost(target: ActorTarget, { backend, storage, version, since }: Me
     version: Number(version) || 0,
     storage: `${backend} ${storage}`,
     since: Number(since) || 0,
+    format: Number(format) || 1,
   };
 }
 

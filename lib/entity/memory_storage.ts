@@ -5,12 +5,30 @@
  */
 
 import type { MovedRecord } from "./protocol.ts";
-import type { DueEntity, EntityRecord, EntityStorage } from "./storage.ts";
+import { compareUtf8, SortedKeys } from "./sorted_keys.ts";
+import type {
+  DueEntity,
+  EntityRecord,
+  EntityStorage,
+  ItemChange,
+  ItemQuery,
+  StoredItem,
+} from "./storage.ts";
+
+interface Collection {
+  readonly items: Map<number | string, Uint8Array>;
+  /** Empty for a list. */
+  readonly order: SortedKeys;
+}
 
 /** Records in a map. */
 export class MemoryStorage implements EntityStorage {
   readonly #records = new Map<string, MovedRecord>();
   readonly #dueAt = new Map<string, number>();
+  /** By key, then by id. */
+  readonly #collections = new Map<string, Map<string, Collection>>();
+  /** The highest revision that was deleted. New records begin above it. */
+  #floor = 0;
 
   load(key: string): MovedRecord | undefined {
     return this.#records.get(key);
@@ -22,8 +40,42 @@ export class MemoryStorage implements EntityStorage {
 
   store(key: string, { bytes, dueAt }: EntityRecord, expected: number): number | undefined {
     if (this.revision(key) !== expected) return undefined;
-    this.adopt({ key, revision: expected + 1, bytes, dueAt });
-    return expected + 1;
+    const revision = (expected || this.#floor) + 1;
+    this.adopt({ key, revision, bytes, dueAt });
+    return revision;
+  }
+
+  commit(
+    key: string,
+    record: EntityRecord & { readonly changes: readonly ItemChange[] },
+    expected: number,
+  ): number | undefined {
+    const revision = this.store(key, record, expected);
+    if (revision !== undefined) this.stageItems(key, record.changes);
+    return revision;
+  }
+
+  *readItems(key: string, query: ItemQuery): Generator<StoredItem> {
+    const collection = this.#collections.get(key)?.get(query.collection);
+    if (collection === undefined) return;
+    for (const key of keysIn(collection, query)) {
+      const bytes = collection.items.get(key);
+      if (bytes !== undefined) yield { key, bytes };
+    }
+  }
+
+  stageItems(key: string, changes: readonly ItemChange[]): void {
+    const collections = this.#collections.get(key) ?? new Map<string, Collection>();
+    for (const change of changes) apply(collections, change);
+    if (collections.size > 0) this.#collections.set(key, collections);
+    else this.#collections.delete(key);
+  }
+
+  delete(key: string, expected: number): boolean {
+    if (this.#records.get(key)?.revision !== expected) return false;
+    this.#floor = Math.max(this.#floor, expected);
+    this.remove(key);
+    return true;
   }
 
   due(until: number): DueEntity[] {
@@ -36,7 +88,14 @@ export class MemoryStorage implements EntityStorage {
 
   close(): void {}
 
-  keys(): IterableIterator<string> {
+  keys(prefix: string, after?: string): string[] {
+    const isAfter = (key: string) => after === undefined || compareUtf8(key, after) > 0;
+    return [...this.allKeys().filter((key) => key.startsWith(prefix) && isAfter(key))]
+      .sort(compareUtf8);
+  }
+
+  /** In any order. */
+  allKeys(): MapIterator<string> {
     return this.#records.keys();
   }
 
@@ -53,7 +112,31 @@ export class MemoryStorage implements EntityStorage {
   remove(key: string): void {
     this.#records.delete(key);
     this.#dueAt.delete(key);
+    this.#collections.delete(key);
   }
+}
+
+function apply(collections: Map<string, Collection>, change: ItemChange): void {
+  const { items, order } = collections.get(change.collection) ??
+    { items: new Map(), order: new SortedKeys() };
+  if (change.kind === "put") {
+    if (typeof change.key === "string" && !items.has(change.key)) order.add(change.key);
+    items.set(change.key, change.bytes);
+  } else if (change.kind === "delete") {
+    if (items.delete(change.key)) order.delete(change.key);
+  } else if (change.kind === "trim") {
+    for (let index = change.from; index < change.to; index++) items.delete(index);
+  }
+  if (change.kind === "drop" || items.size === 0) collections.delete(change.collection);
+  else if (!collections.has(change.collection)) {
+    collections.set(change.collection, { items, order });
+  }
+}
+
+function* keysIn({ order }: Collection, query: ItemQuery): Generator<number | string> {
+  if (query.kind === "entry") yield query.key;
+  else if (query.kind === "map") yield* order.within(query.prefix, query.after);
+  else for (let index = query.from; index < query.to; index++) yield index;
 }
 
 /** The keys that are due until a time, the earliest first. */

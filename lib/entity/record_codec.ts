@@ -2,10 +2,13 @@
  * The bytes that are stored for an entity, the same in every backend.
  *
  * ```text
- * 1 byte    the format, 1
+ * 1 byte    the format, 1 or 2
  * 4 bytes   CRC-32 of the rest, big-endian
  * the rest  { version, state, timers } in the codec of the wire; the state is encoded by itself
  * ```
+ *
+ * Nodes before 0.2.0 drop the fields that they do not know, and refuse any format but 1. So a record
+ * has format 2 exactly if such a node would damage it: if it has `collections` or a cron timer.
  *
  * @module
  */
@@ -19,8 +22,20 @@ import { checksumOf } from "../world/checksum.ts";
 import type { EntityRecord } from "./storage.ts";
 import { earliest, type Timers } from "./timer_schedule.ts";
 
-const FORMAT = 1;
+/** The highest format that this node can read. */
+export const FORMAT = 2;
 const HEAD_BYTES = 5;
+
+/** What a record says about a stored list or map. The items are kept beside it, under the `id`. */
+export interface CollectionHead {
+  /** The field of the class. */
+  readonly name: string;
+  readonly kind: "list" | "map";
+  readonly id: string;
+  /** A list has the indexes from `first` up to, but without, `length`. Both are 0 for a map. */
+  readonly first: number;
+  readonly length: number;
+}
 
 /** What a record holds. */
 export interface RecordContent {
@@ -29,6 +44,8 @@ export interface RecordContent {
   /** The encoded state. */
   readonly state: Uint8Array;
   readonly timers: Timers;
+  /** Absent until a collection is changed. */
+  readonly collections?: readonly CollectionHead[];
 }
 
 /** Encodes and decodes states and records for one node. */
@@ -77,15 +94,16 @@ export class RecordCodec {
   }
 
   /** @throws {PulsingRuntimeError} Kind `"limit-exceeded"`: the record could not move with its key. */
-  toRecord({ version, state, timers }: RecordContent): EntityRecord {
-    const bytes = this.encode({ version, state, timers }, HEAD_BYTES);
+  toRecord(content: RecordContent): EntityRecord {
+    const { version, state, timers, ...more } = content;
+    const bytes = this.encode({ version, state, timers, ...more }, HEAD_BYTES);
     if (bytes.length > this.#maxRecordBytes) {
       throw new PulsingRuntimeError(
         `Cannot store the state: its ${bytes.length} bytes exceed half of the limit "maxMessageBytes"`,
         { kind: "limit-exceeded" },
       );
     }
-    bytes[0] = FORMAT;
+    bytes[0] = newFeatureOf(content) === undefined ? 1 : FORMAT;
     new DataView(bytes.buffer).setUint32(1, checksumOf([bytes.subarray(HEAD_BYTES)]));
     return { bytes, dueAt: earliest(timers)?.dueAt };
   }
@@ -102,12 +120,20 @@ export class RecordCodec {
         { kind: "storage-corrupt", actor },
       );
     }
-    if (stored[0] === FORMAT) return this.decode(body) as RecordContent; // `toRecord` wrote it
+    const isKnown = stored[0] === 1 || stored[0] === FORMAT;
+    if (isKnown) return this.decode(body) as RecordContent; // `toRecord` wrote it
     throw new PulsingRuntimeError(
       `Cannot load the state of ${actor}: it has format ${stored[0]}, update this package`,
       { kind: "not-decodable", actor },
     );
   }
+}
+
+/** What makes a record need format 2, in the words of an error; `undefined` if nothing does. */
+export function newFeatureOf({ collections, timers }: RecordContent): string | undefined {
+  if (collections !== undefined) return "stored collections";
+  const hasCron = timers.some((timer) => "cron" in timer && timer.cron !== undefined);
+  return hasCron ? "cron timers" : undefined;
 }
 
 /** Whether two arrays have the same bytes. */

@@ -5,6 +5,9 @@
  * writer for each key, so a storage needs no locks, leases or clocks. `entityStorageChecks` of
  * `@pulsing/core/testing` tests an implementation.
  *
+ * The optional methods add stored collections, deleting and listing. The items of a collection are
+ * kept beside the record of their entity, and the same compare-and-set decides about both.
+ *
  * @module
  */
 
@@ -36,6 +39,61 @@ export interface DueEntity {
   /** The `dueAt` of its record. */
   readonly dueAt: number;
 }
+
+/**
+ * An item of a stored list or map.
+ *
+ * @category Storage backends
+ */
+export interface StoredItem {
+  /** An index of a list, or a key of a map: any well-formed text of at most 1 024 bytes in UTF-8. */
+  readonly key: number | string;
+  /** Never empty. Neither the runtime nor the storage may change these bytes. */
+  readonly bytes: Uint8Array;
+}
+
+/**
+ * A change of the items of one entity.
+ *
+ * `collection` is a random id of 32 hexadecimal digits. A collection exists from its first item on.
+ * The changes of one write never concern the same item twice, so their order does not matter.
+ *
+ * `"trim"` removes the indexes of a list from `from` up to, but without, `to`. `"drop"` removes a whole
+ * collection. What these two remove is never used again, so a storage may free it later.
+ *
+ * @category Storage backends
+ */
+export type ItemChange =
+  & { readonly collection: string }
+  & (
+    | { readonly kind: "put" } & StoredItem
+    | { readonly kind: "delete"; readonly key: string }
+    | { readonly kind: "trim"; readonly from: number; readonly to: number }
+    | { readonly kind: "drop" }
+  );
+
+/**
+ * The items that a read asks for.
+ *
+ * - `"list"`: the indexes from `from` up to, but without, `to`, in order. All of them were put.
+ * - `"entry"`: one key of a map, if it is there.
+ * - `"map"`: the keys that begin with `prefix` and come after `after`, in the order of their UTF-8
+ *   bytes. `limit` is the most that the caller will take, and may be `Infinity`.
+ *
+ * @category Storage backends
+ */
+export type ItemQuery =
+  & { readonly collection: string }
+  & (
+    | { readonly kind: "list"; readonly from: number; readonly to: number }
+    | { readonly kind: "entry"; readonly key: string }
+    | {
+      readonly kind: "map";
+      readonly prefix: string;
+      readonly after: string | undefined;
+      readonly limit: number;
+    }
+  );
 
 /**
  * The records of one class, as one node reaches them. All nodes must see the same records.
@@ -73,6 +131,58 @@ export interface EntityStorage {
   count(): number | Promise<number>;
   /** Releases files and connections. The records stay. */
   close(): void | Promise<void>;
+
+  /**
+   * Like `store`, and changes items in the same atomic step. Stored collections need it.
+   *
+   * A write that is refused changes no item. The number and the total size of the changes have no
+   * limit, although the size of one item may. A record with collections is always written this way.
+   */
+  commit?(
+    key: string,
+    record: EntityRecord & { readonly changes: readonly ItemChange[] },
+    expected: number,
+  ): number | undefined | Promise<number | undefined>;
+  /**
+   * Reads items, in pages of a bounded size. Stored collections need it.
+   *
+   * It shows every commit up to `revision`, and nothing of a write that was refused. It may show later
+   * commits, also in part, but only once `load` would show them. So a caller who finds the same
+   * revision afterwards has read one moment. The caller may pause or leave the loop at any item, so
+   * no lock may be held between two pages.
+   *
+   * @param revision A revision of the record that the caller has loaded or stored.
+   */
+  readItems?(
+    key: string,
+    query: ItemQuery,
+    revision: number,
+  ): Iterable<StoredItem> | AsyncIterable<StoredItem>;
+  /**
+   * Changes collections that no record names yet, without a fence. An import needs it.
+   *
+   * An import puts its items under new ids, batch by batch, and then commits the record that names
+   * them. If it fails, it drops them here. Staged items alone do not make a key exist.
+   */
+  stageItems?(key: string, changes: readonly ItemChange[]): void | Promise<void>;
+  /**
+   * Atomically removes a record if it still has a revision, and with it all items of its key.
+   *
+   * The key is then as if it had never been stored, with one exception: its later revisions are
+   * greater than all that it had before.
+   *
+   * @param expected Greater than 0.
+   * @returns `false` if the key has another revision, or no record.
+   * @throws If the write has failed, or its outcome is unknown.
+   */
+  delete?(key: string, expected: number): boolean | Promise<boolean>;
+  /**
+   * Lists the keys with a record that begin with `prefix` and come after `after`.
+   *
+   * They come in the order of their UTF-8 bytes, and are read in pages as items are. A key that is
+   * stored or deleted meanwhile may be listed or not.
+   */
+  keys?(prefix: string, after?: string): Iterable<string> | AsyncIterable<string>;
 }
 
 /** What a backend gets to open a storage. */

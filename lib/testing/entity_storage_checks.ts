@@ -4,14 +4,23 @@
  * @module
  */
 
-import type { EntityRecord, EntityStorage } from "../entity/storage.ts";
+import type { EntityRecord, EntityStorage, ItemChange, ItemQuery } from "../entity/storage.ts";
+import { assertMethods, type OptionalMethod, type StorageWith } from "../entity/storage_methods.ts";
 import { sleep, systemClock } from "../world/clock.ts";
 
 /** One test. It gets two openings of the same empty storage, as two nodes would have them. */
 export type EntityStorageCheck = (one: EntityStorage, other: EntityStorage) => Promise<void>;
 
+/** The ids of collections. */
+const [LIST, MAP, OTHER] = ["1".repeat(32), "2".repeat(32), "f".repeat(32)];
+const ITEMS = ["commit", "readItems"] as const;
+/** In the order of their UTF-8 bytes, which is not that of JavaScript's `<`. */
+const ORDERED = ["", "\0", "%", "*", ">", "A", "a", "a\0", "a b", "a.b", "ab", "b", "\uffff", "😀"];
+
 /**
  * The tests of an `EntityStorage` by name, for any test runner. The caller opens and closes.
+ *
+ * A test of optional methods passes for a storage that lacks them.
  *
  * @example Test a storage in a map
  * ```ts
@@ -123,7 +132,215 @@ export const entityStorageChecks: Readonly<Record<string, EntityStorageCheck>> =
     await Promise.all(due.map(([key, dueAt]) => one.store(key, recordOf(1, dueAt), 0)));
     await expectDue(other, due.length, due);
   },
+
+  "items are stored with their record, and other nodes see them at once": using(
+    ITEMS,
+    async (one, other) => {
+      const first = await commit(one, "a", 0, [put(LIST, 0, 1), put(LIST, 1, 2), put(MAP, "x", 3)]);
+      await commit(one, "b", 0, [put(OTHER, "x", 9)]);
+      await expectRecord(other, "a", { ...recordOf(1), revision: first });
+      await expectItems(other, list(0, 2), "0:1 1:2");
+      await expectItems(other, entry("x"), "x:3");
+      const changes = [put(LIST, 0, 4), put(LIST, 2, 100_000), put(MAP, "y", 5), remove("x")];
+      const second = await commit(other, "a", first, [...changes, remove("never put")]);
+      await one.commit("a", { ...recordOf(2, 7), changes: [] }, second);
+      await expectItems(one, list(0, 3), "0:4 1:2 2:100000");
+      await expectItems(one, list(1, 2), "1:2");
+      await expectItems(one, entry("x"), "");
+      await expectItems(one, map(), "y:5");
+      await expectDue(other, 7, [["a", 7]]);
+    },
+  ),
+
+  "a commit that is refused changes no item": using(ITEMS, async (one, other) => {
+    const first = await commit(one, "a", 0, [put(LIST, 0, 1), put(MAP, "x", 1)]);
+    await commit(other, "a", first, [put(LIST, 1, 2)]);
+    const late: ItemChange[][] = [
+      [put(LIST, 0, 9), put(LIST, 1, 9), put(MAP, "y", 9), remove("x")],
+      [{ kind: "trim", collection: LIST, from: 0, to: 1 }, { kind: "drop", collection: MAP }],
+    ];
+    for (const changes of late) {
+      for (const old of [0, first]) {
+        const revision = await one.commit("a", { ...recordOf(1), changes }, old);
+        expect("an outdated commit", revision, undefined);
+      }
+    }
+    for (const storage of [one, other]) {
+      await expectItems(storage, list(0, 2), "0:1 1:2");
+      await expectItems(storage, map(), "x:1");
+    }
+  }),
+
+  "of concurrent commits only the items of one are stored": using(ITEMS, async (one, other) => {
+    for (let round = 0, revision = 0; round < 5; round++) {
+      const results = await Promise.all([one, other, one, other].map((to, n) => {
+        const changes = [put(LIST, round, n + 1), put(MAP, `${round}.${n}`, 1)];
+        return to.commit("a", { ...recordOf(1), changes }, revision);
+      }));
+      expect("the number of stored commits", results.filter(Boolean).length, 1);
+      revision = results.find(Boolean) ?? 0;
+      const winner = results.indexOf(revision);
+      await expectItems(one, list(round, round + 1), `${round}:${winner + 1}`);
+      await expectItems(other, map(`${round}.`), `${round}.${winner}:1`);
+    }
+  }),
+
+  "the keys of a map are read in the order of their bytes": using(ITEMS, async (one, other) => {
+    const keys = [...ORDERED, "😀".repeat(256)];
+    const shown = (keys: string[]) => keys.map((key) => `${key}:1`).join(" ");
+    await commit(one, "a", 0, keys.toReversed().map((key) => put(MAP, key, 1)));
+    await expectItems(other, map(), shown(keys));
+    for (const [n, key] of keys.entries()) {
+      await expectItems(other, entry(key), shown([key]));
+      await expectItems(other, map("", key), shown(keys.slice(n + 1)));
+      await expectItems(other, map(key), shown(keys.filter((one) => one.startsWith(key))));
+    }
+    await expectItems(other, map("a", "A"), shown(["a", "a\0", "a b", "a.b", "ab"]));
+    await expectItems(other, map("a", "a b"), shown(["a.b", "ab"]));
+    await expectItems(other, map("a", "b"), "");
+  }),
+
+  "a commit may have many items and many bytes": using(ITEMS, async (one, other) => {
+    const indexes = Array.from({ length: 1_100 }, (_, n) => n);
+    const lengthOf = (n: number) => n % 100 === 0 ? 200_000 : 1 + n % 7;
+    const changes = indexes.flatMap((n) => [put(LIST, n, lengthOf(n)), put(MAP, `${n}`, 1)]);
+    const revision = await commit(one, "a", 0, changes);
+    for await (const _ of other.readItems("a", list(0, 1_100), revision)) break;
+    await expectItems(other, list(0, 1_100), indexes.map((n) => `${n}:${lengthOf(n)}`).join(" "));
+    await expectItems(other, map(), indexes.map(String).sort().map((n) => `${n}:1`).join(" "));
+  }),
+
+  "trimming and dropping leave the other items": using(ITEMS, async (one, other) => {
+    const items = [put(LIST, 0, 1), put(LIST, 1, 2), put(MAP, "x", 3), put(OTHER, "x", 4)];
+    await commit(one, "a", await commit(one, "a", 0, items), [
+      { kind: "trim", collection: LIST, from: 0, to: 1 },
+      { kind: "drop", collection: OTHER },
+      put(LIST, 2, 5),
+    ]);
+    await expectItems(other, list(1, 3), "1:2 2:5");
+    await expectItems(other, map(), "x:3");
+  }),
+
+  "staged items appear with the record that names them": using(
+    ["stageItems", ...ITEMS],
+    async (one, other) => {
+      await one.stageItems("a", [put(LIST, 0, 1), put(MAP, "x", 2), put(OTHER, "x", 3)]);
+      await one.stageItems("a", [put(LIST, 1, 4)]);
+      await one.stageItems("a", [{ kind: "drop", collection: OTHER }]);
+      await expectRecord(other, "a", undefined);
+      expect("the count", await other.count(), 0);
+      const revision = await commit(one, "a", 0, []);
+      await expectItems(other, list(0, 2), "0:1 1:4");
+      await commit(other, "a", revision, [put(LIST, 0, 5), remove("x")]);
+      await expectItems(one, list(0, 2), "0:5 1:4");
+      await expectItems(one, map(), "");
+    },
+  ),
+
+  "a deleted key is gone, and its revisions never repeat": using(["delete"], async (one, other) => {
+    expect("a delete without a record", await one.delete("a", 1), false);
+    await one.store("b", recordOf(1), 0);
+    for (let round = 0, last = 0; round < 3; round++) {
+      const first = await other.store("a", recordOf(1), 0) ?? 0;
+      expect("that the revision has grown", first > last, true);
+      last = await other.store("a", recordOf(2, 5), first) ?? 0;
+      expect("an outdated delete", await one.delete("a", first), false);
+      expect("a delete", await one.delete("a", last), true);
+      expect("a write after the delete", await other.store("a", recordOf(3), last), undefined);
+      for (const storage of [one, other]) await expectRecord(storage, "a", undefined);
+      expect("the count", await other.count(), 1);
+      await expectDue(other, 10, []);
+    }
+  }),
+
+  "a delete takes the items of its key, and no others": using(
+    ITEMS,
+    async (one, other) => {
+      if (one.delete === undefined) return;
+      await commit(one, "a", 0, [put(LIST, 0, 1)]);
+      await one.delete("ab", await commit(one, "ab", 0, [put(MAP, "x", 2)]));
+      const revision = await commit(other, "ab", 0, [put(OTHER, "y", 3)]);
+      const left = await Array.fromAsync(other.readItems("ab", map(), revision));
+      expect("the number of items that are left", left.length, 0);
+      await expectItems(other, list(0, 1), "0:1");
+    },
+  ),
+
+  "keys are listed by prefix, in the order of their bytes": using(["keys"], async (one, other) => {
+    const many = Array.from({ length: 600 }, (_, n) => `~${n}`).sort();
+    const keys = [...ORDERED.slice(2, 7), ...ORDERED.slice(8, 12), ...many, ...ORDERED.slice(12)];
+    await Promise.all(keys.toReversed().map((key) => one.store(key, recordOf(1), 0)));
+    const listed = async (prefix: string, after?: string) =>
+      (await Array.fromAsync(other.keys(prefix, after))).join();
+    expect("all keys", await listed(""), keys.join());
+    expect("the keys with a prefix", await listed("a"), "a,a b,a.b,ab");
+    expect("the keys with a wildcard as prefix", await listed("%"), "%");
+    expect("the keys after another", await listed("a", "a b"), "a.b,ab");
+    await one.delete?.("ab", (await one.load("ab"))?.revision ?? 0);
+    expect("the keys after a delete", await listed("ab"), one.delete ? "" : "ab");
+  }),
 };
+
+type ItemStorage = StorageWith<typeof ITEMS[number]>;
+
+/** A test for the storages that have the first of some methods. They must have the others too. */
+function using<M extends OptionalMethod>(
+  methods: readonly [M, ...M[]],
+  check: (one: StorageWith<M>, other: StorageWith<M>) => Promise<void>,
+): EntityStorageCheck {
+  return async (one, other) => {
+    if (one[methods[0]] === undefined) return;
+    assertMethods(one, methods, `"${methods[0]}"`);
+    assertMethods(other, methods, `"${methods[0]}"`);
+    await check(one, other);
+  };
+}
+
+function put(collection: string, key: number | string, length: number): ItemChange {
+  return { kind: "put", collection, key, bytes: recordOf(length).bytes };
+}
+
+function remove(key: string): ItemChange {
+  return { kind: "delete", collection: MAP, key };
+}
+
+function list(from: number, to: number): ItemQuery {
+  return { kind: "list", collection: LIST, from, to };
+}
+
+function entry(key: string): ItemQuery {
+  return { kind: "entry", collection: MAP, key };
+}
+
+function map(prefix: string = "", after: string | undefined = undefined): ItemQuery {
+  return { kind: "map", collection: MAP, prefix, after, limit: Infinity };
+}
+
+async function commit(
+  storage: ItemStorage,
+  key: string,
+  expected: number,
+  changes: readonly ItemChange[],
+): Promise<number> {
+  const revision = await storage.commit(key, { ...recordOf(1), changes }, expected) ?? 0;
+  expect("that a commit has raised the revision", revision > expected, true);
+  return revision;
+}
+
+/** @param expected The items of the key "a", each as its key and its length. */
+async function expectItems(
+  storage: ItemStorage,
+  query: ItemQuery,
+  expected: string,
+): Promise<void> {
+  const { revision = 0 } = await storage.load("a") ?? {};
+  const items = await Array.fromAsync(storage.readItems("a", query, revision), ({ key, bytes }) => {
+    expect("the type of a key", typeof key, query.kind === "list" ? "number" : "string");
+    expect("the bytes of an item", bytes.every((byte, index) => byte === index % 256), true);
+    return `${key}:${bytes.length}`;
+  });
+  expect(`the items of ${JSON.stringify(query)}`, items.join(" "), expected);
+}
 
 function recordOf(length: number, dueAt?: number): EntityRecord {
   return { bytes: Uint8Array.from({ length }, (_, index) => index), dueAt };

@@ -17,6 +17,7 @@ import type { CallRouter } from "../entity_target.ts";
 import { isKeyText } from "../key.ts";
 import { malformedKey, notHere } from "../errors.ts";
 import type { EntityHome } from "../instance/entity_cell.ts";
+import { WriteHolds } from "../instance/write_holds.ts";
 import { MemoryStorage } from "../memory_storage.ts";
 import type { KnownHost, KnownHosts } from "../known_hosts.ts";
 import { RecordCodec, type RecordContent } from "../record_codec.ts";
@@ -44,6 +45,7 @@ export class EntityHost implements EntityHome {
   readonly router: CallRouter;
   readonly owners: KnownHosts;
   readonly slots: Map<string, Slot> = new Map();
+  readonly holds: WriteHolds = new WriteHolds();
   readonly awake: AwakeEntities;
   readonly handover: Handover;
   readonly watchers: ChangeWatchers = new ChangeWatchers(this);

@@ -25,6 +25,7 @@ import type {
   MovedRecord,
   Watched,
 } from "../protocol.ts";
+import { FORMAT } from "../record_codec.ts";
 import { load } from "./activation.ts";
 import type { EntityHost } from "./entity_host.ts";
 
@@ -86,7 +87,8 @@ class HostActor {
 
   metadata(): Metadata {
     const { definition: { version }, storage: { id = "" } } = this.#host;
-    return { backend: this.#backend, storage: id, version: `${version}`, since: `${this.#since}` };
+    const numbers = { version: `${version}`, since: `${this.#since}`, format: `${FORMAT}` };
+    return { backend: this.#backend, storage: id, ...numbers };
   }
 
   get counters(): HostCounters {

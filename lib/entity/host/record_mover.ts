@@ -37,7 +37,7 @@ export class RecordMover {
   }
 
   /** Sends those of the records that belong to other nodes and are not in use. */
-  move(keys: Iterable<string> = this.#storage.keys()): void {
+  move(keys: Iterable<string> = this.#storage.allKeys()): void {
     for (const key of keys) if (this.#nextOwner(key) !== undefined) this.#keys.add(key);
     if (this.#keys.size > 0) this.moving ??= runInBackground(() => this.#run());
   }

@@ -14,12 +14,14 @@ import type { ServiceHost } from "../../system/services/service_host.ts";
 import type { EntityDefinition } from "../entity_types.ts";
 import type { CallRouter } from "../entity_target.ts";
 import { labelOf } from "../errors.ts";
+import type { KnownHosts } from "../known_hosts.ts";
 import type { RecordCodec, RecordContent } from "../record_codec.ts";
 import type { EntityStorage } from "../storage.ts";
 import { EntityBody } from "./entity_body.ts";
 import { RecordWriter } from "./record_writer.ts";
 import { InstanceContext } from "./instance_context.ts";
 import { WorkingState } from "./working_state.ts";
+import type { WriteHolds } from "./write_holds.ts";
 import { LocalAsk } from "../../actor/calls/local_ask.ts";
 
 /** What the entities of one class on one node share. */
@@ -29,6 +31,8 @@ export interface EntityHome {
   readonly definition: EntityDefinition;
   readonly storage: EntityStorage;
   readonly codec: RecordCodec;
+  readonly owners: KnownHosts;
+  readonly holds: WriteHolds;
 }
 
 /** What a cell tells the slot of its key. */
@@ -77,16 +81,18 @@ export class EntityCell extends ActorCell {
     this.writer = new RecordWriter({
       ...access,
       revision,
+      holds: home.holds,
       onFailure: (error) => this.#fail(error),
     });
   }
 
   /** Runs the user's constructor, which has the context already, and puts the loaded state in. */
   construct(loaded: RecordContent | undefined): EntityBody {
-    const { codec, definition: { cls, version } } = this.home;
+    const { codec, owners, definition: { cls, version } } = this.home;
     const instance = runAcrossTurns(this.runner.hookEnvelope, () => new cls());
     const onStored = this.#slot.onStored.bind(this.#slot);
-    const store = { codec, version, writer: this.writer, onStored };
+    const requireUpgraded = (feature: string) => owners.requireUpgraded(feature);
+    const store = { codec, version, writer: this.writer, requireUpgraded, onStored };
     return this.body = new EntityBody(this, instance, new WorkingState(instance, store, loaded));
   }
 

@@ -16,10 +16,12 @@
 import type { Clock } from "../../world/clock.ts";
 import { replaced, storageFailed } from "../errors.ts";
 import type { EntityRecord, EntityStorage } from "../storage.ts";
+import type { WriteHolds } from "./write_holds.ts";
 
 /** What a writer needs. */
 export interface RecordAccess {
   readonly storage: EntityStorage;
+  readonly holds: WriteHolds;
   readonly clock: Clock;
   readonly staleReadMs: number;
   readonly key: string;
@@ -104,11 +106,11 @@ export class RecordWriter {
   }
 
   async #store(record: EntityRecord): Promise<number> {
-    const { storage, key, label, clock, staleReadMs } = this.#access;
+    const { storage, holds, key, label, clock, staleReadMs } = this.#access;
     const began = clock.now();
     let revision: number | undefined;
     try {
-      revision = await storage.store(key, record, this.#revision);
+      revision = await holds.write(key, () => storage.store(key, record, this.#revision));
     } catch (error) {
       throw this.#fail(storageFailed("store", label, error));
     }

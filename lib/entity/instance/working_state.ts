@@ -6,7 +6,12 @@
 
 import type { Envelope } from "../../actor/calls/envelope.ts";
 import { currentEnvelope } from "../../actor/current_call.ts";
-import { isSameBytes, type RecordCodec, type RecordContent } from "../record_codec.ts";
+import {
+  isSameBytes,
+  newFeatureOf,
+  type RecordCodec,
+  type RecordContent,
+} from "../record_codec.ts";
 import type { StoredTimer, Timers } from "../timer_schedule.ts";
 import type { RecordWriter } from "./record_writer.ts";
 import { frozen, refuseChange, Snapshot } from "./change_check.ts";
@@ -17,6 +22,8 @@ export interface StateStore {
   readonly writer: RecordWriter;
   /** The version of the class. */
   readonly version: number;
+  /** Throws while the class has a host that could not read a record with this feature. */
+  requireUpgraded(feature: string): void;
   onStored(content: RecordContent, revision: number): void;
 }
 
@@ -68,6 +75,8 @@ export class WorkingState {
     if (isSame && timers === last.timers && version === last.version) return false;
     const content = { version, timers, state: isSame ? last.state : codec.encode(value) };
     const isChanged = !isSameContent(content, last);
+    const feature = newFeatureOf(last) === undefined ? newFeatureOf(content) : undefined;
+    if (feature !== undefined) this.#store.requireUpgraded(feature);
     if (isChanged) writer.write(codec.toRecord(content), (at) => this.#onStored(content, at));
     if (!isSame) this.#snapshot = new Snapshot(value);
     this.#committed = content;
