@@ -140,6 +140,7 @@ const INNER_ROOMS: Readonly<Record<string, readonly string[]>> = {
   "lib/bootstrap/election": [],
   "lib/bootstrap/ray": ["lib/bootstrap/election"],
   "lib/bootstrap/torchrun": ["lib/bootstrap/election"],
+  "lib/openai/upstream": [],
   "lib/cli/machine": [],
   "lib/cli/text": [],
   "lib/cli/commands": ["lib/cli/machine", "lib/cli/text"],
@@ -173,6 +174,7 @@ const PACKAGES: Readonly<Record<string, string | readonly string[]>> = {
   "@nats-io/transport-node": ["lib/nats", "lib/queue/nats", "lib/entity/nats"],
   "@opentelemetry/api": "lib/system/telemetry",
   "asn1js": "transports/sockets",
+  "eventsource-parser": "lib/openai/upstream",
   "hono": "lib/http",
   "pkijs": "transports/sockets",
   "ws": "transports/websockets",
@@ -194,6 +196,8 @@ const LOADED_LATE: Readonly<Record<string, RegExp>> = {
   "mod.ts": /^lib\/(?:queue|topic)\/system_\w+\.ts$/,
   "lib/entity": /^lib\/(?:entity\/)?(?:(?:sqlite|nats)\/\w+|node_entities)\.ts$/,
   "lib/link": /^lib\/link\/handshake\/passphrase\.ts$/,
+  "lib/openai":
+    /^lib\/openai\/upstream\/(?:server_(?:watch|events|dialect)|model_server|offer)\.ts$/,
   "lib/queue": /^lib\/(?:queue\/)?(?:sqlite|nats)\/\w+\.ts$/,
   "lib/system":
     /^lib\/(?:link\/handshake\/passphrase|world\/termination|system\/telemetry\/\w+)\.ts$/,

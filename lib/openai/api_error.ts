@@ -6,6 +6,7 @@
 
 import { HttpError } from "../http/http_error.ts";
 import { isFields, isText } from "./type_guards.ts";
+import { UpstreamError } from "./upstream/server_failure.ts";
 
 const TYPES: Readonly<Record<number, string>> = {
   401: "authentication_error",
@@ -16,12 +17,14 @@ const TYPES: Readonly<Record<number, string>> = {
 const WORKER_LOST = "Cannot finish the answer: the connection to its worker was lost";
 
 /** The body of an error answer, and the data of an error event. */
-export function errorBody({ status, body }: HttpError): object {
+export function errorBody(error: HttpError): object {
+  const { status, body } = error;
   const { kind, code = kind, details, stack } = body;
   const message = kind === "node-lost" && stack === undefined ? WORKER_LOST : body.message;
   const type = TYPES[status] ?? (status < 500 ? "invalid_request_error" : "server_error");
   const param = isFields(details) && isText(details["param"]) ? details["param"] : null;
-  return { error: { message, type, param, code: String(code), stack } };
+  const relayed = error instanceof UpstreamError && error.relayed;
+  return { error: { message, type, param, code: String(code), stack, ...relayed } };
 }
 
 /** 400: a field of the request is wrong. */

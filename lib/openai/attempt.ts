@@ -9,6 +9,7 @@ import { PulsingTimeoutError } from "../errors.ts";
 import type { ClientCall } from "../http/client_call.ts";
 import type { Clock, Timer } from "../world/clock.ts";
 import type { Slot } from "./model_instances.ts";
+import { fromUpstream } from "./upstream/server_failure.ts";
 
 /** Holds a place at an instance until {@link Attempt.end}. */
 export class Attempt {
@@ -27,15 +28,20 @@ export class Attempt {
 
   /** Calls a method. An answer that is no stream becomes the only item. */
   async open(method: string, args: readonly unknown[]): Promise<void> {
-    const answer = await this.#call.ask(this.#slot.instance, method, args, { timeoutMs: Infinity });
+    const answer = await this.#call.ask(this.#slot.instance, method, args, { timeoutMs: Infinity })
+      .catch((error) => Promise.reject(fromUpstream(error)));
     this.#items = answer instanceof ReplyStream ? answer : [answer].values();
   }
 
   /** Reads the next item. After `end` it throws, so that a cancelled answer never looks complete. */
   async next(): Promise<IteratorResult<unknown>> {
-    const result = await this.#items.next();
-    if (this.#call.isCancelled) throw this.#call.reason;
-    return result;
+    try {
+      const result = await this.#items.next();
+      if (this.#call.isCancelled) throw this.#call.reason;
+      return result;
+    } catch (error) {
+      throw fromUpstream(error);
+    }
   }
 
   /** Calls back once `timeoutMs` pass without progress. Replaces the previous limit. */

@@ -9,7 +9,7 @@ import { CacheAwarePolicy } from "../cluster/policies/cache_aware.ts";
 import type { Candidate } from "../cluster/policies/policies.ts";
 import type { InFlightCalls } from "../system/resolving/in_flight_calls.ts";
 import { type ChatMessage, messageText } from "./model.ts";
-import type { ModelOptions } from "./options.ts";
+import type { BalancingOptions } from "./options.ts";
 
 /** The part of a prompt that an instance must have seen to be preferred. */
 const KNOWN_SHARE = 0.3;
@@ -26,7 +26,7 @@ export class Balancer {
   #turn = 0;
 
   /** @param open The open requests of each instance. */
-  constructor(model: Required<ModelOptions>, open: InFlightCalls) {
+  constructor(model: Required<BalancingOptions>, open: InFlightCalls) {
     this.#open = open;
     this.#capacity = model.maxRequestsPerInstance;
     if (!model.prefixAffinity) return;

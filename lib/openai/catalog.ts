@@ -11,25 +11,32 @@ import { unknownModel } from "./api_error.ts";
 import type { OpenaiOptions, Settings } from "./options.ts";
 import type { Visit } from "./routed_request.ts";
 import { ModelInstances } from "./model_instances.ts";
+import { Discovery } from "./upstream/discovery.ts";
 
-/** Finds models by their public names. */
+/** Finds models by their public names. A configured model hides a discovered one of its name. */
 export class Catalog<User> {
   readonly #models = new Map<string, ModelInstances>();
+  readonly #discovery: Discovery | undefined;
   readonly #allow: OpenaiOptions<User>["allow"];
   /** When a model was first described, in Unix seconds. An app has no clock before a request. */
   #created: number | undefined;
 
-  constructor({ models, limits }: Settings, allow: OpenaiOptions<User>["allow"]) {
+  constructor({ models, discover, limits }: Settings, allow: OpenaiOptions<User>["allow"]) {
     this.#allow = allow;
     const open = new InFlightCalls();
     for (const [name, options] of models) {
-      this.#models.set(name, new ModelInstances(name, options, limits, open));
+      const pathsOf = () => [options.actor];
+      this.#models.set(name, new ModelInstances(name, { ...options, pathsOf }, limits, open));
     }
+    this.#discovery = discover &&
+      new Discovery((id, pathsOf) =>
+        new ModelInstances(id, { ...discover, pathsOf }, limits, open)
+      );
   }
 
   /** @throws {HttpError} 404: there is no such model. 403: the user may not use it. */
   async find(name: string, visit: Visit): Promise<ModelInstances> {
-    const model = this.#models.get(name);
+    const model = this.#models.get(name) ?? this.#discovery?.find(name, visit.system);
     if (model === undefined) throw unknownModel(name);
     if (await this.#allows(name, visit)) return model;
     throw new HttpError(403, "forbidden", `Cannot use model "${name}": the user is not allowed to`);
@@ -37,7 +44,11 @@ export class Catalog<User> {
 
   /** The body of `/v1/models`. */
   async list(visit: Visit): Promise<object> {
-    const models = [...this.#models.values()];
+    const offered = this.#discovery?.offered(visit.system) ?? [];
+    const models = [
+      ...this.#models.values(),
+      ...offered.filter(({ name }) => !this.#models.has(name)),
+    ];
     const allowed = await Promise.all(
       models.map(({ name }) =>
         this.#allows(name, visit).catch((error) => {

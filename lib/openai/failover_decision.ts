@@ -8,6 +8,7 @@ import { isPulsingError, PulsingBusinessError } from "../errors.ts";
 import { HttpError } from "../http/http_error.ts";
 import { invalidField } from "./api_error.ts";
 import { isCount } from "./type_guards.ts";
+import { UpstreamError } from "./upstream/server_failure.ts";
 
 /** A failed attempt. */
 export interface Failure {
@@ -29,6 +30,9 @@ export interface Failure {
  */
 export function failureOf(thrown: unknown, method: string): Failure {
   const error = translated(thrown, method);
+  if (error instanceof UpstreamError && error.status === 502) {
+    return { error, canRetry: true, hasRun: error.hasRun, isGone: false };
+  }
   if (error instanceof HttpError) {
     const isRefused = error.status === 429 || error.status === 503;
     return { error, canRetry: isRefused, hasRun: !isRefused, isGone: error.status === 503 };

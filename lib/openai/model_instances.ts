@@ -5,14 +5,15 @@
  */
 
 import type { ActorRef } from "../actor/actor_ref.ts";
-import type { ActorId } from "../address.ts";
+import type { ActorId, ActorPath } from "../address.ts";
 import { HttpError } from "../http/http_error.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
+import type { ResolveBuilder } from "../system/builders/resolve_builder.ts";
 import type { InFlightCall, InFlightCalls } from "../system/resolving/in_flight_calls.ts";
 import { hostOf } from "../system/services/service_host.ts";
 import { Balancer } from "./balancer.ts";
 import type { ChatMessage } from "./model.ts";
-import type { ModelOptions, OpenaiLimits } from "./options.ts";
+import type { BalancingOptions, OpenaiLimits } from "./options.ts";
 
 /** What a request needs an instance for. */
 export interface Demand {
@@ -29,11 +30,14 @@ export interface Slot {
   readonly call: InFlightCall;
 }
 
+/** The names that the instances of a model have now. */
+export type PathsOf = (system: ActorSystem) => readonly ActorPath[];
+
 /** Hands out places at the instances of a model. */
 export class ModelInstances {
   readonly name: string;
   readonly limits: OpenaiLimits;
-  readonly #actor: string;
+  readonly #pathsOf: PathsOf;
   readonly #open: InFlightCalls;
   readonly #balancer: Balancer;
   #waiting = 0;
@@ -41,13 +45,13 @@ export class ModelInstances {
   /** @param open Shared by the models of an app, since one actor can serve several of them. */
   constructor(
     name: string,
-    options: Required<ModelOptions>,
+    options: Required<BalancingOptions> & { readonly pathsOf: PathsOf },
     limits: OpenaiLimits,
     open: InFlightCalls,
   ) {
     this.name = name;
     this.limits = limits;
-    this.#actor = options.actor;
+    this.#pathsOf = options.pathsOf;
     this.#open = open;
     this.#balancer = new Balancer(options, open);
   }
@@ -59,9 +63,12 @@ export class ModelInstances {
    * @throws {HttpError} 429: they are all full.
    */
   async take({ system, tried, messages }: Demand): Promise<Slot | undefined> {
+    const paths = this.#pathsOf(system);
+    const list = async (resolving: ResolveBuilder) =>
+      (await Promise.all(paths.map((path) => resolving.list(path)))).flat();
     const [all, alive] = await Promise.all([
-      system.resolving().list(this.#actor),
-      system.resolving().filterAlive(true).list(this.#actor),
+      list(system.resolving()),
+      list(system.resolving().filterAlive(true)),
     ]);
     if (all.every(({ actorId }) => tried.has(actorId))) return undefined;
     const preferred = new Set(alive.map(({ actorId }) => actorId)).difference(tried);
@@ -75,23 +82,20 @@ export class ModelInstances {
 
   /** Waits for a new instance within the limits, and then does the same as `take`. */
   async takeLater(demand: Demand): Promise<Slot | undefined> {
-    const { clock, draining } = hostOf(demand.system);
+    const { clock, cluster, draining } = hostOf(demand.system);
     if (draining.aborted || this.#waiting >= this.limits.maxWaitingRequests) return undefined;
-    const late = new AbortController();
-    const timer = clock.setTimer(() => late.abort(), this.limits.instanceWaitMs);
-    const signal = AbortSignal.any([late.signal, demand.signal]);
+    const endAt = clock.now() + this.limits.instanceWaitMs;
     this.#waiting++;
     try {
-      for await (const _change of demand.system.subscribe(this.#actor, { signal })) {
+      while (true) {
+        const { revision } = cluster;
         const slot = await this.take(demand);
-        if (slot !== undefined) return slot;
+        const leftMs = endAt - clock.now();
+        if (slot !== undefined || leftMs <= 0 || draining.aborted) return slot;
+        if (cluster.revision === revision) await cluster.until(() => true, leftMs, demand.signal);
       }
-    } catch (error) {
-      if (error !== late.signal.reason) throw error;
     } finally {
       this.#waiting--;
-      timer.cancel();
     }
-    return undefined;
   }
 }

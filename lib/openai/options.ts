@@ -28,7 +28,14 @@ import { isFields, isText } from "./type_guards.ts";
  */
 export interface OpenaiOptions<User = unknown> extends AppOptions<User> {
   /** The models by their public names. A string is short for `{ actor }`. */
-  readonly models: Readonly<Record<string, string | ModelOptions>>;
+  readonly models?: Readonly<Record<string, string | ModelOptions>>;
+  /**
+   * Whether the models that nodes offer with `serveUpstream` are served too, under their ids. An
+   * object says how their requests are balanced. Without it, `models` is required.
+   *
+   * @default false
+   */
+  readonly discover?: boolean | BalancingOptions;
   /** Whether a user may use a model. If not, it is not listed, and requests for it get 403. */
   readonly allow?: (access: ModelAccess<User>) => boolean | Promise<boolean>;
   /** Bounds for sizes, times and retries. */
@@ -50,9 +57,13 @@ export interface ModelAccess<User = unknown> {
 }
 
 /** How one model is served. */
-export interface ModelOptions {
+export interface ModelOptions extends BalancingOptions {
   /** The name under which its instances are spawned. */
   readonly actor: string;
+}
+
+/** How the requests for a model are spread over its instances. */
+export interface BalancingOptions {
   /**
    * Open requests that this app sends to one instance. If all instances have that many, the answer
    * is 429.
@@ -115,6 +126,7 @@ export interface OpenaiLimits extends BodyLimits {
 /** The options after their check. */
 export interface Settings {
   readonly models: readonly (readonly [name: string, model: Required<ModelOptions>])[];
+  readonly discover: Required<BalancingOptions> | undefined;
   readonly limits: OpenaiLimits;
 }
 
@@ -129,20 +141,22 @@ export const OPENAI_LIMITS: OpenaiLimits = {
   maxAnswerChars: 16_777_216,
 };
 
-const hasModels = (value: unknown) => isFields(value) && Object.keys(value).length > 0;
-
 const OPENAI_OPTIONS = {
   ...APP_OPTIONS,
-  models: required(check("an object with at least one model", hasModels)),
+  models: check("an object of models", isFields),
+  discover: check("a boolean or an object", (value) => value === !!value || isFields(value)),
   allow: callback,
   limits: anything,
 } satisfies OptionTable<OpenaiOptions>;
 
-const MODEL_OPTIONS = {
-  actor: required(text),
+const BALANCING_OPTIONS = {
   maxRequestsPerInstance: withDefault(integer(1), 64),
   prefixAffinity: withDefault(boolean, false),
-} satisfies OptionTable<ModelOptions>;
+} satisfies OptionTable<BalancingOptions>;
+
+const MODEL_OPTIONS = { actor: required(text), ...BALANCING_OPTIONS } satisfies OptionTable<
+  ModelOptions
+>;
 
 /**
  * Checks the options and fills in the defaults.
@@ -151,8 +165,15 @@ const MODEL_OPTIONS = {
  * @throws {RangeError} A number is out of range.
  */
 export function settingsOf<User>(options: OpenaiOptions<User>): Settings {
-  const { models, limits } = readOptions("openai", options, OPENAI_OPTIONS);
+  const { models = {}, discover, limits } = readOptions("openai", options, OPENAI_OPTIONS);
+  if (!discover && Object.keys(models).length === 0) {
+    throw new TypeError(
+      'Cannot set option "models" of openai: expected an object with at least one model, or the option "discover"',
+    );
+  }
+  const balancing = discover === true ? {} : discover || undefined;
   return {
+    discover: balancing && readOptions('"discover"', balancing, BALANCING_OPTIONS),
     models: Object.entries(models).map(([name, model]) => [name, modelOf(name, model)]),
     limits: readLimits(OPENAI_LIMITS, limits),
   };

@@ -1,0 +1,53 @@
+/**
+ * The models that nodes offer with `serveUpstream`, as a router sees them.
+ *
+ * @module
+ */
+
+import type { ActorPath } from "../../address.ts";
+import type { ActorSystem, NamedActor } from "../../system/actor_system.ts";
+import type { ModelInstances, PathsOf } from "../model_instances.ts";
+import { offersIn } from "./offer_format.ts";
+
+/** Models that are remembered without an offer. Requests for them get 503 instead of 404. */
+const MAX_ABSENT_MODELS = 1_024;
+
+/** Reads the offers from the names of the cluster, so it needs no task and no message. */
+export class Discovery {
+  readonly #make: (id: string, pathsOf: PathsOf) => ModelInstances;
+  /** In the order in which they were last seen. */
+  readonly #models = new Map<string, ModelInstances>();
+  #actors: readonly NamedActor[] | undefined;
+  #offers: ReadonlyMap<string, readonly ActorPath[]> = new Map();
+
+  constructor(make: (id: string, pathsOf: PathsOf) => ModelInstances) {
+    this.#make = make;
+  }
+
+  /** A model that is offered, or was offered at an earlier request. */
+  find(id: string, system: ActorSystem): ModelInstances | undefined {
+    this.#update(system);
+    return this.#models.get(id);
+  }
+
+  /** The models that are offered now, sorted by id. */
+  offered(system: ActorSystem): readonly ModelInstances[] {
+    return [...this.#update(system).keys()].sort().flatMap((id) => this.#models.get(id) ?? []);
+  }
+
+  #update(system: ActorSystem): ReadonlyMap<string, readonly ActorPath[]> {
+    const actors = system.allNamedActors(); // the same array until something changes
+    if (actors === this.#actors) return this.#offers;
+    this.#actors = actors;
+    this.#offers = offersIn(actors);
+    for (const id of this.#offers.keys()) {
+      const model = this.#models.get(id) ??
+        this.#make(id, (system) => this.#update(system).get(id) ?? []);
+      this.#models.delete(id);
+      this.#models.set(id, model);
+    }
+    const excess = this.#models.size - this.#offers.size - MAX_ABSENT_MODELS;
+    for (const id of this.#models.keys().take(Math.max(0, excess))) this.#models.delete(id);
+    return this.#offers;
+  }
+}

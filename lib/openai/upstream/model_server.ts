@@ -1,0 +1,144 @@
+/**
+ * The HTTP client of one model server. Only this object has the server's key.
+ *
+ * @module
+ */
+
+import { asError } from "../../errors.ts";
+import type { ChatDelta, ChatRequest, Embeddings, EmbedOptions } from "../model.ts";
+import { type Fields, isText } from "../type_guards.ts";
+import { chatBody, deltaIn, embeddingsIn, modelIdsIn } from "./server_dialect.ts";
+import { eventReader } from "./server_events.ts";
+import { broken, reported, unavailable } from "./server_failure.ts";
+
+/** Enough for 2 048 vectors of 4 096 numbers. */
+const MAX_JSON_CHARS = 268_435_456;
+/** The rest of a longer error is not read. */
+const MAX_ERROR_CHARS = 65_536;
+
+const NOT_CONNECTED = /refused|unreachable|ENOTFOUND|EAI_AGAIN|dns error/i;
+
+/** Each method throws a failure of `server_failure.ts`, or the reason of its signal. */
+export class ModelServer {
+  /** The base URL, without a slash at the end. */
+  readonly url: string;
+  /** Rises whenever a part of an answer arrives. */
+  progress = 0;
+  readonly #apiKey: string | undefined;
+
+  constructor(url: string, apiKey: string | undefined) {
+    this.url = url;
+    this.#apiKey = apiKey;
+  }
+
+  /** The ids of the models that it serves now. */
+  async models(signal: AbortSignal): Promise<readonly string[]> {
+    return modelIdsIn(await this.#json("models", undefined, signal));
+  }
+
+  async embed(
+    input: readonly string[],
+    options: EmbedOptions,
+    signal: AbortSignal,
+  ): Promise<Embeddings> {
+    const body = { ...options, input, encoding_format: "float" };
+    return embeddingsIn(await this.#json("embeddings", body, signal));
+  }
+
+  /** Streams an answer, and throws unless it is complete. Leaving the loop ends the request. */
+  async *chat(model: string, request: ChatRequest, signal: AbortSignal): AsyncGenerator<ChatDelta> {
+    const response = await this.#send("chat/completions", chatBody(model, request), signal);
+    const eventsIn = eventReader();
+    let isComplete = false;
+    for await (const text of this.#texts(response, signal)) {
+      for (const data of eventsIn(text)) {
+        if (data === "[DONE]") {
+          if (isComplete) return;
+          continue;
+        }
+        const chunk = parsed(data);
+        const delta = deltaIn(data.includes('"error"') ? this.#withoutKey(chunk) : chunk);
+        isComplete ||= Boolean(delta.finish_reason);
+        yield delta;
+      }
+    }
+    // Ollama reports no error in a stream: it just ends it.
+    if (!isComplete) throw broken("its answer ended without a finish reason");
+  }
+
+  async #json(path: string, body: Fields | undefined, signal: AbortSignal): Promise<unknown> {
+    const text = await this.#text(await this.#send(path, body, signal), MAX_JSON_CHARS, signal);
+    if (text.length <= MAX_JSON_CHARS) return parsed(text);
+    throw broken(`its answer exceeds ${MAX_JSON_CHARS} characters`);
+  }
+
+  async #send(path: string, body: Fields | undefined, signal: AbortSignal): Promise<Response> {
+    const headers = {
+      "content-type": "application/json",
+      // These servers close idle connections within seconds. A request that meets such a close
+      // would look like a crash, and a new connection costs nothing beside inference.
+      "connection": "close",
+      ...this.#apiKey !== undefined && { authorization: `Bearer ${this.#apiKey}` },
+    };
+    const post = body && { method: "POST", body: JSON.stringify(body) };
+    // A redirect is not followed, so the key and the prompts go to this server only.
+    const response = await fetch(`${this.url}/${path}`, {
+      headers,
+      signal,
+      redirect: "manual",
+      ...post,
+    })
+      .catch((error) => Promise.reject(this.#lost(error, signal)));
+    if (response.ok) return response;
+    const text = await this.#text(response, MAX_ERROR_CHARS, signal);
+    throw reported(response.status, this.#withoutKey(parsed(text)));
+  }
+
+  /** Stops reading once the text is longer than `maxChars`. */
+  async #text(response: Response, maxChars: number, signal: AbortSignal): Promise<string> {
+    let whole = "";
+    for await (const text of this.#texts(response, signal)) {
+      if ((whole += text).length > maxChars) break;
+    }
+    return whole.slice(0, maxChars + 1);
+  }
+
+  async *#texts({ body }: Response, signal: AbortSignal): AsyncGenerator<string> {
+    const decoder = new TextDecoder();
+    try {
+      for await (const bytes of body ?? []) {
+        this.progress++;
+        yield decoder.decode(bytes, { stream: true });
+      }
+    } catch (error) {
+      throw this.#lost(error, signal);
+    }
+  }
+
+  /** The runtime's error is not kept as a cause, since it may hold the request's headers. */
+  #lost(thrown: unknown, signal: AbortSignal): unknown {
+    if (signal.aborted) return signal.reason;
+    const error = asError(thrown);
+    const { message, code = "" } = Object(error.cause ?? error);
+    const why = `the connection failed: ${this.#withoutKey(`${message} ${code}`.trim())}`;
+    return NOT_CONNECTED.test(why) ? unavailable(why) : broken(why);
+  }
+
+  /** A server or a proxy may quote the request's headers in an error. */
+  #withoutKey(value: unknown): unknown {
+    const key = this.#apiKey;
+    if (key === undefined) return value;
+    const hide = (_: string, inner: unknown) =>
+      isText(inner) ? inner.replaceAll(key, "***") : inner;
+    return JSON.parse(JSON.stringify(value), hide);
+  }
+}
+
+/** The JSON in a text, or else the text. */
+function parsed(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return text;
+  }
+}

@@ -1,0 +1,145 @@
+/**
+ * One model of one server, offered to the routers as an actor.
+ *
+ * @module
+ */
+
+import { currentContext } from "../../actor/context.ts";
+import type { ActorSystem } from "../../system/actor_system.ts";
+import { hostOf } from "../../system/services/service_host.ts";
+import { endsWithin } from "../../world/clock.ts";
+import { randomId } from "../../world/random.ts";
+import type { ChatDelta, ChatRequest, Embeddings, EmbedOptions } from "../model.ts";
+import type { ModelServer } from "./model_server.ts";
+import { offerMetadata, offerPath } from "./offer_format.ts";
+import { hasOutput } from "./server_dialect.ts";
+import { unavailable } from "./server_failure.ts";
+
+/** What the offers of one server share. */
+export interface OfferHost {
+  readonly system: ActorSystem;
+  readonly server: ModelServer;
+  /** Called when a request has failed, unless its caller gave it up. */
+  onFailure(model: string, error: unknown): void;
+}
+
+interface OpenRequest {
+  readonly end: AbortController;
+  readonly signal: AbortSignal;
+  hasBegun: boolean;
+}
+
+/**
+ * The life of the actor.
+ *
+ * Stopping an actor cuts its streams. So a withdrawn offer refuses new requests at once, and its
+ * actor stops after the last running one.
+ */
+export class Offer {
+  readonly id: string;
+  readonly #host: OfferHost;
+  readonly #path: string;
+  readonly #requests = new Set<OpenRequest>();
+  readonly #idle = Promise.withResolvers<void>();
+  #isWithdrawn = false;
+
+  constructor(id: string, host: OfferHost) {
+    this.id = id;
+    this.#host = host;
+    this.#path = offerPath(id, randomId(hostOf(host.system).random));
+  }
+
+  async start(): Promise<void> {
+    await this.#host.system.spawnClass(UpstreamModel, { name: this.#path, args: [this] });
+  }
+
+  /** Resolves when the running requests have ended, and the actor with them. */
+  async withdraw(): Promise<void> {
+    this.#isWithdrawn = true;
+    if (this.#requests.size > 0) await this.#idle.promise;
+    await this.#host.system.stop(this.#path);
+  }
+
+  /** Gives the running requests some time, and then ends them. */
+  async close(timeoutMs: number): Promise<void> {
+    const { system } = this.#host;
+    await endsWithin(hostOf(system).clock, this.withdraw(), timeoutMs);
+    await system.stop(this.#path);
+  }
+
+  /** Fails the requests that have no output yet, so that routers send them elsewhere. */
+  giveBack(reason: unknown): void {
+    for (const { end, hasBegun } of this.#requests) if (!hasBegun) end.abort(reason);
+  }
+
+  async *chat(request: ChatRequest, signal: AbortSignal): AsyncGenerator<ChatDelta> {
+    const open = this.#open(signal);
+    try {
+      for await (const delta of this.#host.server.chat(this.id, request, open.signal)) {
+        open.hasBegun ||= hasOutput(delta);
+        yield delta;
+      }
+    } catch (error) {
+      throw this.#failed(open, error);
+    } finally {
+      this.#end(open);
+    }
+  }
+
+  async embed(
+    texts: readonly string[],
+    options: EmbedOptions,
+    signal: AbortSignal,
+  ): Promise<Embeddings> {
+    const open = this.#open(signal);
+    try {
+      return await this.#host.server.embed(texts, { ...options, model: this.id }, open.signal);
+    } catch (error) {
+      throw this.#failed(open, error);
+    } finally {
+      this.#end(open);
+    }
+  }
+
+  #open(signal: AbortSignal): OpenRequest {
+    if (this.#isWithdrawn) throw unavailable("the model is withdrawn");
+    const end = new AbortController();
+    const request = { end, signal: AbortSignal.any([signal, end.signal]), hasBegun: false };
+    this.#requests.add(request);
+    return request;
+  }
+
+  #failed({ signal }: OpenRequest, error: unknown): unknown {
+    if (!signal.aborted) this.#host.onFailure(this.id, error);
+    return error;
+  }
+
+  #end(request: OpenRequest): void {
+    request.end.abort(); // on Bun, cancelling the body does not always close the connection
+    this.#requests.delete(request);
+    if (!this.#isWithdrawn || this.#requests.size > 0) return;
+    // The end of this answer has yet to leave the actor.
+    hostOf(this.#host.system).clock.defer(this.#idle.resolve);
+  }
+}
+
+/** The actor. Other nodes can call all its methods, so it has only these. */
+class UpstreamModel {
+  readonly #offer: Offer;
+
+  constructor(offer: Offer) {
+    this.#offer = offer;
+  }
+
+  chat(request: ChatRequest): AsyncGenerator<ChatDelta> {
+    return this.#offer.chat(request, currentContext().signal);
+  }
+
+  embed(texts: readonly string[], options: EmbedOptions): Promise<Embeddings> {
+    return this.#offer.embed(texts, options, currentContext().signal);
+  }
+
+  metadata(): Record<string, string> {
+    return offerMetadata(this.#offer.id);
+  }
+}

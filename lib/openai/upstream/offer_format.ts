@@ -1,0 +1,49 @@
+/**
+ * How the offer of a model appears among the names of a cluster.
+ *
+ * Each offer is an actor with a name of its own, so one node can front several servers of the same
+ * model. A name cannot hold every id, so the id is in the actor's metadata.
+ *
+ * @module
+ */
+
+import type { ActorPath } from "../../address.ts";
+import type { NamedActor } from "../../system/actor_system.ts";
+
+/** The longest id that is offered. It fits the metadata of an actor. */
+export const MAX_ID_LENGTH = 2_048;
+
+const NAMESPACE = "upstreams/";
+
+/** One value of metadata has at most 256 UTF-16 units, and must not end within a character. */
+const ID_PIECE = /.{1,128}/gsu;
+
+/** A name for one offer, in which people can recognise the model. */
+export function offerPath(id: string, unique: string): ActorPath {
+  return `${NAMESPACE}${id.replace(/\W+/g, "-").slice(-48)}-${unique.slice(0, 12)}`;
+}
+
+/** The metadata of an offer. A long id continues in `model1`, `model2` and so on. */
+export function offerMetadata(id: string): Record<string, string> {
+  return Object.fromEntries((id.match(ID_PIECE) ?? []).map((piece, at) => [keyAt(at), piece]));
+}
+
+/** The names of all offers, by the id of their model. */
+export function offersIn(actors: readonly NamedActor[]): ReadonlyMap<string, readonly ActorPath[]> {
+  const offers = new Map<string, ActorPath[]>();
+  for (const { path, instances: [first] } of actors) {
+    const id = first !== undefined && path.startsWith(NAMESPACE) ? idIn(first.metadata) : "";
+    if (id !== "") offers.set(id, [...offers.get(id) ?? [], path]);
+  }
+  return offers;
+}
+
+function idIn(metadata: Readonly<Record<string, string>>): string {
+  let id = "";
+  for (let at = 0; keyAt(at) in metadata; at++) id += metadata[keyAt(at)];
+  return id;
+}
+
+function keyAt(index: number): string {
+  return `model${index || ""}`;
+}

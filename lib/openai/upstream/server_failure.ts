@@ -1,0 +1,91 @@
+/**
+ * The failures of a model server, as they travel to a router and from there to the client.
+ *
+ * @module
+ */
+
+import { PulsingBusinessError } from "../../errors.ts";
+import { HttpError } from "../../http/http_error.ts";
+import { type Fields, isCount, isFields, isText } from "../type_guards.ts";
+
+const CODE = "upstream-failure";
+
+/** A failure of a model server, at the router. */
+export class UpstreamError extends HttpError {
+  /** Whether the server may have worked on the request. */
+  readonly hasRun: boolean;
+  /** The server's own error object, if the client gets it. */
+  readonly relayed: Fields | undefined;
+
+  constructor(cause: Error, { status, hasRun, error }: Fields) {
+    const relayed = isFields(error) ? error : undefined;
+    const known = isCount(status) && status >= 400 && status < 600 ? status : 502;
+    const [kind, message] = relayed !== undefined
+      ? ["business", cause.message] as const
+      : known === 503
+      ? ["no-instance", "Cannot take the request: the model's server is unavailable"] as const
+      : ["actor-error", "Cannot finish the answer: the model's server failed"] as const;
+    super(known, kind, message, { ...relayed === undefined && { cause } });
+    this.hasRun = hasRun === true;
+    this.relayed = relayed;
+  }
+}
+
+/** At the router: turns what an offer has thrown into an {@link UpstreamError}. Others stay. */
+export function fromUpstream(thrown: unknown): unknown {
+  const isOurs = thrown instanceof PulsingBusinessError && thrown.code === CODE;
+  return isOurs && isFields(thrown.details) ? new UpstreamError(thrown, thrown.details) : thrown;
+}
+
+/** 503: the server has not taken the request. */
+export function unavailable(why: string): Error {
+  return failure(why, { status: 503 });
+}
+
+/** 502: the server has failed, perhaps because of this request. */
+export function broken(why: string): Error {
+  return failure(why, { status: 502, hasRun: true });
+}
+
+/**
+ * The failure that a server reports with a status, or with an error event.
+ *
+ * @param status `undefined` for an event, in which vLLM and llama.cpp have it as the `code`.
+ * @param body Its JSON, or its text if that is no JSON.
+ */
+export function reported(status: number | undefined, body: unknown): Error {
+  const error = errorIn(body);
+  const { code, message } = error;
+  status ??= isCount(code) && code >= 400 ? code : 500;
+  // These bodies may quote a part of the key.
+  if (status === 401 || status === 403) {
+    return failure(`it refuses the API key with ${status}`, { status: 502 });
+  }
+  // llama.cpp answers 501 to embeddings unless it was started for them.
+  if (status >= 400 && status < 500 || status === 501) {
+    return new PulsingBusinessError(CODE, message, {
+      status: status === 501 ? 400 : status,
+      error,
+    });
+  }
+  const why = `it answers ${status}: ${message.slice(0, 500)}`;
+  return status === 503 ? unavailable(why) : broken(why);
+}
+
+/** Whether an error tells the client what is wrong with its request, or that the server is full. */
+export function isRelayed(error: unknown): boolean {
+  return error instanceof PulsingBusinessError && isFields(error.details) &&
+    "error" in error.details;
+}
+
+function failure(why: string, details: Fields): Error {
+  return new PulsingBusinessError(CODE, `Cannot use the model server: ${why}`, details);
+}
+
+/** Servers have the error in `error`, at the top level (older vLLM), or as a bare text. */
+function errorIn(body: unknown): Fields & { readonly message: string } {
+  const inner = isFields(body) ? body["error"] ?? body : body;
+  if (isFields(inner) && isText(inner["message"])) return { ...inner, message: inner["message"] };
+  const message = isText(inner) ? inner.trim() : JSON.stringify(inner);
+  return { message: message || "no reason was given" };
+}

@@ -1,0 +1,176 @@
+/**
+ * Keeps the offers of a node equal to the models that its server lists.
+ *
+ * @module
+ */
+
+import { asError } from "../../errors.ts";
+import { hostOf, type ServiceHost } from "../../system/services/service_host.ts";
+import { sleep } from "../../world/clock.ts";
+import { RateLimitedWarnings } from "../../world/rate_limited_warnings.ts";
+import { ModelServer } from "./model_server.ts";
+import { Offer, type OfferHost } from "./offer.ts";
+import { isRelayed, unavailable } from "./server_failure.ts";
+import type { Upstream, UpstreamSettings, UpstreamStatus } from "./upstream_options.ts";
+
+/** The shortest pause between two checks, however many requests fail. */
+const LEAST_PAUSE_MS = 50;
+
+/** Checks the server at intervals, and soon after each failed request. */
+export class ServerWatch implements Upstream {
+  readonly #settings: UpstreamSettings;
+  readonly #host: ServiceHost;
+  readonly #offerHost: OfferHost;
+  readonly #warnings: RateLimitedWarnings;
+  readonly #offers = new Map<string, Offer>();
+  /** Withdrawn offers that still finish answers. */
+  readonly #leaving = new Set<Offer>();
+  readonly #stop = new AbortController();
+  readonly #ended: AbortSignal;
+  #doubt = new AbortController();
+  #status: UpstreamStatus | undefined;
+  #watching: Promise<void> = Promise.resolve();
+
+  constructor(settings: UpstreamSettings) {
+    const { system, url, apiKey } = settings;
+    const host = this.#host = hostOf(system).inRoom("http");
+    this.#settings = settings;
+    this.#warnings = new RateLimitedWarnings(host.clock, host.logger);
+    this.#ended = AbortSignal.any([this.#stop.signal, host.draining]);
+    const onFailure = (model: string, error: unknown) => this.#onFailure(model, error);
+    this.#offerHost = { system, server: new ModelServer(url, apiKey), onFailure };
+  }
+
+  get models(): readonly string[] {
+    return [...this.#offers.keys()];
+  }
+
+  get problem(): string | undefined {
+    return this.#status?.problem;
+  }
+
+  /** Resolves after the first check. If it rejects, nothing is left. */
+  async start(): Promise<void> {
+    const { signal = this.#ended } = this.#settings;
+    try {
+      await this.#check(AbortSignal.any([signal, this.#ended]));
+    } catch (error) {
+      await this.stop();
+      throw error;
+    }
+    this.#watching = this.#watch();
+  }
+
+  async stop(): Promise<void> {
+    this.#stop.abort();
+    await this.#watching;
+    this.models.forEach((id) => this.#withdraw(id));
+    const { shutdownTimeoutMs } = this.#host.limits;
+    await Promise.all([...this.#leaving].map((offer) => offer.close(shutdownTimeoutMs)));
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.stop();
+  }
+
+  async #watch(): Promise<void> {
+    const { clock } = this.#host;
+    const { checkIntervalMs, url } = this.#settings;
+    while (!this.#ended.aborted) {
+      try {
+        await sleep(clock, Math.min(LEAST_PAUSE_MS, checkIntervalMs), this.#ended);
+        await this.#pause(checkIntervalMs - LEAST_PAUSE_MS);
+        await this.#check(this.#ended);
+      } catch (error) {
+        if (this.#ended.aborted) return;
+        this.#warnings.warn("offer", "cannot offer the models of a server", { url, error });
+      }
+    }
+  }
+
+  /** Ends early if a request has failed since the last check began. */
+  async #pause(delayMs: number): Promise<void> {
+    using either = linked(this.#ended, this.#doubt);
+    await sleep(this.#host.clock, delayMs, either.signal).catch(() => {}); // see the next check
+    this.#doubt = new AbortController();
+  }
+
+  async #check(signal: AbortSignal): Promise<void> {
+    signal.throwIfAborted();
+    const found = await this.#ask(signal);
+    signal.throwIfAborted();
+    if (found === undefined) return;
+    for (const id of this.models) if (!found.models.includes(id)) this.#withdraw(id);
+    for (const id of found.models) {
+      if (this.#offers.has(id)) continue;
+      const offer = new Offer(id, this.#offerHost);
+      await offer.start();
+      this.#offers.set(id, offer);
+    }
+    this.#report({ models: this.models, problem: found.problem });
+  }
+
+  /** `undefined` if the server is too busy to answer the check, but still sends other answers. */
+  async #ask(signal: AbortSignal): Promise<UpstreamStatus | undefined> {
+    const { server } = this.#offerHost;
+    const { checkTimeoutMs } = this.#settings;
+    const [progress, late] = [server.progress, new AbortController()];
+    const expire = () => late.abort(unavailable(`it has been silent for ${checkTimeoutMs} ms`));
+    const timer = this.#host.clock.setTimer(expire, checkTimeoutMs);
+    using either = linked(signal, late);
+    try {
+      const models = await server.models(either.signal);
+      return { models, problem: models.length > 0 ? undefined : "The server lists no model" };
+    } catch (error) {
+      if (late.signal.aborted && !signal.aborted) {
+        if (server.progress > progress) return undefined;
+        for (const offer of [...this.#offers.values(), ...this.#leaving]) offer.giveBack(error);
+      }
+      const { message } = asError(error);
+      const problem = isRelayed(error) ? `Cannot list the server's models: ${message}` : message;
+      return { models: [], problem: problem.slice(0, 1_000) };
+    } finally {
+      timer.cancel();
+    }
+  }
+
+  #withdraw(id: string): void {
+    const offer = this.#offers.get(id);
+    if (offer === undefined) return;
+    this.#offers.delete(id);
+    this.#leaving.add(offer);
+    void offer.withdraw().then(() => this.#leaving.delete(offer));
+  }
+
+  #report(status: UpstreamStatus): void {
+    if (JSON.stringify(status) === JSON.stringify(this.#status)) return;
+    this.#status = status;
+    const { url, onChange } = this.#settings;
+    const { logger } = this.#host;
+    const { models, problem } = status;
+    if (problem === undefined) logger.info("offering the models of a server", { url, models });
+    else logger.warn("offering no model until the server is ready", { url, problem });
+    onChange?.(status);
+  }
+
+  #onFailure(model: string, error: unknown): void {
+    this.#doubt.abort();
+    if (isRelayed(error)) return;
+    const fields = { url: this.#settings.url, model, problem: asError(error).message };
+    this.#warnings.warn("request", "a request to the model server failed", fields);
+  }
+}
+
+/** Aborts a controller with a signal. `AbortSignal.any` would grow that long-lived signal. */
+function linked(
+  signal: AbortSignal,
+  controller: AbortController,
+): Disposable & { signal: AbortSignal } {
+  const abort = () => controller.abort(signal.reason);
+  signal.addEventListener("abort", abort);
+  if (signal.aborted) abort();
+  return {
+    signal: controller.signal,
+    [Symbol.dispose]: () => signal.removeEventListener("abort", abort),
+  };
+}

@@ -1,0 +1,118 @@
+/**
+ * The options and the result of `serveUpstream`.
+ *
+ * @module
+ */
+
+import { APP_OPTIONS } from "../../http/http_app.ts";
+import {
+  abortSignal,
+  callback,
+  check,
+  isText,
+  type OptionTable,
+  positive,
+  readOptions,
+  required,
+  secret,
+  withDefault,
+} from "../../options.ts";
+import type { ActorSystem } from "../../system/actor_system.ts";
+import { getSystem } from "../../system/global.ts";
+
+/** Options of `serveUpstream`. */
+export interface UpstreamOptions {
+  /** The server's base URL, such as `http://127.0.0.1:8080/v1`. Without a path, `/v1` is added. */
+  readonly url: string | URL;
+  /** The server's key. It is sent to that server as a bearer token, and nowhere else. */
+  readonly apiKey?: string | undefined;
+  /**
+   * The node that offers the models.
+   *
+   * @default the global system
+   */
+  readonly system?: ActorSystem | undefined;
+  /**
+   * Milliseconds between two requests for the server's list of models. A failed request for an
+   * answer brings the next one forward.
+   *
+   * @default 2_000
+   */
+  readonly checkIntervalMs?: number;
+  /**
+   * Milliseconds that the server has for that list. If it sends nothing at all in this time, its
+   * models are withdrawn, and the requests that it has not begun go to other instances.
+   *
+   * @default 10_000
+   */
+  readonly checkTimeoutMs?: number;
+  /** Called after the first check, and whenever a check changes the status. */
+  readonly onChange?: (status: UpstreamStatus) => void;
+  /** Ends the wait for the first check. It has no effect after that. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** What a node offers of its model server. */
+export interface UpstreamStatus {
+  /** The ids of the models that are offered now. */
+  readonly models: readonly string[];
+  /** Why the last check found no model; `undefined` if it found some. */
+  readonly problem: string | undefined;
+}
+
+/** A model server whose models a node offers. Its fields follow the server. */
+export interface Upstream extends UpstreamStatus, AsyncDisposable {
+  /**
+   * Withdraws the models for good. Running answers have `limits.shutdownTimeoutMs` of the node to
+   * finish. Disposing does the same.
+   */
+  stop(): Promise<void>;
+}
+
+/** The options after their check. */
+export interface UpstreamSettings extends UpstreamOptions {
+  readonly url: string;
+  readonly system: ActorSystem;
+  readonly checkIntervalMs: number;
+  readonly checkTimeoutMs: number;
+}
+
+const BASE_URL = 'an http or https URL such as "http://127.0.0.1:8080/v1", ' +
+  "without a user, a password or a query";
+
+// Both may hold a key, so a wrong value stays out of the error.
+const UPSTREAM_OPTIONS = {
+  url: required(secret(check(BASE_URL, isBaseUrl))),
+  apiKey: secret(check("visible ASCII characters, without spaces", isKey)),
+  system: APP_OPTIONS.system,
+  checkIntervalMs: withDefault(positive, 2_000),
+  checkTimeoutMs: withDefault(positive, 10_000),
+  onChange: callback,
+  signal: abortSignal,
+} satisfies OptionTable<UpstreamOptions>;
+
+/**
+ * Checks the options and fills in the defaults.
+ *
+ * @throws {TypeError} An option is unknown or malformed.
+ * @throws {RangeError} A number is out of range.
+ */
+export function upstreamSettingsOf(options: UpstreamOptions): UpstreamSettings {
+  const { url, system = getSystem(), ...rest } = readOptions(
+    "the upstream",
+    options,
+    UPSTREAM_OPTIONS,
+  );
+  const { origin, pathname } = new URL(url);
+  return { ...rest, system, url: origin + (pathname.replace(/\/+$/, "") || "/v1") };
+}
+
+function isBaseUrl(value: unknown): boolean {
+  const url = isText(value) || value instanceof URL ? URL.parse(value) : null;
+  return url !== null && /^https?:$/.test(url.protocol) &&
+    url.username + url.password + url.search === "";
+}
+
+function isKey(value: unknown): boolean {
+  return isText(value) && /^[!-~]+$/.test(value);
+}
