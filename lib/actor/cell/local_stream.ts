@@ -27,6 +27,8 @@ export class LocalStream implements StreamSource<unknown> {
   readonly #next = () => this.#iterator.next();
   readonly #end = new StreamEnd();
   #isOver = false;
+  /** Whether the producer runs right now, before its request has become `#lastStep`. */
+  #isRequesting = false;
   #failure: Error | undefined = undefined;
   #closing: Promise<void> | undefined = undefined;
   /** Settles the read that waits for the producer. */
@@ -82,7 +84,7 @@ export class LocalStream implements StreamSource<unknown> {
    */
   pushWhile(take: (item: unknown) => boolean): Promise<Step> {
     if (this.#isOver) return Promise.resolve(this.#last());
-    return this.#unlessClosed(runAcrossTurns(this.#envelope, async () => {
+    return this.#unlessClosed(this.#request(async () => {
       for (;;) {
         const step = await this.#iterator.next();
         if (this.#isOver || step.done || !take(step.value) || this.#isOver) return step;
@@ -121,23 +123,30 @@ export class LocalStream implements StreamSource<unknown> {
    */
   #request<R>(request: () => R | PromiseLike<R>): R | PromiseLike<R> {
     const busy = this.#isAsyncGenerator ? this.#lastStep : undefined;
-    return runAcrossTurns(this.#envelope, busy ? () => busy.then(request, request) : request);
+    this.#isRequesting = true;
+    try {
+      return runAcrossTurns(this.#envelope, busy ? () => busy.then(request, request) : request);
+    } finally {
+      this.#isRequesting = false;
+    }
   }
 
   /** Waits for an item or for the end of the stream. */
-  #unlessClosed(step: PromiseLike<IteratorResult<unknown>>): Promise<Step> {
+  #unlessClosed(
+    step: IteratorResult<unknown> | PromiseLike<IteratorResult<unknown>>,
+  ): Promise<Step> {
     return new Promise((resolve, reject) => {
       this.#endWait = resolve;
-      this.#lastStep = step;
-      Promise.resolve(step).then((result) => {
-        this.#answered(step);
+      const answer = this.#lastStep = Promise.resolve(step);
+      answer.then((result) => {
+        this.#answered(answer);
         try {
           resolve(this.#produced(result));
         } catch (error) {
           reject(this.#failed(error)); // the iterator gave no object
         }
       }, (error) => {
-        this.#answered(step);
+        this.#answered(answer);
         if (!this.#isOver) return reject(this.#failed(error));
         logLateFailure(this.#cell, this.#envelope, error);
         reject(asActorError(error, this.#cell.label));
@@ -145,7 +154,7 @@ export class LocalStream implements StreamSource<unknown> {
     });
   }
 
-  #answered(step: PromiseLike<unknown>): void {
+  #answered(step: Promise<unknown>): void {
     if (step === this.#lastStep) this.#endWait = this.#lastStep = undefined;
   }
 
@@ -194,7 +203,8 @@ export class LocalStream implements StreamSource<unknown> {
 
   async #runFinally(): Promise<void> {
     try {
-      if (this.#isAsyncGenerator) await undefined; // its own code may have cancelled it just now
+      // Only if its own code has cancelled it: else a call behind the cancel would overtake this.
+      if (this.#isRequesting) await undefined;
       await this.#request(() => this.#iterator.return?.());
       if (this.#failure === undefined) this.#runner.handledMessage(this.#envelope);
     } catch (error) {

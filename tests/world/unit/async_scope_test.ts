@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { AsyncLocalStorage } from "node:async_hooks";
 import { AsyncScope, isUsableSlot } from "../../../lib/world/async_scope.ts";
-import { runtime, test } from "../../harness.ts";
+import { test } from "../../harness.ts";
 
 const LATER: Readonly<Record<string, (callback: () => void) => unknown>> = {
   "then": (callback) => Promise.resolve().then(callback),
@@ -49,7 +49,7 @@ test("isUsableSlot: refuses a slot that is gone, or that AsyncLocalStorage does 
   for (const slot of [{}, apart]) assert.equal(isUsableSlot(slot as never), false);
 });
 
-if (runtime === "deno") {
+if ("Deno" in globalThis) {
   test("isUsableSlot: accepts that of this Deno, without which local calls take thrice as long", () => {
     const deno = Reflect.get(Object(globalThis), "Deno");
     assert.ok(isUsableSlot(Reflect.get(deno, Reflect.get(deno, "internal")).core));
