@@ -9,7 +9,6 @@
 
 import type { Transport } from "../lib/contracts/transport.ts";
 import { LateModule } from "../lib/world/late_module.ts";
-import { loadCertifier } from "./sockets/certifier_loader.ts";
 
 /** A system without an address needs no sockets, and `node:net` is slow to load. */
 const sockets = new LateModule(() => import("./tcp_sockets.ts"));
@@ -33,7 +32,7 @@ const sockets = new LateModule(() => import("./tcp_sockets.ts"));
 export function tcp(): Transport {
   return {
     name: "tcp",
-    loadCertifier,
+    loadCertifier: async () => await (sockets.loaded ?? await sockets.load()).loadCertifier(),
     listen: async (options) => await (sockets.loaded ?? await sockets.load()).listen(options),
     dial: async (...dial) => await (sockets.loaded ?? await sockets.load()).dial(...dial),
     lookup: async (...name) => await (sockets.loaded ?? await sockets.load()).lookup(...name),

@@ -11,6 +11,7 @@ import { dialSocket } from "./sockets/connect.ts";
 import { SocketConnection } from "./sockets/socket_connection.ts";
 
 export { listenOnSharedPort as listen } from "./port/listener.ts";
+export { loadCertifier } from "./sockets/certifier_loader.ts";
 export { lookupAddresses as lookup } from "./sockets/lookup.ts";
 
 const loadClient = () => loadOutsideCalls(() => import("./websockets/websocket_client.ts"));

@@ -10,7 +10,7 @@ import type { DeadLetter } from "../actor/dead_letters.ts";
 import type { NodeId } from "../address.ts";
 import { isPulsingError } from "../errors.ts";
 import { type Clock, systemClock } from "../world/clock.ts";
-import type { Environment } from "../world/environment.ts";
+import { type Environment, settingOf } from "../world/environment.ts";
 import {
   consoleLogger,
   formatValue,
@@ -64,7 +64,7 @@ export function jsonLogger(levels: LogLevels = variableLevels()): Logger {
  * @throws {TypeError} One of them is malformed.
  */
 export function variableLogger(environment: Environment): Logger {
-  const format = environment.get("PULSING_LOG_FORMAT")?.trim() || "text";
+  const format = settingOf(environment, "PULSING_LOG_FORMAT").toLowerCase() || "text";
   if (format === "text") return consoleLogger(variableLevels(environment));
   if (format === "json") return jsonLogger(variableLevels(environment));
   throw new TypeError(`Cannot use PULSING_LOG_FORMAT with "${format}": expected "text" or "json"`);

@@ -7,6 +7,8 @@
  */
 
 import { AsyncLocalStorage } from "node:async_hooks";
+import { PulsingRuntimeError } from "../errors.ts";
+import { isOutOfFiles, oldRuntimeError, OUT_OF_FILES } from "./runtime.ts";
 
 type Storage<T> = Pick<AsyncLocalStorage<T>, "enterWith" | "getStore"> & {
   run<A extends unknown[], R>(value: T, body: (...args: A) => R, ...args: A): R;
@@ -28,13 +30,25 @@ const loading = new Set<Promise<unknown>>();
  * within a call, events of unrelated sockets run in the scope of that call.
  *
  * @param load Calls `import()`.
+ * @throws {PulsingRuntimeError} kind `"unsupported"`: the runtime is too old for the module; kind
+ * `"limit-exceeded"`: the process has too many open files.
  */
 export function loadOutsideCalls<M>(load: () => Promise<M>): Promise<M> {
-  const loaded = outside(load);
+  const loaded = outside(load).catch(explain);
   const forget = () => void loading.delete(loaded);
   loading.add(loaded);
   loaded.then(forget, forget);
   return loaded;
+}
+
+function explain(error: unknown): never {
+  if (isOutOfFiles(error)) {
+    const message = `Cannot load a part of the package: ${OUT_OF_FILES}`;
+    throw new PulsingRuntimeError(message, { kind: "limit-exceeded", cause: error });
+  }
+  const [lacking] = /\bnode:\w+/.exec(String(error)) ?? [];
+  if (lacking === undefined && !(error instanceof SyntaxError)) throw error;
+  throw oldRuntimeError(`load ${lacking ?? "a part of the package"}`) ?? error;
 }
 
 /** Resolves when the imports under way have ended, if any is. Simulated time waits for that. */

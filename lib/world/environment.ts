@@ -4,6 +4,8 @@
  * @module
  */
 
+import { isGranted } from "./runtime.ts";
+
 /** A source of environment variables. A `Map` of texts is one. */
 export interface Environment {
   /**
@@ -12,15 +14,6 @@ export interface Environment {
    * @returns `undefined` if it is not set, or the process may not read it.
    */
   get(name: string): string | undefined;
-}
-
-interface DenoEnvironment {
-  readonly env: Environment;
-  readonly permissions: {
-    querySync(
-      what: { readonly name: "env"; readonly variable: string },
-    ): { readonly state: string };
-  };
 }
 
 interface ProcessEnvironment {
@@ -34,15 +27,30 @@ interface ProcessEnvironment {
  */
 export const systemEnvironment: Environment = { get: readVariable };
 
+/** Reads a setting as people type it, without blanks or quotes around it; `""` if it is not set. */
+export function settingOf(environment: Environment, name: string): string {
+  // The shell removes quotes, but `docker run --env-file` and `set` on Windows keep them.
+  return environment.get(name)?.trim().replace(/^(["'])([^"']*)\1$/, "$2").trim() ?? "";
+}
+
+/** Whether Deno hides a variable, so that it may be set although `get` finds nothing. */
+export function isHidden(environment: Environment, variable: string): boolean {
+  return environment === systemEnvironment && !isGranted({ name: "env", variable });
+}
+
+/** Ends the message of an error about a variable that seems not to be set. */
+export function hintIfHidden(environment: Environment, variable: string): string {
+  return isHidden(environment, variable) ? `; Deno hides ${variable} without --allow-env` : "";
+}
+
 function readVariable(name: string): string | undefined {
   // Deno and Bun have these globals; a browser has neither.
   const globals = globalThis as {
-    readonly Deno?: DenoEnvironment;
+    readonly Deno?: { readonly env: Environment };
     readonly process?: ProcessEnvironment;
   };
   // On Deno, just reading `process` loads its code, which takes many milliseconds.
   const deno = globals.Deno;
   if (deno === undefined) return globals.process?.env[name];
-  const { state } = deno.permissions.querySync({ name: "env", variable: name });
-  return state === "granted" ? deno.env.get(name) : undefined;
+  return isGranted({ name: "env", variable: name }) ? deno.env.get(name) : undefined;
 }

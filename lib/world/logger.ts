@@ -5,7 +5,7 @@
 import { errorClassName } from "../errors.ts";
 import { escapeControls } from "./text_escaping.ts";
 import { placeOf } from "./thrown_place.ts";
-import { type Environment, systemEnvironment } from "./environment.ts";
+import { type Environment, settingOf, systemEnvironment } from "./environment.ts";
 
 /**
  * Details of a log entry; a logger can print them as JSON.
@@ -96,7 +96,7 @@ export function consoleLogger(levels: LogLevels = variableLevels()): Logger {
 
 /** Reads `PULSING_LOG`. */
 export function variableLevels(environment: Environment = systemEnvironment): LogLevels {
-  return (environment.get("PULSING_LOG")?.trim() || "warn") as LogLevels; // loggers check them
+  return (settingOf(environment, "PULSING_LOG") || "warn") as LogLevels; // loggers check them
 }
 
 /** Creates a logger that writes the entries of some levels to the standard error stream. */

@@ -5,11 +5,7 @@
  */
 
 import process from "node:process";
-
-/** The permissions API of Deno. */
-interface Permissions {
-  querySync(wanted: { name: "sys"; kind: "networkInterfaces" }): { readonly state: string };
-}
+import { isGranted } from "./runtime.ts";
 
 /**
  * Finds the IPv4 address of the interface that has an IPv6 address.
@@ -18,9 +14,7 @@ interface Permissions {
  */
 export function ipv4Beside(ipv6: string): string | undefined {
   const [host] = ipv6.split("%"); // without the zone, which is a name on the other machine
-  const { Deno: deno } = globalThis as { readonly Deno?: { readonly permissions: Permissions } };
-  const permission = deno?.permissions.querySync({ name: "sys", kind: "networkInterfaces" });
-  if (permission !== undefined && permission.state !== "granted") return undefined;
+  if (!isGranted({ name: "sys", kind: "networkInterfaces" })) return undefined;
   try {
     return Object.values(process.getBuiltinModule("node:os").networkInterfaces())
       .find((addresses) => addresses?.some(({ address }) => address === host))

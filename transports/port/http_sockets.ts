@@ -9,6 +9,7 @@ import type { Duplex } from "node:stream";
 import { loadOutsideCalls } from "../../lib/world/async_scope.ts";
 import type { Trust } from "../../lib/contracts/tls_credentials.ts";
 import type { ListenOptions } from "../../lib/contracts/transport.ts";
+import { checkHandOver } from "./hand_over.ts";
 import { fail } from "./refusal.ts";
 import type { WebServer } from "./web_server.ts";
 
@@ -52,6 +53,7 @@ export class HttpSockets {
   }
 
   async #load(): Promise<WebServer> {
+    checkHandOver("node:http");
     const { serveWeb } = await loadOutsideCalls(() => import("./web_server.ts"));
     return this.#server ??= serveWeb(this.#options, (socket) => this.#known.get(socket));
   }

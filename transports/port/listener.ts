@@ -19,12 +19,16 @@ import { formatHostPort, parseHostPort } from "../../lib/address.ts";
 import { asError, PulsingRuntimeError } from "../../lib/errors.ts";
 import { PendingConnections } from "../../lib/pending_connections.ts";
 import type { Listener, ListenOptions } from "../../lib/contracts/transport.ts";
+import { checkPermission, isOutOfFiles, reasonOf } from "../../lib/world/runtime.ts";
+import { checkHandOver } from "./hand_over.ts";
 import { HttpSockets } from "./http_sockets.ts";
 import { IncomingSockets } from "./incoming_sockets.ts";
 import { lookupAddresses } from "../sockets/lookup.ts";
 
 /** Listens for nodes and HTTP on one port; see {@link Transport.listen}. */
 export async function listenOnSharedPort(options: ListenOptions): Promise<Listener> {
+  if (options.credentials !== undefined) checkHandOver("node:tls");
+  if (options.application !== undefined) checkHandOver("node:http");
   const pending = new PendingConnections(options.maxPending ?? Infinity);
   const httpSockets = new HttpSockets(options);
   const incomingSockets = new IncomingSockets(options, httpSockets);
@@ -35,6 +39,9 @@ export async function listenOnSharedPort(options: ListenOptions): Promise<Listen
     incomingSockets.take(socket, remoteAddress, remove);
   });
   await bind(server, options.address);
+  server.on("error", (cause) => {
+    options.onUnserved?.(new Error(`Cannot accept a connection: ${reasonOf(cause)}`, { cause }));
+  });
   const { host } = parseHostPort(options.address);
   const bound = server.address();
   const port = typeof bound === "object" && bound !== null ? bound.port : 0;
@@ -50,37 +57,24 @@ export async function listenOnSharedPort(options: ListenOptions): Promise<Listen
   return { address, close: closeOnce, [Symbol.asyncDispose]: closeOnce };
 }
 
-/** The permissions API of Deno. */
-interface Permissions {
-  request(wanted: { name: "net"; host: string }): Promise<{ readonly state: string }>;
-}
-
 async function bind(server: Server, address: string): Promise<void> {
   try {
     const [found = address] = await lookupAddresses(address);
-    if (await mayListen(found)) return await listen(server, found);
+    // Deno 2.9.6 throws an error that cannot be caught if `node:net` may not listen.
+    checkPermission({ name: "net", host: found });
+    await listen(server, found);
   } catch (thrown) {
     const cause = asError(thrown);
     // Only errors of the operating system have a code.
-    const advice = "code" in cause ? ", choose another address or port 0" : "";
-    throw new PulsingRuntimeError(`Cannot listen on ${address}: ${cause.message}${advice}`, {
+    const advice = "code" in cause && !isOutOfFiles(cause)
+      ? ", choose another address or port 0"
+      : "";
+    throw new PulsingRuntimeError(`Cannot listen on ${address}: ${reasonOf(cause)}${advice}`, {
       kind: "listen-failed",
       address,
       cause,
     });
   }
-  const text = `Cannot listen on ${address}: Deno does not allow it, run again with --allow-net`;
-  throw new PulsingRuntimeError(text, { kind: "listen-failed", address });
-}
-
-/**
- * Asks first, because Deno 2.9.6 throws an error that cannot be caught if `node:net` may not
- * listen.
- */
-async function mayListen(host: string): Promise<boolean> {
-  const { Deno: deno } = globalThis as { readonly Deno?: { readonly permissions: Permissions } };
-  const answer = await deno?.permissions.request({ name: "net", host });
-  return answer === undefined || answer.state === "granted";
 }
 
 function listen(server: Server, address: string): Promise<void> {
@@ -89,7 +83,6 @@ function listen(server: Server, address: string): Promise<void> {
     server.once("error", reject);
     server.listen(port, host, () => {
       server.off("error", reject);
-      server.on("error", () => {}); // each socket reports its own errors
       resolve();
     });
   });

@@ -9,7 +9,7 @@ import { parseHostPort } from "../../lib/address.ts";
 import { loadOutsideCalls } from "../../lib/world/async_scope.ts";
 import type { Trust } from "../../lib/contracts/tls_credentials.ts";
 import type { DialOptions } from "../../lib/contracts/transport.ts";
-import { unreachable } from "./unreachable.ts";
+import { checkDial, unreachable } from "./unreachable.ts";
 
 /** A connected socket, and how far the certificate of the other end is trusted, if it has TLS. */
 export interface Dialled {
@@ -36,6 +36,7 @@ function connectTo(address: string, signal: AbortSignal | undefined): Promise<So
   return new Promise((resolve, reject) => {
     if (signal?.aborted) return reject(signal.reason);
     const { host, port } = parseHostPort(address);
+    checkDial(address);
     // With this option, the next address is tried while the first one does not answer.
     const socket: Socket = connect({ host, port, autoSelectFamily: true });
     socket.setNoDelay(true);

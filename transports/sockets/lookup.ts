@@ -9,6 +9,7 @@ import { isIP } from "node:net";
 import { formatHostPort, parseHostPort } from "../../lib/address.ts";
 import { asError, PulsingRuntimeError } from "../../lib/errors.ts";
 import type { DialOptions } from "../../lib/contracts/transport.ts";
+import { checkPermission, reasonOf } from "../../lib/world/runtime.ts";
 
 /**
  * Implements {@link Transport.lookup} with the resolver of the machine, which reads its hosts file.
@@ -20,9 +21,14 @@ export async function lookupAddresses(
   signal?.throwIfAborted();
   const { host, port } = parseHostPort(address);
   if (isIP(host) !== 0) return [formatHostPort({ host, port })];
-  const records = await abortable(address, lookup(host, { all: true }), signal);
+  const records = await abortable(address, recordsOf(host), signal);
   // Some resolvers return an address once for each type of socket.
   return [...new Set(records.map((record) => formatHostPort({ host: record.address, port })))];
+}
+
+async function recordsOf(host: string): Promise<readonly { readonly address: string }[]> {
+  checkPermission({ name: "net", host }); // Deno would only say "EPERM"
+  return await lookup(host, { all: true });
 }
 
 /** Rejects when the signal aborts; the lookup itself goes on, since the runtimes cannot stop it. */
@@ -36,7 +42,7 @@ function abortable<T>(address: string, looking: Promise<T>, signal?: AbortSignal
 }
 
 function unknown(address: string, cause: Error): PulsingRuntimeError {
-  return new PulsingRuntimeError(`Cannot look up ${address}: ${cause.message}`, {
+  return new PulsingRuntimeError(`Cannot look up ${address}: ${reasonOf(cause)}`, {
     kind: "node-unreachable",
     retryable: true,
     address,

@@ -21,6 +21,7 @@ import {
 import { asError, PulsingRuntimeError } from "../../lib/errors.ts";
 import { unreachable } from "./unreachable.ts";
 import { toHex } from "../../lib/world/hex.ts";
+import { oldRuntimeError } from "../../lib/world/runtime.ts";
 
 /** The application protocol of nodes. */
 const PULSING_ALPN = "pulsing/1";
@@ -169,7 +170,9 @@ function failure(address: string, cause: Error): PulsingRuntimeError {
 }
 
 function notPulsing(address: string, cause?: Error): PulsingRuntimeError {
-  return new PulsingRuntimeError(
+  // Before Bun 1.4 this is how every dial with a passphrase ends.
+  const tooOld = "Bun" in globalThis ? oldRuntimeError("link with a passphrase") : undefined;
+  return tooOld ?? new PulsingRuntimeError(
     `Cannot link to ${address}: it is not a Pulsing node that speaks TLS; if it is a proxy that ` +
       'ends TLS or speaks HTTP, give the address as "wss://host/path" or "ws://host/path"',
     { kind: "handshake-failed", address, ...(cause && { cause }) },

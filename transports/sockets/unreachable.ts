@@ -4,11 +4,21 @@
  * @module
  */
 
-import { PulsingRuntimeError } from "../../lib/errors.ts";
+import { asError, PulsingRuntimeError } from "../../lib/errors.ts";
+import { checkPermission, reasonOf } from "../../lib/world/runtime.ts";
+
+/** @throws The error of a dial, if Deno does not allow a connection to `host`. */
+export function checkDial(address: string, host: string = address): void {
+  try {
+    checkPermission({ name: "net", host });
+  } catch (cause) {
+    throw unreachable(address, asError(cause));
+  }
+}
 
 /** Makes the error for a node that cannot be reached. */
 export function unreachable(address: string, cause: Error): PulsingRuntimeError {
-  return new PulsingRuntimeError(`Cannot reach node at ${address}: ${cause.message}`, {
+  return new PulsingRuntimeError(`Cannot reach node at ${address}: ${reasonOf(cause)}`, {
     kind: "node-unreachable",
     retryable: true,
     address,

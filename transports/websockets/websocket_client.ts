@@ -11,6 +11,7 @@ import { loadOutsideCalls } from "../../lib/world/async_scope.ts";
 import type { Connection, DialOptions } from "../../lib/contracts/transport.ts";
 import { type Dialled, dialSocket } from "../sockets/connect.ts";
 import { SocketConnection } from "../sockets/socket_connection.ts";
+import { checkDial } from "../sockets/unreachable.ts";
 import { upgradeFailure } from "./upgrade_failure.ts";
 import { tunnelOf } from "./websocket_tunnel.ts";
 import { WebSocketConnection } from "./websocket_connection.ts";
@@ -59,7 +60,10 @@ function upgrade(
     };
     if (signal?.aborted) return fail(signal.reason);
     if (!isNodeUrl(address)) parseHostPort(address);
-    const socket: WebSocketLike = new ws.WebSocket(upgradeUrlOf(address), {
+    const url = upgradeUrlOf(address);
+    const { hostname, port, protocol } = new URL(url);
+    checkDial(address, `${hostname}:${port || (protocol === "wss:" ? 443 : 80)}`);
+    const socket: WebSocketLike = new ws.WebSocket(url, {
       perMessageDeflate: false,
       maxPayload: MAX_PAYLOAD_BYTES,
       ...(dialled && { createConnection: () => dialled.socket }),

@@ -7,6 +7,7 @@
 import type { IncomingMessage } from "node:http";
 import type { Duplex } from "node:stream";
 import { loadOutsideCalls } from "../../lib/world/async_scope.ts";
+import { checkPermission } from "../../lib/world/runtime.ts";
 
 /**
  * The longest WebSocket message in bytes; longer writes are sent as several messages.
@@ -65,6 +66,7 @@ export interface WsLibrary {
  * Loads `ws` when it is needed: it reads environment variables, for which Deno needs permission.
  */
 export async function loadWs(): Promise<WsLibrary> {
+  checkPermission({ name: "env", variable: "WS_NO_BUFFER_UTIL" });
   // @ts-ignore -- the package has no types
   const library: unknown = await loadOutsideCalls(() => import("ws"));
   return library as WsLibrary;

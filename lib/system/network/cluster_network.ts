@@ -22,10 +22,14 @@ import {
 import type { LocalNode } from "../node/local_node.ts";
 import { nodeLinksHost } from "../node/node_links_host.ts";
 import type { SystemOptions } from "../options/system_options.ts";
+import { isHidden } from "../../world/environment.ts";
 import { inRoom } from "../../world/logger.ts";
 import type { NodeBasics } from "../../actor/cell/cell_node.ts";
 
 export { createAuthentication } from "../node/authentication.ts";
+
+/** The variables that decide who reaches a node, and whom it reaches. */
+const VARIABLES = ["PASSPHRASE", "METRICS_TOKEN", "ADDR", "ADVERTISE", "SEEDS"];
 
 /** Listens, joins, and keeps the node linked to the other members. */
 export class ClusterNetwork implements Network {
@@ -65,7 +69,7 @@ export class ClusterNetwork implements Network {
   }
 
   async listen(readiness: () => Readiness): Promise<void> {
-    const { addr, advertise, limits, http } = this.#options;
+    const { addr, advertise, limits, http, environment, logger } = this.#options;
     if (addr === undefined) return;
     const { node, links, cluster, host: { transport, certificates } } = this;
     // Made before it is needed: a failure is to fail the start, not the first link.
@@ -82,6 +86,12 @@ export class ClusterNetwork implements Network {
       ...(certificates && { credentials: () => certificates.current() }),
       maxPending: limits.maxHandshakes,
     });
+    if (VARIABLES.some((name) => isHidden(environment, `PULSING_${name}`))) {
+      logger.warn(
+        "Deno hides PULSING_* variables, so a passphrase or token in them is ignored: " +
+          "run with --allow-env or --allow-env='PULSING_*'",
+      );
+    }
     node.address = advertise ?? listener.address;
     if (!isLoopbackHost(parseHostPort(listener.address).host)) this.#warnIfOpen(listener.address);
     else if (isNodeUrl(node.address)) this.#warnIfOpen(node.address); // the proxy lets others in

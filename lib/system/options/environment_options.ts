@@ -6,7 +6,7 @@
 
 import { parseHostPort, withListenHost } from "../../address.ts";
 import { faultOfNodeUrl, looksLikeUrl } from "../../node_url.ts";
-import { type Environment, systemEnvironment } from "../../world/environment.ts";
+import { type Environment, settingOf, systemEnvironment } from "../../world/environment.ts";
 import type { InitOptions } from "./init_options.ts";
 
 /** The options that variables can set. */
@@ -16,15 +16,15 @@ export type VariableOptions = Pick<InitOptions, "addr" | "advertise" | "seeds" |
  * Reads `PULSING_ADDR`, `PULSING_ADVERTISE`, `PULSING_SEEDS` and `PULSING_PASSPHRASE`.
  *
  * Empty variables count as not set. Seeds are separated by commas, semicolons or spaces, or are a
- * JSON list.
+ * list as JSON, YAML or Python write it.
  *
  * @returns The options that are set.
  * @throws {TypeError} An address is malformed; the error names the variable.
  */
 export function variableOptions(environment: Environment): VariableOptions {
-  const text = (name: string) => environment.get(name)?.trim() ?? "";
+  const text = (name: string) => settingOf(environment, name);
   const addr = text("PULSING_ADDR");
-  const advertise = text("PULSING_ADVERTISE");
+  const advertise = tidy(text("PULSING_ADVERTISE"));
   const seeds = seedsIn(text("PULSING_SEEDS"));
   const passphrase = environment.get("PULSING_PASSPHRASE") ?? "";
   if (addr !== "") checkAddress("PULSING_ADDR", addr, 0, withListenHost(addr));
@@ -72,10 +72,14 @@ function checkStandalone({ advertise, seeds }: VariableOptions): void {
   );
 }
 
-/** Splits a list of seeds. A text that begins with a bracket can also be an IPv6 address. */
+/** Splits a list of seeds. An IPv6 address begins with a bracket too, but ends with its port. */
 export function seedsIn(text: string): readonly string[] {
-  const listed = text.startsWith("[") ? jsonListIn(text) : undefined;
-  return (listed ?? text.split(/[\s,;]+/)).map((seed) => seed.trim()).filter((seed) => seed !== "");
+  const listed = jsonListIn(text) ?? text.trim().replace(/^\[(.*)\]$/s, "$1").split(/[\s,;"']+/);
+  return listed.map(tidy).filter((seed) => seed !== "");
+}
+
+function tidy(address: string): string {
+  return address.trim().replace(/^\w+:\/\//, (scheme) => scheme.toLowerCase());
 }
 
 function jsonListIn(text: string): readonly string[] | undefined {

@@ -86,12 +86,12 @@ const INIT_OPTIONS = {
  * @throws {RangeError} A number is out of range.
  */
 export function resolveOptions(options: InitOptions): SystemOptions {
-  const { isHeadNode: _, mailboxCapacity, environment, ...read } = readOptions(
+  const { isHeadNode: _, mailboxCapacity, ...read } = readOptions(
     "",
     options,
     INIT_OPTIONS,
   );
-  const { addr, passphrase, acceptedPassphrase, callTimeoutMs } = read;
+  const { addr, passphrase, acceptedPassphrase, callTimeoutMs, environment } = read;
   const role = roleOf(options);
   checkAddresses(options, role);
   checkHead(options);

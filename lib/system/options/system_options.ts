@@ -11,6 +11,7 @@ import type { Limits } from "../../limits.ts";
 import type { NodeRole } from "../../link/handshake/handshake_messages.ts";
 import type { ZeroCopyMode } from "../../wire/zero_copy.ts";
 import type { Clock } from "../../world/clock.ts";
+import type { Environment } from "../../world/environment.ts";
 import type { Logger } from "../../world/logger.ts";
 import type { Random } from "../../world/random.ts";
 import type { MeetingPoint } from "../meeting_point.ts";
@@ -36,6 +37,7 @@ export interface SystemOptions {
   readonly isolate: "reference" | "clone";
   readonly logger: Logger;
   readonly sendStacks: boolean;
+  readonly environment: Environment;
   readonly clock: Clock;
   readonly random: Random;
   readonly limits: Limits;

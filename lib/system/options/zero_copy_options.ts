@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { Environment } from "../../world/environment.ts";
+import { type Environment, settingOf } from "../../world/environment.ts";
 import { DEFAULT_LIMITS, type Limits } from "../../limits.ts";
 import type { Logger } from "../../world/logger.ts";
 import type { ZeroCopyMode } from "../../wire/zero_copy.ts";
@@ -28,7 +28,7 @@ export interface ZeroCopyVariables {
  */
 export function zeroCopyVariables(environment: Environment, logger: Logger): ZeroCopyVariables {
   const read = <T>(name: string, parse: (text: string) => T | undefined, fallback: T): T => {
-    const text = environment.get(name)?.trim() ?? "";
+    const text = settingOf(environment, name);
     if (text === "") return fallback;
     const value = parse(text);
     if (value === undefined) {

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { syncBuiltinESMExports } from "node:module";
+import modules from "node:module";
 import process from "node:process";
 import type { Clock } from "../../world/clock.ts";
 import { currentOwner, type Owner } from "../code_owner.ts";
@@ -44,7 +44,7 @@ export function onRestore(undo: () => void): void {
 /** Undoes all replacements, the last one first. */
 export function restoreAll(): void {
   for (const undo of undos.splice(0).reverse()) undo();
-  syncBuiltinESMExports();
+  syncImports();
 }
 
 /**
@@ -57,7 +57,7 @@ export function replaceImports(
   module: object,
   names: readonly string[],
 ): void {
-  if (!("Bun" in globalThis)) return syncBuiltinESMExports();
+  if (!("Bun" in globalThis)) return syncImports();
   const { mock } = Object(process.getBuiltinModule("bun:test")); // also outside of `bun test`
   for (const name of names) {
     const [real, value] = [Reflect.get(module, name), Reflect.get(module, "default")?.[name]];
@@ -66,6 +66,11 @@ export function replaceImports(
     bind(value);
     onRestore(() => Reflect.get(module, name) === value && bind(real));
   }
+}
+
+/** On Deno the function does nothing, and before 2.8 it throws. */
+function syncImports(): void {
+  if (!("Deno" in globalThis)) modules.syncBuiltinESMExports();
 }
 
 /** Like {@link replace}, for code that has a simulated clock. */

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import type { InitOptions } from "../../../../lib/system/options/init_options.ts";
 import { withVariables } from "../../../../lib/system/options/environment_options.ts";
+import { resolveOptions } from "../../../../lib/system/options/init_option_checks.ts";
 import * as pul from "../../../../mod.ts";
 import { test } from "../../../harness.ts";
 
@@ -50,13 +51,44 @@ for (const [what, variables, options, expected] of CASES) {
   });
 }
 
+test("PULSING_SEEDS is read as people type a list", () => {
+  const seeds = ["[::1]:1", "b:2", "wss://c/d"];
+  for (const quote of ["", '"', "'"]) {
+    for (const separator of [",", ", ", " ", ";", "\r\n"]) {
+      const list = seeds.map((seed) => quote + seed + quote).join(separator).replace("wss", "WSS");
+      for (const text of [list, `[${list}]`, `[ ${list},\n]`, `"${list}"`, `\ufeff${list}\r`]) {
+        const environment = new Map([["PULSING_ADDR", "a:1"], ["PULSING_SEEDS", text]]);
+        assert.deepEqual(withVariables({ environment }).seeds, seeds, text);
+      }
+    }
+  }
+});
+
+test("settings in variables are read in any letter case, with blanks or quotes around them", () => {
+  for (const typed of [" %\r", '"%"', "' % '"]) {
+    const values = {
+      PULSING_ADDR: "A:1",
+      PULSING_LOG: "Error, CLUSTER=Silent",
+      PULSING_LOG_FORMAT: "JSON",
+      PULSING_ZEROCOPY: "Off",
+      PULSING_ZEROCOPY_CHUNK_BYTES: "8192",
+      PULSING_PASSPHRASE: "Secret",
+    };
+    const environment = new Map(
+      Object.entries(values).map(([name, value]) => [name, typed.replace("%", value)]),
+    );
+    const { addr, zeroCopy, limits, passphrase } = resolveOptions(withVariables({ environment }));
+    assert.deepEqual([addr, zeroCopy, limits.chunkBytes], ["A:1", "off", 8_192]);
+    assert.equal(passphrase, typed.replace("%", "Secret")); // every character of it counts
+  }
+});
+
 const WRONG: readonly (readonly [Record<string, string>, RegExp])[] = [
   [{ PULSING_ADDR: "70000" }, /PULSING_ADDR with "70000"/],
   [{ PULSING_ADDR: "a" }, /PULSING_ADDR with "a"/],
   [{ PULSING_ADDR: "a:1", PULSING_ADVERTISE: ":7000" }, /PULSING_ADVERTISE with ":7000"/],
   [{ PULSING_ADDR: "a:1", PULSING_SEEDS: "7000" }, /PULSING_SEEDS with "7000"/],
   [{ PULSING_ADDR: "a:1", PULSING_SEEDS: "[7000]" }, /PULSING_SEEDS with "7000"/],
-  [{ PULSING_ADDR: "a:1", PULSING_SEEDS: "[b:1, c:1]" }, /PULSING_SEEDS with "\[b:1"/],
   [{ PULSING_ADDR: "a:1", PULSING_ADVERTISE: "a:0" }, /PULSING_ADVERTISE with "a:0"/],
   [{ PULSING_ADDR: "a:1", PULSING_SEEDS: "b:1,c" }, /PULSING_SEEDS with "c"/],
   [{ PULSING_SEEDS: "b:1" }, /PULSING_SEEDS alone.* set PULSING_ADDR/],

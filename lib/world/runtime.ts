@@ -1,0 +1,95 @@
+/**
+ * What the runtime can and may do, for errors that name the real cause.
+ *
+ * @module
+ */
+
+import { PulsingRuntimeError } from "../errors.ts";
+
+/** The first versions on which every part works, by the name in `navigator.userAgent`. */
+const OLDEST: Readonly<Record<string, string>> = { "Deno": "2.9", "Bun": "1.4", "Node.js": "24" };
+
+/** More descriptors than a failed opening gives back: a bucket in SQLite has five. */
+const SPARE_DESCRIPTORS = 8;
+
+/** What is wrong if {@link isOutOfFiles}, and what to do. */
+export const OUT_OF_FILES = 'the process has too many open files, raise its limit ("ulimit -n")';
+
+/** Something that Deno allows with a flag. */
+export type Permission =
+  | { readonly name: "env"; readonly variable: string }
+  | { readonly name: "net"; readonly host: string }
+  | { readonly name: "read" | "write"; readonly path: string }
+  | { readonly name: "sys"; readonly kind: string };
+
+interface Permissions {
+  querySync(permission: Permission): { readonly state: string };
+}
+
+/** Whether the process has a permission. Deno does not prompt, which would stop the whole node. */
+export function isGranted(permission: Permission): boolean {
+  const { Deno: deno } = globalThis as { readonly Deno?: { readonly permissions: Permissions } };
+  try {
+    return deno === undefined || deno.permissions.querySync(permission).state === "granted";
+  } catch {
+    return true; // Deno cannot parse the host or the path, and says so when it is used
+  }
+}
+
+/** @throws {Error} The permission is missing. The message is meant to follow "Cannot …: ". */
+export function checkPermission(permission: Permission): void {
+  if (isGranted(permission)) return;
+  const { name, ...target } = permission;
+  const access = `${name} access to "${Object.values(target)}"`;
+  throw new Error(`Deno allows no ${access}, run again with --allow-${name}`);
+}
+
+/**
+ * The error for a part that does not work here; `undefined` if the runtime is new enough.
+ *
+ * @param action Completes "Cannot …".
+ */
+export function oldRuntimeError(
+  action: string,
+  userAgent: string = navigator.userAgent,
+): PulsingRuntimeError | undefined {
+  const [name = "", version = ""] = userAgent.split("/");
+  const oldest = OLDEST[name];
+  if (oldest === undefined || !isBefore(version, oldest)) return undefined;
+  return new PulsingRuntimeError(
+    `Cannot ${action}: it needs ${name} ${oldest} or later, and this is ${name} ${version}`,
+    { kind: "unsupported" },
+  );
+}
+
+/** Compares two versions such as "3.51.3". */
+export function isBefore(version: string, other: string): boolean {
+  const sortable = (text: string) => text.replace(/\d+/g, (digits) => digits.padStart(6, "0"));
+  return sortable(version) < sortable(other);
+}
+
+/**
+ * Whether no descriptor is left for another file or socket, after something has failed.
+ *
+ * It also tries to open some, because errors hide this cause: Bun reports a refused connection,
+ * resolvers an unknown host, and SQLite a file that it is "unable to open".
+ */
+export function isOutOfFiles(thrown: unknown, folder: string = "."): boolean {
+  const saysSo = (error: unknown) => /\bE[MN]FILE\b|too many open files/i.test(String(error));
+  if (saysSo(thrown) || !isGranted({ name: "read", path: folder })) return saysSo(thrown);
+  const { openSync, closeSync } = globalThis.process.getBuiltinModule("node:fs");
+  const opened: number[] = [];
+  try {
+    while (opened.length < SPARE_DESCRIPTORS) opened.push(openSync(folder, "r"));
+    return false;
+  } catch (error) {
+    return saysSo(error);
+  } finally {
+    for (const descriptor of opened) closeSync(descriptor);
+  }
+}
+
+/** The message of an error of the operating system, with advice if no descriptor is left. */
+export function reasonOf(error: Error): string {
+  return isOutOfFiles(error) ? `${error.message}; ${OUT_OF_FILES}` : error.message;
+}

@@ -1,0 +1,22 @@
+/**
+ * Whether the runtime's servers take a socket that the port has accepted.
+ *
+ * @module
+ */
+
+import process from "node:process";
+import { oldRuntimeError } from "../../lib/world/runtime.ts";
+
+/**
+ * Refuses what Bun 1.3 and Deno 2.5 cannot do. The other side would only see that nothing answers.
+ *
+ * @throws {PulsingRuntimeError} kind `"unsupported"`, with the version that is needed.
+ */
+export function checkHandOver(module: "node:http" | "node:tls"): void {
+  const action = module === "node:tls" ? "listen with a passphrase" : "serve HTTP or WebSocket";
+  const error = oldRuntimeError(action);
+  if (error === undefined) return;
+  // Some older versions can do it all the same.
+  const server = process.getBuiltinModule(module as "node:http").createServer({}); // both have it
+  if (server.listenerCount("connection") === 0) throw error;
+}
