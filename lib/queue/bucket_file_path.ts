@@ -23,8 +23,3 @@ export function safeName(queue: string): string {
   const shown = queue.toLowerCase().replace(/[^a-z0-9_-]+/g, "-").slice(0, SHOWN_LENGTH);
   return `${shown}.${md5Hex(queue)}`;
 }
-
-/** The path of a bucket's files, without their extensions. */
-export function bucketPath(folder: string, queue: string, bucketId: number): string {
-  return `${folder}/${safeName(queue)}/bucket_${bucketId}`;
-}

@@ -5,6 +5,7 @@
  */
 
 import { asError, type ErrorKind, isPulsingError } from "../errors.ts";
+import { isOutOfFiles, OUT_OF_FILES } from "../world/runtime.ts";
 
 /** Why SQLite or the file system failed. */
 export interface SqliteFailure {
@@ -45,7 +46,7 @@ const PATTERNS: readonly FailurePattern[] = [
       `"${path}" is damaged, restore it or save what is left with "sqlite3 .recover"`,
   },
   {
-    pattern: /readonly|EROFS|EACCES|EPERM|Requires \w+ access/,
+    pattern: /readonly|EROFS|EACCES|EPERM/,
     kind: "storage-failed",
     retryable: false,
     state: (path) => `"${path}" may not be written, change its permissions or "storagePath"`,
@@ -81,6 +82,17 @@ export function isFull(thrown: unknown): boolean {
  */
 export function sqliteFailure(path: string, thrown: unknown, sizeOption?: string): SqliteFailure {
   const { message } = asError(thrown);
+  if (message.includes("--allow-")) {
+    const state = `Deno allows no access to "${path}", run again with --allow-read --allow-write`;
+    return { kind: "storage-failed", retryable: false, state };
+  }
+  if (
+    /unable to open|E[MN]FILE|open files/.test(message) &&
+    isOutOfFiles(thrown, path.replace(/[^/\\]*$/, ""))
+  ) {
+    const state = `"${path}" cannot be opened, ${OUT_OF_FILES}`;
+    return { kind: "storage-failed", retryable: false, state };
+  }
   const found = PATTERNS.find(({ pattern }) => pattern.test(message));
   if (found === undefined) {
     return { kind: "storage-failed", retryable: false, state: `"${path}" fails with "${message}"` };

@@ -4,13 +4,13 @@
  * @module
  */
 
-import { mkdirSync } from "node:fs";
-import { dirname, resolve } from "node:path";
+import { resolve } from "node:path";
 import { DatabaseSync, type StatementSync } from "node:sqlite";
 import { PulsingRuntimeError } from "../../errors.ts";
 import { machineOf } from "../../world/clock.ts";
 import { randomId } from "../../world/random.ts";
 import type { EntityOpening } from "../storage.ts";
+import { openDatabase, storedName, warnOfWalReset } from "../../sqlite/files.ts";
 import { inTransaction } from "../../sqlite/transaction.ts";
 
 /** An open file. */
@@ -34,7 +34,7 @@ CREATE INDEX timers ON entities (due_at, key) WHERE due_at IS NOT NULL;
 
 /** The absolute path of the file. */
 export function pathOf({ storagePath = "entity_storage", name }: EntityOpening): string {
-  return resolve(storagePath, `${name}.sqlite`);
+  return resolve(storagePath, storedName(storagePath, `${name}.sqlite`));
 }
 
 /**
@@ -45,10 +45,10 @@ export function pathOf({ storagePath = "entity_storage", name }: EntityOpening):
 export function openFile(opening: EntityOpening): { database: Database; id: string } {
   const path = pathOf(opening);
   const simulated = machineOf(opening.clock)?.storage;
-  if (simulated === undefined) mkdirSync(dirname(path), { recursive: true });
   const database = simulated?.openDatabase(path, () => new DatabaseSync(":memory:")) ??
-    new DatabaseSync(path);
+    openDatabase(path);
   try {
+    if (simulated === undefined) warnOfWalReset(database, opening.logger);
     const id = idOf(database, opening); // first, so that a file of something else is not changed
     database.exec("PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA fullfsync = ON");
     const create = () => idOf(database, opening) ?? createSchema(database, opening);

@@ -108,7 +108,7 @@ function lock(files: BucketFiles, opening: BucketOpening, holder?: Holder): void
   if (files.lock()) return;
   const { node = "", process } = holder ?? {};
   const mayTake = node === opening.nodeId || opening.isGone(node);
-  if (mayTake && files.seizeLock()) return;
+  if (mayTake && files.seizeLock(opening.logger)) return;
   throw storageError("open", opening, {
     kind: "storage-in-use",
     retryable: true,

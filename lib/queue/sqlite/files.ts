@@ -1,9 +1,10 @@
 /**
- * The files of one bucket. Only this module uses `node:sqlite` and the file system.
+ * The files of one bucket.
  *
  * ```text
  * bucket_0.sqlite    the log; while it is open, "-wal" and "-shm" beside it belong to it
  * bucket_0.lock      locked by the process that has the bucket open, for as long as it lives
+ * bucket_0.lock1 …   take the place of a lock that could not be deleted; the last one counts
  * bucket_0.durable   the offset below which all records have reached the disk, as text
  * ```
  *
@@ -13,8 +14,8 @@
 import {
   closeSync,
   constants,
+  existsSync,
   fstatSync,
-  mkdirSync,
   openSync,
   readSync,
   rmdirSync,
@@ -26,6 +27,8 @@ import { dirname, resolve } from "node:path";
 import process from "node:process";
 import { DatabaseSync, type StatementSync } from "node:sqlite";
 import { isBusy } from "../../sqlite/errors.ts";
+import { openDatabase, warnOfWalReset } from "../../sqlite/files.ts";
+import type { Logger } from "../../world/logger.ts";
 
 /** An open SQLite file. */
 export type Database = DatabaseSync;
@@ -61,6 +64,7 @@ export class SqliteFiles implements Disposable {
   /** The open log. */
   readonly database: Database;
   readonly #lockPath: string;
+  readonly #remove: typeof rmSync;
   readonly #mark: number;
   /** The inode of the log that was opened. */
   readonly #inode: number | undefined;
@@ -70,13 +74,14 @@ export class SqliteFiles implements Disposable {
    * Opens the files, and creates missing ones with their folder.
    *
    * @param stem The path without an extension.
+   * @param remove Deletes a lock file.
    */
-  constructor(stem: string) {
+  constructor(stem: string, remove: typeof rmSync = rmSync) {
     this.path = `${stem}.sqlite`;
     this.markPath = `${stem}.durable`;
     this.#lockPath = `${stem}.lock`;
-    mkdirSync(dirname(stem), { recursive: true });
-    this.database = new DatabaseSync(this.path);
+    this.#remove = remove;
+    this.database = openDatabase(this.path);
     try {
       this.#inode = inodeOf(this.path);
       this.#mark = openSync(this.markPath, constants.O_RDWR | constants.O_CREAT);
@@ -93,8 +98,8 @@ export class SqliteFiles implements Disposable {
    *
    * @returns `false` if another living process has the lock, or has deleted the open files.
    */
-  lock(): boolean {
-    const lock = new DatabaseSync(this.#lockPath);
+  lock(path: string = this.#lockPaths()[0]): boolean {
+    const lock = new DatabaseSync(path);
     try {
       lock.exec("PRAGMA journal_mode = MEMORY; BEGIN EXCLUSIVE");
     } catch (error) {
@@ -113,11 +118,17 @@ export class SqliteFiles implements Disposable {
    * Takes over the lock of another process.
    *
    * Deletes the file and locks a new one of that name. The other process keeps its lock on the
-   * deleted file.
+   * deleted file. Windows deletes no open file, so there the next name is locked instead.
    */
-  seizeLock(): boolean {
-    rmSync(this.#lockPath, { force: true });
-    return this.lock();
+  seizeLock(logger: Logger): boolean {
+    warnOfWalReset(this.database, logger); // only now can two processes write the log
+    const paths = this.#lockPaths();
+    try {
+      this.#remove(paths[0], { force: true });
+    } catch {
+      return this.lock(`${this.#lockPath}${paths.length}`);
+    }
+    return this.lock(paths[0]);
   }
 
   /** Reads the offset below which all records have reached the disk; 0 if there is none. */
@@ -162,11 +173,11 @@ export class SqliteFiles implements Disposable {
     } finally {
       this.#lock?.close(); // not earlier, or another process could write to files that then vanish
     }
-    rmSync(this.#lockPath, { force: true });
     try {
+      for (const path of this.#lockPaths()) this.#remove(path, { force: true });
       rmdirSync(dirname(this.path));
     } catch {
-      // The folder has other files.
+      // Another process has a lock file open, or the folder has other files.
     }
   }
 
@@ -175,6 +186,13 @@ export class SqliteFiles implements Disposable {
     this.database.close();
     this.#lock?.close();
     closeSync(this.#mark);
+  }
+
+  /** The lock files, beginning with the one that counts. */
+  #lockPaths(): [string, ...string[]] {
+    const paths: [string, ...string[]] = [this.#lockPath];
+    for (let next; existsSync(next = `${this.#lockPath}${paths.length}`);) paths.unshift(next);
+    return paths;
   }
 }
 

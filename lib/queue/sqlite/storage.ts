@@ -14,7 +14,8 @@
 import { isPulsingError } from "../../errors.ts";
 import { machineOf } from "../../world/clock.ts";
 import { integer, readOptions } from "../../options.ts";
-import { bucketPath } from "../bucket_file_path.ts";
+import { storedName } from "../../sqlite/files.ts";
+import { safeName } from "../bucket_file_path.ts";
 import type { Backend, BucketOpening } from "../storage.ts";
 import { claimBucket } from "./claim.ts";
 import { absolutePath, SqliteFiles } from "./files.ts";
@@ -43,7 +44,8 @@ const OPTIONS = { maxBytes: integer(65_536) };
 export const openSqliteBucket: Backend = async (opening) => {
   const { backendOptions, queue, bucketId } = opening;
   const maxPages = maxPagesOf(backendOptions);
-  const stem = bucketPath(folderOf(opening.storagePath), queue, bucketId);
+  const folder = folderOf(opening.storagePath);
+  const stem = `${folder}/${storedName(folder, safeName(queue))}/bucket_${bucketId}`;
   try {
     return await afterOthers(opening.clock, () => open(stem, opening, maxPages));
   } catch (error) {

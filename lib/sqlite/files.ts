@@ -1,0 +1,68 @@
+/**
+ * Opens SQLite files, with what differs between runtimes and operating systems.
+ *
+ * @module
+ */
+
+import { mkdirSync, readdirSync } from "node:fs";
+import { dirname } from "node:path";
+import process from "node:process";
+import { DatabaseSync } from "node:sqlite";
+import type { Logger } from "../world/logger.ts";
+import { checkPermission, isBefore } from "../world/runtime.ts";
+
+/** Windows takes these names for devices, in any folder and with any extension. */
+const DEVICE = /^(?:con|prn|aux|nul|com\d|lpt\d)(?:\.|$)/i;
+
+let hasWarned = false;
+
+/** Opens a database, and creates it with its folder if there is none. */
+export function openDatabase(path: string): DatabaseSync {
+  for (const name of ["read", "write"] as const) checkPermission({ name, path });
+  mkdirSync(dirname(path), { recursive: true });
+  return new DatabaseSync(path);
+}
+
+/**
+ * The name under which a file or folder is stored: on Windows, that of a device gets a "+" in front.
+ *
+ * What exists keeps its name. So do all names on other systems, where nodes of earlier versions may
+ * share the folder and must find the same files.
+ */
+export function storedName(
+  folder: string,
+  name: string,
+  platform: string = process.platform,
+): string {
+  if (platform !== "win32" || !DEVICE.test(name)) return name;
+  try {
+    if (readdirSync(folder).includes(name)) return name; // `existsSync` would find the device
+  } catch {
+    // There is no folder yet.
+  }
+  return `+${name}`;
+}
+
+/**
+ * Whether a version of SQLite has the bug of https://sqlite.org/wal.html#walresetbug.
+ *
+ * If one connection commits just as another one begins a checkpoint, a later checkpoint can skip
+ * that transaction. The fix of 3.51.3 is also in 3.50.7 and 3.44.6.
+ */
+export function hasWalResetBug(version: string): boolean {
+  const series = version.slice(0, version.lastIndexOf("."));
+  return isBefore(version, { "3.44": "3.44.6", "3.50": "3.50.7" }[series] ?? "3.51.3");
+}
+
+/** Warns once in a process, before it writes a file that another process may write as well. */
+export function warnOfWalReset(database: DatabaseSync, logger: Logger): void {
+  // `process.versions.sqlite` is wrong on Deno.
+  const sqlite = String(database.prepare("SELECT sqlite_version() AS version").get()?.["version"]);
+  if (hasWarned || !hasWalResetBug(sqlite)) return;
+  hasWarned = true;
+  logger.warn(
+    "in rare cases this SQLite corrupts a file that several processes write (the WAL-reset bug): " +
+      "update the runtime to one with SQLite 3.51.3 or later",
+    { sqlite },
+  );
+}

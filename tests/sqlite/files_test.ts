@@ -1,0 +1,86 @@
+/** What differs between operating systems and versions of SQLite. */
+
+import assert from "node:assert/strict";
+import { existsSync, mkdirSync, readdirSync, rmSync } from "node:fs";
+import process from "node:process";
+import { DatabaseSync } from "node:sqlite";
+import { safeName } from "../../lib/queue/bucket_file_path.ts";
+import { SqliteFiles } from "../../lib/queue/sqlite/files.ts";
+import { hasWalResetBug, storedName, warnOfWalReset } from "../../lib/sqlite/files.ts";
+import * as pul from "../../mod.ts";
+import { skip, test } from "../harness.ts";
+import { temporaryFolder } from "../temporary_folder.ts";
+
+const DEVICES = ["con", "aux", "nul", "prn", "com1", "lpt9", "Con.sqlite", safeName("NUL")];
+
+test("storedName: on Windows no file is named like a device, and other names stay", async () => {
+  await using folder = await temporaryFolder();
+  for (const name of DEVICES) {
+    assert.equal(storedName(`${folder.path}/new`, name, "win32"), `+${name}`);
+    assert.equal(storedName(folder.path, name, "win32"), `+${name}`);
+    assert.equal(storedName(folder.path, name, "linux"), name);
+  }
+  for (const name of ["console", "com10", "null.sqlite", "falcon", "con-1"]) {
+    assert.equal(storedName(folder.path, name, "win32"), name);
+  }
+});
+
+const KEPT = "storedName: what was stored under the name of a device is found there";
+if (process.platform === "win32") skip(KEPT, "not every Windows can make such a folder");
+else {
+  test(KEPT, async () => {
+    await using folder = await temporaryFolder();
+    for (const name of DEVICES) {
+      mkdirSync(`${folder.path}/${name}`);
+      assert.equal(storedName(folder.path, name, "win32"), name);
+    }
+  });
+}
+
+test("hasWalResetBug knows the fixed version and its two backports", () => {
+  const faulty = ["3.7.0", "3.44.5", "3.45.9", "3.49.1", "3.50.4", "3.51.2"];
+  const fixed = ["3.44.6", "3.50.7", "3.50.10", "3.51.3", "3.53.2", "3.100.0", "4.0.0"];
+  assert.deepEqual([...faulty, ...fixed].filter(hasWalResetBug), faulty);
+});
+
+test("warnOfWalReset warns once in a process, and only of a faulty version", () => {
+  const warned: unknown[] = [];
+  const warn: pul.Logger["warn"] = (_message, fields) => void warned.push(fields);
+  for (const version of ["3.51.3", "3.50.4", "3.49.1"]) {
+    using database = new DatabaseSync(":memory:");
+    database.function("sqlite_version", () => version);
+    warnOfWalReset(database, { ...pul.silentLogger, warn });
+  }
+  assert.deepEqual(warned, [{ sqlite: "3.50.4" }]);
+});
+
+test("a bucket is taken over even if its open lock file cannot be deleted", async () => {
+  await using folder = await temporaryFolder();
+  const stem = `${folder.path}/queue/bucket_0`;
+  let isOpen = true;
+  const removeAsWindows: typeof rmSync = (path, options) => {
+    if (isOpen) throw new Error(`EBUSY: resource busy or locked, unlink '${path}'`);
+    rmSync(path, options);
+  };
+  const open = () => new SqliteFiles(stem, removeAsWindows);
+  const isFree = () => {
+    using other = open();
+    return other.lock();
+  };
+  let owner = open();
+  assert.ok(owner.lock());
+  for (let round = 0; round < 3; round++) {
+    {
+      using _frozen = owner;
+      owner = open();
+      assert.deepEqual([owner.lock(), owner.seizeLock(pul.silentLogger)], [false, true]);
+    }
+    assert.equal(isFree(), false, "the end of the former owner frees nothing");
+  }
+  owner[Symbol.dispose]();
+  assert.equal(isFree(), true);
+  assert.equal(readdirSync(`${folder.path}/queue`).filter((name) => /lock/.test(name)).length, 4);
+  isOpen = false;
+  open().destroy();
+  assert.equal(existsSync(`${folder.path}/queue`), false);
+});
