@@ -5,7 +5,7 @@
  */
 
 import { type Clock, systemClock } from "../world/clock.ts";
-import { type Environment, systemEnvironment } from "../world/environment.ts";
+import { type Environment, hintIfHidden, systemEnvironment } from "../world/environment.ts";
 import { asError, isPulsingError, PulsingRuntimeError } from "../errors.ts";
 import {
   consoleLogger,
@@ -15,7 +15,7 @@ import {
   writeEntry,
 } from "../world/logger.ts";
 import { variableLogger } from "../system/node_log.ts";
-import { checkNames } from "../options.ts";
+import { anything, checkOptions, duration, type OptionTable } from "../options.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
 import { getSystem, isInitialized, shutdownSignal } from "../system/global.ts";
 import { BootstrapRetries, type FailedTry, type Launcher } from "./bootstrap_retries.ts";
@@ -105,13 +105,13 @@ export interface BootstrapperOptions {
  * The tries keep the process alive, so they must end at some time.
  */
 const BACKGROUND_MS = 600_000;
-const NAMES: ReadonlySet<string> = new Set<keyof BootstrapOptions>([
-  "ray",
-  "torchrun",
-  "onReady",
-  "waitTimeoutMs",
-  "signal",
-]);
+const OPTIONS = {
+  ray: anything,
+  torchrun: anything,
+  onReady: anything,
+  waitTimeoutMs: duration,
+  signal: anything,
+} satisfies OptionTable<BootstrapOptions>;
 
 /** Handles all calls of `bootstrap` in one process. Calls at the same time share the same tries. */
 export class Bootstrapper {
@@ -129,14 +129,17 @@ export class Bootstrapper {
     const last = this.#last;
     if (last === undefined) return undefined;
     if (last === "existing") return { via: last, failures: [], error: undefined };
-    if (last === "nothing") return { via: undefined, failures: [], error: noLauncher() };
+    if (last === "nothing") {
+      return { via: undefined, failures: [], error: noLauncher(this.#options) };
+    }
     const { launcher: via, failures, isReady } = last;
     return { via, failures, error: isReady ? undefined : failures.at(-1)?.error };
   }
 
   /** See {@link Bootstrap}. */
   async bootstrap(options: BootstrapOptions = {}): Promise<boolean | null> {
-    const { waitTimeoutMs, signal = new AbortController().signal } = checked(options);
+    checkOptions("bootstrap", options, OPTIONS);
+    const { waitTimeoutMs, signal = new AbortController().signal } = options;
     signal.throwIfAborted();
     const run = isInitialized() ? "existing" : await this.#runFor(options);
     this.#last = run;
@@ -242,22 +245,15 @@ export const bootstrap: Bootstrap = Object.defineProperty(
   { get: () => bootstrapper.lastReport },
 ) as Bootstrap; // `defineProperty` has added `lastReport`
 
-/** @throws {TypeError | RangeError} An option is unknown, or `waitTimeoutMs` is not a time. */
-function checked(options: BootstrapOptions): BootstrapOptions {
-  checkNames("bootstrap", options, NAMES);
-  const { waitTimeoutMs = 0 } = options;
-  if (typeof waitTimeoutMs === "number" && waitTimeoutMs >= 0) return options;
-  throw new RangeError(`Cannot wait ${String(waitTimeoutMs)} ms to bootstrap: expected 0 or more`);
-}
-
 /** An explicit `true` requests the launcher also if it has not started the process. */
 function choiceOf(option: boolean | undefined): boolean | "requested" {
   return option === true ? "requested" : option ?? true;
 }
 
-function noLauncher(): PulsingRuntimeError {
+function noLauncher({ environment }: BootstrapperOptions): PulsingRuntimeError {
   return new PulsingRuntimeError(
-    "Cannot bootstrap: neither Ray nor torchrun has started this process, call init() instead",
+    "Cannot bootstrap: neither Ray nor torchrun has started this process, call init() instead" +
+      hintIfHidden(environment, "RANK"),
     { kind: "unsupported" },
   );
 }

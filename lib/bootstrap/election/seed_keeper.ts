@@ -4,6 +4,7 @@
  * @module
  */
 
+import { backoffMs } from "../../world/backoff.ts";
 import { endsWithin, sleep } from "../../world/clock.ts";
 import { asError, PulsingTimeoutError } from "../../errors.ts";
 import type { Newcomer } from "../../system/meeting_point.ts";
@@ -60,14 +61,14 @@ export class SeedKeeper implements AsyncDisposable {
 
   async #run(): Promise<never> {
     const { changed, clock, members, signal } = this.#newcomer;
-    for (let pauseMs = PAUSE_MS;;) {
+    for (let failures = 0;;) {
       const sinceMs = clock.now() - this.#checkedAt;
       if (!isCheckDue(this.#last, this.#self, members(), sinceMs)) {
         await changed(checkIntervalMs(members()) - sinceMs, signal);
       } else {
-        pauseMs = await this.#check() ? PAUSE_MS : Math.min(2 * pauseMs, MAX_PAUSE_MS);
+        failures = await this.#check() ? 0 : failures + 1;
       }
-      await sleep(clock, pauseMs, signal);
+      await sleep(clock, backoffMs(PAUSE_MS, MAX_PAUSE_MS, failures), signal);
     }
   }
 

@@ -5,7 +5,7 @@
  */
 
 import type { Environment } from "../../world/environment.ts";
-import { PulsingRuntimeError } from "../../errors.ts";
+import { asError, PulsingRuntimeError } from "../../errors.ts";
 import type { Http2Credentials } from "./http2_connection.ts";
 import type { ReadText } from "./find_ray.ts";
 
@@ -63,8 +63,9 @@ async function readNamed(name: string, path: string, read: ReadText): Promise<st
   let cause: unknown;
   const text = path === "" ? "" : await read(path).catch((error) => (cause = error, ""));
   if (text.trim() !== "") return text;
+  const why = cause === undefined ? "" : ` (${asError(cause).message})`;
   throw new PulsingRuntimeError(
-    `Cannot use ${name} with "${path}": the file is missing, empty or not to be read`,
+    `Cannot use ${name} with "${path}": the file is missing, empty or not to be read${why}`,
     { kind: "unsupported", ...(cause !== undefined && { cause }) },
   );
 }

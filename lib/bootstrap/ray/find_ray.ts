@@ -5,7 +5,7 @@
  */
 
 import { parseHostPort } from "../../address.ts";
-import type { Environment } from "../../world/environment.ts";
+import { type Environment, hintIfHidden } from "../../world/environment.ts";
 import { asError, PulsingRuntimeError } from "../../errors.ts";
 import { isHostPort } from "../election/dialable_node.ts";
 
@@ -67,7 +67,8 @@ export async function findRay(
   const reason = problem ??
     (value === "" ? "Ray has not started this process" : `RAY_ADDRESS is "${value}"`);
   throw new PulsingRuntimeError(
-    `Cannot find the head of a Ray cluster: ${reason}, set RAY_ADDRESS to its "host:port"`,
+    `Cannot find the head of a Ray cluster: ${reason}, set RAY_ADDRESS to its "host:port"` +
+      hintIfHidden(environment, "RAY_ADDRESS"),
     { kind: "unsupported" },
   );
 }

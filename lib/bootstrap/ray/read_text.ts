@@ -7,8 +7,11 @@
  */
 
 import { readFile } from "node:fs/promises";
+import { checkPermission } from "../../world/runtime.ts";
+import { decodeText } from "../../world/text_decoding.ts";
 
 /** Reads a text file. Rejects if it does not exist or cannot be read. */
-export function readText(path: string): Promise<string> {
-  return readFile(path, "utf8");
+export async function readText(path: string): Promise<string> {
+  checkPermission({ name: "read", path });
+  return decodeText(await readFile(path));
 }

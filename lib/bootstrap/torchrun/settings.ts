@@ -5,7 +5,7 @@
  */
 
 import { formatHostPort, isLoopbackHost } from "../../address.ts";
-import type { Environment } from "../../world/environment.ts";
+import { type Environment, hintIfHidden } from "../../world/environment.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 
 /** What torchrun tells a process about itself and its run. */
@@ -42,7 +42,10 @@ export function isInsideTorchrun(environment: Environment): boolean {
  */
 export function readTorchrunSettings(environment: Environment): TorchrunSettings {
   const missing = VARIABLES.find((name) => textOf(environment, name) === "");
-  if (missing !== undefined) throw notInside(`${missing} is not set, which torchrun does`);
+  if (missing !== undefined) {
+    const hint = hintIfHidden(environment, missing);
+    throw notInside(`${missing} is not set, which torchrun does${hint}`);
+  }
   const masterHost = textOf(environment, "MASTER_ADDR");
   const masterPort = numberOf(environment, "MASTER_PORT", 65_535);
   const worldSize = numberOf(environment, "WORLD_SIZE");

@@ -1,0 +1,82 @@
+/** Errors name the real cause: a permission of Deno, an old runtime, or too many open files. */
+
+import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
+import process from "node:process";
+import { fileURLToPath } from "node:url";
+import { oldRuntimeError } from "../../lib/world/runtime.ts";
+import * as pul from "../../mod.ts";
+import { runtime, test } from "../harness.ts";
+import { temporaryFolder } from "../temporary_folder.ts";
+
+const PROGRAM = fileURLToPath(new URL("./limited_program.ts", import.meta.url));
+
+/** Runs the program, and compares what it prints for each part. Returns its standard error. */
+async function expectEnds(
+  [command = "", ...args]: readonly string[],
+  ends: Readonly<Record<string, RegExp>>,
+): Promise<string> {
+  await using folder = await temporaryFolder();
+  await using peer = await pul.actorSystem({ addr: "127.0.0.1:0", logger: pul.silentLogger });
+  const all = [...args, folder.path, peer.addr!, ...Object.keys(ends)];
+  const [out, err] = await new Promise<[string, string]>((resolve) =>
+    execFile(command, all, { timeout: 120_000 }, (_error, out, err) => resolve([out, err]))
+  );
+  for (const [part, end] of Object.entries(ends)) {
+    assert.match(out.split("\n").find((line) => line.startsWith(`${part}:`)) ?? out + err, end);
+  }
+  return err;
+}
+
+test("oldRuntimeError names the version that is needed, and only for older runtimes", () => {
+  const old = { "Bun/1.3.14": "Bun 1.4", "Deno/2.5.7": "Deno 2.9", "Node.js/22": "Node.js 24" };
+  for (const [agent, needed] of Object.entries(old)) {
+    const { kind, message } = oldRuntimeError("listen", agent)!;
+    const state = `it needs ${needed} or later, and this is ${agent.replace("/", " ")}`;
+    assert.deepEqual([kind, message], ["unsupported", `Cannot listen: ${state}`]);
+  }
+  for (const agent of ["Bun/1.4.0", "Bun/1.10.1", "Deno/2.10.0", "Node.js/24", "Other/1", ""]) {
+    assert.equal(oldRuntimeError("listen", agent), undefined, agent);
+  }
+});
+
+test("without descriptors, sockets and databases say that too many files are open", async () => {
+  const run = [process.execPath, "run", ...runtime === "deno" ? ["-A"] : [], PROGRAM];
+  const parts = ["node", "dial", "websocket", "entity", "queue"];
+  await expectEnds(
+    ["sh", "-c", 'ulimit -n 200; exec "$@"', "sh", ...run, "--no-files"],
+    Object.fromEntries(parts.map((part) => [part, /too many open files, raise .*ulimit -n/])),
+  );
+}, { needs: ["sh"] });
+
+if (runtime === "deno") {
+  const deno = (...flags: string[]) => [process.execPath, "run", ...flags, PROGRAM];
+  const warningsIn = (text: string) => text.split("\n").filter((line) => /PULSING_\*/.test(line));
+
+  test("without permissions, each part names the flag that it needs", async () => {
+    await expectEnds(deno("--allow-sys=hostname"), { // without any flag, `execFile` would grant all
+      node: /Deno allows no net access .* --allow-net$/,
+      lookup: /Deno allows no net access to "localhost", run again with --allow-net/,
+      dial: /Deno allows no net access .* --allow-net/,
+      websocket: /Deno allows no env access .* --allow-env/,
+      queue: /--allow-read --allow-write/,
+      entity: /--allow-read --allow-write/,
+      torchrun: /Deno hides RANK without --allow-env/,
+      ray: /Deno hides RAY_ADDRESS without --allow-env/,
+      bootstrap: /--allow-env/,
+    });
+    await expectEnds(deno("--allow-env", "--allow-read"), {
+      websocket: /Deno allows no net access .* --allow-net/,
+      queue: /--allow-write/,
+      entity: /--allow-write/,
+    });
+  });
+
+  test("a node that cannot read PULSING_* runs, and names the flag in one line", async () => {
+    const warnings = async (...flags: string[]) =>
+      warningsIn(await expectEnds(deno("--allow-net", ...flags), { node: /works/, dial: /works/ }));
+    assert.match((await warnings()).join("\n"), /^.*passphrase.* --allow-env.*$/);
+    assert.equal((await warnings("--allow-env=PULSING_ADDR")).length, 1);
+    assert.deepEqual(await warnings("--allow-env=PULSING_*"), []);
+  });
+}
