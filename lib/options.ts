@@ -207,15 +207,6 @@ export function isText(value: unknown): value is string {
   return typeof value === "string";
 }
 
-/** Refuses unknown names only. A table also checks the values: see {@link checkOptions}. */
-export function checkNames(what: string, options: object, names: ReadonlySet<string>): void {
-  for (const name in options) {
-    if (names.has(name)) continue;
-    const known = [...names].join(", ");
-    throw new TypeError(`Cannot set option "${name}" of ${what}: expected one of ${known}`);
-  }
-}
-
 function isAbsent(value: unknown, check: Check): boolean {
   return value === undefined || (value === null && check.isNullAbsent === true);
 }

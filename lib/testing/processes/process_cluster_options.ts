@@ -4,7 +4,7 @@
  * @module
  */
 
-import { checkNames } from "../../options.ts";
+import { anything, type OptionTable, readOptions } from "../../options.ts";
 import type { ChildProcess, Runtime, RuntimeVersions } from "./child_process.ts";
 import type { TestNodeOptions } from "./join_test_cluster.ts";
 import { type NodeSettings, SETTINGS_VARIABLE, writeSettings } from "./process_protocol.ts";
@@ -51,17 +51,17 @@ export interface ProcessClusterOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-const OPTION_NAMES: ReadonlySet<string> = new Set<keyof ProcessClusterOptions>([
-  "script",
-  "runtimes",
-  "args",
-  "system",
-  "startTimeoutMs",
-  "stopTimeoutMs",
-  "output",
-  "versions",
-  "signal",
-]);
+const OPTIONS: OptionTable<ProcessClusterOptions> = {
+  script: anything,
+  runtimes: anything,
+  args: anything,
+  system: anything,
+  startTimeoutMs: anything,
+  stopTimeoutMs: anything,
+  output: anything,
+  versions: anything,
+  signal: anything,
+};
 
 /** Options of the test's node that the cluster sets itself. */
 const SET_BY_CLUSTER = ["addr", "advertise", "cluster", "joinTimeoutMs", "seeds"];
@@ -95,7 +95,7 @@ export async function prepareLaunch(
 
 /** @throws {TypeError} An option is unknown or set by the cluster, or there is no such runtime. */
 export function checkOptions(options: ProcessClusterOptions): void {
-  checkNames("the process cluster", options, OPTION_NAMES);
+  readOptions("the process cluster", options, OPTIONS);
   const { runtimes, system = {} } = options;
   for (const runtime of runtimes) checkRuntime(runtime);
   for (const name of SET_BY_CLUSTER) {
