@@ -224,7 +224,8 @@ test("a node that came back under its address without seeds is met by those who 
   await using again = await pul.actorSystem({ ...common, addr: "b:1", transport: inner });
   const statusOf = (nodeId: string) => other.members().find((one) => one.nodeId === nodeId)?.status;
   await eventually(() => statusOf(again.nodeId) === "alive", { what: "the new node" });
-  assert.equal(statusOf(first.nodeId), "dead");
+  // Not at once: an address alone never shows that a member is dead.
+  await eventually(() => statusOf(first.nodeId) === "dead", { what: "the death of the old one" });
 });
 
 test("a node that came back under its address without seeds could not be called for seconds", async () => {

@@ -10,15 +10,14 @@ import * as pul from "../../mod.ts";
  * pass before the seed has answered, the join is tried again with more.
  */
 export async function assertJoinFails(options: pul.InitOptions, message: RegExp): Promise<void> {
+  const usual = { addr: "127.0.0.1:0", logger: pul.silentLogger };
   let said = "";
   for (const joinTimeoutMs of [200, 2_000, 20_000]) {
-    const joining = pul.actorSystem({ addr: "127.0.0.1:0", ...options, joinTimeoutMs });
-    await assert.rejects(joining, (error) => {
-      assert.ok(pul.isPulsingError(error, "join-failed"), String(error));
-      said = error.message;
-      return true;
-    });
-    if (message.test(said) || !said.includes("did not answer in time")) break;
+    const error = await pul.actorSystem({ ...usual, ...options, joinTimeoutMs })
+      .then((system) => system.shutdown(), (thrown: unknown) => thrown);
+    assert.ok(pul.isPulsingError(error, "join-failed"), `${error ?? "it has joined"}`);
+    said = error.message;
+    if (message.test(said)) break;
   }
   assert.match(said, message);
 }

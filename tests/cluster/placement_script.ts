@@ -13,6 +13,7 @@ pul.remote(
 );
 
 const seed = process.argv[2] ?? "";
-const system = await pul.actorSystem({ addr: "127.0.0.1:0", seeds: [seed] });
+// "wan" on both sides: a process that has to wait for a core is not taken for dead.
+const system = await pul.actorSystem({ addr: "127.0.0.1:0", seeds: [seed], gossip: "wan" });
 // deno-lint-ignore no-console -- the first line is what the test waits for
 console.log(system.nodeId);

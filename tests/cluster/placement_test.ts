@@ -218,7 +218,7 @@ test("arguments and references reach the actor over there live", async () => {
 
 test("a class that another process does not know is named, with those it knows", async () => {
   for (const wanted of [runtime, otherRuntime]) {
-    await using system = await pul.actorSystem({ addr: "127.0.0.1:0" });
+    await using system = await pul.actorSystem({ addr: "127.0.0.1:0", gossip: "wan" });
     const script = new URL("./placement_script.ts", import.meta.url);
     await using child = await startScript(wanted, script, [system.addr!]);
     const placement = child.line;
@@ -246,7 +246,7 @@ test("a class that another process does not know is named, with those it knows",
 // A node without the class failed the spawn though another one had it.
 test("remote: a node that does not know the class is passed over", async () => {
   const script = new URL("./placement_script.ts", import.meta.url);
-  await using system = await pul.actorSystem({ addr: "127.0.0.1:0" });
+  await using system = await pul.actorSystem({ addr: "127.0.0.1:0", gossip: "wan" });
   await using knowing = await pul.actorSystem({ addr: "127.0.0.1:0", seeds: [system.addr!] });
   await using child = await startScript(runtime, script, [system.addr!]);
   await eventually(() => system.members().some(({ nodeId }) => nodeId === child.line));

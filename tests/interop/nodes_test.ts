@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
 import { otherRuntime, startScript } from "../other_runtime.ts";
+import { assertJoinFails } from "../cluster/failed_join.ts";
 
 const script = new URL("./node_script.ts", import.meta.url);
 
@@ -77,10 +78,7 @@ for (const name of ["tcp", "websocket"] as const) {
     await using child = await startScript(otherRuntime, script, [name, SECRET]);
     const options = { addr: "127.0.0.1:0", seeds: [child.line], transport: name };
     for (const passphrase of ["Grün \u2603", ""]) {
-      const started = pul.actorSystem({ ...options, passphrase, joinTimeoutMs: 1_500 });
-      const error = await started.catch((thrown: unknown) => thrown);
-      assert.ok(pul.isPulsingError(error, "join-failed"), String(error));
-      assert.match(error.message, /different passphrases|expects TLS/);
+      await assertJoinFails({ ...options, passphrase }, /different passphrases|expects TLS/);
     }
     await using system = await pul.actorSystem({ ...options, passphrase: SECRET });
     const subject = (await system.resolve("subject", { timeoutMs: 10_000 })).asAny();

@@ -10,6 +10,7 @@ import { test } from "../harness.ts";
 import { repetitions } from "../test_length.ts";
 import { ManualNodes } from "./manual_nodes.ts";
 import { assertJoined, systemOf, Town } from "../cluster/town.ts";
+import { assertJoinFails } from "../cluster/failed_join.ts";
 
 await loadCryptography(); // towns stand still while something is loaded
 
@@ -86,8 +87,7 @@ for (const [name, transport] of Object.entries(TRANSPORTS)) {
     const options = { addr: "127.0.0.1:0", transport: transport(), logger: pul.silentLogger };
     await using one = await pul.actorSystem({ ...options, passphrase: SECRET });
     const joining = { ...options, seeds: [one.addr!] };
-    const stranger = pul.actorSystem({ ...joining, passphrase: "guess", joinTimeoutMs: 1_500 });
-    await assert.rejects(stranger, /different passphrases/);
+    await assertJoinFails({ ...joining, passphrase: "guess" }, /different passphrases/);
     await using two = await pul.actorSystem({ ...joining, passphrase: SECRET });
     await Promise.all(
       [one, two].map((system, index) =>

@@ -13,6 +13,9 @@ export const ENCRYPTING = ["tcp", "websocket"] as const;
 /** The passphrase of most clusters here. */
 export const SECRET = "correct horse battery staple";
 
+/** What any node may log when it has had to wait for a core. */
+const BUSY_MACHINE = "this node did nothing for so long";
+
 /** A system, and what it has logged. */
 export interface LoggedNode extends AsyncDisposable {
   readonly system: pul.ActorSystem;
@@ -29,18 +32,11 @@ export async function startNode(options: pul.InitOptions): Promise<LoggedNode> {
   return { system, addr: system.addr ?? "", lines, [Symbol.asyncDispose]: dispose };
 }
 
-/** Starts a system that cannot join, and gives the error. */
-export async function failToStart(options: pul.InitOptions): Promise<unknown> {
-  const fixed = { addr: "127.0.0.1:0", logger: pul.silentLogger, joinTimeoutMs: 2_000 };
-  const started = pul.actorSystem({ ...fixed, ...options });
-  return await started.then((system) => system.shutdown(), (thrown: unknown) => thrown);
-}
-
 function logged() {
   const logger = recordingLogger();
   const lines = (level: pul.LogLevel) =>
     logger.lines
-      .filter(([known]) => known === level)
+      .filter(([known, text]) => known === level && !text.startsWith(BUSY_MACHINE))
       .map(([, text, fields = {}]) => [text, ...Object.values(fields).map(String)].join(" "));
   return { logger, lines };
 }

@@ -3,7 +3,8 @@
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
-import { ENCRYPTING, failToStart, SECRET, startNode } from "./tls_nodes.ts";
+import { assertJoinFails } from "../cluster/failed_join.ts";
+import { ENCRYPTING, SECRET, startNode } from "./tls_nodes.ts";
 
 const DAY_MS = 86_400_000;
 
@@ -21,13 +22,8 @@ for (const transport of ENCRYPTING) {
     await using old = await startNode({ ...options, clock: late });
     const told = /a certificate is not valid at this time, compare the clocks of the machines/;
 
-    const toOld = await failToStart({ ...options, seeds: [old.addr] });
-    assert.ok(pul.isPulsingError(toOld, "join-failed") && told.test(toOld.message), `${toOld}`);
-    const fromOld = await failToStart({ ...options, clock: late, seeds: [one.addr] });
-    assert.ok(
-      pul.isPulsingError(fromOld, "join-failed") && told.test(fromOld.message),
-      `${fromOld}`,
-    );
+    await assertJoinFails({ ...options, seeds: [old.addr] }, told);
+    await assertJoinFails({ ...options, clock: late, seeds: [one.addr] }, told);
     await eventually(() => one.lines("warn").length > 0, { what: "the line of the listener" });
     assert.match(one.lines("warn").join(), /^incoming link refused certificate .*clocks/);
 
@@ -40,9 +36,10 @@ for (const transport of ENCRYPTING) {
   test(`over ${transport}: a certificate of tomorrow is refused as well`, async () => {
     const options = { transport, passphrase: SECRET };
     await using early = await startNode({ ...options, clock: wallClock(DAY_MS) });
-    const error = await failToStart({ ...options, seeds: [early.addr] });
-    assert.ok(pul.isPulsingError(error, "join-failed"), String(error));
-    assert.match(error.message, /compare the clocks of the machines/);
+    await assertJoinFails(
+      { ...options, seeds: [early.addr] },
+      /compare the clocks of the machines/,
+    );
   });
 }
 

@@ -3,7 +3,8 @@
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
-import { ENCRYPTING, failToStart, type LoggedNode, startNode } from "./tls_nodes.ts";
+import { assertJoinFails } from "../cluster/failed_join.ts";
+import { ENCRYPTING, type LoggedNode, startNode } from "./tls_nodes.ts";
 
 const [OLD, NEW] = ["the old long passphrase", "the new long passphrase"];
 
@@ -71,12 +72,7 @@ for (const transport of ENCRYPTING) {
           await using two = await startNode(options);
           assert.equal(two.system.members().length >= 2, true);
         } else {
-          const error = await failToStart(options);
-          assert.ok(
-            pul.isPulsingError(error, "join-failed"),
-            `${ofDialler} to ${ofSeed}: ${error}`,
-          );
-          assert.match(error.message, /the two nodes have different passphrases/);
+          await assertJoinFails(options, /the two nodes have different passphrases/);
         }
       }
     }));

@@ -6,7 +6,8 @@ import { connect, type TLSSocket } from "node:tls";
 import { parseHostPort } from "../../lib/address.ts";
 import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
-import { ENCRYPTING, failToStart, SECRET, startNode } from "./tls_nodes.ts";
+import { assertJoinFails } from "../cluster/failed_join.ts";
+import { ENCRYPTING, SECRET, startNode } from "./tls_nodes.ts";
 
 class Subject {
   echo(value: unknown): unknown {
@@ -64,9 +65,7 @@ for (const transport of ENCRYPTING) {
     test(`${what} over ${transport}: the dialler's error and both logs say why`, async () => {
       await using one = await startNode({ transport, passphrase: seed });
       const options = { transport, passphrase: dialler, seeds: [one.addr] };
-      const error = await failToStart(options);
-      assert.ok(pul.isPulsingError(error, "join-failed"), String(error));
-      assert.match(error.message, told);
+      await assertJoinFails(options, told);
       await using two = await startNode({ ...options, joinTimeoutMs: 0 });
       await eventually(() => two.lines("warn").length > 0, { what: "the line of the dialler" });
       assert.match(two.lines("warn").join(), /^seed refuses this node \S+ passphrase /);
