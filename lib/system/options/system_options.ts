@@ -19,21 +19,21 @@ import type { TransportName } from "./named_transports.ts";
 
 /** `InitOptions` after the check, with every default filled in. */
 export interface SystemOptions {
-  readonly addr?: string;
+  readonly addr?: string | undefined;
   readonly seeds: readonly string[];
-  readonly meetingPoint?: MeetingPoint;
+  readonly meetingPoint?: MeetingPoint | undefined;
   /** Whether it is the head or a follower; `undefined` in a cluster without a head. */
   readonly role: NodeRole | undefined;
-  readonly headAddr?: string;
-  readonly advertise?: string;
+  readonly headAddr?: string | undefined;
+  readonly advertise?: string | undefined;
   readonly cluster: string;
   readonly passphrase: string | undefined;
   readonly acceptedPassphrase: string | undefined;
   readonly joinTimeoutMs: number;
   readonly callTimeoutMs: number | undefined;
   readonly shutdownOnSignal: boolean;
-  readonly transport?: Transport | TransportName;
-  readonly workers?: number;
+  readonly transport?: Transport | TransportName | undefined;
+  readonly workers?: number | undefined;
   readonly isolate: "reference" | "clone";
   readonly logger: Logger;
   readonly sendStacks: boolean;
