@@ -11,6 +11,7 @@ import type { Limits } from "../../limits.ts";
 import type { NodeRole } from "../../link/handshake/handshake_messages.ts";
 import type { ZeroCopyMode } from "../../wire/zero_copy.ts";
 import type { Clock } from "../../world/clock.ts";
+import type { Environment } from "../../world/environment.ts";
 import type { Logger } from "../../world/logger.ts";
 import type { Random } from "../../world/random.ts";
 import type { MeetingPoint } from "../meeting_point.ts";
@@ -18,24 +19,25 @@ import type { TransportName } from "./named_transports.ts";
 
 /** `InitOptions` after the check, with every default filled in. */
 export interface SystemOptions {
-  readonly addr?: string;
+  readonly addr?: string | undefined;
   readonly seeds: readonly string[];
-  readonly meetingPoint?: MeetingPoint;
+  readonly meetingPoint?: MeetingPoint | undefined;
   /** Whether it is the head or a follower; `undefined` in a cluster without a head. */
   readonly role: NodeRole | undefined;
-  readonly headAddr?: string;
-  readonly advertise?: string;
+  readonly headAddr?: string | undefined;
+  readonly advertise?: string | undefined;
   readonly cluster: string;
   readonly passphrase: string | undefined;
   readonly acceptedPassphrase: string | undefined;
   readonly joinTimeoutMs: number;
   readonly callTimeoutMs: number | undefined;
   readonly shutdownOnSignal: boolean;
-  readonly transport?: Transport | TransportName;
-  readonly workers?: number;
+  readonly transport?: Transport | TransportName | undefined;
+  readonly workers?: number | undefined;
   readonly isolate: "reference" | "clone";
   readonly logger: Logger;
   readonly sendStacks: boolean;
+  readonly environment: Environment;
   readonly clock: Clock;
   readonly random: Random;
   readonly limits: Limits;
