@@ -1,4 +1,6 @@
 /**
+ * Loggers: their levels, their text format, and how errors appear in them.
+ *
  * @module
  */
 
