@@ -31,9 +31,12 @@
  * `host:port` it listens on, `seeds` are the addresses of nodes that already run. Every node can
  * then find and call the actors of all others by name.
  *
- * Failed calls throw errors of the {@link PulsingError} family. {@link queue} stores records that
- * groups of readers share, and {@link topic} publishes messages to all subscribers. The guarantees
- * about order, delivery and failure are in the manual, `docs/` of the repository.
+ * An {@link entity} is the actor for a key, with stored state and timers. {@link queue} stores records
+ * and runs jobs, and {@link topic} publishes messages to all subscribers. Browsers call actors through
+ * `@pulsing/core/gateway` and `@pulsing/core/client`, and `@pulsing/core/testing` simulates a cluster.
+ *
+ * Failed calls throw errors of the {@link PulsingError} family. The tutorial and the guarantees about
+ * order, delivery and failure are in the manual, `docs/` of the repository.
  *
  * @module
  */

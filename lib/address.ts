@@ -7,13 +7,25 @@
  * @module
  */
 
-/** The id of one node: 128 random bits as 32 lower-case hex digits. Each start has a new one. */
+/**
+ * The id of one node: 128 random bits as 32 lower-case hex digits. Each start has a new one.
+ *
+ * @category Systems
+ */
 export type NodeId = string;
 
-/** The id of one actor: 128 random bits as 32 lower-case hex digits. Restarts keep it. */
+/**
+ * The id of one actor: 128 random bits as 32 lower-case hex digits. Restarts keep it.
+ *
+ * @category Systems
+ */
 export type ActorId = string;
 
-/** The full name of an actor: `namespace/…/name`, at least two segments. */
+/**
+ * The full name of an actor: `namespace/…/name`, at least two segments.
+ *
+ * @category Systems
+ */
 export type ActorPath = string;
 
 /** The longest path, in UTF-8 bytes with the slashes. */

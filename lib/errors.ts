@@ -61,6 +61,8 @@
  * | `"system"`               | the actor reported an internal fault                         |
  * | `"timeout"`              | a deadline passed; the call may have run                     |
  * | `"unsupported"`          | this cannot be done here, or the actor does not do it        |
+ *
+ * @category Errors
  */
 export type ErrorKind =
   | "not-initialized"
@@ -148,7 +150,11 @@ const KIND_FACTS: { readonly [Kind in ErrorKind]?: KindFacts } = {
   "call-interrupted": { cause: "cut-off", isRefusal: false },
 };
 
-/** The class names of the error family. */
+/**
+ * The class names of the error family.
+ *
+ * @category Errors
+ */
 export type ErrorClassName =
   | "PulsingError"
   | "PulsingRuntimeError"
@@ -158,7 +164,11 @@ export type ErrorClassName =
   | "PulsingTimeoutError"
   | "PulsingUnsupportedError";
 
-/** What an error is about. Only the fields that apply are set. */
+/**
+ * What an error is about. Only the fields that apply are set.
+ *
+ * @category Errors
+ */
 export interface ErrorSubject {
   /** The actor's path or, for an anonymous actor, its id. */
   readonly actor?: string;
@@ -170,7 +180,11 @@ export interface ErrorSubject {
   readonly method?: string;
 }
 
-/** Options of every error of the family. */
+/**
+ * Options of every error of the family.
+ *
+ * @category Errors
+ */
 export interface PulsingErrorOptions extends ErrorSubject {
   /**
    * What went wrong.
@@ -188,7 +202,11 @@ export interface PulsingErrorOptions extends ErrorSubject {
   readonly cause?: unknown;
 }
 
-/** Options of {@link PulsingActorError}. */
+/**
+ * Options of {@link PulsingActorError}.
+ *
+ * @category Errors
+ */
 export interface PulsingActorErrorOptions extends PulsingErrorOptions {
   /** The `name` of the error that the actor threw, for example `"TypeError"`. */
   readonly errorName?: string;
@@ -199,7 +217,21 @@ export interface PulsingActorErrorOptions extends PulsingErrorOptions {
  */
 const BRAND = Symbol.for("@pulsing/core/error");
 
-/** The base class of all errors of this library. */
+/**
+ * The base class of all errors of this library.
+ *
+ * @category Errors
+ *
+ * @example Decide by kind
+ * ```ts
+ * import * as pul from "@pulsing/core";
+ * import assert from "node:assert/strict";
+ *
+ * await using system = await pul.actorSystem();
+ * const error = await system.resolve("nobody").catch((error: unknown) => error);
+ * assert.ok(error instanceof pul.PulsingError && error.kind === "actor-not-found");
+ * ```
+ */
 export class PulsingError extends Error {
   /** What went wrong, for code that handles errors. */
   readonly kind: ErrorKind;
@@ -246,6 +278,8 @@ export class PulsingError extends Error {
 /**
  * The runtime could not do what was asked; no code of an actor failed.
  *
+ * @category Errors
+ *
  * @example Tell a missing actor from other failures
  * ```ts
  * import * as pul from "@pulsing/core";
@@ -274,6 +308,18 @@ export class PulsingRuntimeError extends PulsingError {
  *
  * Callers get this class for every error that is not of the Pulsing family. It has the original
  * message, the original name in `errorName` and the original error as `cause`.
+ *
+ * @category Errors
+ *
+ * @example Learn what the actor threw
+ * ```ts
+ * import * as pul from "@pulsing/core";
+ * import assert from "node:assert/strict";
+ *
+ * await using system = await pul.actorSystem({ logger: pul.silentLogger });
+ * const parser = await system.spawn({ receive: (text: unknown) => JSON.parse(`${text}`) });
+ * await assert.rejects(parser.ask("{"), { name: "PulsingActorError", errorName: "SyntaxError" });
+ * ```
  */
 export class PulsingActorError extends PulsingError {
   /** The `name` of the error that the actor threw, for example `"TypeError"`. */
@@ -297,6 +343,8 @@ export class PulsingActorError extends PulsingError {
  *
  * By default it does not restart the actor. The caller gets the code and the details, also from
  * another node.
+ *
+ * @category Errors
  *
  * @example Refuse a call and read the refusal
  * ```ts
@@ -342,7 +390,20 @@ export class PulsingBusinessError extends PulsingActorError {
   }
 }
 
-/** The actor reports an internal fault. */
+/**
+ * The actor reports an internal fault.
+ *
+ * @category Errors
+ *
+ * @example Report a fault that may pass
+ * ```ts
+ * import * as pul from "@pulsing/core";
+ * import assert from "node:assert/strict";
+ *
+ * const error = new pul.PulsingSystemError("the index is being rebuilt", true);
+ * assert.equal(error.recoverable, true);
+ * ```
+ */
 export class PulsingSystemError extends PulsingActorError {
   /** A description of the fault. */
   readonly error: string;
@@ -364,7 +425,22 @@ export class PulsingSystemError extends PulsingActorError {
   }
 }
 
-/** A deadline passed before an operation ended. The operation may still have taken effect. */
+/**
+ * A deadline passed before an operation ended. The operation may still have taken effect.
+ *
+ * @category Errors
+ *
+ * @example Give up on a call
+ * ```ts
+ * import * as pul from "@pulsing/core";
+ * import assert from "node:assert/strict";
+ *
+ * await using system = await pul.actorSystem();
+ * const slow = await system.spawn({ receive: () => new Promise(() => {}) });
+ * await assert.rejects(slow.ask("hello", { timeoutMs: 10 }), pul.PulsingTimeoutError);
+ * await system.kill(slow.actorId);
+ * ```
+ */
 export class PulsingTimeoutError extends PulsingActorError {
   /** The operation that took too long. */
   readonly operation: string;
@@ -391,7 +467,20 @@ export class PulsingTimeoutError extends PulsingActorError {
   }
 }
 
-/** The actor never does what was asked. */
+/**
+ * The actor never does what was asked.
+ *
+ * @category Errors
+ *
+ * @example Refuse an operation for good
+ * ```ts
+ * import * as pul from "@pulsing/core";
+ * import assert from "node:assert/strict";
+ *
+ * const error = new pul.PulsingUnsupportedError("refund");
+ * assert.equal(error.retryable, false);
+ * ```
+ */
 export class PulsingUnsupportedError extends PulsingActorError {
   /** The operation that was asked for. */
   readonly operation: string;
@@ -416,6 +505,7 @@ export class PulsingUnsupportedError extends PulsingActorError {
  * @param value Anything, usually what was caught.
  * @param kind The only kind to accept; absent: all kinds.
  * @returns `true` narrows the value to {@link PulsingError}.
+ * @category Errors
  *
  * @example Try again only what may succeed later
  * ```ts

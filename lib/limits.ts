@@ -11,6 +11,8 @@
  *
  * All are positive integers. What fails at a bound fails with kind `"limit-exceeded"`, unless the
  * text names another kind.
+ *
+ * @category Systems
  */
 export interface Limits {
   /**
@@ -367,7 +369,11 @@ export interface Limits {
   readonly maxGossipBytes: number;
 }
 
-/** The default limits, for machines with gigabytes of memory on a local network. */
+/**
+ * The default limits, for machines with gigabytes of memory on a local network.
+ *
+ * @category Systems
+ */
 export const DEFAULT_LIMITS: Limits = Object.freeze({
   mailboxCapacity: 256,
   mailboxWaiters: 65_536,

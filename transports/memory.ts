@@ -24,6 +24,8 @@ const FIRST_FREE_PORT = 40_000;
  *
  * Bytes arrive in order, in a later turn of the clock. Nothing is lost.
  *
+ * @category Transports
+ *
  * @example Two nodes without a socket
  * ```ts
  * import * as pul from "@pulsing/core";
@@ -161,6 +163,17 @@ export class MemoryNetwork {
  * Makes a transport on a network in memory.
  *
  * @param network The network. Systems can reach each other if they have the same one.
+ * @category Transports
+ *
+ * @example A node without sockets
+ * ```ts
+ * import * as pul from "@pulsing/core";
+ * import assert from "node:assert/strict";
+ *
+ * const transport = pul.memory(new pul.MemoryNetwork(pul.systemClock));
+ * await using system = await pul.actorSystem({ addr: "one:1", transport });
+ * assert.equal(system.addr, "one:1");
+ * ```
  */
 export function memory(network: MemoryNetwork): Transport {
   return {

@@ -19,6 +19,8 @@ const sockets = new LateModule(() => import("./tcp_sockets.ts"));
  * The port of a node also answers HTTP requests, such as `GET /health`, and accepts nodes that use
  * {@link websocket}.
  *
+ * @category Transports
+ *
  * @example Two nodes over TCP
  * ```ts
  * import * as pul from "@pulsing/core";

@@ -15,6 +15,8 @@ const loadClient = () => loadOutsideCalls(() => import("./websockets/websocket_c
  *
  * It listens like {@link tcp}, so nodes with either transport can reach each other.
  *
+ * @category Transports
+ *
  * @example A node that other nodes reach over TCP and WebSocket
  * ```ts
  * import * as pul from "@pulsing/core";

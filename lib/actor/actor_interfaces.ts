@@ -10,7 +10,11 @@ import type { ActorId } from "../address.ts";
 import type { CellContext } from "./context.ts";
 import type { Terminated, TerminationReason } from "./termination_notice.ts";
 
-/** Optional hooks of an actor; each may be sync or async. */
+/**
+ * Optional hooks of an actor; each may be sync or async.
+ *
+ * @category Actors
+ */
 export interface ActorHooks {
   /**
    * Runs before the first message.
@@ -42,7 +46,11 @@ export interface ActorHooks {
   metadata?(): Record<string, string> | Promise<Record<string, string>>;
 }
 
-/** An actor that handles raw messages: any object with a `receive` method. */
+/**
+ * An actor that handles raw messages: any object with a `receive` method.
+ *
+ * @category Actors
+ */
 export interface Receiver extends ActorHooks {
   /**
    * Handles one message. The next message waits until this one is answered.
@@ -56,6 +64,8 @@ export interface Receiver extends ActorHooks {
 
 /**
  * Base class for actors with `receive`.
+ *
+ * @category Actors
  *
  * @example Echo what is sent
  * ```ts
@@ -80,7 +90,11 @@ export abstract class Actor implements Receiver {
   abstract receive(message: unknown, context: CellContext): unknown;
 }
 
-/** A method call in the form in which `receive` gets it. */
+/**
+ * A method call in the form in which `receive` gets it.
+ *
+ * @category Actors
+ */
 export interface CallMessage {
   /** The method's name. */
   readonly __call__: string;

@@ -18,7 +18,11 @@ import {
 } from "./classes/proxy.ts";
 import { methodsOf } from "./classes/methods.ts";
 
-/** What can be done with an actor, wherever it runs. */
+/**
+ * What can be done with an actor, wherever it runs.
+ *
+ * @category Actors
+ */
 export interface ActorOperations {
   /**
    * Sends a message and resolves with the answer.
@@ -52,7 +56,11 @@ export interface ActorOperations {
   unwatch(watcher: Watcher): void;
 }
 
-/** What a reference points to: an actor of this node, or an actor that is reached over a link. */
+/**
+ * What a reference points to: an actor of this node, or an actor that is reached over a link.
+ *
+ * @category Actors
+ */
 export interface ActorTarget extends ActorOperations {
   /** The actor's path; `undefined` for an anonymous actor. */
   readonly path: ActorPath | undefined;
@@ -85,6 +93,8 @@ export type ActorIdentity = Pick<ActorTarget, "path" | "actorId" | "nodeId">;
  * Order: messages from one sender to one actor arrive in the order in which they were sent.
  * Delivery: at most once. After an error the message may or may not have been handled, unless the
  * error says that it was not sent.
+ *
+ * @category Actors
  *
  * @example Tell, then ask
  * ```ts

@@ -13,6 +13,7 @@ import { initialStateFactory } from "./behavior_initial_state.ts";
  * The context of a behaviour's handler: the actor, the message, and how to reply.
  *
  * @typeParam System The type of `system`.
+ * @category Behaviours
  */
 export interface BehaviorContext<System = unknown> extends CellContext<System> {
   /**
@@ -32,6 +33,7 @@ export interface BehaviorContext<System = unknown> extends CellContext<System> {
  *
  * @typeParam S The type of the state.
  * @typeParam M The type of the messages.
+ * @category Behaviours
  */
 export type StatefulHandler<S, M> = (
   state: S,
@@ -43,6 +45,7 @@ export type StatefulHandler<S, M> = (
  * Handles one message of a behaviour without state.
  *
  * @typeParam M The type of the messages.
+ * @category Behaviours
  */
 export type StatelessHandler<M> = (
   message: M,
@@ -69,6 +72,7 @@ let startBehavior: <M>(behavior: Behavior<M>) => RunningBehavior<M>;
  * are expected to send.
  *
  * @typeParam M The type of the messages.
+ * @category Behaviours
  *
  * @example Spawn one behaviour twice
  * ```ts
@@ -121,6 +125,15 @@ export class Behavior<M = unknown> implements Receiver {
  *
  * @typeParam S The type of the state.
  * @typeParam M The type of the messages.
+ * @category Behaviours
+ *
+ * @example Handlers make one with `next`, `become` or `stop`
+ * ```ts
+ * import * as pul from "@pulsing/core";
+ * import assert from "node:assert/strict";
+ *
+ * assert.equal(pul.next(1).kind, "next");
+ * ```
  */
 export class BehaviorAction<S = never, M = unknown> {
   /** What to do: keep the state, replace it, change the behaviour, or stop. */
@@ -145,6 +158,8 @@ export class BehaviorAction<S = never, M = unknown> {
 /**
  * Keeps the behaviour and its state.
  *
+ * @category Behaviours
+ *
  * @example Answer and stay
  * ```ts
  * import * as pul from "@pulsing/core";
@@ -164,6 +179,7 @@ export const same: BehaviorAction = new BehaviorAction("same");
  * Keeps the behaviour and replaces its state.
  *
  * @param state The state for the next message.
+ * @category Behaviours
  *
  * @example Collect what is sent
  * ```ts
@@ -189,6 +205,7 @@ export function next<S>(state: S): BehaviorAction<S> {
  *
  * @param behavior The new behaviour.
  * @throws {TypeError} The argument is not a behaviour.
+ * @category Behaviours
  *
  * @example A door
  * ```ts
@@ -222,6 +239,7 @@ export function become<M>(behavior: Behavior<M>): BehaviorAction<never, M> {
  * Stops the actor. The current message is answered as usual, and waiting messages are refused.
  *
  * @param reason An explanation for readers of the code. Watchers get the reason `"stopped"`.
+ * @category Behaviours
  *
  * @example Good for one message
  * ```ts
@@ -256,6 +274,7 @@ export function stop(reason?: string): BehaviorAction {
  * the handler makes inside of the state are kept even when it throws.
  * @throws {TypeError} `init` is an instance of a class, which all actors would share. Pass a
  * function that makes it.
+ * @category Behaviours
  *
  * @example A counter
  * ```ts
@@ -292,6 +311,7 @@ export function stateful<S, M = unknown>(
  *
  * @typeParam M The type of the messages.
  * @param handler Handles one message, sync or async.
+ * @category Behaviours
  *
  * @example Double what is sent
  * ```ts

@@ -28,6 +28,7 @@ import type {
  * What an actor knows about itself and about the message that it handles.
  *
  * @typeParam System The type of `system`.
+ * @category Actors
  */
 export interface CellContext<System = unknown> extends EntityContext {
   /** A reference to the actor itself, which it can send to others. */

@@ -13,7 +13,11 @@ import type { Envelope } from "./calls/envelope.ts";
 /** More than the report of a node remembers. */
 const SHOWN_OF_BURST = 1_024;
 
-/** A message that no actor handled. */
+/**
+ * A message that no actor handled.
+ *
+ * @category Monitoring
+ */
 export interface DeadLetter {
   /** The path of the actor that the message was sent to, or its id. */
   readonly actor: string;
@@ -35,6 +39,8 @@ export interface DeadLetter {
  * An iteration begins with the next dead letter. When it falls behind by more than
  * `limits.deadLetters`, it loses the oldest ones that it has not read. {@link DeadLetters.count}
  * includes these.
+ *
+ * @category Monitoring
  *
  * @example Read what reached nobody
  * ```ts

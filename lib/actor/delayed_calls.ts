@@ -19,6 +19,7 @@ import { captureSender, type SenderNode } from "./current_call.ts";
  * and errors are only logged.
  *
  * @typeParam T The class of the actor. Without it every method name is accepted.
+ * @category Calls
  */
 // deno-lint-ignore no-explicit-any -- without a class, and checked index access lets any be called
 export type DelayedCalls<T = any> = 0 extends 1 & T ? Readonly<Record<string, any>>

@@ -7,10 +7,18 @@
 import type { ActorOperations, ActorRef } from "./actor_ref.ts";
 import type { MethodName } from "./classes/proxy.ts";
 
-/** Identifies an entity within its class. `"a/b"`, `["a/b"]` and `["a", "b"]` are three keys. */
+/**
+ * Identifies an entity within its class. `"a/b"`, `["a/b"]` and `["a", "b"]` are three keys.
+ *
+ * @category Entities
+ */
 export type EntityKey = string | readonly string[];
 
-/** When a timer runs. Give `afterMs` or `at` for the first run, `everyMs` to repeat, or both. */
+/**
+ * When a timer runs. Give `afterMs` or `at` for the first run, `everyMs` to repeat, or both.
+ *
+ * @category Entities
+ */
 export interface ScheduleOptions {
   /** Milliseconds from now. */
   readonly afterMs?: number;
@@ -24,6 +32,7 @@ export interface ScheduleOptions {
  * The methods of an entity. Calling one sets a timer that calls it with these arguments.
  *
  * @typeParam T The class of the entity. Without it every method name is accepted.
+ * @category Entities
  */
 // deno-lint-ignore no-explicit-any -- without a class any name is a method
 export type ScheduledCalls<T = any> = 0 extends 1 & T ? Readonly<Record<string, any>>
@@ -33,7 +42,11 @@ export type ScheduledCalls<T = any> = 0 extends 1 & T ? Readonly<Record<string, 
       : never;
   };
 
-/** The part of the context that is about entities. In other actors it throws `"unsupported"`. */
+/**
+ * The part of the context that is about entities. In other actors it throws `"unsupported"`.
+ *
+ * @category Entities
+ */
 export interface EntityContext {
   /** The key of the entity. Field initializers can read it already. */
   readonly key: EntityKey;

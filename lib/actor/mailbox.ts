@@ -8,7 +8,11 @@ import type { NodeId } from "../address.ts";
 import { PulsingRuntimeError } from "../errors.ts";
 import type { Envelope } from "./calls/envelope.ts";
 
-/** What happens to a message when the mailbox is full. */
+/**
+ * What happens to a message when the mailbox is full.
+ *
+ * @category Actors
+ */
 export type MailboxOverflow =
   /**
    * Its sender waits for a free place. Beyond `limits.mailboxWaiters` waiting senders, as

@@ -13,6 +13,8 @@ const UNCLONEABLE = Symbol("a stream of an actor, which only messages to actors 
  * The source of the items of a {@link ReplyStream}.
  *
  * Streams of this thread, of other nodes and of interceptors have different sources.
+ *
+ * @category Streams
  */
 export interface StreamSource<T> {
   /**
@@ -46,6 +48,18 @@ export interface StreamSource<T> {
  * second loop continues where the first one stopped.
  *
  * @typeParam T The type of an item.
+ * @category Streams
+ *
+ * @example Read the first items, and cancel the rest
+ * ```ts
+ * import * as pul from "@pulsing/core";
+ * import assert from "node:assert/strict";
+ *
+ * await using system = await pul.actorSystem();
+ * const numbers = await system.spawn({ receive: () => [1, 2, 3].values().map((n) => n * n) });
+ * await using stream = await numbers.ask("squares") as pul.ReplyStream<number>;
+ * assert.deepEqual(await stream.next(), { done: false, value: 1 });
+ * ```
  */
 export class ReplyStream<T> implements AsyncIterable<T>, AsyncDisposable {
   readonly #source: StreamSource<T>;

@@ -25,7 +25,11 @@ import {
 import { resolveSupervision, SUPERVISION_OPTIONS, type SupervisionOptions } from "./supervision.ts";
 import type { ActorCell } from "./cell/actor_cell.ts";
 
-/** The options for an actor with `receive`. */
+/**
+ * The options for an actor with `receive`.
+ *
+ * @category Actors
+ */
 export interface SpawnOptions extends SupervisionOptions {
   /** A name to resolve the actor by. A name without `/` becomes `actors/<name>`. */
   readonly name?: string;
@@ -59,7 +63,11 @@ export interface SpawnOptions extends SupervisionOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** The options for an actor of a class. */
+/**
+ * The options for an actor of a class.
+ *
+ * @category Actors
+ */
 export interface ClassSpawnOptions<A extends readonly unknown[]> extends SpawnOptions {
   /** The constructor's arguments. */
   readonly args?: Readonly<A>;
@@ -89,7 +97,11 @@ export interface ClassSpawnOptions<A extends readonly unknown[]> extends SpawnOp
   readonly placement?: "local" | "worker" | "remote" | NodeId;
 }
 
-/** The options of a spawn, as arguments: optional if the constructor of the class needs none. */
+/**
+ * The options of a spawn, as arguments: optional if the constructor of the class needs none.
+ *
+ * @category Actors
+ */
 export type SpawnArguments<C extends ActorClass, Options> = [] extends ConstructorParameters<C>
   ? [options?: Options]
   : [options: Options & { readonly args: Readonly<ConstructorParameters<C>> }];

@@ -42,6 +42,17 @@ export interface StreamSink<T> {
  * never looks complete.
  *
  * @typeParam T The type of an item.
+ *
+ * @example Write a stream
+ * ```ts
+ * import { StreamMessage } from "@pulsing/core/messaging";
+ * import assert from "node:assert/strict";
+ *
+ * const { message, writer } = StreamMessage.create<string>("Tokens");
+ * await writer.write("hello");
+ * writer.close();
+ * assert.deepEqual(await Array.fromAsync(message.stream()), ["hello"]);
+ * ```
  */
 export class StreamWriter<T = unknown> implements AsyncDisposable {
   readonly #sink: StreamSink<T>;

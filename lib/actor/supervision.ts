@@ -23,7 +23,11 @@ import {
 import { backoffMs as doubledMs } from "../world/backoff.ts";
 import { type Random, randomFraction } from "../world/random.ts";
 
-/** What happens to an actor when it fails. */
+/**
+ * What happens to an actor when it fails.
+ *
+ * @category Actors
+ */
 export type RestartPolicy =
   /** Nothing: only the call fails, and the actor keeps its state. */
   | "never"
@@ -32,7 +36,11 @@ export type RestartPolicy =
   /** The actor restarts after a failure, and also when it stops itself. */
   | "always";
 
-/** The restart policy of an actor; can be set for a class and for a single actor. */
+/**
+ * The restart policy of an actor; can be set for a class and for a single actor.
+ *
+ * @category Actors
+ */
 export interface SupervisionOptions {
   /**
    * What happens when the actor fails; `"on_failure"` is the same as `"on-failure"`.

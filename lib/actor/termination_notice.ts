@@ -6,7 +6,11 @@
 
 import type { ActorId, ActorPath, NodeId } from "../address.ts";
 
-/** Why an actor ended. */
+/**
+ * Why an actor ended.
+ *
+ * @category Actors
+ */
 export type TerminationReason =
   /** It was stopped, or it stopped itself. */
   | "stopped"
@@ -28,7 +32,11 @@ export const TERMINATION_REASONS: readonly TerminationReason[] = Object.freeze([
   "shutdown",
 ]);
 
-/** The notice that a watched actor has ended. */
+/**
+ * The notice that a watched actor has ended.
+ *
+ * @category Actors
+ */
 export interface Terminated {
   /** The actor's id. */
   readonly id: ActorId;
@@ -42,7 +50,11 @@ export interface Terminated {
   readonly error?: Error;
 }
 
-/** Receives the notices of actors that have ended. */
+/**
+ * Receives the notices of actors that have ended.
+ *
+ * @category Actors
+ */
 export interface Watcher {
   /** Identifies the watcher, so that it is notified once even if it watches an actor twice. */
   readonly watcherId: string;

@@ -21,7 +21,11 @@ import { getSystem, isInitialized, shutdownSignal } from "../system/global.ts";
 import { BootstrapRetries, type FailedTry, type Launcher } from "./bootstrap_retries.ts";
 import { findStart } from "./launchers.ts";
 
-/** Options of {@link bootstrap}. */
+/**
+ * Options of {@link bootstrap}.
+ *
+ * @category Launchers
+ */
 export interface BootstrapOptions {
   /**
    * Whether to join through Ray. Set it to `true` for a program that Ray has not started, on a
@@ -59,7 +63,11 @@ export interface BootstrapOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** The result so far of the last call of {@link bootstrap}. */
+/**
+ * The result so far of the last call of {@link bootstrap}.
+ *
+ * @category Launchers
+ */
 export interface BootstrapReport {
   /**
    * What has started this process.
@@ -74,7 +82,11 @@ export interface BootstrapReport {
   readonly error: Error | undefined;
 }
 
-/** The type of {@link bootstrap}. */
+/**
+ * The type of {@link bootstrap}.
+ *
+ * @category Launchers
+ */
 export interface Bootstrap {
   /**
    * Starts the global system, and joins the processes that Ray or torchrun has started.
@@ -229,6 +241,8 @@ function writeLog(entry: LogEntry): void {
  * No configuration is needed: it finds out from environment variables what has started the process.
  * If there is a global system already, it uses that. Several calls at the same time share one
  * start.
+ *
+ * @category Launchers
  *
  * @example Join, or find out why that failed
  * ```ts

@@ -8,7 +8,11 @@ import { type Clock, endsWithin, sleep } from "../world/clock.ts";
 import { asError, isPulsingError } from "../errors.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
 
-/** A program that starts processes on many machines, and tells them how to find each other. */
+/**
+ * A program that starts processes on many machines, and tells them how to find each other.
+ *
+ * @category Launchers
+ */
 export type Launcher = "ray" | "torchrun";
 
 /** How to join the processes that a launcher has started. */
@@ -31,7 +35,11 @@ export interface StartOptions {
   readonly joinTimeoutMs: number;
 }
 
-/** A failed try of {@link bootstrap} to join. */
+/**
+ * A failed try of {@link bootstrap} to join.
+ *
+ * @category Launchers
+ */
 export interface FailedTry {
   /** Why it has failed. */
   readonly error: Error;

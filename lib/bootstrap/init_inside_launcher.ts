@@ -27,6 +27,7 @@ import type { RayHeadOptions } from "./ray/head.ts";
  * `"join-failed"`, retryable: the head or the other nodes did not answer in time. Kind
  * `"handshake-failed"`: the head or another node refuses this process. Kind
  * `"already-initialized"`: the global system was started in another way.
+ * @category Launchers
  *
  * @example The error outside of Ray
  * ```ts
@@ -51,6 +52,14 @@ export async function initInsideRay(options: RayOptions = {}): Promise<ActorSyst
  *
  * @param options How to find the head.
  * @throws {PulsingRuntimeError} The same errors as {@link initInsideRay}.
+ * @category Launchers
+ *
+ * @example After the last process of a job has ended
+ * ```ts ignore
+ * import * as pul from "@pulsing/core";
+ *
+ * await pul.cleanupRay();
+ * ```
  */
 export async function cleanupRay(options: RayHeadOptions = {}): Promise<void> {
   const { deleteSeeds } = await loadOutsideCalls(() => import("./ray/ray.ts"));
@@ -70,6 +79,7 @@ export async function cleanupRay(options: RayHeadOptions = {}): Promise<void> {
  * @throws {PulsingRuntimeError} Kind `"unsupported"`: torchrun has not started this process. Kind
  * `"join-failed"`, retryable: rank 0 did not answer within ten seconds. Kind
  * `"already-initialized"`: the global system was started in another way.
+ * @category Launchers
  *
  * @example The error outside of torchrun
  * ```ts

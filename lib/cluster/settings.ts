@@ -28,6 +28,8 @@ import { checkOption, oneOf } from "../options.ts";
  * | `deadProbeIntervalMs`    |     2 000 |   5 000 |  15 000 |
  * | `deadMemberRetentionMs`  |   300 000 | 300 000 | 300 000 |
  * | `missedProbes`           |         3 |       3 |       3 |
+ *
+ * @category Clusters
  */
 export interface ClusterSettings {
   /** Time between two probes, in milliseconds; a node probes one other member each time. */
@@ -85,10 +87,18 @@ export interface ClusterSettings {
   readonly missedProbes: number;
 }
 
-/** A set of settings: for one machine, a local network, or several sites. */
+/**
+ * A set of settings: for one machine, a local network, or several sites.
+ *
+ * @category Clusters
+ */
 export type ClusterPreset = "local" | "lan" | "wan";
 
-/** The option `gossip`: a preset, or settings that differ from it. */
+/**
+ * The option `gossip`: a preset, or settings that differ from it.
+ *
+ * @category Clusters
+ */
 export type GossipOptions =
   | ClusterPreset
   | (Partial<ClusterSettings> & {

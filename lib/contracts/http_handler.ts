@@ -4,7 +4,11 @@
  * @module
  */
 
-/** An accepted WebSocket for binary messages. */
+/**
+ * An accepted WebSocket for binary messages.
+ *
+ * @category Transports
+ */
 export interface AcceptedSocket {
   /** Bytes that were sent and have not left the process yet. */
   readonly bufferedBytes: number;
@@ -14,7 +18,11 @@ export interface AcceptedSocket {
   close(): void;
 }
 
-/** The callbacks for an {@link AcceptedSocket}. They must not throw. */
+/**
+ * The callbacks for an {@link AcceptedSocket}. They must not throw.
+ *
+ * @category Transports
+ */
 export interface SocketEvents {
   /** A message has arrived. Text arrives as UTF-8. */
   onBytes(bytes: Uint8Array): void;
@@ -22,7 +30,11 @@ export interface SocketEvents {
   onClose(): void;
 }
 
-/** The connection on which a request has arrived. */
+/**
+ * The connection on which a request has arrived.
+ *
+ * @category Transports
+ */
 export interface HttpConnection {
   /** The `host:port` of the client, or of the proxy in front of the node. */
   readonly remoteAddress: string;
@@ -34,7 +46,11 @@ export interface HttpConnection {
   readonly acceptWebSocket?: (onOpen: (socket: AcceptedSocket) => SocketEvents) => Response;
 }
 
-/** An application on the port of a node. Its bodies are streamed and its connections kept alive. */
+/**
+ * An application on the port of a node. Its bodies are streamed and its connections kept alive.
+ *
+ * @category Transports
+ */
 export interface HttpApplication {
   /** Whether a path belongs to the application and not to the node. */
   serves(path: string): boolean;

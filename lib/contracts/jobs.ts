@@ -15,7 +15,11 @@ import type {
   RecordPlace,
 } from "./queues.ts";
 
-/** One attempt at a job. */
+/**
+ * One attempt at a job.
+ *
+ * @category Jobs
+ */
 export interface Job extends RecordPlace {
   /** The id that it was put with, or else `"<bucketId>:<offset>"`. */
   readonly jobId: string;
@@ -34,6 +38,7 @@ export interface Job extends RecordPlace {
  * Does a job. Returning finishes it, and throwing gives it back for another attempt.
  *
  * @typeParam T The type of the records.
+ * @category Jobs
  */
 export type JobHandler<T> = (value: T, job: Job) => unknown;
 
@@ -44,6 +49,7 @@ export type JobHandler<T> = (value: T, job: Job) => unknown;
  * ended, and with a `PulsingTimeoutError` after 30 s; the outcome may still be stored then.
  *
  * @typeParam T The type of the record.
+ * @category Jobs
  */
 export interface TakenRecord<T> extends Job {
   /** The record. */
@@ -56,7 +62,11 @@ export interface TakenRecord<T> extends Job {
   fail(error: unknown): Promise<void>;
 }
 
-/** The terms on which a worker or reader takes jobs. */
+/**
+ * The terms on which a worker or reader takes jobs.
+ *
+ * @category Jobs
+ */
 export interface LeaseOptions {
   /**
    * The maximum number of attempts, including the first. One whose worker is lost counts too.
@@ -77,7 +87,11 @@ export interface LeaseOptions {
   readonly leaseMs?: number;
 }
 
-/** Options of a worker. It takes those of a writer too, so that both can use one object. */
+/**
+ * Options of a worker. It takes those of a writer too, so that both can use one object.
+ *
+ * @category Jobs
+ */
 export interface QueueWorkOptions extends QueueWriteOptions, LeaseOptions {
   /**
    * The workers of a group share the jobs. Each group gets every job.
@@ -113,7 +127,11 @@ export interface QueueWorkOptions extends QueueWriteOptions, LeaseOptions {
   readonly retryAfter?: (error: unknown, job: Job) => number | "never" | undefined;
 }
 
-/** Runs the jobs of a queue until it is closed, or its system shuts down. */
+/**
+ * Runs the jobs of a queue until it is closed, or its system shuts down.
+ *
+ * @category Jobs
+ */
 export interface QueueWorker extends AsyncDisposable {
   /** The name of the queue. */
   readonly queue: string;
@@ -128,7 +146,11 @@ export interface QueueWorker extends AsyncDisposable {
   close(options?: QueueWaitOptions): Promise<void>;
 }
 
-/** Why an attempt failed. */
+/**
+ * Why an attempt failed.
+ *
+ * @category Jobs
+ */
 export interface JobFailure {
   /** The name of the error. */
   readonly name: string;
@@ -142,6 +164,7 @@ export interface JobFailure {
  * A job that a group has given up.
  *
  * @typeParam T The type of the record.
+ * @category Jobs
  */
 export interface DeadJob<T> extends RecordPlace {
   /** See {@link Job.jobId}. */
@@ -158,7 +181,11 @@ export interface DeadJob<T> extends RecordPlace {
   readonly failedAt: number;
 }
 
-/** Which dead letters to open. The storage options are needed if no node has the queue open. */
+/**
+ * Which dead letters to open. The storage options are needed if no node has the queue open.
+ *
+ * @category Jobs
+ */
 export interface QueueDeadLetterOptions extends QueueStorageOptions {
   /**
    * The group whose dead letters are meant.
@@ -174,6 +201,7 @@ export interface QueueDeadLetterOptions extends QueueStorageOptions {
  * `for await` gives all of them, ordered by bucket, group and id.
  *
  * @typeParam T The type of the records.
+ * @category Jobs
  */
 export interface QueueDeadLetters<T extends object = QueueRecord>
   extends AsyncIterable<DeadJob<T>> {

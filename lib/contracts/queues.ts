@@ -23,10 +23,16 @@ import type {
  * One record: an object with values that can be encoded. References to actors cannot be stored.
  *
  * Writers and readers take a type of your own instead, also an interface.
+ *
+ * @category Queues
  */
 export type QueueRecord = Readonly<Record<string, unknown>>;
 
-/** Where a record was stored. */
+/**
+ * Where a record was stored.
+ *
+ * @category Queues
+ */
 export interface RecordPlace {
   /** The number of its bucket, from 0. */
   readonly bucketId: number;
@@ -34,7 +40,11 @@ export interface RecordPlace {
   readonly offset: number;
 }
 
-/** Where a queue stores its records. */
+/**
+ * Where a queue stores its records.
+ *
+ * @category Queues
+ */
 export interface QueueStorageOptions {
   /**
    * `"memory"`, `"sqlite"`, `"nats"`, or a name given to `registerBackend`.
@@ -83,7 +93,11 @@ export interface QueueStorageOptions {
   readonly backendOptions?: Readonly<Record<string, unknown>>;
 }
 
-/** When records, groups and the queue itself are deleted. Each rule is off unless it is set. */
+/**
+ * When records, groups and the queue itself are deleted. Each rule is off unless it is set.
+ *
+ * @category Queues
+ */
 export interface QueueRetention {
   /** Deletes records that were put this many milliseconds ago, even unfinished or delayed ones. */
   readonly maxAgeMs?: number;
@@ -97,7 +111,11 @@ export interface QueueRetention {
   readonly queueIdleMs?: number;
 }
 
-/** Options to open a queue for writing. */
+/**
+ * Options to open a queue for writing.
+ *
+ * @category Queues
+ */
 export interface QueueWriteOptions extends QueueStorageOptions {
   /**
    * The column whose text decides on the bucket. Records with equal texts stay in order.
@@ -136,6 +154,8 @@ export interface QueueWriteOptions extends QueueStorageOptions {
  *
  * The options that the queue was opened with for writing are valid here as well. If the queue has
  * others, opening it fails.
+ *
+ * @category Queues
  */
 export interface QueueReadOptions extends QueueStorageOptions, LeaseOptions {
   /**
@@ -174,7 +194,11 @@ export interface QueueReadOptions extends QueueStorageOptions, LeaseOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** How long an operation on a queue may take. */
+/**
+ * How long an operation on a queue may take.
+ *
+ * @category Queues
+ */
 export interface QueueWaitOptions {
   /**
    * The longest wait, in milliseconds. A `put` that times out may still be stored.
@@ -186,7 +210,11 @@ export interface QueueWaitOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** Options of {@link QueueWriter.put}. */
+/**
+ * Options of {@link QueueWriter.put}.
+ *
+ * @category Queues
+ */
 export interface QueuePutOptions extends QueueWaitOptions {
   /**
    * Names the job, with up to 256 characters. It chooses the bucket, so no bucket column is needed.
@@ -199,7 +227,11 @@ export interface QueuePutOptions extends QueueWaitOptions {
   readonly delayMs?: number | undefined;
 }
 
-/** Options of {@link QueueReader.get} and {@link QueueReader.take}. */
+/**
+ * Options of {@link QueueReader.get} and {@link QueueReader.take}.
+ *
+ * @category Queues
+ */
 export interface QueueGetOptions extends QueueWaitOptions {
   /**
    * How many records to return at most.
@@ -215,7 +247,11 @@ export interface QueueGetOptions extends QueueWaitOptions {
   readonly wait?: boolean;
 }
 
-/** What a group has left to do. */
+/**
+ * What a group has left to do.
+ *
+ * @category Queues
+ */
 export interface GroupStats {
   /** Records that it has not finished or committed: the sum of the next three. */
   readonly lag: number;
@@ -233,7 +269,11 @@ export interface GroupStats {
   readonly isActive: boolean;
 }
 
-/** The state of one bucket. */
+/**
+ * The state of one bucket.
+ *
+ * @category Queues
+ */
 export interface BucketStats {
   /** The node that owns the bucket. */
   readonly nodeId: NodeId;
@@ -247,7 +287,11 @@ export interface BucketStats {
   readonly groups?: Readonly<Record<string, GroupStats>>;
 }
 
-/** The state of a queue. */
+/**
+ * The state of a queue.
+ *
+ * @category Queues
+ */
 export interface QueueStats {
   /** The name of the queue. */
   readonly queue: string;
@@ -275,6 +319,7 @@ export interface QueueStats {
  * writer then looks whether the record is there before it sends it again.
  *
  * @typeParam T The type of the records.
+ * @category Queues
  */
 export interface QueueWriter<T extends object = QueueRecord> extends AsyncDisposable {
   /** The name of the queue. */
@@ -322,6 +367,7 @@ export interface QueueWriter<T extends object = QueueRecord> extends AsyncDispos
  * or its system shuts down. See {@link QueueReader.close} for a body that is running then.
  *
  * @typeParam T The type of the records.
+ * @category Queues
  *
  * @example A worker that ends after the job that it works on
  * ```ts
@@ -422,6 +468,8 @@ export interface QueueReader<T extends object = QueueRecord>
 
 /**
  * Opens the queues of a cluster.
+ *
+ * @category Queues
  *
  * @example Write, and read on another node
  * ```ts

@@ -7,7 +7,11 @@
 import type { NodeId } from "../address.ts";
 import { PulsingRuntimeError } from "../errors.ts";
 
-/** What a node needs for encrypted connections. */
+/**
+ * What a node needs for encrypted connections.
+ *
+ * @category Transports
+ */
 export interface Credentials {
   /** The certificate of this node, as PEM text. One of its authority may follow. */
   readonly certificate: string;
@@ -26,7 +30,11 @@ export interface Credentials {
   readonly formerKeyIds?: readonly Uint8Array[];
 }
 
-/** What a new certificate contains. */
+/**
+ * What a new certificate contains.
+ *
+ * @category Transports
+ */
 export interface CertificateRequest {
   /** The node that it identifies. */
   readonly nodeId: NodeId;
@@ -47,13 +55,19 @@ export interface CertificateRequest {
   readonly notAfter: number;
 }
 
-/** Makes a new key and a certificate for it. */
+/**
+ * Makes a new key and a certificate for it.
+ *
+ * @category Transports
+ */
 export type Certifier = (request: CertificateRequest) => Promise<Credentials>;
 
 /**
  * The result of checking the other side's certificate. Only trusted peers may be linked.
  *
  * `"trusted-former"` means that an authority of `Credentials.formerKeyIds` has signed it.
+ *
+ * @category Transports
  */
 export type Trust =
   | "trusted"
@@ -67,6 +81,8 @@ export type Trust =
  *
  * `"plain"` means that the connection is not encrypted and this node requires it; `"encrypted"`
  * that it is, and this node has no credentials.
+ *
+ * @category Transports
  */
 export type TrustFault = Exclude<Trust, "trusted" | "trusted-former"> | "plain" | "encrypted";
 

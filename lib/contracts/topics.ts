@@ -23,10 +23,16 @@ import type { PulsingRuntimeError } from "../errors.ts";
  *   rejects. Do not await it in a callback of the same topic: it would wait for that callback.
  * - `"wait-any"`: until one reader has handled the message, or all have failed. When the time is
  *   over it rejects.
+ *
+ * @category Topics
  */
 export type PublishMode = "fire-and-forget" | "best-effort" | "wait-all" | "wait-any";
 
-/** Options to publish one message. */
+/**
+ * Options to publish one message.
+ *
+ * @category Topics
+ */
 export interface PublishOptions {
   /**
    * What to wait for.
@@ -44,7 +50,11 @@ export interface PublishOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** What became of a published message. */
+/**
+ * What became of a published message.
+ *
+ * @category Topics
+ */
 export interface PublishResult {
   /** `false` if the mode waits for readers and every one of them has failed. */
   readonly success: boolean;
@@ -62,7 +72,11 @@ export interface PublishResult {
   readonly failedSubscribers: readonly string[];
 }
 
-/** What the broker of a topic has counted since it started. */
+/**
+ * What the broker of a topic has counted since it started.
+ *
+ * @category Topics
+ */
 export interface TopicStats {
   /** The name of the topic. */
   readonly topic: string;
@@ -76,7 +90,11 @@ export interface TopicStats {
   readonly totalFailed: number;
 }
 
-/** How long to wait for the broker of a topic. */
+/**
+ * How long to wait for the broker of a topic.
+ *
+ * @category Topics
+ */
 export interface TopicWaitOptions {
   /**
    * The longest wait, in milliseconds.
@@ -88,7 +106,11 @@ export interface TopicWaitOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** Options to open a topic for publishing. */
+/**
+ * Options to open a topic for publishing.
+ *
+ * @category Topics
+ */
 export interface TopicWriteOptions {
   /**
    * The id of the writer. A reader with the same id does not get its messages.
@@ -98,7 +120,11 @@ export interface TopicWriteOptions {
   readonly writerId?: string;
 }
 
-/** Options to open a topic for reading. */
+/**
+ * Options to open a topic for reading.
+ *
+ * @category Topics
+ */
 export interface TopicReadOptions {
   /**
    * The id of the reader in results. Readers with equal ids still get every message each.
@@ -125,6 +151,7 @@ export interface TopicReadOptions {
  * until the readers have handled it, and publishes it again if necessary. Readers drop duplicates.
  *
  * @typeParam T The type of the messages.
+ * @category Topics
  */
 export interface TopicWriter<T = unknown> extends AsyncDisposable {
   /** The name of the topic. */
@@ -152,7 +179,11 @@ export interface TopicWriter<T = unknown> extends AsyncDisposable {
   close(): Promise<void>;
 }
 
-/** Handles one message. If it returns a promise, the next message waits for it. */
+/**
+ * Handles one message. If it returns a promise, the next message waits for it.
+ *
+ * @category Topics
+ */
 export type MessageCallback<T> = (message: T) => unknown;
 
 /**
@@ -171,6 +202,7 @@ export type MessageCallback<T> = (message: T) => unknown;
  * All readers of one node get the same object: do not change it.
  *
  * @typeParam T The type of the messages. It is not checked.
+ * @category Topics
  */
 export interface TopicReader<T = unknown> extends AsyncDisposable, AsyncIterable<T> {
   /** The name of the topic. */
@@ -216,7 +248,11 @@ export interface TopicReader<T = unknown> extends AsyncDisposable, AsyncIterable
   [Symbol.asyncIterator](): AsyncIterator<T, undefined>;
 }
 
-/** Opens the topics of a cluster. */
+/**
+ * Opens the topics of a cluster.
+ *
+ * @category Topics
+ */
 export interface Topics {
   /**
    * Opens a topic for publishing.

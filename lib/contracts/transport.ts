@@ -21,7 +21,11 @@
 import type { Certifier, Credentials, Trust, TrustFault } from "./tls_credentials.ts";
 import type { HttpApplication } from "./http_handler.ts";
 
-/** The callbacks of a connection's owner. They must not throw. */
+/**
+ * The callbacks of a connection's owner. They must not throw.
+ *
+ * @category Transports
+ */
 export interface ConnectionHandler {
   /**
    * Bytes have arrived, in the order in which they were written, in pieces of any length above 0.
@@ -52,6 +56,8 @@ export interface ConnectionHandler {
  *
  * Whoever got it from `dial` or `accept` closes it. Bytes that arrive before
  * {@link Connection.start} are kept by the transport.
+ *
+ * @category Transports
  */
 export interface Connection {
   /** The other end, for log lines, for example `"127.0.0.1:41234"`. It identifies nobody. */
@@ -119,7 +125,11 @@ export interface Connection {
   abort(): void;
 }
 
-/** What a node passes to its transport to listen. */
+/**
+ * What a node passes to its transport to listen.
+ *
+ * @category Transports
+ */
 export interface ListenOptions {
   /** `host:port`. With port 0 the operating system chooses a free port. */
   readonly address: string;
@@ -156,7 +166,11 @@ export interface ListenOptions {
   readonly maxPending?: number;
 }
 
-/** An address on which a node listens. */
+/**
+ * An address on which a node listens.
+ *
+ * @category Transports
+ */
 export interface Listener extends AsyncDisposable {
   /** `host:port` with the real port. */
   readonly address: string;
@@ -168,7 +182,11 @@ export interface Listener extends AsyncDisposable {
   close(): Promise<void>;
 }
 
-/** Options to connect to another node. */
+/**
+ * Options to connect to another node.
+ *
+ * @category Transports
+ */
 export interface DialOptions {
   /** Ends the attempt, which then rejects with the signal's reason. */
   readonly signal?: AbortSignal;
@@ -176,7 +194,11 @@ export interface DialOptions {
   readonly credentials?: Credentials;
 }
 
-/** A way to carry bytes between nodes. The built-in ones are in `transports/`. */
+/**
+ * A way to carry bytes between nodes. The built-in ones are in `transports/`.
+ *
+ * @category Transports
+ */
 export interface Transport {
   /** A short name for log lines and errors, for example `"tcp"`. */
   readonly name: string;

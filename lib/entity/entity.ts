@@ -78,6 +78,7 @@ let waitingCalls = 0;
  * @param cls The class. It may have the hooks `onStart`, `onIdle` and `onStop`.
  * @param options The storage, when entities sleep, and how old states are converted.
  * @throws {TypeError | RangeError} An option is unknown or has a wrong value.
+ * @category Entities
  *
  * @example One cart for each user
  * ```ts

@@ -13,16 +13,25 @@ import type { EntityKey } from "../actor/entity_context.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
 import type { EntityBackend } from "./storage.ts";
 
-/** A class whose instances can be entities. Its field `state` is stored. */
+/**
+ * A class whose instances can be entities. Its field `state` is stored.
+ *
+ * @category Entities
+ */
 export type EntityClass = new () => object;
 
-/** The type of the field `state` of `T`. */
+/**
+ * The type of the field `state` of `T`.
+ *
+ * @category Entities
+ */
 export type StateOf<T> = T extends { readonly state: infer S } ? S : undefined;
 
 /**
  * The options of all entities of a class. Give every node the same ones.
  *
  * @typeParam State The type of the field `state`.
+ * @category Entities
  */
 export interface EntityOptions<State = unknown> {
   /**
@@ -89,7 +98,11 @@ export interface EntityOptions<State = unknown> {
   readonly system?: ActorSystem;
 }
 
-/** Options of `Entity.at`. */
+/**
+ * Options of `Entity.at`.
+ *
+ * @category Entities
+ */
 export interface EntityAtOptions {
   /**
    * The system that sends the calls.
@@ -99,7 +112,11 @@ export interface EntityAtOptions {
   readonly system?: ActorSystem;
 }
 
-/** The public methods of an entity. The proxy stays valid while the entity sleeps and moves. */
+/**
+ * The public methods of an entity. The proxy stays valid while the entity sleeps and moves.
+ *
+ * @category Entities
+ */
 export type EntityProxy<T> =
   & {
     readonly [K in keyof T as K extends Exclude<MethodName<T>, "onIdle"> ? K : never]: ProxyMethod<
@@ -125,6 +142,7 @@ export type EntityProxy<T> =
  * The entities of one class.
  *
  * @typeParam P The type of their proxies.
+ * @category Entities
  */
 export interface Entities<P> {
   /**
@@ -136,7 +154,11 @@ export interface Entities<P> {
   at(key: EntityKey, options?: EntityAtOptions): P;
 }
 
-/** A class with `at`. Disposing it hands its keys to other nodes; a shutdown does that as well. */
+/**
+ * A class with `at`. Disposing it hands its keys to other nodes; a shutdown does that as well.
+ *
+ * @category Entities
+ */
 export type Entity<C extends EntityClass> =
   & C
   & Entities<EntityProxy<InstanceType<C>>>

@@ -13,7 +13,11 @@ import type { Clock } from "../world/clock.ts";
 import type { Logger } from "../world/logger.ts";
 import type { Random } from "../world/random.ts";
 
-/** What is stored for one key. */
+/**
+ * What is stored for one key.
+ *
+ * @category Storage backends
+ */
 export interface EntityRecord {
   /** The state and the timers. Neither the runtime nor the storage may change these bytes. */
   readonly bytes: Uint8Array;
@@ -21,7 +25,11 @@ export interface EntityRecord {
   readonly dueAt: number | undefined;
 }
 
-/** A record as it is read. */
+/**
+ * A record as it is read.
+ *
+ * @category Storage backends
+ */
 export interface StoredEntity {
   /** Greater than 0, and greater than all earlier revisions of the key. */
   readonly revision: number;
@@ -29,7 +37,11 @@ export interface StoredEntity {
   readonly bytes: Uint8Array;
 }
 
-/** A key that has a timer. */
+/**
+ * A key that has a timer.
+ *
+ * @category Storage backends
+ */
 export interface DueEntity {
   /** The key, as `store` got it. */
   readonly key: string;
@@ -43,6 +55,8 @@ export interface DueEntity {
  * A key is well-formed text of at most 1 024 bytes in UTF-8. Calls may overlap. Each must end within
  * a bounded time, because the entity waits for it. An error reaches the entity's caller: a
  * `PulsingError` as it is, any other as the cause of a `"storage-failed"`.
+ *
+ * @category Storage backends
  */
 export interface EntityStorage {
   /** The same on all nodes that share the records. A node with another id gets no keys. */
@@ -75,7 +89,11 @@ export interface EntityStorage {
   close(): void | Promise<void>;
 }
 
-/** What a backend gets to open a storage. */
+/**
+ * What a backend gets to open a storage.
+ *
+ * @category Storage backends
+ */
 export interface EntityOpening {
   /** The name of the class. Each class has records of its own. */
   readonly name: string;
@@ -93,5 +111,9 @@ export interface EntityOpening {
   readonly logger: Logger;
 }
 
-/** Opens the storage of a class on one node. After a failure it is called again, with backoff. */
+/**
+ * Opens the storage of a class on one node. After a failure it is called again, with backoff.
+ *
+ * @category Storage backends
+ */
 export type EntityBackend = (opening: EntityOpening) => EntityStorage | Promise<EntityStorage>;

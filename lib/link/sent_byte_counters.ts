@@ -4,7 +4,11 @@
  * @module
  */
 
-/** Bytes of messages since the start of a node, by the way they were sent. */
+/**
+ * Bytes of messages since the start of a node, by the way they were sent.
+ *
+ * @category Monitoring
+ */
 export interface ByteCounters {
   /** Bytes of message bodies that were sent in one frame, their small buffers included. */
   bytesInline: number;

@@ -22,6 +22,7 @@ const registered = new Map<string, Backend>();
  * @param name The name that `queue.write` takes as `backend`.
  * @param backend Opens a bucket.
  * @throws {TypeError} The name is empty, or the backend is not a function or is a class.
+ * @category Storage backends
  *
  * @example Keep records in a list
  * ```ts
@@ -72,7 +73,19 @@ export function registerBackend(name: string, backend: Backend): void {
   registered.set(name, backend);
 }
 
-/** The names of all backends that this process knows. */
+/**
+ * The names of all backends that this process knows.
+ *
+ * @category Storage backends
+ *
+ * @example Check a setting
+ * ```ts
+ * import * as pul from "@pulsing/core";
+ * import assert from "node:assert/strict";
+ *
+ * assert.ok(pul.listBackends().includes("sqlite"));
+ * ```
+ */
 export function listBackends(): string[] {
   return [...new Set([...BUILT_IN, ...registered.keys()])];
 }

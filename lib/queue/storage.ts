@@ -15,7 +15,11 @@ import type { NodeId } from "../address.ts";
 import type { Clock } from "../world/clock.ts";
 import type { Logger } from "../world/logger.ts";
 
-/** Records that were put together, in their order. */
+/**
+ * Records that were put together, in their order.
+ *
+ * @category Storage backends
+ */
 export interface RecordBatch {
   /** How many records the bytes contain, at least 1. */
   readonly count: number;
@@ -26,13 +30,21 @@ export interface RecordBatch {
   readonly bytes: Uint8Array;
 }
 
-/** A batch with its place in the log. */
+/**
+ * A batch with its place in the log.
+ *
+ * @category Storage backends
+ */
 export interface StoredBatch extends RecordBatch {
   /** The offset of the first record; the others follow without a gap. */
   readonly offset: number;
 }
 
-/** How much one read may return. The first batch is always returned whole, however large it is. */
+/**
+ * How much one read may return. The first batch is always returned whole, however large it is.
+ *
+ * @category Storage backends
+ */
 export interface ReadLimits {
   /** The maximum number of records. */
   readonly records: number;
@@ -47,6 +59,8 @@ export interface ReadLimits {
  *
  * Unless it is a {@link VolatileStorage}, all nodes that may own the bucket must reach the same
  * records: when the bucket moves, one node closes the storage and another one opens it.
+ *
+ * @category Storage backends
  */
 export interface BucketStorage {
   /** The offset that the next record gets. */
@@ -105,6 +119,8 @@ export interface BucketStorage {
  *
  * `start` and `commits` can be used at any time, the others only while no call to the storage is
  * pending. They fail with kind `"not-owner"` if another node has opened the bucket in the meantime.
+ *
+ * @category Storage backends
  */
 export interface StorageUpkeep {
   /** The offset of the oldest record that is still there, or the end if there is none. */
@@ -122,13 +138,25 @@ export interface StorageUpkeep {
   destroy(): void | Promise<void>;
 }
 
-/** A key of ASCII characters, and its value. */
+/**
+ * A key of ASCII characters, and its value.
+ *
+ * @category Storage backends
+ */
 export type TableRow = readonly [key: string, value: string];
 
-/** New values by their keys; `undefined` deletes a key. */
+/**
+ * New values by their keys; `undefined` deletes a key.
+ *
+ * @category Storage backends
+ */
 export type TableChanges = ReadonlyMap<string, string | undefined>;
 
-/** A table that is sorted by its keys. It can be read at any time. */
+/**
+ * A table that is sorted by its keys. It can be read at any time.
+ *
+ * @category Storage backends
+ */
 export interface StateTable {
   /** The value of a key, if it has one. */
   get(key: string): string | undefined;
@@ -148,6 +176,8 @@ export interface StateTable {
  *
  * When the bucket moves, the new owner copies the records with {@link BucketStorage.read}, and
  * everything else with the members below. A storage counts as volatile if it has `startAt`.
+ *
+ * @category Storage backends
  */
 export interface VolatileStorage extends BucketStorage {
   /** The offset of the oldest record that is still there, or the end if there is none. */
@@ -166,7 +196,11 @@ export interface VolatileStorage extends BucketStorage {
   adopt(batch: RecordBatch): void;
 }
 
-/** Which bucket to open, for which node, and with which options. */
+/**
+ * Which bucket to open, for which node, and with which options.
+ *
+ * @category Storage backends
+ */
 export interface BucketOpening {
   /** The name of the queue: any text. */
   readonly queue: string;
@@ -206,5 +240,7 @@ export interface BucketOpening {
  * Opens a bucket; this is what `registerBackend` takes.
  *
  * If another node had the bucket open, its writes must fail with kind `"not-owner"` from then on.
+ *
+ * @category Storage backends
  */
 export type Backend = (opening: BucketOpening) => BucketStorage | Promise<BucketStorage>;

@@ -45,10 +45,18 @@ import type { MakeNetwork, NodeCluster } from "./network.ts";
 import { chooseNetwork } from "./network/network_choice.ts";
 import { NodeLog } from "./node_log.ts";
 
-/** What an actor's method knows about itself and the call it handles; see {@link context}. */
+/**
+ * What an actor's method knows about itself and the call it handles; see {@link context}.
+ *
+ * @category Actors
+ */
 export type ActorContext = CellContext<ActorSystem>;
 
-/** A name with the actors that have it. */
+/**
+ * A name with the actors that have it.
+ *
+ * @category Names
+ */
 export interface NamedActor {
   /** The name as a full path, for example `actors/counter`. */
   readonly path: string;
@@ -66,6 +74,8 @@ export interface NamedActor {
  *
  * Most programs have one system, which `init` makes and the global functions use.
  * {@link actorSystem} makes further ones. Several systems in one process share nothing.
+ *
+ * @category Systems
  *
  * @example Two systems in one process
  * ```ts

@@ -21,7 +21,11 @@ import type { ResolveOptions } from "./resolving/resolve_options.ts";
 import { hostOf } from "./services/service_host.ts";
 import { withVariables } from "./options/environment_options.ts";
 
-/** Options of {@link resolve}. */
+/**
+ * Options of {@link resolve}.
+ *
+ * @category Names
+ */
 export interface TypedResolveOptions<C extends ActorClass> extends ResolveOptions {
   /** The class of the actor. The proxy gets its methods. */
   readonly cls: C;
@@ -79,6 +83,17 @@ export function setWorkerSystem(system: ActorSystem): void {
  * @throws {PulsingRuntimeError} Kind `"already-initialized"`: it runs with other options. Kind
  * `"join-failed"`: no seed answered in time, or the head did not. Kind `"listen-failed"`: the node
  * cannot listen on its address.
+ * @category Getting started
+ *
+ * @example Start a node that others can join
+ * ```ts
+ * import * as pul from "@pulsing/core";
+ * import assert from "node:assert/strict";
+ *
+ * const system = await pul.init({ addr: "127.0.0.1:0" }); // others pass seeds: [system.addr]
+ * assert.equal(system.members().length, 1);
+ * await pul.shutdown();
+ * ```
  */
 export function init(options?: InitOptions): Promise<ActorSystem> {
   const simulated = isolatedSystem();
@@ -108,6 +123,17 @@ export function init(options?: InitOptions): Promise<ActorSystem> {
  * they keep it in their lists for some seconds, until it counts as dead.
  *
  * @throws {PulsingRuntimeError} Kind `"unsupported"`: this is a worker, which cannot end its node.
+ * @category Getting started
+ *
+ * @example Leave the cluster when the work is done
+ * ```ts
+ * import * as pul from "@pulsing/core";
+ * import assert from "node:assert/strict";
+ *
+ * await pul.init();
+ * await pul.shutdown();
+ * assert.equal(pul.isInitialized(), false);
+ * ```
  */
 export async function shutdown(): Promise<void> {
   const simulated = isolatedSystem();
@@ -131,6 +157,16 @@ export function shutdownSignal(): AbortSignal {
  * Returns the global system.
  *
  * @throws {PulsingRuntimeError} Kind `"not-initialized"`: it does not run.
+ * @category Systems
+ *
+ * @example Reach the system from any module
+ * ```ts
+ * import * as pul from "@pulsing/core";
+ * import assert from "node:assert/strict";
+ *
+ * await using system = await pul.init();
+ * assert.equal(pul.getSystem(), system);
+ * ```
  */
 export function getSystem(): ActorSystem {
   const system = currentSystem();
@@ -139,7 +175,21 @@ export function getSystem(): ActorSystem {
   throw new PulsingRuntimeError(text, { kind: "not-initialized" });
 }
 
-/** Tells whether the global system runs. */
+/**
+ * Tells whether the global system runs.
+ *
+ * @category Systems
+ *
+ * @example Use the system only if the program has one
+ * ```ts
+ * import * as pul from "@pulsing/core";
+ * import assert from "node:assert/strict";
+ *
+ * assert.equal(pul.isInitialized(), false);
+ * await using _system = await pul.init();
+ * assert.equal(pul.isInitialized(), true);
+ * ```
+ */
 export function isInitialized(): boolean {
   return isRunning(global) || isolatedSystem() !== undefined;
 }
@@ -152,6 +202,17 @@ export function isInitialized(): boolean {
  * @param options How to start it.
  * @returns The system. The caller shuts it down; `await using` does that.
  * @throws {PulsingRuntimeError} Kind `"join-failed"` or `"listen-failed"`, as {@link init}.
+ * @category Getting started
+ *
+ * @example Two nodes in one test
+ * ```ts
+ * import * as pul from "@pulsing/core";
+ * import assert from "node:assert/strict";
+ *
+ * await using one = await pul.actorSystem({ addr: "127.0.0.1:0" });
+ * await using two = await pul.actorSystem({ addr: "127.0.0.1:0", seeds: [one.addr!] });
+ * assert.equal(two.members().length, 2);
+ * ```
  */
 export async function actorSystem(options: InitOptions = {}): Promise<ActorSystem> {
   return await ActorSystem.start(options, defaultTransport);
@@ -166,6 +227,17 @@ export async function actorSystem(options: InitOptions = {}): Promise<ActorSyste
  * function that makes the object.
  * @param options Name, mailbox and restart policy.
  * @returns A reference to the actor; see {@link ActorSystem.spawn}.
+ * @category Getting started
+ *
+ * @example An actor from one function
+ * ```ts
+ * import * as pul from "@pulsing/core";
+ * import assert from "node:assert/strict";
+ *
+ * await using _system = await pul.init();
+ * const doubler = await pul.spawn({ receive: (n: unknown) => Number(n) * 2 });
+ * assert.equal(await doubler.ask(21), 42);
+ * ```
  */
 export async function spawn(
   actor: Receiver | (() => Receiver),
@@ -179,6 +251,17 @@ export async function spawn(
  *
  * @param instance The object. Callers use its public methods, or its `receive`.
  * @param options The name, and whether other nodes find it.
+ * @category Actors
+ *
+ * @example Offer an object that exists already
+ * ```ts
+ * import * as pul from "@pulsing/core";
+ * import assert from "node:assert/strict";
+ *
+ * await using _system = await pul.init();
+ * pul.mount({ price: () => 3 }, { name: "shop" });
+ * assert.equal(await (await pul.resolve("shop")).price(), 3);
+ * ```
  */
 export function mount(instance: object, options: MountOptions): void {
   getSystem().mount(instance, options);
@@ -190,6 +273,18 @@ export function mount(instance: object, options: MountOptions): void {
  * Does nothing without a global system.
  *
  * @param name The name that `mount` got.
+ * @category Actors
+ *
+ * @example Take the offer back
+ * ```ts
+ * import * as pul from "@pulsing/core";
+ * import assert from "node:assert/strict";
+ *
+ * await using _system = await pul.init();
+ * pul.mount({ price: () => 3 }, { name: "shop" });
+ * pul.unmount("shop");
+ * await assert.rejects(pul.resolve("shop"), { kind: "actor-not-found" });
+ * ```
  */
 export function unmount(name: string): void {
   currentSystem()?.unmount(name);
@@ -202,6 +297,23 @@ export function unmount(name: string): void {
  * `String(ref)` returns.
  * @param options The class of the actor, the node to look on, and how long to wait for the name.
  * @returns A proxy with the methods of the class.
+ * @category Getting started
+ *
+ * @example Find an actor that another node may still be starting
+ * ```ts
+ * import * as pul from "@pulsing/core";
+ * import assert from "node:assert/strict";
+ *
+ * const Shop = pul.remote(class Shop {
+ *   price() {
+ *     return 3;
+ *   }
+ * });
+ * await using _system = await pul.init();
+ * await Shop.spawn({ name: "shop" });
+ * const shop = await pul.resolve("shop", { cls: Shop, timeoutMs: 5_000 });
+ * assert.equal(await shop.price(), 3);
+ * ```
  */
 export function resolve<C extends ActorClass>(
   name: string,
@@ -227,6 +339,17 @@ export async function resolve(
  * Makes a reference from an actor id; see {@link ActorSystem.refer}.
  *
  * @param actorId 32 hex digits.
+ * @category Actors
+ *
+ * @example From a stored id back to the actor
+ * ```ts
+ * import * as pul from "@pulsing/core";
+ * import assert from "node:assert/strict";
+ *
+ * await using _system = await pul.init();
+ * const { actorId } = await pul.spawn({ receive: () => "here" });
+ * assert.equal(await (await pul.refer(actorId)).ask("where"), "here");
+ * ```
  */
 export async function refer(actorId: ActorId): Promise<ActorRef> {
   return await getSystem().refer(actorId);
@@ -240,6 +363,17 @@ export async function refer(actorId: ActorId): Promise<ActorRef> {
  * called after an `await`.
  *
  * @throws {PulsingRuntimeError} Kind `"unsupported"`: no actor method is running.
+ * @category Getting started
+ *
+ * @example Read a header of the running call
+ * ```ts
+ * import * as pul from "@pulsing/core";
+ * import assert from "node:assert/strict";
+ *
+ * await using _system = await pul.init();
+ * const desk = await pul.spawn({ receive: () => pul.context().headers.tenant });
+ * assert.equal(await desk.ask("who", { headers: { tenant: "acme" } }), "acme");
+ * ```
  */
 export function context(): ActorContext {
   return currentContext() as ActorContext; // its `system` is an `ActorSystem`

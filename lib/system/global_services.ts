@@ -15,6 +15,8 @@ import { hostOf } from "./services/service_host.ts";
  *
  * `system.queue` is the same for any other system.
  *
+ * @category Queues
+ *
  * @example Write and read
  * ```ts
  * import * as pul from "@pulsing/core";
@@ -35,6 +37,8 @@ export const queue: Queues = lazyQueues(() => hostOf(getSystem()));
  * Topics of the global system: each message goes to every reader.
  *
  * `system.topic` is the same for any other system.
+ *
+ * @category Topics
  *
  * @example Publish to a reader, and wait until it is done
  * ```ts

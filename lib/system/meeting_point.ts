@@ -17,6 +17,8 @@ import type { Random } from "../world/random.ts";
  * An implementation must choose exactly one node as the first of the cluster, and link every other
  * node to that one or to a node that is already linked to it.
  *
+ * @category Launchers
+ *
  * @example Nodes of one process that meet in a variable
  * ```ts
  * import * as pul from "@pulsing/core";
@@ -49,7 +51,11 @@ export interface MeetingPoint {
   join(newcomer: Newcomer): Promise<AsyncDisposable>;
 }
 
-/** A starting node, as its {@link MeetingPoint} sees it. */
+/**
+ * A starting node, as its {@link MeetingPoint} sees it.
+ *
+ * @category Launchers
+ */
 export interface Newcomer {
   /** The id of the node. */
   readonly nodeId: NodeId;

@@ -9,7 +9,11 @@ import { anything, checkOptions } from "../options.ts";
 import type { Logger } from "../world/logger.ts";
 import type { Spawning } from "./spawning.ts";
 
-/** Options of {@link ActorSystem.mount}. */
+/**
+ * Options of {@link ActorSystem.mount}.
+ *
+ * @category Actors
+ */
 export interface MountOptions {
   /** The name under which the object is found; without `/` it means `actors/<name>`. */
   readonly name: string;

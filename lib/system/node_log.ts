@@ -43,6 +43,7 @@ let activeSpan: (() => TracePoint | undefined) | undefined;
  * @param levels The lowest level that is written, with exceptions by room.
  * @default levels the variable `PULSING_LOG`, else "warn"
  * @throws {TypeError} A level or a room is unknown.
+ * @category Monitoring
  *
  * @example One logger for the runtime and the program
  * ```ts

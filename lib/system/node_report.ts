@@ -11,7 +11,11 @@ import type { CellState } from "../actor/cell/actor_lifecycle.ts";
 import type { ActorId, ActorPath, NodeId } from "../address.ts";
 import type { ByteCounters } from "../link/sent_byte_counters.ts";
 
-/** The state of one actor, as its node reports it. */
+/**
+ * The state of one actor, as its node reports it.
+ *
+ * @category Monitoring
+ */
 export interface ActorStatus {
   /** The id of the actor. */
   readonly actorId: ActorId;
@@ -36,7 +40,11 @@ export interface ActorStatus {
   readonly ageMs: number;
 }
 
-/** What a node has counted since it started. */
+/**
+ * What a node has counted since it started.
+ *
+ * @category Monitoring
+ */
 export interface NodeMetrics extends Readonly<ByteCounters> {
   /** Actors at the moment. */
   readonly actors: number;
@@ -60,7 +68,11 @@ export interface NodeMetrics extends Readonly<ByteCounters> {
   readonly uptimeMs: number;
 }
 
-/** Chooses the parts of a {@link NodeReport} that can be long. */
+/**
+ * Chooses the parts of a {@link NodeReport} that can be long.
+ *
+ * @category Monitoring
+ */
 export interface ReportQuery {
   /**
    * How many actors to list, 1000 at most.
@@ -89,7 +101,11 @@ export interface ReportQuery {
   readonly follow?: string;
 }
 
-/** Calls that have ended while the node was measuring. Rates cover the time between reports. */
+/**
+ * Calls that have ended while the node was measuring. Rates cover the time between reports.
+ *
+ * @category Monitoring
+ */
 export interface CallFigures {
   /** Handled messages, the failed ones included. */
   readonly calls: number;
@@ -105,7 +121,11 @@ export interface CallFigures {
   readonly handleMs: number;
 }
 
-/** One actor in a report. */
+/**
+ * One actor in a report.
+ *
+ * @category Monitoring
+ */
 export interface ActorReport extends ActorStatus, CallFigures {
   /** Streams that it produces. */
   readonly streams: number;
@@ -113,7 +133,11 @@ export interface ActorReport extends ActorStatus, CallFigures {
   readonly isInWorker: boolean;
 }
 
-/** The link to one other node. */
+/**
+ * The link to one other node.
+ *
+ * @category Monitoring
+ */
 export interface LinkReport {
   /** The other node. */
   readonly nodeId: NodeId;
@@ -127,7 +151,11 @@ export interface LinkReport {
   readonly isCongested: boolean;
 }
 
-/** A warning or an error from the log, whatever the level of the logger is. */
+/**
+ * A warning or an error from the log, whatever the level of the logger is.
+ *
+ * @category Monitoring
+ */
 export interface WarningReport {
   /** When it was logged. */
   readonly at: number;
@@ -139,7 +167,11 @@ export interface WarningReport {
   readonly fields: Readonly<Record<string, string>>;
 }
 
-/** A message that no actor handled. */
+/**
+ * A message that no actor handled.
+ *
+ * @category Monitoring
+ */
 export interface DeadLetterReport {
   /** When it was refused. */
   readonly at: number;
@@ -151,7 +183,11 @@ export interface DeadLetterReport {
   readonly reason: string;
 }
 
-/** A call of a followed actor, or one that such a call led to. */
+/**
+ * A call of a followed actor, or one that such a call led to.
+ *
+ * @category Monitoring
+ */
 export interface FollowedCall {
   /** When it arrived. */
   readonly at: number;
@@ -177,7 +213,11 @@ export interface FollowedCall {
   readonly error?: string | undefined;
 }
 
-/** The buckets of a queue that one node owns. The sum over all nodes describes the queue. */
+/**
+ * The buckets of a queue that one node owns. The sum over all nodes describes the queue.
+ *
+ * @category Monitoring
+ */
 export interface QueueFigures {
   /** The name of the queue. */
   readonly name: string;
@@ -199,7 +239,11 @@ export interface QueueFigures {
   }[];
 }
 
-/** A topic whose broker is on the node. */
+/**
+ * A topic whose broker is on the node.
+ *
+ * @category Monitoring
+ */
 export interface TopicFigures {
   /** The name of the topic. */
   readonly name: string;
@@ -209,7 +253,11 @@ export interface TopicFigures {
   readonly published: number;
 }
 
-/** The entities of one class that a node owns. */
+/**
+ * The entities of one class that a node owns.
+ *
+ * @category Monitoring
+ */
 export interface EntityFigures {
   /** The name of the class. */
   readonly name: string;
@@ -219,7 +267,11 @@ export interface EntityFigures {
   readonly asleep?: number;
 }
 
-/** What queues, topics and entities report. */
+/**
+ * What queues, topics and entities report.
+ *
+ * @category Monitoring
+ */
 export interface ServiceFigures {
   /** Queues with a bucket on the node. */
   readonly queues: readonly QueueFigures[];
@@ -229,7 +281,11 @@ export interface ServiceFigures {
   readonly entities: readonly EntityFigures[];
 }
 
-/** The state of one node. */
+/**
+ * The state of one node.
+ *
+ * @category Monitoring
+ */
 export interface NodeReport extends ServiceFigures {
   /** The id of the node. */
   readonly nodeId: NodeId;

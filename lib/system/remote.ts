@@ -11,7 +11,11 @@ import type { ActorSystem } from "./actor_system.ts";
 import { getSystem } from "./global.ts";
 import type { ResolveOptions } from "./resolving/resolve_options.ts";
 
-/** Options of `Class.spawn`. */
+/**
+ * Options of `Class.spawn`.
+ *
+ * @category Actors
+ */
 export interface RemoteSpawnOptions<A extends readonly unknown[]> extends ClassSpawnOptions<A> {
   /**
    * The system that starts the actor.
@@ -21,7 +25,11 @@ export interface RemoteSpawnOptions<A extends readonly unknown[]> extends ClassS
   readonly system?: ActorSystem;
 }
 
-/** Options of `Class.resolve`. */
+/**
+ * Options of `Class.resolve`.
+ *
+ * @category Names
+ */
 export interface RemoteResolveOptions extends ResolveOptions {
   /**
    * The system that looks for the actor.
@@ -31,7 +39,11 @@ export interface RemoteResolveOptions extends ResolveOptions {
   readonly system?: ActorSystem;
 }
 
-/** The static methods that `remote` adds to a class. */
+/**
+ * The static methods that `remote` adds to a class.
+ *
+ * @category Actors
+ */
 export interface RemoteStatics<C extends ActorClass> {
   /**
    * Starts an actor of the class; see {@link ActorSystem.spawnClass}.
@@ -53,7 +65,11 @@ export interface RemoteStatics<C extends ActorClass> {
   resolve(name: string, options?: RemoteResolveOptions): Promise<ActorProxy<InstanceType<C>>>;
 }
 
-/** A class with `spawn` and `resolve`. `new` still makes an ordinary object. */
+/**
+ * A class with `spawn` and `resolve`. `new` still makes an ordinary object.
+ *
+ * @category Actors
+ */
 export type RemoteClass<C extends ActorClass> = C & RemoteStatics<C>;
 
 /**
@@ -74,6 +90,7 @@ export type RemoteClass<C extends ActorClass> = C & RemoteStatics<C>;
  * @param cls The class. It is returned, not copied.
  * @param options Options for all actors of the class.
  * @throws {TypeError} The class has a static `spawn` or `resolve`, or a method named `then`.
+ * @category Getting started
  *
  * @example Spawn, call, stream
  * ```ts

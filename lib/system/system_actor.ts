@@ -23,7 +23,11 @@ import { loadServices } from "./services/lazy_services.ts";
 import type { OtherThreads } from "./workers/other_threads.ts";
 import type { ActorStatus, NodeMetrics, NodeReport, ReportQuery } from "./node_report.ts";
 
-/** The request of another node to spawn an actor. */
+/**
+ * The request of another node to spawn an actor.
+ *
+ * @category Monitoring
+ */
 export interface SpawnRequest {
   /** The registered name of the class. */
   readonly className: string;
@@ -31,7 +35,11 @@ export interface SpawnRequest {
   readonly options: ClassSpawnOptions<readonly unknown[]>;
 }
 
-/** What a system actor needs of its node. */
+/**
+ * What a system actor needs of its node.
+ *
+ * @category Monitoring
+ */
 export interface ObservedNode {
   /** The id of the node. */
   readonly nodeId: NodeId;
@@ -55,6 +63,8 @@ export interface ObservedNode {
 
 /**
  * The actor `system/core` of a node: reports its state, and spawns actors for other nodes.
+ *
+ * @category Monitoring
  *
  * @example Ask a node for its state
  * ```ts

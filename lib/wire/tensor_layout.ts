@@ -6,7 +6,11 @@
 
 import { shownValue } from "./shown_value.ts";
 
-/** The type of an element, with its name in numpy and torch. */
+/**
+ * The type of an element, with its name in numpy and torch.
+ *
+ * @category Buffers
+ */
 export type DType =
   | "bool"
   | "int8"
@@ -47,7 +51,11 @@ const ITEM_BYTES: Readonly<Record<DType, number>> = {
   complex128: 16,
 };
 
-/** The layout of an array in some bytes; fields that are absent are not checked. */
+/**
+ * The layout of an array in some bytes; fields that are absent are not checked.
+ *
+ * @category Buffers
+ */
 export interface BufferLayout {
   /** The type of an element. */
   readonly dtype?: DType | undefined;

@@ -61,6 +61,7 @@ const transferred = new WeakSet<ArrayBufferLike>();
  * @throws {TypeError} A buffer is listed twice, is detached, resizable, shared or no `ArrayBuffer`,
  * or the value does not have it. Or the runtime cannot move it: the memory of WebAssembly, and on
  * Deno and Node the memory that small `Buffer`s share. No buffer is given away then.
+ * @category Calls
  *
  * @example Give an image to an actor
  * ```ts

@@ -16,10 +16,16 @@ import { shownValue } from "./shown_value.ts";
  * - `"off"`: all buffers are copied into the encoded message, and {@link zerocopy} is not called.
  * - `"force"`: all buffers are sent beside the message, also small ones. An instance of a class
  *   without {@link zerocopy} is refused with `"not-encodable"`. Plain data is still accepted.
+ *
+ * @category Buffers
  */
 export type ZeroCopyMode = "auto" | "off" | "force";
 
-/** The argument of a {@link zerocopy} method. */
+/**
+ * The argument of a {@link zerocopy} method.
+ *
+ * @category Buffers
+ */
 export interface ZeroCopyContext {
   /**
    * Where the receiver is.
@@ -52,6 +58,8 @@ export const LOCAL_RULES: ZeroCopyRules = Object.freeze({
  * node gets the instance itself, like any other object. If the method throws, or returns anything
  * else, the call fails with `"not-encodable"`; its cause is the error that was thrown.
  *
+ * @category Buffers
+ *
  * @example Send a matrix as one buffer
  * ```ts
  * import * as pul from "@pulsing/core";
@@ -73,7 +81,11 @@ export const LOCAL_RULES: ZeroCopyRules = Object.freeze({
  */
 export const zerocopy: unique symbol = Symbol.for("@pulsing/core/zerocopy");
 
-/** Options of a {@link ZeroCopyDescriptor}. */
+/**
+ * Options of a {@link ZeroCopyDescriptor}.
+ *
+ * @category Buffers
+ */
 export interface ZeroCopyOptions extends BufferLayout {
   /** At least one buffer, typed array or `DataView`; they are not copied. */
   readonly buffers: readonly (ArrayBuffer | ArrayBufferView)[];
@@ -96,6 +108,8 @@ export interface ZeroCopyOptions extends BufferLayout {
  * `dtype`, `shape` and `strides`, for which several buffers count as one. The constructor checks
  * this. The receiver checks it too, together with the checksum; if something differs, decoding the
  * message fails with `"not-decodable"` and says what.
+ *
+ * @category Buffers
  *
  * @example Every second element, with a checksum
  * ```ts

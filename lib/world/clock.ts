@@ -9,7 +9,11 @@
 
 import type { SimulatedMachine } from "./simulated_machine.ts";
 
-/** A timer that has not fired yet. */
+/**
+ * A timer that has not fired yet.
+ *
+ * @category Systems
+ */
 export interface Timer {
   /** Stops the timer. Does nothing if it has fired or was cancelled before. */
   cancel(): void;
@@ -20,6 +24,8 @@ export interface Timer {
  *
  * `now()` never goes backwards. Callbacks never run within the call that registers them, and must
  * not throw: their errors are not caught.
+ *
+ * @category Systems
  */
 export interface Clock {
   /** Monotonic milliseconds since an arbitrary start. Only differences have a meaning. */
@@ -46,7 +52,11 @@ export function machineOf(
 /** The longest delay of `setTimeout`; with a longer one it fires at once. */
 const LONGEST_TIMEOUT_MS = 2 ** 31 - 1;
 
-/** The clock of the machine. */
+/**
+ * The clock of the machine.
+ *
+ * @category Systems
+ */
 export const systemClock: Clock = {
   now: () => performance.now(),
   wallTime: () => Date.now(),

@@ -6,7 +6,11 @@
 
 import { isGranted } from "./runtime.ts";
 
-/** A source of environment variables. A `Map` of texts is one. */
+/**
+ * A source of environment variables. A `Map` of texts is one.
+ *
+ * @category Systems
+ */
 export interface Environment {
   /**
    * Reads a variable.
@@ -24,6 +28,8 @@ interface ProcessEnvironment {
  * The environment of this process.
  *
  * A variable that the process may not read counts as not set. Deno does not ask for the permission.
+ *
+ * @category Systems
  */
 export const systemEnvironment: Environment = { get: readVariable };
 

@@ -13,13 +13,23 @@ import { type Environment, settingOf, systemEnvironment } from "./environment.ts
  * Details of a log entry; a logger can print them as JSON.
  *
  * Entries about an error have it as `error`, and in `at` the place where the user's code threw it.
+ *
+ * @category Monitoring
  */
 export type LogFields = Readonly<Record<string, unknown>>;
 
-/** The lowest level that is logged, from everything to nothing. */
+/**
+ * The lowest level that is logged, from everything to nothing.
+ *
+ * @category Monitoring
+ */
 export type LogLevel = "debug" | "info" | "warn" | "error" | "silent";
 
-/** A level, or a list with exceptions for parts of the runtime: `"info,cluster=debug"`. */
+/**
+ * A level, or a list with exceptions for parts of the runtime: `"info,cluster=debug"`.
+ *
+ * @category Monitoring
+ */
 export type LogLevels = LogLevel | `${string}=${LogLevel}`;
 
 const ROOMS = [
@@ -53,7 +63,11 @@ export interface LogEntry extends LogOrigin {
   readonly fields: LogFields | undefined;
 }
 
-/** Receives the log entries of the runtime, for example about lost links and failed hooks. */
+/**
+ * Receives the log entries of the runtime, for example about lost links and failed hooks.
+ *
+ * @category Monitoring
+ */
 export interface Logger {
   /** A detail that helps to find a fault. */
   debug(message: string, fields?: LogFields): void;
@@ -73,7 +87,11 @@ const writers = new WeakMap<Logger, (entry: LogEntry) => void>();
 
 const LEVELS: readonly LogLevel[] = ["debug", "info", "warn", "error", "silent"];
 
-/** A logger that discards all entries. */
+/**
+ * A logger that discards all entries.
+ *
+ * @category Monitoring
+ */
 export const silentLogger: Logger = {
   debug() {},
   info() {},
@@ -91,6 +109,15 @@ showsErrors(silentLogger);
  * @default levels the variable `PULSING_LOG`, else "warn"
  * @returns The logger.
  * @throws {TypeError} A level or a room is unknown.
+ * @category Monitoring
+ *
+ * @example See how the cluster changes
+ * ```ts
+ * import * as pul from "@pulsing/core";
+ *
+ * const logger = pul.consoleLogger("warn,cluster=info");
+ * await using _system = await pul.actorSystem({ logger });
+ * ```
  */
 export function consoleLogger(levels: LogLevels = variableLevels()): Logger {
   return lineLogger(levels, formatLine);

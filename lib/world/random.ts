@@ -9,7 +9,11 @@
 
 import { toHex } from "./hex.ts";
 
-/** A source of random 32-bit numbers. */
+/**
+ * A source of random 32-bit numbers.
+ *
+ * @category Systems
+ */
 export interface Random {
   /** Returns the next number: an integer from 0 to 2³² − 1, uniformly distributed. */
   next(): number;
@@ -22,13 +26,26 @@ const POOL_WORDS = 1024;
 const idBytes: Uint8Array = new Uint8Array(16);
 const idWords: DataView = new DataView(idBytes.buffer);
 
-/** Cryptographic random numbers of the machine, fetched in blocks of 4 KiB. */
+/**
+ * Cryptographic random numbers of the machine, fetched in blocks of 4 KiB.
+ *
+ * @category Systems
+ */
 export const systemRandom: Random = createSystemRandom();
 
 /**
  * Creates a repeatable source: equal seeds give equal sequences on every runtime. Not for secrets.
  *
  * @param seed Any integer. Only its low 32 bits are used.
+ * @category Systems
+ *
+ * @example Repeat a run
+ * ```ts
+ * import * as pul from "@pulsing/core";
+ * import assert from "node:assert/strict";
+ *
+ * assert.equal(pul.seededRandom(7).next(), pul.seededRandom(7).next());
+ * ```
  */
 export function seededRandom(seed: number): Random {
   // sfc32, seeded by splitmix32. The first numbers are dropped: they are alike for similar seeds.

@@ -20,7 +20,11 @@ import type { ActorIdentity } from "../actor_ref.ts";
 import type { CallHeaders, Envelope } from "./envelope.ts";
 import { AbortableSource, ReplyStream } from "../reply_stream.ts";
 
-/** The options of one call. */
+/**
+ * The options of one call.
+ *
+ * @category Calls
+ */
 export interface CallOptions {
   /**
    * Milliseconds to wait for the answer, or for a stream to open.

@@ -34,7 +34,11 @@ export const NOTES_HEADER = ":observed";
 
 let lastSerial = 0;
 
-/** Strings by name that travel with a call, for interceptors. */
+/**
+ * Strings by name that travel with a call, for interceptors.
+ *
+ * @category Calls
+ */
 export type CallHeaders = Readonly<Record<string, string>>;
 
 /** What a message knows of the cell that handles it. */

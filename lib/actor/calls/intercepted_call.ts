@@ -13,7 +13,11 @@ import type { CallOptions } from "./call_options.ts";
 import { currentEnvelope } from "../current_call.ts";
 import type { CallHeaders, Envelope } from "./envelope.ts";
 
-/** A call as an interceptor sees it. */
+/**
+ * A call as an interceptor sees it.
+ *
+ * @category Calls
+ */
 export interface InterceptedCall {
   /**
    * `"outgoing"` on the node that sends the call, `"incoming"` on the node of the actor.
@@ -45,7 +49,11 @@ export interface InterceptedCall {
   readonly traceparent: string;
 }
 
-/** The changes that an interceptor makes to a call. */
+/**
+ * The changes that an interceptor makes to a call.
+ *
+ * @category Calls
+ */
 export interface CallChanges {
   /** New arguments or a new message. */
   readonly payload?: unknown;

@@ -12,6 +12,7 @@ import { Call, type CallChanges, type InterceptedCall } from "./intercepted_call
  *
  * @returns The answer: the stream itself for a stream, `undefined` for a `tell`.
  * @throws The error of the call.
+ * @category Calls
  */
 export type NextCall = (changes?: CallChanges) => Promise<unknown>;
 
@@ -25,6 +26,8 @@ export type NextCall = (changes?: CallChanges) => Promise<unknown>;
  * Queues, topics and the system itself consist of actors, whose calls pass the interceptors as
  * well. An interceptor that denies calls should therefore list the classes or methods that it
  * protects, not those that it allows.
+ *
+ * @category Calls
  */
 export type Interceptor = (call: InterceptedCall, next: NextCall) => unknown;
 

@@ -8,7 +8,11 @@
 
 import { rejectSoon } from "../../world/microtask.ts";
 
-/** The fallback for a call that no actor handled. Its result becomes the answer. */
+/**
+ * The fallback for a call that no actor handled. Its result becomes the answer.
+ *
+ * @category Calls
+ */
 export type OnRefused = (error: Error) => Promise<unknown>;
 
 /** Rejects a call that no actor handled, or has `onRefused` answer it. */

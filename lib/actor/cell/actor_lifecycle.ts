@@ -29,7 +29,11 @@ import { Watches } from "./watches.ts";
 
 const SETTLED: Promise<void> = Promise.resolve();
 
-/** The state of an actor. */
+/**
+ * The state of an actor.
+ *
+ * @category Monitoring
+ */
 export type CellState = "starting" | "running" | "restarting" | "stopping" | "stopped";
 
 /** Why an actor ends. */

@@ -22,11 +22,19 @@ import type { ReplyStream } from "../reply_stream.ts";
 import { type AnyCall, makeIterable, makeStreamLike, StreamCall } from "./stream_call.ts";
 import { TEXT_METHODS, TextCall } from "./to_string_call.ts";
 
-/** A class whose instances can be actors. */
+/**
+ * A class whose instances can be actors.
+ *
+ * @category Calls
+ */
 // deno-lint-ignore no-explicit-any -- only `any` lets constructors of all parameter lists in
 export type ActorClass = abstract new (...args: any[]) => object;
 
-/** The names of the methods that a proxy of `T` has: the public ones without hooks. */
+/**
+ * The names of the methods that a proxy of `T` has: the public ones without hooks.
+ *
+ * @category Calls
+ */
 export type MethodName<T> = {
   [K in keyof T & string]: K extends
     `_${string}` | `$${string}` | "onStart" | "onStop" | "onTerminated" ? never
@@ -38,13 +46,19 @@ export type MethodName<T> = {
 /**
  * The type in which the caller gets a result: generators, async iterables and web streams arrive as
  * streams. `ReadableStream` is named because its type has no async iterator in some projects.
+ *
+ * @category Calls
  */
 export type Arrived<V> = V extends
   AsyncIterable<infer T> | ReadableStream<infer T> | Generator<infer T, unknown, unknown>
   ? ReplyStream<T>
   : V;
 
-/** What a call through a proxy returns, for a method that returns `R`. */
+/**
+ * What a call through a proxy returns, for a method that returns `R`.
+ *
+ * @category Calls
+ */
 export type Answer<R> = 0 extends 1 & R ? AnyCall<R>
   : [R] extends [never] ? Promise<never>
   : [R] extends
@@ -56,6 +70,7 @@ export type Answer<R> = 0 extends 1 & R ? AnyCall<R>
  * The members of every proxy besides the methods of the actor.
  *
  * @typeParam Self The type of the proxy.
+ * @category Calls
  */
 export interface ProxyOperations<Self> {
   /** The reference to the actor. */
@@ -78,6 +93,8 @@ export interface ProxyOperations<Self> {
  * type that the caller gets, as in `async get<T>(key: T): Promise<T>`. A stream that is passed as
  * such a `T` still arrives as a {@link ReplyStream}. In other methods type parameters are replaced
  * by their bounds: `get<T>(key: T): T` becomes `get(key: unknown): Promise<unknown>`.
+ *
+ * @category Calls
  */
 export type ProxyMethod<F> = F extends (...args: infer A) => infer R
   // The two types are identical if the method has neither overloads nor type parameters.
@@ -106,6 +123,8 @@ export type ProxyMethod<F> = F extends (...args: infer A) => infer R
  *
  * A call is sent at once. Only the call of a generator method waits until it is iterated or
  * awaited. Other names are `undefined`, so that tools can look at a proxy.
+ *
+ * @category Calls
  */
 export type ActorProxy<T> =
   // Mapped from the keys of `T`, so that editors find the methods and show their comments.
@@ -117,6 +136,8 @@ export type ActorProxy<T> =
  *
  * The result of a call can be awaited or iterated. Awaiting a name without calling it reads the
  * attribute of that name, which may be a getter.
+ *
+ * @category Calls
  */
 // deno-lint-ignore no-explicit-any -- an untyped proxy is the place where nothing is known
 export type AnyProxy = { readonly [method: string]: any } & ProxyOperations<AnyProxy>;

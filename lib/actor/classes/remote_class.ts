@@ -23,14 +23,22 @@ import {
   type SupervisionOptions,
 } from "../supervision.ts";
 
-/** Whether async methods of one actor may overlap. */
+/**
+ * Whether async methods of one actor may overlap.
+ *
+ * @category Actors
+ */
 export type Concurrency =
   /** While one method awaits, others may run. */
   | "interleaved"
   /** One method runs at a time, async ones included. A stream counts until its end. */
   | "sequential";
 
-/** The options of an actor class, which apply to all its actors. */
+/**
+ * The options of an actor class, which apply to all its actors.
+ *
+ * @category Actors
+ */
 export interface ClassOptions extends SupervisionOptions {
   /**
    * Whether async methods of one actor may overlap.

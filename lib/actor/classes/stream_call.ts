@@ -16,6 +16,21 @@ import { IteratorSource, ReplyStream, type StreamSource } from "../reply_stream.
  * Awaiting it gives the open stream, or the error of opening it.
  *
  * @typeParam T The type of an item.
+ * @category Streams
+ *
+ * @example Iterate the call of a generator method
+ * ```ts
+ * import * as pul from "@pulsing/core";
+ * import assert from "node:assert/strict";
+ *
+ * await using system = await pul.actorSystem();
+ * const model = await system.spawnClass(class {
+ *   async *reply() {
+ *     yield* ["a", "b"];
+ *   }
+ * });
+ * assert.deepEqual(await Array.fromAsync(model.reply()), ["a", "b"]);
+ * ```
  */
 export class StreamCall<T> extends ReplyStream<T> implements PromiseLike<ReplyStream<T>> {
   readonly #lazy: LazySource<T>;
@@ -43,7 +58,11 @@ export class StreamCall<T> extends ReplyStream<T> implements PromiseLike<ReplySt
   }
 }
 
-/** A promise that can also be iterated, for the case that the answer is a stream. */
+/**
+ * A promise that can also be iterated, for the case that the answer is a stream.
+ *
+ * @category Streams
+ */
 export type AnyCall<T = unknown> = Promise<T> & AsyncIterable<T>;
 
 /**

@@ -13,7 +13,11 @@ import { rayCertificates, rayToken } from "./credentials.ts";
 import { readText } from "./read_text.ts";
 import { findRay, type RayLocation } from "./find_ray.ts";
 
-/** How to find the head of a Ray cluster. */
+/**
+ * How to find the head of a Ray cluster.
+ *
+ * @category Launchers
+ */
 export interface RayHeadOptions {
   /**
    * `host:port` of the head's global control store (GCS).

@@ -20,7 +20,11 @@ import { type RayHeadOptions, reachRay } from "./head.ts";
 import { RaySeedLog, SEED_KEYS } from "./seed_log.ts";
 import { SharedStart } from "../shared_start.ts";
 
-/** Options of {@link initInsideRay}: how to find the Ray head, and most options of `init`. */
+/**
+ * Options of {@link initInsideRay}: how to find the Ray head, and most options of `init`.
+ *
+ * @category Launchers
+ */
 export interface RayOptions
   extends RayHeadOptions, Omit<InitOptions, "seeds" | "isHeadNode" | "headAddr" | "meetingPoint"> {
   /**

@@ -8,7 +8,11 @@ import { isId, type NodeId } from "../../address.ts";
 import { isAddress } from "../../link/calls/ref_checks.ts";
 import { type NodeRecord, readNodeRecord } from "../../link/handshake/node_record.ts";
 
-/** The status of a member, as one node sees it. */
+/**
+ * The status of a member, as one node sees it.
+ *
+ * @category Clusters
+ */
 export type MemberStatus =
   /** It answers. */
   | "alive"
@@ -19,7 +23,11 @@ export type MemberStatus =
   /** It has announced that it leaves. */
   | "left";
 
-/** One member of the cluster, as one node sees it. */
+/**
+ * One member of the cluster, as one node sees it.
+ *
+ * @category Clusters
+ */
 export interface Member {
   /** Identity of the node. */
   readonly nodeId: NodeId;

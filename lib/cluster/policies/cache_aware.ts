@@ -17,7 +17,11 @@ import type { Candidate, Policy, PolicyCall } from "./policies.ts";
 import { type TextOf, textReader } from "./call_text.ts";
 import { PrefixTree } from "./prefix_tree.ts";
 
-/** Options of {@link CacheAwarePolicy}. */
+/**
+ * Options of {@link CacheAwarePolicy}.
+ *
+ * @category Load balancing
+ */
 export interface CacheAwareOptions {
   /**
    * Returns the text of a call, such as its prompt. If it throws, the call fails with the same
@@ -112,6 +116,8 @@ const NEW_TEXT: readonly Measure[] = [
  *
  * A call that returned a stream is in flight until the stream has ended. The texts of an actor are
  * forgotten when it is gone.
+ *
+ * @category Load balancing
  *
  * @example Send a conversation to the actor that has its beginning
  * ```ts

@@ -9,7 +9,11 @@ import { DEFAULT_VIRTUAL_NODES, HashRing } from "./hash_ring.ts";
 import type { Candidate, Policy, PolicyCall } from "./policies.ts";
 import { type TextOf, textReader } from "./call_text.ts";
 
-/** Options of {@link ConsistentHashPolicy}. */
+/**
+ * Options of {@link ConsistentHashPolicy}.
+ *
+ * @category Load balancing
+ */
 export interface ConsistentHashOptions {
   /**
    * Returns the key of a call. If it throws, the call fails with the same error.
@@ -43,6 +47,8 @@ const OPTIONS = {
  * The policy ignores load: a key that is called very often can overload its actor.
  *
  * Keys are compared as texts, so the number `1` and the text `"1"` are the same key.
+ *
+ * @category Load balancing
  *
  * @example Send all calls of a user to one actor
  * ```ts

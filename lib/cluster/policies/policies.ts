@@ -7,7 +7,11 @@
 import type { ActorId, ActorPath, NodeId } from "../../address.ts";
 import { type Random, randomInteger, systemRandom } from "../../world/random.ts";
 
-/** One actor that a policy can choose. */
+/**
+ * One actor that a policy can choose.
+ *
+ * @category Load balancing
+ */
 export interface Candidate {
   /** The node that it runs on; a node has at most one actor with a name. */
   readonly nodeId: NodeId;
@@ -23,7 +27,11 @@ export interface Candidate {
   readonly inFlight?: number;
 }
 
-/** The call that an actor is chosen for; empty if a name is only resolved. */
+/**
+ * The call that an actor is chosen for; empty if a name is only resolved.
+ *
+ * @category Load balancing
+ */
 export interface PolicyCall {
   /** Name of the method; absent for a message to a low-level actor. */
   readonly method?: string | undefined;
@@ -36,6 +44,8 @@ export interface PolicyCall {
  *
  * A policy may have a state, so use a separate object for each name. It runs with every call, so it
  * must be fast, cannot wait, and should limit the memory it uses.
+ *
+ * @category Load balancing
  *
  * @example A custom policy: the first candidate that is not busy
  * ```ts
@@ -69,6 +79,8 @@ export interface Policy {
  *
  * If candidates are added or removed, it continues at the same place in the new list.
  *
+ * @category Load balancing
+ *
  * @example Choose each in turn
  * ```ts
  * import { RoundRobinPolicy } from "@pulsing/core";
@@ -92,6 +104,8 @@ export class RoundRobinPolicy implements Policy {
 
 /**
  * Chooses a random candidate, each with the same probability.
+ *
+ * @category Load balancing
  *
  * @example Repeat the choices of a seed
  * ```ts
@@ -128,6 +142,8 @@ export class RandomPolicy implements Policy {
  * If they have equally many, it chooses the first one. This spreads work almost as evenly as a
  * comparison of all candidates. But callers that only know their own calls do not all choose the
  * same idle candidate.
+ *
+ * @category Load balancing
  *
  * @example Choose the less busy candidate
  * ```ts

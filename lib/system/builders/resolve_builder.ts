@@ -9,7 +9,11 @@ import type { NodeId } from "../../address.ts";
 import type { Policy } from "../../cluster/policies/policies.ts";
 import { checkOptions, duration } from "../../options.ts";
 
-/** The options that a {@link ResolveBuilder} has collected. */
+/**
+ * The options that a {@link ResolveBuilder} has collected.
+ *
+ * @category Builders
+ */
 export interface ResolveSteps {
   /** The only node to look on. */
   readonly nodeId?: NodeId;
@@ -23,7 +27,11 @@ export interface ResolveSteps {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** What a {@link ResolveBuilder} needs to find actors. */
+/**
+ * What a {@link ResolveBuilder} needs to find actors.
+ *
+ * @category Builders
+ */
 export interface Resolving {
   /** Finds one actor of a name. */
   resolve(name: string, steps: ResolveSteps): Promise<ActorRef>;
@@ -33,7 +41,22 @@ export interface Resolving {
   list(name: string, steps: ResolveSteps): readonly ActorRef[];
 }
 
-/** Collects options and resolves a name; each method returns a new builder. */
+/**
+ * Collects options and resolves a name; each method returns a new builder.
+ *
+ * @category Builders
+ *
+ * @example Spread calls over all actors of a name
+ * ```ts
+ * import * as pul from "@pulsing/core";
+ * import assert from "node:assert/strict";
+ *
+ * await using system = await pul.actorSystem();
+ * await system.spawn({ receive: () => "done" }, { name: "worker" });
+ * const workers = system.resolving().policy(new pul.RoundRobinPolicy()).lazy("worker");
+ * assert.equal(await workers.ask("work"), "done");
+ * ```
+ */
 export class ResolveBuilder {
   readonly #resolving: Resolving;
   readonly #steps: ResolveSteps;

@@ -10,13 +10,31 @@ import type { MailboxOverflow } from "../../actor/mailbox.ts";
 import type { SpawnOptions } from "../../actor/spawn_options.ts";
 import type { SupervisionSpec } from "./supervision_spec.ts";
 
-/** The function by which a {@link SpawnBuilder} starts its actor. */
+/**
+ * The function by which a {@link SpawnBuilder} starts its actor.
+ *
+ * @category Builders
+ */
 export type Spawn = (
   actor: Receiver | (() => Receiver),
   options: SpawnOptions,
 ) => Promise<ActorRef>;
 
-/** Collects options and starts an actor; each method returns a new builder. */
+/**
+ * Collects options and starts an actor; each method returns a new builder.
+ *
+ * @category Builders
+ *
+ * @example Start a named actor
+ * ```ts
+ * import * as pul from "@pulsing/core";
+ * import assert from "node:assert/strict";
+ *
+ * await using system = await pul.actorSystem();
+ * const echo = await system.spawning().name("echo").spawn({ receive: (one: unknown) => one });
+ * assert.equal(echo.path, "actors/echo");
+ * ```
+ */
 export class SpawnBuilder {
   readonly #spawn: Spawn;
   readonly #options: SpawnOptions;

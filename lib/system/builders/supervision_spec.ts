@@ -9,6 +9,8 @@ import { resolveSupervision, type SupervisionOptions } from "../../actor/supervi
 /**
  * When and how often an actor is restarted; each method returns a new specification.
  *
+ * @category Builders
+ *
  * @example Restart at most five times a minute
  * ```ts
  * import { SupervisionSpec } from "@pulsing/core";

@@ -6,7 +6,20 @@
 
 import type { InitOptions } from "../options/init_options.ts";
 
-/** Collects options and starts a system; each method returns a new builder. */
+/**
+ * Collects options and starts a system; each method returns a new builder.
+ *
+ * @category Builders
+ *
+ * @example Start a system
+ * ```ts
+ * import * as pul from "@pulsing/core";
+ * import assert from "node:assert/strict";
+ *
+ * await using system = await pul.ActorSystem.builder().addr("127.0.0.1:0").build();
+ * assert.ok(system.addr);
+ * ```
+ */
 export class SystemBuilder<System> {
   readonly #start: (options: InitOptions) => Promise<System>;
   readonly #options: InitOptions;

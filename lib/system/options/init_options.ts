@@ -17,7 +17,11 @@ import type { ActorSystem } from "../actor_system.ts";
 import type { MeetingPoint } from "../meeting_point.ts";
 import type { TransportName } from "./named_transports.ts";
 
-/** Options of `init` and `actorSystem`. All are optional: a single process needs none. */
+/**
+ * Options of `init` and `actorSystem`. All are optional: a single process needs none.
+ *
+ * @category Systems
+ */
 export interface InitOptions {
   /**
    * Address to listen on, `host:port`. With it the system is a node that others can join and call.
@@ -283,6 +287,8 @@ export interface InitOptions {
  *
  * Bodies are streamed in both directions, so the handler has to limit their size. The signal of the
  * request aborts if the client leaves.
+ *
+ * @category Systems
  */
 export type HttpHandler = (
   request: Request,

@@ -10,7 +10,11 @@
 import { PulsingRuntimeError } from "../../errors.ts";
 import type { Transport } from "../../contracts/transport.ts";
 
-/** The name of a built-in transport, for the option `transport`. */
+/**
+ * The name of a built-in transport, for the option `transport`.
+ *
+ * @category Transports
+ */
 export type TransportName = "tcp" | "websocket";
 
 /** All names of transports. */

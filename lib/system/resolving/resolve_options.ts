@@ -7,7 +7,11 @@
 import type { NodeId } from "../../address.ts";
 import { anything, checkOptions, duration } from "../../options.ts";
 
-/** Options to find an actor by name. */
+/**
+ * Options to find an actor by name.
+ *
+ * @category Names
+ */
 export interface ResolveOptions {
   /** The only node to look on. Absent: all nodes. */
   readonly nodeId?: NodeId;

@@ -9,7 +9,11 @@ import type { ActorId, ActorPath, NodeId } from "../../address.ts";
 import type { LocatedActor } from "../../cluster/name_lookup.ts";
 import { abortSignal, readOptions } from "../../options.ts";
 
-/** One actor of a name, as `ActorSystem.subscribe` reports it. */
+/**
+ * One actor of a name, as `ActorSystem.subscribe` reports it.
+ *
+ * @category Names
+ */
 export interface ActorInstance {
   /** The node that runs the actor. */
   readonly nodeId: NodeId;
@@ -27,6 +31,8 @@ export interface ActorInstance {
 
 /**
  * An actor has got a name, or has lost it.
+ *
+ * @category Names
  *
  * @example Keep a set of the current actors
  * ```ts
@@ -56,7 +62,11 @@ export interface InstanceEvent {
   readonly instance: ActorInstance;
 }
 
-/** Options of `ActorSystem.subscribe`. */
+/**
+ * Options of `ActorSystem.subscribe`.
+ *
+ * @category Names
+ */
 export interface SubscribeOptions {
   /** Ends the iteration, which then throws the signal's reason. */
   readonly signal?: AbortSignal | undefined;
