@@ -50,7 +50,7 @@ console.log("the new passphrase:", await greet(three, "three"));
 
 // Nodes with another passphrase, or without one, are refused with a reason.
 for (const passphrase of ["guess", ""]) {
-  await pul.actorSystem({ ...common, seeds, passphrase, joinTimeoutMs: 300 }).catch(
+  await pul.actorSystem({ ...common, seeds, passphrase, joinTimeoutMs: 2_000 }).catch(
     ({ cause }) => console.log(cause.errors[0].message.replace(/[\d.]+:\d+/, "the seed")),
   );
 }

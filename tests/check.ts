@@ -45,6 +45,7 @@ const CHECKS: NamedCommands = {
   nats: script("tests/nats/run.ts", "buckets on three NATS servers that fail in turn"),
   networks: script("tests/networks/run.ts", "NAT, cuts and proxies; needs Linux and root"),
   operations: script("tests/telemetry/run.ts", "OTLP, a real Prometheus, and a rolling update"),
+  python: script("tests/openai/python_requests.ts", "Python's openai package on every runtime"),
   browser: script("tests/browser/run.ts", "the client and the live page in Chromium"),
   cli: script("tests/cli/run.ts", "the command line as processes, in a pipe and in tmux"),
   install: script("tests/install/run.ts", "every way to install the package, and every part"),

@@ -37,7 +37,8 @@ const HELP = `deno task test [deno] [bun] [node] [--long] [--help]
 const OPTIONS = { long: { type: "boolean" }, help: { type: "boolean", short: "h" } } as const;
 
 /** The test files that also run on Node. */
-const ON_NODE = /^tests\/(?:gateway\/|transports\/http_handler_|openai\/official_client_)/;
+const ON_NODE =
+  /^tests\/(?:gateway\/|transports\/(?:http_handler|hand_over)_|openai\/official_client_)/;
 
 /** Processes that run tests at the same time: more than two, as most of their time they wait. */
 const PROCESSES = 6;

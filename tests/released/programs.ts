@@ -59,8 +59,11 @@ export async function copyPrograms(
 }
 
 /** Runs the numbered examples; gives what each of them has printed. */
-export async function runExamples({ path }: TemporaryFolder): Promise<Record<string, string>> {
-  const names = await exampleNames(path);
+export async function runExamples(
+  { path }: TemporaryFolder,
+  only?: readonly string[],
+): Promise<Record<string, string>> {
+  const names = only ?? await exampleNames(path);
   const fileOf = (name: string) => join(path, "examples", `${name}.ts`);
   const others = names.filter((name) => !MAIN_MODULES.includes(name));
   const mains = names.filter((name) => MAIN_MODULES.includes(name));

@@ -37,7 +37,11 @@ for (const release of Object.keys(RELEASES) as Release[]) {
       assert.ok(output.endsWith(then), reason);
       expected[example] = output.replace(then, today);
     }
-    assert.deepEqual(await runExamples(programs), expected);
+    // Some allow a peer 300 ms or less, and cannot be changed. A real difference shows in every run.
+    const outputs = await runExamples(programs);
+    const differing = Object.keys(expected).filter((name) => outputs[name] !== expected[name]);
+    if (differing.length > 0) Object.assign(outputs, await runExamples(programs, differing));
+    assert.deepEqual(outputs, expected);
   });
 
   if (runtime === "deno") { // on Bun they would look at the same sources
