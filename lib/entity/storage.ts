@@ -16,7 +16,11 @@ import type { Clock } from "../world/clock.ts";
 import type { Logger } from "../world/logger.ts";
 import type { Random } from "../world/random.ts";
 
-/** What is stored for one key. */
+/**
+ * What is stored for one key.
+ *
+ * @category Storage backends
+ */
 export interface EntityRecord {
   /** The state and the timers. Neither the runtime nor the storage may change these bytes. */
   readonly bytes: Uint8Array;
@@ -24,7 +28,11 @@ export interface EntityRecord {
   readonly dueAt: number | undefined;
 }
 
-/** A record as it is read. */
+/**
+ * A record as it is read.
+ *
+ * @category Storage backends
+ */
 export interface StoredEntity {
   /** Greater than 0, and greater than all earlier revisions of the key. */
   readonly revision: number;
@@ -32,7 +40,11 @@ export interface StoredEntity {
   readonly bytes: Uint8Array;
 }
 
-/** A key that has a timer. */
+/**
+ * A key that has a timer.
+ *
+ * @category Storage backends
+ */
 export interface DueEntity {
   /** The key, as `store` got it. */
   readonly key: string;
@@ -101,6 +113,8 @@ export type ItemQuery =
  * A key is well-formed text of at most 1 024 bytes in UTF-8. Calls may overlap. Each must end within
  * a bounded time, because the entity waits for it. An error reaches the entity's caller: a
  * `PulsingError` as it is, any other as the cause of a `"storage-failed"`.
+ *
+ * @category Storage backends
  */
 export interface EntityStorage {
   /** The same on all nodes that share the records. A node with another id gets no keys. */
@@ -185,7 +199,11 @@ export interface EntityStorage {
   keys?(prefix: string, after?: string): Iterable<string> | AsyncIterable<string>;
 }
 
-/** What a backend gets to open a storage. */
+/**
+ * What a backend gets to open a storage.
+ *
+ * @category Storage backends
+ */
 export interface EntityOpening {
   /** The name of the class. Each class has records of its own. */
   readonly name: string;
@@ -203,5 +221,9 @@ export interface EntityOpening {
   readonly logger: Logger;
 }
 
-/** Opens the storage of a class on one node. After a failure it is called again, with backoff. */
+/**
+ * Opens the storage of a class on one node. After a failure it is called again, with backoff.
+ *
+ * @category Storage backends
+ */
 export type EntityBackend = (opening: EntityOpening) => EntityStorage | Promise<EntityStorage>;
