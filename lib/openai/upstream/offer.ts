@@ -115,7 +115,7 @@ export class Offer {
   }
 
   #end(request: OpenRequest): void {
-    request.end.abort(); // on Bun, cancelling the body does not always close the connection
+    request.end.abort(); // closes the connection, wherever the request has stopped
     this.#requests.delete(request);
     if (!this.#isWithdrawn || this.#requests.size > 0) return;
     // The end of this answer has yet to leave the actor.

@@ -1,0 +1,196 @@
+/** Where vLLM, llama.cpp and Ollama differ, according to their sources. */
+
+import assert from "node:assert/strict";
+import { eventually, test } from "../../harness.ts";
+import { Fronting, OFTEN } from "./fronting.ts";
+import { chunk, DONE, type Exchange, type Json } from "./mock_server.ts";
+
+const USAGE = { prompt_tokens: 7, completion_tokens: 5, total_tokens: 12 };
+const role = "assistant";
+
+const call = (index: number, id: string, name: string, args?: string) => ({
+  tool_calls: [{ index, id, type: "function", function: { name, arguments: args } }],
+});
+const more = (index: number, args: string) => ({
+  tool_calls: [{ index, function: { arguments: args } }],
+});
+
+/** One answer with reasoning, text and two tool calls, as each server sends it. */
+const ANSWERS: Readonly<Record<string, { reasoning: string; events: readonly unknown[] }>> = {
+  "vLLM": {
+    reasoning: "reasoning",
+    events: [
+      chunk({ role, content: "" }, null, { logprobs: null }),
+      chunk({ reasoning: "hm" }, null, { token_ids: null }),
+      chunk({ content: "Så" }),
+      ...[call(0, "a", "sky"), more(0, '{"at"'), more(0, ":1}"), call(1, "b", "time")].map((d) =>
+        chunk(d)
+      ),
+      chunk(more(1, "{}"), "stop", { stop_reason: null }), // "stop" if the request named the tool
+      { choices: [], usage: USAGE },
+      DONE,
+    ],
+  },
+  "llama.cpp": {
+    reasoning: "reasoning_content",
+    events: [
+      chunk({ role, content: null }),
+      ":\n\n",
+      chunk({ reasoning_content: "hm" }),
+      chunk({ content: "Så" }),
+      ...[call(0, "a", "sky", "{"), more(0, '"at":1}'), call(1, "b", "time", "{}")].map((d) =>
+        chunk(d)
+      ),
+      chunk({}, "tool_calls"),
+      { choices: [], usage: USAGE, timings: { predicted_n: 5 } },
+      DONE,
+    ],
+  },
+  "Ollama": {
+    reasoning: "reasoning",
+    events: [
+      chunk({ role, content: "", reasoning: "hm" }),
+      chunk({ role, content: "Så" }),
+      chunk({ role, content: "", ...call(0, "a", "sky", '{"at":1}') }),
+      chunk({ role, content: "", ...call(1, "b", "time", "{}") }),
+      chunk({ role, content: "" }, "tool_calls"),
+      { choices: [], usage: USAGE },
+      DONE,
+    ],
+  },
+};
+
+test("upstream: text, reasoning, tool calls and usage of each server reach the client", async () => {
+  await using fronting = await Fronting.start();
+  const { server } = await fronting.add();
+  for (const [name, { reasoning, events }] of Object.entries(ANSWERS)) {
+    server.onPost = (exchange) => exchange.end(...events);
+    const { choices: [{ message, finish_reason }], usage } =
+      await (await fronting.chat({ stream: false })).json();
+    const calls = message.tool_calls.map(({ id, function: f }: Json) =>
+      `${id} ${f.name}${f.arguments}`
+    );
+    assert.deepEqual(
+      [message.content, message[reasoning], calls, finish_reason, usage],
+      ["Så", "hm", ['a sky{"at":1}', "b time{}"], "tool_calls", USAGE],
+      name,
+    );
+  }
+});
+
+test("upstream: a request keeps its fields, and has its limit under both names", async () => {
+  await using fronting = await Fronting.start();
+  const { server } = await fronting.add();
+  const fields = {
+    messages: [{ role: "user", content: [{ type: "image_url", image_url: { url: "data:," } }] }],
+    tools: [{ type: "function", function: { name: "sky", parameters: {} } }],
+    chat_template_kwargs: { enable_thinking: false, none: null, zero: 0 },
+  };
+  const headers = { authorization: "Bearer of-the-client" };
+  for (const limit of ["max_tokens", "max_completion_tokens"]) {
+    await (await fronting.chat({ ...fields, stream: false, [limit]: 9 }, { headers })).json();
+    const sent = server.posts.at(-1)!;
+    assert.deepEqual([sent.path, sent.headers.authorization], ["/v1/chat/completions", undefined]);
+    assert.deepEqual(sent.body, {
+      ...{ ...fields, model: "llm", max_tokens: 9, max_completion_tokens: 9 },
+      ...{ stream: true, stream_options: { include_usage: true } },
+    });
+  }
+});
+
+test("upstream: an answer that a server gives up never looks complete", async () => {
+  await using fronting = await Fronting.start();
+  const { server } = await fronting.add();
+  const error = { message: "the engine is dead", type: "InternalServerError", code: 500 };
+  const ends: Readonly<Record<string, readonly unknown[]>> = {
+    "vLLM's error event": [{ error }, DONE],
+    "older vLLM's error event": [{ object: "error", ...error }, DONE],
+    "vLLM's abort": [chunk({}, "abort"), DONE],
+    "llama.cpp's error event": [{ error }],
+    "older llama.cpp's error field": [`error: ${JSON.stringify(error)}\n\n`, DONE],
+    "Ollama's empty chunk": [chunk({ role, content: "" })],
+    "no finish reason": [DONE],
+    "half an event": ['data: {"choices":[{"fini'],
+    "no JSON": ["data: <html>\n\n", chunk({}, "stop"), DONE],
+  };
+  for (const [name, events] of Object.entries(ends)) {
+    server.onPost = (exchange) => exchange.end(chunk({ content: "a" }), ...events);
+    assert.equal(await fronting.ask(), "a[actor-error]", name);
+    assert.equal(await fronting.ask({ stream: false }), "502 actor-error", name);
+  }
+});
+
+test("upstream: events may be cut anywhere, end in CRLF, and lack [DONE]", async () => {
+  await using fronting = await Fronting.start();
+  const text = `data:${JSON.stringify(chunk({ content: "å😀" }, "length"))}\r\n\r\n`;
+  const bytes = [...new TextEncoder().encode(text)].map((byte) => Uint8Array.of(byte));
+  await fronting.add({ onPost: (exchange) => exchange.end(...bytes) });
+  assert.equal(await fronting.ask(), "å😀[DONE]");
+});
+
+test("upstream: a server's 4xx reaches the client as it is, and is not tried again", async () => {
+  await using fronting = await Fronting.start();
+  const servers = [(await fronting.add()).server, (await fronting.add()).server];
+  const vllm = { message: "too long", type: "BadRequestError", param: "messages", code: 400 };
+  const llama = { code: 400, message: "too long", type: "exceed_context_size_error", n_ctx: 512 };
+  const ollama = { message: "no such model", type: "not_found_error", param: null, code: null };
+  const unable = { code: 501, message: "no embeddings", type: "not_supported_error" };
+  const cases: readonly [(exchange: Exchange) => void, number, object][] = [
+    [(e) => e.answer(400, { error: vllm }), 400, vllm],
+    [(e) => e.answer(400, { object: "error", ...vllm }), 400, vllm],
+    [(e) => e.end({ error: vllm }, DONE), 400, vllm],
+    [(e) => e.answer(400, { error: llama }), 400, llama],
+    [(e) => e.end(`error: ${JSON.stringify(llama)}\n\n`, DONE), 400, llama],
+    [(e) => e.answer(501, { error: unable }), 400, unable],
+    [(e) => e.answer(404, { error: ollama }), 404, ollama],
+    [(e) => e.answer(422, { error: "wrong" }), 422, { message: "wrong" }],
+    [(e) => e.answer(413, "too large\n"), 413, { message: "too large" }],
+  ];
+  for (const [onPost, status, expected] of cases) {
+    for (const server of servers) server.onPost = onPost;
+    const response = await fronting.chat();
+    const { error } = await response.json();
+    assert.deepEqual([response.status, error], [status, { ...error, ...expected }]);
+  }
+  assert.equal(servers.flatMap(({ posts }) => posts).length, cases.length);
+});
+
+test("upstream: embeddings come in the order of their texts, also as base64", async () => {
+  await using fronting = await Fronting.start();
+  const data = [{ index: 1, embedding: [3, 4] }, { index: 0, embedding: [1, 0.5] }];
+  const usage = { prompt_tokens: 4, total_tokens: 4 };
+  const { server } = await fronting.add({
+    onPost: (exchange) => exchange.answer(200, { data, usage }),
+  });
+  const request = { model: "llm", input: ["a", "b"], dimensions: 2, truncate: true };
+  const answer =
+    await (await fronting.post("embeddings", { ...request, encoding_format: "base64" })).json();
+  const floats = ({ embedding }: Json) => [
+    ...new Float32Array(Uint8Array.from(atob(embedding), (char) => char.charCodeAt(0)).buffer),
+  ];
+  assert.deepEqual([answer.data.map(floats), answer.usage], [[[1, 0.5], [3, 4]], usage]);
+  assert.deepEqual(server.posts[0]!.body, { ...request, encoding_format: "float" });
+  server.onPost = (exchange) => exchange.answer(200, { data: [{ embedding: [[1]] }] });
+  assert.equal((await fronting.post("embeddings", request)).status, 502);
+});
+
+test("upstream: a server that lists nothing says why, and is offered once it does", async () => {
+  await using fronting = await Fronting.start();
+  const { server, upstream } = await fronting.add({}, OFTEN);
+  const ready = server.onList;
+  const cases: readonly [number, unknown, RegExp][] = [
+    [503, { error: { code: 503, message: "Loading model" } }, /503: Loading model/], // llama.cpp
+    [200, { object: "list", data: null }, /lists no model/], // Ollama
+    [401, { error: "Unauthorized" }, /refuses the API key/], // vLLM
+    [404, "404 page not found", /Cannot list.*page not found/],
+    [200, "<html>", /check the URL/],
+  ];
+  for (const [status, body, problem] of cases) {
+    server.onList = (exchange) => exchange.answer(status, body);
+    await eventually(() => problem.test(`${upstream.problem}`) && fronting.offers === 0);
+    assert.deepEqual([upstream.models, await fronting.listed()], [[], []]);
+  }
+  server.onList = ready;
+  await eventually(async () => await fronting.ask() === "hello[DONE]");
+  assert.equal(upstream.problem, undefined);
+});
