@@ -72,7 +72,12 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
   ],
   "lib/cli": [
     ...["lib", "lib/world", "lib/actor", "lib/system", "lib/survey"],
-    ...["lib/cluster/membership/member.ts", "lib/dashboard/own_port.ts", "mod.ts"],
+    ...[
+      "lib/cluster/membership/member.ts",
+      "lib/dashboard/own_port.ts",
+      "lib/openai/mod.ts",
+      "mod.ts",
+    ],
   ],
   "lib/testing": [
     ...["lib", "lib/world", "lib/actor", "lib/wire", "lib/link", "lib/cluster", "lib/worker"],

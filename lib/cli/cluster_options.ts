@@ -16,7 +16,7 @@ import type { Arguments, Flags } from "./arguments.ts";
 import { CommandError } from "./exit_codes.ts";
 import type { Terminal } from "./terminal.ts";
 
-/** Where `run` starts a new cluster, and where the other commands look for one. */
+/** Where `run` and `router` start a new cluster, and where the other commands look for one. */
 export const DEFAULT_ADDRESS = "127.0.0.1:7700";
 
 /** The default of `--timeout`. */
@@ -54,7 +54,7 @@ export async function clusterOptions(args: Arguments, terminal: Terminal): Promi
   const seeds = named.length > 0 || headAddr !== undefined ? named : [...variables.seeds ?? []];
   const passphrase = file === undefined
     ? variables.passphrase
-    : await readPassphrase(file, terminal);
+    : await readSecret("passphrase", file, terminal);
   const hasUrl = [...seeds, headAddr ?? ""].some(looksLikeUrl);
   return {
     environment,
@@ -84,9 +84,10 @@ export async function visitorOptions(args: Arguments, terminal: Terminal): Promi
   return { ...options, seeds: [port === 0 ? DEFAULT_ADDRESS : seed] };
 }
 
-async function readPassphrase(path: string, terminal: Terminal): Promise<string> {
+/** Reads a file that must not be empty, without its last line break. */
+export async function readSecret(what: string, path: string, terminal: Terminal): Promise<string> {
   const unreadable = (why: string) =>
-    new CommandError("usage", `Cannot read the passphrase from "${path}": ${why}`);
+    new CommandError("usage", `Cannot read the ${what} from "${path}": ${why}`);
   const text = await terminal.readFile(path).then(decodeText).catch((error) => {
     throw unreadable(asError(error).message);
   });

@@ -15,7 +15,10 @@ export function overview(commands: readonly Command[], width: number): readonly 
   const codes = Object.entries(EXIT).map(([name, code]) => `${code}\u00a0${name}`).join(", ");
   return [
     [toned("bold", "pulsing"), " <command> [options]"],
-    ...paragraph("Inspects and calls a running cluster, without becoming a member of it.", width),
+    ...paragraph(
+      "Inspects and calls a running cluster, and starts nodes for actors and models.",
+      width,
+    ),
     ...list(
       "Commands",
       commands.map(({ name, usage, summary }) => [`${name} ${usage}`, summary]),

@@ -9,7 +9,9 @@ import { actors } from "./actors.ts";
 import { bench } from "./bench.ts";
 import { call } from "./call.ts";
 import { dashboard } from "./dashboard.ts";
+import { model } from "./model.ts";
 import { queue } from "./queue.ts";
+import { router } from "./router.ts";
 import { run } from "./run.ts";
 import { status } from "./status.ts";
 import { top } from "./top.ts";
@@ -24,5 +26,7 @@ export const COMMANDS: readonly Command[] = [
   top,
   dashboard,
   run,
+  router,
+  model,
   bench,
 ];

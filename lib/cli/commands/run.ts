@@ -8,11 +8,11 @@ import { actorName } from "../../survey/actor_rows.ts";
 import { init, shutdown } from "../../system/global.ts";
 import type { InitOptions } from "../../system/options/init_options.ts";
 import { untilAborted } from "../../system/services/waiting.ts";
-import { hostOf } from "../../system/services/service_host.ts";
 import { sleep } from "../../world/clock.ts";
 import type { Command, Invocation } from "../command.ts";
 import { clusterOptions, DEFAULT_ADDRESS } from "../cluster_options.ts";
 import { hostedPaths, parseSpawn, spawnExports } from "../hosted_actors.ts";
+import { addressOptions, untilEnd } from "../member_node.ts";
 import { checkModule, importModule } from "../machine/user_module.ts";
 import { isWatched, startWatched, watchSources } from "../machine/watched_process.ts";
 
@@ -26,8 +26,8 @@ export const run: Command = {
   summary: "Start a node with the actors of your modules",
   details:
     "Each exported remote() class gets one actor: Counter is called counter. A module can also " +
-    "spawn actors itself, and must not call init() with options. Unlike the other commands, this one is a " +
-    "member. Without seeds it starts a new cluster. Ctrl+C and SIGTERM drain the node.",
+    "spawn actors itself, and must not call init() with options. The node is a " +
+    "member of the cluster. Without seeds it starts a new cluster. Ctrl+C and SIGTERM drain the node.",
   flags: {
     addr: {
       value: "address",
@@ -61,7 +61,7 @@ export const run: Command = {
 };
 
 async function host(invocation: Invocation): Promise<void> {
-  const { args, words, output, terminal: { clock, signal } } = invocation;
+  const { args, words, output, terminal: { signal } } = invocation;
   const wanted = args.all("spawn").map(parseSpawn);
   await using _node = { [Symbol.asyncDispose]: shutdown };
   const system = await untilAborted(init(await nodeOptions(invocation)), signal);
@@ -79,17 +79,14 @@ async function host(invocation: Invocation): Promise<void> {
     ["Listening on ", { text: addr, tone: "accent" }],
     [`Actors: ${names || "none; export a class made with remote() to get one"}`],
   ]);
-  const end = AbortSignal.any([signal, hostOf(system).ended]);
-  await sleep(clock, Infinity, end).catch(() => {}); // both are normal ends
+  await untilEnd(invocation, system);
 }
 
-async function nodeOptions({ args, terminal }: Invocation): Promise<InitOptions> {
+async function nodeOptions(invocation: Invocation): Promise<InitOptions> {
+  const { args, terminal } = invocation;
   const options = await clusterOptions(args, terminal);
   const usual = options.seeds || options.headAddr ? "127.0.0.1:0" : DEFAULT_ADDRESS;
-  const addr = args.text("addr") ?? (terminal.environment.get("PULSING_ADDR")?.trim() || usual);
-  const advertise = args.text("advertise");
-  const sendStacks = !args.has("no-stacks");
-  return { ...options, addr, sendStacks, ...(advertise !== undefined && { advertise }) };
+  return { ...options, ...addressOptions(invocation, usual), sendStacks: !args.has("no-stacks") };
 }
 
 async function watch({ words, output, terminal: { clock, signal } }: Invocation): Promise<void> {

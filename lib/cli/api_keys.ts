@@ -1,0 +1,38 @@
+/**
+ * The keys of `pulsing router` and `pulsing model`. They never stand on a command line.
+ *
+ * @module
+ */
+
+import { readSecret } from "./cluster_options.ts";
+import type { Invocation } from "./command.ts";
+import { CommandError } from "./exit_codes.ts";
+
+/** The keys in the file of `--api-key-file`, one on each line, or else the one in a variable. */
+export async function apiKeys(
+  { args, terminal }: Invocation,
+  variable: string,
+): Promise<readonly string[]> {
+  const file = args.text("api-key-file");
+  const text = file === undefined
+    ? terminal.environment.get(variable) ?? ""
+    : await readSecret("API key", file, terminal);
+  const keys = text.split("\n").map((line) => line.trim()).filter((line) => line !== "");
+  if (keys.every((key) => /^[!-~]+$/.test(key))) return keys;
+  const why = "a key must be visible ASCII characters, without spaces";
+  throw new CommandError("usage", `Cannot read the API key from "${file ?? variable}": ${why}`);
+}
+
+/** The user of a request with one of the keys: `key-1` for the first. */
+export function userOf({ headers }: Request, keys: readonly string[]): string | undefined {
+  const given = /^Bearer +(\S+)$/i.exec(headers.get("authorization") ?? "")?.[1] ?? "";
+  const index = keys.map((key) => isSame(key, given)).indexOf(true);
+  return index < 0 ? undefined : `key-${index + 1}`;
+}
+
+/** Takes the same time wherever the texts differ. */
+function isSame(key: string, given: string): boolean {
+  let difference = key.length ^ given.length;
+  for (let at = 0; at < key.length; at++) difference |= key.charCodeAt(at) ^ given.charCodeAt(at);
+  return difference === 0;
+}

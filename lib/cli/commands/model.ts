@@ -1,0 +1,70 @@
+/**
+ * `pulsing model`
+ *
+ * @module
+ */
+
+import type { UpstreamStatus } from "../../openai/mod.ts";
+import type { InitOptions } from "../../system/options/init_options.ts";
+import { loadOutsideCalls } from "../../world/async_scope.ts";
+import { apiKeys } from "../api_keys.ts";
+import { clusterOptions, DEFAULT_ADDRESS } from "../cluster_options.ts";
+import type { Command, Invocation } from "../command.ts";
+import { CommandError } from "../exit_codes.ts";
+import { addressOptions, isLocal, serveUntilSignal, SERVING_FLAGS } from "../member_node.ts";
+import { type Line, toned } from "../text/style.ts";
+
+export const model: Command = {
+  name: "model",
+  usage: "<url>",
+  summary: "Offer the models of a vLLM, llama.cpp or Ollama server",
+  details: "Run it beside the server, with a router as its seed. It offers each model that the " +
+    "server lists, for as long as the server answers. Ctrl+C and SIGTERM let running answers finish.",
+  flags: {
+    "api-key-file": {
+      value: "path",
+      help: "The file with the server's key; or set PULSING_UPSTREAM_KEY",
+    },
+    addr: {
+      value: "address",
+      help:
+        "Default PULSING_ADDR, else a free port: on all interfaces if a seed is on another machine",
+    },
+    ...SERVING_FLAGS,
+  },
+  examples: {
+    "Add llama.cpp to the router of this machine": "model http://127.0.0.1:8080/v1",
+    "Add vLLM to a router elsewhere":
+      "model http://127.0.0.1:8000/v1 --seed 10.0.0.1:7700 --passphrase-file secret",
+    "Add all models of Ollama": "model http://127.0.0.1:11434/v1",
+  },
+  async run(invocation) {
+    const { words: [url = ""], output, terminal: { signal } } = invocation;
+    const [apiKey, another] = await apiKeys(invocation, "PULSING_UPSTREAM_KEY");
+    if (another !== undefined) {
+      throw new CommandError("usage", "Cannot read the server's API key: expected one line");
+    }
+    const { serveUpstream } = await loadOutsideCalls(() => import("../../openai/mod.ts"));
+    await serveUntilSignal(invocation, await nodeOptions(invocation), async (system) => {
+      const onChange = (status: UpstreamStatus) =>
+        void output.result({ addr: system.addr, ...status }, () => [lineOf(status)]);
+      await serveUpstream({ url, apiKey, system, onChange, signal }); // it ends with the system
+    });
+  },
+};
+
+async function nodeOptions(invocation: Invocation): Promise<InitOptions> {
+  const options = await clusterOptions(invocation.args, invocation.terminal);
+  const { headAddr, seeds = headAddr === undefined ? [DEFAULT_ADDRESS] : [] } = options;
+  const usual = [...seeds, headAddr ?? DEFAULT_ADDRESS].every(isLocal)
+    ? "127.0.0.1:0"
+    : "0.0.0.0:0";
+  return { ...options, ...seeds.length > 0 && { seeds }, ...addressOptions(invocation, usual) };
+}
+
+/** The reason of a problem is in the log. */
+function lineOf({ models }: UpstreamStatus): Line {
+  return models.length > 0
+    ? ["Offering ", toned("accent", models.join(", "))]
+    : ["Waiting for the server"];
+}

@@ -1,0 +1,89 @@
+/**
+ * `pulsing router`
+ *
+ * @module
+ */
+
+import { withListenHost } from "../../address.ts";
+import { looksLikeUrl } from "../../node_url.ts";
+import type { OpenaiOptions } from "../../openai/mod.ts";
+import { loadOutsideCalls } from "../../world/async_scope.ts";
+import { apiKeys, userOf } from "../api_keys.ts";
+import type { Arguments } from "../arguments.ts";
+import { clusterOptions, DEFAULT_ADDRESS } from "../cluster_options.ts";
+import type { Command } from "../command.ts";
+import { addressOptions, isLocal, serveUntilSignal, SERVING_FLAGS } from "../member_node.ts";
+import { toned } from "../text/style.ts";
+
+export const router: Command = {
+  name: "router",
+  usage: "",
+  summary: "Serve the cluster's models behind the OpenAI API",
+  details:
+    'It balances requests over the servers that "pulsing model" adds. Clients and other nodes ' +
+    "use the same port. Without seeds it starts a new cluster. Ctrl+C and SIGTERM let running answers finish.",
+  flags: {
+    addr: { value: "address", help: `Default PULSING_ADDR, else ${DEFAULT_ADDRESS}` },
+    "api-key-file": {
+      value: "path",
+      help: "The keys of the clients, one on each line; or set PULSING_API_KEY",
+    },
+    "max-requests": { value: "n", help: "Open requests for each model of a server; default 64" },
+    "prefix-affinity": { help: "Keep a conversation on the server that has it in its cache" },
+    "first-token-timeout": { value: "time", help: "Then the next server is tried; default 2m" },
+    ...SERVING_FLAGS,
+  },
+  examples: {
+    "Serve this machine only": "router",
+    "Serve the network": "router --addr 0.0.0.0:7700 --api-key-file keys --passphrase-file secret",
+    "Add a second router":
+      "router --addr 0.0.0.0:7700 --seed 10.0.0.1:7700 --api-key-file keys --passphrase-file secret",
+  },
+  async run(invocation) {
+    const { args, output, terminal } = invocation;
+    const keys = await apiKeys(invocation, "PULSING_API_KEY");
+    const options = {
+      ...await clusterOptions(args, terminal),
+      ...addressOptions(invocation, DEFAULT_ADDRESS),
+    };
+    const { openai } = await loadOutsideCalls(() => import("../../openai/mod.ts"));
+    const http = openai(appOptions(args, keys)).fetch;
+    const secrets = { hasKey: keys.length > 0, hasPassphrase: options.passphrase !== undefined };
+    for (const warning of warningsFor(options.addr, secrets)) output.note(warning);
+    await serveUntilSignal(invocation, { ...options, http }, async ({ nodeId, addr = "" }) => {
+      // The URL of a proxy in `--advertise` leads only to the path for nodes.
+      const url = `http://${looksLikeUrl(addr) ? withListenHost(options.addr) : addr}/v1`;
+      await output.result({ nodeId, addr, url }, () => [
+        ["The OpenAI API is at ", toned("accent", url)],
+        [toned("dim", 'Add model servers with "pulsing model". Ctrl+C stops.')],
+      ]);
+    });
+  },
+};
+
+/** What a router at this address leaves open. A key does not guard the port against nodes. */
+export function warningsFor(
+  addr: string,
+  { hasKey, hasPassphrase }: { readonly hasKey: boolean; readonly hasPassphrase: boolean },
+): readonly string[] {
+  if (isLocal(withListenHost(addr))) return [];
+  const anybody = `Warning: anybody who reaches ${addr} can`;
+  return [
+    ...hasKey ? [] : [`${anybody} use the models. Set --api-key-file or PULSING_API_KEY.`],
+    ...hasPassphrase ? [] : [
+      `${anybody} join the cluster, call its models and offer others, without a key. ` +
+      "Set --passphrase-file or PULSING_PASSPHRASE on all nodes.",
+    ],
+  ];
+}
+
+function appOptions(args: Arguments, keys: readonly string[]): OpenaiOptions<string> {
+  return {
+    discover: {
+      maxRequestsPerInstance: args.integer("max-requests", 64),
+      prefixAffinity: args.has("prefix-affinity"),
+    },
+    limits: { firstTokenTimeoutMs: args.durationMs("first-token-timeout", 120_000) },
+    ...keys.length > 0 && { identify: (request: Request) => userOf(request, keys) },
+  };
+}

@@ -1,0 +1,86 @@
+import assert from "node:assert/strict";
+import { writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { warningsFor } from "../../lib/cli/commands/router.ts";
+import { eventually, test } from "../harness.ts";
+import { outcomeOf } from "../openai/serving.ts";
+import { chunk, DONE, MockServer } from "../openai/upstream/mock_server.ts";
+import { temporaryFolder } from "../temporary_folder.ts";
+import { inThisProcess } from "./running_command.ts";
+
+const BODY = JSON.stringify({
+  model: "llm",
+  messages: [{ role: "user", content: "hi" }],
+  stream: true,
+});
+
+test("pulsing router and model serve a server's models to the holders of a key, and drain", async () => {
+  await using folder = await temporaryFolder();
+  await using server = await MockServer.start();
+  const keys = join(folder.path, "keys");
+  await writeFile(keys, "first\r\n\r\nsecond\r\n");
+  const pulsing = inThisProcess({ PULSING_UPSTREAM_KEY: "of-the-server" });
+  await using router = pulsing(["router", "--addr", "127.0.0.1:0", "--api-key-file", keys]);
+  const { addr, url } = await router.value();
+  await using model = pulsing(`model ${server.url} --seed ${addr}`);
+  assert.deepEqual((await model.value()).models, ["llm"]);
+  const chat = (key: string) =>
+    fetch(`${url}/chat/completions`, {
+      method: "POST",
+      body: BODY,
+      headers: { authorization: `Bearer ${key}` },
+    });
+  await eventually(async () => await outcomeOf(await chat("first")) === "hello[DONE]");
+  assert.equal(server.posts[0]!.headers.authorization, "Bearer of-the-server");
+  for (const wrong of ["", "firs", "first1", "of-the-server"]) {
+    assert.equal(await outcomeOf(await chat(wrong)), "401 unauthenticated");
+  }
+
+  server.onPost = (exchange) => exchange.send(chunk({ content: "a" }));
+  const begun = await chat("second");
+  for (const command of [model, router]) command.signal("SIGTERM");
+  await eventually(async () => await outcomeOf(await chat("first")) === "503 shutdown");
+  server.posts[1]!.end(chunk({ content: "z" }, "stop"), DONE);
+  assert.equal(await outcomeOf(begun), "az[DONE]");
+  assert.deepEqual([await model.code, await router.code, router.stderr], [0, 0, ""]);
+});
+
+test("pulsing router warns if it listens beyond the loopback without a key or a passphrase", () => {
+  const cases = [
+    ["127.0.0.1:7700", false, false, ""],
+    ["[::1]:7700", false, false, ""],
+    ["0.0.0.0:7700", true, true, ""],
+    ["0.0.0.0:7700", false, true, "--api-key-file"],
+    ["[::]:7700", true, false, "--passphrase-file"],
+    ["10.0.0.1:7700", false, false, "--api-key-file,--passphrase-file"],
+  ] as const;
+  for (const [addr, hasKey, hasPassphrase, flags] of cases) {
+    const warnings = warningsFor(addr, { hasKey, hasPassphrase });
+    assert.equal(warnings.map((text) => /--\S+/.exec(text)).join(), flags, addr);
+  }
+});
+
+test("pulsing router and model say what is wrong with their arguments, and repeat no key", async () => {
+  await using folder = await temporaryFolder();
+  await using server = await MockServer.start();
+  await using router = inThisProcess()("router --addr 127.0.0.1:0");
+  const pulsing = inThisProcess({
+    PULSING_SEEDS: (await router.value()).addr,
+    PULSING_ADDR: "127.0.0.1:0",
+  });
+  const file = join(folder.path, "key");
+  const cases = [
+    ["router", "\n", /the file is empty/],
+    ["router", "Bearer hunter2", /without spaces/],
+    ["router --api-key hunter2", "k", /no such option/],
+    [`model ${server.url}`, "hunter2\nhunter3", /expected one line/],
+    [`model ${server.url}?key=hunter2`, "k", /an http or https URL/],
+    ["model", "k", /expected <url>/],
+  ] as const;
+  for (const [line, content, expected] of cases) {
+    await writeFile(file, content);
+    const { message } = await pulsing([...line.split(" "), "--api-key-file", file]).error(2);
+    assert.match(message, expected);
+    assert.doesNotMatch(message, /hunter/);
+  }
+});
