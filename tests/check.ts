@@ -48,6 +48,10 @@ const CHECKS: NamedCommands = {
   python: script("tests/openai/python_requests.ts", "Python's openai package on every runtime"),
   browser: script("tests/browser/run.ts", "the client and the live page in Chromium"),
   cli: script("tests/cli/run.ts", "the command line as processes, in a pipe and in tmux"),
+  models: script(
+    "tests/openai/real/run.ts",
+    "real llama.cpp servers, and the chat example's model",
+  ),
   install: script("tests/install/run.ts", "every way to install the package, and every part"),
   released: script("tests/released/run.ts", "the tests of the release, with the current code"),
 };

@@ -1,0 +1,184 @@
+/**
+ * The three commands of `docs/model_servers.md`, with two real llama.cpp servers.
+ *
+ * @module
+ */
+
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import OpenAI from "openai";
+import type { Runtime } from "../../../lib/testing/processes/child_process.ts";
+import { asProcess } from "../../cli/running_command.ts";
+import { eventually } from "../../harness.ts";
+import { freeAddress } from "../../transports/loopback.ts";
+import { type LlamaServer, MODEL, SERVER_KEY } from "./llama.ts";
+
+/** Runs one step. Its result is printed beside the name. */
+export type Step = (name: string, run: () => Promise<string | void>) => Promise<void>;
+
+const PAGE = new URL("../../../docs/model_servers.md", import.meta.url);
+const VARIABLES = {
+  PULSING_PASSPHRASE: "q3Vt9sXw-7Lr2-mBd8Kp5z",
+  PULSING_API_KEY: "key-of-the-clients",
+  PULSING_UPSTREAM_KEY: SERVER_KEY,
+  PULSING_ADDR: "",
+};
+const PATIENCE = { timeoutMs: 120_000 };
+const QUESTION = {
+  model: MODEL,
+  messages: [{ role: "user" as const, content: "What is the capital of France?" }],
+  temperature: 0,
+  max_completion_tokens: 10,
+};
+const CLIENTS = 4;
+const TOKENS = 24;
+
+/** Both servers must be running. The second one is dead afterwards. */
+export async function checkCommands(
+  runtime: Runtime,
+  servers: readonly [LlamaServer, LlamaServer],
+  step: Step,
+): Promise<void> {
+  const addr = await freeAddress();
+  const pulsing = await asProcess(runtime, VARIABLES);
+  const [routerLine, ...modelLines] = commandsOfPage(addr, servers);
+  await using stack = new AsyncDisposableStack();
+  let router = stack.use(pulsing(routerLine!));
+  await router.value();
+  const models = modelLines.map((line) => stack.use(pulsing(line)));
+  const client = new OpenAI({
+    baseURL: `http://${addr}/v1`,
+    apiKey: VARIABLES.PULSING_API_KEY,
+    maxRetries: 0,
+  });
+  const offers = (count: number) =>
+    eventually(async () => {
+      const rows = await pulsing(`actors upstreams --seed ${addr}`).values();
+      return JSON.stringify(rows).split("UpstreamModel").length - 1 === count;
+    }, PATIENCE);
+
+  await step("the commands serve a real answer, with its token counts", async () => {
+    for (const model of models) assert.deepEqual((await model.value()).models, [MODEL]);
+    await offers(2);
+    assert.deepEqual((await client.models.list()).data.map(({ id }) => id), [MODEL]);
+    return (await Promise.all([answer(client), answer(client)]))[0];
+  });
+  await step(
+    "a schema shapes the answer, and the server's refusals pass",
+    () => checkFields(client),
+  );
+  await step("a client that leaves frees the server", async () => {
+    const stream = await longAnswer(client, 1_900);
+    const isBusy = async () => await servers[0].isBusy() || await servers[1].isBusy();
+    assert.ok(await isBusy());
+    stream.controller.abort();
+    await eventually(async () => !await isBusy());
+  });
+  await step(
+    "killing a server fails only the answer that it had begun",
+    () => killUnderLoad(client, servers[0]),
+  );
+  await step("that server is withdrawn, and serves again after its restart", async () => {
+    await offers(1);
+    await servers[0].start();
+    await offers(2);
+    await servers[1].kill();
+    await answer(client);
+  });
+  await step("a restarted router finds the models again", async () => {
+    router.signal("SIGTERM");
+    await router.values(0);
+    router = stack.use(pulsing(routerLine!));
+    await eventually(() => answer(client), PATIENCE);
+  });
+  await step("the commands end at SIGTERM, and have printed no key", async () => {
+    for (const command of [...models, router]) {
+      command.signal("SIGTERM");
+      await command.values(0);
+      assert.doesNotMatch(command.stdout + command.stderr, /key-of-the/);
+    }
+  });
+}
+
+/** The page's commands. Only their addresses are replaced, with ports of the loopback. */
+function commandsOfPage(router: string, servers: readonly LlamaServer[]): string[] {
+  const block = /```sh\n(.*?)```/s.exec(readFileSync(PAGE, "utf8"))![1]!;
+  const lines = [...block.matchAll(/^pulsing (.*?) +#/gm)].map(([, line], at) =>
+    line!.replace(/[\d.]+:\d+/g, (addr) => addr.endsWith(":7700") ? router : servers[at - 1]!.addr)
+  );
+  assert.deepEqual(lines.map((line) => line.split(" ")[0]), ["router", "model", "model"]);
+  return lines;
+}
+
+async function answer(client: OpenAI): Promise<string> {
+  const { choices, usage } = await client.chat.completions.create(QUESTION);
+  const text = choices[0]!.message.content!;
+  assert.match(text, /Paris/);
+  assert.ok(usage!.prompt_tokens > 10 && usage!.completion_tokens <= 10, JSON.stringify(usage));
+  return text;
+}
+
+/** `ignore_eos` is a field of llama.cpp that the router does not know. */
+function longAnswer(client: OpenAI, max_completion_tokens: number) {
+  const request = { ...QUESTION, max_completion_tokens, ignore_eos: true, stream: true as const };
+  return client.chat.completions.create(request);
+}
+
+async function checkFields(client: OpenAI): Promise<void> {
+  const schema = {
+    type: "object",
+    properties: { city: { enum: ["Paris"] } },
+    required: ["city"],
+    additionalProperties: false,
+  };
+  const { choices } = await client.chat.completions.create({
+    ...QUESTION,
+    max_completion_tokens: 64,
+    response_format: { type: "json_schema", json_schema: { name: "place", schema } },
+  });
+  assert.deepEqual(JSON.parse(choices[0]!.message.content!), { city: "Paris" });
+  await assert.rejects(
+    client.chat.completions.create({
+      ...QUESTION,
+      messages: [{ role: "user", content: "word ".repeat(3_000) }],
+    }),
+    { status: 400, type: "exceed_context_size_error" },
+  );
+  await assert.rejects(client.embeddings.create({ model: MODEL, input: "a" }), {
+    status: 400,
+    message: /--embeddings/,
+  });
+}
+
+/** Each server writes one answer and has another one waiting when the victim is killed. */
+async function killUnderLoad(client: OpenAI, victim: LlamaServer): Promise<string> {
+  const answers: { pieces: number; end?: string }[] = [];
+  let killed: Promise<void> | undefined;
+  const isYoung = ({ pieces, end }: typeof answers[number]) =>
+    !end && pieces > 1 && pieces < TOKENS / 2;
+  const ask = async () => {
+    const answer: typeof answers[number] = { pieces: 0 };
+    answers.push(answer);
+    try {
+      let reason;
+      for await (const { choices: [choice] } of await longAnswer(client, TOKENS)) {
+        if (choice?.delta.content) answer.pieces++;
+        reason = choice?.finish_reason ?? reason;
+        if (answers.filter(isYoung).length === 2) killed ??= victim.kill();
+      }
+      answer.end = `${reason}`;
+    } catch (error) {
+      answer.end = `${error}`;
+    }
+  };
+  await Promise.all(Array.from({ length: CLIENTS }, async () => {
+    while (killed === undefined && answers.length < 40) await ask();
+    await ask();
+  }));
+  await killed;
+  const failed = answers.filter(({ end }) => end !== "length");
+  assert.equal(failed.length, 1, JSON.stringify(answers));
+  assert.match(failed[0]!.end!, /the model's server failed/);
+  assert.ok(failed[0]!.pieces > 0);
+  return `${answers.length - 1} complete, 1 failed after ${failed[0]!.pieces} tokens`;
+}
