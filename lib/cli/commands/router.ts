@@ -28,7 +28,10 @@ export const router: Command = {
       value: "path",
       help: "The keys of the clients, one on each line; or set PULSING_API_KEY",
     },
-    "max-requests": { value: "n", help: "Open requests for each model of a server; default 64" },
+    "max-requests-per-instance": {
+      value: "n",
+      help: "Open requests for each model of a server; default 64",
+    },
     "prefix-affinity": { help: "Keep a conversation on the server that has it in its cache" },
     "first-token-timeout": { value: "time", help: "Then the next server is tried; default 2m" },
     ...SERVING_FLAGS,
@@ -80,7 +83,7 @@ export function warningsFor(
 function appOptions(args: Arguments, keys: readonly string[]): OpenaiOptions<string> {
   return {
     discover: {
-      maxRequestsPerInstance: args.integer("max-requests", 64),
+      maxRequestsPerInstance: args.integer("max-requests-per-instance", 64),
       prefixAffinity: args.has("prefix-affinity"),
     },
     limits: { firstTokenTimeoutMs: args.durationMs("first-token-timeout", 120_000) },

@@ -81,7 +81,7 @@ export class Fronting implements AsyncDisposable {
   }
 
   /** Sends a streamed chat request, and waits for the headers. */
-  chat(fields: object = {}, init?: RequestInit): Promise<Response> {
+  chat(fields: object = {}, init: RequestInit = {}): Promise<Response> {
     const messages = [{ role: "user", content: "hi" }];
     return this.post("chat/completions", { model: "llm", messages, stream: true, ...fields }, init);
   }
