@@ -81,6 +81,7 @@ export type {
 export type {
   EntityContext,
   EntityKey,
+  EntityTimer,
   ScheduledCalls,
   ScheduleOptions,
 } from "./lib/actor/entity_context.ts";

@@ -180,6 +180,7 @@ const PACKAGES: Readonly<Record<string, string | readonly string[]>> = {
   "@opentelemetry/api": "lib/system/telemetry",
   "asn1js": "transports/sockets",
   "eventsource-parser": "lib/openai/upstream",
+  "croner": "lib/entity",
   "hono": "lib/http",
   "pkijs": "transports/sockets",
   "ws": "transports/websockets",

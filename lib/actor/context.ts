@@ -20,6 +20,7 @@ import type {
   EntityContext,
   EntityKey,
   EntityScope,
+  EntityTimer,
   ScheduledCalls,
   ScheduleOptions,
 } from "./entity_context.ts";
@@ -242,6 +243,10 @@ class MessageContext implements CellContext {
 
   unschedule(name: string): boolean {
     return this.#entity.unschedule(name);
+  }
+
+  timers(): EntityTimer[] {
+    return this.#entity.timers();
   }
 
   save(): Promise<void> {

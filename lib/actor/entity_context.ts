@@ -4,6 +4,7 @@
  * @module
  */
 
+import type { LogFields } from "../world/logger.ts";
 import type { ActorOperations, ActorRef } from "./actor_ref.ts";
 import type { MethodName } from "./classes/proxy.ts";
 
@@ -15,7 +16,7 @@ import type { MethodName } from "./classes/proxy.ts";
 export type EntityKey = string | readonly string[];
 
 /**
- * When a timer runs. Give `afterMs` or `at` for the first run, `everyMs` to repeat, or both.
+ * When a timer runs. Give `afterMs` or `at` for the first run, `everyMs` to repeat, or both; or `cron`.
  *
  * @category Entities
  */
@@ -26,6 +27,31 @@ export interface ScheduleOptions {
   readonly at?: Date | number;
   /** Milliseconds between two runs. Runs that were missed are replaced by a single one. */
   readonly everyMs?: number;
+  /**
+   * A cron expression, such as `"0 9 * * MON-FRI"`: minute, hour, day, month and day of the week.
+   * A sixth field in front is the second. All hosts of the class need version 0.2.0.
+   */
+  readonly cron?: string;
+  /**
+   * The IANA time zone of `cron`, such as `"Europe/Oslo"`.
+   *
+   * @default "UTC"
+   */
+  readonly timeZone?: string;
+}
+
+/**
+ * A timer that is set.
+ *
+ * @category Entities
+ */
+export interface EntityTimer extends Pick<ScheduleOptions, "everyMs" | "cron" | "timeZone"> {
+  /** The name that `schedule` got. */
+  readonly name: string;
+  /** The method that it calls. */
+  readonly method: string;
+  /** Its next run, in milliseconds since 1970. After a failure that is the next try. */
+  readonly dueAt: number;
 }
 
 /**
@@ -54,7 +80,8 @@ export interface EntityContext {
    * Sets a timer that is stored with the state, and that wakes the entity on any node.
    *
    * It replaces the timer of the same name. A repeating timer that is set again with the same
-   * `everyMs` keeps its next run, so `onStart` can set it. A run that fails is repeated with backoff.
+   * schedule keeps its next run, and `onStart` does not postpone a timer that is due. A run has the
+   * `user` of the call that set the timer. One that fails is repeated with backoff.
    *
    * @param name Identifies the timer within this entity.
    * @param when The time of the first run, and the period.
@@ -65,6 +92,8 @@ export interface EntityContext {
   schedule<T = any>(name: string, when: ScheduleOptions): ScheduledCalls<T>;
   /** Removes a timer, and tells whether there was one of this name. */
   unschedule(name: string): boolean;
+  /** Lists the timers, the next one first. A stream sees those that are stored. */
+  timers(): EntityTimer[];
   /**
    * Stores what the call has changed so far; a later error does not undo that.
    *
@@ -88,4 +117,8 @@ export interface EntityScope extends EntityContext {
   /** Leads to the key, so it outlives the instance. */
   readonly self: ActorRef;
   readonly gate: OutputGate;
+  /** Logs a warning about the entity, at most once a minute for each message and class. */
+  warn(message: string, fields?: LogFields): void;
+  /** Replaces the engine's error about a frozen state with one that says what to do. */
+  explain(error: unknown): unknown;
 }

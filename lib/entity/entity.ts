@@ -24,6 +24,7 @@ import {
   number,
   object,
   type OptionTable,
+  positive,
   readOptions,
   withDefault,
 } from "../options.ts";
@@ -57,6 +58,7 @@ const OPTIONS = {
   idleMs: withDefault(duration, 60_000),
   maxAwake: withDefault(number(0), 10_000),
   maxAwakeBytes: withDefault(number(0), 67_108_864),
+  maxCallMs: withDefault(positive, Infinity),
   staleReadMs: withDefault(duration, 0),
   version: withDefault(integer(0), 1),
   storagePath: nonEmptyText,
@@ -113,7 +115,9 @@ export function entity(cls: EntityClass | string, options: EntityOptions = {}): 
   }
   const definition = define(cls, options);
   const { name, methods, system } = definition;
-  const host = async (node: ServiceHost) => (await code.load()).host(node, definition);
+  // At once if possible, so that the next call does not reach an earlier class of this name.
+  const host = async (node: ServiceHost) =>
+    (code.loaded ?? await code.load()).host(node, definition);
   const hosting = onEachNode((node) => (system ?? node.system) === node.system && host(node));
   if (system !== undefined) hosting[Symbol.dispose](); // no later system is meant
   // A subclass, so that one class can be declared several times with different options.
@@ -181,7 +185,7 @@ function define(cls: EntityClass, options: EntityOptions): EntityDefinition {
   const methods = new Map(methodsOf(cls));
   methods.delete("onIdle");
   methods.set(CHANGES, { name: CHANGES, body: () => {}, form: "stream" });
-  const definition = { name: cls.name, ...read, cls, methods };
+  const definition = { name: cls.name, ...read, cls, methods, isNamed: options.name !== undefined };
   checkClassName(definition.name);
   if (read.system !== undefined) hostOf(read.system);
   checkPlace(definition);

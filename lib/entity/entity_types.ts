@@ -73,6 +73,15 @@ export interface EntityOptions<State = unknown> {
    */
   readonly maxAwakeBytes?: number;
   /**
+   * Milliseconds that a call, a timer or a hook may run. Streams have no such limit.
+   *
+   * One that takes longer fails with a `PulsingTimeoutError` and is undone, and its signal aborts.
+   * The key gets a new instance. The old code may go on, but can neither store nor send.
+   *
+   * @default Infinity
+   */
+  readonly maxCallMs?: number;
+  /**
    * Milliseconds for which an instance trusts that it was not replaced, without asking the storage.
    *
    * This saves a round trip for each call on `"nats"`. In return, a call that changes nothing may
@@ -170,6 +179,8 @@ type WithoutDefault = "storagePath" | "migrate" | "system";
 export interface EntityDefinition
   extends Required<Omit<EntityOptions, WithoutDefault>>, Pick<EntityOptions, WithoutDefault> {
   readonly cls: EntityClass;
+  /** Whether `name` was given, and is not that of the class. */
+  readonly isNamed: boolean;
   /** The methods of its proxies. */
   readonly methods: MethodTable;
 }

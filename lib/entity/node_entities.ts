@@ -20,6 +20,9 @@ import { Router } from "./calls/router.ts";
 import type { EntityDefinition } from "./entity_types.ts";
 import { HostLifecycle } from "./host/host_lifecycle.ts";
 
+/** Up to two characters, three that are no word, or a name that a bundler has made unique. */
+const MINIFIED = /^(?:\w{1,2}|(?![A-Z](?:[a-z]{2}|[A-Z]{2})$)\w{3}|_\w+)$/;
+
 /** The classes that one system calls or runs, by name. */
 class NodeEntities {
   readonly routers = new Map<string, Router>();
@@ -39,8 +42,15 @@ export function host(services: ServiceHost, definition: EntityDefinition): void 
   if (services.draining.aborted) return;
   const { name } = definition;
   const { lifecycles } = services.service(NodeEntities);
-  const [router, earlier] = [routerOf(services, name), lifecycles.get(name)?.close()];
-  lifecycles.set(name, new HostLifecycle(services.inRoom("entity"), definition, router, earlier));
+  const [router, earlier] = [routerOf(services, name), lifecycles.get(name)];
+  if (earlier?.redefine(definition)) return;
+  const room = services.inRoom("entity");
+  lifecycles.set(name, new HostLifecycle(room, definition, router, earlier));
+  if (definition.isNamed || definition.backend === "memory" || !MINIFIED.test(name)) return;
+  room.logger.warn(
+    'the name of this class looks minified, so the next build may not find its states: set "name"',
+    { entity: name },
+  );
 }
 
 /** Undoes {@link host} on all systems. */

@@ -10,7 +10,11 @@ import type { EntityKey } from "../actor/entity_context.ts";
 import type { NodeId } from "../address.ts";
 import type { EntityRecord, StoredEntity } from "./storage.ts";
 
-/** A method of every entity that does nothing. Like any call, it is refused if it closes a cycle. */
+/**
+ * A method of every entity that does nothing. Like any call, it is refused if it closes a cycle.
+ *
+ * With an argument, the host answers it instead: see `instance/entity_waits.ts`.
+ */
 export const PROBE = "$probe";
 
 /** The longest time for which `watch` waits for a change. */
@@ -70,6 +74,8 @@ export interface InspectedEntity {
     readonly method: string;
     readonly dueAt: number;
     readonly everyMs: number | undefined;
+    readonly cron?: string;
+    readonly timeZone?: string;
     readonly failures: number;
   }[];
 }

@@ -44,6 +44,8 @@ export interface RecordContent {
   /** The encoded state. */
   readonly state: Uint8Array;
   readonly timers: Timers;
+  /** The top-level fields of all classes that have stored it. Nodes before 0.2.0 drop this. */
+  readonly fields?: readonly string[];
   /** Absent until a collection is changed. */
   readonly collections?: readonly CollectionHead[];
 }
@@ -132,7 +134,7 @@ export class RecordCodec {
 /** What makes a record need format 2, in the words of an error; `undefined` if nothing does. */
 export function newFeatureOf({ collections, timers }: RecordContent): string | undefined {
   if (collections !== undefined) return "stored collections";
-  const hasCron = timers.some((timer) => "cron" in timer && timer.cron !== undefined);
+  const hasCron = timers.some((timer) => timer.cron !== undefined);
   return hasCron ? "cron timers" : undefined;
 }
 

@@ -4,10 +4,11 @@
  * @module
  */
 
-import type { ScheduleOptions } from "../actor/entity_context.ts";
+import type { EntityTimer, ScheduleOptions } from "../actor/entity_context.ts";
 import { PulsingRuntimeError } from "../errors.ts";
-import { anything, checkOption, number, range, readOptions } from "../options.ts";
+import { anything, checkOption, nonEmptyText, number, range, readOptions } from "../options.ts";
 import { backoffMs } from "../world/backoff.ts";
+import { nextCronTime } from "./cron.ts";
 
 /** All timers are written with every change of the state. */
 const MAX_TIMERS = 1_024;
@@ -16,7 +17,17 @@ const MAX_BACKOFF_MS = 300_000;
 /** The last time that a `Date` can hold. */
 const MAX_TIME_MS = 8.64e15;
 const AT = range("a Date, or milliseconds from 0 on", (ms) => ms >= 0 && ms <= MAX_TIME_MS);
-const OPTIONS = { afterMs: anything, at: anything, everyMs: anything };
+const OPTIONS = {
+  afterMs: anything,
+  at: anything,
+  everyMs: anything,
+  cron: nonEmptyText,
+  timeZone: nonEmptyText,
+};
+const PLAN_FIELDS = [
+  ...["name", "method", "dueAt", "everyMs", "failures"] as const,
+  ...["plannedAt", "cron", "timeZone", "user"] as const,
+];
 
 /** One timer. A change makes a new object, and a new list. */
 export interface StoredTimer {
@@ -28,30 +39,64 @@ export interface StoredTimer {
   readonly everyMs: number | undefined;
   /** Failed runs in a row. */
   readonly failures: number;
+  /** A time from which `everyMs` counts, when a failure has moved `dueAt` off the schedule. */
+  readonly plannedAt?: number;
+  readonly cron?: string;
+  readonly timeZone?: string;
+  /** The user of the call that has set it, as JSON. */
+  readonly user?: string;
+}
+
+/** Checked options of a timer. */
+export type Schedule = Omit<ScheduleOptions, "at"> & { readonly at?: number };
+
+/** When a timer runs. */
+export type Plan = Pick<StoredTimer, "dueAt" | "everyMs" | "cron" | "timeZone">;
+
+/** How a timer is set. */
+export interface Setting {
+  readonly now: number;
+  /** Whether its time was given with `at`. */
+  readonly isFixed: boolean;
+  /** Whether `onStart` sets it. */
+  readonly isInStart: boolean;
 }
 
 /** The timers of one entity. */
 export type Timers = readonly StoredTimer[];
 
-/**
- * The time of the first run.
- *
- * @throws {TypeError | RangeError} The options name no time, two times, or an invalid one.
- */
-export function firstRun(when: ScheduleOptions, now: number): number {
-  const { afterMs, at, everyMs } = readOptions("schedule", when, OPTIONS);
-  const time = at instanceof Date ? at.getTime() : at;
-  if ((afterMs ?? at ?? everyMs) === undefined || (afterMs !== undefined && at !== undefined)) {
-    throw new TypeError('Cannot set the timer: expected either "afterMs" or "at", or "everyMs"');
+/** @throws {TypeError | RangeError} The options name no time, two times, or an invalid one. */
+export function checkSchedule(when: ScheduleOptions): Schedule {
+  const { at: given, ...others } = readOptions("schedule", when, OPTIONS);
+  const { afterMs, everyMs, cron, timeZone } = others;
+  const at = given instanceof Date ? given.getTime() : given;
+  const hasTime = (afterMs ?? at ?? everyMs) !== undefined;
+  if (hasTime === (cron !== undefined) || (afterMs !== undefined && at !== undefined)) {
+    throw new TypeError(
+      'Cannot set the timer: expected either "afterMs" or "at", or "everyMs", or only "cron"',
+    );
+  }
+  if (timeZone !== undefined && cron === undefined) {
+    throw new TypeError('Cannot set the timer: "timeZone" needs "cron"');
   }
   if (afterMs !== undefined) checkOption("schedule", "afterMs", afterMs, number(0, MAX_TIME_MS));
-  if (time !== undefined) checkOption("schedule", "at", time, AT);
   if (everyMs !== undefined) checkOption("schedule", "everyMs", everyMs, number(1, MAX_TIME_MS));
-  return Math.ceil(time ?? now + (afterMs ?? everyMs ?? 0));
+  return at === undefined ? others : { ...others, at: checkOption("schedule", "at", at, AT) };
 }
 
-/** Sets a timer. One that repeats with the same period keeps its next run. */
-export function withTimer(timers: Timers, timer: StoredTimer): Timers {
+/** @throws {RangeError} The cron expression or its time zone is invalid, or it never matches. */
+export function planOf(when: Schedule, now: number): Plan {
+  const { afterMs, at, everyMs, cron, timeZone = "UTC" } = when;
+  if (cron === undefined) {
+    return { dueAt: Math.ceil(at ?? now + (afterMs ?? everyMs ?? 0)), everyMs };
+  }
+  const dueAt = nextCronTime(cron, timeZone, now);
+  if (dueAt !== undefined) return { dueAt, everyMs, cron, timeZone };
+  throw new RangeError(`Cannot use cron "${cron}": it matches no date`);
+}
+
+/** Sets a timer, in place of that of the same name. */
+export function withTimer(timers: Timers, timer: StoredTimer, setting: Setting): Timers {
   const old = timers.find(({ name }) => name === timer.name);
   if (old === undefined) {
     if (timers.length < MAX_TIMERS) return [...timers, timer];
@@ -60,8 +105,40 @@ export function withTimer(timers: Timers, timer: StoredTimer): Timers {
       { kind: "limit-exceeded" },
     );
   }
-  const { dueAt, failures } = isSamePeriod(old, timer) ? old : timer;
-  return timers.with(timers.indexOf(old), { ...timer, dueAt, failures });
+  const { dueAt, failures } = old;
+  const keeping = (plannedAt: number | undefined) => {
+    const isOff = timer.everyMs !== undefined && plannedAt !== undefined;
+    return timers.with(timers.indexOf(old), {
+      ...timer,
+      dueAt,
+      failures,
+      ...(isOff && { plannedAt }),
+    });
+  };
+  if (isSameSchedule(old, timer, setting)) return keeping(old.plannedAt);
+  if (setting.isInStart && isOwed(old, timers, setting)) return keeping(timer.dueAt);
+  return timers.with(timers.indexOf(old), timer);
+}
+
+/** Whether a repeating timer is only set again, so that it keeps its next run. */
+function isSameSchedule(old: StoredTimer, timer: StoredTimer, { now, isFixed }: Setting): boolean {
+  if (!isSamePeriod(old, timer)) return false;
+  const { everyMs, dueAt: at } = timer;
+  if (everyMs === undefined || !isFixed) return true;
+  const planned = old.plannedAt ?? old.dueAt;
+  const periods = Math.round((at - planned) / everyMs);
+  // Each run is rounded up to a whole millisecond.
+  const slackMs = Number.isInteger(everyMs) ? 0 : Math.abs(periods);
+  if (Math.abs(planned + periods * everyMs - at) > slackMs) return false;
+  // A time of the same schedule moves the timer only to skip runs, or to take that back.
+  return at === planned || Math.max(at, planned) <= now + everyMs;
+}
+
+/** Whether `onStart` would keep a timer from ever running, since it runs at each wake. */
+function isOwed(old: StoredTimer, timers: Timers, { now, isFixed }: Setting): boolean {
+  if (old.dueAt <= now || old.failures > 0) return true;
+  const isRelative = !isFixed && old.everyMs === undefined && old.cron === undefined;
+  return isRelative && timers.some(({ dueAt }) => dueAt <= now); // another timer has woken it
 }
 
 /** The timer that runs next. */
@@ -71,22 +148,47 @@ export function earliest(timers: Timers): StoredTimer | undefined {
   return first;
 }
 
-/** Removes a timer that has run, or moves it to its first period after now. */
+/** Removes a timer that has run, or moves it to its first time after now. */
 export function afterRun(timers: Timers, ran: StoredTimer, now: number): Timers {
   return timers.flatMap((timer) => {
     if (!isSameRun(timer, ran)) return timer;
-    const { dueAt, everyMs } = timer;
-    if (everyMs === undefined) return [];
-    const periods = Math.floor(Math.max(0, now - dueAt) / everyMs) + 1;
-    return { ...timer, dueAt: Math.ceil(dueAt + periods * everyMs), failures: 0 };
+    const { plannedAt: _, ...rest } = timer;
+    const dueAt = nextRun(timer, now);
+    return dueAt === undefined ? [] : { ...rest, dueAt, failures: 0 };
   });
 }
 
-/** Delays a timer whose run has failed. */
-export function afterFailure(timers: Timers, ran: StoredTimer, now: number): Timers {
-  const dueAt = Math.ceil(now + retryDelayMs(ran.failures));
-  const failures = ran.failures + 1;
-  return timers.map((timer) => isSameRun(timer, ran) ? { ...timer, dueAt, failures } : timer);
+function nextRun(timer: StoredTimer, now: number): number | undefined {
+  const { dueAt, plannedAt = dueAt, everyMs, cron, timeZone = "UTC" } = timer;
+  if (cron !== undefined) return nextCronTime(cron, timeZone, now);
+  if (everyMs === undefined) return undefined;
+  const periods = Math.max(0, Math.floor((now - plannedAt) / everyMs) + 1);
+  return Math.ceil(plannedAt + periods * everyMs);
+}
+
+/** Lets a timer run again later. Its schedule stays. */
+export function delayed(
+  timers: Timers,
+  ran: StoredTimer,
+  retry: Pick<StoredTimer, "dueAt" | "failures">,
+): Timers {
+  return timers.map((timer) => {
+    if (!isSameRun(timer, ran)) return timer;
+    const { dueAt, plannedAt = dueAt, everyMs } = timer;
+    return { ...timer, ...retry, ...(everyMs !== undefined && { plannedAt }) };
+  });
+}
+
+/** A timer as users see it. */
+export function describeTimer(timer: StoredTimer): EntityTimer {
+  const { name, method, dueAt, everyMs, cron, timeZone = "UTC" } = timer;
+  const period = cron === undefined ? everyMs !== undefined && { everyMs } : { cron, timeZone };
+  return { name, method, dueAt, ...period };
+}
+
+/** Whether storing one timer in place of another would change nothing but its arguments. */
+export function isSamePlan(one: StoredTimer, other: StoredTimer): boolean {
+  return PLAN_FIELDS.every((field) => one[field] === other[field]);
 }
 
 /** How long to wait after a failure that so many others have preceded. */
@@ -101,5 +203,6 @@ function isSameRun(timer: StoredTimer, ran: StoredTimer): boolean {
 }
 
 function isSamePeriod(one: StoredTimer, other: StoredTimer): boolean {
-  return one.everyMs !== undefined && one.everyMs === other.everyMs;
+  return (one.everyMs ?? one.cron) !== undefined && one.everyMs === other.everyMs &&
+    one.cron === other.cron && one.timeZone === other.timeZone;
 }

@@ -24,7 +24,7 @@ test("entity timer: wakes its entity on time, once for each name, unless it was 
     })),
   );
   await rig.cluster.advance(5_490);
-  assert.deepEqual([rig.writes, (await rig.stats()).awake], [2, 0]);
+  assert.deepEqual([rig.writes, (await rig.stats()).awake], [3, 0]); // "past" is stored twice
   await rig.cluster.advance(20);
   const { state, timers } = (await rig.inspect("a"))!;
   assert.deepEqual([state, timers], [{ items: ["past", "second"] }, []]);
@@ -45,7 +45,7 @@ test("entity timer: one that onStart sets at each wake keeps its rhythm, and run
   await rig.cluster.restart(0);
   rig.host(0);
   await rig.cluster.advance(300);
-  assert.equal(rig.writes, 1 + 4);
+  assert.equal(rig.writes, 1 + 3 + 2); // a run that is left over is stored before it begins, too
 });
 
 test("entity timer: a failing one is undone and retried with backoff, and delays no other", async () => {

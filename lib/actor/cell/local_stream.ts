@@ -167,7 +167,8 @@ export class LocalStream implements StreamSource<unknown> {
   }
 
   /** Ends the stream after an error of the producer, and returns the error for the consumer. */
-  #failed(error: unknown): Error {
+  #failed(thrown: unknown): Error {
+    const error = this.#cell.entity?.explain(thrown) ?? thrown;
     this.#envelope.observed?.failed(error);
     this.#finish();
     this.#runner.failed(this.#envelope, error);

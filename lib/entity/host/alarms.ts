@@ -9,14 +9,16 @@
 
 import { outsideCalls } from "../../actor/current_call.ts";
 import type { Timer } from "../../world/clock.ts";
-import { TimerCall } from "../instance/entity_body.ts";
+import { TimerCall } from "../instance/timer_run.ts";
 import { earliest, retryDelayMs } from "../timer_schedule.ts";
 import type { EntityHost } from "./entity_host.ts";
 
 /** How far ahead alarms are set. It is longer than the time between two scans. */
 const HORIZON_MS = 2_000;
-/** Alarms that are set or ringing. Other timers wait in the storage. */
+/** Alarms that are set or have just begun to ring. Other timers wait in the storage. */
 const MAX_ALARMS = 1_024;
+/** After this time a run makes room for another alarm. Then `limits.runningCalls` is the bound. */
+const SLOW_MS = 100;
 /** Keys whose backoff is remembered, because their entities could not store it. */
 const MAX_BACKOFFS = 16_384;
 
@@ -25,6 +27,9 @@ export class Alarms {
   readonly #host: EntityHost;
   readonly #set = new Map<string, Timer>();
   readonly #ringing = new Set<string>();
+  /** How many of those have rung for longer than {@link SLOW_MS}. */
+  #slow = 0;
+  #ownedSince = Infinity;
   readonly #backoffs = new Map<string, { readonly failures: number; readonly until: number }>();
   #isScanning = false;
   /** Whether a timer has found no room, so that the next scan should not wait. */
@@ -58,6 +63,11 @@ export class Alarms {
     this.#arm(key, dueAt);
   }
 
+  /** Notes that this node may have got keys from one that has died. */
+  onOwnersChanged(): void {
+    this.#ownedSince = this.#host.services.clock.wallTime();
+  }
+
   close(): void {
     this.#isClosed = true;
     for (const timer of this.#set.values()) timer.cancel();
@@ -71,27 +81,54 @@ export class Alarms {
     if (dueAt === undefined || this.#isClosed || this.#ringing.has(key)) return;
     const delayMs = Math.max(dueAt, this.#backoffs.get(key)?.until ?? 0) - clock.wallTime();
     if (delayMs > HORIZON_MS || !owners.isOwn(key)) return;
-    if (this.#set.size + this.#ringing.size >= MAX_ALARMS) return void (this.#isBehind = true);
+    if (this.#isFull()) return void (this.#isBehind = true);
     // One more millisecond, because a timer of the runtime may fire before the wall clock agrees.
     const set = () => clock.setTimer(() => void this.#ring(key), Math.max(0, delayMs + 1));
     this.#set.set(key, outsideCalls(set));
   }
 
+  #isFull(): boolean {
+    const { runningCalls } = this.#host.services.limits;
+    if (this.#slow < runningCalls) return this.#alarms >= MAX_ALARMS;
+    this.#host.warn('timers wait because too many are running (limit "runningCalls")', {});
+    return true;
+  }
+
+  get #alarms(): number {
+    return this.#set.size + this.#ringing.size - this.#slow;
+  }
+
+  #catchUp(): void {
+    if (this.#isBehind && this.#alarms < MAX_ALARMS / 2) void this.scan();
+  }
+
   async #ring(key: string): Promise<void> {
     this.#set.delete(key);
     if (!this.#host.owners.isOwn(key)) return;
-    const [slot, call] = [this.#host.slotOf(key), new TimerCall()];
+    const [slot, call] = [this.#host.slotOf(key), new TimerCall(this.#ownedSince)];
     this.#ringing.add(key);
     const { observer } = this.#host.services.node;
     if (observer === undefined) slot.post(call);
     else observer.apart(() => slot.post(call)); // else a periodic timer is one endless trace
-    await call.reply.then(() => this.#backoffs.delete(key), () => this.#backOff(key));
+    await this.#untilEnded(key, call);
     this.#ringing.delete(key);
     const next = earliest(slot.cell?.body?.state.stored.timers ?? []);
     // An entity that has stored the failure has its own backoff, which delays no other timer.
     if (call.timer && next && next !== call.timer) this.#backoffs.delete(key);
     this.#arm(key, next?.dueAt);
-    if (this.#isBehind && this.#set.size + this.#ringing.size < MAX_ALARMS / 2) void this.scan();
+    this.#catchUp();
+  }
+
+  async #untilEnded(key: string, call: TimerCall): Promise<void> {
+    let isSlow = false;
+    const timer = this.#host.services.clock.setTimer(() => {
+      isSlow = true;
+      this.#slow++;
+      this.#catchUp();
+    }, SLOW_MS);
+    await call.reply.then(() => this.#backoffs.delete(key), () => this.#backOff(key));
+    timer.cancel();
+    if (isSlow) this.#slow--;
   }
 
   #backOff(key: string): void {

@@ -22,7 +22,7 @@ type Bounds = Pick<EntityDefinition, "idleMs" | "maxAwake" | "maxAwakeBytes">;
 
 /** The awake entities of one class, in the order of their last use. One timer serves them all. */
 export class AwakeEntities {
-  readonly #bounds: Bounds;
+  bounds: Bounds;
   readonly #clock: Clock;
   readonly #entries = new Map<Sleeper, { usedAt: number; bytes: number }>();
   #newest: Sleeper | undefined = undefined;
@@ -31,7 +31,7 @@ export class AwakeEntities {
   #isSweepDue = false;
 
   constructor(bounds: Bounds, clock: Clock) {
-    this.#bounds = bounds;
+    this.bounds = bounds;
     this.#clock = clock;
   }
 
@@ -47,7 +47,7 @@ export class AwakeEntities {
   add(entity: Sleeper, bytes: number): void {
     this.#entries.set(this.#newest = entity, { usedAt: this.#clock.now(), bytes: 0 });
     this.resize(entity, bytes);
-    if (this.#timer === undefined) this.#sweepAfter(this.#bounds.idleMs);
+    if (this.#timer === undefined) this.#sweepAfter(this.bounds.idleMs);
   }
 
   resize(entity: Sleeper, bytes: number): void {
@@ -77,7 +77,7 @@ export class AwakeEntities {
   }
 
   get #isShort(): boolean {
-    return this.#entries.size > this.#bounds.maxAwake || this.#bytes > this.#bounds.maxAwakeBytes;
+    return this.#entries.size > this.bounds.maxAwake || this.#bytes > this.bounds.maxAwakeBytes;
   }
 
   #sweepSoon(): void {
@@ -93,7 +93,7 @@ export class AwakeEntities {
   }
 
   #sweep(): void {
-    const { idleMs } = this.#bounds;
+    const { idleMs } = this.bounds;
     const now = this.#clock.now();
     this.#isSweepDue = false;
     for (const [entity, { usedAt }] of this.#entries) {

@@ -8,6 +8,7 @@ import { LocalAsk } from "../../actor/calls/local_ask.ts";
 import { READ_ATTRIBUTE } from "../../actor/classes/methods.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import { notHere } from "../errors.ts";
+import { mayLackFields } from "../instance/new_fields.ts";
 import { WATCH_MS, type Watched } from "../protocol.ts";
 import { load } from "./activation.ts";
 import type { EntityHost } from "./entity_host.ts";
@@ -99,11 +100,13 @@ export class ChangeWatchers {
       : read;
   }
 
-  /** Only the first state of a key, and one that needs a migration, take an instance. */
+  /** Only the first state of a key, and one that needs a migration or new fields, take an instance. */
   async #read(key: string, known = -1): Promise<Watched> {
     const host = this.#host;
     const { revision, content } = await load(host, key);
-    if (content?.version === host.definition.version) return { revision, state: content.state };
+    const { version, cls } = host.definition;
+    const isCurrent = content?.version === version && !mayLackFields(cls, content);
+    if (isCurrent) return { revision, state: content.state };
     if (revision === known) return { revision };
     const [slot, call] = [host.slotOf(key), new LocalAsk(READ_ATTRIBUTE, ["state"])];
     const stored = slot.cell?.state === "running" ? slot.cell.body?.state.stored : undefined;

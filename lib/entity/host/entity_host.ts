@@ -17,6 +17,7 @@ import type { CallRouter } from "../entity_target.ts";
 import { isKeyText } from "../key.ts";
 import { malformedKey, notHere } from "../errors.ts";
 import type { EntityHome } from "../instance/entity_cell.ts";
+import { answerProbe, type Probed, probeIn } from "../instance/entity_waits.ts";
 import { WriteHolds } from "../instance/write_holds.ts";
 import { MemoryStorage } from "../memory_storage.ts";
 import type { KnownHost, KnownHosts } from "../known_hosts.ts";
@@ -39,7 +40,7 @@ export type HostRouter = CallRouter & { readonly owners: KnownHosts };
 /** Puts the parts of a host together, and leads each call to the slot of its key. */
 export class EntityHost implements EntityHome {
   readonly services: ServiceHost;
-  readonly definition: EntityDefinition;
+  definition: EntityDefinition;
   readonly storage: EntityStorage;
   readonly codec: RecordCodec;
   readonly router: CallRouter;
@@ -94,10 +95,18 @@ export class EntityHost implements EntityHome {
     this.#onTick();
   }
 
+  /** Runs another class from now on. Running calls end with the old one. */
+  redefine(definition: EntityDefinition): void {
+    this.awake.bounds = this.definition = definition;
+    for (const slot of this.slots.values()) slot.renew();
+  }
+
   /** Takes a call for an entity. */
   route(envelope: Envelope, address: CallAddress): void {
     const { key } = address;
     if (this.#refused.has(address) || !this.owners.isOwn(key)) return this.turnAway([envelope]);
+    const probe = probeIn(envelope);
+    if (probe !== undefined) return void answerProbe(envelope, probe, this.#probed(key));
     const slot = this.slots.get(key) ?? (isKeyText(key) ? this.slotOf(key) : undefined);
     if (slot === undefined) this.refuse(envelope, malformedKey());
     else slot.post(envelope);
@@ -158,6 +167,7 @@ export class EntityHost implements EntityHome {
     if (owners.current === this.#seenOwners) return;
     this.#seenOwners = owners.current;
     this.handover.restart();
+    this.#alarms.onOwnersChanged();
     for (const slot of this.slots.values()) if (!owners.isOwn(slot.key)) slot.retire();
     this.watchers.sweep();
     this.mover?.move();
@@ -184,6 +194,10 @@ export class EntityHost implements EntityHome {
       this.followOwners();
     }
     await Promise.all(this.slots.values().map((slot) => slot.settled()));
+  }
+
+  #probed(key: string): Probed {
+    return { definition: this.definition, key, cell: this.slots.get(key)?.cell };
   }
 
   #checkFields(instance: object): void {

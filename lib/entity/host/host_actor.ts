@@ -26,6 +26,7 @@ import type {
   Watched,
 } from "../protocol.ts";
 import { FORMAT } from "../record_codec.ts";
+import { describeTimer } from "../timer_schedule.ts";
 import { load } from "./activation.ts";
 import type { EntityHost } from "./entity_host.ts";
 
@@ -121,7 +122,10 @@ class HostActor {
       isAwake: slots.get(text)?.cell !== undefined,
       version: content.version,
       state: codec.decode(content.state),
-      timers: content.timers.map(({ args: _, ...timer }) => timer),
+      timers: content.timers.map((timer) => {
+        const { everyMs, failures } = timer;
+        return { ...describeTimer(timer), everyMs, failures };
+      }),
     } satisfies InspectedEntity;
   }
 

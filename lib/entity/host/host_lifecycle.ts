@@ -15,6 +15,7 @@ import { RateLimitedWarnings } from "../../world/rate_limited_warnings.ts";
 import { backendOf } from "../backends.ts";
 import type { EntityDefinition } from "../entity_types.ts";
 import { storageFailed } from "../errors.ts";
+import { MemoryStorage } from "../memory_storage.ts";
 import type { EntityStorage } from "../storage.ts";
 import { Backoff } from "../../world/backoff.ts";
 import { EntityHost, type HostRouter } from "./entity_host.ts";
@@ -24,28 +25,42 @@ const [FIRST_RETRY_MS, LAST_RETRY_MS] = [100, 5_000];
 
 /** One class on one system. It ends with the system, or when it is closed. */
 export class HostLifecycle {
-  readonly definition: EntityDefinition;
+  definition: EntityDefinition;
   readonly #services: ServiceHost;
   readonly #router: HostRouter;
   readonly #leaving = new AbortController();
   readonly #registrations: Disposable[] = [];
   readonly #started: Promise<void>;
+  /** The records of the backend `"memory"`, which a later declaration of the class takes over. */
+  readonly #memory: MemoryStorage | undefined;
   #host: EntityHost | undefined = undefined;
   #closing: Promise<void> | undefined = undefined;
   #actor: ActorCell | undefined = undefined;
 
-  /** @param earlier Resolves when the host that this one replaces has ended. */
+  /** @param earlier The host that this one replaces. */
   constructor(
     services: ServiceHost,
     definition: EntityDefinition,
     router: HostRouter,
-    earlier: Promise<void> | undefined,
+    earlier: HostLifecycle | undefined,
   ) {
     this.#services = services;
     this.definition = definition;
     this.#router = router;
     this.#registrations.push(services.onShutdown("finish", () => this.#leave()));
-    this.#started = runInBackground(() => this.#start(earlier));
+    const kept = earlier === undefined || earlier.#closing ? undefined : earlier.#memory;
+    this.#memory = definition.backend === "memory" ? kept ?? new MemoryStorage() : undefined;
+    router.owners.exit(); // no later call may run the earlier class
+    const ended = earlier?.close();
+    this.#started = runInBackground(() => this.#start(ended));
+  }
+
+  /** Runs another declaration of the class, and tells whether that works without a new host. */
+  redefine(definition: EntityDefinition): boolean {
+    if (this.#closing !== undefined || !isSameHost(this.definition, definition)) return false;
+    this.definition = definition;
+    this.#host?.redefine(definition);
+    return true;
   }
 
   /** Hands the keys over while the system goes on. */
@@ -98,7 +113,9 @@ export class HostLifecycle {
     const backoff = new Backoff(FIRST_RETRY_MS, LAST_RETRY_MS);
     while (!signal.aborted) {
       try {
-        const storage = checked(await (await backendOf(backend))(opening));
+        const storage = backend === "memory"
+          ? this.#memory
+          : checked(await (await backendOf(backend))(opening));
         this.#router.owners.failure = undefined;
         return storage;
       } catch (thrown) {
@@ -121,6 +138,17 @@ export class HostLifecycle {
     }
     for (const registration of this.#registrations) registration[Symbol.dispose]();
   }
+}
+
+/** Whether other nodes and the storage would notice no difference. */
+function isSameHost(one: EntityDefinition, other: EntityDefinition): boolean {
+  const options = [one, other].flatMap(({ backendOptions }) => Object.keys(backendOptions));
+  const isSame = (a: unknown, b: unknown) =>
+    a === b || (Array.isArray(a) && Array.isArray(b) && a.length === b.length &&
+      a.every((item, index) => item === b[index]));
+  return one.backend === other.backend && one.storagePath === other.storagePath &&
+    one.version === other.version &&
+    options.every((name) => isSame(one.backendOptions[name], other.backendOptions[name]));
 }
 
 function checked(storage: EntityStorage): EntityStorage {

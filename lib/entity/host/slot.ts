@@ -90,8 +90,13 @@ export class Slot implements CellSlot, Runnable {
 
   /** Gives up the key. Waiting calls are refused, and the running one may finish. */
   retire(): void {
-    this.requeue(this.cell?.takeQueued() ?? []);
+    this.renew();
     this.home.turnAway(this.#takeAll());
+  }
+
+  /** Ends the instance after its running call. Waiting calls go to a new one. */
+  renew(): void {
+    this.requeue(this.cell?.takeQueued() ?? []);
     this.#isRetiring = this.cell !== undefined;
     this.#schedule();
   }
@@ -106,6 +111,7 @@ export class Slot implements CellSlot, Runnable {
   /** Ends an instance that was replaced and has only streams, for which no call would do that. */
   check(): void {
     const { cell } = this;
+    cell?.entity.tick();
     if (this.#isRetiring) return this.#schedule();
     if (cell?.state !== "running" || cell.runner.openStreams === 0 || this.#isPending) return;
     this.#confirm(cell);

@@ -70,30 +70,13 @@ export class Snapshot {
   }
 }
 
-/** Makes changes to a value throw a `TypeError`. Dates and bytes cannot be protected. */
-export function frozen(root: unknown): unknown {
-  for (const [value] of objectsIn(root)) {
-    if (value instanceof Map || value instanceof Set) {
-      for (const name of ["add", "set", "delete", "clear"]) {
-        if (name in value) Object.defineProperty(value, name, { value: refuseChange });
-      }
-    } else if (Array.isArray(value) || isPlain(value)) Object.freeze(value);
-  }
-  return root;
-}
-
-/** @throws {TypeError} Always. */
-export function refuseChange(): never {
-  throw new TypeError("Cannot change the state in a stream: call a method of the entity for that");
-}
-
 /** `Object.is`, which is slower where the engine does not know the types. */
 function isSame(one: unknown, other: unknown): boolean {
   return (one === other && one !== 0) || Object.is(one, other);
 }
 
 /** Each object once, with its direct contents. */
-function* objectsIn(root: unknown): Generator<readonly [object, readonly unknown[]]> {
+export function* objectsIn(root: unknown): Generator<readonly [object, readonly unknown[]]> {
   const found = new Set<object>(isObject(root) ? [root] : []);
   for (const value of found) {
     if (value instanceof ActorRef || refOfProxy(value) !== undefined) continue;
@@ -135,7 +118,8 @@ function isObject(value: unknown): value is object {
   return typeof value === "object" && value !== null;
 }
 
-function isPlain(value: object): boolean {
+/** Whether an object is no instance of a class. */
+export function isPlain(value: object): boolean {
   const prototype: unknown = Object.getPrototypeOf(value);
   return prototype === Object.prototype || prototype === null;
 }

@@ -19,21 +19,14 @@ import {
   PulsingBusinessError,
   PulsingRuntimeError,
 } from "../../errors.ts";
-import { afterFailure, afterRun, earliest, type StoredTimer } from "../timer_schedule.ts";
+import { withinLimit } from "./call_limit.ts";
 import type { EntityCell } from "./entity_cell.ts";
+import { LateChanges } from "./late_changes.ts";
+import { isFirstReport, lacking, withFields } from "./new_fields.ts";
+import { TimerCall, TimerRun } from "./timer_run.ts";
 import { Transactions, type TurnEnd } from "./transactions.ts";
 import type { WorkingState } from "./working_state.ts";
 import { PROBE } from "../protocol.ts";
-
-/** Asks an entity to run its earliest timer, if that is due. */
-export class TimerCall extends LocalAsk {
-  /** Set when the call is about to run. */
-  timer: StoredTimer | undefined = undefined;
-
-  constructor() {
-    super("$timer", []);
-  }
-}
 
 const TIMER: Method = { name: "$timer", body: () => {}, form: "async" };
 const NOTHING: Method = { name: PROBE, body: () => {}, form: "plain" };
@@ -44,7 +37,10 @@ export class EntityBody implements ActorBody, TurnEnd {
   readonly hooks: ActorHooks;
   readonly state: WorkingState;
   readonly transactions: Transactions;
+  /** The call that has taken longer than `maxCallMs`. */
+  overdue: Envelope | undefined = undefined;
   readonly #cell: EntityCell;
+  readonly #late: LateChanges;
   readonly #instance: ActorHooks & { onIdle?(): unknown };
   readonly #methods: ClassBody;
   /** The message that keeps the next one waiting until it is answered. */
@@ -56,6 +52,7 @@ export class EntityBody implements ActorBody, TurnEnd {
     this.#methods = new ClassBody(instance, methodsOf(cell.home.definition.cls), true);
     this.state = state;
     this.transactions = new Transactions(state, cell.writer);
+    this.#late = new LateChanges(cell, state, this.transactions);
     this.hooks = {
       onStart: (_id, context) => this.#start(context),
       onStop: (reason) => this.#stop(reason),
@@ -76,7 +73,10 @@ export class EntityBody implements ActorBody, TurnEnd {
   }
 
   lookup(envelope: Envelope): Method {
-    if (envelope instanceof TimerCall) return this.#prepareTimer(envelope);
+    if (envelope instanceof TimerCall) {
+      envelope.prepare(this.#cell, this.state);
+      return TIMER;
+    }
     if (envelope.method === PROBE) return NOTHING;
     const method = this.#methods.lookup(envelope);
     if (method.name === LIST_METHODS) return { ...method, body: this.#methodNames.bind(this) };
@@ -94,7 +94,7 @@ export class EntityBody implements ActorBody, TurnEnd {
     }
     this.#exclusive = envelope;
     if (envelope instanceof TimerCall) return this.#runTimer(envelope);
-    const result = this.transactions.run(envelope, () => this.#methods.run(method, envelope), this);
+    const result = this.#turn(envelope, () => this.#methods.run(method, envelope), this);
     if (!(result instanceof Promise)) return this.#opened(result, envelope);
     return result.then((value) => this.#opened(value, envelope));
   }
@@ -131,43 +131,71 @@ export class EntityBody implements ActorBody, TurnEnd {
     return result;
   }
 
-  /** Fills in method and arguments, so that interceptors see a timer as they see a call. */
-  #prepareTimer(call: TimerCall): Method {
-    const timer = earliest(this.state.timers);
-    if (timer === undefined || timer.dueAt > this.#cell.node.clock.wallTime()) return TIMER;
-    call.timer = timer;
-    call.method = timer.method;
-    call.payload = this.#cell.home.codec.decode(timer.args);
-    return TIMER;
+  #runTimer(call: TimerCall): unknown {
+    const { timer, ownedSince } = call;
+    if (timer === undefined) return undefined;
+    const run = new TimerRun(this.#cell, this.state, timer);
+    const method = () => this.#methods.run(this.#methods.lookup(call), call);
+    return this.#turn(call, () => run.begin(ownedSince)?.then(method) ?? method(), run);
   }
 
-  /** The timer ends in the same write that stores what its run has changed. */
-  #runTimer(call: TimerCall): unknown {
-    const [{ timer }, { state }] = [call, this];
-    if (timer === undefined) return undefined;
-    const { home: { services: { clock, logger } }, label: actor } = this.#cell;
-    return this.transactions.run(call, () => this.#methods.run(this.#methods.lookup(call), call), {
-      succeeded: () => void (state.timers = afterRun(state.timers, timer, clock.wallTime())),
-      failed: (error) => {
-        const fields = { actor, timer: timer.name, failures: timer.failures + 1, error };
-        logger.warn("a timer failed and will run again", fields);
-        state.timers = afterFailure(state.timers, timer, clock.wallTime());
-      },
-    });
+  #turn(envelope: Envelope, body: () => unknown, end: TurnEnd): unknown {
+    this.#late.storeIfUsed();
+    const cell = this.#cell;
+    if (cell.home.definition.maxCallMs === Infinity) {
+      return this.transactions.run(envelope, body, end);
+    }
+    const limited = { body, onOverdue: () => this.overdue = envelope };
+    try {
+      const result = this.transactions.run(
+        envelope,
+        () => withinLimit(cell, envelope, limited),
+        end,
+      );
+      return result instanceof Promise ? result.finally(() => this.#endIfOverdue()) : result;
+    } finally {
+      this.#endIfOverdue();
+    }
+  }
+
+  /** The code of such a call may go on, so its instance must not store or take calls again. */
+  #endIfOverdue(): void {
+    if (this.overdue === undefined || this.transactions.running !== undefined) return;
+    const [cell, { method }] = [this.#cell, this.overdue];
+    if (!cell.writer.isOpen) return;
+    cell.entity.warn('a call took longer than "maxCallMs", so its instance has ended', { method });
+    cell.writer.close();
+    if (cell.state === "running") void cell.stop("failed");
   }
 
   async #start(context: CellContext): Promise<void> {
     const { state } = this;
     const { version } = this.#cell.home.definition;
-    if (state.stored.version < version) {
+    const { version: storedVersion, fields } = state.stored;
+    const missing = fields === undefined ? undefined : state.missing;
+    let { value } = state;
+    if (storedVersion < version) {
       // Not a turn: a message that `migrate` sends must not store the old shape as the new version.
-      const migrated = await this.#migrate(state.stored.version);
-      if (migrated === undefined && state.value !== undefined) {
+      value = await this.#migrate(storedVersion);
+      if (value === undefined && state.value !== undefined) {
         throw new TypeError(`Cannot migrate ${this.#cell.label}: "migrate" must return the state`);
       }
-      await this.#hook(() => state.value = migrated);
     }
+    if (storedVersion < version || missing !== undefined) {
+      const convert = () => state.value = missing ? withFields(value, missing) : value;
+      await this.transactions.run(this.#cell.runner.hookEnvelope, convert, HOOK_END);
+    }
+    if (fields === undefined) this.#reportMissingFields();
     await this.#hook(this.#instance.onStart, context.id, context);
+  }
+
+  #reportMissingFields(): void {
+    const fields = lacking(this.state.value, this.state.missing?.names ?? []);
+    if (fields.length === 0 || !isFirstReport(this.#cell.home.definition)) return;
+    this.#cell.entity.warn(
+      'a state stored before version 0.2.0 lacks fields of its class: add them with "migrate"',
+      { fields },
+    );
   }
 
   async #migrate(from: number): Promise<unknown> {
@@ -189,10 +217,12 @@ export class EntityBody implements ActorBody, TurnEnd {
     const { writer, isIdling } = this.#cell;
     // A call that was given up has left its changes half done.
     if (this.transactions.running !== undefined) writer.close();
+    if (writer.isOpen) this.#late.store();
     try {
       if (isIdling) await this.#hook(this.#instance.onIdle);
     } finally {
       await this.#hook(this.#instance.onStop, reason);
+      if (!writer.isSettled) await writer.after(() => {}).catch(() => {}); // the slot logs a failure
     }
   }
 
@@ -201,6 +231,6 @@ export class EntityBody implements ActorBody, TurnEnd {
     const { writer, runner } = this.#cell;
     const body = () => hook.apply(this.#instance, args);
     if (!writer.isOpen) return body(); // it can still release what the instance holds
-    return this.transactions.run(currentEnvelope() ?? runner.hookEnvelope, body, HOOK_END);
+    return this.#turn(currentEnvelope() ?? runner.hookEnvelope, body, HOOK_END);
   }
 }

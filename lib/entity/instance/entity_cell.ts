@@ -11,6 +11,7 @@ import { enableGates, runAcrossTurns } from "../../actor/current_call.ts";
 import type { ActorId } from "../../address.ts";
 import type { PulsingRuntimeError } from "../../errors.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
+import type { LogFields } from "../../world/logger.ts";
 import type { EntityDefinition } from "../entity_types.ts";
 import type { CallRouter } from "../entity_target.ts";
 import { labelOf } from "../errors.ts";
@@ -20,6 +21,7 @@ import type { EntityStorage } from "../storage.ts";
 import { EntityBody } from "./entity_body.ts";
 import { RecordWriter } from "./record_writer.ts";
 import { InstanceContext } from "./instance_context.ts";
+import { noteFields } from "./new_fields.ts";
 import { WorkingState } from "./working_state.ts";
 import type { WriteHolds } from "./write_holds.ts";
 import { LocalAsk } from "../../actor/calls/local_ask.ts";
@@ -33,6 +35,7 @@ export interface EntityHome {
   readonly codec: RecordCodec;
   readonly owners: KnownHosts;
   readonly holds: WriteHolds;
+  warn(message: string, fields: LogFields): void;
 }
 
 /** What a cell tells the slot of its key. */
@@ -90,6 +93,7 @@ export class EntityCell extends ActorCell {
   construct(loaded: RecordContent | undefined): EntityBody {
     const { codec, owners, definition: { cls, version } } = this.home;
     const instance = runAcrossTurns(this.runner.hookEnvelope, () => new cls());
+    noteFields(cls, Reflect.get(instance, "state"));
     const onStored = this.#slot.onStored.bind(this.#slot);
     const requireUpgraded = (feature: string) => owners.requireUpgraded(feature);
     const store = { codec, version, writer: this.writer, requireUpgraded, onStored };

@@ -9,19 +9,23 @@ import { tellPromise } from "../../actor/calls/tell_promise.ts";
 import { captureSender, currentEnvelope, withoutGate } from "../../actor/current_call.ts";
 import type { OutputGate } from "../../actor/entity_context.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
+import { EntityTarget } from "../entity_target.ts";
+import type { EntityCell } from "./entity_cell.ts";
 import type { RecordWriter } from "./record_writer.ts";
 import { CyclicCall, waitsFor } from "./cyclic_call.ts";
 
 /** The gate of one instance. After a failed write it lets nothing through. */
 export class Gate implements OutputGate {
+  readonly #cell: EntityCell;
   readonly #writer: RecordWriter;
   readonly #services: ServiceHost;
   readonly #commit: () => void;
 
   /** @param commit Commits the changes of the running code, if that may make any. */
-  constructor(writer: RecordWriter, services: ServiceHost, commit: () => void) {
-    this.#writer = writer;
-    this.#services = services;
+  constructor(cell: EntityCell, commit: () => void) {
+    this.#cell = cell;
+    this.#writer = cell.writer;
+    this.#services = cell.home.services;
     this.#commit = commit;
   }
 
@@ -50,11 +54,14 @@ export class Gate implements OutputGate {
   ): Promise<unknown> {
     const from = currentEnvelope();
     const back = from && waitsFor(target, from) ? new CyclicCall(target, from) : undefined;
-    const reply = this.pass(
-      payload,
-      (copy) => (back ?? target).ask(method, copy, options, onRefused),
-    );
-    if (back === undefined) return reply;
+    const send = (given: typeof options) =>
+      this.pass(payload, (copy) => (back ?? target).ask(method, copy, given, onRefused));
+    if (back === undefined) {
+      const isOfTurn = from !== undefined && from === this.#cell.body?.transactions.running;
+      if (!isOfTurn || !(target instanceof EntityTarget)) return send(options);
+      return this.#cell.entity.waits.ask({ target, method, from }, options, send);
+    }
+    const reply = send(options);
     const observed = back.observe(reply);
     reply.catch(() => this.#writer.isOpen || void observed.catch(() => {})); // as in `pass`
     return observed;

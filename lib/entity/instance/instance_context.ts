@@ -8,30 +8,64 @@ import { currentEnvelope } from "../../actor/current_call.ts";
 import type {
   EntityKey,
   EntityScope,
+  EntityTimer,
   ScheduledCalls,
   ScheduleOptions,
 } from "../../actor/entity_context.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
-import { firstRun, withTimer } from "../timer_schedule.ts";
+import type { LogFields } from "../../world/logger.ts";
+import { loadCron } from "../cron.ts";
+import {
+  checkSchedule,
+  describeTimer,
+  planOf,
+  type Schedule,
+  type StoredTimer,
+  withTimer,
+} from "../timer_schedule.ts";
+import { explainChange } from "./frozen_state.ts";
+import { EntityWaits } from "./entity_waits.ts";
 import type { EntityCell } from "./entity_cell.ts";
 import { Gate } from "./gate.ts";
 import type { WorkingState } from "./working_state.ts";
 import { ActorRef } from "../../actor/actor_ref.ts";
 import { EntityTarget } from "../entity_target.ts";
 
+type TimedCall = Pick<StoredTimer, "name" | "method" | "args" | "user">;
+
 /** The key, the timers and the gate of one instance. */
 export class InstanceContext implements EntityScope {
   readonly gate: Gate;
   readonly #cell: EntityCell;
+  #waits: EntityWaits | undefined = undefined;
+  /** The cron timers that wait for their library, by name. */
+  #loading: Map<string, object> | undefined = undefined;
 
   constructor(cell: EntityCell) {
     this.#cell = cell;
-    this.gate = new Gate(cell.writer, cell.home.services, () => this.#ownState?.commit());
+    this.gate = new Gate(cell, () => this.#ownState?.commit());
   }
 
   get self(): ActorRef {
     const { home: { router, definition }, key } = this.#cell;
     return new ActorRef(new EntityTarget(definition.name, key, () => router));
+  }
+
+  get waits(): EntityWaits {
+    return this.#waits ??= new EntityWaits(this.#cell);
+  }
+
+  /** Called once a second. */
+  tick(): void {
+    this.#waits?.tick();
+  }
+
+  warn(message: string, fields?: LogFields): void {
+    this.#cell.home.warn(message, { actor: this.#cell.label, ...fields });
+  }
+
+  explain(error: unknown): unknown {
+    return this.#cell.body?.state.hasView ? explainChange(error, this) : error;
   }
 
   get key(): EntityKey {
@@ -40,15 +74,18 @@ export class InstanceContext implements EntityScope {
 
   schedule<T>(name: string, when: ScheduleOptions): ScheduledCalls<T> {
     if (typeof name !== "string") throw new TypeError("Cannot set the timer: expected a name");
-    const { home: { definition, codec }, node: { clock } } = this.#cell;
-    const dueAt = firstRun(when, clock.wallTime());
+    const { definition, codec } = this.#cell.home;
+    const schedule = checkSchedule(when);
     const set = (method: string, args: unknown[]) => {
-      const state = this.#stateFor("schedule");
+      this.#stateFor("schedule");
       if ((definition.methods.get(method)?.form ?? "stream") === "stream") {
         throw new TypeError(`Cannot schedule "${method}": expected a public method, no generator`);
       }
-      const timer = { name, method, args: codec.encode(args), dueAt, everyMs: when.everyMs };
-      state.timers = withTimer(state.timers, { ...timer, failures: 0 });
+      const user = currentEnvelope()?.userJson;
+      const call = { name, method, args: codec.encode(args), ...(user !== undefined && { user }) };
+      const loading = schedule.cron === undefined ? undefined : loadCron();
+      if (loading !== undefined) return this.#setAfter(loading, call, schedule);
+      this.#set(call, schedule);
       return Promise.resolve();
     };
     const get = (_: object, method: string | symbol) => {
@@ -63,7 +100,12 @@ export class InstanceContext implements EntityScope {
     const state = this.#stateFor("unschedule");
     const { length } = state.timers;
     state.timers = state.timers.filter((timer) => timer.name !== name);
-    return state.timers.length < length;
+    return Boolean(this.#loading?.delete(name)) || state.timers.length < length;
+  }
+
+  timers(): EntityTimer[] {
+    const { timers } = this.#ownState ?? this.#cell.body?.state.stored ?? this.#stateFor("timers");
+    return timers.map(describeTimer).sort((one, other) => one.dueAt - other.dueAt);
   }
 
   async save(): Promise<void> {
@@ -71,10 +113,34 @@ export class InstanceContext implements EntityScope {
     await (this.#stateFor("save").commit() ? writer.after(() => {}) : writer.confirm());
   }
 
+  #set(call: TimedCall, schedule: Schedule): void {
+    const { node: { clock }, state: phase } = this.#cell;
+    const [state, now] = [this.#stateFor("schedule"), clock.wallTime()];
+    const setting = { now, isFixed: schedule.at !== undefined, isInStart: phase === "starting" };
+    const timer = { ...call, ...planOf(schedule, now), failures: 0 };
+    state.timers = withTimer(state.timers, timer, setting);
+    this.#loading?.delete(call.name);
+  }
+
+  /** The turn waits for this, so that the timer belongs to it also if nobody awaits it. */
+  #setAfter(loading: Promise<unknown>, call: TimedCall, schedule: Schedule): Promise<void> {
+    const waiting = (this.#loading ??= new Map()).set(call.name, call);
+    const set = loading.then(() => {
+      if (waiting.get(call.name) !== call) return;
+      waiting.delete(call.name);
+      if (this.#ownState !== undefined) this.#set(call, schedule);
+    });
+    this.#cell.body?.transactions.include(set);
+    return set;
+  }
+
   /** The state, if the running code belongs to the turn that may change it. */
   get #ownState(): WorkingState | undefined {
     const { body } = this.#cell;
     const running = body?.transactions.running;
+    if (body?.overdue !== undefined && body.overdue === currentEnvelope()) {
+      throw body.overdue.reason;
+    }
     if (running === undefined || running !== currentEnvelope()) return undefined;
     if (running.isAbandoned) throw running.reason;
     return body?.state;

@@ -23,6 +23,10 @@ export interface TurnEnd {
 export class Transactions {
   /** The message whose code may change the state. Cleared when that code has returned. */
   running: Envelope | undefined = undefined;
+  /** Called before a turn is undone. */
+  onUndo: (() => void) | undefined = undefined;
+  /** Work of the runtime that the running turn has begun and has to wait for. */
+  #included: Set<Promise<unknown>> | undefined = undefined;
   readonly #state: WorkingState;
   readonly #writer: RecordWriter;
 
@@ -40,6 +44,7 @@ export class Transactions {
       if (typeof result === "object" && result !== null && isThenable(result)) {
         return this.#finishLater(envelope, result, end);
       }
+      if (this.#included !== undefined) return this.#finishLater(envelope, result, end);
       result = end.succeeded(result, envelope);
       this.#commit(envelope);
     } catch (error) {
@@ -50,14 +55,19 @@ export class Transactions {
     return this.#writer.isSettled ? result : this.#writer.after(() => result);
   }
 
-  async #finishLater(
-    envelope: Envelope,
-    pending: PromiseLike<unknown>,
-    end: TurnEnd,
-  ): Promise<unknown> {
+  /** If the code of the running turn returns first, the turn waits for some work and fails with it. */
+  include(work: Promise<unknown>): void {
+    const included = (this.#included ??= new Set()).add(work);
+    const forget = () => included.delete(work);
+    work.then(forget, forget);
+  }
+
+  async #finishLater(envelope: Envelope, pending: unknown, end: TurnEnd): Promise<unknown> {
     let isWriting = false;
     try {
-      const result = end.succeeded(await pending, envelope);
+      const value = await pending;
+      if (this.#included !== undefined) await Promise.all(this.#included);
+      const result = end.succeeded(value, envelope);
       isWriting = this.#commit(envelope);
       return result;
     } catch (error) {
@@ -71,13 +81,14 @@ export class Transactions {
 
   #commit(envelope: Envelope): boolean {
     if (envelope.isAbandoned) throw envelope.reason;
-    this.running = undefined;
+    this.running = this.#included = undefined;
     return this.#state.commit();
   }
 
   #undo(envelope: Envelope, error: unknown, end: TurnEnd): boolean {
-    this.running = undefined;
+    this.running = this.#included = undefined;
     end.detach?.(error);
+    this.onUndo?.();
     this.#state.undo();
     if (end.failed === undefined) return false;
     end.failed(error);

@@ -12,9 +12,11 @@ import {
   type RecordCodec,
   type RecordContent,
 } from "../record_codec.ts";
-import type { StoredTimer, Timers } from "../timer_schedule.ts";
+import { isSamePlan, type StoredTimer, type Timers } from "../timer_schedule.ts";
 import type { RecordWriter } from "./record_writer.ts";
-import { frozen, refuseChange, Snapshot } from "./change_check.ts";
+import { compareFields, type MissingFields } from "./new_fields.ts";
+import { Snapshot } from "./change_check.ts";
+import { frozen, refuseChange } from "./frozen_state.ts";
 
 /** What a state is stored with. */
 export interface StateStore {
@@ -30,6 +32,9 @@ export interface StateStore {
 /** Calls change the working state. A commit hands it to the writer, and streams see it once stored. */
 export class WorkingState {
   timers: Timers;
+  /** Fields of the class that the loaded state has never had. */
+  readonly missing: MissingFields | undefined;
+  readonly #fields: readonly string[];
   readonly #instance: { state?: unknown };
   readonly #store: StateStore;
   #committed: RecordContent;
@@ -37,13 +42,18 @@ export class WorkingState {
   #stored: RecordContent;
   /** The stored state as streams see it; decoded when one first does. */
   #view: unknown = undefined;
-  #streams: WeakSet<Envelope> | undefined = undefined;
+  #streams: WeakSet<object> | undefined = undefined;
+  /** Has the working state: the instance, until its field becomes an accessor. */
+  #holder: { state?: unknown };
+  #onUse: (() => void) | undefined = undefined;
 
   /** @param loaded Without it, the state that the constructor has made counts as stored. */
   constructor(instance: object, store: StateStore, loaded: RecordContent | undefined) {
     const { codec, version } = this.#store = store;
-    this.#instance = instance;
+    this.#holder = this.#instance = instance;
+    const initial = this.value;
     if (loaded !== undefined) this.value = codec.decode(loaded.state);
+    ({ fields: this.#fields, missing: this.missing } = compareFields(initial, loaded, this.value));
     this.#stored = loaded ?? { version, state: codec.encode(this.value), timers: [] };
     this.#committed = this.#stored;
     this.timers = this.#stored.timers;
@@ -51,15 +61,25 @@ export class WorkingState {
   }
 
   get value(): unknown {
-    return this.#instance.state;
+    return this.#holder.state;
   }
 
   set value(state: unknown) {
-    this.#instance.state = state;
+    this.#holder.state = state;
   }
 
   get stored(): RecordContent {
     return this.#stored;
+  }
+
+  /** Whether the state differs from that of the last commit. */
+  get isChanged(): boolean {
+    return !this.#snapshot.matches(this.value);
+  }
+
+  /** Whether a stream may have got the frozen state. */
+  get hasView(): boolean {
+    return this.#streams !== undefined;
   }
 
   /**
@@ -73,7 +93,8 @@ export class WorkingState {
     const last = this.#committed;
     const isSame = this.#snapshot.matches(value);
     if (isSame && timers === last.timers && version === last.version) return false;
-    const content = { version, timers, state: isSame ? last.state : codec.encode(value) };
+    const state = isSame ? last.state : codec.encode(value);
+    const content = { version, timers, state, fields: this.#fields };
     const isChanged = !isSameContent(content, last);
     const feature = newFeatureOf(last) === undefined ? newFeatureOf(content) : undefined;
     if (feature !== undefined) this.#store.requireUpgraded(feature);
@@ -95,20 +116,28 @@ export class WorkingState {
 
   /** Lets the code of a stream see the stored state, which it cannot change. */
   addStream(envelope: Envelope): void {
-    (this.#streams ??= this.#divideField()).add(envelope);
+    this.#divideField();
+    (this.#streams ??= new WeakSet()).add(envelope);
   }
 
-  /** Only an entity with streams pays for the accessor. */
-  #divideField(): WeakSet<Envelope> {
-    const streams = new WeakSet<object>();
-    const isStream = () => streams.has(currentEnvelope() ?? this);
+  /** Calls a function whenever code outside of streams uses the field, if it is a plain one. */
+  watch(onUse: () => void): void {
+    this.#onUse = onUse;
+    const { writable, configurable } = Object.getOwnPropertyDescriptor(this.#instance, "state") ??
+      {};
+    if (writable && configurable) this.#divideField();
+  }
+
+  #divideField(): void {
+    if (this.#holder !== this.#instance) return;
+    const holder = this.#holder = { state: this.value };
+    const isStream = () => this.#streams?.has(currentEnvelope() ?? this);
     const view = () => this.#view ??= frozen(this.#store.codec.decode(this.#stored.state));
-    let working = this.value;
+    const used = () => (this.#onUse?.(), holder);
     Object.defineProperty(this.#instance, "state", {
-      get: () => isStream() ? view() : working,
-      set: (state) => working = isStream() ? refuseChange() : state,
+      get: () => isStream() ? view() : used().state,
+      set: (state) => isStream() ? refuseChange() : used().state = state,
     });
-    return streams;
   }
 
   #onStored(content: RecordContent, revision: number): void {
@@ -125,6 +154,5 @@ function isSameContent(one: RecordContent, other: RecordContent): boolean {
 }
 
 function isSameTimer(one: StoredTimer, other: StoredTimer | undefined): boolean {
-  return one.name === other?.name && one.method === other.method && one.dueAt === other.dueAt &&
-    one.everyMs === other.everyMs && isSameBytes(one.args, other.args);
+  return other !== undefined && isSamePlan(one, other) && isSameBytes(one.args, other.args);
 }

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
-import { frozen, Snapshot } from "../../../lib/entity/instance/change_check.ts";
+import { Snapshot } from "../../../lib/entity/instance/change_check.ts";
+import { frozen } from "../../../lib/entity/instance/frozen_state.ts";
 import { test } from "../../harness.ts";
 
 function sample() {

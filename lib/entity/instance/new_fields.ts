@@ -1,0 +1,71 @@
+/**
+ * Gives old states the top-level fields that their class has got since.
+ *
+ * A record lists the fields of all classes that have stored it. A listed field that is missing was
+ * deleted by the entity. Nodes before 0.2.0 write no such list.
+ *
+ * @module
+ */
+
+import type { EntityClass } from "../entity_types.ts";
+import type { RecordContent } from "../record_codec.ts";
+import { isPlain } from "./change_check.ts";
+
+type Fields = Record<string, unknown>;
+
+/** The fields that the latest instance of each class began with. */
+const declared = new WeakMap<object, readonly string[]>();
+/** The classes for which a record without a list was reported. */
+const reported = new WeakSet<object>();
+
+/** What a record is missing. */
+export interface MissingFields {
+  readonly names: readonly string[];
+  /** The state that the constructor has made. */
+  readonly initial: Fields;
+}
+
+/** The list for the next record, and the fields that the loaded one has never had. */
+export function compareFields(
+  initial: unknown,
+  loaded: RecordContent | undefined,
+  state: unknown,
+): { readonly fields: readonly string[]; readonly missing: MissingFields | undefined } {
+  const known = loaded?.fields ?? [];
+  if (!isFields(initial)) return { fields: known, missing: undefined };
+  const added = Object.keys(initial).filter((name) => !known.includes(name));
+  const names = lacking(state, added).filter((name) => initial[name] !== undefined);
+  const fields = added.length === 0 ? known : [...known, ...added];
+  return { fields, missing: names.length === 0 ? undefined : { names, initial } };
+}
+
+/** Those of the fields that a state could have, but does not. */
+export function lacking(state: unknown, names: readonly string[]): readonly string[] {
+  if (state === undefined) return names; // the class had no state
+  return isFields(state) ? names.filter((name) => !Object.hasOwn(state, name)) : [];
+}
+
+/** Adds the missing fields to a state, in place, since it may refer to itself. */
+export function withFields(state: unknown, { names, initial }: MissingFields): unknown {
+  const added = lacking(state, names).map((name) => [name, initial[name]]);
+  return added.length === 0 ? state : Object.assign(state ?? {}, Object.fromEntries(added));
+}
+
+/** Notes the state that a constructor has made, for {@link mayLackFields}. */
+export function noteFields(cls: EntityClass, initial: unknown): void {
+  if (!declared.has(cls)) declared.set(cls, isFields(initial) ? Object.keys(initial) : []);
+}
+
+/** Whether an instance may add fields to a record. Before the first one, nobody knows. */
+export function mayLackFields(cls: EntityClass, { fields }: RecordContent): boolean {
+  return fields !== undefined && !declared.get(cls)?.every((name) => fields.includes(name));
+}
+
+/** True only the first time for each declaration of a class. */
+export function isFirstReport(definition: object): boolean {
+  return !reported.has(definition) && Boolean(reported.add(definition));
+}
+
+function isFields(value: unknown): value is Fields {
+  return typeof value === "object" && value !== null && isPlain(value);
+}
