@@ -93,6 +93,7 @@ export type {
   EntityStorage,
   ItemChange,
   ItemQuery,
+  StoragePlace,
   StoredEntity,
   StoredItem,
 } from "./lib/entity/storage.ts";

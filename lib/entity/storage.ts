@@ -108,6 +108,18 @@ export type ItemQuery =
   );
 
 /**
+ * Where a storage lies whose `id` is copied with its files.
+ *
+ * @category Storage backends
+ */
+export interface StoragePlace {
+  /** Stays the same through restarts, and differs in a copy. */
+  readonly disk: string;
+  /** The same for all nodes that can have the storage open at one time, if that is known. */
+  readonly machine?: string | undefined;
+}
+
+/**
  * The records of one class, as one node reaches them. All nodes must see the same records.
  *
  * A key is well-formed text of at most 1 024 bytes in UTF-8. Calls may overlap. Each must end within
@@ -119,6 +131,8 @@ export type ItemQuery =
 export interface EntityStorage {
   /** The same on all nodes that share the records. A node with another id gets no keys. */
   readonly id?: string;
+  /** A node that has the same `id` in another place has a copy, and gets no keys either. */
+  readonly place?: StoragePlace | undefined;
   /** Reads a record. It must show every `store` that has finished before, on any node. */
   load(key: string): StoredEntity | undefined | Promise<StoredEntity | undefined>;
   /** A cheaper `load` that returns only the revision, or 0. It runs before most calls. */

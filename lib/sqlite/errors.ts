@@ -32,6 +32,19 @@ const PATTERNS: readonly FailurePattern[] = [
       `no room is left for "${path}", free some${sizeOption ? ` or raise "${sizeOption}"` : ""}`,
   },
   {
+    pattern: /the file was deleted or replaced/,
+    kind: "storage-failed",
+    retryable: false,
+    state: (path) =>
+      `"${path}" was deleted or replaced while in use, put it back or restart the node`,
+  },
+  {
+    pattern: /the log was deleted/,
+    kind: "storage-failed",
+    retryable: true,
+    state: (path) => `"${path}-wal" was deleted during a write, which may be lost`,
+  },
+  {
     pattern: /locked/,
     kind: "storage-in-use",
     retryable: true,

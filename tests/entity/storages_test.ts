@@ -41,7 +41,7 @@ test("entity: a file of something else or of a later version is refused and left
   writeFileSync(pathOf("Text"), "no database ".repeat(100));
   for (const name of ["Box", "Other"]) copyFileSync(new URL("Box.sqlite", FORMAT_1), pathOf(name));
   const later = new DatabaseSync(pathOf("Box"));
-  later.exec("PRAGMA user_version = 2");
+  later.exec("PRAGMA user_version = 3");
   later.close();
   for (
     const [name, why] of Object.entries({ Text: /damaged/, Box: /later/, Other: /another class/ })

@@ -1,166 +1,188 @@
 /**
- * The backend `"sqlite"`: one row for each key.
- *
- * The writes of one turn of the event loop share a transaction, and so one wait for the disk.
+ * The backend `"sqlite"`: one row for each key, and one for each item.
  *
  * @module
  */
 
-import { isPulsingError, PulsingRuntimeError } from "../../errors.ts";
-import { isBusy, sqliteFailure } from "../../sqlite/errors.ts";
-import { machineOf, sleep } from "../../world/clock.ts";
+import type { Connection } from "../../sqlite/connection.ts";
+import { machineOf } from "../../world/clock.ts";
 import type {
   DueEntity,
   EntityBackend,
   EntityOpening,
   EntityRecord,
   EntityStorage,
+  ItemChange,
+  ItemQuery,
+  StoragePlace,
   StoredEntity,
+  StoredItem,
 } from "../storage.ts";
-import { type Database, openFile, pathOf, type Statement } from "./file.ts";
-import { WriteCounter } from "./write_counter.ts";
-import { inTransaction } from "../../sqlite/transaction.ts";
+import { extend, isExtended, openFile, pathOf, placeOf } from "./file.ts";
+import { change, drop, hasGarbage, type ItemRange, rangeOf, readPage, sweep } from "./items.ts";
+import { patiently, Session } from "./session.ts";
 
-/** How long to wait while other processes write. */
-const BUSY_MS = 10_000;
-const DUE_PAGE = 512;
-
-interface Write extends PromiseWithResolvers<number | undefined> {
-  readonly key: string;
-  readonly record: EntityRecord;
-  readonly expected: number;
-}
+const PAGE = 512;
+const DUE =
+  "SELECT key, due_at AS dueAt FROM entities WHERE due_at <= ? AND (due_at, key) > (?, ?) " +
+  `ORDER BY due_at, key LIMIT ${PAGE}`;
+const UPDATE =
+  "UPDATE entities SET revision = revision + 1, due_at = ?, record = ? WHERE key = ? AND revision = ?";
 
 /** Opens the file of a class. */
 export const openSqliteStorage: EntityBackend = (opening) =>
   patiently("open", opening, () => {
-    const { database, id } = openFile(opening);
+    const { file, id } = openFile(opening);
     try {
-      return new SqliteStorage(opening, database, id);
+      return new SqliteStorage(opening, file, id);
     } catch (error) {
-      database.close();
+      file.close();
       throw error;
     }
   });
 
 class SqliteStorage implements EntityStorage {
   readonly id: string;
-  readonly #opening: EntityOpening;
-  readonly #database: Database;
-  readonly #sql: Readonly<
-    Record<"load" | "revision" | "insert" | "update" | "due" | "count", Statement>
-  >;
-  /** Simulated nodes have no real file. */
-  readonly #counter: WriteCounter | undefined;
-  #writes: Write[] = [];
-  #isClosed = false;
+  readonly place: StoragePlace | undefined;
+  readonly #file: Connection;
+  readonly #session: Session;
+  #sweeping: Promise<void> | undefined = undefined;
 
-  constructor(opening: EntityOpening, database: Database, id: string) {
+  constructor(opening: EntityOpening, file: Connection, id: string) {
     this.id = id;
-    this.#opening = opening;
-    this.#database = database;
-    this.#sql = {
-      load: database.prepare("SELECT revision, record AS bytes FROM entities WHERE key = ?"),
-      revision: database.prepare("SELECT revision FROM entities WHERE key = ?"),
-      insert: database.prepare("INSERT INTO entities VALUES (?, 1, ?, ?) ON CONFLICT DO NOTHING"),
-      update: database.prepare(
-        "UPDATE entities SET revision = revision + 1, due_at = ?, record = ? " +
-          "WHERE key = ? AND revision = ?",
-      ),
-      due: database.prepare(
-        "SELECT key, due_at AS dueAt FROM entities WHERE due_at <= ? AND (due_at, key) > (?, ?) " +
-          `ORDER BY due_at, key LIMIT ${DUE_PAGE}`,
-      ),
-      count: database.prepare("SELECT count(*) AS count FROM entities"),
-    };
-    this.#counter = machineOf(opening.clock) ? undefined : new WriteCounter(pathOf(opening));
+    this.place = machineOf(opening.clock) ? undefined : placeOf(pathOf(opening));
+    this.#file = file;
+    const wasInterrupted = isExtended(file) && hasGarbage(file);
+    this.#session = new Session(opening, file);
+    if (wasInterrupted) this.#sweepSoon();
   }
 
   load(key: string): StoredEntity | undefined | Promise<StoredEntity | undefined> {
-    return this.#read(() => this.#sql.load.get(key) as StoredEntity | undefined); // a strict table
+    const query = "SELECT revision, record AS bytes FROM entities WHERE key = ?"; // a strict table
+    return this.#session.read(() => this.#file.sql(query).get(key) as StoredEntity | undefined);
   }
 
   revision(key: string): number | Promise<number> {
-    return this.#read(() => Number(this.#sql.revision.get(key)?.["revision"] ?? 0));
+    return this.#session.read(() =>
+      this.#number("SELECT revision AS n FROM entities WHERE key = ?", key)
+    );
   }
 
   store(key: string, record: EntityRecord, expected: number): Promise<number | undefined> {
-    const write = { key, record, expected, ...Promise.withResolvers<number | undefined>() };
-    if (this.#writes.push(write) === 1) this.#opening.clock.defer(() => void this.#flush());
-    return write.promise;
+    return this.#session.write(() => this.#store(key, record, expected));
+  }
+
+  commit(
+    key: string,
+    record: EntityRecord & { readonly changes: readonly ItemChange[] },
+    expected: number,
+  ): Promise<number | undefined> {
+    return this.#session.write(() => {
+      const revision = this.#store(key, record, expected);
+      if (revision !== undefined) this.#change(key, record.changes);
+      return revision;
+    });
+  }
+
+  stageItems(key: string, changes: readonly ItemChange[]): Promise<void> {
+    return this.#session.write(() => this.#change(key, changes));
+  }
+
+  /** Resolves when the record and its items are in none of the files. */
+  async delete(key: string, expected: number): Promise<boolean> {
+    const file = this.#file;
+    const isDeleted = await this.#session.write(() => {
+      const row = file.sql("DELETE FROM entities WHERE key = ? AND revision = ?").run(
+        key,
+        expected,
+      );
+      if (Number(row.changes) === 0) return false;
+      extend(file);
+      file.sql("UPDATE storage SET floor = max(floor, ?)").run(expected);
+      drop(file, "entity", key);
+      if (sweep(file)) this.#sweepSoon();
+      return true;
+    });
+    if (!isDeleted) return false;
+    await this.#sweeping;
+    await this.#session.erase();
+    return true;
+  }
+
+  async *readItems(key: string, query: ItemQuery): AsyncGenerator<StoredItem> {
+    const file = this.#file;
+    for (let left: ItemRange | undefined = rangeOf(query); left !== undefined && left.limit > 0;) {
+      const range: ItemRange = left;
+      const page = await this.#session.read(() =>
+        isExtended(file) ? readPage(file, key, range) : undefined
+      );
+      yield* page?.items ?? [];
+      left = page?.rest;
+    }
+  }
+
+  async *keys(prefix: string, after?: string): AsyncGenerator<string> {
+    const query =
+      "SELECT key FROM entities WHERE key >= max(?1, coalesce(?2, '')) AND key IS NOT ?2 " +
+      `ORDER BY key LIMIT ${PAGE}`;
+    do {
+      const rows = await this.#session.read(() => this.#file.sql(query).all(prefix, after ?? null));
+      const page = rows.map(({ key }) => String(key)).filter((key) => key.startsWith(prefix));
+      yield* page;
+      after = page[PAGE - 1];
+    } while (after !== undefined);
   }
 
   async *due(until: number): AsyncGenerator<DueEntity> {
     for (let after: DueEntity | undefined = { key: "", dueAt: -1 }; after !== undefined;) {
       const { key, dueAt }: DueEntity = after;
-      const rows: unknown = await this.#read(() => this.#sql.due.all(until, dueAt, key));
+      const rows: unknown = await this.#session.read(() =>
+        this.#file.sql(DUE).all(until, dueAt, key)
+      );
       const page = rows as DueEntity[]; // a strict table
       yield* page;
-      after = page[DUE_PAGE - 1];
+      after = page[PAGE - 1];
     }
   }
 
   count(): number | Promise<number> {
-    return this.#read(() => Number(this.#sql.count.get()?.["count"]));
+    return this.#session.read(() => this.#number("SELECT count(*) AS n FROM entities"));
   }
 
   close(): void {
-    if (this.#isClosed) return;
-    this.#isClosed = true;
-    this.#database.close();
-    this.#counter?.close();
+    this.#session.close();
   }
 
-  #read<R>(read: () => R): R | Promise<R> {
-    return patiently("load", this.#opening, read);
+  #number(query: string, ...values: string[]): number {
+    return Number(this.#file.sql(query).get(...values)?.["n"] ?? 0);
   }
 
-  /** Writes that arrive while another process has the lock join the transaction. */
-  async #flush(): Promise<void> {
-    const writes = this.#writes;
-    const writeAll = () => writes.map((one) => this.#write(one));
-    try {
-      await patiently("store", this.#opening, () => {
-        const revisions = this.#counter?.transaction(this.#database, writeAll) ??
-          inTransaction(this.#database, writeAll);
-        this.#writes = [];
-        writes.forEach(({ resolve }, index) => resolve(revisions[index]));
-      });
-    } catch (error) {
-      this.#writes = [];
-      for (const { reject } of writes) reject(error);
-    }
-  }
-
-  #write({ key, record: { bytes, dueAt }, expected }: Write): number | undefined {
+  #store(key: string, { bytes, dueAt }: EntityRecord, expected: number): number | undefined {
+    const file = this.#file;
+    const hasFloor = expected === 0 && isExtended(file);
+    const revision = 1 + (hasFloor ? this.#number("SELECT floor AS n FROM storage") : expected);
     const { changes } = expected === 0
-      ? this.#sql.insert.run(key, dueAt ?? null, bytes)
-      : this.#sql.update.run(dueAt ?? null, bytes, key, expected);
-    return Number(changes) === 1 ? expected + 1 : undefined;
+      ? file.sql("INSERT INTO entities VALUES (?, ?, ?, ?) ON CONFLICT DO NOTHING")
+        .run(key, revision, dueAt ?? null, bytes)
+      : file.sql(UPDATE).run(dueAt ?? null, bytes, key, expected);
+    return Number(changes) === 1 ? revision : undefined;
   }
-}
 
-/** Repeats work while the file is locked. SQLite's own wait would block the event loop. */
-function patiently<R>(
-  verb: string,
-  opening: EntityOpening,
-  work: () => R,
-  until?: number,
-): R | Promise<R> {
-  try {
-    return work();
-  } catch (cause) {
-    const { clock, name } = opening;
-    const end = until ?? clock.now() + BUSY_MS;
-    if (isBusy(cause) && clock.now() < end) {
-      return sleep(clock, 1).then(() => patiently(verb, opening, work, end));
-    }
-    if (isPulsingError(cause)) throw cause;
-    const { state, ...failure } = sqliteFailure(pathOf(opening), cause);
-    const message = `Cannot ${verb} the state of "${name}": ${state}`;
-    throw new PulsingRuntimeError(message, {
-      ...failure,
-      cause,
-    });
+  #change(key: string, changes: readonly ItemChange[]): void {
+    if (changes.length === 0) return;
+    extend(this.#file);
+    change(this.#file, key, changes);
+    const makesGarbage = changes.some(({ kind }) => kind === "trim" || kind === "drop");
+    if (makesGarbage && sweep(this.#file)) this.#sweepSoon();
+  }
+
+  /** After a failure, the next delete or opening goes on. */
+  #sweepSoon(): void {
+    const sweepAll = async () => {
+      await undefined; // outside of the running transaction
+      while (await this.#session.write(() => sweep(this.#file)).catch(() => false));
+      this.#sweeping = undefined;
+    };
+    this.#sweeping ??= sweepAll();
   }
 }

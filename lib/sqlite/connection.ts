@@ -1,0 +1,63 @@
+/**
+ * A connection that keeps its prepared statements, and erases what is deleted through it.
+ *
+ * @module
+ */
+
+import type { DatabaseSync, StatementSync } from "node:sqlite";
+
+/**
+ * Makes SQLite overwrite deleted content with zeros.
+ *
+ * Older versions of a page stay in the log until {@link emptyLog}. And a row that SQLite has moved
+ * between pages can leave a copy in their unused space, until {@link rebuildIfSmall}.
+ */
+export const ERASE_DELETED = "PRAGMA secure_delete = ON";
+
+/** A rebuild stops the event loop and all other writers, at this size for some 100 ms. */
+const MAX_REBUILT_BYTES = 16 * 1_048_576;
+
+/** A real or simulated database in WAL mode. */
+export interface Connection {
+  /** The database may be another object after {@link Connection.check}. */
+  readonly database: DatabaseSync;
+  /** Prepares a statement once. */
+  sql(text: string): StatementSync;
+  /**
+   * Makes sure that the files are still the ones that other processes see, or opens them again.
+   *
+   * @returns What was wrong, if they were opened again.
+   * @throws If the database itself is gone.
+   */
+  check(): string | undefined;
+  /** Throws if the commit that has just ended may have gone to files that nobody else sees. */
+  confirm(): void;
+  close(): void;
+}
+
+/** Prepares each statement of a database once. */
+export function statementsOf(database: DatabaseSync): Connection["sql"] {
+  const statements = new Map<string, StatementSync>();
+  return (text) => {
+    let statement = statements.get(text);
+    if (statement === undefined) statements.set(text, statement = database.prepare(text));
+    return statement;
+  };
+}
+
+/**
+ * Moves all commits into the main file, and cuts the log to no bytes.
+ *
+ * @returns `false` if another process is reading or writing at this moment.
+ */
+export function emptyLog(database: DatabaseSync): boolean {
+  return database.prepare("PRAGMA wal_checkpoint(TRUNCATE)").get()?.["busy"] === 0;
+}
+
+/** Writes the database anew, from its rows alone. The result is in the log. */
+export function rebuildIfSmall(database: DatabaseSync): void {
+  const query = "SELECT (page_count - freelist_count) * page_size AS bytes " +
+    "FROM pragma_page_count, pragma_freelist_count, pragma_page_size";
+  if (Number(database.prepare(query).get()?.["bytes"]) > MAX_REBUILT_BYTES) return;
+  database.exec("PRAGMA temp_store = MEMORY; VACUUM");
+}

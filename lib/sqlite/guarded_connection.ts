@@ -1,0 +1,151 @@
+/**
+ * A connection that notices when its files are unlocked, replaced or deleted under it.
+ *
+ * SQLite notices none of this. A process loses its POSIX locks on a file when it closes any
+ * descriptor of that file, as a copy of the folder does. The next process that closes the database
+ * then takes itself for the last one and deletes the log, with all that is committed to it later.
+ *
+ * @module
+ */
+
+import { realpathSync, type Stats, statSync } from "node:fs";
+import { DatabaseSync, type StatementSync } from "node:sqlite";
+import { type Connection, emptyLog, statementsOf } from "./connection.ts";
+import { lockProbe } from "./file_locks.ts";
+import { openDatabase } from "./files.ts";
+
+/** Checks a database that was just opened, and puts it into WAL mode. */
+export type SetUp = (database: DatabaseSync) => void;
+
+interface OpenFiles {
+  readonly database: DatabaseSync;
+  /**
+   * Is closed last. The last connection copies its log into the file and deletes the log by name,
+   * which destroys data if the locks were lost. One that only reads cannot do that.
+   */
+  readonly reader: DatabaseSync;
+  readonly sql: Connection["sql"];
+  readonly log: string | undefined;
+  readonly index: string | undefined;
+  readonly isLocked: () => boolean;
+}
+
+/** By inode. SQLite takes its locks again only when all connections of the process have closed. */
+const shared = new Map<string | undefined, GuardedConnection>();
+
+/** Opens or creates a database. All users in this thread share a connection, and each closes it. */
+export function openGuarded(path: string, setUp: SetUp): Connection {
+  return shared.get(inodeOf(statOf(path)))?.share(setUp) ?? new GuardedConnection(path, setUp);
+}
+
+class GuardedConnection implements Connection {
+  readonly #path: string;
+  readonly #inode: string | undefined;
+  readonly #setUp: SetUp;
+  #files: OpenFiles | undefined;
+  #modifiedAt: number | undefined;
+  #users = 1;
+
+  constructor(path: string, setUp: SetUp) {
+    this.#files = openFiles(path, setUp);
+    this.#path = realpathSync(path);
+    this.#setUp = setUp;
+    const file = statOf(path);
+    this.#modifiedAt = file?.mtimeMs;
+    shared.set(this.#inode = inodeOf(file), this);
+  }
+
+  get database(): DatabaseSync {
+    return this.#open().database;
+  }
+
+  sql(text: string): StatementSync {
+    return this.#open().sql(text);
+  }
+
+  share(setUp: SetUp): this {
+    this.check();
+    setUp(this.database);
+    this.#users++;
+    return this;
+  }
+
+  check(): string | undefined {
+    const { mtimeMs } = this.#mainFile();
+    const files = this.#open();
+    const isUntouched = mtimeMs === this.#modifiedAt;
+    const log = inodeOf(statOf(`${this.#path}-wal`));
+    const isSame = log === files.log && inodeOf(statOf(`${this.#path}-shm`)) === files.index;
+    if (isSame && files.isLocked()) {
+      if (isUntouched) return undefined;
+      // Mostly a checkpoint. But if the file was overwritten, cached pages must not mix with it.
+      files.database.exec("PRAGMA shrink_memory");
+      this.#setUp(files.database);
+      this.#modifiedAt = mtimeMs;
+      return undefined;
+    }
+    // A deleted log can still be read here, and fits the file unless somebody has used that since.
+    if (log === undefined && isUntouched) emptyLog(files.database);
+    this.#closeFiles();
+    this.#open();
+    return isSame ? "its locks were lost" : "its log was deleted or replaced";
+  }
+
+  confirm(): void {
+    this.#modifiedAt = this.#mainFile().mtimeMs;
+    if (inodeOf(statOf(`${this.#path}-wal`)) === this.#files?.log) return;
+    throw new Error("Cannot confirm the write: the log was deleted meanwhile");
+  }
+
+  close(): void {
+    if (--this.#users > 0) return;
+    shared.delete(this.#inode);
+    this.#closeFiles();
+  }
+
+  #mainFile(): Stats {
+    const file = statOf(this.#path);
+    if (file !== undefined && inodeOf(file) === this.#inode) return file;
+    throw new Error("Cannot use the database: the file was deleted or replaced");
+  }
+
+  #open(): OpenFiles {
+    if (this.#files !== undefined) return this.#files;
+    if (this.#users === 0) throw new Error("Cannot use the database: it is closed");
+    this.#mainFile();
+    return this.#files = openFiles(this.#path, this.#setUp);
+  }
+
+  #closeFiles(): void {
+    const files = this.#files;
+    this.#files = undefined;
+    files?.database.close();
+    files?.reader.close();
+  }
+}
+
+function openFiles(given: string, setUp: SetUp): OpenFiles {
+  const database = openDatabase(given);
+  let reader: DatabaseSync | undefined;
+  try {
+    setUp(database);
+    const path = realpathSync(given);
+    reader = new DatabaseSync(path, { readOnly: true });
+    for (const one of [database, reader]) one.exec("SELECT count(*) FROM sqlite_schema"); // locks
+    const [log, index] = ["wal", "shm"].map((end) => inodeOf(statOf(`${path}-${end}`)));
+    const isLocked = lockProbe([path, `${path}-shm`]);
+    return { database, reader, sql: statementsOf(database), log, index, isLocked };
+  } catch (error) {
+    database.close();
+    reader?.close();
+    throw error;
+  }
+}
+
+function statOf(path: string): Stats | undefined {
+  return statSync(path, { throwIfNoEntry: false });
+}
+
+function inodeOf(file: Stats | undefined): string | undefined {
+  return file && `${file.dev}:${file.ino}`;
+}

@@ -1,0 +1,183 @@
+/** What happens to the SQLite files of entities while they are open, and what is left in them. */
+
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import * as fs from "node:fs";
+import process from "node:process";
+import { DatabaseSync } from "node:sqlite";
+import { fileURLToPath } from "node:url";
+import { openSqliteStorage } from "../../lib/entity/sqlite/storage.ts";
+import type { EntityStorage, ItemChange } from "../../lib/entity/storage.ts";
+import { randomInteger, seededRandom } from "../../lib/world/random.ts";
+import { silentLogger, systemClock, systemRandom } from "../../mod.ts";
+import { eventually, test } from "../harness.ts";
+import { temporaryFolder } from "../temporary_folder.ts";
+
+const POSIX = { needs: ["POSIX signals"] } as const; // Windows lets nobody touch an open file
+const [LIST, MAP] = ["1".repeat(32), "2".repeat(32)];
+const VISITOR = fileURLToPath(new URL("./sqlite_visitor.ts", import.meta.url));
+
+const bytesOf = (text: string) => new TextEncoder().encode(text);
+const recordOf = (text: string, changes: ItemChange[] = []) => ({
+  bytes: bytesOf(text),
+  dueAt: undefined,
+  changes,
+});
+const put = (collection: string, key: number | string, text: string): ItemChange => (
+  { kind: "put", collection, key, bytes: bytesOf(text) }
+);
+
+async function open(storagePath: string, warnings: string[] = []) {
+  const logger = { ...silentLogger, warn: (text: string) => void warnings.push(text) };
+  const node = { nodeId: "", clock: systemClock, random: systemRandom, logger };
+  const storage = await openSqliteStorage({
+    ...node,
+    name: "Box",
+    storagePath,
+    backendOptions: {},
+  });
+  return Object.assign(storage as Required<EntityStorage>, { [Symbol.dispose]: storage.close });
+}
+
+function revisionSeenOutside(path: string): number {
+  const flags = "Deno" in globalThis ? ["run", "-A", "--no-config"] : [];
+  return Number(spawnSync(process.execPath, [...flags, VISITOR, path]).stdout);
+}
+
+function textIn(folder: string): string {
+  return fs.readdirSync(folder).map((name) => fs.readFileSync(`${folder}/${name}`, "latin1"))
+    .join();
+}
+
+function versionOf(folder: string): unknown {
+  using database = new DatabaseSync(`${folder}/Box.sqlite`);
+  return database.prepare("PRAGMA user_version").get()?.["user_version"];
+}
+
+test("entity sqlite: a file keeps version 1 until it gets an item or loses a key", async () => {
+  const raisers: ((storage: Required<EntityStorage>) => unknown)[] = [
+    (storage) => storage.commit("a", recordOf("x", [put(LIST, 0, "x")]), 1),
+    (storage) => storage.stageItems("b", [put(LIST, 0, "x")]),
+    (storage) => storage.delete("a", 1),
+  ];
+  for (const raise of raisers) {
+    await using folder = await temporaryFolder();
+    using storage = await open(folder.path);
+    await storage.store("a", recordOf("x"), 0);
+    await storage.commit("a", recordOf("refused", [put(LIST, 0, "x")]), 7);
+    await storage.delete("a", 7);
+    await Array.fromAsync(storage.keys(""));
+    await Array.fromAsync(storage.readItems("a", { kind: "entry", collection: MAP, key: "" }, 1));
+    assert.equal(versionOf(folder.path), 1);
+    await raise(storage);
+    assert.equal(versionOf(folder.path), 2);
+  }
+});
+
+test("entity sqlite: a copy of the main file of an idle node has all writes", async () => {
+  await using folder = await temporaryFolder();
+  using storage = await open(`${folder.path}/live`);
+  for (let revision = 0; revision < 5; revision++) {
+    await storage.store("a", recordOf("x"), revision);
+  }
+  await eventually(() => fs.statSync(`${folder.path}/live/Box.sqlite-wal`).size === 0);
+  fs.cpSync(`${folder.path}/live/Box.sqlite`, `${folder.path}/copy/Box.sqlite`);
+  using copy = await open(`${folder.path}/copy`);
+  assert.equal(await copy.revision("a"), 5);
+  assert.equal(copy.id, storage.id);
+  assert.notEqual(copy.place?.disk, storage.place?.disk);
+});
+
+const MISHAPS: Record<string, (path: string) => unknown> = {
+  "the node has read its own files": (path) =>
+    ["", "-shm"].map((end) => fs.readFileSync(path + end)),
+  "the node has read its main file, and a tool has closed it": (path) => {
+    fs.readFileSync(path);
+    revisionSeenOutside(path);
+  },
+  "the log was deleted": (path) => fs.rmSync(`${path}-wal`),
+  "the index of the log was deleted": (path) => fs.rmSync(`${path}-shm`),
+  "the log and its index were deleted": (path) =>
+    ["-wal", "-shm"].map((end) => fs.rmSync(path + end)),
+};
+for (const [what, mishap] of Object.entries(MISHAPS)) {
+  test(`entity sqlite: no write is lost after ${what}`, async () => {
+    await using folder = await temporaryFolder();
+    const path = `${folder.path}/Box.sqlite`;
+    using one = await open(folder.path);
+    using other = await open(folder.path);
+    await one.store("a", recordOf("x"), 0);
+    mishap(path);
+    assert.equal(await one.store("a", recordOf("x"), 1), 2);
+    assert.equal(revisionSeenOutside(path), 2);
+    assert.equal(await other.store("a", recordOf("x"), 2), 3);
+    assert.equal(revisionSeenOutside(path), 3);
+  }, POSIX);
+}
+
+test(
+  "entity sqlite: no write is confirmed while the file is gone or another one",
+  async () => {
+    await using folder = await temporaryFolder();
+    const [path, away] = [`${folder.path}/Box.sqlite`, `${folder.path}/away`];
+    using storage = await open(folder.path);
+    await storage.store("a", recordOf("x"), 0);
+    const refused = { kind: "storage-failed", message: /deleted or replaced while in use/ };
+    fs.renameSync(path, away);
+    await assert.rejects(async () => await storage.store("a", recordOf("x"), 1), refused);
+    fs.copyFileSync(away, path);
+    await assert.rejects(async () => await storage.store("a", recordOf("x"), 1), refused);
+    await assert.rejects(async () => await storage.load("a"), refused);
+    fs.renameSync(away, path);
+    assert.equal(await storage.store("a", recordOf("x"), 1), 2);
+  },
+  POSIX,
+);
+
+test("entity sqlite: a file that is overwritten by another storage is refused", async () => {
+  await using folder = await temporaryFolder();
+  (await open(`${folder.path}/other`)).close();
+  using storage = await open(folder.path);
+  fs.writeFileSync(`${folder.path}/Box.sqlite`, fs.readFileSync(`${folder.path}/other/Box.sqlite`));
+  await assert.rejects(async () => await storage.store("a", recordOf("x"), 0), /replaced/);
+}, POSIX);
+
+test("entity sqlite: a deleted key is in no file when its delete resolves", async () => {
+  await using folder = await temporaryFolder();
+  using storage = await open(folder.path);
+  const items = Array.from({ length: 5_000 }, (_, n) => put(LIST, n, `private ${n}`));
+  const changes = [...items, put(MAP, "private key", "private ".repeat(9_000))];
+  await storage.commit("private name", recordOf("private state", changes), 0);
+  await storage.store("other", recordOf("public"), 0);
+  assert.equal(await storage.delete("private name", 1), true);
+  assert.deepEqual(textIn(folder.path).match(/private|public/g), ["public"]);
+});
+
+test("entity sqlite: what was replaced, trimmed or dropped is in no file", async () => {
+  await using folder = await temporaryFolder();
+  const random = seededRandom(1);
+  const below = (count: number) => randomInteger(random, count);
+  const live = new Map<string, string>();
+  let serial = 0;
+  const textFor = (place: string) => {
+    live.set(place, `<${serial++}>`);
+    return `${live.get(place)}${".".repeat(below(below(9) === 0 ? 6_000 : 300))}`;
+  };
+  {
+    using storage = await open(folder.path);
+    for (let round = 0; round < 40; round++) {
+      await Promise.all(Array.from({ length: 100 }, (_, key) => {
+        const entry = `${below(20)}`;
+        const changes = [put(LIST, round, textFor(`${key} ${round}`))];
+        if (round % 7 === 6) {
+          changes.push({ kind: "trim", collection: LIST, from: 0, to: round - 2 });
+          for (let index = 0; index < round - 2; index++) live.delete(`${key} ${index}`);
+        }
+        changes.push(put(MAP, entry, textFor(`${key} map ${entry}`)));
+        return storage.commit(`${key}`, recordOf(textFor(`${key}`), changes), round);
+      }));
+    }
+  }
+  const kept = new Set(live.values());
+  assert.deepEqual(textIn(folder.path).match(/<\d+>(?=\.)/g)!.filter((one) => !kept.has(one)), []);
+});
