@@ -69,6 +69,13 @@ export { queue, topic } from "./lib/system/global_services.ts";
 
 // One actor per key, with stored state.
 export { entity } from "./lib/entity/entity.ts";
+export {
+  type StoredList,
+  storedList,
+  type StoredMap,
+  storedMap,
+  type StoredMapRange,
+} from "./lib/entity/stored_collections.ts";
 export type {
   Entities,
   Entity,

@@ -253,6 +253,10 @@ class MessageContext implements CellContext {
     return this.#entity.save();
   }
 
+  delete(): void {
+    this.#entity.delete();
+  }
+
   get #entity(): EntityScope {
     const { entity } = this.#cell;
     if (entity !== undefined) return entity;

@@ -102,6 +102,14 @@ export interface EntityContext {
    * @throws {PulsingRuntimeError} Kind `"not-owner"`: another instance has replaced this one.
    */
   save(): Promise<void>;
+  /**
+   * Deletes the entity, with its state, collections and timers, when the running call has succeeded.
+   *
+   * The instance then ends with its streams, and the next call starts afresh.
+   *
+   * @throws {PulsingRuntimeError} Kind `"unsupported"`: in `onStart`, or the backend or a host is too old.
+   */
+  delete(): void;
 }
 
 /** Holds back the messages of an entity until the changes before them are stored. */
@@ -121,4 +129,6 @@ export interface EntityScope extends EntityContext {
   warn(message: string, fields?: LogFields): void;
   /** Replaces the engine's error about a frozen state with one that says what to do. */
   explain(error: unknown): unknown;
+  /** Makes a stored list or map; `undefined` once the constructor has returned. */
+  makeCollection(kind: "list" | "map"): object | undefined;
 }

@@ -9,7 +9,8 @@ import type { ActorHooks } from "./actor_interfaces.ts";
 import { hasHook } from "./classes/methods.ts";
 
 const MAX_ENTRIES = 32;
-const MAX_TEXT = 256;
+/** The length of a name or a value. */
+export const MAX_TEXT = 256;
 
 /** Strings by name. */
 export type Metadata = Record<string, string>;

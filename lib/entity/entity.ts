@@ -8,8 +8,8 @@
  */
 
 import { ActorRef } from "../actor/actor_ref.ts";
-import { CHANGES, methodsOf } from "../actor/classes/methods.ts";
-import { type AnyProxy, typedProxy } from "../actor/classes/proxy.ts";
+import { CHANGES, DELETE, methodsOf } from "../actor/classes/methods.ts";
+import { type AnyProxy, type MethodName, typedProxy } from "../actor/classes/proxy.ts";
 import { captureSender, currentEnvelope } from "../actor/current_call.ts";
 import type { EntityKey } from "../actor/entity_context.ts";
 import { PulsingRuntimeError } from "../errors.ts";
@@ -20,6 +20,7 @@ import {
   checkOptions,
   duration,
   integer,
+  list,
   nonEmptyText,
   number,
   object,
@@ -61,6 +62,7 @@ const OPTIONS = {
   maxCallMs: withDefault(positive, Infinity),
   staleReadMs: withDefault(duration, 0),
   version: withDefault(integer(0), 1),
+  readOnly: withDefault(list, []),
   storagePath: nonEmptyText,
   migrate: callback,
   system: anything,
@@ -102,7 +104,7 @@ let waitingCalls = 0;
  */
 export function entity<C extends EntityClass>(
   cls: C,
-  options?: EntityOptions<StateOf<InstanceType<NoInfer<C>>>>,
+  options?: EntityOptions<StateOf<InstanceType<NoInfer<C>>>, MethodName<InstanceType<NoInfer<C>>>>,
 ): Entity<C>;
 /** Reaches the entities that other nodes run, through proxies that accept any method name. */
 export function entity(name: string): Entities<AnyProxy>;
@@ -184,7 +186,14 @@ function define(cls: EntityClass, options: EntityOptions): EntityDefinition {
   const read = readOptions(`entity "${cls.name}"`, options, OPTIONS);
   const methods = new Map(methodsOf(cls));
   methods.delete("onIdle");
+  for (const name of read.readOnly) {
+    if (methods.has(name)) continue;
+    throw new TypeError(
+      `Cannot set option "readOnly" of "${cls.name}": "${String(name)}" is no public method`,
+    );
+  }
   methods.set(CHANGES, { name: CHANGES, body: () => {}, form: "stream" });
+  methods.set(DELETE, { name: DELETE, body: () => {}, form: "async" });
   const definition = { name: cls.name, ...read, cls, methods, isNamed: options.name !== undefined };
   checkClassName(definition.name);
   if (read.system !== undefined) hostOf(read.system);

@@ -31,9 +31,10 @@ export type StateOf<T> = T extends { readonly state: infer S } ? S : undefined;
  * The options of all entities of a class. Give every node the same ones.
  *
  * @typeParam State The type of the field `state`.
+ * @typeParam Method The names of the methods.
  * @category Entities
  */
-export interface EntityOptions<State = unknown> {
+export interface EntityOptions<State = unknown, Method extends string = string> {
   /**
    * The name of the class in the cluster and in the storage: up to 64 of `A-Z a-z 0-9 _ -`.
    *
@@ -91,6 +92,14 @@ export interface EntityOptions<State = unknown> {
    */
   readonly staleReadMs?: number;
   /**
+   * The methods and streams that do not wait for the running call, nor for the calls behind it.
+   *
+   * They see what is stored, and a change throws.
+   *
+   * @default none
+   */
+  readonly readOnly?: readonly Method[];
+  /**
    * The version of the state's shape. Only the nodes with the highest version get keys.
    *
    * @default 1
@@ -145,6 +154,12 @@ export type EntityProxy<T> =
      * A slow reader skips states. The stream follows the entity, and does not keep it awake.
      */
     $changes(): StreamCall<StateOf<T>>;
+    /**
+     * Deletes the state, the collections and the timers, after the calls that were sent before.
+     *
+     * The next call starts afresh. An entity that sleeps runs no hook, and its record may be damaged.
+     */
+    $delete(): Promise<void>;
   };
 
 /**

@@ -5,7 +5,7 @@
  */
 
 import type { ActorTarget } from "../actor/actor_ref.ts";
-import type { Metadata } from "../actor/metadata.ts";
+import { MAX_TEXT, type Metadata } from "../actor/metadata.ts";
 import { isPulsingError, PulsingRuntimeError } from "../errors.ts";
 import type { ServiceHost } from "../system/services/service_host.ts";
 import { Backoff } from "../world/backoff.ts";
@@ -22,6 +22,8 @@ export interface KnownHost extends Host {
   readonly target: ActorTarget;
   /** The highest format of records that it can read. */
   readonly format: number;
+  /** Its read-only methods, as far as its metadata has room for them. */
+  readonly readOnly: readonly string[];
 }
 
 /** Knows the owner of each key. */
@@ -141,8 +143,14 @@ export function searchPauses(): Backoff {
   return new Backoff(FIRST_PAUSE_MS, LAST_PAUSE_MS);
 }
 
+/** The names of read-only methods for the metadata of a host, whose texts are short. */
+export function readOnlyText(names: readonly string[]): string {
+  const text = `${names.filter((name) => !name.includes(" ")).join(" ")} `;
+  return text.slice(0, Math.max(0, text.lastIndexOf(" ", MAX_TEXT)));
+}
+
 function knownHost(target: ActorTarget, metadata: Metadata): KnownHost {
-  const { backend, storage, version, since, format } = metadata;
+  const { backend, storage, version, since, format, readOnly } = metadata;
   const { nodeId } = target;
   return {
     nodeId,
@@ -152,6 +160,7 @@ function knownHost(target: ActorTarget, metadata: Metadata): KnownHost {
     storage: `${backend} ${storage}`,
     since: Number(since) || 0,
     format: Number(format) || 1,
+    readOnly: readOnly ? readOnly.split(" ") : [],
   };
 }
 

@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { MovedRecord } from "./protocol.ts";
+import type { MovedItem, MovedRecord } from "./protocol.ts";
 import { compareUtf8, SortedKeys } from "./sorted_keys.ts";
 import type {
   DueEntity,
@@ -41,7 +41,7 @@ export class MemoryStorage implements EntityStorage {
   store(key: string, { bytes, dueAt }: EntityRecord, expected: number): number | undefined {
     if (this.revision(key) !== expected) return undefined;
     const revision = (expected || this.#floor) + 1;
-    this.adopt({ key, revision, bytes, dueAt });
+    this.#set({ key, revision, bytes, dueAt });
     return revision;
   }
 
@@ -99,13 +99,29 @@ export class MemoryStorage implements EntityStorage {
     return this.#records.keys();
   }
 
-  /** Takes the record of another node. If both have one, that with more writes wins. */
-  adopt(record: MovedRecord): void {
-    const { key, revision, dueAt } = record;
+  hasItems(key: string): boolean {
+    return this.#collections.has(key);
+  }
+
+  /** All items of a key, as the changes that would make them. */
+  *allItems(key: string): Generator<MovedItem> {
+    for (const [collection, { items }] of this.#collections.get(key) ?? []) {
+      for (const [key, bytes] of items) yield { kind: "put", collection, key, bytes };
+    }
+  }
+
+  /**
+   * Takes the record of another node. If both have one, that with more writes wins.
+   *
+   * @param staged Has the items of the record.
+   */
+  adopt(record: MovedRecord, staged?: MemoryStorage): void {
+    const { key, revision } = record;
     if (revision <= this.revision(key)) return;
-    this.#records.set(key, record);
-    if (dueAt === undefined) this.#dueAt.delete(key);
-    else this.#dueAt.set(key, dueAt);
+    const collections = staged && staged.#collections.get(key);
+    this.#set(record);
+    if (collections === undefined) this.#collections.delete(key);
+    else this.#collections.set(key, collections);
   }
 
   /** Forgets a record that another node has adopted. */
@@ -113,6 +129,13 @@ export class MemoryStorage implements EntityStorage {
     this.#records.delete(key);
     this.#dueAt.delete(key);
     this.#collections.delete(key);
+  }
+
+  #set(record: MovedRecord): void {
+    const { key, dueAt } = record;
+    this.#records.set(key, record);
+    if (dueAt === undefined) this.#dueAt.delete(key);
+    else this.#dueAt.set(key, dueAt);
   }
 }
 

@@ -8,12 +8,13 @@
 
 import type { EntityKey } from "../actor/entity_context.ts";
 import type { NodeId } from "../address.ts";
-import type { EntityRecord, StoredEntity } from "./storage.ts";
+import type { EntityRecord, ItemChange, StoredEntity } from "./storage.ts";
 
 /**
  * A method of every entity that does nothing. Like any call, it is refused if it closes a cycle.
  *
- * With an argument, the host answers it instead: see `instance/entity_waits.ts`.
+ * Its argument may name the method whose call it stands for. With an object instead, the host
+ * answers it: see `instance/entity_waits.ts`.
  */
 export const PROBE = "$probe";
 
@@ -40,6 +41,16 @@ export interface HandoverStatus {
 /** A record of the backend `"memory"` on the way to its next owner. */
 export interface MovedRecord extends EntityRecord, StoredEntity {
   readonly key: string;
+}
+
+/** An item of such a record. */
+export type MovedItem = ItemChange & { readonly kind: "put" };
+
+/** Names the items that were sent ahead of some records, with `adoptItems`. */
+export interface Shipment {
+  readonly id: string;
+  /** How many items have been sent under this id. */
+  readonly count: number;
 }
 
 /** What a host has in memory and has done since its start. */

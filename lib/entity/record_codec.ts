@@ -91,6 +91,11 @@ export class RecordCodec {
     }
   }
 
+  /** Like `encode`. Kind `"limit-exceeded"`: the item could not move with its key. */
+  encodeItem(value: unknown): Uint8Array {
+    return this.#movable("item", this.encode(value));
+  }
+
   decode(bytes: Uint8Array): unknown {
     return this.#decoder.decode(bytes, 0, bytes.length);
   }
@@ -99,12 +104,7 @@ export class RecordCodec {
   toRecord(content: RecordContent): EntityRecord {
     const { version, state, timers, ...more } = content;
     const bytes = this.encode({ version, state, timers, ...more }, HEAD_BYTES);
-    if (bytes.length > this.#maxRecordBytes) {
-      throw new PulsingRuntimeError(
-        `Cannot store the state: its ${bytes.length} bytes exceed half of the limit "maxMessageBytes"`,
-        { kind: "limit-exceeded" },
-      );
-    }
+    this.#movable("state", bytes);
     bytes[0] = newFeatureOf(content) === undefined ? 1 : FORMAT;
     new DataView(bytes.buffer).setUint32(1, checksumOf([bytes.subarray(HEAD_BYTES)]));
     return { bytes, dueAt: earliest(timers)?.dueAt };
@@ -127,6 +127,14 @@ export class RecordCodec {
     throw new PulsingRuntimeError(
       `Cannot load the state of ${actor}: it has format ${stored[0]}, update this package`,
       { kind: "not-decodable", actor },
+    );
+  }
+
+  #movable(what: string, bytes: Uint8Array): Uint8Array {
+    if (bytes.length <= this.#maxRecordBytes) return bytes;
+    throw new PulsingRuntimeError(
+      `Cannot store the ${what}: its ${bytes.length} bytes exceed half of the limit "maxMessageBytes"`,
+      { kind: "limit-exceeded" },
     );
   }
 }

@@ -50,6 +50,7 @@ export class Rig implements AsyncDisposable {
   readonly cluster: TestCluster;
   readonly records: MemoryStorage = new MemoryStorage();
   writes = 0;
+  itemsRead = 0;
   /** Runs before each write. */
   beforeStore: () => unknown = () => {};
   /** Runs before each read. */
@@ -118,11 +119,21 @@ export class Rig implements AsyncDisposable {
     return this.run(host.then((ref) => ask(ref.asAny())));
   }
 
+  async *#readItems(key: string, query: pul.ItemQuery): AsyncGenerator<pul.StoredItem> {
+    await this.beforeLoad();
+    for (const item of this.records.readItems(key, query)) yield (this.itemsRead++, item);
+  }
+
   #open(): pul.EntityStorage {
     const { records } = this;
     return {
       load: async (key) => (await this.beforeLoad(), records.load(key)),
       store: async (...write) => (await this.beforeStore(), this.writes++, records.store(...write)),
+      commit: async (
+        ...write
+      ) => (await this.beforeStore(), this.writes++, records.commit(...write)),
+      delete: async (...write) => (await this.beforeStore(), records.delete(...write)),
+      readItems: (key, query) => this.#readItems(key, query),
       due: (until) => records.due(until),
       count: () => records.count(),
       close() {},

@@ -279,12 +279,17 @@ export class ActorCell extends GatedTarget implements ActorTarget, Inbox, Runnab
       if (envelope === undefined) break;
       handled++;
       if (signal !== undefined) this.#handleSignal(signal);
-      else if (envelope.isCancelled) skip(envelope);
-      else if (envelope.observed === undefined) this.#runner.handle(envelope);
-      else envelope.observed.handle(this);
+      else this.handle(envelope);
     }
     this.node.counters.messages += handled;
     return handled;
+  }
+
+  /** Runs a message whose turn has come. */
+  handle(envelope: Envelope): void {
+    if (envelope.isCancelled) skip(envelope);
+    else if (envelope.observed === undefined) this.#runner.handle(envelope);
+    else envelope.observed.handle(this);
   }
 
   /** Schedules a turn if the actor can handle messages. Called whenever that may have changed. */

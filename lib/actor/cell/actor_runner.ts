@@ -71,6 +71,11 @@ export class ActorRunner {
     return running > 0 && (this.isSequential || running >= this.cell.node.limits.runningCalls);
   }
 
+  /** Whether a message could begin that need not wait for the current one. */
+  get hasRoom(): boolean {
+    return !this.#isHeld && this.runningCalls < this.cell.node.limits.runningCalls;
+  }
+
   /** Whether every call so far has ended within its turn, so that a stop has nothing to wait for. */
   get hasOnlySyncCalls(): boolean {
     return this.#running === undefined && !this.isInWorker;

@@ -35,6 +35,9 @@ export const LIST_METHODS = "$methods";
 /** The method name that streams the state of an entity. */
 export const CHANGES = "$changes";
 
+/** The method name that deletes an entity. */
+export const DELETE = "$delete";
+
 /** Names that methods must not have: a proxy with a method `then` would look like a promise. */
 const FORBIDDEN_NAMES: ReadonlySet<string> = new Set(["then"]);
 

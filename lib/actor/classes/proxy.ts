@@ -13,6 +13,7 @@ import { inspectAsString, showAs } from "../inspect_hooks.ts";
 import { type CallOptions, checkCallOptions } from "../calls/call_options.ts";
 import {
   CHANGES,
+  DELETE,
   type MethodForm,
   methodsOf,
   type MethodTable,
@@ -246,6 +247,9 @@ export function anyProxy(ref: ActorRef, options?: CallOptions): AnyProxy {
   const get = (target: ProxyBase, name: string | symbol): unknown => {
     if (ref.target.entityKey !== undefined && name === CHANGES) {
       return () => new StreamCall(ref.target, name, [], options);
+    }
+    if (ref.target.entityKey !== undefined && name === DELETE) {
+      return () => ref.target.ask(name, [], options);
     }
     if (typeof name === "symbol" || name[0] === "$" || BUILT_IN_NAMES.has(name)) {
       const operation: unknown = Reflect.get(target, name, target);

@@ -7,7 +7,7 @@
 import type { ActorOperations } from "../../actor/actor_ref.ts";
 import { checkCallOptions } from "../../actor/calls/call_options.ts";
 import { Envelope } from "../../actor/calls/envelope.ts";
-import { CHANGES } from "../../actor/classes/methods.ts";
+import { CHANGES, DELETE } from "../../actor/classes/methods.ts";
 import { currentEnvelope, runAcrossTurns } from "../../actor/current_call.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
 import type { CallRouter, EntityCall } from "../entity_target.ts";
@@ -68,12 +68,19 @@ export class Router implements CallRouter, LaneRouter {
       this.#codec ??= new RecordCodec(refs);
       return openChanges(this.owners, this.#codec, { key, options, onRefused });
     }
+    if (method === DELETE) this.owners.requireUpgraded("deletes");
     if (options !== undefined) checkCallOptions(options);
     // An argument may become part of the state, and a refused call is sent again as it was made.
     const copy = method !== undefined && isFlatList(payload) ? payload : refs.copy(payload);
+    return this.#laneFor(key, method).ask({ key, method, payload: copy, options, onRefused });
+  }
+
+  /** A read-only call keeps no order. In the lane of its key it would hold up the others in a move. */
+  #laneFor(key: string, method: string | undefined): Lane {
+    if (this.owners.current[0]?.readOnly.includes(method ?? "")) return new Lane(this, key);
     let lane = this.#lanes.get(key);
     if (lane === undefined) this.#lanes.set(key, lane = new Lane(this, key));
-    return lane.ask({ key, method, payload: copy, options, onRefused });
+    return lane;
   }
 
   /** A tell travels as an ask, because only a refusal shows that the key has moved. */

@@ -5,15 +5,37 @@
  */
 
 import type { SpawnCellOptions } from "../../actor/spawn_options.ts";
+import { LocalAsk } from "../../actor/calls/local_ask.ts";
+import { READ_ATTRIBUTE } from "../../actor/classes/methods.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import { labelOf, storageFailed } from "../errors.ts";
 import { type CellSlot, EntityCell, type EntityHome } from "../instance/entity_cell.ts";
+import { revisionOf } from "../instance/record_writer.ts";
 import type { RecordContent } from "../record_codec.ts";
 
 /** A record after it was read. A key that was never stored has revision 0 and no content. */
 export interface Loaded {
   readonly revision: number;
   readonly content: RecordContent | undefined;
+}
+
+/** Asks for the initial state of a key without a record. It runs no `onStart`, which might store. */
+export class InitialStateCall extends LocalAsk {
+  constructor() {
+    super(READ_ATTRIBUTE, ["state"]);
+  }
+}
+
+/** Reads only the revision, so the record may be damaged. */
+export async function loadRevision(
+  { storage, definition }: EntityHome,
+  key: string,
+): Promise<number> {
+  try {
+    return await revisionOf(storage, key);
+  } catch (error) {
+    throw storageFailed("load", labelOf(definition.name, key), error);
+  }
 }
 
 /** @throws {PulsingRuntimeError} The storage fails, or the record is damaged. */
@@ -36,15 +58,18 @@ export async function load(
 /**
  * Runs the constructor, `migrate` and `onStart`. The slot has the cell from the beginning.
  *
+ * @param mode `"bare"` runs only the constructor.
  * @throws Their errors. Kind `"not-decodable"`: the class cannot use the stored version.
  */
 export async function start(
   slot: CellSlot & { cell: EntityCell | undefined },
   { revision, content }: Loaded,
+  mode: "full" | "bare" = "full",
 ): Promise<EntityCell> {
   const { definition, services: { node } } = slot.home;
   if (content !== undefined) checkVersion(slot, content.version);
   let cell: EntityCell;
+  const isBare = mode === "bare";
   const makeBody = () => cell.construct(content);
   const options: SpawnCellOptions = {
     path: undefined,
@@ -55,7 +80,7 @@ export async function start(
     isPublic: false,
     isNeededToStop: true, // the `onStop` of another actor may call it
     makeCell: (actorId) =>
-      slot.cell = cell = new EntityCell(slot, { actorId, makeBody, options, revision }),
+      slot.cell = cell = new EntityCell(slot, { actorId, makeBody, options, revision, isBare }),
   };
   return await node.spawn(makeBody, options) as EntityCell; // `makeCell` has made it
 }

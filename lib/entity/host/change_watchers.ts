@@ -10,16 +10,24 @@ import { PulsingRuntimeError } from "../../errors.ts";
 import { notHere } from "../errors.ts";
 import { mayLackFields } from "../instance/new_fields.ts";
 import { WATCH_MS, type Watched } from "../protocol.ts";
-import { load } from "./activation.ts";
+import { InitialStateCall, load } from "./activation.ts";
 import type { EntityHost } from "./entity_host.ts";
 
 /** The readers of one key. They share one read of the storage for each {@link WATCH_MS}. */
 interface Audience {
-  readonly readers: Set<(watched?: Watched) => void>;
+  readonly readers: Set<Reader>;
   /** The last state that was read or stored here. */
   latest: Watched | undefined;
   freshUntil: number;
+  /** How often the key was deleted, or has gone back to a lower revision. */
+  resets: number;
   reading: Promise<Watched> | undefined;
+}
+
+interface Reader {
+  /** Answers if the key has another revision than the reader has seen. */
+  look(): void;
+  leave(): void;
 }
 
 /** The readers of one host. */
@@ -53,8 +61,18 @@ export class ChangeWatchers {
   onStored(key: string, watched: Watched): void {
     const audience = this.#audiences.get(key);
     if (audience === undefined) return;
+    // Either the answer of the storage was late, or another program has deleted the record.
+    if (watched.revision <= (audience.latest?.revision ?? 0)) return this.onDeleted(key);
     audience.latest = watched;
-    for (const answer of audience.readers) answer(watched);
+    for (const reader of audience.readers) reader.look();
+  }
+
+  onDeleted(key: string): void {
+    const audience = this.#audiences.get(key);
+    if (audience === undefined) return;
+    audience.resets++;
+    audience.freshUntil = -Infinity;
+    for (const reader of audience.readers) reader.look();
   }
 
   /** Sends away the readers of keys that have moved, and forgets keys without readers. */
@@ -62,55 +80,80 @@ export class ChangeWatchers {
     for (const [key, { readers }] of this.#audiences) {
       if (readers.size > 0 && this.#host.owners.isOwn(key)) continue;
       this.#audiences.delete(key);
-      for (const answer of readers) answer();
+      for (const reader of readers) reader.leave();
     }
   }
 
   async #next(key: string, seen: number, signal: AbortSignal): Promise<Watched> {
     const audience = this.#audiences.get(key) ??
-      { readers: new Set(), latest: undefined, freshUntil: -Infinity, reading: undefined };
-    const { promise, resolve, reject } = Promise.withResolvers<Watched | undefined>();
-    const leave = () => resolve(undefined);
-    const timer = this.#host.services.clock.setTimer(leave, WATCH_MS);
+      {
+        readers: new Set(),
+        latest: undefined,
+        freshUntil: -Infinity,
+        resets: 0,
+        reading: undefined,
+      };
+    const { promise, resolve, reject } = Promise.withResolvers<Watched>();
+    const answer = (latest: Watched) => latest.revision !== seen && resolve(latest);
+    const reader = {
+      look: () => void this.#latest(key, audience, seen).then(answer, reject),
+      leave: () => resolve({ revision: seen }),
+    };
+    const timer = this.#host.services.clock.setTimer(reader.leave, WATCH_MS);
     this.#audiences.set(key, audience);
-    audience.readers.add(resolve);
-    signal.addEventListener("abort", leave);
-    this.#latest(key, audience).then((latest) => latest.revision > seen && resolve(latest), reject);
+    audience.readers.add(reader);
+    signal.addEventListener("abort", reader.leave);
+    reader.look();
     try {
-      const watched = await promise;
-      return watched !== undefined && watched.revision > seen ? watched : { revision: seen };
+      return await promise;
     } finally {
       timer.cancel();
-      audience.readers.delete(resolve);
-      signal.removeEventListener("abort", leave);
+      audience.readers.delete(reader);
+      signal.removeEventListener("abort", reader.leave);
     }
   }
 
-  /** Reading again now and then shows what the other side of a partition has stored. */
-  async #latest(key: string, audience: Audience): Promise<Watched> {
-    const now = this.#host.services.clock.now();
-    if (audience.latest !== undefined && now < audience.freshUntil) return audience.latest;
-    audience.reading ??= this.#read(key, audience.latest?.revision ?? 0)
-      .finally(() => audience.reading = undefined);
-    const read = await audience.reading;
-    audience.freshUntil = now + WATCH_MS;
-    const { latest } = audience;
-    return audience.latest = latest !== undefined && latest.revision >= read.revision
-      ? latest
-      : read;
+  /**
+   * Reading again now and then shows what the other side of a partition has stored.
+   *
+   * A revision below `seen` is either old or that of a deleted key. Only a new read can tell.
+   */
+  async #latest(key: string, audience: Audience, seen: number): Promise<Watched> {
+    const cached = () => {
+      const { latest, freshUntil } = audience;
+      const isFresh = this.#host.services.clock.now() < freshUntil;
+      return isFresh && latest !== undefined && latest.revision >= seen ? latest : undefined;
+    };
+    if (cached() === undefined && audience.reading !== undefined) await audience.reading;
+    return cached() ?? await (audience.reading ??= this.#refresh(key, audience)
+      .finally(() => audience.reading = undefined));
   }
 
-  /** Only the first state of a key, and one that needs a migration or new fields, take an instance. */
-  async #read(key: string, known = -1): Promise<Watched> {
+  async #refresh(key: string, audience: Audience): Promise<Watched> {
+    const [{ latest: before, resets }, now] = [audience, this.#host.services.clock.now()];
+    const read = await this.#read(key, audience);
+    if (audience.resets === resets) audience.freshUntil = now + WATCH_MS;
+    const { latest = read } = audience;
+    return audience.latest = latest !== before && latest.revision > read.revision ? latest : read;
+  }
+
+  /** Takes an instance only for a key without a record, a migration, or new fields. */
+  async #read(key: string, audience?: Audience): Promise<Watched> {
     const host = this.#host;
     const { revision, content } = await load(host, key);
     const { version, cls } = host.definition;
     const isCurrent = content?.version === version && !mayLackFields(cls, content);
     if (isCurrent) return { revision, state: content.state };
-    if (revision === known) return { revision };
-    const [slot, call] = [host.slotOf(key), new LocalAsk(READ_ATTRIBUTE, ["state"])];
-    const stored = slot.cell?.state === "running" ? slot.cell.body?.state.stored : undefined;
-    if (stored !== undefined) return { revision, state: stored.state };
+    if (revision === audience?.latest?.revision) return audience.latest;
+    const slot = host.slotOf(key);
+    const { state, isBare, writer, body } = slot.cell ?? {};
+    if (state === "running" && !isBare && writer?.revision === revision && body !== undefined) {
+      return { revision, state: body.state.stored.state };
+    }
+    // An open stream must not bring a deleted entity back.
+    const call = audience !== undefined && revision === 0
+      ? new InitialStateCall()
+      : new LocalAsk(READ_ATTRIBUTE, ["state"]);
     slot.post(call);
     return { revision, state: host.codec.encode(await call.reply) };
   }

@@ -15,9 +15,11 @@ import type { EntityDefinition } from "../entity_types.ts";
 import { type CallAddress, RefusedAddresses } from "../call_address.ts";
 import type { CallRouter } from "../entity_target.ts";
 import { isKeyText } from "../key.ts";
-import { malformedKey, notHere } from "../errors.ts";
+import { labelOf, malformedKey, notHere } from "../errors.ts";
 import type { EntityHome } from "../instance/entity_cell.ts";
 import { answerProbe, type Probed, probeIn } from "../instance/entity_waits.ts";
+import { ListField } from "../instance/list_field.ts";
+import { MapField } from "../instance/map_field.ts";
 import { WriteHolds } from "../instance/write_holds.ts";
 import { MemoryStorage } from "../memory_storage.ts";
 import type { KnownHost, KnownHosts } from "../known_hosts.ts";
@@ -33,6 +35,8 @@ import { ChangeWatchers } from "./change_watchers.ts";
 
 /** The time between two looks for due timers. */
 const TICK_MS = 1_000;
+/** A state above this size gets a warning, since each change writes all of it. */
+const LARGE_STATE_BYTES = 262_144;
 
 /** The router of the same class on the same node. */
 export type HostRouter = CallRouter & { readonly owners: KnownHosts };
@@ -59,6 +63,7 @@ export class EntityHost implements EntityHome {
   readonly #warnings: RateLimitedWarnings;
   readonly #refused = new RefusedAddresses();
   #seenOwners: readonly KnownHost[] = [];
+  #hasLargeState = false;
   #tick: Timer | undefined = undefined;
 
   constructor(
@@ -153,6 +158,20 @@ export class EntityHost implements EntityHome {
     this.awake.resize(slot, state.length);
     this.#alarms.update(slot.key, earliest(timers)?.dueAt);
     this.watchers.onStored(slot.key, { revision, state });
+    if (state.length <= LARGE_STATE_BYTES || this.#hasLargeState) return;
+    this.#hasLargeState = true;
+    const fields = { actor: labelOf(this.definition.name, slot.key), bytes: state.length };
+    this.warn(
+      "a state has passed 256 KiB, and each change writes all of it: keep what grows in " +
+        "storedList() or storedMap()",
+      fields,
+    );
+  }
+
+  onDeleted(key: string): void {
+    this.counts.writes++;
+    this.#alarms.update(key, undefined);
+    this.watchers.onDeleted(key);
   }
 
   warn(message: string, fields: LogFields): void {
@@ -203,6 +222,11 @@ export class EntityHost implements EntityHome {
   #checkFields(instance: object): void {
     const fields = Object.keys(instance);
     if ("state" in instance || fields.length === 0 || this.definition.backend === "memory") return;
+    if (
+      Object.values(instance).some((one) => one instanceof ListField || one instanceof MapField)
+    ) {
+      return;
+    }
     this.warn('the class has no field "state", and its other fields are not stored', { fields });
   }
 
@@ -211,6 +235,7 @@ export class EntityHost implements EntityHome {
     this.#tick = clock.setTimer(() => this.#onTick(), TICK_MS);
     void this.#alarms.scan();
     this.watchers.sweep();
+    this.mover?.sweep();
     for (const slot of this.slots.values()) slot.check();
     const { current } = this.owners;
     if (this.isLeaving || current.some((owner) => owner.nodeId === nodeId)) return;

@@ -17,12 +17,15 @@ import { runtimeActor } from "../../system/services/runtime_actor_marks.ts";
 import { takeAddress } from "../call_address.ts";
 import { malformedKey } from "../errors.ts";
 import { isKeyText, keyText } from "../key.ts";
+import { readOnlyText } from "../known_hosts.ts";
 import type {
   HandoverStatus,
   HostCounters,
   HostStats,
   InspectedEntity,
+  MovedItem,
   MovedRecord,
+  Shipment,
   Watched,
 } from "../protocol.ts";
 import { FORMAT } from "../record_codec.ts";
@@ -87,9 +90,9 @@ class HostActor {
   }
 
   metadata(): Metadata {
-    const { definition: { version }, storage: { id = "" } } = this.#host;
+    const { definition: { version, readOnly }, storage: { id = "" } } = this.#host;
     const numbers = { version: `${version}`, since: `${this.#since}`, format: `${FORMAT}` };
-    return { backend: this.#backend, storage: id, ...numbers };
+    return { backend: this.#backend, storage: id, readOnly: readOnlyText(readOnly), ...numbers };
   }
 
   get counters(): HostCounters {
@@ -137,19 +140,36 @@ class HostActor {
   handover(): HandoverStatus {
     const { owners, slots, mover } = this.#host;
     this.#host.followOwners();
-    const busy = [...slots.keys().filter((key) => !owners.isOwn(key)).take(MAX_BUSY_KEYS)];
+    const kept = [...slots.keys(), ...mover?.withheld ?? []];
+    const busy = kept.filter((key) => !owners.isOwn(key)).slice(0, MAX_BUSY_KEYS);
     const hasMore = busy.length === MAX_BUSY_KEYS || mover?.moving !== undefined;
     return { owners: owners.current.map(({ nodeId }) => nodeId), busy, hasMore };
   }
 
-  adopt(records: readonly MovedRecord[], sender: "leaving" | "staying"): boolean {
+  adopt(records: readonly MovedRecord[], sender: "leaving" | "staying", items?: Shipment): boolean {
     if (Array.isArray(records) && records.every(isMovedRecord)) {
-      return this.#host.mover?.adopt(records, sender) ?? false;
+      return this.#host.mover?.adopt(records, sender, items) ?? false;
     }
-    throw new PulsingRuntimeError("Cannot adopt the records: they are malformed", {
-      kind: "invalid-message",
-    });
+    throw malformed("records");
   }
+
+  /** @param items Each with the key of its entity. */
+  adoptItems(shipment: string, items: readonly (readonly [string, MovedItem])[]): boolean {
+    if (!Array.isArray(items) || !items.every(isKeyAndItem)) throw malformed("items");
+    return this.#host.mover?.adoptItems(`${shipment}`, items) ?? false;
+  }
+}
+
+function malformed(what: string): PulsingRuntimeError {
+  return new PulsingRuntimeError(`Cannot adopt the ${what}: they are malformed`, {
+    kind: "invalid-message",
+  });
+}
+
+function isKeyAndItem(pair: readonly [string?, Partial<MovedItem>?] | null): boolean {
+  const { kind, collection, key, bytes } = pair?.[1] ?? {};
+  return typeof pair?.[0] === "string" && kind === "put" && typeof collection === "string" &&
+    (typeof key === "string" || Number.isSafeInteger(key)) && bytes instanceof Uint8Array;
 }
 
 function isMovedRecord(record: Partial<MovedRecord> | null): boolean {

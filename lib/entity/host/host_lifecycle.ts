@@ -147,7 +147,7 @@ function isSameHost(one: EntityDefinition, other: EntityDefinition): boolean {
     a === b || (Array.isArray(a) && Array.isArray(b) && a.length === b.length &&
       a.every((item, index) => item === b[index]));
   return one.backend === other.backend && one.storagePath === other.storagePath &&
-    one.version === other.version &&
+    one.version === other.version && isSame(one.readOnly, other.readOnly) &&
     options.every((name) => isSame(one.backendOptions[name], other.backendOptions[name]));
 }
 

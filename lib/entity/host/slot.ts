@@ -12,17 +12,16 @@ import type { Callee } from "../../actor/call_observer.ts";
 import { breakCycle } from "../../actor/calls/ask_cycle.ts";
 import type { Envelope } from "../../actor/calls/envelope.ts";
 import type { Runnable } from "../../actor/cell/dispatcher.ts";
+import { DELETE } from "../../actor/classes/methods.ts";
 import { mailboxFull } from "../../actor/mailbox.ts";
 import { asError, isPulsingError, type PulsingRuntimeError } from "../../errors.ts";
-import type { Timer } from "../../world/clock.ts";
 import { labelOf } from "../errors.ts";
 import type { CellSlot, EntityCell } from "../instance/entity_cell.ts";
+import { TimerCall } from "../instance/timer_run.ts";
 import type { RecordContent } from "../record_codec.ts";
-import { load, start } from "./activation.ts";
+import { InitialStateCall, load, loadRevision, start } from "./activation.ts";
 import type { EntityHost } from "./entity_host.ts";
-
-/** How long the open streams of an entity go on after its key has moved. */
-const STREAM_GRACE_MS = 30_000;
+import { Grace } from "./grace.ts";
 
 /** Exists while its key has calls or an instance. A sleeping entity has none. */
 export class Slot implements CellSlot, Runnable {
@@ -36,8 +35,8 @@ export class Slot implements CellSlot, Runnable {
   #isPending = false;
   /** Whether the instance is to end as soon as its call has. */
   #isRetiring = false;
-  /** The instances that have only their streams left. */
-  #graces: Map<EntityCell, Timer> | undefined = undefined;
+  /** The instances that have only streams and read-only calls left. */
+  #graces: Map<EntityCell, Grace> | undefined = undefined;
   #settled: PromiseWithResolvers<void> | undefined = undefined;
 
   constructor(home: EntityHost, key: string) {
@@ -60,7 +59,9 @@ export class Slot implements CellSlot, Runnable {
       this.home.refuse(envelope, error);
       return error;
     }
-    if (envelope.wantsReply && cell?.isSequential) breakCycle(envelope, cell);
+    const mayWait = cell?.isSequential &&
+      !(cell.state === "running" && cell.reads?.takes(envelope));
+    if (envelope.wantsReply && mayWait) breakCycle(envelope, cell);
     this.#waiting.push(envelope);
     this.#schedule();
     return undefined;
@@ -98,6 +99,7 @@ export class Slot implements CellSlot, Runnable {
   renew(): void {
     this.requeue(this.cell?.takeQueued() ?? []);
     this.#isRetiring = this.cell !== undefined;
+    this.cell?.onMoved();
     this.#schedule();
   }
 
@@ -108,13 +110,12 @@ export class Slot implements CellSlot, Runnable {
     void this.cell.stop("stopped");
   }
 
-  /** Ends an instance that was replaced and has only streams, for which no call would do that. */
+  /** Ends an instance that was replaced and has only readers, for which no call would do that. */
   check(): void {
     const { cell } = this;
     cell?.entity.tick();
     if (this.#isRetiring) return this.#schedule();
-    if (cell?.state !== "running" || cell.runner.openStreams === 0 || this.#isPending) return;
-    this.#confirm(cell);
+    if (cell?.state === "running" && readersOf(cell) > 0 && !this.#isPending) this.#confirm(cell);
   }
 
   requeue(envelopes: readonly Envelope[]): void {
@@ -123,6 +124,10 @@ export class Slot implements CellSlot, Runnable {
 
   onStored(content: RecordContent, revision: number): void {
     this.home.onStored(this, content, revision);
+  }
+
+  onDeleted(): void {
+    this.home.onDeleted(this.key);
   }
 
   onFailure(error: Error): void {
@@ -138,7 +143,8 @@ export class Slot implements CellSlot, Runnable {
   }
 
   onEnd(cell: EntityCell): void {
-    this.#graces?.get(cell)?.cancel();
+    this.#graces?.get(cell)?.end();
+    this.#graces?.delete(cell);
     if (cell !== this.cell) return;
     this.cell = undefined;
     this.#isRetiring = false;
@@ -165,9 +171,11 @@ export class Slot implements CellSlot, Runnable {
     const { home, key } = this;
     try {
       if (!await home.handover.untilFree(key)) return home.turnAway(this.#takeAll());
-      const last = this.#waiting.at(-1);
+      const [first, last] = [this.#waiting[0], this.#waiting.at(-1)];
+      if (first !== undefined && isErrand(first)) return await this.#runErrand(first);
       const loaded = await load(home, key);
       if (!home.owners.isOwn(key) || !home.handover.isFree(key)) return;
+      if (loaded.revision === 0 && this.#dropTimerCalls()) return;
       const cell = await start(this, loaded);
       if (cell !== this.cell || cell.state !== "running") throw cell.stoppedError();
       home.onAwake(this);
@@ -177,8 +185,32 @@ export class Slot implements CellSlot, Runnable {
       const mayRetry = isOwnConflict(error, this.#label) || home.services.node.isClosed;
       if (mayRetry) return home.turnAway(this.#takeAll());
       home.warn("an entity cannot wake", { actor: this.#label, error });
+      // A delete is how one gets rid of an entity that cannot wake.
+      const deletes = this.#waiting.findIndex(({ method }, at) => at > 0 && method === DELETE);
+      const kept = deletes < 0 ? [] : this.#waiting.splice(deletes);
       this.#failAll(error);
+      this.requeue(kept);
     }
+  }
+
+  /** A timer of a deleted entity must not wake it, since `onStart` might bring it back. */
+  #dropTimerCalls(): boolean {
+    const calls = this.#takeAll();
+    for (const call of calls) {
+      if (!(call instanceof TimerCall)) this.#waiting.push(call);
+      else call.succeed(undefined), call.done();
+    }
+    return this.#waiting.length < calls.length;
+  }
+
+  /** The call still goes through an instance, so that interceptors and traces see it. */
+  async #runErrand(errand: Envelope): Promise<void> {
+    const { home, key } = this;
+    const revision = errand.method === DELETE ? await loadRevision(home, key) : 0;
+    if (!home.owners.isOwn(key) || !home.handover.isFree(key)) return;
+    const cell = await start(this, { revision, content: undefined }, "bare");
+    this.#deliver(cell, errand);
+    this.#isRetiring = cell === this.cell;
   }
 
   #confirm(cell: EntityCell): void {
@@ -204,15 +236,15 @@ export class Slot implements CellSlot, Runnable {
     this.home.awake.touch(this);
   }
 
-  /** Streams only read, so they need not keep the next owner waiting. */
+  /** Streams and read-only calls need not keep the next owner waiting. */
   #endWhenDone(cell: EntityCell): void {
-    const { runningCalls, openStreams } = cell.runner;
-    if (cell.state !== "running" || runningCalls > openStreams) return;
+    const readers = readersOf(cell);
+    if (cell.state !== "running" || cell.inFlight > readers || cell.isSequential) return;
     const stop = () => void cell.stop(this.#stopReason);
-    if (openStreams === 0) return stop();
+    if (readers === 0) return stop();
     cell.writer.close();
     this.onEnd(cell);
-    (this.#graces ??= new Map()).set(cell, cell.node.clock.setTimer(stop, STREAM_GRACE_MS));
+    (this.#graces ??= new Map()).set(cell, cell.grace = new Grace(this.home, cell, stop));
   }
 
   /** Only an error of the storage says that nothing ran. Others come from the user's code. */
@@ -251,6 +283,15 @@ export class Slot implements CellSlot, Runnable {
   get #label(): string {
     return labelOf(this.home.definition.name, this.key);
   }
+}
+
+/** Whether a call needs neither the stored state nor the hooks. */
+function isErrand(envelope: Envelope): boolean {
+  return envelope.method === DELETE || envelope instanceof InitialStateCall;
+}
+
+function readersOf({ runner, reads }: EntityCell): number {
+  return runner.openStreams + (reads?.running ?? 0);
 }
 
 function isOwnConflict(error: Error, label: string): boolean {

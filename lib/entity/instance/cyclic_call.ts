@@ -46,10 +46,10 @@ export class CyclicCall {
   }
 
   /** Returns the promise for the caller. */
-  observe(reply: Promise<unknown>): Promise<unknown> {
+  observe(reply: Promise<unknown>, method: string | undefined): Promise<unknown> {
     const observed = ObservedPromise.of(reply);
     observed.whenAwaited(() => {
-      runAcrossTurns(this.#from, () => withoutGate(() => this.#target.ask(PROBE, [])))
+      runAcrossTurns(this.#from, () => withoutGate(() => this.#target.ask(PROBE, [method])))
         .catch((error) => isPulsingError(error, "call-cycle") && this.#cycle.abort(error));
     });
     return observed;

@@ -8,7 +8,7 @@ import type { ActorHooks } from "../../actor/actor_interfaces.ts";
 import type { Envelope } from "../../actor/calls/envelope.ts";
 import { LocalAsk } from "../../actor/calls/local_ask.ts";
 import { type ActorBody, ClassBody } from "../../actor/cell/actor_body.ts";
-import { LIST_METHODS, type Method, methodsOf } from "../../actor/classes/methods.ts";
+import { DELETE, LIST_METHODS, type Method, methodsOf } from "../../actor/classes/methods.ts";
 import type { CellContext } from "../../actor/context.ts";
 import { currentEnvelope } from "../../actor/current_call.ts";
 import type { TerminationReason } from "../../actor/termination_notice.ts";
@@ -78,6 +78,9 @@ export class EntityBody implements ActorBody, TurnEnd {
       return TIMER;
     }
     if (envelope.method === PROBE) return NOTHING;
+    if (envelope.method === DELETE) {
+      return { name: DELETE, body: () => this.#cell.entity.delete(), form: "plain" };
+    }
     const method = this.#methods.lookup(envelope);
     if (method.name === LIST_METHODS) return { ...method, body: this.#methodNames.bind(this) };
     if (method.name !== "onIdle") return method;
@@ -91,6 +94,11 @@ export class EntityBody implements ActorBody, TurnEnd {
     if (method.form === "stream") {
       this.state.addStream(envelope);
       return this.#methods.run(method, envelope);
+    }
+    const { reads } = this.#cell;
+    if (method !== TIMER && reads?.takes(envelope)) {
+      this.state.addStream(envelope);
+      return reads.run(envelope, () => this.#methods.run(method, envelope));
     }
     this.#exclusive = envelope;
     if (envelope instanceof TimerCall) return this.#runTimer(envelope);
@@ -227,7 +235,7 @@ export class EntityBody implements ActorBody, TurnEnd {
   }
 
   #hook<A extends unknown[]>(hook: ((...args: A) => unknown) | undefined, ...args: A): unknown {
-    if (typeof hook !== "function") return undefined;
+    if (typeof hook !== "function" || this.#cell.isBare) return undefined;
     const { writer, runner } = this.#cell;
     const body = () => hook.apply(this.#instance, args);
     if (!writer.isOpen) return body(); // it can still release what the instance holds

@@ -19,10 +19,13 @@ import type { KnownHosts } from "../known_hosts.ts";
 import type { RecordCodec, RecordContent } from "../record_codec.ts";
 import type { EntityStorage } from "../storage.ts";
 import { EntityBody } from "./entity_body.ts";
+import type { ChangeSet } from "./change_set.ts";
+import type { CollectionField } from "./collection_field.ts";
+import { ReadOnlyCalls } from "./read_only_calls.ts";
 import { RecordWriter } from "./record_writer.ts";
 import { InstanceContext } from "./instance_context.ts";
 import { noteFields } from "./new_fields.ts";
-import { WorkingState } from "./working_state.ts";
+import { type StateStore, WorkingState } from "./working_state.ts";
 import type { WriteHolds } from "./write_holds.ts";
 import { LocalAsk } from "../../actor/calls/local_ask.ts";
 
@@ -46,6 +49,7 @@ export interface CellSlot {
   /** Takes back messages that the cell will not handle. They go to the next instance. */
   requeue(envelopes: readonly Envelope[]): void;
   onStored(content: RecordContent, revision: number): void;
+  onDeleted(): void;
   onFailure(error: Error): void;
   /** A call or a stream may have ended. */
   onProgress(cell: EntityCell): void;
@@ -61,25 +65,39 @@ export class EntityCell extends ActorCell {
   body: EntityBody | undefined = undefined;
   /** Whether it stops because it was not used. */
   isIdling = false;
+  /** Whether it is made for one errand, without the stored state and without hooks. */
+  readonly isBare: boolean;
+  /** Whether its key belongs to another node now. */
+  hasMoved = false;
+  /** Reads in place of the writer, once the next owner may write. */
+  grace: Pick<RecordWriter, "read"> | undefined = undefined;
+  /** The collections that the running constructor has made. */
+  unnamed: Map<object, CollectionField> | undefined = undefined;
+  /** Called after each write, and when the key moves or the instance stops. */
+  followers: Set<(changes?: ChangeSet) => void> | undefined = undefined;
+  readonly reads: ReadOnlyCalls | undefined;
   readonly #slot: CellSlot;
   #scope: InstanceContext | undefined = undefined;
 
   constructor(
     slot: CellSlot,
-    { actorId, makeBody, options, revision }: {
+    { actorId, makeBody, options, revision, isBare }: {
       actorId: ActorId;
       makeBody: () => EntityBody;
       options: CellOptions;
       revision: number;
+      isBare: boolean;
     },
   ) {
     const { home, key } = slot;
-    const { storage, services: { node }, definition: { name, staleReadMs } } = home;
+    const { storage, services: { node }, definition: { name, staleReadMs, readOnly } } = home;
     super(node, actorId, makeBody, options);
     enableGates();
     this.#slot = slot;
     this.home = home;
     this.key = key;
+    this.isBare = isBare;
+    this.reads = readOnly.length > 0 ? new ReadOnlyCalls(this, readOnly) : undefined;
     const access = { storage, clock: node.clock, staleReadMs, key, label: labelOf(name, key) };
     this.writer = new RecordWriter({
       ...access,
@@ -94,9 +112,27 @@ export class EntityCell extends ActorCell {
     const { codec, owners, definition: { cls, version } } = this.home;
     const instance = runAcrossTurns(this.runner.hookEnvelope, () => new cls());
     noteFields(cls, Reflect.get(instance, "state"));
-    const onStored = this.#slot.onStored.bind(this.#slot);
-    const requireUpgraded = (feature: string) => owners.requireUpgraded(feature);
-    const store = { codec, version, writer: this.writer, requireUpgraded, onStored };
+    for (const [collection, field] of this.unnamed ?? []) {
+      const names = Object.keys(instance).filter((name) =>
+        Reflect.get(instance, name) === collection
+      );
+      field.bind(names, loaded?.collections);
+    }
+    this.unnamed = undefined;
+    const store: StateStore = {
+      codec,
+      version,
+      writer: this.writer,
+      requireUpgraded: (feature) => owners.requireUpgraded(feature),
+      onStored: (content, revision, changes) => {
+        this.#slot.onStored(content, revision);
+        this.followers?.forEach((follower) => follower(changes));
+      },
+      delete: () => {
+        this.writer.delete(() => this.#slot.onDeleted());
+        void this.stop("stopped");
+      },
+    };
     return this.body = new EntityBody(this, instance, new WorkingState(instance, store, loaded));
   }
 
@@ -112,6 +148,18 @@ export class EntityCell extends ActorCell {
     return false;
   }
 
+  override get mailboxLength(): number {
+    return super.mailboxLength + (this.reads?.queue.length ?? 0);
+  }
+
+  override get inFlight(): number {
+    return super.inFlight + (this.reads?.queue.length ?? 0);
+  }
+
+  override takeQueued(): readonly Envelope[] {
+    return [...this.reads?.queue.drain() ?? [], ...super.takeQueued()];
+  }
+
   /** A stream, or a method that has returned, can call its own entity without a cycle. */
   override isHandling(serial: number): boolean {
     return this.body?.transactions.running?.serial === serial;
@@ -123,20 +171,30 @@ export class EntityCell extends ActorCell {
 
   /** Takes a message that arrived before the storage last confirmed this instance. */
   deliver(envelope: Envelope): void {
+    if (this.reads?.takes(envelope)) return this.reads.post(envelope);
     const reply = envelope instanceof LocalAsk ? envelope.reply : undefined;
     super.post(envelope);
     // The check for a cycle may derive a promise for the sender, who got one at the slot already.
     if (envelope instanceof LocalAsk && envelope.reply !== reply) envelope.reply.catch(() => {});
   }
 
+  /** Ends `follow`, whose reader should go to the next owner. */
+  onMoved(): void {
+    this.hasMoved = true;
+    this.followers?.forEach((follower) => follower());
+  }
+
   override wake(): void {
     super.wake();
+    this.reads?.wake();
     this.#slot.onProgress(this);
   }
 
   override enter(state: "restarting" | "stopping"): void {
     this.#slot.requeue(this.takeQueued());
     super.enter(state);
+    if (!this.writer.isOpen && this.reads?.running) this.reads.failRunning(this.stoppedError());
+    this.followers?.forEach((follower) => follower());
   }
 
   override end(cause?: Error): void {

@@ -175,6 +175,7 @@ export async function answerProbe(envelope: Envelope, probe: Probe, at: Probed):
 }
 
 function cycleOf(probe: Probe, { definition, key, cell }: Probed): Cycle | Promise<Cycle> {
+  if (definition.readOnly.includes(probe.method ?? "")) return undefined; // it waits for nobody
   const waits = cell?.entity.waits;
   const isFirst = probe.id.startsWith(`${probe.actorId} `);
   if (waits?.isRunning(probe) ? isFirst : probe.rank > probe.originRank) return undefined;

@@ -62,7 +62,7 @@ export class Gate implements OutputGate {
       return this.#cell.entity.waits.ask({ target, method, from }, options, send);
     }
     const reply = send(options);
-    const observed = back.observe(reply);
+    const observed = back.observe(reply, method);
     reply.catch(() => this.#writer.isOpen || void observed.catch(() => {})); // as in `pass`
     return observed;
   }

@@ -25,8 +25,12 @@ import {
 } from "../timer_schedule.ts";
 import { explainChange } from "./frozen_state.ts";
 import { EntityWaits } from "./entity_waits.ts";
+import { assertMethods } from "../storage_methods.ts";
+import { CollectionField } from "./collection_field.ts";
 import type { EntityCell } from "./entity_cell.ts";
 import { Gate } from "./gate.ts";
+import { ListField } from "./list_field.ts";
+import { MapField } from "./map_field.ts";
 import type { WorkingState } from "./working_state.ts";
 import { ActorRef } from "../../actor/actor_ref.ts";
 import { EntityTarget } from "../entity_target.ts";
@@ -43,7 +47,7 @@ export class InstanceContext implements EntityScope {
 
   constructor(cell: EntityCell) {
     this.#cell = cell;
-    this.gate = new Gate(cell, () => this.#ownState?.commit());
+    this.gate = new Gate(cell, () => this.ownState?.commit());
   }
 
   get self(): ActorRef {
@@ -104,7 +108,7 @@ export class InstanceContext implements EntityScope {
   }
 
   timers(): EntityTimer[] {
-    const { timers } = this.#ownState ?? this.#cell.body?.state.stored ?? this.#stateFor("timers");
+    const { timers } = this.ownState ?? this.#cell.body?.state.stored ?? this.#stateFor("timers");
     return timers.map(describeTimer).sort((one, other) => one.dueAt - other.dueAt);
   }
 
@@ -128,14 +132,38 @@ export class InstanceContext implements EntityScope {
     const set = loading.then(() => {
       if (waiting.get(call.name) !== call) return;
       waiting.delete(call.name);
-      if (this.#ownState !== undefined) this.#set(call, schedule);
+      if (this.ownState !== undefined) this.#set(call, schedule);
     });
     this.#cell.body?.transactions.include(set);
     return set;
   }
 
+  delete(): void {
+    const [state, { home: { storage, owners }, label: actor }] = [
+      this.#stateFor("delete"),
+      this.#cell,
+    ];
+    if (this.#cell.state === "starting") {
+      throw new PulsingRuntimeError(
+        `Cannot delete ${actor} in onStart: a call waits for it, set a timer that deletes it`,
+        { kind: "unsupported", actor },
+      );
+    }
+    assertMethods(storage, ["delete"], "deletes");
+    owners.requireUpgraded("deletes");
+    state.isDeleting = true;
+  }
+
+  makeCollection(kind: "list" | "map"): object | undefined {
+    if (this.#cell.body !== undefined) return undefined;
+    const field = new CollectionField(this.#cell, kind);
+    const collection = kind === "list" ? new ListField(field) : new MapField(field);
+    (this.#cell.unnamed ??= new Map()).set(collection, field);
+    return collection;
+  }
+
   /** The state, if the running code belongs to the turn that may change it. */
-  get #ownState(): WorkingState | undefined {
+  get ownState(): WorkingState | undefined {
     const { body } = this.#cell;
     const running = body?.transactions.running;
     if (body?.overdue !== undefined && body.overdue === currentEnvelope()) {
@@ -147,7 +175,7 @@ export class InstanceContext implements EntityScope {
   }
 
   #stateFor(method: string): WorkingState {
-    const state = this.#ownState;
+    const state = this.ownState;
     if (state !== undefined) return state;
     throw new PulsingRuntimeError(
       `Cannot call ${method}() here: only a running method or hook can, not a constructor or a stream`,

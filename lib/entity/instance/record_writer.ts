@@ -15,7 +15,9 @@
 
 import type { Clock } from "../../world/clock.ts";
 import { replaced, storageFailed } from "../errors.ts";
-import type { EntityRecord, EntityStorage } from "../storage.ts";
+import type { EntityRecord, EntityStorage, ItemQuery, StoredItem } from "../storage.ts";
+import { assertMethods } from "../storage_methods.ts";
+import type { ChangeSet } from "./change_set.ts";
 import type { WriteHolds } from "./write_holds.ts";
 
 /** What a writer needs. */
@@ -32,6 +34,23 @@ export interface RecordAccess {
   onFailure(error: Error): void;
 }
 
+/** A write of the record. */
+export interface Write {
+  readonly record: EntityRecord;
+  /** `undefined` exactly if the record has no collections. */
+  readonly changes: ChangeSet | undefined;
+  onStored(revision: number, changes: ChangeSet | undefined): void;
+}
+
+/** Reads items of one entity from its storage. */
+export type ReadItems = (query: ItemQuery) => Iterable<StoredItem> | AsyncIterable<StoredItem>;
+
+/** A read of items. No write of its instance runs until it has ended. */
+export type ItemRead<R> = (read: ReadItems) => Promise<R>;
+
+/** `undefined` if the key has another revision than the expected one. */
+type NewRevision = number | undefined;
+
 /** Runs the writes and checks of an instance, and what waits for them, one after the other. */
 export class RecordWriter {
   readonly #access: RecordAccess;
@@ -41,8 +60,11 @@ export class RecordWriter {
   #isClosed = false;
   #steps = 0;
   #lastStep: Promise<unknown> | undefined = undefined;
-  /** The write that has not begun. A later one takes its place. */
-  #nextWrite: (() => Promise<void>) | undefined = undefined;
+  /** The write that has not begun. A later one joins it, unless a read has come between them. */
+  #nextWrite: Write | undefined = undefined;
+  /** The reads of items. They run beside each other, and the next write waits for them. */
+  #reads: Set<Promise<unknown>> | undefined = undefined;
+  #isDeleted = false;
 
   constructor(access: RecordAccess) {
     this.#access = access;
@@ -54,22 +76,53 @@ export class RecordWriter {
     return this.#steps === 0 && this.#failure === undefined;
   }
 
+  /** The revision that the instance has loaded or last written. */
+  get revision(): number {
+    return this.#revision;
+  }
+
   /** Whether writes are still accepted. */
   get isOpen(): boolean {
     return !this.#isClosed && this.#failure === undefined;
   }
 
   /** Adds a write. If it fails, all later steps do. */
-  write(record: EntityRecord, onStored: (revision: number) => void): void {
+  write(write: Write): void {
     if (this.#isClosed) throw replaced(this.#access.label);
-    const isQueued = this.#nextWrite !== undefined;
-    this.#nextWrite = async () => onStored(await this.#store(record));
-    if (isQueued) return;
-    void this.after(() => {
-      const write = this.#nextWrite;
-      this.#nextWrite = undefined;
-      return write?.();
+    if (this.#nextWrite !== undefined) return join(this.#nextWrite, write);
+    this.#nextWrite = write;
+    this.#afterReads(async () => {
+      if (this.#nextWrite === write) this.#nextWrite = undefined;
+      const revision = await this.#change("store", () => this.#store(write));
+      write.onStored(revision, write.changes);
     });
+  }
+
+  /** Adds the last step, which deletes the record. */
+  delete(onDeleted: () => void): void {
+    if (this.#isClosed) throw replaced(this.#access.label);
+    this.#isClosed = this.#isDeleted = true;
+    this.#afterReads(async () => {
+      await this.#change("delete", () => this.#delete());
+      onDeleted();
+    });
+  }
+
+  /**
+   * Reads items after the earlier writes and before the later ones.
+   *
+   * Rejects as `confirm` does, since the items may have been those of another instance.
+   */
+  async read<R>(read: ItemRead<R>): Promise<R> {
+    if (this.#isDeleted) throw replaced(this.#access.label);
+    const [reads, running] = [this.#reads ??= new Set(), this.#read(read)];
+    this.#nextWrite = undefined;
+    reads.add(running);
+    try {
+      return await running;
+    } finally {
+      reads.delete(running);
+    }
   }
 
   /**
@@ -105,18 +158,52 @@ export class RecordWriter {
     return step;
   }
 
-  async #store(record: EntityRecord): Promise<number> {
-    const { storage, holds, key, label, clock, staleReadMs } = this.#access;
-    const began = clock.now();
-    let revision: number | undefined;
+  #afterReads(step: () => Promise<void>): void {
+    const reads = this.#reads?.size ? Promise.allSettled(this.#reads) : undefined;
+    void this.after(reads === undefined ? step : () => reads.then(step));
+  }
+
+  async #read<R>(read: ItemRead<R>): Promise<R> {
+    const { storage, key, label } = this.#access;
+    await this.#lastStep;
+    if (this.#failure !== undefined) throw this.#failure;
     try {
-      revision = await holds.write(key, () => storage.store(key, record, this.#revision));
+      return await read(itemsOf(storage, key, this.#revision));
     } catch (error) {
-      throw this.#fail(storageFailed("store", label, error));
+      this.#trustedUntil = -Infinity;
+      throw storageFailed("load", label, error);
+    } finally {
+      await this.#check();
+    }
+  }
+
+  async #change(verb: string, change: () => NewRevision | Promise<NewRevision>): Promise<number> {
+    const { holds, key, label, clock, staleReadMs } = this.#access;
+    const began = clock.now();
+    let revision: NewRevision;
+    try {
+      revision = await holds.write(key, change);
+    } catch (error) {
+      throw this.#fail(storageFailed(verb, label, error));
     }
     if (revision === undefined) throw this.#fail(replaced(label));
     this.#trustedUntil = began + staleReadMs;
     return this.#revision = revision;
+  }
+
+  #store({ record, changes }: Write): NewRevision | Promise<NewRevision> {
+    const { storage, key } = this.#access;
+    if (changes === undefined) return storage.store(key, record, this.#revision);
+    assertMethods(storage, ["commit"], "stored collections");
+    return storage.commit(key, { ...record, changes: changes.toArray() }, this.#revision);
+  }
+
+  async #delete(): Promise<NewRevision> {
+    const { storage, key } = this.#access;
+    const isGone = this.#revision === 0
+      ? await revisionOf(storage, key) === 0
+      : await storage.delete?.(key, this.#revision);
+    return isGone ? 0 : undefined;
   }
 
   #check(): Promise<void> | undefined {
@@ -151,4 +238,19 @@ export class RecordWriter {
 export function revisionOf(storage: EntityStorage, key: string): number | Promise<number> {
   if (storage.revision !== undefined) return storage.revision(key);
   return Promise.resolve(storage.load(key)).then((stored) => stored?.revision ?? 0);
+}
+
+/** The items of a key, as of a revision at least. */
+export function itemsOf(storage: EntityStorage, key: string, revision: number): ReadItems {
+  return (query) => {
+    assertMethods(storage, ["readItems"], "stored collections");
+    return storage.readItems(key, query, revision);
+  };
+}
+
+/** Makes a write that has not begun do the work of a later one too. */
+function join(queued: Write, later: Write): void {
+  const { changes } = queued;
+  if (changes !== undefined) later.changes?.toArray().forEach((change) => changes.add(change));
+  Object.assign(queued, later, changes && { changes });
 }

@@ -82,7 +82,7 @@ export class Transactions {
   #commit(envelope: Envelope): boolean {
     if (envelope.isAbandoned) throw envelope.reason;
     this.running = this.#included = undefined;
-    return this.#state.commit();
+    return this.#state.finish();
   }
 
   #undo(envelope: Envelope, error: unknown, end: TurnEnd): boolean {

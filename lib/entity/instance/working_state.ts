@@ -1,5 +1,5 @@
 /**
- * The field `state` and the timers of an instance, with commit and undo.
+ * The field `state`, the timers and the collections of an instance, with commit and undo.
  *
  * @module
  */
@@ -7,12 +7,14 @@
 import type { Envelope } from "../../actor/calls/envelope.ts";
 import { currentEnvelope } from "../../actor/current_call.ts";
 import {
+  type CollectionHead,
   isSameBytes,
   newFeatureOf,
   type RecordCodec,
   type RecordContent,
 } from "../record_codec.ts";
 import { isSamePlan, type StoredTimer, type Timers } from "../timer_schedule.ts";
+import { ChangeSet } from "./change_set.ts";
 import type { RecordWriter } from "./record_writer.ts";
 import { compareFields, type MissingFields } from "./new_fields.ts";
 import { Snapshot } from "./change_check.ts";
@@ -26,12 +28,19 @@ export interface StateStore {
   readonly version: number;
   /** Throws while the class has a host that could not read a record with this feature. */
   requireUpgraded(feature: string): void;
-  onStored(content: RecordContent, revision: number): void;
+  onStored(content: RecordContent, revision: number, changes: ChangeSet | undefined): void;
+  /** Begins to delete the record, and to end the instance. */
+  delete(): void;
 }
 
 /** Calls change the working state. A commit hands it to the writer, and streams see it once stored. */
 export class WorkingState {
   timers: Timers;
+  collections: readonly CollectionHead[] | undefined;
+  /** What was done to the collections since the last commit. */
+  changes: ChangeSet | undefined = undefined;
+  /** Whether the running call has asked to delete the entity. */
+  isDeleting = false;
   /** Fields of the class that the loaded state has never had. */
   readonly missing: MissingFields | undefined;
   readonly #fields: readonly string[];
@@ -57,6 +66,7 @@ export class WorkingState {
     this.#stored = loaded ?? { version, state: codec.encode(this.value), timers: [] };
     this.#committed = this.#stored;
     this.timers = this.#stored.timers;
+    this.collections = this.#stored.collections;
     this.#snapshot = new Snapshot(this.value);
   }
 
@@ -82,6 +92,18 @@ export class WorkingState {
     return this.#streams !== undefined;
   }
 
+  get committed(): RecordContent {
+    return this.#committed;
+  }
+
+  /** The commit at the end of a call, which may be a delete. */
+  finish(): boolean {
+    if (!this.isDeleting) return this.commit();
+    this.#store.delete();
+    this.#snapshot = new Snapshot(this.value); // its changes are not lost by accident
+    return true;
+  }
+
   /**
    * Begins to store the changes, and tells whether there were any.
    *
@@ -89,16 +111,32 @@ export class WorkingState {
    */
   commit(): boolean {
     const { codec, writer, version } = this.#store;
-    const { value, timers } = this;
+    const { value, timers, collections, changes } = this;
     const last = this.#committed;
     const isSame = this.#snapshot.matches(value);
-    if (isSame && timers === last.timers && version === last.version) return false;
+    if (isSame && timers === last.timers && version === last.version && !changes) return false;
     const state = isSame ? last.state : codec.encode(value);
-    const content = { version, timers, state, fields: this.#fields };
-    const isChanged = !isSameContent(content, last);
+    const content = {
+      version,
+      timers,
+      state,
+      fields: this.#fields,
+      ...(collections && { collections }),
+    };
+    const isChanged = changes !== undefined || !isSameContent(content, last);
     const feature = newFeatureOf(last) === undefined ? newFeatureOf(content) : undefined;
     if (feature !== undefined) this.#store.requireUpgraded(feature);
-    if (isChanged) writer.write(codec.toRecord(content), (at) => this.#onStored(content, at));
+    if (isChanged) {
+      writer.write({
+        record: codec.toRecord(content),
+        changes: collections && (changes ?? new ChangeSet()),
+        onStored: (revision, changes) => {
+          this.show(content);
+          this.#store.onStored(content, revision, changes);
+        },
+      });
+    }
+    this.changes = undefined;
     if (!isSame) this.#snapshot = new Snapshot(value);
     this.#committed = content;
     return isChanged;
@@ -107,6 +145,9 @@ export class WorkingState {
   /** Goes back to the last commit. */
   undo(): void {
     this.timers = this.#committed.timers;
+    this.collections = this.#committed.collections;
+    this.changes = undefined;
+    this.isDeleting = false;
     try {
       if (this.#snapshot.matches(this.value)) return;
     } catch { /* a getter that the call has added, which is undone with the rest */ }
@@ -114,7 +155,13 @@ export class WorkingState {
     this.#snapshot = new Snapshot(this.value);
   }
 
-  /** Lets the code of a stream see the stored state, which it cannot change. */
+  /** Shows streams what is stored now. */
+  show(content: RecordContent): void {
+    if (content.state !== this.#stored.state) this.#view = undefined;
+    this.#stored = content;
+  }
+
+  /** Lets the code of a stream or a read-only call see the stored state, which it cannot change. */
   addStream(envelope: Envelope): void {
     this.#divideField();
     (this.#streams ??= new WeakSet()).add(envelope);
@@ -138,12 +185,6 @@ export class WorkingState {
       get: () => isStream() ? view() : used().state,
       set: (state) => isStream() ? refuseChange() : used().state = state,
     });
-  }
-
-  #onStored(content: RecordContent, revision: number): void {
-    this.#stored = content;
-    this.#view = undefined;
-    this.#store.onStored(content, revision);
   }
 }
 

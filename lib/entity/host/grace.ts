@@ -1,0 +1,101 @@
+/**
+ * The time that streams and read-only calls have left on an instance whose key has moved.
+ *
+ * The instance can no longer store. It watches the new owner as a reader of `$changes` does, so that
+ * its code still sees what is stored.
+ *
+ * @module
+ */
+
+import { startInBackground } from "../../service/run_outside_call.ts";
+import { sleep, type Timer } from "../../world/clock.ts";
+import { moved, storageFailed } from "../errors.ts";
+import type { EntityCell } from "../instance/entity_cell.ts";
+import { type ItemRead, itemsOf } from "../instance/record_writer.ts";
+import type { KnownHost } from "../known_hosts.ts";
+import { WATCH_MS, type Watched } from "../protocol.ts";
+import { load, loadRevision } from "./activation.ts";
+import type { EntityHost } from "./entity_host.ts";
+
+const GRACE_MS = 30_000;
+/** The pause after a new owner has not answered. */
+const PAUSE_MS = 250;
+
+/** The last 30 seconds of one instance. */
+export class Grace {
+  readonly #host: EntityHost;
+  readonly #cell: EntityCell;
+  readonly #stop: () => void;
+  readonly #timer: Timer;
+  readonly #ended = new AbortController();
+  /** The revision that the instance shows. */
+  #revision: number;
+
+  /** @param stop Ends the instance. */
+  constructor(host: EntityHost, cell: EntityCell, stop: () => void) {
+    this.#host = host;
+    this.#cell = cell;
+    this.#stop = stop;
+    this.#revision = cell.writer.revision;
+    this.#timer = host.services.clock.setTimer(stop, GRACE_MS);
+    startInBackground(() => this.#follow());
+  }
+
+  /** Reads items as the new owner has stored them. In memory they have left with their key. */
+  async read<R>(read: ItemRead<R>): Promise<R> {
+    const [{ storage, mover }, { key, label }] = [this.#host, this.#cell];
+    const gone = () => moved("read the collections of", label);
+    if (mover !== undefined || !await this.#reload()) throw gone();
+    const revision = this.#revision;
+    try {
+      return await read(itemsOf(storage, key, revision));
+    } catch (error) {
+      // The new owner does not wait for this read, and may have removed its items.
+      throw await loadRevision(this.#host, key) === revision
+        ? storageFailed("load", label, error)
+        : gone();
+    }
+  }
+
+  /** Called when the instance has ended. */
+  end(): void {
+    this.#timer.cancel();
+    this.#ended.abort();
+  }
+
+  async #follow(): Promise<void> {
+    const [{ owners, services: { clock } }, { signal }] = [this.#host, this.#ended];
+    for (let seen = this.#revision; !signal.aborted;) {
+      const owner = owners.of(this.#cell.key);
+      const next = await (owner && this.#watch(owner, seen))?.catch(() => undefined);
+      if (next === undefined) await sleep(clock, PAUSE_MS, signal).catch(() => {}); // ends the loop
+      else seen = next;
+    }
+  }
+
+  async #watch({ target, version }: KnownHost, seen: number): Promise<number> {
+    const [{ mover, definition }, { key, body }] = [this.#host, this.#cell];
+    const options = { timeoutMs: 2 * WATCH_MS, signal: this.#ended.signal };
+    const answer = await target.ask("watch", [key, seen], options);
+    const { revision, state } = answer as Watched; // see `HostActor`
+    if (state === undefined) return revision;
+    if (mover === undefined) await this.#reload();
+    else if (revision === 0) this.#stop();
+    else if (version === definition.version) body?.state.show({ ...body.state.stored, state });
+    return revision;
+  }
+
+  /** False if the key was deleted, or migrated to a shape that this code does not know. */
+  async #reload(): Promise<boolean> {
+    const before = this.#revision;
+    const { revision, content } = await load(this.#host, this.#cell.key);
+    if (content === undefined) {
+      if (before > 0) this.#stop();
+      return before === 0;
+    }
+    if (content.version !== this.#host.definition.version) return false;
+    if (revision > this.#revision) this.#cell.body?.state.show(content);
+    this.#revision = Math.max(revision, this.#revision);
+    return true;
+  }
+}

@@ -1,0 +1,47 @@
+/**
+ * The changes of items that are not stored yet.
+ *
+ * @module
+ */
+
+import type { ItemChange } from "../storage.ts";
+
+/** The last change of each item of one collection. */
+export type PendingItems = ReadonlyMap<number | string, ItemChange & { kind: "put" | "delete" }>;
+
+const NONE: PendingItems = new Map();
+
+/** Folds changes so that no two concern the same item, as the storage expects them. */
+export class ChangeSet {
+  readonly #items = new Map<
+    string,
+    Map<number | string, ItemChange & { kind: "put" | "delete" }>
+  >();
+  /** At most one for each collection. */
+  readonly #removals = new Map<string, ItemChange & { kind: "trim" | "drop" }>();
+
+  add(change: ItemChange): void {
+    const { collection } = change;
+    const items = this.#items.get(collection) ?? new Map();
+    this.#items.set(collection, items);
+    if (change.kind === "drop") {
+      items.clear();
+      this.#removals.set(collection, change);
+    } else if (change.kind === "trim") {
+      const earlier = this.#removals.get(collection);
+      const from = earlier?.kind === "trim" ? earlier.from : change.from;
+      this.#removals.set(collection, { ...change, from });
+      for (let at = change.from; at < change.to && items.size > 0; at++) items.delete(at);
+    } else items.set(change.key, change);
+  }
+
+  itemsOf(collection: string | undefined): PendingItems {
+    return this.#items.get(collection ?? "") ?? NONE;
+  }
+
+  toArray(): ItemChange[] {
+    const changes: ItemChange[] = [...this.#removals.values()];
+    for (const items of this.#items.values()) for (const one of items.values()) changes.push(one);
+    return changes;
+  }
+}

@@ -1,0 +1,173 @@
+/**
+ * What a stored list and a stored map share: a name, a head in the record, and the way to the items.
+ *
+ * The running call sees its own changes on top of what it has committed. All other code sees what is
+ * stored, and cannot change it.
+ *
+ * @module
+ */
+
+import { currentEnvelope } from "../../actor/current_call.ts";
+import { PulsingRuntimeError } from "../../errors.ts";
+import { randomId } from "../../world/random.ts";
+import { moved } from "../errors.ts";
+import type { CollectionHead, RecordContent } from "../record_codec.ts";
+import type { ItemChange } from "../storage.ts";
+import { assertMethods } from "../storage_methods.ts";
+import { ChangeSet, type PendingItems } from "./change_set.ts";
+import type { EntityCell } from "./entity_cell.ts";
+import type { ItemRead } from "./record_writer.ts";
+import type { WorkingState } from "./working_state.ts";
+
+/** A page of a loop ends with the item that reaches one of these. */
+export const [PAGE_ITEMS, PAGE_BYTES] = [256, 1_048_576];
+
+const NO_CHANGES = new ChangeSet();
+
+/** A collection as some code sees it. */
+export interface CollectionView {
+  /** `undefined` before the first item. */
+  readonly head: CollectionHead | undefined;
+  /** The part that the storage has; `undefined` if it has nothing. */
+  readonly base: CollectionHead | undefined;
+  /** They may change as soon as the plan of a read has returned. */
+  readonly pending: PendingItems;
+}
+
+/** One collection of one instance. */
+export class CollectionField {
+  readonly #cell: EntityCell;
+  readonly #kind: CollectionHead["kind"];
+  #name = "";
+
+  constructor(cell: EntityCell, kind: CollectionHead["kind"]) {
+    this.#cell = cell;
+    this.#kind = kind;
+  }
+
+  /**
+   * Takes the name of the field that holds it, once the constructor has returned.
+   *
+   * @throws {TypeError | PulsingRuntimeError} It is in no field, or the record has another kind there.
+   */
+  bind(names: readonly string[], stored: readonly CollectionHead[] | undefined): void {
+    const [[name], actor] = [names, this.#cell.label];
+    if (name === undefined || names.length > 1) {
+      throw new TypeError(
+        `Cannot name a stored ${this.#kind} of ${actor}: expected it in exactly one public field`,
+      );
+    }
+    this.#name = name;
+    const { kind } = this.#headIn(stored) ?? { kind: this.#kind };
+    if (kind === this.#kind) return;
+    throw new PulsingRuntimeError(
+      `Cannot load "${name}" of ${actor}: it is stored as a ${kind}, give the ${this.#kind} another name`,
+      { kind: "not-decodable", actor },
+    );
+  }
+
+  /** The head that the running code sees. */
+  get head(): CollectionHead | undefined {
+    return this.#headIn((this.#cell.entity.ownState ?? this.#state.stored).collections);
+  }
+
+  /** The head for a change, with a new id before the first one. Throws if the code may not change. */
+  headToChange(): CollectionHead {
+    const { home: { storage }, node: { random }, entity, label } = this.#cell;
+    const { head } = this;
+    if (entity.ownState === undefined) {
+      throw new TypeError(
+        `Cannot change "${this.#name}" of ${label} in a stream, a read-only method or after its ` +
+          "call has ended: call a method of the entity for that",
+      );
+    }
+    assertMethods(storage, ["commit", "readItems"], "stored collections");
+    return head ??
+      { name: this.#name, kind: this.#kind, id: randomId(random), first: 0, length: 0 };
+  }
+
+  /** @param head Derived from {@link headToChange}; `undefined` removes the collection. */
+  change(head: CollectionHead | undefined, changes: readonly ItemChange[]): void {
+    const state = this.#state;
+    const others = state.collections?.filter(({ name }) => name !== this.#name) ?? [];
+    state.collections = head === undefined ? others : [...others, head];
+    for (const change of changes) (state.changes ??= new ChangeSet()).add(change);
+  }
+
+  /**
+   * Reads items between two writes.
+   *
+   * @param plan Takes what it needs from the view, and returns the read. For the running call it runs
+   * at once, so that the read does not show the changes that follow it.
+   */
+  async read<R>(plan: (view: CollectionView) => ItemRead<R>): Promise<R> {
+    const [state, { entity, grace, writer }] = [this.#state, this.#cell];
+    if (entity.ownState !== undefined) {
+      return await writer.read(plan(this.#view(state, state.committed, state.changes)));
+    }
+    const read: ItemRead<R> = (items) => plan(this.#view(state.stored, state.stored))(items);
+    return await (grace ?? writer).read(read);
+  }
+
+  /** Throws unless the running code can wait for writes, and this instance will see them. */
+  checkFollowing(): void {
+    const [cell, envelope] = [this.#cell, currentEnvelope()];
+    if (envelope?.isCancelled) throw envelope.reason;
+    if (cell.hasMoved) throw moved(`follow "${this.#name}" of`, cell.label);
+    if (cell.state === "stopping" || cell.state === "stopped") throw cell.stoppedError();
+    if (cell.entity.ownState === undefined) return;
+    throw new TypeError(
+      `Cannot follow "${this.#name}" of ${cell.label} in a call that keeps all others waiting: ` +
+        "use a generator method",
+    );
+  }
+
+  /** Resolves with the items of the next write, or without any when {@link checkFollowing} fails. */
+  async nextWrite(): Promise<PendingItems> {
+    const { promise, resolve } = Promise.withResolvers<ChangeSet | void>();
+    const unbind = currentEnvelope()?.whenCancelled(() => resolve());
+    const followers = this.#cell.followers ??= new Set();
+    followers.add(resolve);
+    const changes = await promise ?? NO_CHANGES;
+    followers.delete(resolve);
+    unbind?.();
+    return changes.itemsOf(this.head?.id);
+  }
+
+  encode(value: unknown): Uint8Array {
+    return this.#cell.home.codec.encodeItem(value);
+  }
+
+  decode<T>(bytes: Uint8Array): T {
+    return this.#cell.home.codec.decode(bytes) as T; // the user's type says what was put in
+  }
+
+  /** The error for items that the head promises and the storage lacks. */
+  damaged(): Error {
+    const actor = this.#cell.label;
+    return new PulsingRuntimeError(
+      `Cannot read "${this.#name}" of ${actor}: items are missing, restore or delete the entity`,
+      { kind: "storage-corrupt", actor },
+    );
+  }
+
+  #view(
+    seen: WorkingState | RecordContent,
+    committed: RecordContent,
+    changes: ChangeSet = NO_CHANGES,
+  ): CollectionView {
+    const [head, base] = [this.#headIn(seen.collections), this.#headIn(committed.collections)];
+    const pending = changes.itemsOf(head?.id);
+    return { head, base: base?.id === head?.id ? base : undefined, pending };
+  }
+
+  #headIn(heads: readonly CollectionHead[] | undefined): CollectionHead | undefined {
+    return heads?.find(({ name }) => name === this.#name);
+  }
+
+  get #state(): WorkingState {
+    const state = this.#cell.body?.state;
+    if (state !== undefined) return state;
+    throw new TypeError(`Cannot use a stored ${this.#kind} in a constructor: use it in onStart`);
+  }
+}

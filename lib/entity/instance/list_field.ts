@@ -1,0 +1,156 @@
+/**
+ * The list behind `storedList`. Its head knows which indexes exist, so no read has to search.
+ *
+ * @module
+ */
+
+import { checkArgument, integer } from "../../options.ts";
+import type { StoredList } from "../stored_collections.ts";
+import {
+  type CollectionField,
+  type CollectionView,
+  PAGE_BYTES,
+  PAGE_ITEMS,
+} from "./collection_field.ts";
+import type { ItemRead } from "./record_writer.ts";
+
+/** Encoded items without a gap. */
+interface Run {
+  readonly from: number;
+  readonly items: readonly Uint8Array[];
+}
+
+/** See {@link StoredList}. */
+export class ListField<T> implements StoredList<T> {
+  readonly #field: CollectionField;
+
+  constructor(field: CollectionField) {
+    this.#field = field;
+  }
+
+  get length(): number {
+    return this.#field.head?.length ?? 0;
+  }
+
+  push(...items: T[]): number {
+    const head = this.#field.headToChange();
+    const puts = items.map((item, offset) => this.#put(head.id, head.length + offset, item));
+    const length = head.length + items.length;
+    if (items.length > 0) this.#field.change({ ...head, length }, puts);
+    return length;
+  }
+
+  set(index: number, item: T): void {
+    const head = this.#field.headToChange();
+    if (Number.isInteger(index) && index >= head.first && index < head.length) {
+      return this.#field.change(head, [this.#put(head.id, index, item)]);
+    }
+    const has = head.first < head.length ? `${head.first} to ${head.length - 1}` : "no items";
+    throw new RangeError(`Cannot set item ${index} of "${head.name}": the list has ${has}`);
+  }
+
+  deleteBefore(index: number): void {
+    const head = this.#field.headToChange();
+    const first = Math.min(checkArgument("index", index, integer(-Infinity)), head.length);
+    if (first <= head.first) return;
+    const trim = { kind: "trim", collection: head.id, from: head.first, to: first } as const;
+    this.#field.change({ ...head, first }, [trim]);
+  }
+
+  async at(index: number): Promise<T | undefined> {
+    const { items: [bytes] } = await this.#field.read((view) => {
+      const at = position(index, view);
+      return this.#plan(view, at, at + 1);
+    });
+    return bytes && this.#field.decode(bytes);
+  }
+
+  async slice(start = 0, end = Infinity): Promise<T[]> {
+    const { items } = await this.#field.read((view) =>
+      this.#plan(view, position(start, view), position(end, view))
+    );
+    return items.map((bytes) => this.#field.decode(bytes));
+  }
+
+  async *[Symbol.asyncIterator](): AsyncIterableIterator<T> {
+    const { id, length = 0 } = this.#field.head ?? {};
+    for (let next = 0; next < length;) {
+      const { from, items } = await this.#page(next, length);
+      // After a move, the key may have been deleted and used again.
+      if (items.length === 0 || this.#field.head?.id !== id) return;
+      next = from + items.length;
+      for (const bytes of items) yield this.#field.decode(bytes);
+    }
+  }
+
+  follow(from = 0): AsyncIterableIterator<T> {
+    return this.#follow(checkArgument("from", from, integer(0)));
+  }
+
+  async *#follow(next: number): AsyncIterableIterator<T> {
+    for (;;) {
+      this.#field.checkFollowing();
+      const { first = 0, length = 0 } = this.#field.head ?? {};
+      next = Math.max(next, first);
+      const { from, items } = await (next < length ? this.#page(next, Infinity) : this.#new(next));
+      next = from + items.length;
+      for (const bytes of items) {
+        this.#field.checkFollowing();
+        yield this.#field.decode(bytes);
+      }
+    }
+  }
+
+  /** A reader that keeps up gets its items from the write, so readers cost the storage nothing. */
+  async #new(from: number): Promise<Run> {
+    const written = await this.#field.nextWrite();
+    const items: Uint8Array[] = [];
+    for (;;) {
+      const change = written.get(from + items.length);
+      if (change?.kind !== "put") return { from, items };
+      items.push(change.bytes);
+    }
+  }
+
+  #page(next: number, end: number): Promise<Run> {
+    return this.#field.read((view) => {
+      const from = Math.max(next, view.head?.first ?? 0);
+      return this.#plan(view, from, Math.min(end, from + PAGE_ITEMS), PAGE_BYTES);
+    });
+  }
+
+  #plan(view: CollectionView, start: number, end: number, maxBytes = Infinity): ItemRead<Run> {
+    const { head, base, pending } = view;
+    const [from, to] = [Math.max(start, head?.first ?? 0), Math.min(end, head?.length ?? 0)];
+    const changed = new Map<number, Uint8Array>();
+    for (let index = from; index < to && changed.size < pending.size; index++) {
+      const change = pending.get(index);
+      if (change?.kind === "put") changed.set(index, change.bytes);
+    }
+    const storedTo = Math.min(to, base?.length ?? 0);
+    return async (read) => {
+      const items: Uint8Array[] = [];
+      if (base !== undefined && from < storedTo) {
+        const query = { kind: "list", collection: base.id, from, to: storedTo } as const;
+        for await (const { key, bytes } of read(query)) {
+          if (key !== from + items.length) break;
+          items.push(changed.get(key) ?? bytes);
+          if ((maxBytes -= bytes.length) <= 0) return { from, items };
+        }
+        if (from + items.length < storedTo) throw this.#field.damaged();
+      }
+      for (let bytes; (bytes = changed.get(from + items.length));) items.push(bytes);
+      return { from, items };
+    };
+  }
+
+  #put(collection: string, key: number, item: T) {
+    return { kind: "put", collection, key, bytes: this.#field.encode(item) } as const;
+  }
+}
+
+/** An index as arrays take it. */
+function position(index: number, { head }: CollectionView): number {
+  const whole = Math.trunc(index) || 0;
+  return whole < 0 ? whole + (head?.length ?? 0) : whole;
+}

@@ -1,0 +1,155 @@
+/**
+ * The map behind `storedMap`.
+ *
+ * @module
+ */
+
+import { check, checkArgument, number, readOptions, withDefault } from "../../options.ts";
+import { compareUtf8 } from "../sorted_keys.ts";
+import type { StoredItem } from "../storage.ts";
+import type { StoredMap, StoredMapRange } from "../stored_collections.ts";
+import {
+  type CollectionField,
+  type CollectionView,
+  PAGE_BYTES,
+  PAGE_ITEMS,
+} from "./collection_field.ts";
+import type { ReadItems } from "./record_writer.ts";
+
+const MAX_KEY_BYTES = 1_024;
+/** Half of a surrogate pair has no UTF-8 form, so two such keys would be stored as one. */
+const TEXT = check<string>(
+  "a well-formed string",
+  (value) => typeof value === "string" && value.isWellFormed(),
+);
+const RANGE = {
+  prefix: withDefault(TEXT, ""),
+  after: TEXT,
+  limit: withDefault(number(0), Infinity),
+};
+
+/** A key with its encoded value; without one if the running call has deleted it. */
+type Entry = readonly [key: string, bytes: Uint8Array | undefined];
+type Range = {
+  readonly prefix: string;
+  readonly after: string | undefined;
+  readonly limit: number;
+};
+
+/** See {@link StoredMap}. */
+export class MapField<V> implements StoredMap<V> {
+  readonly #field: CollectionField;
+
+  constructor(field: CollectionField) {
+    this.#field = field;
+  }
+
+  set(key: string, value: V): void {
+    const head = this.#field.headToChange();
+    const bytes = this.#field.encode(value);
+    this.#field.change(head, [{ kind: "put", collection: head.id, key: checked(key), bytes }]);
+  }
+
+  delete(key: string): void {
+    const head = this.#field.headToChange();
+    const change = { kind: "delete", collection: head.id, key: checked(key) } as const;
+    if (head === this.#field.head) this.#field.change(head, [change]);
+  }
+
+  clear(): void {
+    const head = this.#field.headToChange();
+    if (head !== this.#field.head) return;
+    this.#field.change(undefined, [{ kind: "drop", collection: head.id }]);
+  }
+
+  async get(key: string): Promise<V | undefined> {
+    const bytes = await this.#bytesOf(checked(key));
+    return bytes && this.#field.decode(bytes);
+  }
+
+  async has(key: string): Promise<boolean> {
+    return await this.#bytesOf(checked(key)) !== undefined;
+  }
+
+  entries(range?: StoredMapRange): AsyncIterableIterator<[string, V]> {
+    const { prefix, after, limit } = readOptions("entries", range, RANGE);
+    return this.#entries({ prefix, after, limit: Math.floor(limit) });
+  }
+
+  #bytesOf(key: string): Promise<Uint8Array | undefined> {
+    return this.#field.read(({ base, pending }) => {
+      const change = pending.get(key);
+      return async (read) => {
+        if (change?.kind === "put") return change.bytes;
+        if (change !== undefined || base === undefined) return undefined;
+        const [item] = await Array.fromAsync(read({ kind: "entry", collection: base.id, key }));
+        return item?.bytes;
+      };
+    });
+  }
+
+  /** All pages come from one read of the storage, which may have to scan for it. */
+  async *#entries(range: Range): AsyncIterableIterator<[string, V]> {
+    let source: AsyncGenerator<Entry> | undefined;
+    try {
+      for (let left = range.limit; left > 0;) {
+        const { page, isLast } = await this.#field.read((view) => {
+          const open = source === undefined ? planEntries(view, range) : undefined;
+          return (read) => takePage(source ??= open?.(read), Math.min(left, PAGE_ITEMS));
+        });
+        left = isLast ? 0 : left - page.length;
+        for (const [key, bytes] of page) yield [key, this.#field.decode(bytes)];
+      }
+    } finally {
+      await source?.return(undefined);
+    }
+  }
+}
+
+function checked(key: string): string {
+  const isShort = 3 * checkArgument("key", key, TEXT).length <= MAX_KEY_BYTES;
+  if (isShort || new TextEncoder().encode(key).length <= MAX_KEY_BYTES) return key;
+  throw new RangeError(`Cannot use the key of the map: it is longer than ${MAX_KEY_BYTES} bytes`);
+}
+
+function planEntries(
+  { base, pending }: CollectionView,
+  { prefix, after, limit }: Range,
+): (read: ReadItems) => AsyncGenerator<Entry> {
+  const changed = [...pending.values()]
+    .map((change): Entry => [`${change.key}`, change.kind === "put" ? change.bytes : undefined])
+    .filter(([key]) =>
+      key.startsWith(prefix) && (after === undefined || compareUtf8(key, after) > 0)
+    )
+    .sort(([one], [other]) => compareUtf8(other, one));
+  const query = { kind: "map", prefix, after, limit: limit + changed.length } as const;
+  return (read) => merged(base ? read({ ...query, collection: base.id }) : [], changed);
+}
+
+/** @param changed In descending order. They win over stored entries. */
+async function* merged(
+  stored: Iterable<StoredItem> | AsyncIterable<StoredItem>,
+  changed: Entry[],
+): AsyncGenerator<Entry> {
+  for await (const item of stored) {
+    const key = `${item.key}`;
+    let last: Entry | undefined;
+    for (let next; (next = changed.at(-1)) && compareUtf8(next[0], key) <= 0; changed.pop()) {
+      yield last = next;
+    }
+    if (last?.[0] !== key) yield [key, item.bytes];
+  }
+  yield* changed.reverse();
+}
+
+async function takePage(source: AsyncGenerator<Entry> | undefined, count: number) {
+  const page: (readonly [string, Uint8Array])[] = [];
+  for (let size = 0; page.length < count && size < PAGE_BYTES;) {
+    const step = await source?.next();
+    if (step === undefined || step.done) return { page, isLast: true };
+    const [key, bytes] = step.value;
+    if (bytes !== undefined) page.push([key, bytes]);
+    size += bytes?.length ?? 0;
+  }
+  return { page, isLast: false };
+}

@@ -1,0 +1,91 @@
+/**
+ * The second queue of an entity: its read-only calls, which pass the running call and those behind it.
+ *
+ * @module
+ */
+
+import type { Envelope } from "../../actor/calls/envelope.ts";
+import type { Runnable } from "../../actor/cell/dispatcher.ts";
+import { isThenable } from "../../actor/classes/methods.ts";
+import { Mailbox } from "../../actor/mailbox.ts";
+import { PROBE } from "../protocol.ts";
+import { withinLimit } from "./call_limit.ts";
+import type { EntityCell } from "./entity_cell.ts";
+
+/** Takes turns of its own at the dispatcher. Only a class with the option `readOnly` has one. */
+export class ReadOnlyCalls implements Runnable {
+  readonly queue: Mailbox = new Mailbox(Infinity, 0); // the slot has the bound
+  readonly #cell: EntityCell;
+  readonly #methods: readonly unknown[];
+  /** The calls that wait for something, and how to fail them. */
+  readonly #running = new Map<Envelope, (error: Error) => void>();
+  #isScheduled = false;
+
+  constructor(cell: EntityCell, methods: readonly string[]) {
+    this.#cell = cell;
+    this.#methods = methods;
+  }
+
+  get running(): number {
+    return this.#running.size;
+  }
+
+  get hasWork(): boolean {
+    return this.#isScheduled = this.#isReady;
+  }
+
+  /** Whether a message is a read-only call, or asks whether such a call would wait. */
+  takes({ method, payload }: Envelope): boolean {
+    return this.#methods.includes(method === PROBE && Array.isArray(payload) ? payload[0] : method);
+  }
+
+  post(envelope: Envelope): void {
+    this.#cell.node.observer?.arrived(this.#cell, envelope);
+    this.queue.push(envelope);
+    this.wake();
+  }
+
+  wake(): void {
+    if (!this.#isScheduled && this.hasWork) this.#cell.node.dispatcher.schedule(this);
+  }
+
+  runTurn(budget: number): number {
+    let handled = 0;
+    for (let envelope; handled < budget && this.#isReady && (envelope = this.queue.shift());) {
+      handled++;
+      this.#cell.handle(envelope);
+    }
+    this.#cell.node.counters.messages += handled;
+    return handled;
+  }
+
+  /** Runs the code of a call. It is no turn, so it holds nothing up. */
+  run(envelope: Envelope, body: () => unknown): unknown {
+    const cell = this.#cell;
+    const isLimited = cell.home.definition.maxCallMs < Infinity;
+    const succeeded = (value: unknown) => cell.body?.succeeded(value, envelope);
+    let result: unknown;
+    try {
+      result = isLimited ? withinLimit(cell, envelope, { body }) : body();
+    } catch (error) {
+      throw cell.entity.explain(error);
+    }
+    if (typeof result !== "object" || result === null || !isThenable(result)) {
+      return succeeded(result);
+    }
+    const { promise: ended, reject } = Promise.withResolvers<never>();
+    this.#running.set(envelope, reject);
+    return Promise.race([result, ended])
+      .then(succeeded, (error) => Promise.reject(cell.entity.explain(error)))
+      .finally(() => this.#running.delete(envelope));
+  }
+
+  /** Fails the running calls, so that the next instance need not wait for them. */
+  failRunning(error: Error): void {
+    for (const [envelope, reject] of this.#running) envelope.cancel(error), reject(error);
+  }
+
+  get #isReady(): boolean {
+    return this.queue.length > 0 && this.#cell.state === "running" && this.#cell.runner.hasRoom;
+  }
+}

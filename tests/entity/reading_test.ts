@@ -1,0 +1,176 @@
+/** Read-only calls, `follow`, and streams whose key moves. */
+
+import assert from "node:assert/strict";
+import * as pul from "../../mod.ts";
+import { test } from "../harness.ts";
+import { Book, bookAt, contents, EMPTY, fill, FILLED, startBooks } from "./book.ts";
+import { KEYS, pause } from "./rig.ts";
+
+const BACKENDS = [["shared storage", {}], ["memory", { backend: "memory" }]] as const;
+
+test("entity: a read-only call passes the running call and its queue, and sees what is stored", async () => {
+  await using rig = await startBooks(2);
+  const book = bookAt(rig, rig.keyOn(1));
+  const slow = book.run(async (self) => {
+    fill(self);
+    await pause(1_000);
+    await pul.context().save();
+    self.add("undone"), self.pages.set(0, "undone"), self.notes.clear();
+    await pause(1_000);
+    throw new Error("planned");
+  }).catch(() => {});
+  const queued = book.run(contents);
+  await rig.cluster.advance(500);
+  assert.deepEqual(await rig.run(book.look(contents)), EMPTY);
+  await rig.cluster.advance(1_000);
+  assert.deepEqual(await rig.run(book.look(contents)), FILLED);
+  assert.equal((await rig.run(book.proxy.follow(1).next())).value, "b");
+  assert.deepEqual(await rig.run(Promise.all([slow, queued])), [undefined, FILLED]);
+});
+
+test("entity: a read-only call holds nothing up, and cannot change anything", async () => {
+  await using rig = await startBooks(1);
+  const book = bookAt(rig, "a");
+  const waiting = book.look(async (self) => (await pause(60_000), contents(self)));
+  await rig.run(book.proxy.$with({ timeoutMs: 100 }).items());
+  await rig.run(book.run(fill));
+  const changes: ((self: Book) => unknown)[] = [
+    (self) => self.add(1),
+    (self) => self.state = { items: [] },
+    (self) => self.pages.push(1),
+    (self) => self.notes.delete("k"),
+    () => pul.context().schedule("t", { afterMs: 0 }).items(),
+    () => pul.context().delete(),
+  ];
+  for (const change of changes) await assert.rejects(rig.run(book.look(change)));
+  assert.deepEqual([await rig.run(waiting), rig.writes], [FILLED, 1]);
+  assert.throws(() => pul.entity(Book, { readOnly: ["pages" as never] }), /"pages" is no public/);
+});
+
+test("entity: maxCallMs fails a read-only call, and leaves its instance alone", async () => {
+  await using rig = await startBooks(1, { maxCallMs: 100 });
+  await assert.rejects(rig.run(bookAt(rig, "a").look(() => pause(1_000))), { kind: "timeout" });
+  await rig.run(rig.at("a").add(1));
+  assert.equal((await rig.stats()).wakes, 1);
+});
+
+test("entity: entities that read each other while both are busy are in no cycle", async () => {
+  await using rig = await startBooks(2);
+  const [one, other] = [bookAt(rig, rig.keyOn(0)), bookAt(rig, rig.keyOn(1))];
+  const read = (book: typeof one) => async () => {
+    await pause(10);
+    return await book.look(async () => (await pause(10_000), "read"));
+  };
+  const both = Promise.all([one.run(read(other)), other.run(read(one))]);
+  assert.deepEqual(await rig.run(both), ["read", "read"]);
+});
+
+test("entity: a call back to a read-only method is no cycle", async () => {
+  await using rig = await startBooks(2);
+  const [one, other] = [bookAt(rig, rig.keyOn(0)), bookAt(rig, rig.keyOn(1))];
+  const slowly = async (self: Book) => (await pause(10_000), self.pages.length);
+  assert.equal(await rig.run(one.run(async (self) => (fill(self), await one.look(slowly)))), 2);
+  assert.equal(await rig.run(one.run(() => other.run(async () => await one.look(slowly)))), 2);
+});
+
+test("entity: read-only calls do not let calls overlap behind a slow interceptor", async () => {
+  let [running, most] = [0, 0];
+  const slow: pul.Interceptor = async (call, next) => {
+    if (call.direction === "incoming" && /^(run|look)$/.test(`${call.method}`)) {
+      await pause(call.method === "run" ? 30 : 1);
+    }
+    return await next();
+  };
+  await using rig = await startBooks(1);
+  rig.cluster.at(0).system.use(slow);
+  const book = bookAt(rig, "a");
+  const change = async () => (most = Math.max(most, ++running), await pause(100), running--);
+  await rig.run(Promise.all([1, 2, 3].flatMap(() => [book.run(change), book.look(contents)])));
+  assert.equal(most, 1);
+});
+
+test("entity: follow yields the stored items, then each new one once it is stored", async () => {
+  await using rig = await startBooks(1);
+  const book = bookAt(rig, "a");
+  await rig.run(book.run(({ pages }) => (pages.push(0, 1, 2), pages.deleteBefore(1))));
+  const seen: unknown[][] = [[], [], []];
+  const streams = [0, 2, 5].map((from) => book.proxy.follow(from));
+  const readers = streams.map(async (stream, n) => {
+    for await (const item of stream) if (seen[n]!.push(item) && item === "end") break;
+  });
+  await rig.cluster.advance(100);
+  const { itemsRead } = rig;
+  await assert.rejects(rig.run(book.run(({ pages }) => (pages.push("undone"), assert.fail()))));
+  const slow = book.run(async ({ pages }) => (pages.push(3), await pause(1_000)));
+  await rig.cluster.advance(500);
+  assert.deepEqual(seen, [[1, 2], [2], []]);
+  await rig.run(slow);
+  await rig.cluster.advance(100);
+  await rig.run(book.run(({ pages }) => pages.push(4, 5, "end")));
+  await rig.run(Promise.all(readers));
+  assert.deepEqual(seen, [[1, 2, 3, 4, 5, "end"], [2, 3, 4, 5, "end"], [5, "end"]]);
+  assert.equal(rig.itemsRead, itemsRead, "readers that keep up cost no read");
+});
+
+test("entity: a follow that waits lets go of its entity when its reader leaves", async () => {
+  await using rig = await startBooks(1, { idleMs: 100 });
+  const stream = await rig.run(bookAt(rig, "a").proxy.follow(0));
+  const next = stream.next();
+  await rig.cluster.advance(1_000);
+  await rig.run(Promise.all([stream.cancel(), next]));
+  await rig.cluster.advance(1_000);
+  assert.equal((await rig.stats()).awake, 0);
+});
+
+for (const [name, options] of BACKENDS) {
+  test(`entity in ${name}: follow ends as soon as its key moves, and goes on at the new owner`, async () => {
+    await using rig = await startBooks(1, options);
+    const ends = new Map<string, pul.PulsingError>();
+    for (const key of KEYS) {
+      const book = bookAt(rig, key);
+      await rig.run(book.run(fill));
+      book.run(async ({ pages }) => (await pause(5_000), pages.push("late")));
+      Array.fromAsync(book.proxy.follow(0)).catch((error) => ends.set(key, error));
+    }
+    rig.host((await rig.cluster.add()).index);
+    await rig.cluster.advance(1_000);
+    const key = rig.keyOn(1);
+    const { kind, retryable } = ends.get(key) ?? {};
+    assert.deepEqual([kind, retryable, ends.has(rig.keyOn(0))], ["not-owner", true, false]);
+    assert.equal((await rig.run(bookAt(rig, key).proxy.follow(2).next())).value, "late");
+  });
+
+  test(`entity in ${name}: streams and read-only calls do not go deaf when their key moves`, async () => {
+    await using rig = await startBooks(1, options);
+    const untilFilled = async (self: Book) => {
+      while (self.state.items.length === 0) await pause(100);
+      return await contents(self).catch(({ kind, retryable }) => [kind, retryable]);
+    };
+    const readers = KEYS.map((key) => {
+      const book = bookAt(rig, key);
+      const stream = book.stream(untilFilled);
+      return Promise.all([book.look(untilFilled), stream.next().then(({ value }) => value)]);
+    });
+    await rig.cluster.advance(100);
+    rig.host((await rig.cluster.add()).index);
+    await rig.cluster.advance(1_000);
+    const timed = (key: string) => rig.at(key).$with({ timeoutMs: 100 }).items();
+    await rig.run(Promise.all(KEYS.map(timed)));
+    await rig.run(Promise.all(KEYS.map((key) => bookAt(rig, key).run(fill))));
+    const seen = await rig.run(Promise.all(readers));
+    const wanted = name === "memory" ? ["not-owner", true] : FILLED; // there the items have left
+    assert.deepEqual(seen[KEYS.indexOf(rig.keyOn(1))], [wanted, wanted]);
+  });
+
+  test(`entity in ${name}: a stream that was left behind ends when its key is deleted`, async () => {
+    await using rig = await startBooks(1, options);
+    await rig.run(Promise.all(KEYS.map((key) => rig.at(key).add(1))));
+    const streams = await rig.run(Promise.all(KEYS.map((key) => bookAt(rig, key).stream(() => 0))));
+    rig.host((await rig.cluster.add()).index);
+    await rig.cluster.advance(1_000);
+    const key = rig.keyOn(1);
+    await rig.run(rig.at(key).$delete());
+    await rig.cluster.advance(1_000);
+    await assert.rejects(rig.run(streams[KEYS.indexOf(key)]!.next()), { kind: "actor-stopped" });
+  });
+}
