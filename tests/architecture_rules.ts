@@ -126,6 +126,7 @@ const INNER_ROOMS: Readonly<Record<string, readonly string[]>> = {
   ],
   "lib/system/services": ["lib/system/options/system_options.ts", "lib/system/node"],
   "lib/system/telemetry": ["lib/system/node", "lib/system/services"],
+  "lib/openai/responses": [],
   "lib/queue/sqlite": [],
   "lib/queue/nats": [],
   "lib/queue/groups": [],

@@ -11,6 +11,7 @@ import { anything, boolean, callback, type Check, check, range, readOptions } fr
 import { ActorSystem } from "../system/actor_system.ts";
 import { getSystem } from "../system/global.ts";
 import { hostOf } from "../system/services/service_host.ts";
+import { randomId, systemRandom } from "../world/random.ts";
 import {
   badRequest,
   decide,
@@ -28,7 +29,16 @@ export type { Context, Hono, HonoRequest };
 /** Characters of a user as JSON. The user travels with every call of its chain. */
 const MAX_USER_LENGTH = 8_192;
 
-const EXPOSED_HEADERS = ["retry-after", "x-should-retry", "pulsing-stream", "pulsing-connection"];
+const EXPOSED_HEADERS = [
+  "retry-after",
+  "x-should-retry",
+  "pulsing-stream",
+  "pulsing-connection",
+  "x-request-id",
+];
+
+/** The ids that are taken over from a client or a proxy. They end up in logs. */
+const REQUEST_ID = /^[\w.:=-]{1,128}$/;
 
 /**
  * The options that all apps have.
@@ -84,8 +94,16 @@ export interface Identity {
   readonly userJson: string | undefined;
 }
 
-/** Answers the requests of a route. What it throws becomes an error answer. */
-export type RouteHandler = (context: Context, system: ActorSystem) => Response | Promise<Response>;
+/**
+ * Answers the requests of a route. What it throws becomes an error answer.
+ *
+ * @param requestId The `x-request-id` of the answer; empty in an app that has none.
+ */
+export type RouteHandler = (
+  context: Context,
+  system: ActorSystem,
+  requestId: string,
+) => Response | Promise<Response>;
 
 /** A Hono app in front of an actor system. */
 export class HttpApp {
@@ -95,18 +113,25 @@ export class HttpApp {
   readonly #allowsOrigin: (origin: string) => boolean;
   readonly #reported = new WeakSet<HttpError>();
   readonly #routes: string[] = [];
+  readonly #hasRequestIds: boolean;
 
   /**
    * @param formatError Makes the JSON body of an error answer.
+   * @param traits With `hasRequestIds`, answers and their log entries have an `x-request-id`.
    * @throws {TypeError} The option `cors` is malformed.
    */
-  constructor(options: AppOptions, formatError: (error: HttpError) => string) {
+  constructor(
+    options: AppOptions,
+    formatError: (error: HttpError) => string,
+    traits: { readonly hasRequestIds?: boolean } = {},
+  ) {
     this.#options = options;
+    this.#hasRequestIds = traits.hasRequestIds ?? false;
     this.#formatError = formatError;
     this.#allowsOrigin = originTest(options.cors);
     this.hono.notFound(({ req }) => {
       const routes = `the routes are ${this.#routes.join(", ")}`;
-      return this.#errorResponse(notFound(`${req.method} ${req.path}`, routes));
+      return this.#errorResponse(notFound(`${req.method} ${req.path}`, routes), this.#idOf(req));
     });
   }
 
@@ -118,14 +143,16 @@ export class HttpApp {
     this.hono.all(path, async (context, next) => {
       const handler = handlers.get(context.req.method);
       if (handler === undefined) return await this.#passOn(context, next, [...handlers.keys()]);
+      const requestId = this.#idOf(context.req);
       let system: ActorSystem | undefined;
       try {
         system = this.#systemOf(context.env);
         checkTarget(context.req.raw);
         this.#checkOrigin(context.req.raw);
-        return await handler(context, system);
+        return withId(await handler(context, system, requestId), requestId);
       } catch (error) {
-        return this.#errorResponse(this.report(error, system, { path: context.req.path }));
+        const fields = { path: context.req.path, ...requestId && { requestId } };
+        return this.#errorResponse(this.report(error, system, fields), requestId);
       }
     });
   }
@@ -166,7 +193,7 @@ export class HttpApp {
     const isLast = req.routeIndex === ownIndex; // a later handler would have begun by now
     await passing;
     if (isLast && context.res.status === 404) {
-      context.res = this.#errorResponse(wrongMethod(req.method, allowed));
+      context.res = this.#errorResponse(wrongMethod(req.method, allowed), this.#idOf(req));
     }
     return context.res;
   }
@@ -203,10 +230,22 @@ export class HttpApp {
     this.hono.use(path, (c, next) => wantsWebSocket(c.req.raw) ? next() : middleware(c, next));
   }
 
-  #errorResponse(error: HttpError): Response {
-    const headers = { "content-type": "application/json", ...error.headers };
-    return new Response(this.#formatError(error), { status: error.status, headers });
+  #idOf(request: HonoRequest): string {
+    if (!this.#hasRequestIds) return "";
+    const given = request.header("x-request-id") ?? "";
+    return REQUEST_ID.test(given) ? given : `req_${randomId(systemRandom)}`;
   }
+
+  #errorResponse(error: HttpError, requestId: string): Response {
+    const headers = { "content-type": "application/json", ...error.headers };
+    const response = new Response(this.#formatError(error), { status: error.status, headers });
+    return withId(response, requestId);
+  }
+}
+
+function withId(response: Response, requestId: string): Response {
+  if (requestId !== "") response.headers.set("x-request-id", requestId);
+  return response;
 }
 
 /** Whether a request asks for a WebSocket. */

@@ -7,6 +7,7 @@
 import { asError } from "../errors.ts";
 import type { Clock } from "../world/clock.ts";
 import { decodeText } from "../world/text_decoding.ts";
+import type { BodyBudget, BodyShare } from "./body_budget.ts";
 import { brokenOff, openBody } from "./body_stream.ts";
 import type { HonoRequest } from "./http_app.ts";
 import { badRequest, HttpError, overLimit } from "./http_error.ts";
@@ -30,17 +31,22 @@ export interface BodyLimits {
 /** The defaults of {@link BodyLimits}. */
 export const BODY_LIMITS: BodyLimits = { maxBodyBytes: 1_048_576, bodyTimeoutMs: 10_000 };
 
+/** A body up to this length may take its part of a budget before it has arrived. */
+const SMALL_BODY_BYTES = 65_536;
+
 /**
  * Reads a JSON body; an empty body is `undefined`.
  *
- * @throws {HttpError} 400, 408, 413 or 415.
+ * @throws {HttpError} 400, 408, 413 or 415. 429: the budget is used up.
  */
 export async function readJson(
   request: HonoRequest,
   limits: BodyLimits,
   clock: Clock,
+  budget?: BodyBudget,
 ): Promise<unknown> {
-  const bytes = await readBytes(request, limits, clock);
+  using share = budget?.open();
+  const bytes = await readBytes(request, limits, clock, share);
   const text = readText(() => decodeText(bytes));
   return text === "" ? undefined : parseJson(text);
 }
@@ -66,12 +72,13 @@ export function parseJson(json: string): unknown {
 /**
  * Reads a whole body.
  *
- * @throws {HttpError} 400, 408, 413 or 415.
+ * @throws {HttpError} 400, 408, 413 or 415. 429: the budget of `share` is used up.
  */
 export async function readBytes(
   request: HonoRequest,
   limits: BodyLimits,
   clock: Clock,
+  share?: BodyShare,
 ): Promise<Uint8Array> {
   const { maxBodyBytes, bodyTimeoutMs } = limits;
   const { headers, bodyUsed } = request.raw;
@@ -79,7 +86,8 @@ export async function readBytes(
   const isPlain = !bodyUsed && !headers.has("transfer-encoding") &&
     !headers.has("content-encoding");
   // The server ends such a body at its length, and reads it faster without a stream.
-  if (isPlain && length > 0 && length <= maxBodyBytes) {
+  if (isPlain && length > 0 && length <= maxBodyBytes && (!share || length <= SMALL_BODY_BYTES)) {
+    share?.take(length);
     const whole = await inTime(request.raw.arrayBuffer().catch(brokenOff), bodyTimeoutMs, clock);
     if (whole.byteLength > maxBodyBytes) throw overLimit(413, "maxBodyBytes", maxBodyBytes);
     return new Uint8Array(whole);
@@ -87,7 +95,7 @@ export async function readBytes(
   const bounds = { name: "maxBodyBytes", maxBytes: maxBodyBytes, clock };
   const { chunks, cancel } = openBody(request, bounds);
   try {
-    return await inTime(readAll(chunks), bodyTimeoutMs, clock);
+    return await inTime(readAll(chunks, share), bodyTimeoutMs, clock);
   } catch (error) {
     void cancel();
     throw error;
@@ -112,10 +120,11 @@ export function tooSlow(timeoutMs: number): HttpError {
   return new HttpError(408, "timeout", message);
 }
 
-async function readAll(chunks: AsyncIterable<Uint8Array>): Promise<Uint8Array> {
+async function readAll(chunks: AsyncIterable<Uint8Array>, share?: BodyShare): Promise<Uint8Array> {
   let bytes: Uint8Array = new Uint8Array();
   let length = 0;
   for await (const chunk of chunks) {
+    share?.take(chunk.length);
     const end = length + chunk.length;
     if (end > bytes.length) {
       const larger = new Uint8Array(Math.max(end, 2 * length));

@@ -5,7 +5,7 @@
  */
 
 import { HttpError } from "../http/http_error.ts";
-import { isFields, isText } from "./type_guards.ts";
+import { type Fields, isFields, isText } from "./type_guards.ts";
 import { UpstreamError } from "./upstream/server_failure.ts";
 
 const TYPES: Readonly<Record<number, string>> = {
@@ -17,7 +17,7 @@ const TYPES: Readonly<Record<number, string>> = {
 const WORKER_LOST = "Cannot finish the answer: the connection to its worker was lost";
 
 /** The body of an error answer, and the data of an error event. */
-export function errorBody(error: HttpError): object {
+export function errorBody(error: HttpError): { readonly error: Fields } {
   const { status, body } = error;
   const { kind, code = kind, details, stack } = body;
   const message = kind === "node-lost" && stack === undefined ? WORKER_LOST : body.message;

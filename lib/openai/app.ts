@@ -4,23 +4,19 @@
  * @module
  */
 
-import {
-  type Context,
-  type Hono,
-  type HonoRequest,
-  HttpApp,
-  type RouteHandler,
-} from "../http/http_app.ts";
+import { BodyBudget } from "../http/body_budget.ts";
+import { type Context, type Hono, HttpApp, type RouteHandler } from "../http/http_app.ts";
 import { keepOpen } from "../http/long_response_settings.ts";
 import { readJson } from "../http/request_body.ts";
 import { hostOf } from "../system/services/service_host.ts";
 import { errorBody } from "./api_error.ts";
 import { Catalog } from "./catalog.ts";
-import { beginChat, streamedResponse, wholeResponse } from "./chat.ts";
-import { embeddingList } from "./embedding_list.ts";
 import { type OpenaiLimits, type OpenaiOptions, settingsOf } from "./options.ts";
-import { chatRequestOf, embeddingRequestOf } from "./requests.ts";
+import { chatOrder, embeddingOrder, type Order, responseOrder } from "./orders.ts";
+import { ItemCache } from "./responses/item_cache.ts";
 import { RoutedRequest, type Visit } from "./routed_request.ts";
+import { type ServedParts, ServedRequest } from "./served_request.ts";
+import { UserRequests } from "./user_requests.ts";
 
 /**
  * The class of the package `hono`, which documents it.
@@ -30,7 +26,7 @@ import { RoutedRequest, type Visit } from "./routed_request.ts";
 type HonoApp = Hono;
 
 /**
- * Makes a Hono app that serves `/v1/chat/completions`, `/v1/embeddings` and `/v1/models`.
+ * Makes a Hono app that serves chat completions, responses, embeddings and the list of models.
  *
  * Each request goes to the instance of its model that has the fewest open requests. If that
  * instance is lost before its first token, another one takes over. If it is lost later, the client
@@ -77,14 +73,24 @@ class OpenaiApp<User> {
   readonly http: HttpApp;
   readonly #catalog: Catalog<User>;
   readonly #limits: OpenaiLimits;
+  readonly #bodies: BodyBudget;
+  readonly #users: UserRequests;
+  readonly #onUsage: ServedParts["onUsage"];
 
   constructor(options: OpenaiOptions<User>) {
     const settings = settingsOf(options);
     const catalog = this.#catalog = new Catalog(settings, options.allow);
-    this.#limits = settings.limits;
-    this.http = new HttpApp(options, (error) => JSON.stringify(errorBody(error)));
-    this.#route("POST", "/v1/chat/completions", (visit, { req }) => this.#chat(visit, req));
-    this.#route("POST", "/v1/embeddings", (visit, { req }) => this.#embed(visit, req));
+    const limits = this.#limits = settings.limits;
+    this.#bodies = new BodyBudget(limits.maxPendingBodyBytes);
+    this.#users = new UserRequests(limits.maxRequestsPerUser);
+    this.#onUsage = options.onUsage as ServedParts["onUsage"]; // its users come from `identify`
+    this.http = new HttpApp(options, (error) => JSON.stringify(errorBody(error)), {
+      hasRequestIds: true,
+    });
+    const items = new ItemCache(limits);
+    this.#serve("/v1/chat/completions", chatOrder);
+    this.#serve("/v1/responses", (body, visit) => responseOrder(body, { ...visit, items, limits }));
+    this.#serve("/v1/embeddings", embeddingOrder);
     this.#route("GET", "/v1/models", async (visit) => Response.json(await catalog.list(visit)));
     this.#route("GET", "/v1/models/:name{.+}", async (visit, { req }) => {
       const model = await catalog.find(req.param("name") ?? "", visit);
@@ -93,43 +99,39 @@ class OpenaiApp<User> {
   }
 
   #route(method: "GET" | "POST", path: string, handler: Handler): void {
-    const answer: RouteHandler = async (context, system) => {
+    const answer: RouteHandler = async (context, system, requestId) => {
       const request = context.req.raw;
       keepOpen(request, context.env);
-      return await handler({ system, request, ...await this.http.identify(request) }, context);
+      const identity = await this.http.identify(request);
+      return await handler({ system, request, requestId, ...identity }, context);
     };
     this.http.route(path, method === "GET" ? { GET: answer, HEAD: answer } : { POST: answer });
   }
 
-  async #chat(visit: Visit, req: HonoRequest): Promise<Response> {
-    const request = chatRequestOf(await this.#bodyOf(visit, req));
-    const routed = new RoutedRequest(await this.#catalog.find(request.model, visit), visit);
-    const report = (error: unknown) =>
-      this.http.report(error, visit.system, { model: request.model });
-    try {
-      const chat = await beginChat(routed, request, hostOf(visit.system));
-      return request.stream
-        ? streamedResponse(chat, report)
-        : await wholeResponse(chat, this.#limits.maxAnswerChars);
-    } catch (error) {
-      throw report(error);
-    }
+  /** Adds a route that a model answers. */
+  #serve(path: string, orderOf: (body: unknown, visit: Visit) => Order): void {
+    this.#route("POST", path, async (visit, { req }) => {
+      // A request counts while its body is read, so that one user cannot take all room for bodies.
+      const leave = this.#users.enter(visit.userJson);
+      let served: ServedRequest | undefined;
+      try {
+        const body = await readJson(req, this.#limits, hostOf(visit.system).clock, this.#bodies);
+        const { model, answer } = orderOf(body, visit);
+        served = await this.#admit(model, visit, leave);
+        return await answer(served);
+      } catch (error) {
+        if (served !== undefined) throw served.fail(error);
+        leave();
+        throw error;
+      }
+    });
   }
 
-  async #embed(visit: Visit, req: HonoRequest): Promise<Response> {
-    const request = embeddingRequestOf(await this.#bodyOf(visit, req));
-    const routed = new RoutedRequest(await this.#catalog.find(request.options.model, visit), visit);
-    const args = [request.texts, request.options];
-    try {
-      const answer = await routed.start({ method: "embed", args, begin: (call) => call.next() });
-      routed.end();
-      return Response.json(embeddingList(answer.value, request));
-    } catch (error) {
-      throw this.http.report(error, visit.system, { model: request.options.model });
-    }
-  }
-
-  #bodyOf({ system }: Visit, req: HonoRequest): Promise<unknown> {
-    return readJson(req, this.#limits, hostOf(system).clock);
+  async #admit(model: string, visit: Visit, onEnd: () => void): Promise<ServedRequest> {
+    const { system, requestId } = visit;
+    const routed = new RoutedRequest(await this.#catalog.find(model, visit), visit);
+    const report = (error: unknown) => this.http.report(error, system, { requestId, model });
+    const settings = { limits: this.#limits, onUsage: this.#onUsage };
+    return new ServedRequest({ visit, model, routed, report, onEnd, ...settings });
   }
 }

@@ -1,104 +1,129 @@
 /**
- * Answers a request for a chat completion, as a stream or as a whole.
+ * Answers a request with the `chat` of a model, as a stream or as a whole.
  *
  * @module
  */
 
 import type { HttpError } from "../http/http_error.ts";
-import { STREAM_HEADERS } from "../http/long_response_settings.ts";
-import type { ServiceHost } from "../system/services/service_host.ts";
+import { endsWithin } from "../world/clock.ts";
 import { randomId } from "../world/random.ts";
-import { errorBody } from "./api_error.ts";
 import type { Attempt } from "./attempt.ts";
-import { Chunks, event } from "./chunks.ts";
-import { Completion, type CompletionHead, type Piece } from "./completion_pieces.ts";
+import { Completion, type Piece } from "./completion_pieces.ts";
+import { EventStream } from "./event_stream.ts";
 import type { ChatRequest } from "./model.ts";
-import type { RoutedRequest } from "./routed_request.ts";
-import { WholeAnswer } from "./whole_answer.ts";
+import type { ServedRequest } from "./served_request.ts";
+
+/** How an API presents an answer that is not streamed. */
+export interface WholeFormat {
+  add(piece: Piece): void;
+  /** The body of the response. */
+  body(completion: Completion): object;
+}
+
+/** How an API presents a streamed answer. Each method returns server-sent events. */
+export interface StreamFormat {
+  opening(): string;
+  piece(piece: Piece): string;
+  /** The end of a complete answer. */
+  closing(completion: Completion): string;
+  /** The end of a failed answer. Clients take a stream that just ends for complete. */
+  failure(error: HttpError): string;
+}
 
 /** An answer whose first piece has arrived. */
-export interface BegunChat {
-  readonly routed: RoutedRequest;
-  readonly request: ChatRequest;
-  readonly head: CompletionHead;
+interface BegunChat {
+  readonly attempt: Attempt;
   readonly completion: Completion;
   /** `undefined` if the answer is empty. */
   readonly first: Piece | undefined;
-  /** Reads the next piece; `undefined` at the end of a complete answer. */
-  next(): Promise<Piece | undefined>;
-}
-
-const HEADERS = { "content-type": "text/event-stream", ...STREAM_HEADERS };
-
-const encoder = new TextEncoder();
-
-/** Waits for the first piece. Until then no header is sent, so a failure gets a proper status. */
-export function beginChat(
-  routed: RoutedRequest,
-  request: ChatRequest,
-  { clock, random }: ServiceHost,
-): Promise<BegunChat> {
-  const created = Math.floor(clock.wallTime() / 1_000);
-  const head = { id: `chatcmpl-${randomId(random)}`, created, model: request.model };
-  const begin = async (attempt: Attempt) => {
-    const completion = new Completion(() => randomId(random));
-    const next = () => nextPiece(attempt, completion);
-    return { routed, request, head, completion, next, first: await next() };
-  };
-  return routed.start({ method: "chat", args: [request], messages: request.messages, begin });
 }
 
 /** Reads the answer to its end, and returns it as one JSON object. */
-export async function wholeResponse(chat: BegunChat, maxChars: number): Promise<Response> {
-  try {
-    const answer = new WholeAnswer(maxChars);
-    for (let piece = chat.first; piece !== undefined; piece = await chat.next()) answer.add(piece);
-    return Response.json(answer.body(chat.head, chat.completion));
-  } finally {
-    chat.routed.end();
-  }
+export async function wholeResponse(
+  served: ServedRequest,
+  request: ChatRequest,
+  format: WholeFormat,
+): Promise<Response> {
+  const { attempt, completion, first } = await beginChat(served, request);
+  for (let piece = first; piece; piece = await nextPiece(attempt, completion)) format.add(piece);
+  const last = completion.end();
+  if (last !== undefined) format.add(last);
+  const response = Response.json(format.body(completion));
+  served.end("complete");
+  return response;
 }
 
 /**
  * Streams the answer at the pace of the client.
  *
- * @param report Returns what the client is told about an error.
+ * The headers wait for the first piece, so that a failure gets a proper status. After
+ * `keepAliveAfterMs` they leave without it, since proxies end a request that stays silent.
  */
-export function streamedResponse(chat: BegunChat, report: (error: unknown) => HttpError): Response {
-  const events = eventsOf(chat, report);
-  let isCancelled = false;
-  const body = new ReadableStream<Uint8Array>({
-    async pull(controller) {
-      const { done, value } = await events.next();
-      if (isCancelled) return;
-      controller.enqueue(encoder.encode(value));
-      if (done) controller.close();
-    },
-    cancel() {
-      isCancelled = true;
-      chat.routed.end();
-    },
-  }, { highWaterMark: 0 });
-  return new Response(body, { headers: HEADERS });
+export async function streamedResponse(
+  served: ServedRequest,
+  request: ChatRequest,
+  format: StreamFormat,
+): Promise<Response> {
+  const beginning = beginChat(served, request);
+  const settled = beginning.catch(() => {}); // both paths below await `beginning` itself
+  const isQuick = await endsWithin(served.host.clock, settled, served.limits.keepAliveAfterMs);
+  if (isQuick) await beginning;
+  const stream = new EventStream(() => served.end("cancelled"));
+  if (!isQuick) stream.keepAlive();
+  keepAlive(stream, served);
+  void pump(served, beginning, format, stream);
+  return stream.response;
 }
 
-/** Yields the events, and returns the last ones. */
-async function* eventsOf(
-  chat: BegunChat,
-  report: (error: unknown) => HttpError,
-): AsyncGenerator<string, string> {
+function beginChat(served: ServedRequest, request: ChatRequest): Promise<BegunChat> {
+  const newId = () => randomId(served.host.random);
+  const begin = async (attempt: Attempt) => {
+    const completion = served.counts = new Completion(newId, served.limits.maxAnswerChars);
+    try {
+      return { attempt, completion, first: await nextPiece(attempt, completion) };
+    } catch (error) {
+      served.counts = undefined; // the client got nothing from this instance
+      throw error;
+    }
+  };
+  const { messages } = request;
+  return served.routed.start({ method: "chat", args: [request], messages, begin });
+}
+
+/** Writes all events, and ends the request. Never rejects. */
+async function pump(
+  served: ServedRequest,
+  beginning: Promise<BegunChat>,
+  format: StreamFormat,
+  stream: EventStream,
+): Promise<void> {
+  let opening = format.opening();
   try {
-    const chunks = new Chunks(chat.head, chat.request);
-    yield chunks.opening();
-    for (let piece = chat.first; piece; piece = await chat.next()) yield chunks.piece(piece);
-    return chunks.closing(chat.completion);
+    const { attempt, completion, first } = await beginning;
+    for (let piece = first; piece; piece = await nextPiece(attempt, completion)) {
+      const hasRoom = stream.write(opening + format.piece(piece));
+      opening = "";
+      if (!hasRoom) await stream.wanted();
+    }
+    const last = completion.end();
+    stream.close(opening + (last ? format.piece(last) : "") + format.closing(completion));
+    served.end("complete");
   } catch (error) {
-    return event(errorBody(report(error))); // clients take a stream that just ends for complete
-  } finally {
-    chat.routed.end();
+    stream.close(opening + format.failure(served.fail(error)));
   }
 }
 
+function keepAlive(stream: EventStream, { host, limits, routed }: ServedRequest): void {
+  if (routed.ended.aborted) return;
+  const onTime = () => {
+    stream.keepAlive();
+    timer = host.clock.setTimer(onTime, limits.keepAliveAfterMs);
+  };
+  let timer = host.clock.setTimer(onTime, limits.keepAliveAfterMs);
+  routed.ended.addEventListener("abort", () => timer.cancel());
+}
+
+/** Reads the next piece; `undefined` at the end of a complete answer. */
 async function nextPiece(attempt: Attempt, completion: Completion): Promise<Piece | undefined> {
   for (let item = await attempt.next(); !item.done; item = await attempt.next()) {
     const piece = completion.add(item.value);

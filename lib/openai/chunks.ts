@@ -4,18 +4,26 @@
  * @module
  */
 
+import type { HttpError } from "../http/http_error.ts";
+import { errorBody } from "./api_error.ts";
+import type { StreamFormat } from "./chat.ts";
 import type { Completion, CompletionHead, Piece } from "./completion_pieces.ts";
 import type { ChatRequest } from "./model.ts";
 
 /** Formats the events of one completion. */
-export class Chunks {
+export class Chunks implements StreamFormat {
   readonly #head: object;
   readonly #hasUsage: boolean;
+  /** The text of each event up to its delta. It is most of the event, so it is made only once. */
+  readonly #prefix: string;
 
   constructor(head: CompletionHead, request: ChatRequest) {
     this.#hasUsage = request.stream_options?.include_usage === true;
     const usage = this.#hasUsage && { usage: null };
     this.#head = { ...head, object: "chat.completion.chunk", ...usage };
+    this.#prefix = `data: ${
+      JSON.stringify(this.#head).slice(0, -1)
+    },"choices":[{"index":0,"delta":`;
   }
 
   /** The first event, which has the role. */
@@ -24,8 +32,9 @@ export class Chunks {
   }
 
   /** The event of one piece. */
-  piece(piece: Piece): string {
-    return event({ ...this.#head, choices: [{ index: 0, ...piece, finish_reason: null }] });
+  piece({ delta, logprobs }: Piece): string {
+    const odds = logprobs && JSON.stringify(logprobs);
+    return `${this.#prefix}${JSON.stringify(delta)},"logprobs":${odds},"finish_reason":null}]}\n\n`;
   }
 
   /** The events that end a complete answer. The token counts have a chunk without choices. */
@@ -33,6 +42,11 @@ export class Chunks {
     const choices = [{ index: 0, delta: {}, logprobs: null, finish_reason: finishReason }];
     const counts = this.#hasUsage ? event({ ...this.#head, choices: [], usage }) : "";
     return `${event({ ...this.#head, choices })}${counts}data: [DONE]\n\n`;
+  }
+
+  /** The event that ends a failed answer, in place of `[DONE]`. */
+  failure(error: HttpError): string {
+    return event(errorBody(error));
   }
 }
 

@@ -4,10 +4,11 @@
  * @module
  */
 
-import { invalidAnswer } from "./api_error.ts";
 import { deltaOf } from "./delta_checks.ts";
-import type { ToolCallDelta, Usage } from "./model.ts";
-import { type Fields, isAbsent } from "./type_guards.ts";
+import type { Usage } from "./model.ts";
+import type { FullUsage } from "./served_request.ts";
+import { type ToolCallPiece, ToolCalls } from "./tool_calls.ts";
+import { type Fields, isAbsent, isText } from "./type_guards.ts";
 
 /** The fields that all chunks of one completion share. */
 export interface CompletionHead {
@@ -15,12 +16,6 @@ export interface CompletionHead {
   /** Unix time in seconds. */
   readonly created: number;
   readonly model: string;
-}
-
-/** A piece of a tool call. The first piece of each index has an id, a type and a name. */
-export interface ToolCallPiece extends Fields {
-  readonly index: number;
-  readonly function: { readonly name?: string; readonly arguments: string };
 }
 
 /** A piece of an answer that has something for the client. */
@@ -31,24 +26,27 @@ export interface Piece {
 
 /** The state of one answer. It keeps no text, so a stream of any length takes constant memory. */
 export class Completion {
-  readonly #newId: () => string;
+  readonly #toolCalls: ToolCalls;
   #pieces = 0;
-  #toolCalls = 0;
   #finishReason = "stop";
   #usage: Usage = {};
 
-  /** @param newId Makes an id for a tool call that has none. */
-  constructor(newId: () => string) {
-    this.#newId = newId;
+  /**
+   * @param newId Makes an id for a tool call that has none.
+   * @param maxHeldChars Bounds the tool calls that wait for an earlier one.
+   */
+  constructor(newId: () => string, maxHeldChars = Infinity) {
+    this.#toolCalls = new ToolCalls(newId, maxHeldChars);
   }
 
   /** Never `"stop"` after a tool call: agents would end without running the tool. */
   get finishReason(): string {
-    return this.#finishReason === "stop" && this.#toolCalls > 0 ? "tool_calls" : this.#finishReason;
+    const hasCalls = this.#toolCalls.count > 0;
+    return this.#finishReason === "stop" && hasCalls ? "tool_calls" : this.#finishReason;
   }
 
   /** The model's token counts, completed with the defaults and the total. */
-  get usage(): Usage {
+  get usage(): FullUsage {
     const prompt_tokens = this.#usage.prompt_tokens ?? 0;
     const completion_tokens = this.#usage.completion_tokens ?? this.#pieces;
     const total_tokens = prompt_tokens + completion_tokens;
@@ -62,28 +60,25 @@ export class Completion {
    * @throws {HttpError} 500: the item is malformed.
    */
   add(item: unknown): Piece | undefined {
+    // Most items are text, and taking a delta apart costs more than the rest of a token's way.
+    if (isText(item) && item !== "") {
+      this.#pieces++;
+      return { delta: { content: item }, logprobs: null };
+    }
     const { role: _, finish_reason, usage, logprobs = null, tool_calls, ...rest } = deltaOf(item);
     if (finish_reason) this.#finishReason = finish_reason;
     if (usage) this.#usage = { ...this.#usage, ...usage };
-    const delta = tool_calls?.length
-      ? { ...rest, tool_calls: tool_calls.map((call) => this.#toolCall(call)) }
-      : rest;
-    const isEmpty = Object.values(delta).every((value) => isAbsent(value) || value === "");
-    if (isEmpty && logprobs === null) return undefined;
+    const isEmpty = Object.values(rest).every((value) => isAbsent(value) || value === "");
+    if (isEmpty && logprobs === null && !tool_calls?.length) return undefined;
     this.#pieces++;
-    return { delta, logprobs };
+    const calls = tool_calls?.flatMap((call) => this.#toolCalls.add(call));
+    return { delta: calls?.length ? { ...rest, tool_calls: calls } : rest, logprobs };
   }
 
-  #toolCall({ id, type: _, ...call }: ToolCallDelta): ToolCallPiece {
-    const name = call.function?.name;
-    const args = { arguments: call.function?.arguments ?? "" };
-    const index = call.index ?? (name ? this.#toolCalls : Math.max(0, this.#toolCalls - 1));
-    // Some clients join all strings of a call, so a repeated id or name is left out.
-    if (index < this.#toolCalls) return { ...call, index, function: args };
-    if (index > this.#toolCalls) throw invalidAnswer(`tool call ${this.#toolCalls} is missing`);
-    if (!name) throw invalidAnswer(`tool call ${index} begins without a name`);
-    this.#toolCalls++;
-    id ||= `call_${this.#newId()}`;
-    return { ...call, index, id, type: "function", function: { name, ...args } };
+  /** Returns what is left to send when the model has ended. */
+  end(): Piece | undefined {
+    const isCutOff = this.#finishReason === "length" || this.#finishReason === "content_filter";
+    const tool_calls = this.#toolCalls.end({ isCutOff });
+    return tool_calls.length > 0 ? { delta: { tool_calls }, logprobs: null } : undefined;
   }
 }

@@ -7,7 +7,12 @@
 import { invalidAnswer, invalidField } from "./api_error.ts";
 import { isUsage } from "./delta_checks.ts";
 import type { EmbeddingRequest } from "./requests.ts";
-import { isFields } from "./type_guards.ts";
+import { type Fields, isFields } from "./type_guards.ts";
+
+/** The answer of `/v1/embeddings`. */
+export interface EmbeddingList extends Fields {
+  readonly usage: { readonly prompt_tokens: number; readonly total_tokens: number };
+}
 
 /**
  * The body of the response. Both encodings hold the same 32-bit floats.
@@ -15,7 +20,7 @@ import { isFields } from "./type_guards.ts";
  * @throws {HttpError} 500: the answer is malformed. 400: the client asked for vectors
  * of another length.
  */
-export function embeddingList(answer: unknown, request: EmbeddingRequest): object {
+export function embeddingList(answer: unknown, request: EmbeddingRequest): EmbeddingList {
   const { vectors, usage = {} } = isFields(answer) ? answer : { vectors: answer };
   if (!isUsage(usage)) throw invalidAnswer('"usage" is malformed');
   const data = checkedVectors(vectors, request).map((vector, index) => {

@@ -1,5 +1,5 @@
 /**
- * Serves actors as models behind the OpenAI API: chat completions, embeddings and the model list.
+ * Serves actors as models behind the OpenAI API: chat completions, responses and embeddings.
  *
  * A model is an actor with `chat(request)` or `embed(texts)`. Start it under one name on as many
  * nodes as you like, and {@link openai} spreads the requests over them.
@@ -33,6 +33,7 @@ export type {
   ModelOptions,
   OpenaiLimits,
   OpenaiOptions,
+  UsageReport,
 } from "./options.ts";
 export type { AppOptions } from "../http/http_app.ts";
 export type { CorsOptions } from "../http/origins.ts";

@@ -6,7 +6,7 @@
 
 import { pathOfName } from "../address.ts";
 import { APP_OPTIONS, type AppOptions, readLimits } from "../http/http_app.ts";
-import { BODY_LIMITS, type BodyLimits } from "../http/request_body.ts";
+import type { BodyLimits } from "../http/request_body.ts";
 import {
   anything,
   boolean,
@@ -19,6 +19,7 @@ import {
   text,
   withDefault,
 } from "../options.ts";
+import type { Usage } from "./model.ts";
 import { isFields, isText } from "./type_guards.ts";
 
 /**
@@ -38,6 +39,13 @@ export interface OpenaiOptions<User = unknown> extends AppOptions<User> {
   readonly discover?: boolean | BalancingOptions;
   /** Whether a user may use a model. If not, it is not listed, and requests for it get 403. */
   readonly allow?: (access: ModelAccess<User>) => boolean | Promise<boolean>;
+  /**
+   * Gets the token counts of each request when it has ended, also if its answer was cut off.
+   *
+   * It is not called for a request that fails before its first token. The answer does not wait for
+   * it, but a shutdown does. What it throws is logged.
+   */
+  readonly onUsage?: (report: UsageReport<User>) => unknown;
   /** Bounds for sizes, times and retries. */
   readonly limits?: Partial<OpenaiLimits>;
 }
@@ -54,6 +62,31 @@ export interface ModelAccess<User = unknown> {
   readonly model: string;
   /** The HTTP request. Its body has been read. */
   readonly request: Request;
+}
+
+/**
+ * What one request has used.
+ *
+ * @typeParam User What `identify` returns.
+ */
+export interface UsageReport<User = unknown> {
+  /** The result of `identify`. */
+  readonly user: User;
+  /** The public name of the model. */
+  readonly model: string;
+  /**
+   * The counts, under the names of chat completions on every route.
+   *
+   * Most models report them at the end. For an answer that was cut off before that, `prompt_tokens`
+   * is 0 and `completion_tokens` is the number of pieces so far.
+   */
+  readonly usage:
+    & Usage
+    & Readonly<Record<"prompt_tokens" | "completion_tokens" | "total_tokens", number>>;
+  /** `"cancelled"` if the client left, and `"failed"` if the answer ended with an error. */
+  readonly outcome: "complete" | "cancelled" | "failed";
+  /** The `x-request-id` of the answer. A client can choose it, so it may not be unique. */
+  readonly requestId: string;
 }
 
 /** How one model is served. */
@@ -82,6 +115,40 @@ export interface BalancingOptions {
 
 /** The bounds of the app. Each is a positive number, or `Infinity`. */
 export interface OpenaiLimits extends BodyLimits {
+  /**
+   * Bytes of a request body, before and after it is decompressed. A larger one gets 413.
+   *
+   * @default 20_971_520 (20 MiB)
+   */
+  readonly maxBodyBytes: number;
+  /**
+   * Milliseconds in which a body must arrive. A slower one gets 408.
+   *
+   * @default 60_000
+   */
+  readonly bodyTimeoutMs: number;
+  /**
+   * Bytes that have arrived of all bodies that are being read. A body that exceeds it gets 429,
+   * unless it is the only one.
+   *
+   * @default 268_435_456 (256 MiB)
+   */
+  readonly maxPendingBodyBytes: number;
+  /**
+   * Open requests for models that one user may have on this router. Further ones get 429.
+   *
+   * Users are the same if their JSON is. Without `identify`, all clients count as one user.
+   *
+   * @default Infinity
+   */
+  readonly maxRequestsPerUser: number;
+  /**
+   * Milliseconds after which a stream without a first token sends its headers, and the interval of
+   * its keep-alive comments. A failure after that is an error event, not a status.
+   *
+   * @default 15_000
+   */
+  readonly keepAliveAfterMs: number;
   /**
    * Instances that may run one request. Those that are full or cannot be reached do not count.
    *
@@ -115,12 +182,25 @@ export interface OpenaiLimits extends BodyLimits {
    */
   readonly maxWaitingRequests: number;
   /**
-   * Characters of a chat answer that is not streamed, counted as the JSON of its pieces. A longer
-   * one ends with 500.
+   * Characters of an answer, counted as the JSON of its pieces. A longer one ends with 500. A
+   * streamed chat completion may have any length.
    *
    * @default 16_777_216
    */
   readonly maxAnswerChars: number;
+  /**
+   * Characters of the recent output items that `/v1/responses` keeps for `item_reference`, as JSON.
+   * Above it, the user who has been away longest loses items.
+   *
+   * @default 33_554_432
+   */
+  readonly maxCachedChars: number;
+  /**
+   * The same for one identified user, who then loses the items that were used least recently.
+   *
+   * @default 4_194_304
+   */
+  readonly maxCachedCharsPerUser: number;
 }
 
 /** The options after their check. */
@@ -132,13 +212,19 @@ export interface Settings {
 
 /** The defaults of {@link OpenaiLimits}. */
 export const OPENAI_LIMITS: OpenaiLimits = {
-  ...BODY_LIMITS,
+  maxBodyBytes: 20_971_520,
+  bodyTimeoutMs: 60_000,
+  maxPendingBodyBytes: 268_435_456,
+  maxRequestsPerUser: Infinity,
+  keepAliveAfterMs: 15_000,
   maxAttempts: 3,
   firstTokenTimeoutMs: 120_000,
   idleTimeoutMs: 60_000,
   instanceWaitMs: 5_000,
   maxWaitingRequests: 256,
   maxAnswerChars: 16_777_216,
+  maxCachedChars: 33_554_432,
+  maxCachedCharsPerUser: 4_194_304,
 };
 
 const OPENAI_OPTIONS = {
@@ -146,6 +232,7 @@ const OPENAI_OPTIONS = {
   models: check("an object of models", isFields),
   discover: check("a boolean or an object", (value) => value === !!value || isFields(value)),
   allow: callback,
+  onUsage: callback,
   limits: anything,
 } satisfies OptionTable<OpenaiOptions>;
 

@@ -5,7 +5,7 @@
  */
 
 import { invalidField } from "./api_error.ts";
-import type { ChatRequest, EmbedOptions } from "./model.ts";
+import type { ChatMessage, ChatRequest, EmbedOptions } from "./model.ts";
 import { type Fields, isAbsent, isCount, isFields, isListOf, isText } from "./type_guards.ts";
 
 /** A checked request for embeddings. */
@@ -15,13 +15,15 @@ export interface EmbeddingRequest {
   readonly options: EmbedOptions;
 }
 
-interface Rule {
+/** What one field must be. */
+export interface Rule {
   readonly expected: string;
   readonly isRequired?: true;
   fits(value: unknown): boolean;
 }
 
-type Rules = Readonly<Record<string, Rule>>;
+/** What each field of a body must be. */
+export type Rules = Readonly<Record<string, Rule>>;
 
 /** The same limit as OpenAI's, so clients already split their batches at it. */
 const MAX_TEXTS = 2_048;
@@ -29,8 +31,15 @@ const MAX_TEXTS = 2_048;
 /** Well below the default of `limits.maxDepth`, and far above any schema of a tool. */
 const MAX_DEPTH = 128;
 
-const MODEL: Rule = { expected: "the name of a model", isRequired: true, fits: isText };
-const POSITIVE: Rule = { expected: "an integer of 1 or more", fits: (n) => isCount(n) && n > 0 };
+/** The rule for `model`. */
+export const MODEL: Rule = { expected: "the name of a model", isRequired: true, fits: isText };
+/** The rule for a switch. */
+export const BOOLEAN: Rule = { expected: "true or false", fits: (is) => typeof is === "boolean" };
+/** The rule for a count. */
+export const POSITIVE: Rule = {
+  expected: "an integer of 1 or more",
+  fits: (n) => isCount(n) && n > 0,
+};
 
 const CHAT: Rules = {
   model: MODEL,
@@ -52,7 +61,7 @@ const CHAT: Rules = {
     fits: (stop) => isText(stop) || isListOf(stop, isText),
   },
   n: { expected: "1; send one request for each choice", fits: (n) => n === 1 },
-  stream: { expected: "true or false", fits: (stream) => typeof stream === "boolean" },
+  stream: BOOLEAN,
   stream_options: {
     expected: "an object whose include_usage is true or false",
     fits: (options) =>
@@ -63,7 +72,8 @@ const CHAT: Rules = {
 const EMBEDDING: Rules = {
   model: MODEL,
   input: {
-    expected: `a string or a list of 1 to ${MAX_TEXTS} strings; token ids are not supported`,
+    expected: `a string or a list of 1 to ${MAX_TEXTS} strings; token ids are not supported, ` +
+      "so set check_embedding_ctx_length=False in LangChain's OpenAIEmbeddings",
     isRequired: true,
     fits: (input) =>
       isText(input) || isListOf(input, isText) && input.length > 0 && input.length <= MAX_TEXTS,
@@ -83,7 +93,8 @@ const EMBEDDING: Rules = {
 export function chatRequestOf(body: unknown): ChatRequest {
   const fields = checked(body, CHAT);
   const limit = "max_tokens" in fields && { max_completion_tokens: fields["max_tokens"] };
-  return { ...limit, ...fields } as ChatRequest; // the rules cover all fields of the type
+  const request = { ...limit, ...fields } as ChatRequest; // the rules cover all fields of the type
+  return { ...request, messages: request.messages.map(withoutNullTexts) };
 }
 
 /**
@@ -97,8 +108,12 @@ export function embeddingRequestOf(body: unknown): EmbeddingRequest {
   return { texts, encoding, options } as EmbeddingRequest; // the rules cover all three
 }
 
-/** The fields of a body that keeps the rules, without the known ones that are `null`. */
-function checked(body: unknown, rules: Rules): Fields {
+/**
+ * The fields of a body that keeps the rules, without the known ones that are `null`.
+ *
+ * @throws {HttpError} 400, with the wrong field as `param`.
+ */
+export function checked(body: unknown, rules: Rules): Fields {
   if (!isFields(body)) throw invalidField("body", "a JSON object");
   if (!isSendable(body, MAX_DEPTH)) {
     throw invalidField("body", `at most ${MAX_DEPTH} levels of nesting, and no key "__proto__"`);
@@ -130,7 +145,16 @@ function isMessage(message: unknown): boolean {
 
 function isPart(part: unknown): boolean {
   if (!isFields(part) || !isText(part["type"])) return false;
-  return part["text"] === undefined ? part["type"] !== "text" : isText(part["text"]);
+  return part["text"] === undefined ? part["type"] !== "text" : isText(part["text"] ?? "");
+}
+
+/** Some clients write each unset field as `null`. A model gets a string or no `text` at all. */
+function withoutNullTexts(message: ChatMessage): ChatMessage {
+  if (isText(message.content) || isAbsent(message.content)) return message;
+  const content = message.content.map(({ text, ...part }) =>
+    isText(text) || part.type === "text" ? { ...part, text: text ?? "" } : part
+  );
+  return { ...message, content };
 }
 
 function isTool(tool: unknown): boolean {

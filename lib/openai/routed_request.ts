@@ -21,6 +21,8 @@ export interface Visit {
   readonly request: Request;
   readonly user: unknown;
   readonly userJson: string | undefined;
+  /** The `x-request-id` of the answer. */
+  readonly requestId: string;
 }
 
 /** What to ask of an instance. */
@@ -52,6 +54,11 @@ export class RoutedRequest {
     if (request.signal.aborted) this.end();
   }
 
+  /** Aborts at the end of the request. */
+  get ended(): AbortSignal {
+    return this.#ended.signal;
+  }
+
   /** Tries instances until one begins to answer. After that, the caller has to call `end`. */
   async start<T>(job: Job<T>): Promise<T> {
     try {
@@ -72,7 +79,7 @@ export class RoutedRequest {
 
   async #route<T>(job: Job<T>): Promise<T> {
     const { signal } = this.#ended;
-    const { system } = this.#visit;
+    const { system, requestId } = this.#visit;
     const tried = new Set<ActorId>();
     let failure: Failure | undefined;
     for (let runs = 0; runs < this.#model.limits.maxAttempts;) {
@@ -87,7 +94,7 @@ export class RoutedRequest {
         if (!failure.canRetry) break;
         if (!failure.hasRun) continue;
         runs++;
-        const fields = { model: this.#model.name, nodeId: slot.instance.nodeId, error };
+        const fields = { requestId, model: this.#model.name, nodeId: slot.instance.nodeId, error };
         hostOf(system).inRoom("http").logger.warn(
           "an instance failed before its first token",
           fields,

@@ -5,13 +5,16 @@
  */
 
 import { invalidAnswer } from "./api_error.ts";
-import type { Completion, CompletionHead, Piece, ToolCallPiece } from "./completion_pieces.ts";
+import type { WholeFormat } from "./chat.ts";
+import type { Completion, CompletionHead, Piece } from "./completion_pieces.ts";
+import type { ToolCallPiece } from "./tool_calls.ts";
 import { isAbsent, isText } from "./type_guards.ts";
 
 type ToolCall = Pick<ToolCallPiece, "function">;
 
 /** The pieces of one answer so far. */
-export class WholeAnswer {
+export class WholeAnswer implements WholeFormat {
+  readonly #head: CompletionHead;
   readonly #maxChars: number;
   readonly #message = new Map<string, unknown>([["content", null], ["refusal", null]]);
   readonly #logprobs = new Map<string, unknown>();
@@ -19,7 +22,8 @@ export class WholeAnswer {
   #chars = 0;
 
   /** @param maxChars The most characters that the pieces may have together, as JSON. */
-  constructor(maxChars: number) {
+  constructor(head: CompletionHead, maxChars: number) {
+    this.#head = head;
     this.#maxChars = maxChars;
   }
 
@@ -35,8 +39,7 @@ export class WholeAnswer {
     for (const call of tool_calls) this.#addToolCall(call);
   }
 
-  /** The body of the response. */
-  body(head: CompletionHead, { finishReason, usage }: Completion): object {
+  body({ finishReason, usage }: Completion): object {
     const fields = Object.fromEntries(this.#message);
     const message = this.#toolCalls.length > 0
       ? { role: "assistant", ...fields, tool_calls: this.#toolCalls }
@@ -47,7 +50,7 @@ export class WholeAnswer {
       };
     const logprobs = this.#logprobs.size > 0 ? Object.fromEntries(this.#logprobs) : null;
     const choices = [{ index: 0, message, logprobs, finish_reason: finishReason }];
-    return { ...head, object: "chat.completion", choices, usage };
+    return { ...this.#head, object: "chat.completion", choices, usage };
   }
 
   #addToolCall({ index, ...piece }: ToolCallPiece): void {

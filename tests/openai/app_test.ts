@@ -23,7 +23,9 @@ test("openai: allow decides what a user sees and uses, and the model gets the us
 });
 
 test("openai: bad requests get a clear answer and reach no model", async () => {
-  await using serving = await Serving.start(1, { limits: { maxBodyBytes: 50_000 } });
+  await using serving = await Serving.start(1, {
+    limits: { maxBodyBytes: 50_000, bodyTimeoutMs: 1_000 },
+  });
   const deep = "[".repeat(5_000) + "]".repeat(5_000);
   const nested = `{"model":"llm","messages":[{"role":"user"}],"extra":${deep}}`;
   for (const body of ["", "{", "null", "[]", nested, nested.replace(deep, '{"__proto__":1}')]) {

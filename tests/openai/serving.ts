@@ -75,10 +75,12 @@ export class Serving implements AsyncDisposable {
   }
 }
 
-/** `"text[DONE]"` or `"text[error code]"` for a stream, and `"status code"` for an error. */
+/** `"text[DONE]"` or `"text[error code]"` for a stream, else `"text"`, or `"status code"` for an error. */
 export async function outcomeOf(response: Response): Promise<string> {
   if (!response.ok) return `${response.status} ${(await response.json()).error.code}`;
-  return [...(await response.text()).matchAll(/^data: (.*)$/gm)].map(([, data]) => {
+  const text = await response.text();
+  if (text.startsWith("{")) return JSON.parse(text).choices[0].message.content;
+  return [...text.matchAll(/^data: (.*)$/gm)].map(([, data]) => {
     if (data === "[DONE]") return data;
     const { error, choices } = JSON.parse(data!);
     return error ? `[${error.code}]` : choices[0].delta.content;

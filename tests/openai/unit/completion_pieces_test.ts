@@ -5,9 +5,9 @@ import { test } from "../../harness.ts";
 
 function answerOf(...items: unknown[]) {
   const completion = new Completion(() => "new");
-  const answer = new WholeAnswer(Infinity);
+  const answer = new WholeAnswer({ id: "id", created: 0, model: "llm" }, Infinity);
   for (const piece of items.flatMap((item) => completion.add(item) ?? [])) answer.add(piece);
-  const body = answer.body({ id: "id", created: 0, model: "llm" }, completion);
+  const body = answer.body(completion);
   const { choices, usage } = JSON.parse(JSON.stringify(body));
   return { ...choices[0], usage };
 }

@@ -21,6 +21,17 @@ test("chatRequestOf keeps zeros and unknown fields, and drops known nulls", () =
   assert.equal(chatRequestOf({ ...kept, max_completion_tokens: 9 }).max_completion_tokens, 9);
 });
 
+test("chatRequestOf accepts a part whose text is null, and gives the model no null", () => {
+  const content = [{ type: "image_url", text: null }, { type: "text", text: null }];
+  const { messages } = chatRequestOf({ ...chat, messages: [{ role: "user", content }] });
+  assert.deepEqual(messages[0]?.content, [{ type: "image_url" }, { type: "text", text: "" }]);
+});
+
+test("embeddingRequestOf tells LangChain's users how to send text instead of token ids", () => {
+  const read = () => embeddingRequestOf({ model: "embedder", input: [[1, 2]] });
+  assert.throws(read, { status: 400, message: /check_embedding_ctx_length=False/ });
+});
+
 test("chatRequestOf names the field that is wrong", () => {
   const contents = [1, ["a"], [{ type: "text" }]].map((content) => [{ role: "user", content }]);
   assertRefused(chatRequestOf, chat, {

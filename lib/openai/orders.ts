@@ -1,0 +1,82 @@
+/**
+ * What each route asks of a model, and how it presents the answer.
+ *
+ * @module
+ */
+
+import { randomId } from "../world/random.ts";
+import { streamedResponse, wholeResponse } from "./chat.ts";
+import { Chunks } from "./chunks.ts";
+import type { CompletionHead } from "./completion_pieces.ts";
+import { embeddingList } from "./embedding_list.ts";
+import type { OpenaiLimits } from "./options.ts";
+import { chatRequestOf, embeddingRequestOf } from "./requests.ts";
+import type { ItemCache } from "./responses/item_cache.ts";
+import { ResponseAnswer } from "./responses/response_answer.ts";
+import { responseRequestOf } from "./responses/response_request.ts";
+import type { ServedRequest } from "./served_request.ts";
+import { WholeAnswer } from "./whole_answer.ts";
+
+/** A checked request. The functions that make one throw 400 for a malformed body. */
+export interface Order {
+  /** The public name of the model. */
+  readonly model: string;
+  /** Asks the model. It ends `served` with the answer, unless it rejects. */
+  answer(served: ServedRequest): Promise<Response>;
+}
+
+/** Reads a request to `/v1/chat/completions`. */
+export function chatOrder(body: unknown): Order {
+  const request = chatRequestOf(body);
+  const answer = (served: ServedRequest) => {
+    const head = headOf("chatcmpl-", request.model, served);
+    return request.stream
+      ? streamedResponse(served, request, new Chunks(head, request))
+      : wholeResponse(served, request, new WholeAnswer(head, served.limits.maxAnswerChars));
+  };
+  return { model: request.model, answer };
+}
+
+/** Reads a request to `/v1/responses`. */
+export function responseOrder(
+  body: unknown,
+  { userJson, items, limits }: {
+    readonly userJson: string | undefined;
+    readonly items: ItemCache;
+    readonly limits: OpenaiLimits;
+  },
+): Order {
+  const get = (id: string) => items.get(userJson, id);
+  const request = responseRequestOf(body, { get, maxBodyBytes: limits.maxBodyBytes });
+  const { chat, isCached } = request;
+  const answer = (served: ServedRequest) => {
+    const format = new ResponseAnswer({
+      request,
+      head: headOf("resp_", chat.model, served),
+      maxChars: limits.maxAnswerChars,
+      newId: () => randomId(served.host.random),
+      onItem: (item) => isCached && items.add(userJson, item),
+    });
+    return (chat.stream ? streamedResponse : wholeResponse)(served, chat, format);
+  };
+  return { model: chat.model, answer };
+}
+
+/** Reads a request to `/v1/embeddings`. */
+export function embeddingOrder(body: unknown): Order {
+  const request = embeddingRequestOf(body);
+  const answer = async (served: ServedRequest) => {
+    const args = [request.texts, request.options];
+    const item = await served.routed.start({ method: "embed", args, begin: (call) => call.next() });
+    const list = embeddingList(item.value, request);
+    served.counts = { usage: { ...list.usage, completion_tokens: 0 } };
+    served.end("complete");
+    return Response.json(list);
+  };
+  return { model: request.options.model, answer };
+}
+
+function headOf(prefix: string, model: string, { host }: ServedRequest): CompletionHead {
+  const created = Math.floor(host.clock.wallTime() / 1_000);
+  return { id: prefix + randomId(host.random), created, model };
+}

@@ -1,0 +1,127 @@
+/**
+ * Translates the `input` of a request for a response into chat messages.
+ *
+ * @module
+ */
+
+import { invalidField } from "../api_error.ts";
+import type { ChatMessage, ContentPart } from "../model.ts";
+import { type Fields, isAbsent, isFields, isText } from "../type_guards.ts";
+
+/** Returns the item that an `item_reference` names, or throws. */
+export type ItemResolver = (id: string, param: string) => Fields;
+
+/** What the model did in one turn. In a chat, that is a single message. */
+interface Turn extends ChatMessage {
+  content: string | null;
+  reasoning_content?: string;
+  refusal?: string;
+  tool_calls?: object[];
+}
+
+const ITEM_TYPES = '"message", "function_call", "function_call_output", "reasoning" or ' +
+  '"item_reference"; hosted tools are not supported';
+
+/** @throws {HttpError} 400, with the path of the wrong field as `param`. */
+export function messagesOf(input: readonly unknown[], resolve: ItemResolver): ChatMessage[] {
+  const messages: ChatMessage[] = [];
+  let turn: Turn | undefined;
+  for (const [index, given] of input.entries()) {
+    const param = `input[${index}]`;
+    const item = itemOf(given, param, resolve);
+    const message = clientMessageOf(item, param);
+    if (message !== undefined) messages.push(message);
+    const isSecondText = "role" in item && turn?.content;
+    if (message !== undefined || isSecondText) turn = undefined;
+    if (message !== undefined) continue;
+    if (turn === undefined) messages.push(turn = { role: "assistant", content: "" });
+    addToTurn(turn, item, param);
+  }
+  return messages;
+}
+
+function itemOf(item: unknown, param: string, resolve: ItemResolver): Fields {
+  if (!isFields(item)) throw invalidField(param, "an object");
+  const type = item["type"] ?? ("role" in item || !("id" in item) ? "message" : "item_reference");
+  return type === "item_reference" ? resolve(textOf(item, "id", param), param) : { ...item, type };
+}
+
+/** `undefined` for an item that the model has made. */
+function clientMessageOf(item: Fields, param: string): ChatMessage | undefined {
+  if (item["type"] === "function_call_output") {
+    const tool_call_id = textOf(item, "call_id", param);
+    return { role: "tool", tool_call_id, content: contentOf(item["output"], `${param}.output`) };
+  }
+  if (item["type"] !== "message" || item["role"] === "assistant") return undefined;
+  const role = textOf(item, "role", param);
+  const content = contentOf(item["content"], `${param}.content`);
+  return { role: role === "developer" ? "system" : role, content }; // few chat templates know it
+}
+
+function addToTurn(turn: Turn, item: Fields, param: string): void {
+  if (item["type"] === "function_call") {
+    const called = {
+      name: textOf(item, "name", param),
+      arguments: textOf(item, "arguments", param),
+    };
+    const id = textOf(item, "call_id", param);
+    (turn.tool_calls ??= []).push({ id, type: "function", function: called });
+    turn.content ||= null;
+  } else if (item["type"] === "reasoning") {
+    const text = joined(item["content"], "text", `${param}.content`) ||
+      joined(item["summary"], "text", `${param}.summary`);
+    if (text !== "") turn.reasoning_content = (turn.reasoning_content ?? "") + text;
+  } else if (item["type"] === "message") {
+    const { content } = item;
+    turn.content = isText(content) ? content : joined(content, "text", `${param}.content`);
+    const refusal = isText(content) ? "" : joined(content, "refusal", `${param}.content`);
+    if (refusal !== "") turn.refusal = refusal;
+  } else {
+    throw invalidField(`${param}.type`, ITEM_TYPES);
+  }
+}
+
+function joined(parts: unknown, field: string, param: string): string {
+  if (isAbsent(parts)) return "";
+  return partsOf(parts, param).map((part) => part[field]).filter(isText).join("");
+}
+
+/** A single text becomes a string, which every chat template can read. */
+function contentOf(content: unknown, param: string): string | ContentPart[] {
+  if (isText(content)) return content;
+  const parts = partsOf(content, param).map((part, at) => chatPartOf(part, `${param}[${at}]`));
+  const [first = { type: "text" }] = parts;
+  return parts.length <= 1 && first.type === "text" ? first.text ?? "" : parts;
+}
+
+function partsOf(parts: unknown, param: string): Fields[] {
+  if (Array.isArray(parts) && parts.every(isFields)) return parts;
+  throw invalidField(param, "a list of parts");
+}
+
+function chatPartOf(part: Fields, param: string): ContentPart {
+  const { type, detail, filename } = part;
+  if (type === "input_text" || type === "output_text") {
+    return { type: "text", text: part["text"] === null ? "" : textOf(part, "text", param) };
+  }
+  if (!isAbsent(part["file_id"])) {
+    const expected =
+      'none, since no files are stored; send a data URL as "image_url" or "file_data"';
+    throw invalidField(`${param}.file_id`, expected);
+  }
+  if (type === "input_image") {
+    const url = textOf(part, "image_url", param);
+    return { type: "image_url", image_url: isText(detail) ? { url, detail } : { url } };
+  }
+  if (type === "input_file") {
+    const file_data = textOf(part, "file_data", param);
+    return { type: "file", file: isText(filename) ? { file_data, filename } : { file_data } };
+  }
+  throw invalidField(`${param}.type`, '"input_text", "input_image" or "input_file"');
+}
+
+function textOf(fields: Fields, name: string, param: string): string {
+  const value = fields[name];
+  if (isText(value)) return value;
+  throw invalidField(`${param}.${name}`, "a string");
+}

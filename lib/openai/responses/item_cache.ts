@@ -1,0 +1,80 @@
+/**
+ * The recent output items of each user, for clients that send them back as `item_reference`.
+ *
+ * @module
+ */
+
+import type { OpenaiLimits } from "../options.ts";
+
+type Bounds = Pick<OpenaiLimits, "maxCachedChars" | "maxCachedCharsPerUser">;
+
+interface UserItems {
+  /** The JSON of each item by its id, the least recently used first. */
+  readonly items: Map<string, string>;
+  chars: number;
+}
+
+/**
+ * Keeps items in memory. A user can only get their own.
+ *
+ * A user above the own bound loses their oldest items. When the whole cache is full, the user who
+ * has been away longest does.
+ */
+export class ItemCache {
+  readonly #bounds: Bounds;
+  /** The least recently seen first. */
+  readonly #users = new Map<string | undefined, UserItems>();
+  #chars = 0;
+
+  constructor(bounds: Bounds) {
+    this.#bounds = bounds;
+  }
+
+  /** Returns the JSON of an item, which then counts as recent. */
+  get(userJson: string | undefined, id: string): string | undefined {
+    const user = this.#users.get(userJson);
+    const json = user?.items.get(id);
+    if (user === undefined || json === undefined) return undefined;
+    setLast(this.#users, userJson, user);
+    setLast(user.items, id, json);
+    return json;
+  }
+
+  /** Keeps an item with a new id, unless it alone exceeds a bound. */
+  add(userJson: string | undefined, item: { readonly id: string }): void {
+    const { maxCachedChars, maxCachedCharsPerUser } = this.#bounds;
+    const share = userJson === undefined ? Infinity : maxCachedCharsPerUser;
+    const json = JSON.stringify(item);
+    if (json.length > Math.min(share, maxCachedChars)) return;
+    const user = this.#users.get(userJson) ?? { items: new Map(), chars: 0 };
+    if (user.items.size === 0) this.#count(user, userJson?.length ?? 0);
+    setLast(this.#users, userJson, user);
+    user.items.set(item.id, json);
+    this.#count(user, json.length);
+    this.#trim(userJson, user, () => user.chars > share);
+    for (const [key, other] of this.#users) {
+      if (this.#chars <= maxCachedChars) break;
+      this.#trim(key, other, () => this.#chars > maxCachedChars);
+    }
+  }
+
+  #trim(userJson: string | undefined, user: UserItems, isFull: () => boolean): void {
+    for (const [id, json] of user.items) {
+      if (!isFull()) return;
+      user.items.delete(id);
+      this.#count(user, -json.length);
+    }
+    this.#count(user, -user.chars);
+    this.#users.delete(userJson);
+  }
+
+  #count(user: UserItems, chars: number): void {
+    user.chars += chars;
+    this.#chars += chars;
+  }
+}
+
+function setLast<K, V>(map: Map<K, V>, key: K, value: V): void {
+  map.delete(key);
+  map.set(key, value);
+}

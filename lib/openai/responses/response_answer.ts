@@ -1,0 +1,186 @@
+/**
+ * Presents the pieces of a chat as a response, or as the events of one.
+ *
+ * @module
+ */
+
+import type { HttpError } from "../../http/http_error.ts";
+import { errorBody, invalidAnswer } from "../api_error.ts";
+import type { StreamFormat, WholeFormat } from "../chat.ts";
+import { event } from "../chunks.ts";
+import type { Completion, CompletionHead, Piece } from "../completion_pieces.ts";
+import type { Usage } from "../model.ts";
+import type { ToolCallPiece } from "../tool_calls.ts";
+import { type Fields, isFields, isText } from "../type_guards.ts";
+import {
+  callItem,
+  type Emit,
+  type Item,
+  type OpenItem,
+  textItem,
+  type TextKind,
+} from "./output_items.ts";
+import type { ResponseRequest } from "./response_request.ts";
+
+/** What a {@link ResponseAnswer} is made of. */
+export interface ResponseParts {
+  readonly request: ResponseRequest;
+  readonly head: CompletionHead;
+  /** Also bounds a stream, whose last events repeat the whole answer. */
+  readonly maxChars: number;
+  newId(): string;
+  /** Gets each item when it has ended, before the client does. */
+  onItem(item: Item): void;
+}
+
+/** The finish reasons of a chat that make a response incomplete. */
+const INCOMPLETE: ReadonlyMap<string, string> = new Map([
+  ["length", "max_output_tokens"],
+  ["content_filter", "content_filter"],
+]);
+
+/** One response. Its items are written one after another: each has ended before the next begins. */
+export class ResponseAnswer implements StreamFormat, WholeFormat {
+  readonly #parts: ResponseParts;
+  readonly #output: Item[] = [];
+  #open: OpenItem | undefined;
+  /** Text that came in the middle of a tool call. It follows the call. */
+  readonly #late: [TextKind, string, readonly unknown[]][] = [];
+  #events = "";
+  #sequence = 0;
+  #chars = 0;
+
+  constructor(parts: ResponseParts) {
+    this.#parts = parts;
+  }
+
+  /** @throws {HttpError} 500: the answer is too long, or a tool call goes on after its end. */
+  add(piece: Piece): void {
+    const { maxChars } = this.#parts;
+    this.#chars += JSON.stringify(piece).length;
+    if (this.#chars > maxChars) throw invalidAnswer(`it exceeds maxAnswerChars of ${maxChars}`);
+    const { reasoning_content, reasoning, content, refusal, tool_calls = [] } = piece.delta;
+    const logprobs = isFields(piece.logprobs) && piece.logprobs["content"];
+    this.#addText("reasoning", reasoning_content || reasoning, []);
+    this.#addText("text", content, Array.isArray(logprobs) ? logprobs : []);
+    this.#addText("refusal", refusal, []);
+    for (const call of tool_calls) this.#addCall(call);
+  }
+
+  body({ finishReason, usage }: Completion): Fields {
+    const reason = INCOMPLETE.get(finishReason);
+    const status = reason === undefined ? "completed" : "incomplete";
+    if (this.#late.length > 0) this.#endItem(status);
+    for (const text of this.#late.splice(0)) this.#addText(...text);
+    if (this.#open === undefined) {
+      this.#beginItem(textItem("text", this.#parts.newId(), this.#emit));
+    }
+    this.#endItem(status);
+    const incomplete_details = reason === undefined ? null : { reason };
+    return this.#response(status, { incomplete_details, usage: usageOf(usage) });
+  }
+
+  opening(): string {
+    const response = this.#response("in_progress");
+    this.#event("response.created", { response });
+    this.#event("response.in_progress", { response });
+    return this.#takeEvents();
+  }
+
+  piece(piece: Piece): string {
+    this.add(piece);
+    return this.#takeEvents();
+  }
+
+  closing(completion: Completion): string {
+    const response = this.body(completion);
+    this.#event(`response.${response["status"]}`, { response });
+    return this.#takeEvents();
+  }
+
+  /** The specification has the fields in the event itself, but the SDKs throw only for `error`. */
+  failure(failure: HttpError): string {
+    const { error, error: { code, message, param } } = errorBody(failure);
+    this.#event("error", { code, message, param, error });
+    const response = this.#response("failed", { error: { code, message } });
+    this.#event("response.failed", { response });
+    return this.#takeEvents();
+  }
+
+  #addText(kind: TextKind, text: unknown, logprobs: readonly unknown[]): void {
+    if (!isText(text) || text === "") return;
+    if (typeof this.#open?.source === "number") return void this.#late.push([kind, text, logprobs]);
+    if (this.#open?.source !== kind) {
+      this.#beginItem(textItem(kind, this.#parts.newId(), this.#emit));
+    }
+    this.#open?.append(text, logprobs);
+  }
+
+  #addCall({ index, id, function: { name, arguments: json } }: ToolCallPiece): void {
+    if (id !== undefined && name !== undefined) {
+      this.#beginItem(callItem({ index, id, name }, this.#parts.newId(), this.#emit));
+    }
+    if (json === "") return;
+    if (this.#open?.source !== index) {
+      throw invalidAnswer(`tool call ${index} goes on after its end`);
+    }
+    this.#open.append(json, []);
+  }
+
+  #beginItem(open: OpenItem): void {
+    this.#endItem("completed");
+    this.#open = open;
+    const item = { ...open.empty, status: "in_progress" };
+    this.#event("response.output_item.added", { output_index: this.#output.length, item });
+    open.begin();
+  }
+
+  #endItem(status: string): void {
+    if (this.#open === undefined) return;
+    const item = { ...this.#open.end(), status };
+    this.#open = undefined;
+    this.#parts.onItem(item);
+    this.#event("response.output_item.done", { output_index: this.#output.length, item });
+    this.#output.push(item);
+  }
+
+  readonly #emit: Emit = (type, fields) => {
+    const place = { item_id: this.#open?.empty.id, output_index: this.#output.length };
+    this.#event(`response.${type}`, { ...place, ...fields });
+  };
+
+  #event(type: string, fields: Fields): void {
+    if (!this.#parts.request.chat.stream) return;
+    const data = event({ type, sequence_number: this.#sequence++, ...fields });
+    this.#events += `event: ${type}\n${data}`;
+  }
+
+  #takeEvents(): string {
+    const events = this.#events;
+    this.#events = "";
+    return events;
+  }
+
+  #response(status: string, fields?: Fields): Fields {
+    const { head: { id, created, model }, request } = this.#parts;
+    return {
+      ...{ id, object: "response", created_at: created, model, status, output: this.#output },
+      ...{ error: null, incomplete_details: null, usage: null, ...fields },
+      ...{ ...request.echo, previous_response_id: null, store: false },
+    };
+  }
+}
+
+function usageOf(usage: Usage): Fields {
+  const { prompt_tokens_details: input, completion_tokens_details: output } = usage;
+  const detail = (details: unknown, name: string) => (
+    { [name]: isFields(details) && details[name] || 0 }
+  );
+  return {
+    input_tokens: usage.prompt_tokens,
+    input_tokens_details: detail(input, "cached_tokens"),
+    output_tokens: usage.completion_tokens,
+    output_tokens_details: detail(output, "reasoning_tokens"),
+    total_tokens: usage["total_tokens"],
+  };
+}
