@@ -1,0 +1,69 @@
+/**
+ * Installs the SDKs into the user's cache, once for all checkouts.
+ *
+ * @module
+ */
+
+import { execFile } from "node:child_process";
+import { createHash } from "node:crypto";
+import { existsSync, mkdirSync, writeFileSync } from "node:fs";
+import { homedir } from "node:os";
+import { join } from "node:path";
+import process from "node:process";
+import { promisify } from "node:util";
+
+const NPM = [
+  "openai@7.79.0",
+  "ai@7.1.5",
+  "@ai-sdk/openai@4.0.133",
+  "@openai/agents@0.20.0",
+  "@langchain/core@1.5.1",
+  "@langchain/openai@1.8.5",
+  "zod@4.6.7",
+];
+
+const PIP = {
+  openai: ["openai==3.76.1"],
+  langchain: ["openai==3.76.1", "langchain-core==1.9.6", "langchain-openai==1.8.11"],
+};
+
+const TIMEOUT_MS = 300_000;
+
+/** Returns a folder whose `node_modules` has the SDKs. Rejects if they cannot be installed. */
+export function installForJavascript(): Promise<string> {
+  return installOnce(NPM, async (folder) => {
+    writeFileSync(join(folder, "package.json"), '{ "private": true, "type": "module" }');
+    const quiet = ["--no-audit", "--no-fund", "--no-update-notifier", "--loglevel=error"];
+    await run("npm", ["install", "--prefix", folder, "--ignore-scripts", ...quiet, ...NPM]);
+  });
+}
+
+/** Returns an interpreter that has the SDKs. Rejects if they cannot be installed. */
+export async function installForPython(set: keyof typeof PIP): Promise<string> {
+  const pythonIn = (folder: string) => join(folder, "bin", "python");
+  const folder = await installOnce(PIP[set], async (folder) => {
+    await run("python3", ["-m", "venv", "--clear", folder]);
+    const quiet = ["--quiet", "--no-compile", "--disable-pip-version-check"];
+    await run(pythonIn(folder), ["-m", "pip", "install", ...quiet, ...PIP[set]]);
+  });
+  return pythonIn(folder);
+}
+
+async function installOnce(
+  packages: readonly string[],
+  install: (folder: string) => Promise<void>,
+): Promise<string> {
+  const hash = createHash("sha256").update(packages.join()).digest("hex").slice(0, 12);
+  const cache = process.env.XDG_CACHE_HOME ?? join(homedir(), ".cache");
+  const folder = join(cache, `pulsing-test-sdks-${hash}`);
+  const note = join(folder, "installed.txt");
+  if (existsSync(note)) return folder;
+  mkdirSync(folder, { recursive: true });
+  await install(folder);
+  writeFileSync(note, packages.join("\n"));
+  return folder;
+}
+
+function run(program: string, args: readonly string[]): Promise<unknown> {
+  return promisify(execFile)(program, args, { timeout: TIMEOUT_MS });
+}
