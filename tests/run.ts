@@ -38,7 +38,7 @@ const OPTIONS = { long: { type: "boolean" }, help: { type: "boolean", short: "h"
 
 /** The test files that also run on Node. */
 const ON_NODE =
-  /^tests\/(?:gateway\/|transports\/(?:http_handler|hand_over)_|openai\/official_client_)/;
+  /^tests\/(?:gateway\/|transports\/(?:http_handler|hand_over)_|openai\/(?:official_client_|upstream\/))/;
 
 /** Processes that run tests at the same time: more than two, as most of their time they wait. */
 const PROCESSES = 6;

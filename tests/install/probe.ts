@@ -202,7 +202,7 @@ export const parts: Readonly<Record<string, () => Promise<void>>> = {
     assert.fail("the page does not list the counter");
   },
   async openai() {
-    const { openai } = await import("@pulsing/core/openai");
+    const { openai, serveUpstream } = await import("@pulsing/core/openai");
     const app = openai({ models: { llm: "llm" } });
     await using system = await pul.actorSystem({ addr, http: app.fetch });
     class Model {
@@ -215,6 +215,8 @@ export const parts: Readonly<Record<string, () => Promise<void>>> = {
     const url = `http://${system.addr}/v1/chat/completions`;
     const response = await fetch(url, { method: "POST", body });
     assert.match(await response.text(), /"content":"hello"[^]*\[DONE\]/);
+    await using upstream = await serveUpstream({ url: `http://${system.addr}/v1`, system });
+    assert.deepEqual(upstream.models, ["llm"]);
   },
   async testing() {
     const { TestCluster } = await import("@pulsing/core/testing");

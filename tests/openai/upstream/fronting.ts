@@ -19,8 +19,11 @@ import { type Json, MockServer } from "./mock_server.ts";
 /** Timers of this length or more run on `Fronting.clock`. */
 export const HOUR = 3_600_000;
 /** Only a failed request leads to a check. */
-export const RARELY = { checkIntervalMs: 100 * HOUR, checkTimeoutMs: 100 * HOUR };
-export const OFTEN = { checkIntervalMs: 10, checkTimeoutMs: HOUR };
+export const RARELY: Partial<UpstreamOptions> = {
+  checkIntervalMs: 100 * HOUR,
+  checkTimeoutMs: 100 * HOUR,
+};
+export const OFTEN: Partial<UpstreamOptions> = { checkIntervalMs: 10, checkTimeoutMs: HOUR };
 
 export class Fronting implements AsyncDisposable {
   /** All entries of both nodes, at all levels. */
@@ -41,6 +44,7 @@ export class Fronting implements AsyncDisposable {
       clock: { ...systemClock, setTimer },
       logger,
       sendStacks: true,
+      limits: { shutdownTimeoutMs: 60_000 },
     };
     const system = self.router = self.#stack.use(await pul.actorSystem(node));
     self.node = self.#stack.use(await pul.actorSystem({ ...node, seeds: [system.addr!] }));
