@@ -51,12 +51,15 @@ export class Rig implements AsyncDisposable {
   readonly records: MemoryStorage = new MemoryStorage();
   writes = 0;
   itemsRead = 0;
+  /** The messages of all warnings about entities, unless the test has given a logger. */
+  readonly warnings: string[] = [];
   /** Runs before each write. */
   beforeStore: () => unknown = () => {};
   /** Runs before each read. */
   beforeLoad: () => unknown = () => {};
   readonly #options: pul.EntityOptions<Box["state"]>;
   readonly #cls: typeof Box;
+  readonly #backend = () => this.#open();
 
   constructor(cluster: TestCluster, options: pul.EntityOptions<Box["state"]>, cls: typeof Box) {
     this.cluster = cluster;
@@ -71,8 +74,12 @@ export class Rig implements AsyncDisposable {
     cls: typeof Box = Box,
     init: TestClusterOptions = {},
   ): Promise<Rig> {
-    const cluster = await TestCluster.start(size, { logger: pul.silentLogger, ...init });
-    const rig = new Rig(cluster, options, cls);
+    const warn = (message: string, fields?: pul.LogFields) => {
+      if (fields?.entity !== undefined) rig.warnings.push(message);
+    };
+    const logger = { ...pul.silentLogger, warn };
+    const cluster = await TestCluster.start(size, { logger, ...init });
+    const rig: Rig = new Rig(cluster, options, cls);
     for (let index = 0; index < size; index++) rig.host(index);
     await cluster.advance(1_000);
     return rig;
@@ -83,6 +90,12 @@ export class Rig implements AsyncDisposable {
     const backend = () => this.#open();
     const { system } = this.cluster.at(index);
     return pul.entity(this.#cls, { name: "Box", backend, ...this.#options, ...options, system });
+  }
+
+  /** Declares another class under the same name. Its backend is the same function each time. */
+  declare<C extends pul.EntityClass>(cls: C, options: object = {}, index = 0): pul.Entity<C> {
+    const { system } = this.cluster.at(index);
+    return pul.entity(cls, { name: "Box", backend: this.#backend, ...options, system });
   }
 
   /** The proxy that a node has. */

@@ -2,11 +2,19 @@
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
+import { currentEnvelope } from "../../lib/actor/current_call.ts";
+import { TraceChain } from "../../lib/actor/calls/trace_chain.ts";
+import { hostOf } from "../../lib/system/services/service_host.ts";
 import { test } from "../harness.ts";
-import { Box, code, Rig } from "./rig.ts";
+import { Box, code, pause, Rig } from "./rig.ts";
 
 function schedule(name: string, when: pul.ScheduleOptions): pul.ScheduledCalls<Box> {
   return pul.context().schedule<Box>(name, when);
+}
+
+/** The wall clock, within an actor. */
+function now(): number {
+  return hostOf(pul.context().system).clock.wallTime();
 }
 
 test("entity timer: wakes its entity on time, once for each name, unless it was removed", async () => {
@@ -112,4 +120,170 @@ test("entity timer: mistakes are reported when it is set", async () => {
   await assert.rejects(rig.run(rig.at("b").stream(set).next()), { kind: "unsupported" });
   const plain = await rig.cluster.at(0).system.spawnClass(Box);
   await assert.rejects(rig.run(plain.run(set)), /not an entity/);
+});
+
+test("entity timer: one that onStart sets runs, although each wake sets it again", async () => {
+  const plans: readonly (() => pul.ScheduleOptions)[] = [
+    () => ({ afterMs: 1_500 }),
+    () => ({ at: now() + 1_500 }),
+    () => ({ at: now() + 1_500, everyMs: 60_000 }),
+    () => ({ afterMs: 1_500, everyMs: 60_000 + now() % 10_000 }),
+  ];
+  for (const plan of plans) {
+    class Expiring extends Box {
+      onStart = () => schedule("expiry", plan()).add("expired");
+    }
+    await using rig = await Rig.start(1, { idleMs: 100 }, Expiring);
+    await rig.run(rig.at("a").items());
+    await rig.cluster.advance(2_000);
+    assert.deepEqual((await rig.inspect("a"))?.state, { items: ["expired"] }, `${plan}`);
+  }
+});
+
+test("entity timer: a call that wakes an entity lets onStart postpone it, and another timer does not", async () => {
+  class Session extends Box {
+    async onStart() {
+      await schedule("tick", { everyMs: 2_000 }).items();
+      await schedule("expiry", { afterMs: 5_000 }).add("expired");
+    }
+  }
+  await using rig = await Rig.start(1, { idleMs: 100 }, Session);
+  for (const waitMs of [1_000, 4_500]) {
+    await rig.run(rig.at("a").items());
+    await rig.cluster.advance(waitMs);
+  }
+  assert.deepEqual((await rig.inspect("a"))?.state, { items: [] });
+  await rig.cluster.advance(600);
+  assert.deepEqual((await rig.inspect("a"))?.state, { items: ["expired"] });
+});
+
+test("entity timer: failed runs do not shift the schedule", async () => {
+  const plans = [{ everyMs: 10_000 }, { cron: "*/10 * * * * *" }];
+  for (const plan of plans) {
+    await using rig = await Rig.start(1, { idleMs: 100 });
+    const times: number[] = [];
+    const flaky = code(() => assert.ok(times.push(now()) > 4));
+    await rig.run(rig.at("a").run(code(() => schedule("t", plan).run(flaky))));
+    await rig.cluster.advance(45_000);
+    const seconds = times.map((time) => Math.round((time - times[0]!) / 1_000));
+    assert.deepEqual(seconds, [0, 1, 3, 7, 15, 20, 30]);
+  }
+});
+
+test("entity timer: a run that kills its process backs off, also if onStart sets it", async () => {
+  for (const isSetInStart of [false, true]) {
+    let runs = 0;
+    const deadly = code(() => (runs++, new Promise(() => {})));
+    const set = () => schedule("t", { afterMs: 100 }).run(deadly);
+    class Deadly extends Box {
+      onStart = () => isSetInStart && set();
+    }
+    await using rig = await Rig.start(1, {}, Deadly);
+    await rig.run(rig.at("a").run(code(set)));
+    for (let second = 0, deaths = 0; second < 60; second++) {
+      await rig.cluster.advance(1_000);
+      if (runs === deaths) continue;
+      deaths++;
+      rig.cluster.kill(0);
+      await rig.cluster.restart(0);
+      rig.host(0);
+    }
+    assert.ok(runs >= 5 && runs <= 7, `${runs} runs`);
+    assert.equal((await rig.inspect("a"))?.timers[0]?.failures, runs - 1);
+  }
+});
+
+test("entity timer: slow runs hold up no other key, up to a limit that is logged", async () => {
+  const think = code(() => pause(60_000));
+  const plan = code(() => schedule("t", { afterMs: 0 }).run(think));
+  const ring = code(() => schedule("t", { afterMs: 0 }).add("rang"));
+  for (const [runningCalls, items] of [[2_048, ["rang"]], [1_000, []]] as const) {
+    await using rig = await Rig.start(1, {}, Box, { limits: { runningCalls } });
+    await rig.run(Promise.all(Array.from({ length: 1_100 }, (_, n) => rig.at(`${n}`).run(plan))));
+    await rig.cluster.advance(200);
+    await rig.run(rig.at("idle").run(ring));
+    await rig.cluster.advance(10);
+    assert.deepEqual((await rig.inspect("idle"))?.state, { items });
+    assert.equal(/too many are running/.test(rig.warnings.join()), items.length === 0);
+  }
+});
+
+test("entity timer: has the user who set it, after a sleep and in what it leads to", async () => {
+  await using rig = await Rig.start(2, { idleMs: 100 });
+  const users: unknown[] = [];
+  const note = code(() => users.push(pul.context().user));
+  const passOn = code(async () => {
+    await rig.at(rig.keyOn(1)).run(note);
+    await schedule("next", { afterMs: 500 }).run(note);
+  });
+  const box = rig.at(rig.keyOn(0));
+  await rig.run(box.run(code(() => {
+    currentEnvelope()!.chain = new TraceChain(undefined, '{"id":"ann"}'); // as a gateway does
+    return schedule("first", { afterMs: 500 }).run(passOn);
+  })));
+  await rig.run(box.run(code(() => schedule("nobody's", { afterMs: 2_000 }).run(note))));
+  assert.doesNotMatch(JSON.stringify(await rig.inspect(rig.keyOn(0))), /ann/);
+  await rig.cluster.advance(3_000);
+  assert.deepEqual(users, [{ id: "ann" }, { id: "ann" }, undefined]);
+});
+
+test("entity timer: timers() has the changes of the call, and in a stream what is stored", async () => {
+  await using rig = await Rig.start(1);
+  const names = code(() => pul.context().timers().map(({ name }) => name));
+  const stream = await rig.run(rig.at("a").stream(names));
+  const hour = Date.UTC(2000, 0, 1, 1);
+  const call = rig.at("a").run(code(async () => {
+    await schedule("daily", { cron: "0 9 * * *", timeZone: "Europe/Oslo" }).items();
+    await schedule("often", { at: 2 * hour, everyMs: 5 }).add(1);
+    await schedule("once", { at: hour }).add(2);
+    await pause(1_000);
+    return pul.context().timers();
+  }));
+  for (const _ of [1, 2]) assert.deepEqual((await rig.run(stream.next())).value, []);
+  const daily = { dueAt: Date.UTC(2000, 0, 1, 8), cron: "0 9 * * *", timeZone: "Europe/Oslo" };
+  assert.deepEqual(await rig.run(call), [
+    { name: "once", method: "add", dueAt: hour },
+    { name: "daily", method: "items", ...daily },
+    { name: "often", method: "add", dueAt: 2 * hour, everyMs: 5 },
+  ]);
+  assert.deepEqual((await rig.run(stream.next())).value, ["once", "daily", "often"]);
+});
+
+test("entity timer: a cron timer keeps its times through wakes and an outage", async () => {
+  const tick = code((self) => self.add(Math.floor((now() - Date.UTC(2000, 0)) / 1_000)));
+  class Ticking extends Box {
+    onStart = () => void schedule("tick", { cron: "*/20 * * * * *" }).run(tick);
+  }
+  await using rig = await Rig.start(1, { idleMs: 100 }, Ticking);
+  await rig.run(rig.at("a").items());
+  await rig.cluster.advance(45_000);
+  rig.cluster.kill(0);
+  await rig.cluster.advance(100_000);
+  await rig.cluster.restart(0);
+  rig.host(0);
+  await rig.cluster.advance(20_000);
+  assert.deepEqual(await rig.run(rig.at("a").items()), [20, 40, 146, 160]);
+});
+
+test("entity timer: a wrong cron timer is reported, and replaces nothing", async () => {
+  await using rig = await Rig.start(1);
+  const wrong = [
+    [{ cron: "* * * * *", afterMs: 1 }, /only "cron"/],
+    [{ cron: "* * * * *", everyMs: 1 }, /only "cron"/],
+    [{ afterMs: 1, timeZone: "UTC" }, /needs "cron"/],
+    [{ cron: "61 * * * *" }, /minute: 61/],
+    [{ cron: "daily" }, /cron "daily"/],
+    [{ cron: "2040-01-01T10:00:00" }, /use "at"/],
+    [{ cron: "0 0 30 2 *" }, /matches no date/],
+    [{ cron: "@daily", timeZone: "Europe/Olso" }, /Europe\/Olso/],
+  ] as const;
+  await rig.run(
+    rig.at("a").run(code(async () => {
+      await schedule("t", { cron: "@daily" }).items();
+      for (const [when, message] of wrong) {
+        await assert.rejects(async () => await schedule("t", when).items(), message);
+      }
+      assert.deepEqual(pul.context().timers().map(({ cron }) => cron), ["@daily"]);
+    })),
+  );
 });

@@ -42,6 +42,9 @@ class Account {
   async remind(name: string, afterMs: number): Promise<void> {
     await pul.context().schedule<Account>(name, { afterMs }).ring(name);
   }
+  async remindDaily(): Promise<void> {
+    await pul.context().schedule<Account>("daily", { cron: "@daily" }).ring("daily");
+  }
   ring(name: string): void {
     this.state.rung.push(name);
   }
@@ -99,6 +102,12 @@ export class StatefulHost implements AsyncDisposable {
 
   async setTimers(name: string, afterMs: number): Promise<void> {
     await Promise.all(KEYS.map((key) => this.#accounts.at(key).$with(WAIT).remind(name, afterMs)));
+  }
+  /** Tries to set a cron timer in each account, and returns the different error messages. */
+  async setCronTimers(): Promise<string[]> {
+    const tries = KEYS.map((key) => this.#accounts.at(key).$with(WAIT).remindDaily());
+    const failed = (await Promise.allSettled(tries)).filter((one) => one.status === "rejected");
+    return [...new Set(failed.map(({ reason }) => `${reason.message}`))];
   }
   /** Follows each account until a timer has run there. That does not wake it. */
   async awaitTimers(name: string): Promise<void> {

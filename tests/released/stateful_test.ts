@@ -27,6 +27,24 @@ for (const backend of ["memory", "sqlite", "nats"] as const) {
   test(`entities and jobs of the second release open whole (${backend})`, run(takeTurns), whyNot);
 }
 
+test("a cron timer asks for upgraded hosts, and the second release then leaves it alone", async () => {
+  await using stack = new AsyncDisposableStack();
+  const storage = {
+    backend: "sqlite",
+    storagePath: stack.use(await temporaryFolder()).path,
+  } as const;
+  const { host: release, addr } = await startRelease(storage, stack);
+  await release.useEntities(0);
+  const today = stack.use(await StatefulHost.start(storage, { seeds: [addr] }));
+  const isRefused = async () => /cron timers.*upgrade node/.test(`${await today.setCronTimers()}`);
+  await eventually(isRefused, PATIENT);
+  await release.leave();
+  assert.deepEqual(await today.setCronTimers(), []);
+  await today.leave();
+  const { host: after } = await startRelease(storage, stack);
+  await assert.rejects(after.useEntities(1), /format 2, update this package/);
+});
+
 /** The release stores and ends, today's code goes on, and the release opens the files again. */
 async function takeTurns(storage: Storage, stack: AsyncDisposableStack): Promise<void> {
   const { host: before } = await startRelease(storage, stack);

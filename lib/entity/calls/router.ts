@@ -10,9 +10,11 @@ import { Envelope } from "../../actor/calls/envelope.ts";
 import { CHANGES, DELETE } from "../../actor/classes/methods.ts";
 import { currentEnvelope, runAcrossTurns } from "../../actor/current_call.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
+import { addressOf, askHost } from "../call_address.ts";
 import type { CallRouter, EntityCall } from "../entity_target.ts";
 import { labelOf } from "../errors.ts";
 import { KnownHosts } from "../known_hosts.ts";
+import { PROBE } from "../protocol.ts";
 import { RecordCodec } from "../record_codec.ts";
 import { openChanges } from "./changes.ts";
 import { Lane, type LaneRouter } from "./lane.ts";
@@ -69,6 +71,12 @@ export class Router implements CallRouter, LaneRouter {
       return openChanges(this.owners, this.#codec, { key, options, onRefused });
     }
     if (method === DELETE) this.owners.requireUpgraded("deletes");
+    if (method === PROBE && Array.isArray(payload) && typeof payload[0] === "object") {
+      // Not through the lane, which may hold calls until the very call that is stuck has ended.
+      const owner = this.owners.of(key)?.target;
+      if (owner === undefined) return Promise.reject(this.owners.noHost());
+      return askHost(node, owner, addressOf(PROBE, key), { method, payload, options, onRefused });
+    }
     if (options !== undefined) checkCallOptions(options);
     // An argument may become part of the state, and a refused call is sent again as it was made.
     const copy = method !== undefined && isFlatList(payload) ? payload : refs.copy(payload);

@@ -17,7 +17,6 @@ import type { CallRouter } from "../entity_target.ts";
 import { isKeyText } from "../key.ts";
 import { labelOf, malformedKey, notHere } from "../errors.ts";
 import type { EntityHome } from "../instance/entity_cell.ts";
-import { answerProbe, type Probed, probeIn } from "../instance/entity_waits.ts";
 import { ListField } from "../instance/list_field.ts";
 import { MapField } from "../instance/map_field.ts";
 import { WriteHolds } from "../instance/write_holds.ts";
@@ -29,6 +28,7 @@ import { earliest } from "../timer_schedule.ts";
 import { Alarms } from "./alarms.ts";
 import { AwakeEntities } from "./awake_entities.ts";
 import { Handover } from "./handover.ts";
+import { takeProbe } from "./probes.ts";
 import { maxMovedBytes, RecordMover } from "./record_mover.ts";
 import { Slot } from "./slot.ts";
 import { ChangeWatchers } from "./change_watchers.ts";
@@ -109,9 +109,8 @@ export class EntityHost implements EntityHome {
   /** Takes a call for an entity. */
   route(envelope: Envelope, address: CallAddress): void {
     const { key } = address;
+    if (takeProbe(this, key, envelope)) return;
     if (this.#refused.has(address) || !this.owners.isOwn(key)) return this.turnAway([envelope]);
-    const probe = probeIn(envelope);
-    if (probe !== undefined) return void answerProbe(envelope, probe, this.#probed(key));
     const slot = this.slots.get(key) ?? (isKeyText(key) ? this.slotOf(key) : undefined);
     if (slot === undefined) this.refuse(envelope, malformedKey());
     else slot.post(envelope);
@@ -213,10 +212,6 @@ export class EntityHost implements EntityHome {
       this.followOwners();
     }
     await Promise.all(this.slots.values().map((slot) => slot.settled()));
-  }
-
-  #probed(key: string): Probed {
-    return { definition: this.definition, key, cell: this.slots.get(key)?.cell };
   }
 
   #checkFields(instance: object): void {

@@ -27,7 +27,6 @@ export function withinLimit(
       actor: label,
       nodeId,
     });
-    error.message += ', the option "maxCallMs"';
     onOverdue?.();
     envelope.cancel(error);
     return error;

@@ -63,8 +63,15 @@ export class EntityBody implements ActorBody, TurnEnd {
     };
   }
 
+  /** With `state` as a plain field, since reports call no getters. */
   get shown(): object {
-    return this.#instance;
+    return new Proxy(this.#instance, {
+      getOwnPropertyDescriptor: (instance, name) => {
+        const own = Reflect.getOwnPropertyDescriptor(instance, name);
+        if (name !== "state" || own?.get === undefined || !own.configurable) return own;
+        return { value: this.state.value, enumerable: true, configurable: true };
+      },
+    });
   }
 
   /** True only during a call, so open streams hold nothing up. */

@@ -6,7 +6,7 @@
  * without a turn. If it comes back to its origin, that call is cancelled with `"call-cycle"`.
  *
  * Only one call of a cycle fails: among those that have not begun, the one whose sender has the
- * highest rank. For that, a probe ends at a call that has a better claim than its own.
+ * greatest key. For that, a probe ends at a call that has a better claim than its own.
  *
  * @module
  */
@@ -18,24 +18,22 @@ import { Envelope } from "../../actor/calls/envelope.ts";
 import { runAcrossTurns, withoutGate } from "../../actor/current_call.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import type { EntityTarget } from "../entity_target.ts";
-import type { EntityDefinition } from "../entity_types.ts";
 import { PROBE } from "../protocol.ts";
 import type { EntityCell } from "./entity_cell.ts";
 
 /** Ticks of the host, of a second each, between two probes for one call. */
 const PROBE_TICKS = 2;
 /** An older node answers a probe only when its entity is free. */
-const PROBE_MS = 5_000;
+export const PROBE_MS = 5_000;
 
-/** The argument of {@link PROBE}. The answer is the labels of the cycle, or `undefined`. */
-interface Probe {
+/** The argument of {@link PROBE}. */
+export interface Probe {
   readonly id: string;
   /** The class and key of the entity that began it. */
   readonly origin: string;
-  readonly originRank: string;
   /** The others describe the call that the probe follows, and the turn that has made it. */
   readonly method: string | undefined;
-  readonly rank: string;
+  readonly sender: string;
   readonly actorId: string;
   readonly serial: number;
 }
@@ -50,7 +48,8 @@ interface OpenAsk {
   ticks: number;
 }
 
-type Cycle = readonly string[] | undefined;
+/** The answer to a probe: the labels of the entities on its way back, if it has found one. */
+export type Cycle = readonly string[] | undefined;
 
 /** The entities that one instance waits for. */
 export class EntityWaits {
@@ -93,30 +92,24 @@ export class EntityWaits {
     }
   }
 
-  /** Whether the running turn is the call that a probe follows, and not one that it waits behind. */
-  isRunning({ actorId, serial }: Probe): boolean {
-    return waitingActors(this.#cell.body?.transactions.running)
-      .some((waiting) => waiting.actorId === actorId && waiting.serial === serial);
-  }
-
   /** Passes a probe on to all entities that the running turn waits for. */
-  async passOn(probe: Probe): Promise<Cycle> {
-    if (this.#seen.some((seen) => seen.has(probe.id))) return undefined;
-    this.#seen[0].add(probe.id);
+  async receive(probe: Probe): Promise<Cycle> {
+    const { id, origin, sender, actorId, serial } = probe;
+    // Whether the running turn is the call that the probe follows, or one that this call waits for.
+    const hasBegun = waitingActors(this.#cell.body?.transactions.running)
+      .some((waiting) => waiting.actorId === actorId && waiting.serial === serial);
+    if (hasBegun ? sender === origin : sender > origin) return undefined;
+    if (origin === this.#identity) return [];
+    if (this.#seen.some((seen) => seen.has(id))) return undefined;
+    this.#seen[0].add(id);
     const asks = [...this.#asks].filter((ask) => this.#isBlocking(ask));
-    // The first cycle counts: an older node on another path may not answer for long.
-    const found = (ask: OpenAsk) => this.#follow(ask, probe).then((one) => one ?? Promise.reject());
-    return await Promise.any(asks.map(found)).catch(() => undefined);
+    return await firstCycle(asks.map((ask) => this.#follow(ask, { id, origin })));
   }
 
   async #probe(ask: OpenAsk): Promise<void> {
-    const { actorId, label, key, home: { definition } } = this.#cell;
+    const { actorId, label } = this.#cell;
     const id = `${actorId} ${this.#probes++}`;
-    const cycle = await this.#follow(ask, {
-      id,
-      origin: definition.name + key,
-      originRank: this.#rank,
-    });
+    const cycle = await this.#follow(ask, { id, origin: this.#identity });
     if (cycle === undefined) return;
     const error = new PulsingRuntimeError(
       `Cannot ask ${cycle[1]}: the entities wait for each other, ${[...cycle, label].join(" → ")}` +
@@ -128,10 +121,10 @@ export class EntityWaits {
   }
 
   /** A cycle counts only if each of its asks is still open when the answer passes it. */
-  async #follow(ask: OpenAsk, head: Pick<Probe, "id" | "origin" | "originRank">): Promise<Cycle> {
+  async #follow(ask: OpenAsk, head: Pick<Probe, "id" | "origin">): Promise<Cycle> {
     const { target, method, from: { serial } } = ask;
     const { actorId, label, home: { services } } = this.#cell;
-    const probe: Probe = { ...head, method, rank: this.#rank, actorId, serial };
+    const probe: Probe = { ...head, method, sender: this.#identity, actorId, serial };
     const options = { timeoutMs: PROBE_MS, signal: services.ended };
     // In the name of the turn, which decides the system, but as a call that nobody waits for.
     const sender = new Envelope(undefined, undefined);
@@ -146,38 +139,15 @@ export class EntityWaits {
     return isOfTurn && ask.reply.isAwaited && this.#asks.has(ask);
   }
 
-  /** Probes go to the new owner of a key that has moved, so only its own can find its cycle. */
-  get #rank(): string {
-    const { key, home: { definition, owners } } = this.#cell;
-    return `${owners.isOwn(key) ? 0 : 1}${definition.name}${key}`;
+  get #identity(): string {
+    return this.#cell.home.definition.name + this.#cell.key;
   }
 }
 
-/** The probe in a call to an entity; `undefined` for any other call. */
-export function probeIn({ method, payload }: Envelope): Probe | undefined {
-  if (method !== PROBE || !Array.isArray(payload)) return undefined;
-  const { id, origin, originRank, rank, actorId } = payload[0] ?? {};
-  const isProbe = [id, origin, originRank, rank, actorId].every((one) => typeof one === "string");
-  return isProbe ? payload[0] : undefined;
-}
-
-/** The key that a probe has come to. */
-export interface Probed {
-  readonly definition: EntityDefinition;
-  readonly key: string;
-  readonly cell: EntityCell | undefined;
-}
-
-/** Answers a probe without waiting for the entity. Never rejects. */
-export async function answerProbe(envelope: Envelope, probe: Probe, at: Probed): Promise<void> {
-  envelope.succeed(await cycleOf(probe, at));
-  envelope.done();
-}
-
-function cycleOf(probe: Probe, { definition, key, cell }: Probed): Cycle | Promise<Cycle> {
-  if (definition.readOnly.includes(probe.method ?? "")) return undefined; // it waits for nobody
-  const waits = cell?.entity.waits;
-  const isFirst = probe.id.startsWith(`${probe.actorId} `);
-  if (waits?.isRunning(probe) ? isFirst : probe.rank > probe.originRank) return undefined;
-  return definition.name + key === probe.origin ? [] : waits?.passOn(probe);
+/** The first answer with a cycle. An older node on another path may not answer for long. */
+export function firstCycle(answers: readonly Promise<unknown>[]): Promise<Cycle> {
+  const cycles = answers.map((answer) =>
+    answer.then((labels) => Array.isArray(labels) ? labels : Promise.reject())
+  );
+  return Promise.any(cycles).catch(() => undefined);
 }

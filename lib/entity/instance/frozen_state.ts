@@ -19,7 +19,8 @@ const LIST_CHANGES = [
   ...["sort", "reverse", "fill", "copyWithin"],
 ];
 /** What V8 and JavaScriptCore say about a frozen object. */
-const ENGINE_WORDS = /read.?only property|not extensible|(?:Cannot|Unable to) delete property/;
+const ENGINE_WORDS =
+  /read.?only property|not (?:extensible|writable)|(?:Cannot|Unable to) delete property/;
 const INSPECT = Symbol.for("nodejs.util.inspect.custom");
 
 /** Makes changes to a value throw a `TypeError`. Dates and bytes cannot be protected. */

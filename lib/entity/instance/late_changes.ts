@@ -61,7 +61,8 @@ export class LateChanges {
     outsideCalls(() =>
       this.#cell.node.clock.defer(() => {
         this.#isScheduled = false;
-        if (this.#cell.state !== "starting") this.storeIfUsed(); // `migrate` may not have run yet
+        const { state, writer } = this.#cell;
+        if (state === "running" || !writer.isOpen) this.storeIfUsed(); // never before `migrate`
       })
     );
   }
