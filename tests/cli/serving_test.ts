@@ -20,7 +20,14 @@ test("pulsing router and model serve a server's models to the holders of a key, 
   const keys = join(folder.path, "keys");
   await writeFile(keys, "first\r\n\r\nsecond\r\n");
   const pulsing = inThisProcess({ PULSING_UPSTREAM_KEY: "of-the-server" });
-  await using router = pulsing(["router", "--addr", "127.0.0.1:0", "--api-key-file", keys]);
+  await using router = pulsing([
+    "router",
+    "--addr",
+    "127.0.0.1:0",
+    "--api-key-file",
+    keys,
+    "--max-requests-per-user=1",
+  ]);
   const { addr, url } = await router.value();
   await using model = pulsing(`model ${server.url} --seed ${addr}`);
   assert.deepEqual((await model.value()).models, ["llm"]);
@@ -38,6 +45,7 @@ test("pulsing router and model serve a server's models to the holders of a key, 
 
   server.onPost = (exchange) => exchange.send(chunk({ content: "a" }));
   const begun = await chat("second");
+  assert.match(await outcomeOf(await chat("second")), /^429 /);
   for (const command of [model, router]) command.signal("SIGTERM");
   await eventually(async () => await outcomeOf(await chat("first")) === "503 shutdown");
   server.posts[1]!.end(chunk({ content: "z" }, "stop"), DONE);

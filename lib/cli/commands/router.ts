@@ -32,6 +32,7 @@ export const router: Command = {
       value: "n",
       help: "Open requests for each model of a server; default 64",
     },
+    "max-requests-per-user": { value: "n", help: "Open requests for each key; default no limit" },
     "prefix-affinity": { help: "Keep a conversation on the server that has it in its cache" },
     "first-token-timeout": { value: "time", help: "Then the next server is tried; default 2m" },
     ...SERVING_FLAGS,
@@ -86,7 +87,10 @@ function appOptions(args: Arguments, keys: readonly string[]): OpenaiOptions<str
       maxRequestsPerInstance: args.integer("max-requests-per-instance", 64),
       prefixAffinity: args.has("prefix-affinity"),
     },
-    limits: { firstTokenTimeoutMs: args.durationMs("first-token-timeout", 120_000) },
+    limits: {
+      maxRequestsPerUser: args.integer("max-requests-per-user", Infinity),
+      firstTokenTimeoutMs: args.durationMs("first-token-timeout", 120_000),
+    },
     ...keys.length > 0 && { identify: (request: Request) => userOf(request, keys) },
   };
 }
