@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { ChatDelta, ChatRequest, Embeddings } from "../model.ts";
+import type { ChatDelta, ChatMessage, ChatRequest, Embeddings } from "../model.ts";
 import { type Fields, isAbsent, isFields, isListOf, isText } from "../type_guards.ts";
 import { MAX_ID_LENGTH } from "./offer_format.ts";
 import { broken, reported } from "./server_failure.ts";
@@ -26,10 +26,17 @@ export function chatBody(model: string, request: ChatRequest): Fields {
   return {
     ...request,
     model,
+    messages: request.messages.map(withBothReasonings),
     max_tokens: request.max_completion_tokens ?? request["max_tokens"], // Ollama reads only this
     stream: true,
     stream_options: { ...request.stream_options, include_usage: true },
   };
+}
+
+/** Ollama reads earlier reasoning from `reasoning`, and llama.cpp from `reasoning_content`. */
+function withBothReasonings(message: ChatMessage): ChatMessage {
+  const text = message["reasoning_content"] ?? message["reasoning"];
+  return isText(text) ? { reasoning: text, reasoning_content: text, ...message } : message;
 }
 
 /** Reads one chunk of a stream. The router checks the fields of the delta. */

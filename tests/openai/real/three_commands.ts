@@ -61,6 +61,14 @@ export async function checkCommands(
     for (const model of models) assert.deepEqual((await model.value()).models, [MODEL]);
     await offers(2);
     assert.deepEqual((await client.models.list()).data.map(({ id }) => id), [MODEL]);
+    const input = QUESTION.messages[0]!.content;
+    const response = await client.responses.create({
+      model: MODEL,
+      input,
+      temperature: 0,
+      max_output_tokens: 16,
+    });
+    assert.match(response.output_text, /Paris/);
     return (await Promise.all([answer(client), answer(client)]))[0];
   });
   await step(

@@ -58,6 +58,16 @@ const ANSWERS: Readonly<Record<string, { reasoning: string; events: readonly unk
       DONE,
     ],
   },
+  "older Ollama": {
+    reasoning: "reasoning",
+    events: [
+      chunk({ role, content: "Så", reasoning: "hm" }),
+      chunk({ role, content: "", ...call(0, "a", "sky", '{"at":1}') }),
+      chunk({ role, content: "", ...call(0, "b", "time", "{}") }, "stop"),
+      { choices: [], usage: USAGE },
+      DONE,
+    ],
+  },
 };
 
 test("upstream: text, reasoning, tool calls and usage of each server reach the client", async () => {
@@ -75,7 +85,24 @@ test("upstream: text, reasoning, tool calls and usage of each server reach the c
       ["Så", "hm", ['a sky{"at":1}', "b time{}"], "tool_calls", USAGE],
       name,
     );
+    const { output } = await (await fronting.post("responses", { model: "llm", input: "hi" }))
+      .json();
+    assert.equal(
+      output.map(({ type }: Json) => type).join(),
+      "reasoning,message,function_call,function_call",
+      name,
+    );
   }
+});
+
+test("upstream: the reasoning of earlier turns is sent under both names", async () => {
+  await using fronting = await Fronting.start();
+  const { server } = await fronting.add();
+  await fronting.ask({
+    messages: [{ role, reasoning: "a" }, { role, reasoning_content: "b" }, { role }],
+  });
+  const both = (text: string) => ({ role, reasoning: text, reasoning_content: text });
+  assert.deepEqual(server.posts[0]!.body.messages, [both("a"), both("b"), { role }]);
 });
 
 test("upstream: a request keeps its fields, and has its limit under both names", async () => {
