@@ -96,3 +96,6 @@ export function columnHash(bucketColumn: string): number {
 function differs(wanted: unknown, known: unknown): boolean {
   return wanted !== undefined && known !== undefined && wanted !== known;
 }
+
+/** The commit with the number of buckets. Every written queue has it, and no log of job state. */
+export const NUM_BUCKETS = "$numBuckets";

@@ -52,6 +52,25 @@ else {
     await using server = await NatsProcess.start();
     await outlivesNodes({ backend: "nats", backendOptions: { servers: server.address } });
   });
+
+  test('the queue "x$state" was mixed with the job state of "x"', async () => {
+    await using server = await NatsProcess.start();
+    await using system = await pul.actorSystem({ logger: pul.silentLogger });
+    const options = { backend: "nats", backendOptions: { servers: server.address }, numBuckets: 1 };
+    const collision = /queue ".\$state" and the jobs of queue ".".*rename/;
+    const jobs = await system.queue.write("x", options);
+    await jobs.put({ id: "a" }, { jobId: "a" });
+    await assert.rejects(system.queue.write("x$state", options), collision);
+    await jobs.put({ id: "b" }, { jobId: "b" });
+
+    const plain = await system.queue.write("y$state", options);
+    await plain.put({ id: "a" });
+    const late = await system.queue.write("y", options);
+    await assert.rejects(late.put({ id: "job" }, { jobId: "job" }), collision);
+    await plain.put({ id: "b" });
+    await using reader = await system.queue.read("y$state", options);
+    assert.deepEqual(await reader.get(), [{ id: "a" }, { id: "b" }]);
+  });
 }
 
 test("records of nodes that run in different folders were in different files", async () => {

@@ -10,9 +10,9 @@ import type { ServiceHost } from "../../system/services/service_host.ts";
 import { backendNamed } from "../backend_loading.ts";
 import { BucketLog, isVolatile } from "../bucket_log.ts";
 import { type BucketName, STATE_SUFFIX } from "../bucket_name.ts";
-import type { FullDefinition, QueueDefinition } from "../definition.ts";
+import { type FullDefinition, NUM_BUCKETS, type QueueDefinition } from "../definition.ts";
 import { BucketState } from "../state/bucket_state.ts";
-import type { BucketOpening } from "../storage.ts";
+import type { BucketOpening, BucketStorage } from "../storage.ts";
 import type { BucketPart } from "./takeover.ts";
 
 /** A bucket whose log is open on this node. */
@@ -51,16 +51,40 @@ export async function openLog(
   const storage = await open(opening);
   const options = { name, nodeId: host.nodeId, storage, maxMessageBytes };
   if (!isVolatile(storage)) {
-    const state = new BucketState(
-      storage,
-      () => open({ ...opening, queue: name.queue + STATE_SUFFIX, purpose: "state" }),
-    );
+    if (name.queue.endsWith(STATE_SUFFIX)) await expectOwnLog(storage, opening);
+    const state = new BucketState(storage, async () => {
+      const second = { ...opening, queue: name.queue + STATE_SUFFIX, purpose: "state" } as const;
+      return await expectOwnLog(await open(second), second);
+    });
     return { log: new BucketLog({ ...options, id: LASTING, state }), definition };
   }
   checkDurability(name, definition, definition);
   if (former !== undefined) storage.startAt(former.start);
   const id = former?.logId ?? randomId(random);
   return { log: new BucketLog({ ...options, id }), definition };
+}
+
+/**
+ * The queue "x$state" and the job state of "x" have one name in a backend. The first to write has it.
+ *
+ * @throws {TypeError} The other one has written. The storage is then closed.
+ */
+async function expectOwnLog(
+  storage: BucketStorage,
+  { queue, purpose }: BucketOpening,
+): Promise<BucketStorage> {
+  try {
+    const isQueue = await storage.committed(NUM_BUCKETS) > 0;
+    if (purpose === "state" ? !isQueue : isQueue || storage.end === 0) return storage;
+    const withJobs = queue.slice(0, -STATE_SUFFIX.length);
+    throw new TypeError(
+      `Cannot use both queue "${queue}" and the jobs of queue "${withJobs}": their backend stores ` +
+        "them under one name, rename one of the queues",
+    );
+  } catch (error) {
+    await storage.close();
+    throw error;
+  }
 }
 
 /**

@@ -12,13 +12,13 @@ import {
   columnHash,
   DEFAULT_DEFINITION,
   type FullDefinition,
+  NUM_BUCKETS,
   type QueueDefinition,
   withMissing,
 } from "../definition.ts";
 import type { OpenBucket } from "./open_log.ts";
 
-/** The names under which the numbers are stored. */
-const NUM_BUCKETS = "$numBuckets";
+/** The name under which the hash is stored, beside `NUM_BUCKETS`. */
 const BUCKET_COLUMN = "$bucketColumn";
 
 /**
