@@ -18,6 +18,8 @@ import { problemOf } from "./failure.ts";
 /** A message, and the conditions for storing it. */
 export interface ConditionalMessage {
   readonly subject: string;
+  /** Is put before the subject, for a server that maps it back. */
+  readonly route?: string;
   readonly bytes: Uint8Array;
   readonly headers?: MsgHdrs;
   /** The sequence number of the subject's last message; 0 if it must have none. */
@@ -39,12 +41,12 @@ export interface ConditionalMessage {
  */
 export async function publishAfter(
   client: NatsClient,
-  { subject, bytes, headers, after, afterName, afterInStream }: ConditionalMessage,
+  { subject, route = "", bytes, headers, after, afterName, afterInStream }: ConditionalMessage,
 ): Promise<number | undefined> {
   // 0 is checked on storing by all servers, and comes again after a subject is purged.
   const needsId = Boolean(after) && client.mayBeOldCluster;
   try {
-    const { seq, duplicate } = await client.jetstream.publish(subject, bytes, {
+    const { seq, duplicate } = await client.jetstream.publish(route + subject, bytes, {
       expect: {
         ...(after !== undefined && { lastSubjectSequence: after }),
         ...(afterInStream !== undefined && { lastSequence: afterInStream }),

@@ -74,6 +74,11 @@ export class NatsProcess implements AsyncDisposable {
     return `127.0.0.1:${this.#port}`;
   }
 
+  /** The folder with its streams. */
+  get path(): string {
+    return this.#folder.path;
+  }
+
   /** The id of the process. */
   get pid(): number | undefined {
     return this.#child?.pid;

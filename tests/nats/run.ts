@@ -12,7 +12,8 @@ import { whyNoNats } from "./nats_server.ts";
 import { Buckets, SLOW_DIAL } from "./buckets.ts";
 import { SCENARIOS, SHORT_SCENARIOS } from "./scenarios.ts";
 
-const HELP = `Checks buckets on three NATS servers that are killed, frozen, restarted and full.
+const HELP =
+  `Checks queues and entities on three NATS servers that are killed, frozen, restarted and full.
 
   --short       only the scenarios without an election
   --only NAME   one of ${Object.keys(SCENARIOS).join(", ")}

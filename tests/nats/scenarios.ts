@@ -1,5 +1,5 @@
 /**
- * What must hold of buckets on three NATS servers. Elections take seconds, so `run.ts` runs these.
+ * What must hold of queues and entities on three NATS servers. `run.ts` runs these slow scenarios.
  *
  * @module
  */
@@ -7,7 +7,10 @@
 import assert from "node:assert/strict";
 import { isPulsingError } from "../../lib/errors.ts";
 import type { BucketStorage } from "../../lib/queue/storage.ts";
+import { entityStorageChecks } from "../../lib/testing/entity_storage_checks.ts";
 import { sleep, systemClock } from "../../lib/world/clock.ts";
+import { fillAndFree } from "../entity/nats/full_streams.ts";
+import { itemsOf, put, remove, type Storage, Storages } from "../entity/nats/storages.ts";
 import { batchAt, expectWhole } from "../queue/storage_batches.ts";
 import type { NatsCluster } from "./nats_cluster.ts";
 import { ALL, type Buckets, fill } from "./buckets.ts";
@@ -127,10 +130,55 @@ const rollingFaults: Scenario = async (cluster, { open }, queue) => {
   return `${faults} faults, longest append ${seconds(waitMs)}`;
 };
 
+/** The contract of entities, and their full streams. */
+const entities: Scenario = async ({ backendOptions }) => {
+  await using storages = new Storages(backendOptions);
+  const checks = Object.entries(entityStorageChecks);
+  for (const [n, [title, check]] of checks.entries()) {
+    const [one, other] = [await storages.open({}, `C${n}`), await storages.open({}, `C${n}`)];
+    await check(one, other).catch((cause) => Promise.reject(new Error(title, { cause })));
+    await Promise.all([one.close(), other.close()]);
+  }
+  await fillAndFree(storages.open);
+  assert.deepEqual(storages.warnings, []);
+  return `${checks.length} checks of the contract`;
+};
+
+/** Two nodes race to change a list and a map while servers fail. No stored commit may be lost. */
+const entityFaults: Scenario = async (cluster) => {
+  await using storages = new Storages(cluster.backendOptions);
+  const nodes = [await storages.open(), await storages.open()];
+  const over = AbortSignal.timeout(ROLLING_MS);
+  let acknowledged = 0;
+  const write = async (storage: Storage) => {
+    const { revision = 0, bytes } = await storage.load("a") ?? {};
+    const n = bytes ? Number(new TextDecoder().decode(bytes)) : 0;
+    const changes = [put(n, n % 256, n % 16 ? 500 : 70_000), put(`${n}`, 1), remove(`${n - 1}`)];
+    const record = { bytes: new TextEncoder().encode(`${n + 1}`), dueAt: undefined };
+    if (await storage.commit("a", { ...record, changes }, revision)) acknowledged++;
+  };
+  await write(nodes[0]!);
+  await Promise.all([
+    cluster.rollFaults(over),
+    ...nodes.map(async (storage) => {
+      while (!over.aborted) {
+        await write(storage).catch((error) => assert.ok(error.retryable, error));
+      }
+    }),
+  ]);
+  const reader = await storages.open();
+  const length = Number(new TextDecoder().decode((await reader.load("a"))?.bytes));
+  assert.ok(length >= acknowledged);
+  const list = Array.from({ length }, (_, n) => `${n}:${n % 256}`);
+  assert.equal(await itemsOf(reader, length), `${list.join(" ")} ${length - 1}:1`);
+  return `${length} commits, ${acknowledged} of them acknowledged`;
+};
+
 /** The scenarios without an election. */
 export const SHORT_SCENARIOS: Readonly<Record<string, Scenario>> = {
   "racing-owners": racingOwners,
   "full-stream": fullStream,
+  "entities": entities,
 };
 
 /** All scenarios, by name. */
@@ -141,6 +189,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   "leader-frozen": leaderFails("SIGSTOP"),
   "silent-server": silentServer,
   "rolling-faults": rollingFaults,
+  "entity-faults": entityFaults,
 };
 
 /** Appends some batches, and returns the milliseconds that the slowest one took. */

@@ -1,69 +1,106 @@
 /**
- * The key-value bucket of one class: `<prefix>_entities_<class>`, with keys in base64url.
+ * The names and settings of the streams of one class.
  *
- * It is used through its stream. The key-value client cannot set headers, and reads from replicas
- * that may lag.
+ * ```text
+ * KV_<prefix>_entities_<class>      $KV.<prefix>_entities_<class>.<key>
+ * <prefix>_entities_<class>_items   <prefix>_items.<class>.<key>.<collection>.<item>
+ * ```
+ *
+ * Keys are in base64url. The first stream is a key-value bucket, but is used as a stream: the
+ * key-value client cannot set headers, and reads from replicas that may lag.
  *
  * @module
  */
 
-import { DiscardPolicy, StorageType, type StreamConfig } from "@nats-io/jetstream";
-import { PulsingRuntimeError } from "../../errors.ts";
-import type { NatsClient } from "../../nats/client.ts";
-import { problemOf } from "../../nats/failure.ts";
+import { DiscardPolicy, RetentionPolicy, StorageType, type StreamConfig } from "@nats-io/jetstream";
+import type { MsgHdrs } from "@nats-io/transport-node";
+import type { NatsOptions } from "../../nats/options.ts";
+import type { NewStream } from "../../nats/stream.ts";
+import { missingSetting, type StreamNeeds } from "../../nats/stream_settings.ts";
 
 /** The `dueAt` of a record. */
 export const DUE_HEADER = "Pulsing-Due";
+/** How key-value clients mark a key as deleted or purged. */
+export const OPERATION_HEADER = "KV-Operation";
+/** In the marker of a deleted key: its items are those below this sequence number. */
+export const ITEMS_HEADER = "Pulsing-Items-Before";
 
-/** The names of a bucket. */
-export class Bucket {
-  readonly stream: string;
-  readonly #subjects: string;
-
-  constructor(prefix: string, name: string) {
-    this.stream = `KV_${prefix}_entities_${name}`;
-    this.#subjects = `$KV.${prefix}_entities_${name}.`;
-  }
-
-  subjectOf(key: string): string {
-    const base64 = btoa(String.fromCharCode(...new TextEncoder().encode(key)));
-    return this.#subjects + base64.replaceAll("+", "-").replaceAll("/", "_");
-  }
-
-  keyOf(subject: string): string {
-    const base64 = subject.slice(this.#subjects.length).replaceAll("-", "+").replaceAll("_", "/");
-    return new TextDecoder().decode(Uint8Array.from(atob(base64), (byte) => byte.charCodeAt(0)));
-  }
-
-  /**
-   * Creates the bucket unless it exists. An existing one is not changed.
-   *
-   * @throws {PulsingRuntimeError} Kind `"storage-failed"`: its settings would drop records.
-   */
-  async ensure({ manager: { streams }, options }: NatsClient): Promise<void> {
-    const { config } = await streams.info(this.stream).catch((error) => {
-      if (problemOf(error) !== "no-stream") throw error;
-      return streams.add({
-        name: this.stream,
-        subjects: [`${this.#subjects}>`],
-        storage: StorageType.File,
-        num_replicas: options.replicas,
-        max_msgs_per_subject: 1,
-        max_bytes: options.maxBytes ?? -1,
-        discard: DiscardPolicy.New,
-        allow_rollup_hdrs: true,
-        deny_delete: true,
-      });
-    });
-    if (!dropsRecords(config)) return;
-    throw new PulsingRuntimeError(
-      `Cannot use the stream "${this.stream}": it drops old records, remove its "max_age" and ` +
-        'set "discard" to "new"',
-      { kind: "storage-failed", address: options.address },
-    );
-  }
+/** One stream of a class. It keeps the last message of each subject. */
+export interface EntityStreamPlan extends StreamNeeds {
+  readonly holds: "records" | "items";
+  /** What all subjects begin with. */
+  readonly root: string;
+  /** What a subject needs in front to reach the stream. Leaf nodes do not pass on `$KV.>`. */
+  readonly route: string;
 }
 
-function dropsRecords({ max_age, max_bytes, max_msgs, discard }: StreamConfig): boolean {
-  return max_age > 0 || (discard !== DiscardPolicy.New && (max_bytes > 0 || max_msgs > 0));
+/** Plans a stream of a class. */
+export function planStream(
+  { prefix, replicas, maxBytes, jetstream: { domain, apiPrefix = "" } }: NatsOptions,
+  name: string,
+  holds: EntityStreamPlan["holds"],
+): EntityStreamPlan {
+  const bucket = `${prefix}_entities_${name}`;
+  const api = domain ? `$JS.${domain}.API` : apiPrefix;
+  const names = holds === "items"
+    ? { name: `${bucket}_items`, root: `${prefix}_items.${name}.`, route: "" }
+    : {
+      name: `KV_${bucket}`,
+      root: `$KV.${bucket}.`,
+      route: /^\$JS\.[^.]+\.API$/.test(api) ? `${api}.` : "",
+    };
+  const subjects = `${names.root}>`;
+  const needs = { subjects, subject: subjects, keepsHistory: false, reservesRoom: true };
+  return { ...names, ...needs, holds, replicas, maxBytes };
+}
+
+/** The settings of a new stream. */
+export function configOf(plan: EntityStreamPlan): NewStream {
+  return {
+    name: plan.name,
+    subjects: [plan.subjects],
+    storage: StorageType.File,
+    num_replicas: plan.replicas,
+    max_msgs_per_subject: 1,
+    max_bytes: plan.maxBytes ?? -1,
+    discard: DiscardPolicy.New,
+    ...plan.holds === "records" && { allow_rollup_hdrs: true, deny_delete: true },
+  };
+}
+
+/** Why a stream cannot be used, and what to do; `undefined` if it can. */
+export function flawOf(plan: EntityStreamPlan, config: StreamConfig): string | undefined {
+  const { max_age, max_bytes, max_msgs, discard } = config;
+  if (max_age > 0 || (discard !== DiscardPolicy.New && (max_bytes > 0 || max_msgs > 0))) {
+    return 'it drops old records, remove its "max_age" and set "discard" to "new"';
+  }
+  const hasItems = plan.holds === "items";
+  const missing = missingSetting(plan, config) ?? Object.entries({
+    '"retention" "limits"': config.retention !== RetentionPolicy.Limits,
+    '"discard_new_per_subject" turned off': config.discard_new_per_subject,
+    '"max_msgs_per_subject" 1': hasItems && config.max_msgs_per_subject !== 1,
+    '"deny_delete" and "deny_purge" turned off': hasItems &&
+      (config.deny_delete || config.deny_purge),
+  }).find(([, isMissing]) => isMissing)?.[0];
+  return missing && `it needs ${missing}`;
+}
+
+/** Whether a message says that its key is gone. A server can write such markers too. */
+export function isMarker(headers: MsgHdrs | undefined): boolean {
+  return headers !== undefined &&
+    (headers.has(OPERATION_HEADER) || headers.has("Nats-Marker-Reason"));
+}
+
+/** A text as a part of a subject. */
+export function toToken(text: string): string {
+  const base64 = btoa(String.fromCharCode(...new TextEncoder().encode(text)));
+  return base64.replaceAll("+", "-").replaceAll("/", "_");
+}
+
+/** The reverse of {@link toToken}; `undefined` for what another program has put there. */
+export function fromToken(token: string): string | undefined {
+  if (!/^(?:[\w-]{4})*(?:[\w-]{2}==|[\w-]{3}=)?$/.test(token)) return undefined;
+  const binary = atob(token.replaceAll("-", "+").replaceAll("_", "/"));
+  const bytes = Uint8Array.from(binary, (byte) => byte.charCodeAt(0));
+  return new TextDecoder("utf-8", { ignoreBOM: true }).decode(bytes);
 }

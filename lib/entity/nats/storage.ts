@@ -1,17 +1,21 @@
 /**
- * The backend `"nats"`. The revision of a record is its sequence number in the bucket's stream.
+ * The backend `"nats"`.
+ *
+ * NATS has no transaction over several subjects, so the conditional write of the record decides.
+ * The record carries the latest changes of its items as a backlog. When that has grown, a commit
+ * first applies it to the stream of items, which can be repeated. Changes that are too large for the
+ * record are spilled before it, and are unreachable unless it is stored.
+ *
+ * A delete writes a marker, then removes the items, and last the marker. Any node that finds a
+ * marker finishes that.
  *
  * @module
  */
 
-import type { StoredMsg } from "@nats-io/jetstream";
-import { headers as emptyHeaders } from "@nats-io/transport-node";
 import { isPulsingError, PulsingRuntimeError } from "../../errors.ts";
 import { NatsClient } from "../../nats/client.ts";
-import { type NatsFailure, natsFailure } from "../../nats/failure.ts";
+import { type NatsFailure, natsFailure, problemOf } from "../../nats/failure.ts";
 import { natsOptions } from "../../nats/options.ts";
-import { publishAfter } from "../../nats/conditional_publish.ts";
-import { sleep } from "../../world/clock.ts";
 import { randomId } from "../../world/random.ts";
 import { dueAmong } from "../memory_storage.ts";
 import type {
@@ -20,27 +24,35 @@ import type {
   EntityOpening,
   EntityRecord,
   EntityStorage,
+  ItemChange,
+  ItemQuery,
   StoredEntity,
+  StoredItem,
 } from "../storage.ts";
-import { Bucket, DUE_HEADER } from "./bucket.ts";
-import { TimerIndex } from "./timer_index.ts";
+import { type Backlog, merge, sizeOf } from "./backlog.ts";
+import { fromToken, planStream } from "./bucket.ts";
+import type { Marker } from "./bucket_index.ts";
+import { EntityStream } from "./entity_stream.ts";
+import { Items, within } from "./items.ts";
+import { type Head, NO_HEAD, Records } from "./records.ts";
 
-/** Identifies a write, so that its repetition can recognize it. */
-const WRITE_HEADER = "Pulsing-Write";
-/** Keys whose highest revision is remembered. */
-const MAX_KNOWN = 16_384;
-/** How often, and at which distance, a server is asked again that is behind a known revision. */
-const [LAG_TRIES, LAG_PAUSE_MS] = [50, 100];
+/** A backlog is applied before it would pass this size. Each commit writes all of it again. */
+const BACKLOG_BYTES = 8_192;
+/** The most that one commit adds to its record. More is spilled. */
+const MAX_INLINE_BYTES = 65_536;
+/** More than a backlog without changes adds to a record. */
+const PACKING_BYTES = 160;
+/** The markers that one look for timers cleans up. */
+const MAX_SWEPT = 32;
 
 /** Connects, and creates the bucket of the class if there is none. */
 export const openNatsStorage: EntityBackend = async (opening) => {
   const options = natsOptions(opening.backendOptions);
-  const bucket = new Bucket(options.prefix, opening.name);
   let client: NatsClient | undefined;
   try {
     client = await NatsClient.connect(options, opening.clock, opening);
-    await bucket.ensure(client);
-    return new NatsStorage(opening, client, bucket);
+    const plan = planStream(options, opening.name, "records");
+    return new NatsStorage(opening, await EntityStream.open(client, plan, opening));
   } catch (error) {
     await client?.close();
     throw explained("open", opening, natsFailure(options.address, error), error);
@@ -51,104 +63,246 @@ class NatsStorage implements EntityStorage {
   readonly id: string;
   readonly #opening: EntityOpening;
   readonly #client: NatsClient;
-  readonly #bucket: Bucket;
-  readonly #timers: TimerIndex;
-  readonly #known = new Map<string, number>();
+  readonly #records: Records;
+  /** A class without collections never creates their stream. */
+  #opened: Promise<Items> | undefined = undefined;
+  /** Markers that have to stay, and whose items are gone. */
+  readonly #swept = new WeakSet<Marker>();
+  #hasWarned = false;
 
-  constructor(opening: EntityOpening, client: NatsClient, bucket: Bucket) {
-    this.id = bucket.stream;
+  constructor(opening: EntityOpening, stream: EntityStream) {
+    this.id = stream.plan.name;
     this.#opening = opening;
-    this.#client = client;
-    this.#bucket = bucket;
-    this.#timers = new TimerIndex(client, bucket);
+    this.#client = stream.client;
+    this.#records = new Records(stream, opening.random);
   }
 
   async load(key: string): Promise<StoredEntity | undefined> {
-    const last = await this.#last(key, this.#known.get(key) ?? 0);
-    if (last === null) return undefined;
-    return { revision: this.#remember(key, last.seq), bytes: last.data };
+    const { head, bytes } = await this.#try("load", () => this.#records.load(key));
+    return bytes && { revision: head.revision, bytes };
   }
 
-  async store(key: string, record: EntityRecord, after: number): Promise<number | undefined> {
-    const [headers, writeId] = [emptyHeaders(), randomId(this.#opening.random)];
-    headers.set(WRITE_HEADER, writeId);
-    if (record.dueAt !== undefined) headers.set(DUE_HEADER, `${record.dueAt}`);
-    const message = { subject: this.#bucket.subjectOf(key), bytes: record.bytes, headers, after };
-    let tries = 0;
-    const revision = await this.#run("store", () => {
-      tries++;
-      return publishAfter(this.#client, message);
+  revision(key: string): Promise<number> {
+    return this.#try("load", () => this.#records.revision(key));
+  }
+
+  store(key: string, record: EntityRecord, expected: number): Promise<number | undefined> {
+    return this.#try("store", async () => {
+      const known = this.#records.known(key);
+      const old = known?.revision === expected ? known : { ...NO_HEAD, revision: expected };
+      return (await this.#replace(key, old, record))?.revision;
     });
-    if (revision !== undefined) return this.#remember(key, revision);
-    if (tries === 1) return undefined;
-    const last = await this.#last(key, after + 1);
-    if (last?.header.get(WRITE_HEADER) === writeId) return this.#remember(key, last.seq);
-    throw this.#unsure("store", "another write followed one whose answer was lost");
+  }
+
+  commit(
+    key: string,
+    record: EntityRecord & { readonly changes: readonly ItemChange[] },
+    expected: number,
+  ): Promise<number | undefined> {
+    return this.#try("store", async () => {
+      const items = await this.#items();
+      items.assertFit(key, record.changes);
+      const old = await this.#records.head(key, expected);
+      if (old.revision !== expected) return undefined;
+      const backlog = await this.#nextBacklog(key, old, record.bytes, record.changes);
+      if (backlog === undefined) return undefined;
+      const head = await this.#replace(key, old, record, backlog);
+      if (head === undefined) {
+        const { spill } = backlog;
+        if (spill && spill !== old.backlog.spill) await this.#tidy(items.removeSpill(key, spill));
+      } else if (backlog.spill !== undefined || freesRoom(record.changes)) {
+        await this.#tidy(this.#apply(key, head));
+      }
+      return head?.revision;
+    });
+  }
+
+  async *readItems(key: string, query: ItemQuery, revision: number): AsyncGenerator<StoredItem> {
+    try {
+      const head = await this.#records.head(key, revision);
+      if (head.revision > 0) yield* (await this.#items()).read(key, query, head.backlog);
+    } catch (error) {
+      throw explained("load", this.#opening, this.#client.failure(error), error);
+    }
+  }
+
+  stageItems(key: string, changes: readonly ItemChange[]): Promise<void> {
+    return this.#try("store", async () => {
+      const items = await this.#items();
+      items.assertFit(key, changes);
+      await items.stage(key, changes);
+    });
+  }
+
+  delete(key: string, expected: number): Promise<boolean> {
+    return this.#try("delete", async () => {
+      const itemsBefore = await this.#hasItems() ? await (await this.#items()).end() : 0;
+      const spill = this.#records.known(key)?.backlog.spill; // a damaged record can be deleted too
+      const marker = await this.#records.mark(key, expected, itemsBefore);
+      if (marker === undefined) return false;
+      if (spill !== undefined) await this.#tidy((await this.#items()).removeSpill(key, spill));
+      await this.#tidy(this.#sweep(key, marker));
+      return true;
+    });
+  }
+
+  async *keys(prefix: string, after?: string): AsyncGenerator<string> {
+    const { stream, index } = this.#records;
+    yield* await this.#try("list", async () => {
+      await index.update();
+      const keys = (await stream.subjects(stream.plan.subjects))
+        .flatMap((subject) => fromToken(subject.slice(stream.plan.root.length)) ?? []);
+      return within(keys.filter((key) => !index.markers.has(key)), prefix, after);
+    });
   }
 
   async *due(until: number): AsyncGenerator<DueEntity> {
-    await this.#run("load", () => this.#timers.update());
-    yield* dueAmong(this.#timers.dueAt, until);
+    await this.#try("load", () => this.#updateIndex());
+    yield* dueAmong(this.#records.index.dueAt, until);
   }
 
-  async count(): Promise<number> {
-    const { streams } = this.#client.manager;
-    const { state } = await this.#run("load", () => streams.info(this.#bucket.stream));
-    return state.num_subjects ?? state.messages;
+  count(): Promise<number> {
+    const { stream, index } = this.#records;
+    return this.#try("load", async () => {
+      await this.#updateIndex();
+      const { state } = await stream.run(() => stream.info());
+      return Math.max(0, (state.num_subjects ?? state.messages) - index.markers.size);
+    });
   }
 
   close(): Promise<void> {
     return this.#client.close();
   }
 
-  /** The leader answers. Around an election, a server that takes itself for it may be behind. */
-  async #last(key: string, least: number): Promise<StoredMsg | null> {
-    const { streams } = this.#client.manager;
-    const query = { last_by_subj: this.#bucket.subjectOf(key) };
-    for (let tries = 0; tries < LAG_TRIES; tries++) {
-      const last = await this.#run("load", () => streams.getMessage(this.#bucket.stream, query));
-      if ((last?.seq ?? 0) >= least) return last;
-      await sleep(this.#opening.clock, LAG_PAUSE_MS);
+  /** A key without a record may have a marker or none, and that can change meanwhile. */
+  async #replace(
+    key: string,
+    old: Head,
+    record: EntityRecord,
+    backlog?: Backlog,
+  ): Promise<Head | undefined> {
+    while (true) {
+      // The record takes the place of the marker, which is the only trace of these items.
+      if (old.marker !== undefined) await this.#removeItems(key, old.marker);
+      const stored = await this.#records.replace(key, old, record, backlog);
+      if (stored !== undefined || old.revision > 0) return stored;
+      const { head } = await this.#records.load(key);
+      if (head.revision > 0 || head.marker?.sequence === old.marker?.sequence) return undefined;
+      old = head;
     }
-    this.#known.delete(key); // it may have been purged on purpose
-    throw this.#unsure("load", "the server has an older record than it has acknowledged");
   }
 
-  #remember(key: string, revision: number): number {
-    if (this.#known.size >= MAX_KNOWN) this.#known.clear();
-    if (revision > (this.#known.get(key) ?? 0)) this.#known.set(key, revision);
-    return revision;
+  /** The backlog for the record that follows `old`; `undefined` if another one has done so. */
+  async #nextBacklog(
+    key: string,
+    old: Head,
+    record: Uint8Array,
+    added: readonly ItemChange[],
+  ): Promise<Backlog | undefined> {
+    const records = this.#records;
+    const free = records.stream.roomIn(records.subjectOf(key)) - record.length - PACKING_BYTES;
+    const room = Math.max(0, Math.min(free, MAX_INLINE_BYTES));
+    const changes = merge(old.backlog.changes, added);
+    // What frees room must not depend on the backlog, for which a full stream has none.
+    const limit = freesRoom(added) ? free : old.backlog.spill ? -1 : Math.min(room, BACKLOG_BYTES);
+    if (sizeOf(changes) <= limit) return { ...old.backlog, changes };
+    const left = await this.#apply(key, old);
+    if (left === undefined) return undefined;
+    if (sizeOf(added) <= room) return { ...left, changes: added };
+    const id = randomId(this.#opening.random);
+    return await (await this.#items()).spill(key, added, { id, revision: old.revision });
   }
 
-  async #run<R>(verb: string, work: () => Promise<R>): Promise<R> {
+  async #apply(key: string, head: Head): Promise<Backlog | undefined> {
+    const { revision } = head;
+    const holds = async (least: number) => await this.#records.revision(key, least) === revision;
+    const backlog = await (await this.#items()).apply(key, head.backlog, { revision, holds });
+    if (backlog !== undefined) this.#records.remember(key, { ...head, backlog });
+    return backlog;
+  }
+
+  async #updateIndex(): Promise<void> {
+    const { index } = this.#records;
+    await index.update();
+    const found = index.markers.entries().filter(([, marker]) => !this.#swept.has(marker));
+    const sweeps = found.take(MAX_SWEPT).map(([key, marker]) => this.#sweep(key, marker));
+    await Promise.all(sweeps.map((sweep) => this.#tidy(sweep)));
+  }
+
+  /** Finishes a delete. Both removals have a bound, so they spare a key that is used again. */
+  async #sweep(key: string, marker: Marker): Promise<void> {
+    const { stream, index } = this.#records;
+    this.#swept.add(marker);
+    await this.#removeItems(key, marker);
+    const subject = this.#records.subjectOf(key);
+    if (!await stream.run(() => stream.purgeIfSafe(subject, marker.sequence + 1))) return;
+    if (index.markers.get(key)?.sequence === marker.sequence) index.markers.delete(key);
+    // The index may never see the marker. Finding no message makes it forget the timer.
+    this.#records.forget(key);
+    if (index.dueAt.has(key)) await this.#records.load(key);
+  }
+
+  async #removeItems(key: string, { itemsBefore }: Marker): Promise<void> {
+    if (itemsBefore > 0) await (await this.#items()).removeAll(key, itemsBefore);
+  }
+
+  #items(): Promise<Items> {
+    const opening = this.#opening;
+    const open = async () => {
+      const plan = planStream(this.#client.options, opening.name, "items");
+      return new Items(await EntityStream.open(this.#client, plan, opening));
+    };
+    return this.#opened ??= open().catch((error) => {
+      this.#opened = undefined;
+      throw error;
+    });
+  }
+
+  async #hasItems(): Promise<boolean> {
+    if (this.#opened !== undefined) return true;
+    const { name } = planStream(this.#client.options, this.#opening.name, "items");
+    return await this.#client.run(() =>
+      this.#client.manager.streams.info(name).then(
+        () => true,
+        (error) => problemOf(error) === "no-stream" ? false : Promise.reject(error),
+      )
+    );
+  }
+
+  /** Waits for work that follows a decided write. Its failure loses nothing, and costs only room. */
+  async #tidy(work: Promise<unknown>): Promise<void> {
     try {
-      return await this.#client.run(work);
+      await work;
+    } catch (error) {
+      if (this.#hasWarned || this.#client.connection.isClosed()) return;
+      this.#hasWarned = true;
+      const reason = this.#client.failure(error).state;
+      this.#records.stream.warn("entities on NATS cannot be cleaned up", { reason });
+    }
+  }
+
+  async #try<R>(verb: string, work: () => Promise<R>): Promise<R> {
+    try {
+      return await work();
     } catch (error) {
       throw explained(verb, this.#opening, this.#client.failure(error), error);
     }
   }
+}
 
-  #unsure(verb: string, state: string): Error {
-    const { address } = this.#client.options;
-    return explained(verb, this.#opening, {
-      kind: "storage-failed",
-      retryable: true,
-      state,
-      address,
-    });
-  }
+/** Whether changes drop a collection, or only remove items. */
+function freesRoom(changes: readonly ItemChange[]): boolean {
+  return changes.some(({ kind }) => kind === "drop") ||
+    (changes.length > 0 && changes.every(({ kind }) => kind !== "put"));
 }
 
 function explained(
   verb: string,
   { name }: EntityOpening,
   { state, ...failure }: NatsFailure,
-  cause?: unknown,
+  cause: unknown,
 ): Error {
   if (isPulsingError(cause)) return cause;
   const message = `Cannot ${verb} the state of "${name}": ${state}`;
-  return new PulsingRuntimeError(message, {
-    ...failure,
-    cause,
-  });
+  return new PulsingRuntimeError(message, { ...failure, cause });
 }

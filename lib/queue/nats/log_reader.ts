@@ -6,7 +6,8 @@
 
 import type { ReadLimits, StoredBatch } from "../storage.ts";
 import { endOf, type Entry, sequenceOf } from "./message_header.ts";
-import { type Message, notCurrent, type Source } from "./stream_client.ts";
+import { notCurrent } from "../../nats/stream.ts";
+import type { Message, Source } from "./stream_client.ts";
 import type { SubjectWriter } from "./subject_writer.ts";
 
 /** How many positions at which reads ended are remembered. */

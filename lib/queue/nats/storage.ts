@@ -170,7 +170,7 @@ class NatsStorage implements BucketStorage {
   #setCommitted(committed: ReadonlyMap<string, number>): void {
     const { log, groups } = this.#claim;
     this.#committed = committed;
-    log.space.numBuckets = groups.space.numBuckets = committed.get("$numBuckets") ?? MAX_BUCKETS;
+    log.space.numWriters = groups.space.numWriters = committed.get("$numBuckets") ?? MAX_BUCKETS;
   }
 
   /** The last message always stays, because it says where the log ends. */

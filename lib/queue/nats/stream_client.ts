@@ -4,18 +4,15 @@
  * @module
  */
 
-import {
-  JetStreamApiError,
-  type StoredMsg,
-  type StreamConfig,
-  type StreamInfo,
-} from "@nats-io/jetstream";
+import type { StoredMsg, StreamConfig } from "@nats-io/jetstream";
 import type { NatsClient } from "../../nats/client.ts";
 import { problemOf } from "../../nats/failure.ts";
+import { findOrCreate, NatsStream } from "../../nats/stream.ts";
+import { missingSetting } from "../../nats/stream_settings.ts";
 import type { BucketOpening } from "../storage.ts";
 import { storageError } from "../storage_error.ts";
 import { type Entry, ENTRY_HEADER, parseEntry, sequenceOf } from "./message_header.ts";
-import { configOf, missingSetting, riskySettings, type StreamPlan } from "./stream_plan.ts";
+import { configOf, type StreamPlan } from "./stream_plan.ts";
 
 /** How long only the leader is read, after a direct read has failed. */
 const NO_DIRECT_MS = 30_000;
@@ -30,18 +27,13 @@ export interface Message {
 export type Source = "leader" | "any";
 
 /** Each request is made once. Callers repeat them with {@link StreamClient.run}. */
-export class StreamClient {
-  readonly client: NatsClient;
-  readonly plan: StreamPlan;
+export class StreamClient extends NatsStream<StreamPlan> {
   readonly #opening: BucketOpening;
-  #config: StreamConfig;
   #noDirectUntil = -Infinity;
 
   constructor(client: NatsClient, plan: StreamPlan, opening: BucketOpening, config: StreamConfig) {
-    this.client = client;
-    this.plan = plan;
+    super(client, plan, config, opening.signal);
     this.#opening = opening;
-    this.#config = config;
   }
 
   /**
@@ -54,29 +46,13 @@ export class StreamClient {
     plan: StreamPlan,
     opening: BucketOpening,
   ): Promise<StreamClient> {
-    const { config } = await client.run(() => findOrCreate(client, plan), opening.signal);
+    const first = configOf(plan, plan.holds === "records" ? plan.maxBytes : undefined);
+    const find = () => findOrCreate(client, first, configOf(plan, plan.maxBytes));
+    const { config } = await client.run(find, opening.signal);
     const stream = new StreamClient(client, plan, opening, config);
     stream.#checkSettings();
-    await stream.#grow();
+    await stream.adjust((message, fields) => stream.#warn(message, fields));
     return stream;
-  }
-
-  /** The settings, as last seen. */
-  get config(): StreamConfig {
-    return this.#config;
-  }
-
-  /** Runs requests, and repeats them while the servers are unavailable. */
-  run<T>(work: () => Promise<T>): Promise<T> {
-    return this.client.run(work, this.#opening.signal);
-  }
-
-  /** The settings and the size of the stream. */
-  async info(): Promise<StreamInfo> {
-    const info = await this.client.manager.streams.info(this.plan.name);
-    if (info.config.num_replicas > 1 && !info.cluster?.leader) throw notCurrent();
-    this.#config = info.config;
-    return info;
   }
 
   /** The last message of the bucket, from the leader. */
@@ -107,7 +83,7 @@ export class StreamClient {
 
   async #direct(query: { seq: number; next_by_subj: string }): Promise<StoredMsg | null> {
     const { clock } = this.#opening;
-    if (!this.#config.allow_direct || clock.now() < this.#noDirectUntil) return null;
+    if (!this.config.allow_direct || clock.now() < this.#noDirectUntil) return null;
     try {
       return await this.client.manager.direct.getMessage(this.plan.name, query);
     } catch (error) {
@@ -119,7 +95,7 @@ export class StreamClient {
 
   #checkSettings(): void {
     const { address } = this.client.options;
-    const missing = missingSetting(this.plan, this.#config);
+    const missing = missingSetting(this.plan, this.config);
     if (missing !== undefined) {
       throw storageError("open", this.#opening, {
         kind: "storage-failed",
@@ -128,53 +104,12 @@ export class StreamClient {
         state: `the stream "${this.plan.name}" on the NATS server at "${address}" needs ${missing}`,
       });
     }
-    const settings = riskySettings(this.plan, this.#config);
-    if (settings.length > 0) this.#warn("settings of a NATS stream can lose data", { settings });
-  }
-
-  /** Never shrinks the stream, which would drop records. One that cannot grow is still usable. */
-  async #grow(): Promise<void> {
-    const { name, maxBytes = 0 } = this.plan;
-    const isSmaller = ({ max_bytes }: StreamConfig) => max_bytes > 0 && max_bytes < maxBytes;
-    if (!isSmaller(this.#config)) return;
-    try {
-      await this.run(async () => {
-        if (!isSmaller((await this.info()).config)) return;
-        const { config } = await this.client.manager.streams.update(name, { max_bytes: maxBytes });
-        this.#config = config;
-      });
-    } catch (error) {
-      const reason = this.client.failure(error).state;
-      this.#warn("a NATS stream cannot be made larger", { maxBytes, reason });
-    }
   }
 
   /** All buckets share the stream, so only the first one warns. */
   #warn(message: string, fields: Readonly<Record<string, unknown>>): void {
     const { queue, bucketId, logger } = this.#opening;
     if (bucketId === 0) logger.warn(message, { queue, stream: this.plan.name, ...fields });
-  }
-}
-
-/** The error for an outdated answer, as a new leader may give. The request is repeated. */
-export function notCurrent(): Error {
-  const description = "the stream has no leader that is up to date";
-  return new JetStreamApiError({ code: 503, err_code: 10_008, description });
-}
-
-async function findOrCreate({ manager }: NatsClient, plan: StreamPlan): Promise<StreamInfo> {
-  try {
-    return await manager.streams.info(plan.name);
-  } catch (error) {
-    if (problemOf(error) !== "no-stream") throw error;
-  }
-  const add = (maxBytes: number | undefined) => manager.streams.add(configOf(plan, maxBytes));
-  try {
-    return await add(plan.holds === "records" ? plan.maxBytes : undefined);
-  } catch (error) {
-    if (problemOf(error) === "max-bytes-required") return await add(plan.maxBytes);
-    // Another node may have created it meanwhile, with other settings.
-    return await manager.streams.info(plan.name).catch(() => Promise.reject(error));
   }
 }
 

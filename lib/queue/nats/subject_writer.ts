@@ -8,8 +8,9 @@ import { headers } from "@nats-io/transport-node";
 import { publishAfter } from "../../nats/conditional_publish.ts";
 import type { Clock } from "../../world/clock.ts";
 import { type Entry, ENTRY_HEADER, formatEntry, NO_ENTRY } from "./message_header.ts";
-import { StreamSizeLimit } from "./stream_size_limit.ts";
-import { type Message, notCurrent, type StreamClient } from "./stream_client.ts";
+import { StreamSizeLimit } from "../../nats/stream_size_limit.ts";
+import { notCurrent } from "../../nats/stream.ts";
+import type { Message, StreamClient } from "./stream_client.ts";
 
 /** More than the headers and the server's framing add to a message, apart from names. */
 const OVERHEAD_BYTES = 280;

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { admit } from "../../../../lib/queue/nats/stream_size_limit.ts";
-import { test } from "../../../harness.ts";
+import { admit } from "../../../lib/nats/stream_size_limit.ts";
+import { test } from "../../harness.ts";
 
-const STREAM = { maxBytes: 3_200, numBuckets: 4 };
+const STREAM = { maxBytes: 3_200, numWriters: 4 };
 
 test("admit keeps room for markers in a stream that is full of records", () => {
   const usage = { ...STREAM, usedBytes: 3_000 };

@@ -1,5 +1,5 @@
 /**
- * Keeps a stream below its `max_bytes`, although its buckets write from different nodes.
+ * Keeps a stream below its `max_bytes`, although its writers are on different nodes.
  *
  * NATS 2.9 and early 2.10 underestimate a message when they check for room. They store one that does
  * not quite fit, and then drop the oldest message of the stream. So a stream must never get that
@@ -9,34 +9,35 @@
  * |  records: 30/32  |  markers: 1/32  |  allowances: 1/32  |  max_bytes
  * ```
  *
- * Markers are empty messages that claim or trim a bucket, so a full queue can do both.
+ * Markers are messages that claim or trim a bucket of a queue, or that shrink or delete an entity. So
+ * a full stream can be freed.
  *
- * A bucket that has seen free room may write a few bytes without looking again: its allowance.
- * The allowances of all buckets fit into the last part, however late they are used. A larger message
- * is sent on the condition that nobody has written since the bucket looked.
+ * A writer that has seen free room may write a few bytes without looking again: its allowance.
+ * The allowances of all writers fit into the last part, however late they are used. A larger message
+ * is sent on the condition that nobody has written since the writer looked.
  *
  * @module
  */
 
 import { DiscardPolicy, JetStreamApiError, type StreamConfig } from "@nats-io/jetstream";
-import { MAX_BUCKETS } from "../../fixed_limits.ts";
-import type { Clock } from "../../world/clock.ts";
-import type { StreamClient } from "./stream_client.ts";
+import { MAX_BUCKETS } from "../fixed_limits.ts";
+import type { Clock } from "../world/clock.ts";
+import type { NatsStream } from "./stream.ts";
 
 const PART = 1 / 32;
 
 /** How long an allowance lasts. An administrator may change the limit at any time. */
-const ALLOWANCE_MS = 10_000;
+export const ALLOWANCE_MS = 10_000;
 
-/** Whether a message has content, or only claims or trims its bucket. */
+/** Whether a message has content, or is a marker. */
 export type MessageKind = "content" | "marker";
 
 /** How full a stream is. */
 export interface Usage {
   readonly maxBytes: number;
   readonly usedBytes: number;
-  /** How many buckets write to it, at most. */
-  readonly numBuckets: number;
+  /** How many writers it has, at most. */
+  readonly numWriters: number;
 }
 
 /** Whether a message may be sent. */
@@ -50,23 +51,28 @@ export function admit(usage: Usage, size: number, kind: MessageKind): Admission 
   const part = usage.maxBytes * PART;
   const free = usage.maxBytes - 2 * part - usage.usedBytes;
   if (size > (kind === "marker" ? free + part : free)) return { kind: "full" };
-  const bytesLeft = Math.min(free, part / usage.numBuckets) - size;
+  const bytesLeft = Math.min(free, part / usage.numWriters) - size;
   return bytesLeft < 0 ? { kind: "if-unchanged" } : { kind: "allowed", bytesLeft };
 }
 
-/** The allowance of one bucket in one stream. */
+/** The allowance of one writer in one stream. */
 export class StreamSizeLimit {
-  /** See {@link Usage.numBuckets}. */
-  numBuckets: number = MAX_BUCKETS;
-  readonly #stream: StreamClient;
+  /** See {@link Usage.numWriters}. */
+  numWriters: number = MAX_BUCKETS;
+  readonly #stream: NatsStream;
   readonly #clock: Clock;
   #bytesLeft = 0;
   #seenAt: number;
 
-  constructor(stream: StreamClient, clock: Clock) {
+  constructor(stream: NatsStream, clock: Clock) {
     this.#stream = stream;
     this.#clock = clock;
     this.#seenAt = clock.now();
+  }
+
+  /** Whether each message must be answered before the next one takes room. */
+  get needsTurns(): boolean {
+    return this.#isGuarded("marker");
   }
 
   /**
@@ -83,8 +89,8 @@ export class StreamSizeLimit {
     this.#seenAt = this.#clock.now();
     this.#bytesLeft = 0;
     if (!this.#isGuarded(kind)) return undefined;
-    const { numBuckets } = this;
-    const usage = { maxBytes: config.max_bytes, usedBytes: state.bytes, numBuckets };
+    const { numWriters } = this;
+    const usage = { maxBytes: config.max_bytes, usedBytes: state.bytes, numWriters };
     const admission = admit(usage, size, kind);
     if (admission.kind === "full") throw streamFull();
     if (admission.kind === "if-unchanged") {
@@ -94,7 +100,7 @@ export class StreamSizeLimit {
     return undefined;
   }
 
-  /** Gives up the allowance, after the bucket has got messages that it does not account for. */
+  /** Gives up the allowance, after the writer has got messages that it does not account for. */
   reset(): void {
     this.#bytesLeft = 0;
   }
@@ -102,15 +108,19 @@ export class StreamSizeLimit {
   #isGuarded(kind: MessageKind): boolean {
     const { config, plan } = this.#stream;
     if (config.max_bytes <= 0) return false;
-    if (refusesSafely(config)) return kind === "content" && plan.holds === "records";
+    if (refusesSafely(config)) return kind === "content" && plan.reservesRoom;
     // Without `maxBytes`, a stream that drops old messages is taken to be meant that way.
     return config.discard === DiscardPolicy.New || plan.maxBytes !== undefined;
   }
 }
 
 /** From 2.11 on, the leader names its version in the metadata. All of those count correctly. */
-function refusesSafely({ discard, metadata }: StreamConfig): boolean {
-  return discard === DiscardPolicy.New && metadata?.["_nats.ver"] !== undefined;
+export function isCurrentServer({ metadata }: StreamConfig): boolean {
+  return metadata?.["_nats.ver"] !== undefined;
+}
+
+function refusesSafely(config: StreamConfig): boolean {
+  return config.discard === DiscardPolicy.New && isCurrentServer(config);
 }
 
 function streamFull(): Error {

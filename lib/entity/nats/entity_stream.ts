@@ -1,0 +1,199 @@
+/**
+ * A stream that keeps the last message of each subject, and that all nodes of a class write to.
+ *
+ * @module
+ */
+
+import type { StoredMsg, StreamConfig } from "@nats-io/jetstream";
+import { headers as emptyHeaders } from "@nats-io/transport-node";
+import { asError, PulsingRuntimeError } from "../../errors.ts";
+import type { NatsClient } from "../../nats/client.ts";
+import { publishAfter } from "../../nats/conditional_publish.ts";
+import { findOrCreate, NatsStream, notCurrent } from "../../nats/stream.ts";
+import { type MessageKind, StreamSizeLimit } from "../../nats/stream_size_limit.ts";
+import { sleep } from "../../world/clock.ts";
+import type { EntityOpening } from "../storage.ts";
+import { AccountRoom } from "./account_room.ts";
+import { configOf, type EntityStreamPlan, flawOf } from "./bucket.ts";
+
+/** More than the headers and the server's framing add to a message, apart from its subject. */
+const OVERHEAD_BYTES = 280;
+/** The nodes among which the spare room of a stream with a size limit is shared. */
+const MAX_WRITERS = 256;
+/** How often, and at which distance, a server is asked again that is behind a known message. */
+const [LAG_TRIES, LAG_PAUSE_MS] = [50, 100];
+
+/** A message that replaces the last one of its subject. */
+export interface Write {
+  readonly subject: string;
+  readonly bytes: Uint8Array;
+  readonly headers?: Readonly<Record<string, string>>;
+  /** The sequence number of the message to replace; 0 if there must be none. */
+  readonly after: number;
+  readonly kind: MessageKind;
+}
+
+/** Its own methods repeat their requests while the servers are unavailable. The leader answers. */
+export class EntityStream extends NatsStream<EntityStreamPlan> {
+  readonly #opening: EntityOpening;
+  readonly #space: StreamSizeLimit;
+  readonly #account: AccountRoom;
+  #turn: Promise<unknown> = Promise.resolve();
+
+  /** Use {@link EntityStream.open}. */
+  constructor(
+    client: NatsClient,
+    plan: EntityStreamPlan,
+    config: StreamConfig,
+    opening: EntityOpening,
+  ) {
+    super(client, plan, config);
+    this.#opening = opening;
+    this.#space = new StreamSizeLimit(this, opening.clock);
+    this.#space.numWriters = MAX_WRITERS;
+    this.#account = new AccountRoom(this, opening.clock, MAX_WRITERS);
+  }
+
+  /**
+   * Creates the stream if there is none. The only change to an existing one is a higher size limit.
+   *
+   * @throws {PulsingRuntimeError} Kind `"storage-failed"`: its settings would drop messages.
+   */
+  static async open(
+    client: NatsClient,
+    plan: EntityStreamPlan,
+    opening: EntityOpening,
+  ): Promise<EntityStream> {
+    const { config } = await client.run(() => findOrCreate(client, configOf(plan)));
+    const stream = new EntityStream(client, plan, config, opening);
+    const flaw = flawOf(plan, config);
+    if (flaw !== undefined) throw stream.unusable(flaw, { retryable: false });
+    await stream.adjust((message, fields) => stream.warn(message, fields));
+    return stream;
+  }
+
+  /** The most bytes that surely fit into a message. */
+  roomIn(subject: string): number {
+    const limits = [this.client.maxPayload, this.config.max_msg_size].filter((limit) => limit > 0);
+    return Math.min(...limits) - OVERHEAD_BYTES - subject.length;
+  }
+
+  last(subject: string): Promise<StoredMsg | null> {
+    const { streams } = this.client.manager;
+    return this.run(() => streams.getMessage(this.plan.name, { last_by_subj: subject }));
+  }
+
+  /** The first message that matches a filter, from a sequence number on. */
+  next(filter: string, seq: number): Promise<StoredMsg | null> {
+    const query = { seq, next_by_subj: filter };
+    return this.run(() => this.client.manager.streams.getMessage(this.plan.name, query));
+  }
+
+  /**
+   * Whether a subject's last message surely has a sequence number. Does not download it.
+   *
+   * NATS has no read without the body. But it refuses a message that expects an impossible
+   * predecessor, and names the real one.
+   */
+  async endsWith(subject: string, sequence: number): Promise<boolean> {
+    if (!this.client.isConnected) return false;
+    const expect = { lastSubjectSequence: Number.MAX_SAFE_INTEGER };
+    return await this.client.jetstream.publish(this.plan.route + subject, undefined, { expect })
+      .then(() => false, (error) => asError(error).message === `wrong last sequence: ${sequence}`);
+  }
+
+  /** The subjects that match a filter and have a message. */
+  async subjects(filter: string): Promise<string[]> {
+    const { streams } = this.client.manager;
+    const { state } = await this.run(async () => {
+      const info = await streams.info(this.plan.name, { subjects_filter: filter });
+      if (info.config.num_replicas > 1 && !info.cluster?.leader) throw notCurrent();
+      return info;
+    });
+    return Object.keys(state.subjects ?? {});
+  }
+
+  /**
+   * Whether the stream has come as far as a sequence number.
+   *
+   * Around an election, a server that takes itself for the leader may be behind, so this waits.
+   */
+  async reaches(sequence: number): Promise<boolean> {
+    for (let tries = 0; tries < LAG_TRIES; tries++) {
+      const { config, state } = await this.run(() => this.info());
+      if (state.last_seq >= sequence) return true;
+      if (config.num_replicas <= 1) break;
+      await sleep(this.#opening.clock, LAG_PAUSE_MS);
+    }
+    return false;
+  }
+
+  /**
+   * Stores a message if its subject still ends with `after`.
+   *
+   * @returns Its sequence number; `"unsure"` if it was refused after a try that may have arrived.
+   */
+  async write(
+    { subject, bytes, after, kind, headers }: Write,
+  ): Promise<number | "refused" | "unsure"> {
+    const size = bytes.length + OVERHEAD_BYTES + 2 * subject.length;
+    let unanswered = 0;
+    const send = async () => {
+      await this.#account.take(size, kind);
+      const afterInStream = await this.#space.take(size, kind);
+      const message = { bytes, after, afterInStream, headers: emptyHeaders() };
+      for (const [name, value] of Object.entries(headers ?? {})) message.headers.set(name, value);
+      unanswered++;
+      const sequence = await publishAfter(this.client, {
+        ...message,
+        subject,
+        route: this.plan.route,
+      });
+      unanswered--;
+      if (sequence !== undefined || afterInStream === undefined) return sequence;
+      // It may have been another subject that came first.
+      if (((await this.last(subject))?.seq ?? 0) === after) throw notCurrent();
+      return undefined;
+    };
+    const sequence = await this.run(() => this.#needsTurns ? this.#inTurn(send) : send());
+    return sequence ?? (unanswered > 0 ? "unsure" : "refused");
+  }
+
+  /** Deletes the messages that match a filter, below a sequence number if one is given. */
+  async remove(filter: string, before?: number): Promise<void> {
+    const hasWildcard = filter.endsWith(">");
+    if (hasWildcard && await this.run(() => this.purgeIfSafe(filter, before))) return;
+    let found = await (hasWildcard ? this.next(filter, 1) : this.last(filter));
+    while (found !== null && found.seq < (before ?? Infinity)) {
+      const { seq } = found;
+      await this.run(() => this.deleteMessage(seq));
+      found = hasWildcard ? await this.next(filter, seq + 1) : null;
+    }
+  }
+
+  warn(message: string, fields: Readonly<Record<string, unknown>>): void {
+    const { name, logger } = this.#opening;
+    logger.warn(message, { entity: name, stream: this.plan.name, ...fields });
+  }
+
+  unusable(state: string, { retryable }: { retryable: boolean }): Error {
+    return new PulsingRuntimeError(`Cannot use the stream "${this.plan.name}": ${state}`, {
+      kind: "storage-failed",
+      retryable,
+      address: this.client.options.address,
+    });
+  }
+
+  get #needsTurns(): boolean {
+    return this.#space.needsTurns || this.#account.needsTurns;
+  }
+
+  #inTurn<T>(send: () => Promise<T>): Promise<T> {
+    // Without a connection, each message in the line would wait for a timeout of its own.
+    const sent = this.#turn.then(() =>
+      this.client.isConnected ? send() : Promise.reject(notCurrent())
+    );
+    this.#turn = sent.catch(() => {}); // its sender gets the error
+    return sent;
+  }
+}
