@@ -35,6 +35,7 @@ const parts: Readonly<Record<string, () => Promise<unknown>>> = {
   entity: () => pul.entity(Counter, { name: `E${made++}`, system, ...sqlite }).at("a").add(),
   torchrun: () => pul.initInsideTorchrun(),
   ray: () => pul.initInsideRay(),
+  head: () => pul.initInsideRay({ rayAddress: peer }),
   async bootstrap() {
     await pul.bootstrap({ waitTimeoutMs: 0 });
     throw pul.bootstrap.lastReport?.error;

@@ -63,6 +63,7 @@ if (runtime === "deno") {
       entity: /--allow-read --allow-write/,
       torchrun: /Deno hides RANK without --allow-env/,
       ray: /Deno hides RAY_ADDRESS without --allow-env/,
+      head: /--allow-net/,
       bootstrap: /--allow-env/,
     });
     await expectEnds(deno("--allow-env", "--allow-read"), {

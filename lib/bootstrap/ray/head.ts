@@ -7,6 +7,7 @@
 import { isLoopbackHost } from "../../address.ts";
 import { type Clock, systemClock } from "../../world/clock.ts";
 import { type Environment, systemEnvironment } from "../../world/environment.ts";
+import { isGranted } from "../../world/runtime.ts";
 import { isPulsingError, PulsingRuntimeError } from "../../errors.ts";
 import { GcsClient, type GcsOptions } from "./gcs_client.ts";
 import { rayCertificates, rayToken } from "./credentials.ts";
@@ -60,6 +61,10 @@ export async function reachRay(
   signal: AbortSignal,
 ): Promise<RayHead> {
   const location = await findRay(rayAddress, environment, readText);
+  if (!isGranted({ name: "net", host: location.address })) {
+    const message = `Cannot reach Ray at ${location.address}: Deno needs --allow-net for it`;
+    throw new PulsingRuntimeError(message, { kind: "unsupported" });
+  }
   const [token, credentials] = await Promise.all([
     rayToken(environment, readText),
     rayCertificates(environment, readText),
