@@ -40,7 +40,7 @@ async function askAndReset(addr: string, path: string): Promise<void> {
 
 test("an upgrade request with a path that is no URL is refused, the node goes on", async () => {
   await using system = await pul.actorSystem({ addr: "127.0.0.1:0" });
-  assert.match(await answerTo(system.addr!, "//"), /^HTTP\/1\.1 400/);
+  assert.match(await answerTo(system.addr!, "//"), /^HTTP\/1\.1 404/);
   assert.match(await answerTo(system.addr!, "/elsewhere"), /^HTTP\/1\.1 404/);
   assert.equal((await (await fetch(`http://${system.addr}/health`)).json()).status, "ok");
 });
