@@ -68,7 +68,7 @@ test("misuse is refused at once: interceptors, policies, handlers, options and c
   assert.throws(() => pul.SupervisionSpec.onFailure().maxRestarts(-1), RangeError);
   assert.throws(() => subject.$with(null as never), TypeError);
   assert.throws(() => subject.$with({ timeoutMs: NaN }), /NaN/);
-  await assert.rejects(subject.late(), /time is missing/);
+  await assert.rejects(subject.late(), /undefined as "delayMs"/);
   await assert.rejects(subject.watch(), /expected a reference or a proxy/);
   for (const changes of [null, { args: [] }]) {
     using _interceptor = system.use((_call, next) => next(changes as never));

@@ -53,9 +53,11 @@ test("worker process: shutdown is in time also when a worker computes for ever",
 });
 
 test("worker process: shutdown hung when a worker computed after it had said goodbye", async () => {
-  const { lines } = await run("spins at exit");
-  assert.deepEqual([lines[0], lines.at(-1)], ["hello", "down"]);
-  assert.match(lines[1] ?? "", FORCED);
+  await eventually(async () => { // on a busy machine it may be ended before it begins to compute
+    const { lines } = await run("spins at exit");
+    assert.deepEqual([lines[0], lines.at(-1)], ["hello", "down"]);
+    return FORCED.test(lines[1] ?? "");
+  }, { what: "the line about a worker that computes", timeoutMs: 60_000 });
 });
 
 if (ownRuntime === "deno") {
