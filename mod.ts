@@ -86,6 +86,14 @@ export type {
   StateOf,
 } from "./lib/entity/entity_types.ts";
 export type {
+  EntityManagement,
+  ExportOptions,
+  ImportOptions,
+  ImportResult,
+  KeysOptions,
+  TransferProgress,
+} from "./lib/entity/management.ts";
+export type {
   EntityContext,
   EntityKey,
   EntityTimer,

@@ -139,6 +139,7 @@ const INNER_ROOMS: Readonly<Record<string, readonly string[]>> = {
   "lib/entity/calls": [],
   "lib/entity/instance": [],
   "lib/entity/host": ["lib/entity/instance"],
+  "lib/entity/managing": [],
   "lib/entity/sqlite": [],
   "lib/entity/nats": [],
   "lib/topic/broker": [],

@@ -78,6 +78,7 @@ function hintFor(error: unknown, command: Command | undefined): string | undefin
   const outcome = outcomeOf(error);
   if (outcome === "usage") return `See "pulsing ${command ? `${command.name} ` : ""}--help".`;
   if (isPulsingError(error, "actor-not-found")) {
+    if (command?.name === "entity") return '"pulsing entity" lists the classes.';
     return '"pulsing actors" lists the names. To call an entity, add --key.';
   }
   if (outcome === "refused") {

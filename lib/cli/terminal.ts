@@ -22,9 +22,11 @@ export interface Terminal {
   /** The current size of the window; `undefined` if the output goes to a pipe or a file. */
   size(): WindowSize | undefined;
   /** Writes to the standard output. It waits for a slow reader, and never rejects. */
-  write(text: string): Promise<void>;
+  write(text: string | Uint8Array): Promise<void>;
   /** Writes to the standard error. */
   writeError(text: string): void;
+  /** The width of the window that shows the standard error; `undefined` if none does. */
+  errorColumns?(): number | undefined;
   /** The standard input. */
   input(): AsyncIterable<Uint8Array>;
   readFile(path: string): Promise<Uint8Array>;

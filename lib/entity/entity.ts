@@ -15,6 +15,7 @@ import type { EntityKey } from "../actor/entity_context.ts";
 import { PulsingRuntimeError } from "../errors.ts";
 import {
   anything,
+  boolean,
   callback,
   check,
   checkOptions,
@@ -46,6 +47,7 @@ import type {
 } from "./entity_types.ts";
 import { type CallRouter, type EntityCall, EntityTarget } from "./entity_target.ts";
 import { checkClassName, HOST_PREFIX, keyText } from "./key.ts";
+import { type EntityManagement, managementOf } from "./management.ts";
 
 const BACKENDS: readonly unknown[] = ["memory", "sqlite", "nats"];
 const BACKEND = check(
@@ -54,6 +56,7 @@ const BACKEND = check(
 );
 const OPTIONS = {
   name: anything,
+  adoptStorage: withDefault(boolean, false),
   backend: withDefault(BACKEND, "memory"),
   backendOptions: withDefault(object, {}),
   idleMs: withDefault(duration, 60_000),
@@ -113,7 +116,8 @@ export function entity<C extends EntityClass>(name: string): Entities<EntityProx
 export function entity(cls: EntityClass | string, options: EntityOptions = {}): Entities<unknown> {
   if (typeof cls === "string") {
     checkClassName(cls);
-    return { at: (key, options = {}) => refAt(cls, key, options).asAny() };
+    const management = managementOf(cls, servicesOf);
+    return { ...management, at: (key, options = {}) => refAt(cls, key, options).asAny() };
   }
   const definition = define(cls, options);
   const { name, methods, system } = definition;
@@ -122,8 +126,11 @@ export function entity(cls: EntityClass | string, options: EntityOptions = {}): 
     (code.loaded ?? await code.load()).host(node, definition);
   const hosting = onEachNode((node) => (system ?? node.system) === node.system && host(node));
   if (system !== undefined) hosting[Symbol.dispose](); // no later system is meant
+  const management = Object.entries(managementOf(name, (given) => servicesOf(given, system)))
+    .filter(([method]) => !(method in cls)); // a static method of the class stays
   // A subclass, so that one class can be declared several times with different options.
   return Object.assign(Object.defineProperty(class extends cls {}, "name", { value: cls.name }), {
+    ...Object.fromEntries(management) as unknown as EntityManagement, // or what the class has
     at: (key: EntityKey, options: EntityAtOptions = {}) =>
       typedProxy(refAt(name, key, options, system), cls, methods),
     async [Symbol.asyncDispose]() {
@@ -156,9 +163,13 @@ function refAt(
 ): ActorRef {
   checkOptions("at", options, { system: anything });
   const { system } = options;
-  const ofCaller = () => currentEnvelope()?.cell?.node.system as ActorSystem | undefined; // a node's
-  const router = () => routerOf(hostOf(system ?? ofCaller() ?? fallback ?? getSystem()), name);
+  const router = () => routerOf(servicesOf(system, fallback), name);
   return new ActorRef(new EntityTarget(name, keyText(key), router));
+}
+
+function servicesOf(given: ActorSystem | undefined, fallback?: ActorSystem): ServiceHost {
+  const ofCaller = () => currentEnvelope()?.cell?.node.system as ActorSystem | undefined; // a node's
+  return hostOf(given ?? ofCaller() ?? fallback ?? getSystem());
 }
 
 /** The router of a class, or one that keeps its calls until the code is loaded. */

@@ -11,6 +11,7 @@ import type { AnyProxy, MethodName, ProxyMethod } from "../actor/classes/proxy.t
 import type { StreamCall } from "../actor/classes/stream_call.ts";
 import type { EntityKey } from "../actor/entity_context.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
+import type { EntityManagement } from "./management.ts";
 import type { EntityBackend } from "./storage.ts";
 
 /**
@@ -53,6 +54,13 @@ export interface EntityOptions<State = unknown, Method extends string = string> 
    * @default "entity_storage"
    */
   readonly storagePath?: string;
+  /**
+   * Lets this node serve the class although the cluster has known it on another storage, or on
+   * another copy of this one. It begins when the last host of that storage has left.
+   *
+   * @default false: the node gets no keys, so that no entity sees an empty or outdated state
+   */
+  readonly adoptStorage?: boolean;
   /** Options of the backend. `"nats"` takes the same ones as for queues, such as `servers`. */
   readonly backendOptions?: Readonly<Record<string, unknown>>;
   /**
@@ -168,7 +176,7 @@ export type EntityProxy<T> =
  * @typeParam P The type of their proxies.
  * @category Entities
  */
-export interface Entities<P> {
+export interface Entities<P> extends EntityManagement {
   /**
    * Returns the proxy of a key. Nothing is sent or made before its first call.
    *

@@ -10,6 +10,7 @@ import { isPulsingError, PulsingRuntimeError } from "../errors.ts";
 import type { ServiceHost } from "../system/services/service_host.ts";
 import { Backoff } from "../world/backoff.ts";
 import { HOST_PREFIX } from "./key.ts";
+import { type Claimant, claimsIn, KnownStorage } from "./known_storage.ts";
 import { eligible, hashOf, type Host, ownerAmong } from "./placement.ts";
 import { FORMAT } from "./record_codec.ts";
 
@@ -18,7 +19,7 @@ const [FIRST_PAUSE_MS, LAST_PAUSE_MS] = [5, 250];
 const [NO_HOST_MS, NO_OWNER_MS] = [5_000, 60_000];
 
 /** A host, and the way to it. */
-export interface KnownHost extends Host {
+export interface KnownHost extends Host, Claimant {
   readonly target: ActorTarget;
   /** The highest format of records that it can read. */
   readonly format: number;
@@ -33,6 +34,7 @@ export class KnownHosts {
   /** Why this node cannot open the storage, for callers that find no host. */
   failure: Error | undefined = undefined;
   readonly services: ServiceHost;
+  readonly storage: KnownStorage = new KnownStorage(this);
   #own: KnownHost | undefined = undefined;
   #isLeaving = false;
   #revision = -1;
@@ -77,13 +79,14 @@ export class KnownHosts {
     const { ended } = this.services;
     if (ended.aborted) return ended.reason;
     if (this.current.length > 0) return waitedMs >= NO_OWNER_MS ? refusal : undefined;
+    if (this.storage.refusal !== undefined) return this.storage.refusal;
     const isLasting = isPulsingError(this.failure) && !this.failure.retryable;
     return isLasting || waitedMs >= NO_HOST_MS ? this.noHost() : undefined;
   }
 
   /** The error for a call when no node hosts the class. */
   noHost(): Error {
-    return this.failure ?? new PulsingRuntimeError(
+    return this.storage.refusal ?? this.failure ?? new PulsingRuntimeError(
       `Cannot reach the entities of "${this.name}": no node has declared the class with entity()`,
       { kind: "no-instance", retryable: true, actor: this.path },
     );
@@ -124,6 +127,11 @@ export class KnownHosts {
     this.#revision = -1;
   }
 
+  /** Takes into account what this node has heard about storages. */
+  reconsider(): void {
+    this.#revision = -1;
+  }
+
   #refresh(): void {
     const { cluster, refs, node } = this.services;
     if (cluster.revision === this.#revision) return;
@@ -132,8 +140,9 @@ export class KnownHosts {
     const others = this.#others = cluster.names.instances(this.path)
       .filter(({ actorId }) => node.cellWithId(actorId) === undefined)
       .map((one) => knownHost(refs.refTo({ ...one, className: this.name }).target, one.metadata));
-    const own = this.#isLeaving && others.length > 0 ? undefined : this.#own;
-    const next = eligible(own === undefined ? others : [own, ...others]);
+    const right = this.storage.select(this.#own === undefined ? others : [this.#own, ...others]);
+    const staying = right.filter((host) => !this.#isLeaving || host !== this.#own);
+    const next = eligible(staying.length > 0 ? staying : right);
     if (idsOf(next) !== idsOf(this.#current)) this.#current = next;
   }
 }
@@ -160,6 +169,7 @@ function knownHost(target: ActorTarget, metadata: Metadata): KnownHost {
     storage: `${backend} ${storage}`,
     since: Number(since) || 0,
     format: Number(format) || 1,
+    ...claimsIn(metadata),
     readOnly: readOnly ? readOnly.split(" ") : [],
   };
 }

@@ -24,15 +24,14 @@ export interface Host {
 /**
  * The hosts that get keys, sorted by node id.
  *
- * A host with another storage than the oldest one would not find the records. One with a lower
- * version could not read those that were migrated.
+ * One with a lower version could not read the records that were migrated.
+ *
+ * @param hosts They share one storage; see `known_storage.ts`.
  */
 export function eligible<H extends Host>(hosts: readonly H[]): readonly H[] {
   const sorted = hosts.toSorted((one, other) => one.nodeId < other.nodeId ? -1 : 1);
-  const [oldest] = sorted.toSorted((one, other) => one.since - other.since);
-  const sharing = sorted.filter(({ storage }) => storage === oldest?.storage);
-  const highest = Math.max(...sharing.map(({ version }) => version));
-  return sharing.filter(({ version }) => version === highest);
+  const highest = Math.max(...sorted.map(({ version }) => version));
+  return sorted.filter(({ version }) => version === highest);
 }
 
 /** Rendezvous hashing: when a host comes or goes, only its own keys move. */

@@ -8,6 +8,7 @@
 
 import type { EntityKey } from "../actor/entity_context.ts";
 import type { NodeId } from "../address.ts";
+import type { CollectionHead } from "./record_codec.ts";
 import type { EntityRecord, ItemChange, StoredEntity } from "./storage.ts";
 
 /**
@@ -89,4 +90,6 @@ export interface InspectedEntity {
     readonly timeZone?: string;
     readonly failures: number;
   }[];
+  /** Absent if it has none. */
+  readonly collections?: readonly Omit<CollectionHead, "id">[];
 }

@@ -67,9 +67,7 @@ export async function awakeKeys(
   const keys = await answers<unknown[]>(
     hosts.map((host) => host.asAny().$with(options)["awakeKeys"](limit)),
   );
-  return keys.flat().map((key) =>
-    typeof key === "string" && parseKey(key) === key ? key : JSON.stringify(key)
-  ).sort();
+  return keys.flat().map(shownKey).sort();
 }
 
 /** Returns `undefined` if nothing is stored for the key. */
@@ -90,13 +88,22 @@ export async function findEntity(
   name: string,
   { key, ...search }: ActorSearch & { readonly key: string },
 ): Promise<ActorRef> {
+  await findClass(system, name, search);
+  return entity(name).at(parseKey(key), { system }).$ref;
+}
+
+/** @throws {PulsingRuntimeError} kind `"actor-not-found"`: no node hosts the class. */
+export async function findClass(
+  system: ActorSystem,
+  name: string,
+  search: ActorSearch,
+): Promise<void> {
   await findActor(system, HOSTS + name, search).catch((error) => {
     if (!isPulsingError(error, "actor-not-found")) throw error;
     throw new PulsingRuntimeError(`Cannot find entities of "${name}": no node hosts this class`, {
       kind: error.kind,
     });
   });
-  return entity(name).at(parseKey(key), { system }).$ref;
 }
 
 /** The host that an entity's key belongs to; `undefined` for other actors. */
@@ -109,8 +116,13 @@ export async function ownerOf(
   return routerOf(hostOf(system), target.className).owners.of(target.entityKey)?.target;
 }
 
+/** A key as {@link parseKey} reads it. */
+export function shownKey(key: unknown): string {
+  return typeof key === "string" && parseKey(key) === key ? key : JSON.stringify(key);
+}
+
 /** Reads a key that a person has typed: plain text, or JSON for a list of texts. */
-function parseKey(text: string): string | string[] {
+export function parseKey(text: string): string | string[] {
   try {
     const key = JSON.parse(text);
     return [key].flat().every((part) => typeof part === "string") ? key : text;

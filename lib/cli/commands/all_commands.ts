@@ -10,6 +10,7 @@ import { bench } from "./bench.ts";
 import { call } from "./call.ts";
 import { dashboard } from "./dashboard.ts";
 import { model } from "./model.ts";
+import { entity } from "./entity.ts";
 import { queue } from "./queue.ts";
 import { router } from "./router.ts";
 import { run } from "./run.ts";
@@ -23,6 +24,7 @@ export const COMMANDS: readonly Command[] = [
   call,
   topic,
   queue,
+  entity,
   top,
   dashboard,
   run,

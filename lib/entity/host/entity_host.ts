@@ -134,7 +134,7 @@ export class EntityHost implements EntityHome {
     let error: PulsingRuntimeError | undefined;
     for (const envelope of envelopes) {
       this.#refused.add(envelope);
-      this.refuse(envelope, error ??= notHere(this.definition.name, this.services.nodeId));
+      this.refuse(envelope, error ??= this.#whyNotHere());
     }
   }
 
@@ -225,6 +225,13 @@ export class EntityHost implements EntityHome {
     this.warn('the class has no field "state", and its other fields are not stored', { fields });
   }
 
+  /** A caller who knows only this host would look for another one in vain. */
+  #whyNotHere(): PulsingRuntimeError {
+    const { current, storage } = this.owners;
+    const refusal = current.length === 0 ? storage.ownRefusal : undefined;
+    return refusal ?? notHere(this.definition.name, this.services.nodeId);
+  }
+
   #onTick(): void {
     const { clock, nodeId } = this.services;
     this.#tick = clock.setTimer(() => this.#onTick(), TICK_MS);
@@ -232,6 +239,7 @@ export class EntityHost implements EntityHome {
     this.watchers.sweep();
     this.mover?.sweep();
     for (const slot of this.slots.values()) slot.check();
+    void this.owners.storage.askNewcomers().then(() => this.followOwners());
     const { current } = this.owners;
     if (this.isLeaving || current.some((owner) => owner.nodeId === nodeId)) return;
     const { storage: theirStorage, version: theirVersion = 0 } = current[0] ?? {};
@@ -239,7 +247,11 @@ export class EntityHost implements EntityHome {
     if (theirVersion > version) {
       this.warn("this node gets no keys: others have a higher version", { version, theirVersion });
     } else {
-      const fields = { storage: this.storage.id, theirStorage };
+      const fields = {
+        storage: this.storage.id,
+        theirStorage,
+        error: this.owners.storage.ownRefusal,
+      };
       this.warn("this node gets no keys: others use another storage", fields);
     }
   }

@@ -87,6 +87,11 @@ export class Handover {
     this.#report();
   }
 
+  /** Whether all other hosts have let go of the keys of this one. */
+  get isSettled(): boolean {
+    return this.#phase === "open" && this.#unsettled.size === 0;
+  }
+
   /** Whether no other host that answers can have a key awake. */
   isFree(key: string): boolean {
     if (this.#phase !== "open") return false;

@@ -14,6 +14,7 @@ import type { Metadata } from "../../actor/metadata.ts";
 import type { SpawnCellOptions } from "../../actor/spawn_options.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import { runtimeActor } from "../../system/services/runtime_actor_marks.ts";
+import { LateModule } from "../../world/late_module.ts";
 import { takeAddress } from "../call_address.ts";
 import { malformedKey } from "../errors.ts";
 import { isKeyText, keyText } from "../key.ts";
@@ -30,8 +31,12 @@ import type {
 } from "../protocol.ts";
 import { FORMAT } from "../record_codec.ts";
 import { describeTimer } from "../timer_schedule.ts";
+import type { Imported, KeysRequest, Step } from "../transfer.ts";
 import { load } from "./activation.ts";
+import { Cursors } from "./cursors.ts";
 import type { EntityHost } from "./entity_host.ts";
+
+const managing = new LateModule(() => import("./managing_work.ts"));
 
 /** Keys in one answer to `handover`. */
 const MAX_BUSY_KEYS = 4_096;
@@ -80,6 +85,8 @@ class HostActor {
   readonly #host: EntityHost;
   readonly #backend: string;
   readonly #since: number;
+  readonly #claims: Metadata;
+  readonly #cursors: Cursors;
 
   constructor(host: EntityHost, onStop: () => Promise<void>) {
     const { definition: { backend }, services: { node }, owners } = this.#host = host;
@@ -87,12 +94,15 @@ class HostActor {
     this.#backend = typeof backend === "string" ? backend : "custom";
     // Later than all known hosts, also if the clock of this machine is behind.
     this.#since = Math.max(node.clock.wallTime(), ...owners.others.map(({ since }) => since + 1));
+    this.#claims = owners.storage.metadata;
+    this.#cursors = new Cursors(node.clock, [host.closed, host.services.draining]);
   }
 
   metadata(): Metadata {
     const { definition: { version, readOnly }, storage: { id = "" } } = this.#host;
     const numbers = { version: `${version}`, since: `${this.#since}`, format: `${FORMAT}` };
-    return { backend: this.#backend, storage: id, readOnly: readOnlyText(readOnly), ...numbers };
+    const storage = { backend: this.#backend, storage: id, ...this.#claims };
+    return { ...storage, readOnly: readOnlyText(readOnly), ...numbers };
   }
 
   get counters(): HostCounters {
@@ -129,12 +139,44 @@ class HostActor {
         const { everyMs, failures } = timer;
         return { ...describeTimer(timer), everyMs, failures };
       }),
+      ...content.collections && {
+        collections: content.collections.map(({ id: _, ...head }) => head),
+      },
     } satisfies InspectedEntity;
   }
 
   async watch(key: string, seen: number): Promise<Watched> {
     if (!isKeyText(key)) throw malformedKey();
     return await this.#host.watchers.watch(key, Number(seen), currentContext().signal);
+  }
+
+  async listKeys(request: KeysRequest): Promise<Step<unknown>> {
+    return await this.#cursors.start((await managing.load()).listKeys(this.#host, request));
+  }
+
+  async exportKeys(keys: readonly string[]): Promise<Step<unknown>> {
+    return await this.#cursors.start((await managing.load()).exportEntities(this.#host, keys));
+  }
+
+  async importOne(
+    { entity, replace }: { entity: Imported; replace?: boolean },
+  ): Promise<Step<unknown>> {
+    const { importEntity } = await managing.load();
+    return await this.#cursors.start(importEntity(this.#host, entity, replace === true));
+  }
+
+  async importMany(
+    { entities, replace }: { entities: Imported[]; replace?: boolean },
+  ): Promise<unknown> {
+    return await (await managing.load()).importEntities(this.#host, entities, replace === true);
+  }
+
+  resume(cursor: number, input: unknown): Promise<Step<unknown>> {
+    return this.#cursors.resume(cursor, input);
+  }
+
+  end(cursor: number): Promise<void> {
+    return this.#cursors.end(cursor);
   }
 
   handover(): HandoverStatus {

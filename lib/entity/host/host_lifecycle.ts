@@ -111,11 +111,13 @@ export class HostLifecycle {
     const { signal } = this.#leaving;
     this.#router.owners.failure = undefined;
     const backoff = new Backoff(FIRST_RETRY_MS, LAST_RETRY_MS);
+    let storage: EntityStorage | undefined;
     while (!signal.aborted) {
       try {
-        const storage = backend === "memory"
+        storage ??= backend === "memory"
           ? this.#memory
           : checked(await (await backendOf(backend))(opening));
+        if (storage) await this.#router.owners.storage.prepare(this.definition, storage);
         this.#router.owners.failure = undefined;
         return storage;
       } catch (thrown) {
@@ -124,7 +126,7 @@ export class HostLifecycle {
         await sleep(clock, backoff.next(), signal).catch(() => {}); // ends the loop
       }
     }
-    return undefined;
+    return storage; // to be closed
   }
 
   async #end(storage: EntityStorage | undefined): Promise<void> {
@@ -147,7 +149,8 @@ function isSameHost(one: EntityDefinition, other: EntityDefinition): boolean {
     a === b || (Array.isArray(a) && Array.isArray(b) && a.length === b.length &&
       a.every((item, index) => item === b[index]));
   return one.backend === other.backend && one.storagePath === other.storagePath &&
-    one.version === other.version && isSame(one.readOnly, other.readOnly) &&
+    one.adoptStorage === other.adoptStorage && one.version === other.version &&
+    isSame(one.readOnly, other.readOnly) &&
     options.every((name) => isSame(one.backendOptions[name], other.backendOptions[name]));
 }
 

@@ -1,0 +1,207 @@
+/**
+ * `pulsing entity`
+ *
+ * @module
+ */
+
+import { entity as entitiesNamed } from "../../entity/entity.ts";
+import type { EntityManagement, TransferProgress } from "../../entity/management.ts";
+import { asError } from "../../errors.ts";
+import {
+  type EntityClass,
+  entityClasses,
+  findClass,
+  parseKey,
+  shownKey,
+  storedEntity,
+} from "../../survey/entity_queries.ts";
+import { bytes, counted } from "../../survey/number_formats.ts";
+import type { ActorSystem } from "../../system/actor_system.ts";
+import type { Command, Invocation } from "../command.ts";
+import { CommandError } from "../exit_codes.ts";
+import { openInput, writeWhole } from "../machine/files.ts";
+import { Progress } from "../progress.ts";
+import { figure } from "../text/cluster_tables.ts";
+import { type Column, table } from "../text/table.ts";
+
+const COLUMNS: readonly Column<EntityClass>[] = [
+  { title: "CLASS", rank: 0, cell: ({ name }) => name },
+  { title: "BACKEND", rank: 1, cell: ({ backend }) => backend },
+  figure("HOSTS", 2, ({ hosts }) => hosts),
+  figure("AWAKE", 0, ({ awake }) => awake),
+  figure("ASLEEP", 0, ({ asleep }) => asleep),
+];
+
+/** A class that some node hosts, and the command that has found it. */
+interface Found extends Invocation {
+  readonly name: string;
+  readonly key: string;
+  readonly system: ActorSystem;
+  readonly entities: EntityManagement;
+}
+
+interface Action {
+  readonly run: (found: Found) => Promise<void>;
+  readonly words: number;
+  readonly flags: readonly string[];
+}
+
+const ACTIONS = {
+  delete: { run: remove, words: 2, flags: ["delete"] },
+  export: { run: exportTo, words: 1, flags: ["export", "prefix"] },
+  import: { run: importFrom, words: 1, flags: ["import", "replace", "from"] },
+  show: { run: show, words: 2, flags: [] },
+  list: { run: list, words: 1, flags: ["prefix", "limit"] },
+} satisfies Record<string, Action>;
+
+export const entity: Command = {
+  name: "entity",
+  usage: "[class] [key]",
+  summary: "List, show, delete, export and import entities",
+  details:
+    "Without a class, lists the classes. With one, lists its stored keys; with a key, shows what is stored for it. A key is a word, or a JSON list of strings.",
+  flags: {
+    prefix: { value: "key", help: "List or export only the keys that begin like this" },
+    limit: { value: "n", help: "List only the first n keys" },
+    delete: { help: "Delete the state, collections and timers of the key" },
+    export: { value: "file", help: 'Back the class up while it runs; "-" writes to the output' },
+    import: { value: "file", help: 'Store the entities of an export; "-" reads the input' },
+    replace: { help: "With --import: replace the keys that exist, instead of skipping them" },
+    from: { value: "class", help: "With --import: the class that was exported, if it is another" },
+  },
+  examples: {
+    "List the keys of one tenant": `entity Chat --prefix '["acme"]'`,
+    "Look at a state": "entity Chat ann",
+    "Delete an entity": "entity Chat ann --delete",
+    "Make a backup": "entity Chat --export chat.backup",
+    "Restore it": "entity Chat --import chat.backup --replace",
+  },
+  async run(invocation) {
+    const { words: [name, key = ""], output, terminal: { signal }, timeoutMs, visit } = invocation;
+    const action = actionOf(invocation);
+    await using visitor = await visit();
+    const { system } = visitor;
+    if (name === undefined) {
+      const classes = await entityClasses(system, { timeoutMs, signal });
+      return await output.result(
+        classes,
+        (width) => classes.length > 0 ? table(COLUMNS, classes, width) : [["No entities."]],
+      );
+    }
+    const entities = entitiesNamed(name);
+    await findClass(system, name, { timeoutMs, signal });
+    await action.run({ ...invocation, name, key, system, entities });
+  },
+};
+
+/** A flag that is ignored could delete or replace more than was meant. */
+function actionOf({ args, words }: Invocation): Action {
+  const chosen = (["delete", "export", "import"] as const).find((flag) => args.has(flag));
+  const name = chosen ?? (words.length === 2 ? "show" : "list");
+  const action: Action = ACTIONS[name];
+  const given = Object.keys(entity.flags).filter((flag) => args.has(flag));
+  const stray = given.find((flag) => !action.flags.includes(flag));
+  if (stray !== undefined) {
+    throw new CommandError("usage", `Cannot use --${stray}: it does not apply when you ${name}`);
+  }
+  if (given.length === 0 || words.length === action.words) return action;
+  const needed = action.words === 2 ? "a class and a key" : "a class and no key";
+  throw new CommandError("usage", `Cannot use --${given[0]}: expected ${needed}`);
+}
+
+function selection({ args, system, terminal: { signal } }: Found) {
+  const prefix = args.text("prefix");
+  return { system, signal, ...prefix !== undefined && { prefix: parseKey(prefix) } };
+}
+
+async function list(found: Found): Promise<void> {
+  const { args, entities, output } = found;
+  let [listed, limit] = [0, args.integer("limit", Infinity)];
+  for await (const key of entities.keys(selection(found))) {
+    await output.result(key, () => [[shownKey(key)]]);
+    if (++listed === limit) break;
+  }
+  if (listed === 0 && !output.isJson) output.note("No keys.");
+}
+
+async function show(
+  { system, name, key, output, timeoutMs, terminal: { signal } }: Found,
+): Promise<void> {
+  const stored = await storedEntity(system, name, key, { timeoutMs, signal });
+  if (stored === undefined) throw notStored(name, key);
+  await output.value(stored);
+}
+
+async function remove(
+  { system, name, key, output, timeoutMs, terminal: { signal } }: Found,
+): Promise<void> {
+  // A record that cannot be read is there, and may be deleted.
+  const stored = await storedEntity(system, name, key, { timeoutMs, signal }).catch(() => true);
+  if (stored === undefined) throw notStored(name, key);
+  await entitiesNamed(name).at(parseKey(key), { system }).$with({ timeoutMs, signal })["$delete"]();
+  await output.result({ deleted: parseKey(key) }, () => [[`Deleted "${key}".`]]);
+}
+
+async function exportTo(found: Found): Promise<void> {
+  const { args, name, system, entities, output, terminal, timeoutMs } = found;
+  const path = args.text("export") ?? "";
+  if (path === "-" && terminal.size() !== undefined) {
+    throw new CommandError("usage", "Cannot export to a terminal: name a file, or use a pipe");
+  }
+  const classes = await entityClasses(system, { timeoutMs, signal: terminal.signal });
+  const { awake = 0, asleep = 0 } = classes.find((one) => one.name === name) ?? {};
+  let done: TransferProgress = { entities: 0, bytes: 0 };
+  {
+    using progress = new Progress(found);
+    const onProgress = (now: TransferProgress) =>
+      progress.show(
+        described(done = now),
+        args.has("prefix") ? NaN : now.entities / (awake + asleep),
+      );
+    const chunks = entities.export({ ...selection(found), onProgress });
+    if (path !== "-") await withFile("write", path, writeWhole(path, chunks));
+    else for await (const chunk of chunks) await terminal.write(chunk);
+  }
+  if (path === "-") output.note(`Exported ${described(done)}.`);
+  else await output.result(done, () => [[`Exported ${described(done)} to "${path}".`]]);
+}
+
+async function importFrom(found: Found): Promise<void> {
+  const { args, system, entities, output, terminal } = found;
+  const [path = "", from] = [args.text("import"), args.text("from")];
+  await using file = path === "-" ? undefined : await withFile("read", path, openInput(path));
+  const progress = new Progress(found);
+  const result = await withFile(
+    "read",
+    path,
+    entities.import(file?.chunks ?? terminal.input(), {
+      ...{ system, signal: terminal.signal, replace: args.has("replace") },
+      ...from !== undefined && { from },
+      onProgress: (now) => progress.show(described(now), now.bytes / (file?.size ?? 0)),
+    }),
+  ).finally(() => progress[Symbol.dispose]());
+  const skipped = ` Skipped ${counted(result.skipped, "existing key")}; --replace replaces them.`;
+  await output.result(
+    result,
+    () => [[`Stored ${counted(result.stored, "key")}.${result.skipped > 0 ? skipped : ""}`]],
+  );
+}
+
+function described(progress: TransferProgress): string {
+  return `${counted(progress.entities, "key")}, ${bytes(progress.bytes)}`;
+}
+
+/** Names the file in errors of the operating system. */
+function withFile<R>(verb: string, path: string, work: Promise<R>): Promise<R> {
+  return work.catch((error) => {
+    if (!/^E[A-Z]+$/.test(error?.code)) throw error;
+    throw new CommandError("failed", `Cannot ${verb} "${path}": ${asError(error).message}`);
+  });
+}
+
+function notStored(name: string, key: string): CommandError {
+  return new CommandError(
+    "not-found",
+    `Cannot find "${key}": nothing is stored for it in "${name}"`,
+  );
+}

@@ -1,0 +1,53 @@
+/**
+ * Files that a command reads or writes as streams.
+ *
+ * @module
+ */
+
+import { open, rename, rm } from "node:fs/promises";
+import process from "node:process";
+
+const CHUNK_BYTES = 262_144;
+
+/** An open file. */
+export interface InputFile extends AsyncDisposable {
+  /** 0 for a pipe. */
+  readonly size: number;
+  readonly chunks: AsyncIterable<Uint8Array>;
+}
+
+/** Opens a file to read it once. */
+export async function openInput(path: string): Promise<InputFile> {
+  const file = await open(path);
+  async function* chunks() {
+    for (;;) {
+      const chunk = new Uint8Array(CHUNK_BYTES);
+      const { bytesRead } = await file.read(chunk, 0, chunk.length, null);
+      if (bytesRead === 0) return;
+      yield chunk.subarray(0, bytesRead);
+    }
+  }
+  const { size } = await file.stat();
+  return { size, chunks: chunks(), [Symbol.asyncDispose]: () => file.close() };
+}
+
+/** Writes a file that only its owner may read. An earlier one stays until the new one is complete. */
+export async function writeWhole(path: string, chunks: AsyncIterable<Uint8Array>): Promise<void> {
+  const partial = `${path}.${process.pid}.partial`;
+  const file = await open(partial, "wx", 0o600);
+  try {
+    try {
+      for await (const chunk of chunks) {
+        for (let at = 0; at < chunk.length;) {
+          at += (await file.write(chunk.subarray(at))).bytesWritten;
+        }
+      }
+      await file.sync();
+    } finally {
+      await file.close();
+    }
+    await rename(partial, path);
+  } finally {
+    await rm(partial, { force: true });
+  }
+}

@@ -1,0 +1,246 @@
+/**
+ * What a host does for `keys`, `export` and `import`. No entity wakes.
+ *
+ * @module
+ */
+
+import { isPulsingError, PulsingRuntimeError } from "../../errors.ts";
+import { randomId } from "../../world/random.ts";
+import { labelOf, malformedKey, notHere, storageFailed } from "../errors.ts";
+import { isKeyText } from "../key.ts";
+import { type CollectionHead, newFeatureOf, type RecordContent } from "../record_codec.ts";
+import type { ItemChange, ItemQuery } from "../storage.ts";
+import { assertMethods } from "../storage_methods.ts";
+import {
+  batchBytes,
+  type EntityPart,
+  type Exported,
+  type Imported,
+  itemSize,
+  type ItemsPart,
+  type KeysRequest,
+  type Outcome,
+  sizeOf,
+} from "../transfer.ts";
+import type { EntityHost } from "./entity_host.ts";
+
+const PAGE_KEYS = 1_000;
+
+/**
+ * Lists keys in pages.
+ *
+ * In memory, the lists of all hosts are complete together only while all see the same owners as the
+ * caller, and no record is on its way.
+ */
+export async function* listKeys(
+  host: EntityHost,
+  { prefix, after, owners }: KeysRequest,
+): AsyncGenerator<string[], string[]> {
+  const { storage, definition: { name }, services: { nodeId } } = host;
+  assertMethods(storage, ["keys"], "keys() and export()");
+  const seen = host.owners.current;
+  const checkSettled = () => {
+    const isSame = host.owners.current === seen &&
+      `${seen.map((one) => one.nodeId)}` === `${owners}`;
+    if (host.mover && !(isSame && host.handover.isSettled)) throw notHere(name, nodeId);
+  };
+  checkSettled();
+  let page: string[] = [];
+  for await (const key of storage.keys(prefix, after)) {
+    if (page.push(key) < PAGE_KEYS) continue;
+    checkSettled();
+    yield page;
+    page = [];
+  }
+  checkSettled();
+  return page;
+}
+
+/** Copies entities in batches. Only one that exceeds a batch is held while the caller reads. */
+export async function* exportEntities(
+  host: EntityHost,
+  keys: readonly string[],
+): AsyncGenerator<Exported, Exported> {
+  const maxBytes = batchBytes(host.services.limits);
+  let [parts, bytes]: [EntityPart[], number] = [[], 0];
+  for (const [finished, key] of keys.entries()) {
+    let ownBytes = 0;
+    for await (const part of copy(host, key)) {
+      if (part.kind === "items" && ownBytes >= maxBytes) {
+        yield { parts, finished };
+        [parts, bytes, ownBytes] = [[], 0, 0];
+      }
+      parts.push(part);
+      ownBytes += sizeOf(part);
+    }
+    if ((bytes += ownBytes) < maxBytes) continue;
+    yield { parts, finished: finished + 1 };
+    [parts, bytes] = [[], 0];
+  }
+  return { parts, finished: keys.length };
+}
+
+async function* copy(host: EntityHost, key: string): AsyncGenerator<EntityPart> {
+  const { storage, codec, definition: { name }, services: { nodeId } } = host;
+  const hold = await holdOwn(host, key);
+  try {
+    const stored = await storage.load(key);
+    checkOwn(host, key); // in memory, the record may have left
+    if (stored === undefined) return;
+    const { collections = [] } = codec.fromRecord(stored.bytes, labelOf(name, key));
+    yield { kind: "entity", key, record: stored.bytes };
+    for (const [index, head] of collections.entries()) {
+      yield* itemsOf(host, key, { index, head, revision: stored.revision });
+    }
+    // Only another node can have written.
+    const isSame = collections.length === 0 || await revisionOf(host, key) === stored.revision;
+    if (!isSame) throw notHere(name, nodeId);
+    yield { kind: "done" };
+  } finally {
+    hold[Symbol.dispose]();
+  }
+}
+
+async function* itemsOf(
+  host: EntityHost,
+  key: string,
+  { index, head, revision }: { index: number; head: CollectionHead; revision: number },
+): AsyncGenerator<ItemsPart> {
+  const { storage, services: { limits } } = host;
+  assertMethods(storage, ["readItems"], "stored collections");
+  const query: ItemQuery = head.kind === "list"
+    ? { kind: "list", collection: head.id, from: head.first, to: head.length }
+    : { kind: "map", collection: head.id, prefix: "", after: undefined, limit: Infinity };
+  let [keys, values, bytes]: [(number | string)[], Uint8Array[], number] = [[], [], 0];
+  for await (const item of storage.readItems(key, query, revision)) {
+    keys.push(item.key);
+    values.push(item.bytes);
+    if ((bytes += itemSize(item.key, item.bytes.length)) < batchBytes(limits)) continue;
+    yield { kind: "items", collection: index, keys, values };
+    checkOwn(host, key);
+    [keys, values, bytes] = [[], [], 0];
+  }
+  if (keys.length > 0) yield { kind: "items", collection: index, keys, values };
+}
+
+/**
+ * Imports one entity. Each `yield` asks for more items, and gets `undefined` after the last.
+ *
+ * The items are staged under new ids, so nothing shows until the record names them.
+ */
+export async function* importEntity(
+  host: EntityHost,
+  { key, record, items }: Imported,
+  replace: boolean,
+): AsyncGenerator<undefined, Outcome, ItemsPart[] | undefined> {
+  const { storage, codec, definition: { name }, services: { random } } = host;
+  const given = codec.fromRecord(record, labelOf(name, key));
+  const heads = given.collections?.map((head) => ({ ...head, id: randomId(random) }));
+  const content = { ...given, ...heads && { collections: heads } };
+  const feature = newFeatureOf(content);
+  if (feature !== undefined) host.owners.requireUpgraded(feature);
+  if (heads) assertMethods(storage, ["commit", "readItems", "stageItems"], "stored collections");
+  const hold = await holdOwn(host, key);
+  let staged: readonly CollectionHead[] = [];
+  try {
+    const old = await storage.load(key);
+    if (old !== undefined && !replace) return "skipped";
+    staged = heads ?? [];
+    for (let more: ItemsPart[] | undefined = items; more !== undefined; more = yield) {
+      checkOwn(host, key);
+      const puts = more.flatMap((part) => putsOf(part, staged));
+      if (puts.length > 0) await storage.stageItems?.(key, puts);
+    }
+    checkOwn(host, key);
+    const [next, expected] = [codec.toRecord(content), old?.revision ?? 0];
+    const changes = dropsOf(old === undefined ? [] : headsIn(host, old.bytes));
+    staged = []; // if the outcome of the write is unknown, its items must stay
+    const revision = heads || changes.length > 0
+      ? await storage.commit?.(key, { ...next, changes }, expected)
+      : await storage.store(key, next, expected);
+    if (revision !== undefined) return announce(host, key, content, revision);
+    staged = heads ?? [];
+    throw notHere(name, host.services.nodeId);
+  } catch (error) {
+    throw storageFailed("import", labelOf(name, key), error);
+  } finally {
+    hold[Symbol.dispose]();
+    if (staged.length > 0) await storage.stageItems?.(key, dropsOf(staged));
+  }
+}
+
+/** Imports complete entities side by side, so that they share the waits for the storage. */
+export function importEntities(
+  host: EntityHost,
+  entities: readonly Imported[],
+  replace: boolean,
+): Promise<(Outcome | "elsewhere")[]> {
+  return Promise.all(entities.map(async (entity) => {
+    const work = importEntity(host, entity, replace);
+    try {
+      for (let step = await work.next();; step = await work.next()) {
+        if (step.done) return step.value;
+      }
+    } catch (error) {
+      if (isPulsingError(error, "not-owner")) return "elsewhere";
+      throw error;
+    }
+  }));
+}
+
+/** An awake instance finds the new revision at its next call, and the next scan finds the timers. */
+function announce(
+  host: EntityHost,
+  key: string,
+  content: RecordContent,
+  revision: number,
+): Outcome {
+  const { version, state } = content;
+  host.slots.get(key)?.renew();
+  if (version === host.definition.version) host.watchers.onStored(key, { revision, state });
+  return "stored";
+}
+
+function putsOf(
+  { collection, keys, values }: ItemsPart,
+  heads: readonly CollectionHead[],
+): ItemChange[] {
+  const head = heads[collection];
+  return values.map((bytes, n) => {
+    const key = keys[n] ?? NaN;
+    const fits = head?.kind === "map" ? typeof key === "string" : Number.isSafeInteger(key);
+    if (head && fits && bytes instanceof Uint8Array) {
+      return { kind: "put", collection: head.id, key, bytes };
+    }
+    throw new PulsingRuntimeError("Cannot import the items: they are malformed", {
+      kind: "invalid-message",
+    });
+  });
+}
+
+function dropsOf(heads: readonly CollectionHead[]): ItemChange[] {
+  return heads.map(({ id }) => ({ kind: "drop", collection: id }));
+}
+
+/** An import is how a damaged record is restored. Its items then stay until the key is deleted. */
+function headsIn({ codec }: EntityHost, record: Uint8Array): readonly CollectionHead[] {
+  try {
+    return codec.fromRecord(record, "").collections ?? [];
+  } catch {
+    return [];
+  }
+}
+
+async function holdOwn(host: EntityHost, key: string): Promise<Disposable> {
+  if (!isKeyText(key)) throw malformedKey();
+  if (await host.handover.untilFree(key)) return await host.holds.hold(key);
+  throw notHere(host.definition.name, host.services.nodeId);
+}
+
+function checkOwn({ owners, services }: EntityHost, key: string): void {
+  if (!owners.isOwn(key)) throw notHere(owners.name, services.nodeId);
+}
+
+async function revisionOf({ storage }: EntityHost, key: string): Promise<number | undefined> {
+  return await (storage.revision?.(key) ?? (await storage.load(key))?.revision);
+}

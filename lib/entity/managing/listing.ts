@@ -1,0 +1,48 @@
+/**
+ * The caller's side of `keys`.
+ *
+ * @module
+ */
+
+import { compareUtf8 } from "../sorted_keys.ts";
+import type { HostCalls } from "./host_calls.ts";
+
+/** Yields the texts of stored keys in pages, in order and each once, also while hosts change. */
+export async function* keyPages(calls: HostCalls, prefix: string): AsyncGenerator<string[], void> {
+  for (let after: string | undefined;;) {
+    const hosts = await calls.hosts();
+    const request = { prefix, after, owners: hosts.map(({ nodeId }) => nodeId) };
+    const asked = hosts[0]?.storage.startsWith("memory ") ? hosts : hosts.slice(0, 1);
+    const lists = asked.map((host) => calls.steps<string[]>(host, "listKeys", request));
+    try {
+      for await (const page of merged(lists)) {
+        after = page.at(-1);
+        calls.onProgress();
+        yield page;
+      }
+      return;
+    } catch (error) {
+      await calls.pauseAfter(error);
+    } finally {
+      await Promise.all(lists.map((list) => list.return()));
+    }
+  }
+}
+
+/** Merges sorted lists. Of each, only the last page can be empty. */
+async function* merged(lists: AsyncGenerator<string[], void>[]): AsyncGenerator<string[], void> {
+  let open = lists.map((list) => ({ list, keys: [] as string[] }));
+  for (;;) {
+    for (const one of open) {
+      if (one.keys.length === 0) one.keys = (await one.list.next()).value ?? [];
+    }
+    open = open.filter(({ keys }) => keys.length > 0);
+    // Up to the lowest of the last keys, nothing can be missing.
+    const [bound] = open.map(({ keys }) => keys.at(-1) ?? "").sort(compareUtf8);
+    if (bound === undefined) return;
+    const page = open.flatMap(({ keys }) =>
+      keys.splice(0, keys.findLastIndex((key) => compareUtf8(key, bound) <= 0) + 1)
+    );
+    yield [...new Set(page)].sort(compareUtf8);
+  }
+}

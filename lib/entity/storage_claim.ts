@@ -1,0 +1,70 @@
+/**
+ * Decides which storage has the states of a class, when nodes come with different ones.
+ *
+ * Claims have one order on all nodes, so nodes that have heard the same claims agree.
+ *
+ * @module
+ */
+
+import { hashOf } from "./placement.ts";
+
+/** Says that a storage is the one of a class. */
+export interface StorageClaim {
+  /** The backend and the `id` of the storage. */
+  readonly storage: string;
+  /** Tells the storage from its copies. Empty if it has none, or its host is older than 0.2.0. */
+  readonly disk: string;
+  /** Each use of `adoptStorage` raises it. The highest wins. */
+  readonly generation: number;
+  /** When the first host began to use it, in milliseconds since 1970. Then the earliest wins. */
+  readonly since: number;
+}
+
+/** The `storage` of a claim. It is short, as metadata must be. */
+export function storageName(backend: string, id: string): string {
+  return `${backend} ${id.slice(0, 48)} ${hashOf(id)}`;
+}
+
+/** Whether two hosts see the same records. */
+export function isSameStorage(one: StorageClaim, other: StorageClaim): boolean {
+  return one.storage === other.storage && (!one.disk || !other.disk || one.disk === other.disk);
+}
+
+/** Whether the records outlive their hosts. */
+export function isLasting({ storage }: StorageClaim): boolean {
+  return !storage.startsWith("memory ");
+}
+
+/** The claim that wins. If it names no disk, it gets that of the next claim to the same storage. */
+export function strongest(claims: readonly (StorageClaim | undefined)[]): StorageClaim | undefined {
+  const sorted = claims.filter((claim) => claim !== undefined).sort((one, other) =>
+    other.generation - one.generation || one.since - other.since ||
+    (claimText(one) < claimText(other) ? -1 : 1)
+  );
+  const [first] = sorted;
+  const disk = sorted.find(({ storage, disk }) => storage === first?.storage && disk)?.disk ?? "";
+  return first && { ...first, disk };
+}
+
+/** The form of a claim in metadata and messages; empty for none. */
+export function claimText(claim: StorageClaim | undefined): string {
+  if (claim === undefined) return "";
+  return `${claim.generation} ${claim.since} ${encodeURIComponent(claim.disk)} ${claim.storage}`;
+}
+
+/** `undefined` for anything that {@link claimText} has not made from a claim. */
+export function claimIn(text: unknown): StorageClaim | undefined {
+  const [, generation, since, disk = "", storage] =
+    /^(\d+) ([\d.]+) (\S*) (.*)$/s.exec(`${text}`) ?? [];
+  if (storage === undefined) return undefined;
+  try {
+    return {
+      storage,
+      disk: decodeURIComponent(disk),
+      generation: Number(generation),
+      since: Number(since),
+    };
+  } catch {
+    return undefined;
+  }
+}

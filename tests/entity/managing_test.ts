@@ -1,0 +1,238 @@
+/** `keys`, `export` and `import`. */
+
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import * as pul from "../../mod.ts";
+import { hostOf } from "../../lib/system/services/service_host.ts";
+import { TestCluster } from "../../lib/testing/mod.ts";
+import { sleep } from "../../lib/world/clock.ts";
+import { skip, test } from "../harness.ts";
+import { NatsProcess, whyNoNats } from "../nats/nats_server.ts";
+import { temporaryFolder } from "../temporary_folder.ts";
+import { Rig } from "./rig.ts";
+
+const logger = pul.silentLogger;
+const LONG = "x".repeat(1_000);
+
+class Chat {
+  state = { count: 0 };
+  messages = pul.storedList<string>();
+  files = pul.storedMap<number>();
+
+  say(text: string, times = 1) {
+    for (let n = 0; n < times; n++) this.messages.push(text);
+    this.files.set(text.slice(0, 9), times);
+    return this.state.count += times;
+  }
+  forget(before: number) {
+    this.messages.deleteBefore(before);
+  }
+  async remind(afterMs: number) {
+    await pul.context().schedule<Chat>("t", { afterMs }).say("rang");
+  }
+  async all() {
+    const [messages, files] = [
+      await this.messages.slice(),
+      await Array.fromAsync(this.files.entries()),
+    ];
+    return { count: this.state.count, length: this.messages.length, messages, files };
+  }
+}
+
+async function bytesOf(stream: ReadableStream<Uint8Array>): Promise<Uint8Array> {
+  return Uint8Array.from((await Array.fromAsync(stream)).flatMap((chunk) => [...chunk]));
+}
+
+/** Simulated nodes, of which the first only calls. */
+async function start(backend: "memory" | "sqlite", hosts = 2) {
+  const cluster = await TestCluster.start(4, { logger });
+  const host = (index: number) => pul.entity(Chat, { backend, system: cluster.at(index).system });
+  const declared = Array.from({ length: hosts }, (_, index) => host(index + 1));
+  await cluster.advance(1_000);
+  const on = { system: cluster.at(0).system };
+  const chats = pul.entity<typeof Chat>("Chat");
+  const at = (key: pul.EntityKey) => chats.at(key, on);
+  return Object.assign(cluster, { host, declared, on, chats, chat: at });
+}
+
+for (const backend of ["memory", "sqlite"] as const) {
+  test(`entity keys on ${backend}: a prefix selects strings by their start, lists by whole parts`, async () => {
+    await using rig = await start(backend);
+    const keys = ["", 'a"', "a", "ab", "b", "\uffff", "😀", ["a", "b"], ["a"], ["ab"]];
+    await rig.run(Promise.all(keys.map((key) => rig.chat(key).say("hi"))));
+    await rig.run(rig.chat("never stored").all());
+    const listed = async (prefix?: string | string[]) =>
+      new Set(
+        await rig.run(
+          Array.fromAsync(rig.chats.keys({ ...rig.on, ...prefix !== undefined && { prefix } })),
+        ),
+      );
+    assert.deepEqual(await listed(), new Set(keys));
+    assert.deepEqual(await listed("a"), new Set(['a"', "a", "ab"]));
+    assert.deepEqual(await listed('a"'), new Set(['a"']));
+    assert.deepEqual(await listed(["a"]), new Set([["a", "b"], ["a"]]));
+    assert.deepEqual(await listed([]), new Set(keys.slice(7)));
+    assert.throws(() => rig.chats.keys({ prefix: 1 as never }), TypeError);
+  });
+
+  test(`entity keys on ${backend}: each comes once and in order while hosts come and go`, async () => {
+    await using rig = await start(backend, 1);
+    const keys = Array.from({ length: 1_100 }, (_, n) => `${10_000 + n}`);
+    await rig.run(Promise.all(keys.map((key) => rig.chat(key).remind(1e9))));
+    const listed: pul.EntityKey[] = [];
+    await rig.run((async () => {
+      for await (const key of rig.chats.keys(rig.on)) {
+        if (listed.push(key) !== 5) continue;
+        rig.host(2), rig.host(3);
+        await sleep(hostOf(rig.on.system).clock, 2_000); // until the first host knows the others
+        await rig.declared[0]![Symbol.asyncDispose]();
+      }
+    })());
+    assert.deepEqual(listed, keys);
+  });
+
+  test(`entity export on ${backend}: an entity is of one moment, however the reader pauses`, async () => {
+    for (const event of ["write", "long pause", "move", "cancel"]) {
+      await using rig = await start(backend, 1);
+      await rig.run(rig.chat("a").say(LONG, 900));
+      const reader = rig.chats.export(rig.on).getReader();
+      const chunks = [await rig.run(reader.read()), await rig.run(reader.read())];
+      if (event === "move") {
+        rig.host(2), await rig.advance(2_000), void rig.declared[0]![Symbol.asyncDispose]();
+      }
+      const said = rig.chat("a").$with({ timeoutMs: 60_000 }).say("late");
+      await rig.advance(event === "long pause" ? 31_000 : 100);
+      if (event === "cancel") {
+        await rig.run(reader.cancel());
+        assert.equal(await rig.run(rig.chat("a").$with({ timeoutMs: 1_000 }).say("next")), 902);
+        continue;
+      }
+      while (!chunks.at(-1)!.done) chunks.push(await rig.run(reader.read()));
+      assert.equal(await rig.run(said), 901);
+      const bytes = (async function* () {
+        yield* chunks.flatMap(({ value }) => value ?? []);
+      })();
+      const result = await rig.run(rig.chats.import(bytes, { ...rig.on, replace: true }));
+      assert.deepEqual(result, { stored: 1, skipped: 0 }, event);
+      const { count, messages, files } = await rig.run(rig.chat("a").all());
+      assert.deepEqual([messages.length, files.length], [count, count - 899], event);
+      if (event !== "move") assert.equal(count, event === "write" ? 900 : 901);
+    }
+  });
+
+  test(`entity import on ${backend}: keys that exist are skipped or replaced, and timers run`, async () => {
+    await using rig = await start(backend);
+    await rig.run(Promise.all([rig.chat("a").say("old"), rig.chat("b").remind(60_000)]));
+    const bytes = await rig.run(bytesOf(rig.chats.export(rig.on)));
+    await rig.run(Promise.all([rig.chat("a").say("new"), rig.chat("b").$delete()]));
+    assert.deepEqual(await rig.run(rig.chats.import(bytes, rig.on)), { stored: 1, skipped: 1 });
+    assert.equal((await rig.run(rig.chat("a").all())).count, 2);
+    const changes = await rig.run(rig.chat("a").$changes());
+    await rig.run(changes.next());
+    await rig.run(rig.chats.import(bytes, { ...rig.on, replace: true }));
+    assert.deepEqual((await rig.run(changes.next())).value, { count: 1 });
+    await changes.cancel();
+    assert.deepEqual((await rig.run(rig.chat("a").all())).files, [["old", 1]]);
+    await rig.advance(62_000);
+    assert.deepEqual((await rig.run(rig.chat("b").all())).messages, ["rang"]);
+  });
+}
+
+async function roundTrip(options: pul.EntityOptions<Chat["state"], never>): Promise<void> {
+  await using system = await pul.actorSystem({ logger });
+  const first = pul.entity(Chat, { system });
+  const second = pul.entity(Chat, { system, name: "Second", ...options });
+  const third = pul.entity(Chat, { system, name: "Third" });
+  await Promise.all([first.at("small").say(""), first.at(["large"]).say(LONG, 700)]);
+  await first.at(["large"]).forget(20);
+  await assert.rejects(second.import(first.export()), /the export is of "Chat"/);
+  const seen: pul.TransferProgress[] = [];
+  const bytes = first.export({ onProgress: (progress) => seen.push(progress) });
+  assert.deepEqual(await second.import(bytes, { from: "Chat" }), { stored: 2, skipped: 0 });
+  assert.ok(seen.length > 3 && seen.at(-1)!.entities === 2);
+  assert.deepEqual(await second.import(first.export(), { from: "Chat" }), {
+    stored: 0,
+    skipped: 2,
+  });
+  await third.import(second.export(), { from: "Second" });
+  for (const key of ["small", ["large"]]) {
+    for (const copy of [second, third]) {
+      assert.deepEqual(await copy.at(key).all(), await first.at(key).all());
+    }
+  }
+}
+
+test("entity export: moves entities to sqlite and back", async () => {
+  await using folder = await temporaryFolder();
+  await roundTrip({ backend: "sqlite", storagePath: folder.path });
+});
+
+if (whyNoNats !== undefined) skip("entity export on NATS", whyNoNats);
+else {
+  test("entity export: moves entities to NATS and back", async () => {
+    await using server = await NatsProcess.start();
+    await roundTrip({ backend: "nats", backendOptions: { servers: server.address } });
+  });
+}
+
+test("entity import: a cut or changed byte anywhere is noticed, and no entity is half stored", async () => {
+  await using system = await pul.actorSystem({ logger, limits: { maxMessageBytes: 4_096 } });
+  const chats = pul.entity(Chat, { system });
+  await chats.at("a").say("small");
+  await chats.at("b").say("in several frames", 20);
+  const whole = [await chats.at("a").all(), await chats.at("b").all()];
+  const bytes = await bytesOf(chats.export());
+  const stored = new Set<number>();
+  for (let at = 0; at < bytes.length; at += at < 40 || at > bytes.length - 40 ? 1 : 29) {
+    for (const bad of [bytes.slice(0, at), bytes.with(at, bytes[at]! ^ 1)]) {
+      await Promise.all(["a", "b"].map((key) => chats.at(key).$delete()));
+      await assert.rejects(chats.import(bad), /cut off|damaged|no export|later format/);
+      const keys = await Array.fromAsync(chats.keys());
+      assert.deepEqual(
+        await Promise.all(keys.map((key) => chats.at(key).all())),
+        whole.slice(0, keys.length),
+      );
+      stored.add(keys.length);
+    }
+  }
+  assert.deepEqual([...stored], [0, 1, 2]);
+  await assert.rejects(chats.import(Uint8Array.of(...bytes, ...bytes)), /damaged/);
+});
+
+test("entity import: an export of format 1 opens", async () => {
+  await using system = await pul.actorSystem();
+  const chats = pul.entity(Chat, { system });
+  await chats.import(readFileSync(new URL("./fixtures/Chat.export", import.meta.url)));
+  assert.deepEqual(await chats.at(["ann", "é"]).all(), {
+    count: 2,
+    length: 2,
+    messages: ["hi", "hi"],
+    files: [["hi", 2]],
+  });
+});
+
+test("entity import: an abort ends the wait for bytes", async () => {
+  await using system = await pul.actorSystem();
+  const end = new AbortController();
+  const bytes = new ReadableStream<Uint8Array>({ pull: () => end.abort(new Error("enough")) }, {
+    highWaterMark: 0,
+  });
+  await assert.rejects(
+    pul.entity(Chat, { system }).import(bytes, { signal: end.signal }),
+    /enough/,
+  );
+});
+
+test("entity keys: a backend without them is refused by name, and a static method stays", async () => {
+  await using rig = await Rig.start(1);
+  const { system } = rig.cluster.at(0);
+  const keys = Array.fromAsync(pul.entity("Box").keys({ system }));
+  await assert.rejects(rig.run(keys), { kind: "unsupported", message: /lacks "keys"/ });
+  const own = pul.entity(
+    class Own {
+      static keys = () => "mine";
+    },
+    { system },
+  );
+  assert.equal(own.keys(), "mine");
+});
