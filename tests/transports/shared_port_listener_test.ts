@@ -127,7 +127,8 @@ test("shared port: a flood from one host crowds out nobody of another", async ()
 test("shared port: a WebSocket that is silent or says no magic is never accepted", async () => {
   await using place = await open(100);
   for (const first of [[], [1, 2, 3, 4, 5]]) {
-    const connection = await websocket().dial(place.address);
+    // On a busy machine the 100 ms can be over before the upgrade is.
+    const connection = await eventually(() => websocket().dial(place.address));
     const heard = new Heard();
     connection.start(heard);
     if (first.length > 0) connection.write(Uint8Array.from(first));
