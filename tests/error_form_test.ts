@@ -13,10 +13,14 @@ import { lineAt, type SourceFile, sourceFile, sourceFiles } from "./source_file.
 const THROWN = /\bnew\s+(?:TypeError|RangeError|Error|Pulsing(?:Runtime|Actor)?Error)\(\s*/g;
 
 /** "Cannot <verb> <object>: <state>", without a final period. */
-const FORM = /^Cannot [a-z][^:\n]*: [^\n]*[^\s.!:]$/;
+const FORM = /^Cannot [a-z…][^:\n]*: [^\n]*[^\s.!:]$/;
+
+/** Messages that are only the state: all who catch them put their own "Cannot …: " in front. */
+const STATES = /^(?:Deno allows no …|line … is not valid …)/;
 
 test("error messages have the form of the house", () => {
-  const messages = sourceFiles("mod.ts", "lib", "transports").flatMap(messagesIn);
+  const messages = sourceFiles("mod.ts", "lib", "transports").flatMap(messagesIn)
+    .filter(({ text }) => !STATES.test(text));
   assert.ok(messages.length > 10, "the scan found messages");
   assert.deepEqual(messages.filter(({ text }) => !FORM.test(text)), []);
 });
