@@ -25,8 +25,10 @@ export function loadCron(): Promise<unknown> | undefined {
 export function nextCronTime(cron: string, timeZone: string, after: number): number | undefined {
   const { loaded } = library;
   if (loaded === undefined) throw new TypeError("Cannot read a cron expression: it is not loaded");
+  if (cron.includes(":")) { // the library would take it as a date
+    throw new RangeError(`Cannot use cron "${cron}": use "at" for a date`);
+  }
   try {
-    if (cron.includes(":")) throw new RangeError('use "at" for a date'); // the library takes those
     const rules = { mode: "5-or-6-parts", fixedTimeRule: "no-wildcard" } as const;
     // Without a function to call, the library sets no timer of its own.
     const times = new loaded.Cron(cron, { ...rules, timezone: timeZone });
