@@ -23,6 +23,7 @@ for (const backend of ["memory", "sqlite", "nats"] as const) {
     await check({ backend, ...place }, stack);
   };
   test(`the second release shares entities and jobs with today (${backend})`, run(share), whyNot);
+  test(`collections, cron and deletes ask for upgraded hosts (${backend})`, run(upgrade), whyNot);
   if (backend === "memory") continue;
   test(`entities and jobs of the second release open whole (${backend})`, run(takeTurns), whyNot);
 }
@@ -92,6 +93,41 @@ async function share(storage: Storage, stack: AsyncDisposableStack): Promise<voi
   await next.useEntities(4);
   await today.leave();
   await next.useEntities(5);
+}
+
+/** What is new waits until the release has left. When that comes back, it damages nothing. */
+async function upgrade(storage: Storage, stack: AsyncDisposableStack): Promise<void> {
+  const { timeoutMs } = PATIENT;
+  const { host: release, addr } = await startRelease(storage, stack);
+  await release.journals("visit", timeoutMs);
+  const limits = { maxMessageBytes: 65_536 };
+  const today = stack.use(await StatefulHost.start(storage, { seeds: [addr], limits }));
+  const expect = (answers: string[], pattern: RegExp) =>
+    answers.forEach((answer) => assert.match(answer, pattern));
+  expect(await today.journals("visit", timeoutMs), /^2$/);
+  await eventually(async () => {
+    const refusals = await today.journals("grow", timeoutMs);
+    expect(refusals, /^released$|(cron timers|stored collections).*0\.2\.0.*upgrade node/);
+    return refusals.some((answer) => answer !== "released");
+  }, PATIENT);
+  expect(await today.journals("$delete", timeoutMs), /deletes.*0\.2\.0.*upgrade node/);
+  expect(await release.journals("visit", timeoutMs), /^3$/);
+  await release.leave();
+  expect(await today.journals("visit", timeoutMs), /^4$/);
+  expect(await today.journals("grow", timeoutMs), /^grown$/);
+
+  const { host: again } = await startRelease(storage, stack, [today.system.addr!]);
+  // On sqlite it cannot open the file, and in memory it does not get the keys with many items.
+  await eventually(async () => {
+    const answers = await again.journals("visit", 1_000);
+    expect(answers, /^([5-9]|\d\d+)$|update this package|later version|Timeout/);
+    const isRefused = answers.some((answer) => /update this package/.test(answer));
+    return isRefused || (storage.backend === "sqlite" && answers.every(Number));
+  }, PATIENT);
+  await again.leave();
+  const whole = ["0 pages, 1 timers", "2 pages, 0 timers", "20 pages, 0 timers"];
+  const found = await today.journals("read", timeoutMs);
+  assert.deepEqual(found, found.map((_, key) => whole[key % 3]));
 }
 
 /** Waits until the hosts have done the jobs of some rounds, each once, and no others. */
