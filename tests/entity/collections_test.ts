@@ -195,9 +195,21 @@ test("entity collections: each misuse says what to do", async () => {
   await assert.rejects(rig.run(book.run(() => pul.storedMap())), /only a field of an entity/);
   await assert.rejects(rig.run(book.run((self) => self.pages.follow().next())), /use a generator/);
   await assert.rejects(rig.run(book.stream((self) => self.notes.clear()).next()), /in a stream/);
-  let late: Promise<unknown> | undefined;
-  await rig.run(book.run((self) => void (late = pause(10).then(() => self.pages.push(1)))));
-  await assert.rejects(rig.run(late!), /after its call has ended/);
+});
+
+test("entity collections: a late callback's change is stored, or reported if it is too late", async () => {
+  const warnings: string[] = [];
+  const logger = { ...pul.silentLogger, warn: (text: string) => void warnings.push(text) };
+  await using rig = await startBooks(1, { idleMs: 500 }, Book, { logger });
+  const book = bookAt(rig, "a");
+  const lengths: number[] = [];
+  await rig.run(book.run(({ pages }) => {
+    for (const ms of [10, 1_000]) pause(ms).then(() => lengths.push(pages.push(ms), pages.length));
+  }));
+  await rig.cluster.advance(2_000);
+  assert.deepEqual(await rig.run(book.look(contents)), { ...EMPTY, pages: [10] });
+  assert.deepEqual(lengths.slice(0, 2), [1, 1]);
+  assert.match(warnings.at(-1)!, /is lost/);
 });
 
 test("entity collections: one that the class drops stays stored, and another kind is refused", async () => {

@@ -122,6 +122,18 @@ test("entity: a follow that waits lets go of its entity when its reader leaves",
   assert.equal((await rig.stats()).awake, 0);
 });
 
+test("entity: follow does not delay the shutdown of the last host", async () => {
+  await using rig = await startBooks(1);
+  await rig.cluster.add();
+  const end = Array.fromAsync(bookAt(rig, "a", 1).proxy.follow(0)).catch((error) =>
+    error.retryable
+  );
+  await rig.cluster.advance(1_000);
+  const began = rig.cluster.now();
+  await rig.cluster.stop(0);
+  assert.deepEqual([await rig.run(end), rig.cluster.now() - began < 2_000], [true, true]);
+});
+
 for (const [name, options] of BACKENDS) {
   test(`entity in ${name}: follow ends as soon as its key moves, and goes on at the new owner`, async () => {
     await using rig = await startBooks(1, options);

@@ -1,8 +1,8 @@
 /**
  * What a stored list and a stored map share: a name, a head in the record, and the way to the items.
  *
- * The running call sees its own changes on top of what it has committed. All other code sees what is
- * stored, and cannot change it.
+ * Calls, hooks and their callbacks see their changes on top of what is committed. Streams and
+ * read-only calls see what is stored, and cannot change it.
  *
  * @module
  */
@@ -16,6 +16,7 @@ import type { ItemChange } from "../storage.ts";
 import { assertMethods } from "../storage_methods.ts";
 import { ChangeSet, type PendingItems } from "./change_set.ts";
 import type { EntityCell } from "./entity_cell.ts";
+import { refuseChange } from "./frozen_state.ts";
 import type { ItemRead } from "./record_writer.ts";
 import type { WorkingState } from "./working_state.ts";
 
@@ -68,30 +69,29 @@ export class CollectionField {
 
   /** The head that the running code sees. */
   get head(): CollectionHead | undefined {
-    return this.#headIn((this.#cell.entity.ownState ?? this.#state.stored).collections);
+    return this.#headIn((this.#seesChanges ? this.#state : this.#state.stored).collections);
   }
 
   /** The head for a change, with a new id before the first one. Throws if the code may not change. */
   headToChange(): CollectionHead {
-    const { home: { storage }, node: { random }, entity, label } = this.#cell;
-    const { head } = this;
-    if (entity.ownState === undefined) {
-      throw new TypeError(
-        `Cannot change "${this.#name}" of ${label} in a stream, a read-only method or after its ` +
-          "call has ended: call a method of the entity for that",
-      );
-    }
+    const [state, { home: { storage }, node: { random }, entity }] = [this.#state, this.#cell];
+    if (entity.ownState === undefined && state.isInStream) refuseChange();
+    const head = this.#headIn(state.collections);
     assertMethods(storage, ["commit", "readItems"], "stored collections");
     return head ??
       { name: this.#name, kind: this.#kind, id: randomId(random), first: 0, length: 0 };
+  }
+
+  /** Whether {@link headToChange} would make a new head. */
+  get isUnused(): boolean {
+    return this.#headIn(this.#state.collections) === undefined;
   }
 
   /** @param head Derived from {@link headToChange}; `undefined` removes the collection. */
   change(head: CollectionHead | undefined, changes: readonly ItemChange[]): void {
     const state = this.#state;
     const others = state.collections?.filter(({ name }) => name !== this.#name) ?? [];
-    state.collections = head === undefined ? others : [...others, head];
-    for (const change of changes) (state.changes ??= new ChangeSet()).add(change);
+    state.change(head === undefined ? others : [...others, head], changes);
   }
 
   /**
@@ -101,8 +101,8 @@ export class CollectionField {
    * at once, so that the read does not show the changes that follow it.
    */
   async read<R>(plan: (view: CollectionView) => ItemRead<R>): Promise<R> {
-    const [state, { entity, grace, writer }] = [this.#state, this.#cell];
-    if (entity.ownState !== undefined) {
+    const [state, { grace, writer }] = [this.#state, this.#cell];
+    if (this.#seesChanges) {
       return await writer.read(plan(this.#view(state, state.committed, state.changes)));
     }
     const read: ItemRead<R> = (items) => plan(this.#view(state.stored, state.stored))(items);
@@ -115,9 +115,9 @@ export class CollectionField {
     if (envelope?.isCancelled) throw envelope.reason;
     if (cell.hasMoved) throw moved(`follow "${this.#name}" of`, cell.label);
     if (cell.state === "stopping" || cell.state === "stopped") throw cell.stoppedError();
-    if (cell.entity.ownState === undefined) return;
+    if (!this.#seesChanges) return;
     throw new TypeError(
-      `Cannot follow "${this.#name}" of ${cell.label} in a call that keeps all others waiting: ` +
+      `Cannot follow "${this.#name}" of ${cell.label} outside of a stream or a read-only method: ` +
         "use a generator method",
     );
   }
@@ -149,6 +149,13 @@ export class CollectionField {
       `Cannot read "${this.#name}" of ${actor}: items are missing, restore or delete the entity`,
       { kind: "storage-corrupt", actor },
     );
+  }
+
+  /** False also for an iterator that was sent away, which must not show what is not stored. */
+  get #seesChanges(): boolean {
+    const cell = this.#cell;
+    if (cell.entity.ownState !== undefined) return true;
+    return currentEnvelope()?.cell === cell && cell.writer.isOpen && !this.#state.isInStream;
   }
 
   #view(

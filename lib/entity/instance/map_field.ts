@@ -53,12 +53,12 @@ export class MapField<V> implements StoredMap<V> {
   delete(key: string): void {
     const head = this.#field.headToChange();
     const change = { kind: "delete", collection: head.id, key: checked(key) } as const;
-    if (head === this.#field.head) this.#field.change(head, [change]);
+    if (!this.#field.isUnused) this.#field.change(head, [change]);
   }
 
   clear(): void {
     const head = this.#field.headToChange();
-    if (head !== this.#field.head) return;
+    if (this.#field.isUnused) return;
     this.#field.change(undefined, [{ kind: "drop", collection: head.id }]);
   }
 

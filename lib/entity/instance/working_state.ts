@@ -13,6 +13,7 @@ import {
   type RecordCodec,
   type RecordContent,
 } from "../record_codec.ts";
+import type { ItemChange } from "../storage.ts";
 import { isSamePlan, type StoredTimer, type Timers } from "../timer_schedule.ts";
 import { ChangeSet } from "./change_set.ts";
 import type { RecordWriter } from "./record_writer.ts";
@@ -82,9 +83,14 @@ export class WorkingState {
     return this.#stored;
   }
 
-  /** Whether the state differs from that of the last commit. */
+  /** Whether the running code is that of a stream or a read-only call. */
+  get isInStream(): boolean {
+    return this.#streams?.has(currentEnvelope() ?? this) === true;
+  }
+
+  /** Whether the state or a collection differs from that of the last commit. */
   get isChanged(): boolean {
-    return !this.#snapshot.matches(this.value);
+    return this.changes !== undefined || !this.#snapshot.matches(this.value);
   }
 
   /** Whether a stream may have got the frozen state. */
@@ -155,6 +161,13 @@ export class WorkingState {
     this.#snapshot = new Snapshot(this.value);
   }
 
+  /** Notes a change of the collections. Outside of a call it is a late change, as for the state. */
+  change(collections: readonly CollectionHead[], changes: readonly ItemChange[]): void {
+    this.#onUse?.();
+    this.collections = collections;
+    for (const change of changes) (this.changes ??= new ChangeSet()).add(change);
+  }
+
   /** Shows streams what is stored now. */
   show(content: RecordContent): void {
     if (content.state !== this.#stored.state) this.#view = undefined;
@@ -178,12 +191,11 @@ export class WorkingState {
   #divideField(): void {
     if (this.#holder !== this.#instance) return;
     const holder = this.#holder = { state: this.value };
-    const isStream = () => this.#streams?.has(currentEnvelope() ?? this);
     const view = () => this.#view ??= frozen(this.#store.codec.decode(this.#stored.state));
     const used = () => (this.#onUse?.(), holder);
     Object.defineProperty(this.#instance, "state", {
-      get: () => isStream() ? view() : used().state,
-      set: (state) => isStream() ? refuseChange() : used().state = state,
+      get: () => this.isInStream ? view() : used().state,
+      set: (state) => this.isInStream ? refuseChange() : used().state = state,
     });
   }
 }
