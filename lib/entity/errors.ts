@@ -37,11 +37,14 @@ export function replaced(actor: string): PulsingRuntimeError {
 
 /** Ends a read of an instance whose key has another owner now. */
 export function moved(verb: string, actor: string): PulsingRuntimeError {
-  return new PulsingRuntimeError(`Cannot ${verb} ${actor}: its key has moved, call it again`, {
-    kind: "not-owner",
-    retryable: true,
-    actor,
-  });
+  return new PulsingRuntimeError(
+    `Cannot ${verb} ${actor}: its key is leaving this node, call it again`,
+    {
+      kind: "not-owner",
+      retryable: true,
+      actor,
+    },
+  );
 }
 
 /** The error for a caller when a storage has thrown. */

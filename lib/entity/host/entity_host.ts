@@ -148,6 +148,7 @@ export class EntityHost implements EntityHome {
   }
 
   onAwake(slot: Slot): void {
+    if (this.isLeaving) slot.cell?.onMoved();
     if (this.counts.wakes++ === 0) this.#checkFields(slot.cell?.body?.shown ?? {});
     this.awake.add(slot, slot.cell?.body?.state.stored.state.length ?? 0);
   }
@@ -196,6 +197,8 @@ export class EntityHost implements EntityHome {
     this.isLeaving = true;
     this.#alarms.close();
     this.owners.leave();
+    // Also on the last host: `follow` never ends by itself, so the shutdown would wait in vain.
+    for (const { cell } of this.slots.values()) cell?.onMoved();
     this.followOwners();
     await Promise.all(this.slots.values().map((slot) => slot.settled()));
     await this.mover?.moving;

@@ -67,7 +67,7 @@ export class EntityCell extends ActorCell {
   isIdling = false;
   /** Whether it is made for one errand, without the stored state and without hooks. */
   readonly isBare: boolean;
-  /** Whether its key belongs to another node now. */
+  /** Whether its key has left this node, or is about to. */
   hasMoved = false;
   /** Reads in place of the writer, once the next owner may write. */
   grace: Pick<RecordWriter, "read"> | undefined = undefined;
