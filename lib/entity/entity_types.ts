@@ -35,7 +35,8 @@ export type StateOf<T> = T extends { readonly state: infer S } ? S : undefined;
  * @typeParam Method The names of the methods.
  * @category Entities
  */
-export interface EntityOptions<State = unknown, Method extends string = string> {
+// deno-lint-ignore no-explicit-any -- options that name no class must fit every class
+export interface EntityOptions<State = unknown, Method extends string = any> {
   /**
    * The name of the class in the cluster and in the storage: up to 64 of `A-Z a-z 0-9 _ -`.
    *

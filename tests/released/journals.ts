@@ -32,10 +32,16 @@ class Journal {
   }
 }
 
-/** Hosts the class, and calls a method of every key. */
-export function hostJournals(system: ActorSystem, storage: Storage) {
+/** Calls a method of every key, and returns the answers and errors as texts. */
+export type CallAll = (
+  method: "visit" | "grow" | "read" | "$delete",
+  timeoutMs: number,
+) => Promise<string[]>;
+
+/** Declares the class on a node. */
+export function hostJournals(system: ActorSystem, storage: Storage): CallAll {
   const journals = pul.entity(Journal, { ...storage, name: "Journal", system });
-  return (method: "visit" | "grow" | "read" | "$delete", timeoutMs: number): Promise<string[]> =>
+  return (method, timeoutMs) =>
     Promise.all(
       KEYS.map((key) => journals.at(key).$with({ timeoutMs })[method]().then(String, String)),
     );

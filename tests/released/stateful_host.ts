@@ -6,7 +6,7 @@
 
 import assert from "node:assert/strict";
 import type { ActorSystem, EntityOptions, InitOptions } from "../../mod.ts";
-import { hostJournals } from "./journals.ts";
+import { type CallAll, hostJournals } from "./journals.ts";
 import { entry, pul } from "./package.ts";
 
 /** Where entities and queues are stored; it can be written as JSON. */
@@ -61,7 +61,7 @@ export class StatefulHost implements AsyncDisposable {
   readonly #system: ActorSystem;
   readonly #storage: Storage;
   readonly #accounts;
-  #journals: ReturnType<typeof hostJournals> | undefined = undefined;
+  #journals: CallAll | undefined = undefined;
   readonly #done: unknown[] = [];
 
   constructor(system: ActorSystem, storage: Storage) {
@@ -121,7 +121,7 @@ export class StatefulHost implements AsyncDisposable {
   }
 
   /** Calls a method of every journal. The node hosts them from the first call on. */
-  journals(...call: Parameters<ReturnType<typeof hostJournals>>): Promise<string[]> {
+  journals(...call: Parameters<CallAll>): Promise<string[]> {
     return (this.#journals ??= hostJournals(this.#system, this.#storage))(...call);
   }
 

@@ -21,7 +21,8 @@ import type { ItemRead } from "./record_writer.ts";
 import type { WorkingState } from "./working_state.ts";
 
 /** A page of a loop ends with the item that reaches one of these. */
-export const [PAGE_ITEMS, PAGE_BYTES] = [256, 1_048_576];
+export const PAGE_ITEMS = 256;
+export const PAGE_BYTES = 1_048_576;
 
 const NO_CHANGES = new ChangeSet();
 

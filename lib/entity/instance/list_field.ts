@@ -65,7 +65,7 @@ export class ListField<T> implements StoredList<T> {
     return bytes && this.#field.decode(bytes);
   }
 
-  async slice(start = 0, end = Infinity): Promise<T[]> {
+  async slice(start = 0, end: number = Infinity): Promise<T[]> {
     const { items } = await this.#field.read((view) =>
       this.#plan(view, position(start, view), position(end, view))
     );
