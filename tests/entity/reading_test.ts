@@ -100,7 +100,9 @@ test("entity: follow yields the stored items, then each new one once it is store
   });
   await rig.cluster.advance(100);
   const { itemsRead } = rig;
-  await assert.rejects(rig.run(book.run(({ pages }) => (pages.push("undone"), assert.fail()))));
+  await assert.rejects(
+    rig.run(book.run(({ pages }) => (pages.push("undone"), Promise.reject(new Error("no"))))),
+  );
   const slow = book.run(async ({ pages }) => (pages.push(3), await pause(1_000)));
   await rig.cluster.advance(500);
   assert.deepEqual(seen, [[1, 2], [2], []]);
