@@ -4,27 +4,50 @@
  * @module
  */
 
-import { readdirSync, readFileSync, readlinkSync } from "node:fs";
+import { Buffer } from "node:buffer";
+import { closeSync, openSync, readdirSync, readFileSync, readlinkSync, readSync } from "node:fs";
 import process from "node:process";
 import { isGranted } from "../world/runtime.ts";
 
-/** Returns a test of whether the files that are locked now still are. It passes if nobody tells. */
-export function lockProbe(paths: readonly string[]): () => boolean {
-  const isLocked = (descriptor: string) =>
-    fromProc(`self/fdinfo/${descriptor}`, readText)?.includes("lock:");
-  const descriptors = (fromProc("self/fd", (path) => readdirSync(path)) ?? []).filter((one) =>
-    paths.includes(fromProc(`self/fd/${one}`, (path) => readlinkSync(path)) ?? "") && isLocked(one)
-  );
-  return () => descriptors.every((one) => isLocked(one) !== false);
+/** Watches the locks that the process has on some files when this is made. */
+export class LockProbe {
+  /** They stay open, since finding a file in `/proc` costs more than reading it. */
+  readonly #reports: number[] = [];
+  readonly #buffer = Buffer.alloc(256);
+
+  constructor(paths: readonly string[]) {
+    for (const descriptor of fromProc("self/fd", (path) => readdirSync(path)) ?? []) {
+      const file = fromProc(`self/fd/${descriptor}`, (path) => readlinkSync(path));
+      if (file === undefined || !paths.includes(file)) continue;
+      const report = fromProc(`self/fdinfo/${descriptor}`, (path) => openSync(path, "r"));
+      if (report === undefined) continue;
+      if (this.#showsLock(report)) this.#reports.push(report);
+      else closeSync(report);
+    }
+  }
+
+  /** Also `true` where the system does not tell. */
+  get isLocked(): boolean {
+    return this.#reports.every((report) => this.#showsLock(report));
+  }
+
+  close(): void {
+    for (const report of this.#reports.splice(0)) closeSync(report);
+  }
+
+  #showsLock(report: number): boolean {
+    try {
+      const length = readSync(report, this.#buffer, 0, this.#buffer.length, 0);
+      return this.#buffer.toString("latin1", 0, length).includes("lock:");
+    } catch {
+      return false; // the descriptor is closed
+    }
+  }
 }
 
 /** The id of the running kernel. Only processes under one kernel can share locks. */
 export function kernelId(): string | undefined {
-  return fromProc("sys/kernel/random/boot_id", readText)?.trim();
-}
-
-function readText(path: string): string {
-  return readFileSync(path, "utf8");
+  return fromProc("sys/kernel/random/boot_id", (path) => readFileSync(path, "utf8"))?.trim();
 }
 
 let mayAsk: boolean | undefined;

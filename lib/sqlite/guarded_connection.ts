@@ -11,7 +11,7 @@
 import { realpathSync, type Stats, statSync } from "node:fs";
 import { DatabaseSync, type StatementSync } from "node:sqlite";
 import { type Connection, emptyLog, statementsOf } from "./connection.ts";
-import { lockProbe } from "./file_locks.ts";
+import { LockProbe } from "./file_locks.ts";
 import { openDatabase } from "./files.ts";
 
 /** Checks a database that was just opened, and puts it into WAL mode. */
@@ -27,7 +27,7 @@ interface OpenFiles {
   readonly sql: Connection["sql"];
   readonly log: string | undefined;
   readonly index: string | undefined;
-  readonly isLocked: () => boolean;
+  readonly locks: LockProbe;
 }
 
 /** By inode. SQLite takes its locks again only when all connections of the process have closed. */
@@ -76,7 +76,7 @@ class GuardedConnection implements Connection {
     const isUntouched = mtimeMs === this.#modifiedAt;
     const log = inodeOf(statOf(`${this.#path}-wal`));
     const isSame = log === files.log && inodeOf(statOf(`${this.#path}-shm`)) === files.index;
-    if (isSame && files.isLocked()) {
+    if (isSame && files.locks.isLocked) {
       if (isUntouched) return undefined;
       // Mostly a checkpoint. But if the file was overwritten, cached pages must not mix with it.
       files.database.exec("PRAGMA shrink_memory");
@@ -119,6 +119,7 @@ class GuardedConnection implements Connection {
   #closeFiles(): void {
     const files = this.#files;
     this.#files = undefined;
+    files?.locks.close();
     files?.database.close();
     files?.reader.close();
   }
@@ -133,8 +134,8 @@ function openFiles(given: string, setUp: SetUp): OpenFiles {
     reader = new DatabaseSync(path, { readOnly: true });
     for (const one of [database, reader]) one.exec("SELECT count(*) FROM sqlite_schema"); // locks
     const [log, index] = ["wal", "shm"].map((end) => inodeOf(statOf(`${path}-${end}`)));
-    const isLocked = lockProbe([path, `${path}-shm`]);
-    return { database, reader, sql: statementsOf(database), log, index, isLocked };
+    const locks = new LockProbe([path, `${path}-shm`]);
+    return { database, reader, sql: statementsOf(database), log, index, locks };
   } catch (error) {
     database.close();
     reader?.close();

@@ -8,8 +8,9 @@ import { DatabaseSync } from "node:sqlite";
 import { fileURLToPath } from "node:url";
 import { openSqliteStorage } from "../../lib/entity/sqlite/storage.ts";
 import type { EntityStorage, ItemChange } from "../../lib/entity/storage.ts";
+import { ManualClock } from "../../lib/testing/time/manual_clock.ts";
 import { randomInteger, seededRandom } from "../../lib/world/random.ts";
-import { silentLogger, systemClock, systemRandom } from "../../mod.ts";
+import { type Clock, silentLogger, systemClock, systemRandom } from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
 import { temporaryFolder } from "../temporary_folder.ts";
 
@@ -27,9 +28,8 @@ const put = (collection: string, key: number | string, text: string): ItemChange
   { kind: "put", collection, key, bytes: bytesOf(text) }
 );
 
-async function open(storagePath: string, warnings: string[] = []) {
-  const logger = { ...silentLogger, warn: (text: string) => void warnings.push(text) };
-  const node = { nodeId: "", clock: systemClock, random: systemRandom, logger };
+async function open(storagePath: string, clock: Clock = systemClock) {
+  const node = { nodeId: "", clock, random: systemRandom, logger: silentLogger };
   const storage = await openSqliteStorage({
     ...node,
     name: "Box",
@@ -145,12 +145,30 @@ test("entity sqlite: a file that is overwritten by another storage is refused", 
 test("entity sqlite: a deleted key is in no file when its delete resolves", async () => {
   await using folder = await temporaryFolder();
   using storage = await open(folder.path);
-  const items = Array.from({ length: 5_000 }, (_, n) => put(LIST, n, `private ${n}`));
+  const items = Array.from({ length: 1_000 }, (_, n) => put(LIST, n, `private ${n}`));
   const changes = [...items, put(MAP, "private key", "private ".repeat(9_000))];
   await storage.commit("private name", recordOf("private state", changes), 0);
   await storage.store("other", recordOf("public"), 0);
   assert.equal(await storage.delete("private name", 1), true);
   assert.deepEqual(textIn(folder.path).match(/private|public/g), ["public"]);
+});
+
+test("entity sqlite: a delete does not wait for many items, and the next opening erases them", async () => {
+  await using folder = await temporaryFolder();
+  const clock = new ManualClock();
+  const first = await open(folder.path, clock);
+  const turn = async <R>(work: R | Promise<R>) => (await clock.advance(0), await work);
+  const items = Array.from({ length: 20_000 }, (_, n) => put(LIST, n, "private"));
+  await turn(first.commit("a", recordOf("x", items), 0));
+  const defer = clock.defer.bind(clock);
+  clock.defer = (flush) => (clock.defer = () => {}, defer(flush)); // no transaction after the next
+  const deleted = first.delete("a", 1);
+  await clock.advance(1_000);
+  assert.equal(await deleted, true);
+  await Promise.all([first.close(), clock.advance(3_000)]);
+  assert.ok(textIn(folder.path).includes("private"));
+  using _ = await open(folder.path);
+  await eventually(() => !textIn(folder.path).includes("private"));
 });
 
 test("entity sqlite: what was replaced, trimmed or dropped is in no file", async () => {

@@ -10,7 +10,7 @@ import type { ItemChange, ItemQuery, StoredItem } from "../storage.ts";
 /** A page ends at the first of these. Its last item may go beyond the bytes. */
 const [PAGE_ITEMS, PAGE_BYTES] = [256, 1_048_576];
 /** Items that one transaction removes, so that a large collection does not stop the event loop. */
-const SWEPT_ITEMS = 2_048;
+const SWEPT_ITEMS = 4_096;
 
 /** SQLite sorts numbers before bytes, and no UTF-8 has this byte. */
 const LAST = Uint8Array.of(0xff);

@@ -5,7 +5,7 @@
  */
 
 import type { Connection } from "../../sqlite/connection.ts";
-import { machineOf } from "../../world/clock.ts";
+import { type Clock, endsWithin, machineOf } from "../../world/clock.ts";
 import type {
   DueEntity,
   EntityBackend,
@@ -23,6 +23,8 @@ import { change, drop, hasGarbage, type ItemRange, rangeOf, readPage, sweep } fr
 import { patiently, Session } from "./session.ts";
 
 const PAGE = 512;
+/** How long a delete, and closing, wait for the items of a large collection to be removed. */
+const [DELETE_MS, CLOSE_MS] = [1_000, 3_000];
 const DUE =
   "SELECT key, due_at AS dueAt FROM entities WHERE due_at <= ? AND (due_at, key) > (?, ?) " +
   `ORDER BY due_at, key LIMIT ${PAGE}`;
@@ -44,6 +46,7 @@ export const openSqliteStorage: EntityBackend = (opening) =>
 class SqliteStorage implements EntityStorage {
   readonly id: string;
   readonly place: StoragePlace | undefined;
+  readonly #clock: Clock;
   readonly #file: Connection;
   readonly #session: Session;
   #sweeping: Promise<void> | undefined = undefined;
@@ -51,6 +54,7 @@ class SqliteStorage implements EntityStorage {
   constructor(opening: EntityOpening, file: Connection, id: string) {
     this.id = id;
     this.place = machineOf(opening.clock) ? undefined : placeOf(pathOf(opening));
+    this.#clock = opening.clock;
     this.#file = file;
     const wasInterrupted = isExtended(file) && hasGarbage(file);
     this.#session = new Session(opening, file);
@@ -88,7 +92,7 @@ class SqliteStorage implements EntityStorage {
     return this.#session.write(() => this.#change(key, changes));
   }
 
-  /** Resolves when the record and its items are in none of the files. */
+  /** Resolves when the record and its items are in none of the files, unless these are many. */
   async delete(key: string, expected: number): Promise<boolean> {
     const file = this.#file;
     const isDeleted = await this.#session.write(() => {
@@ -104,7 +108,7 @@ class SqliteStorage implements EntityStorage {
       return true;
     });
     if (!isDeleted) return false;
-    await this.#sweeping;
+    if (this.#sweeping) await endsWithin(this.#clock, this.#sweeping, DELETE_MS);
     await this.#session.erase();
     return true;
   }
@@ -149,7 +153,8 @@ class SqliteStorage implements EntityStorage {
     return this.#session.read(() => this.#number("SELECT count(*) AS n FROM entities"));
   }
 
-  close(): void {
+  async close(): Promise<void> {
+    if (this.#sweeping) await endsWithin(this.#clock, this.#sweeping, CLOSE_MS);
     this.#session.close();
   }
 
@@ -182,6 +187,7 @@ class SqliteStorage implements EntityStorage {
       await undefined; // outside of the running transaction
       while (await this.#session.write(() => sweep(this.#file)).catch(() => false));
       this.#sweeping = undefined;
+      await this.#session.erase();
     };
     this.#sweeping ??= sweepAll();
   }
