@@ -6,6 +6,7 @@
 
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { HttpApplication } from "../../lib/contracts/http_handler.ts";
+import { afterMicrotasks } from "../../lib/world/after_microtasks.ts";
 import { toRequest } from "./fetch_handler_adapter.ts";
 
 /** A response yields to the event loop this often, even if its client takes all bytes at once. */
@@ -106,8 +107,10 @@ async function respond(
     else if (reader !== undefined) {
       last = await copy(reader, outgoing, request.signal, late.promise);
     }
+    joinWrites(outgoing);
     outgoing.end(last);
   } finally {
+    outgoing.socket?.uncork(); // what was written before a failure still leaves
     clearImmediate(head);
     request.signal.removeEventListener("abort", cancel);
   }
@@ -133,9 +136,21 @@ async function copy(
       await Promise.race([ahead.then(({ done }) => done, () => false), late]);
     if (signal.aborted) return;
     if (isWhole) return value;
+    joinWrites(outgoing);
     if (!outgoing.write(value)) await drained(outgoing, signal);
     if (count % CHUNKS_PER_TURN === 0) await new Promise((resolve) => setImmediate(resolve));
   }
+}
+
+/**
+ * Makes one system call of the writes of this turn.
+ *
+ * Deno and Node do that by themselves. Bun makes three for each chunk: its size, its bytes and its end.
+ */
+function joinWrites({ socket }: ServerResponse): void {
+  if (socket === null || socket.writableCorked > 0) return;
+  socket.cork();
+  afterMicrotasks(() => socket.uncork());
 }
 
 function drained(outgoing: ServerResponse, signal: AbortSignal): Promise<void> {
