@@ -57,6 +57,11 @@ export function responseOrder(
       newId: () => randomId(served.host.random),
       onItem: (item) => isCached && items.add(userJson, item),
     });
+    // A user who stops an answer goes on with the conversation, and the client refers to that text.
+    served.routed.ended.addEventListener("abort", () => {
+      const { unfinished } = format;
+      if (isCached && chat.stream && unfinished) items.add(userJson, unfinished);
+    });
     return (chat.stream ? streamedResponse : wholeResponse)(served, chat, format);
   };
   return { model: chat.model, answer };

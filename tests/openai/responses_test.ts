@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "../harness.ts";
-import type { Step } from "./scripted_model.ts";
+import { FOREVER, type Step } from "./scripted_model.ts";
 import { Serving } from "./serving.ts";
 
 /** The body of the answer, or the list of its events. */
@@ -36,6 +36,7 @@ test("responses: the model gets the request as a chat", async () => {
       { type: "reasoning", summary: [{ type: "summary_text", text: "hm" }] },
       { type: "message", role: "assistant", content: [{ type: "output_text", text: "wait" }] },
       { type: "function_call", call_id: "1", name: "f", arguments: "{}" },
+      { role: "assistant", content: " more" },
       { type: "function_call", call_id: "2", name: "f", arguments: "[]" },
       { type: "function_call_output", call_id: "1", output: "one" },
       { type: "function_call_output", call_id: "2", output: [text("two")] },
@@ -65,7 +66,7 @@ test("responses: the model gets the request as a chat", async () => {
         }],
       },
       {
-        ...{ role: "assistant", content: "wait", reasoning_content: "hm" },
+        ...{ role: "assistant", content: "wait more", reasoning_content: "hm" },
         tool_calls: [called("1", "{}"), called("2", "[]")],
       },
       { role: "tool", tool_call_id: "1", content: "one" },
@@ -184,4 +185,21 @@ test("responses: a user can refer to their own recent items only", async () => {
   assert.equal(await codeOf(input, "bob"), "item_not_found");
   assert.equal(await codeOf(await references({ store: false })), "item_not_found");
   assert.equal(await codeOf(Array(20).fill(input[1])), "limit-exceeded");
+});
+
+test("responses: a conversation goes on after an answer that was stopped or broke off", async () => {
+  await using serving = await Serving.start(1);
+  const body = JSON.stringify({ model: "llm", input: "hi", stream: true, steps: ["a", FOREVER] });
+  async function readAndStop(): Promise<string> {
+    const response = await serving.app.request("/v1/responses", { method: "POST", body });
+    for await (const bytes of response.body!) return new TextDecoder().decode(bytes);
+    return "";
+  }
+  const stopped = await serving.cluster.run(readAndStop());
+  const broken = JSON.stringify(await respond(serving, ["a", "<bug>"], { stream: true }));
+  for (const events of [stopped, broken]) {
+    await respond(serving, ["b"], { input: [{ id: /msg_\w+/.exec(events)?.[0] }] });
+    const { messages } = serving.models[0]!.requests.at(-1)!.request;
+    assert.deepEqual(messages, [{ role: "assistant", content: "a" }]);
+  }
 });

@@ -30,14 +30,22 @@ export function messagesOf(input: readonly unknown[], resolve: ItemResolver): Ch
     const param = `input[${index}]`;
     const item = itemOf(given, param, resolve);
     const message = clientMessageOf(item, param);
-    if (message !== undefined) messages.push(message);
-    const isSecondText = "role" in item && turn?.content;
-    if (message !== undefined || isSecondText) turn = undefined;
-    if (message !== undefined) continue;
-    if (turn === undefined) messages.push(turn = { role: "assistant", content: "" });
+    if (message !== undefined) {
+      messages.push(message);
+      turn = undefined;
+      continue;
+    }
+    if (turn === undefined || isNextTurn(item, turn)) {
+      messages.push(turn = { role: "assistant", content: "" });
+    }
     addToTurn(turn, item, param);
   }
   return messages;
+}
+
+/** Text that a tool call or reasoning has interrupted is still one turn. Two plain texts are two. */
+function isNextTurn(item: Fields, { content, tool_calls, reasoning_content }: Turn): boolean {
+  return item["type"] === "message" && Boolean(content) && !tool_calls && !reasoning_content;
 }
 
 function itemOf(item: unknown, param: string, resolve: ItemResolver): Fields {
@@ -73,7 +81,8 @@ function addToTurn(turn: Turn, item: Fields, param: string): void {
     if (text !== "") turn.reasoning_content = (turn.reasoning_content ?? "") + text;
   } else if (item["type"] === "message") {
     const { content } = item;
-    turn.content = isText(content) ? content : joined(content, "text", `${param}.content`);
+    const text = isText(content) ? content : joined(content, "text", `${param}.content`);
+    turn.content = (turn.content ?? "") + text;
     const refusal = isText(content) ? "" : joined(content, "refusal", `${param}.content`);
     if (refusal !== "") turn.refusal = refusal;
   } else {

@@ -40,7 +40,7 @@ export class ItemCache {
     return json;
   }
 
-  /** Keeps an item with a new id, unless it alone exceeds a bound. */
+  /** Keeps an item, unless it alone exceeds a bound. */
   add(userJson: string | undefined, item: { readonly id: string }): void {
     const { maxCachedChars, maxCachedCharsPerUser } = this.#bounds;
     const share = userJson === undefined ? Infinity : maxCachedCharsPerUser;
@@ -49,8 +49,8 @@ export class ItemCache {
     const user = this.#users.get(userJson) ?? { items: new Map(), chars: 0 };
     if (user.items.size === 0) this.#count(user, userJson?.length ?? 0);
     setLast(this.#users, userJson, user);
-    user.items.set(item.id, json);
-    this.#count(user, json.length);
+    this.#count(user, json.length - (user.items.get(item.id)?.length ?? 0));
+    setLast(user.items, item.id, json);
     this.#trim(userJson, user, () => user.chars > share);
     for (const [key, other] of this.#users) {
       if (this.#chars <= maxCachedChars) break;

@@ -25,8 +25,10 @@ export interface OpenItem {
   readonly empty: Item;
   begin(): void;
   append(delta: string, logprobs: readonly unknown[]): void;
-  /** Sends the events that end its text, and returns the whole item. */
-  end(): Item;
+  /** Sends the events that end its text. */
+  end(): void;
+  /** The item with its text so far. */
+  written(): Item;
 }
 
 const CONTENT = { list: "content", events: "content_part", at: { content_index: 0 } };
@@ -65,8 +67,8 @@ export function textItem(source: TextKind, id: string, emit: Emit): OpenItem {
     end() {
       emit(`${textEvents}.done`, { ...at, [field]: text, ...withLogprobs(all) });
       emit(`${events}.done`, { ...at, part: part() });
-      return { ...empty, [list]: [part()] };
     },
+    written: () => ({ ...empty, [list]: [part()] }),
   };
 }
 
@@ -86,9 +88,7 @@ export function callItem(
       json += delta;
       emit("function_call_arguments.delta", { delta });
     },
-    end() {
-      emit("function_call_arguments.done", { name, arguments: json });
-      return { ...empty, arguments: json };
-    },
+    end: () => emit("function_call_arguments.done", { name, arguments: json }),
+    written: () => ({ ...empty, arguments: json }),
   };
 }

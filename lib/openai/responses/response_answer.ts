@@ -54,6 +54,11 @@ export class ResponseAnswer implements StreamFormat, WholeFormat {
     this.#parts = parts;
   }
 
+  /** The item that is being written, as far as it has come. */
+  get unfinished(): Item | undefined {
+    return this.#open?.written();
+  }
+
   /** @throws {HttpError} 500: the answer is too long, or a tool call goes on after its end. */
   add(piece: Piece): void {
     const { maxChars } = this.#parts;
@@ -137,7 +142,8 @@ export class ResponseAnswer implements StreamFormat, WholeFormat {
 
   #endItem(status: string): void {
     if (this.#open === undefined) return;
-    const item = { ...this.#open.end(), status };
+    this.#open.end();
+    const item = { ...this.#open.written(), status };
     this.#open = undefined;
     this.#parts.onItem(item);
     this.#event("response.output_item.done", { output_index: this.#output.length, item });
