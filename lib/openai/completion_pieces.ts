@@ -35,7 +35,7 @@ export class Completion {
    * @param newId Makes an id for a tool call that has none.
    * @param maxHeldChars Bounds the tool calls that wait for an earlier one.
    */
-  constructor(newId: () => string, maxHeldChars = Infinity) {
+  constructor(newId: () => string, maxHeldChars: number = Infinity) {
     this.#toolCalls = new ToolCalls(newId, maxHeldChars);
   }
 

@@ -145,7 +145,7 @@ async function copy(
 /**
  * Makes one system call of the writes of this turn.
  *
- * Deno and Node do that by themselves. Bun makes three for each chunk: its size, its bytes and its end.
+ * Deno and Node do that by themselves. Bun makes three for each chunk: size, bytes and end.
  */
 function joinWrites({ socket }: ServerResponse): void {
   if (socket === null || socket.writableCorked > 0) return;

@@ -22,7 +22,7 @@ const NPM = [
   "zod@4.6.7",
 ];
 
-const PIP = {
+const PIP: Readonly<Record<"openai" | "langchain", readonly string[]>> = {
   openai: ["openai==3.76.1"],
   langchain: ["openai==3.76.1", "langchain-core==1.9.6", "langchain-openai==1.8.11"],
 };
