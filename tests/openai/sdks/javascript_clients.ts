@@ -7,10 +7,13 @@
  * @module
  */
 
-// deno-lint-ignore-file no-console no-explicit-any -- a command-line tool, with untyped packages
+// deno-lint-ignore-file no-console -- a command-line tool
 
 import assert from "node:assert/strict";
 import process from "node:process";
+
+// deno-lint-ignore no-explicit-any -- the types of the SDKs are not installed where this is checked
+type Untyped = any;
 
 const load = (name: string) => import(name);
 const { z } = await load("zod");
@@ -36,7 +39,12 @@ const model = "llm";
 const City = z.object({ city: z.string() });
 const TOOLS = [
   { name: "time", description: "Now", schema: z.object({}), run: () => "noon" },
-  { name: "weather", description: "Sky", schema: City, run: ({ city }: any) => `rain in ${city}` },
+  {
+    name: "weather",
+    description: "Sky",
+    schema: City,
+    run: ({ city }: Untyped) => `rain in ${city}`,
+  },
 ];
 const FUNCTIONS = TOOLS.map(({ name, schema }) => (
   { name, parameters: z.toJSONSchema(schema), strict: true }
@@ -44,7 +52,7 @@ const FUNCTIONS = TOOLS.map(({ name, schema }) => (
 const IMAGE = "data:image/png;base64,iVBORw0KGgo=";
 
 const user = (content: unknown) => ({ role: "user", content });
-const runTool = (call: any) =>
+const runTool = (call: Untyped) =>
   TOOLS.find(({ name }) => name === call.name)!.run(JSON.parse(call.arguments));
 
 function openaiChat(baseURL: string): Client {
@@ -58,7 +66,7 @@ function openaiChat(baseURL: string): Client {
   }
   return {
     async talk(texts, isStreamed) {
-      const messages: any[] = [], pieces: string[] = [];
+      const messages: Untyped[] = [], pieces: string[] = [];
       for (const text of texts) {
         pieces.length = 0;
         messages.push(user(text));
@@ -69,7 +77,7 @@ function openaiChat(baseURL: string): Client {
     async useTools(isStreamed) {
       const tools = FUNCTIONS.map((one) => ({ type: "function", function: one }));
       const turn = await ask({ messages: [user("go")], tools }, isStreamed);
-      const results = turn.tool_calls.map((call: any) => (
+      const results = turn.tool_calls.map((call: Untyped) => (
         { role: "tool", tool_call_id: call.id, content: runTool(call.function) }
       ));
       return (await ask({ messages: [user("go"), turn, ...results], tools }, isStreamed)).content;
@@ -86,11 +94,11 @@ function openaiResponses(baseURL: string): Client {
   function ask(body: object, isStreamed: boolean, pieces: string[] = []) {
     if (!isStreamed) return responses.parse({ model, ...body });
     return responses.stream({ model, ...body })
-      .on("response.output_text.delta", ({ delta }: any) => pieces.push(delta)).finalResponse();
+      .on("response.output_text.delta", ({ delta }: Untyped) => pieces.push(delta)).finalResponse();
   }
   return {
     async talk(texts, isStreamed) {
-      const input: any[] = [], pieces: string[] = [];
+      const input: Untyped[] = [], pieces: string[] = [];
       for (const text of texts) {
         pieces.length = 0;
         input.push(user(text));
@@ -101,8 +109,8 @@ function openaiResponses(baseURL: string): Client {
     async useTools(isStreamed) {
       const tools = FUNCTIONS.map((one) => ({ type: "function", ...one }));
       const { output } = await ask({ input: "go", tools }, isStreamed);
-      const results = output.filter(({ type }: any) => type === "function_call").map((
-        call: any,
+      const results = output.filter(({ type }: Untyped) => type === "function_call").map((
+        call: Untyped,
       ) => (
         { type: "function_call_output", call_id: call.call_id, output: runTool(call) }
       ));
@@ -133,7 +141,7 @@ function aiSdk(baseURL: string, api: "default" | "chat"): Client {
   }
   return {
     async talk(texts, isStreamed) {
-      const messages: any[] = [];
+      const messages: Untyped[] = [];
       let last;
       for (const text of texts) {
         messages.push(user(text));
@@ -199,8 +207,8 @@ function openaiAgents(baseURL: string): Client {
 
 function langchain(baseURL: string, options: object): Client {
   const llm = new ChatOpenAI({ model, configuration: { baseURL }, ...options });
-  async function ask(runnable: any, messages: unknown[], isStreamed: boolean) {
-    const chunks: any[] = isStreamed
+  async function ask(runnable: Untyped, messages: unknown[], isStreamed: boolean) {
+    const chunks: Untyped[] = isStreamed
       ? await Array.fromAsync(await runnable.stream(messages))
       : [await runnable.invoke(messages)];
     const pieces = chunks.map(({ text }) => text).filter(Boolean);
@@ -221,7 +229,7 @@ function langchain(baseURL: string, options: object): Client {
       const tools = TOOLS.map(({ run, ...fields }) => langchainTool(run, fields));
       const { message } = await ask(llm.bindTools(tools), [user("go")], isStreamed);
       const results = await Promise.all(
-        message.tool_calls.map((call: any) =>
+        message.tool_calls.map((call: Untyped) =>
           tools.find(({ name }) => name === call.name).invoke(call)
         ),
       );
@@ -260,7 +268,7 @@ function checksOf(client: Client): Record<string, () => Promise<void>> {
       assert.equal((await client.talk(["slowly"], true)).join(""), "Heard user(slowly)");
     },
     async "reports an answer that breaks off"() {
-      const isTold = (error: any) => /It broke/.test(error.message ?? error.error?.message);
+      const isTold = (error: Untyped) => /It broke/.test(error.message ?? error.error?.message);
       await assert.rejects(client.talk(["fail"], true), isTold);
     },
     ...client.more,
