@@ -8,7 +8,7 @@
  * @module
  */
 
-import { realpathSync, type Stats, statSync } from "node:fs";
+import { realpathSync, statSync } from "node:fs";
 import { DatabaseSync, type StatementSync } from "node:sqlite";
 import { type Connection, emptyLog, statementsOf } from "./connection.ts";
 import { LockProbe } from "./file_locks.ts";
@@ -16,6 +16,12 @@ import { openDatabase } from "./files.ts";
 
 /** Checks a database that was just opened, and puts it into WAL mode. */
 export type SetUp = (database: DatabaseSync) => void;
+
+interface FileFacts {
+  readonly dev: number;
+  readonly ino: number | null;
+  readonly mtime: Date | null;
+}
 
 interface OpenFiles {
   readonly database: DatabaseSync;
@@ -43,7 +49,7 @@ class GuardedConnection implements Connection {
   readonly #inode: string | undefined;
   readonly #setUp: SetUp;
   #files: OpenFiles | undefined;
-  #modifiedAt: number | undefined;
+  #modifiedAt: number;
   #users = 1;
 
   constructor(path: string, setUp: SetUp) {
@@ -51,7 +57,7 @@ class GuardedConnection implements Connection {
     this.#path = realpathSync(path);
     this.#setUp = setUp;
     const file = statOf(path);
-    this.#modifiedAt = file?.mtimeMs;
+    this.#modifiedAt = Number(file?.mtime);
     shared.set(this.#inode = inodeOf(file), this);
   }
 
@@ -71,7 +77,7 @@ class GuardedConnection implements Connection {
   }
 
   check(): string | undefined {
-    const { mtimeMs } = this.#mainFile();
+    const mtimeMs = Number(this.#mainFile().mtime);
     const files = this.#open();
     const isUntouched = mtimeMs === this.#modifiedAt;
     const log = inodeOf(statOf(`${this.#path}-wal`));
@@ -92,7 +98,7 @@ class GuardedConnection implements Connection {
   }
 
   confirm(): void {
-    this.#modifiedAt = this.#mainFile().mtimeMs;
+    this.#modifiedAt = Number(this.#mainFile().mtime);
     if (inodeOf(statOf(`${this.#path}-wal`)) === this.#files?.log) return;
     throw new Error("Cannot confirm the write: the log was deleted meanwhile");
   }
@@ -103,7 +109,7 @@ class GuardedConnection implements Connection {
     this.#closeFiles();
   }
 
-  #mainFile(): Stats {
+  #mainFile(): FileFacts {
     const file = statOf(this.#path);
     if (file !== undefined && inodeOf(file) === this.#inode) return file;
     throw new Error("Cannot use the database: the file was deleted or replaced");
@@ -143,10 +149,17 @@ function openFiles(given: string, setUp: SetUp): OpenFiles {
   }
 }
 
-function statOf(path: string): Stats | undefined {
-  return statSync(path, { throwIfNoEntry: false });
+function statOf(path: string): FileFacts | undefined {
+  // Each commit looks at five files, and on Deno `node:fs` takes four times as long for that.
+  const { Deno: deno } = globalThis as { readonly Deno?: { statSync(path: string): FileFacts } };
+  try {
+    return deno?.statSync(path) ?? statSync(path);
+  } catch (error) {
+    if (Reflect.get(Object(error), "code") === "ENOENT") return undefined;
+    throw error;
+  }
 }
 
-function inodeOf(file: Stats | undefined): string | undefined {
+function inodeOf(file: FileFacts | undefined): string | undefined {
   return file && `${file.dev}:${file.ino}`;
 }

@@ -139,6 +139,7 @@ test("entity sqlite: a file that is overwritten by another storage is refused", 
   (await open(`${folder.path}/other`)).close();
   using storage = await open(folder.path);
   fs.writeFileSync(`${folder.path}/Box.sqlite`, fs.readFileSync(`${folder.path}/other/Box.sqlite`));
+  fs.utimesSync(`${folder.path}/Box.sqlite`, 1, 1); // the clock of files may not have ticked yet
   await assert.rejects(async () => await storage.store("a", recordOf("x"), 0), /replaced/);
 }, POSIX);
 
