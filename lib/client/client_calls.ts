@@ -29,14 +29,13 @@ export class ClientCalls implements CallHost {
   #connection: Connection | undefined = undefined;
   /** Whether it is sending; it goes on with the calls that are added meanwhile. */
   #isSending = false;
-  #giveUpAt = 0;
   /** Keeps the process alive while somebody waits for a connection. The dialler's pauses do not. */
   #keepAlive: Timer | undefined = undefined;
   #lastId = 0;
 
   constructor(dialler: Dialler, options: ConnectOptions, clock: Clock) {
     this.clock = clock;
-    this.reconnectMs = options.reconnectMs ?? 30_000;
+    this.reconnectMs = dialler.reconnectMs;
     this.closed = dialler.closed;
     this.#dialler = dialler;
     this.#onState = options.onState;
@@ -57,6 +56,9 @@ export class ClientCalls implements CallHost {
     if (this.#waiting.size >= MAX_WAITING_CALLS && !this.#calls.has(call)) {
       const message = `Cannot make the call: ${MAX_WAITING_CALLS} others wait to be sent`;
       return call.abort(retryableError("limit-exceeded", message));
+    }
+    if (this.#waiting.size === 0 && !this.#calls.has(call) && !this.#connection) {
+      this.#dialler.extend();
     }
     this.#calls.add(call);
     this.#waiting.add(call);
@@ -102,12 +104,10 @@ export class ClientCalls implements CallHost {
     this.dispatch();
   }
 
-  /** Tries for `reconnectMs` from now on. */
   #reconnect(reason?: unknown): void {
-    this.#giveUpAt = this.clock.now() + this.reconnectMs;
     if (this.state !== "reconnecting") {
       this.#setState("reconnecting", reason);
-      this.#dialler.redial(() => this.#giveUpAt).then((next) => this.#use(next)).catch((error) => {
+      this.#dialler.redial(reason).then((next) => this.#use(next)).catch((error) => {
         const waiting = [...this.#waiting];
         this.#waiting.clear();
         this.#setState("closed", error);

@@ -20,6 +20,9 @@ const LONGEST_PAUSE_MS = 3_000;
 /** Milliseconds after which plain HTTP races a WebSocket that has not opened. */
 const FALLBACK_AFTER_MS = 1_000;
 
+/** A connection that ends sooner than this, without an answer, has not ended an outage. */
+const STEADY_MS = 1_000;
+
 /** What a dialler needs of its surroundings. */
 export interface DiallerWorld {
   readonly clock: Clock;
@@ -39,6 +42,11 @@ export class Dialler {
   readonly #closing = new AbortController();
   /** Aborts at `close`. */
   readonly closed: AbortSignal = this.#closing.signal;
+  readonly reconnectMs: number;
+  readonly #backoff: Backoff;
+  #giveUpAt = 0;
+  /** What the last `redial` has opened, and when. */
+  #replacement: readonly [Connection, number] | undefined = undefined;
   #hasWarned = false;
 
   constructor(urls: readonly string[], options: ConnectOptions, world: DiallerWorld) {
@@ -46,6 +54,11 @@ export class Dialler {
     this.#urls = urls;
     this.#options = options;
     this.#world = world;
+    this.reconnectMs = options.reconnectMs ?? 30_000;
+    this.#backoff = new Backoff(FIRST_PAUSE_MS, LONGEST_PAUSE_MS, {
+      random: world.random,
+      share: 1,
+    });
     this.#host = {
       clock: world.clock,
       connectTimeoutMs,
@@ -72,23 +85,34 @@ export class Dialler {
         cause = error;
       }
     }
-    throw retryableError(
-      "node-unreachable",
-      `Cannot connect to ${this.#urls.join(", ")}: no gateway is available (${reasonOf(cause)})`,
-      cause,
-    );
+    throw this.#unavailable(cause);
   }
 
-  /** Dials until a time, which may move. Random pauses spread the clients of a lost gateway. */
-  async redial(deadline: () => number): Promise<Connection> {
-    const { clock, pauseClock, random } = this.#world;
-    const backoff = new Backoff(FIRST_PAUSE_MS, LONGEST_PAUSE_MS, { random, share: 1 });
+  /** Lets `redial` try for `reconnectMs` from now on. */
+  extend(): void {
+    this.#giveUpAt = this.#world.clock.now() + this.reconnectMs;
+  }
+
+  /** Dials until `reconnectMs` is over. Random pauses spread the clients of a lost gateway. */
+  async redial(lost: unknown): Promise<Connection> {
+    const { clock, pauseClock } = this.#world;
+    const [last, openedAt = -Infinity] = this.#replacement ?? [];
+    this.#replacement = undefined;
+    if (last?.hasAnswered || clock.now() - openedAt > STEADY_MS) {
+      this.extend();
+      this.#backoff.reset();
+    } else if (clock.now() >= this.#giveUpAt) throw this.#unavailable(lost ?? "it shuts down");
     while (true) {
-      await sleep(pauseClock, Math.min(backoff.next(), deadline() - clock.now()), this.closed);
+      await sleep(
+        pauseClock,
+        Math.min(this.#backoff.next(), this.#giveUpAt - clock.now()),
+        this.closed,
+      );
       try {
-        return await this.dial();
+        this.#replacement = [await this.dial(), clock.now()];
+        return this.#replacement[0];
       } catch (error) {
-        if (isRefusal(error) || clock.now() >= deadline()) throw error;
+        if (isRefusal(error) || clock.now() >= this.#giveUpAt) throw error;
       }
     }
   }
@@ -137,6 +161,15 @@ export class Dialler {
     this.#connections.add(connection);
     void connection.closed.then(() => this.#connections.delete(connection));
     return connection;
+  }
+
+  #unavailable(cause: unknown): Error {
+    const why = `no gateway is available (${reasonOf(cause)})`;
+    return retryableError(
+      "node-unreachable",
+      `Cannot connect to ${this.#urls.join(", ")}: ${why}`,
+      cause,
+    );
   }
 
   #warn(url: string, why: string): void {

@@ -52,6 +52,8 @@ export class Connection {
   limits: Welcome = { maxBodyBytes: 0, maxCalls: 0, heartbeatMs: 0 };
   /** The ids of the calls that have neither a result nor an open stream. */
   readonly unanswered: Set<number> = new Set();
+  /** Whether the gateway has answered a call, other than to turn it away while it shuts down. */
+  hasAnswered = false;
   readonly #host: ConnectionHost;
   readonly #exchanges = new Map<number, Exchange>();
   readonly #outbox = new FrameBatch();
@@ -149,6 +151,7 @@ export class Connection {
 
   #onFrame(kind: number, id: number, body: Uint8Array): void {
     if (this.state === "closed") return;
+    this.hasAnswered ||= id !== 0 && this.state === "open";
     if (id !== 0) this.#exchanges.get(id)?.onFrame(kind, body);
     else if (kind === Frame.ping) this.send(Frame.ping, 0);
     else if (kind === Frame.renew) void this.#renew();

@@ -1,6 +1,8 @@
 /** A client that outlasts outages: its state, its subscriptions, and the bounds of its waits. */
 
 import assert from "node:assert/strict";
+import { once } from "node:events";
+import { createServer } from "node:http";
 import process from "node:process";
 import { type ClientState, connect, PulsingBusinessError } from "../../lib/client/mod.ts";
 import { entity } from "../../mod.ts";
@@ -9,6 +11,8 @@ import { startScript } from "../other_runtime.ts";
 import { ownRuntime } from "../../lib/testing/processes/child_process.ts";
 import { startRelay } from "./relay.ts";
 import { byToken, startSite } from "./site.ts";
+import { CONNECTION_HEADER, Frame, FrameBatch } from "../../lib/client/protocol/frames.ts";
+import { encode } from "../../lib/client/protocol/values.ts";
 
 const NEWS = { topics: { news: ["read", "write"] } } as const;
 const never = () => new Promise<never>(() => {});
@@ -188,3 +192,35 @@ test("client: one that nobody waits for lets its process end when the gateway is
   await site.system.shutdown();
   await eventually(() => !isRunning(child.pid));
 });
+
+for (const farewell of ["close", "leave"] as const) {
+  test(`client: calls waited for ever for a peer that would ${farewell} after each welcome`, async () => {
+    await using peer = await startHastyPeer(farewell);
+    await using cluster = await connect(peer.url, { transport: "http", reconnectMs: 200 });
+    for (let round = 0; round < 2; round++) {
+      await eventually(() => cluster.state === "closed");
+      await assert.rejects(cluster.publish("news", 1), { kind: "node-unreachable" });
+    }
+  });
+}
+
+/** Welcomes each client, and ends its connection with the same bytes. */
+async function startHastyPeer(farewell: "close" | "leave") {
+  const server = createServer((request, response) => {
+    const frames = new FrameBatch();
+    frames.add(Frame.welcome, 0, encode({ maxBodyBytes: 1_000, maxCalls: 1, heartbeatMs: 1_000 }));
+    if (farewell === "leave") frames.add(Frame.leave, 0);
+    else frames.add(Frame.failure, 0, encode({ status: 500, kind: "system", message: "gone" }));
+    request.resume();
+    if (request.headers[CONNECTION_HEADER]) response.writeHead(204).end();
+    else response.writeHead(200, { [CONNECTION_HEADER]: "1" }).end(frames.take());
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  return {
+    url: `http://127.0.0.1:${Object(server.address()).port}`,
+    async [Symbol.asyncDispose]() {
+      server.close().closeAllConnections();
+      await once(server, "close");
+    },
+  };
+}
