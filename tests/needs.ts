@@ -8,6 +8,7 @@ const LACKED_BY = {
   "POSIX signals": ["win32"],
   "sh": ["win32"],
   "symbolic links": ["win32"],
+  "script of util-linux": ["win32", "darwin"],
   "/proc": ["win32", "darwin"],
   "127.0.0.2": ["darwin"],
 } as const;

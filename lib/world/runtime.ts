@@ -17,28 +17,37 @@ export const OUT_OF_FILES = 'the process has too many open files, raise its limi
 
 /** Something that Deno allows with a flag. */
 export type Permission =
-  | { readonly name: "env"; readonly variable: string }
+  | { readonly name: "env"; readonly variable?: string }
   | { readonly name: "net"; readonly host: string }
   | { readonly name: "read" | "write"; readonly path: string }
   | { readonly name: "sys"; readonly kind: string };
 
-interface Permissions {
-  querySync(permission: Permission): { readonly state: string };
-}
+type Permissions = Record<"querySync" | "requestSync", (wanted: Permission) => { state: string }>;
 
 /** Whether the process has a permission. Deno does not prompt, which would stop the whole node. */
 export function isGranted(permission: Permission): boolean {
+  return isAllowed("querySync", permission);
+}
+
+function isAllowed(how: keyof Permissions, permission: Permission): boolean {
   const { Deno: deno } = globalThis as { readonly Deno?: { readonly permissions: Permissions } };
   try {
-    return deno === undefined || deno.permissions.querySync(permission).state === "granted";
+    return deno === undefined || deno.permissions[how](permission).state === "granted";
   } catch {
     return true; // Deno cannot parse the host or the path, and says so when it is used
   }
 }
 
-/** @throws {Error} The permission is missing. The message is meant to follow "Cannot …: ". */
+/**
+ * Checks a permission that the caller cannot do without.
+ *
+ * At a terminal, Deno asks for files and the network, as it would at their use. It never asks for
+ * a variable.
+ *
+ * @throws {Error} The permission is missing. The message is meant to follow "Cannot …: ".
+ */
 export function checkPermission(permission: Permission): void {
-  if (isGranted(permission)) return;
+  if (isAllowed(permission.name === "env" ? "querySync" : "requestSync", permission)) return;
   const { name, ...target } = permission;
   const access = `${name} access to "${Object.values(target)}"`;
   throw new Error(`Deno allows no ${access}, run again with --allow-${name}`);

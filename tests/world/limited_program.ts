@@ -26,6 +26,10 @@ class Counter {
   }
 }
 
+const Echo = pul.remote(class Echo {}, {
+  module: new URL("./echo_actor.ts", import.meta.url).href,
+});
+
 const parts: Readonly<Record<string, () => Promise<unknown>>> = {
   node: async () => await (await pul.actorSystem({ addr: "127.0.0.1:0" })).shutdown(),
   lookup: async () => await pul.tcp().lookup?.("localhost:1"),
@@ -33,6 +37,7 @@ const parts: Readonly<Record<string, () => Promise<unknown>>> = {
   websocket: async () => (await pul.websocket().dial(peer)).abort(),
   queue: async () => await (await system.queue.write(`q${made++}`, sqlite)).put({ id: 1 }),
   entity: () => pul.entity(Counter, { name: `E${made++}`, system, ...sqlite }).at("a").add(),
+  worker: () => Echo.spawn({ system, placement: "worker" }),
   torchrun: () => pul.initInsideTorchrun(),
   ray: () => pul.initInsideRay(),
   head: () => pul.initInsideRay({ rayAddress: peer }),

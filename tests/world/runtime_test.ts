@@ -73,6 +73,31 @@ if (runtime === "deno") {
     });
   });
 
+  test(
+    "at a terminal, Deno asks for the network and for files, and never for variables",
+    async () => {
+      await using folder = await temporaryFolder();
+      await using peer = await pul.actorSystem({ addr: "127.0.0.1:0", logger: pul.silentLogger });
+      const parts = ["node", "dial", "queue", "worker"];
+      const line = [...deno(), folder.path, peer.addr!, ...parts].map((word) => `'${word}'`).join(
+        " ",
+      );
+      const shown = await new Promise<string>((resolve) => {
+        const options = { timeout: 120_000, env: { ...process.env, DENO_NO_PROMPT: undefined } };
+        const child = execFile("script", ["-qec", line, "/dev/null"], options, (_, out) => {
+          clearInterval(typing);
+          resolve(out);
+        });
+        // Deno drops what was typed before it asks.
+        const typing = setInterval(() => child.stdin!.write("A\n"), 200);
+        child.stdin!.on("error", () => {});
+      });
+      for (const part of parts) assert.match(shown, new RegExp(`${part}: works`));
+      assert.doesNotMatch(shown, /env access/);
+    },
+    { needs: ["script of util-linux"] },
+  );
+
   test("a node that cannot read PULSING_* runs, and names the flag in one line", async () => {
     const warnings = async (...flags: string[]) =>
       warningsIn(await expectEnds(deno("--allow-net", ...flags), { node: /works/, dial: /works/ }));

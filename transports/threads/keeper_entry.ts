@@ -12,7 +12,7 @@ import { parentPort, Worker, workerData } from "node:worker_threads";
 import type { Heartbeat, KeeperAccess, KeeperThread } from "../../lib/contracts/lease_keeper.ts";
 import { loadOutsideCalls } from "../../lib/world/async_scope.ts";
 import { endThread } from "./end_thread.ts";
-import { startUrl } from "./start_url.ts";
+import { startUrl, threadEnvironment } from "./start_url.ts";
 
 /** After so many intervals without a heartbeat the node counts as blocked. */
 const MISSED_BEATS = 2;
@@ -32,6 +32,7 @@ export async function launchKeeper(onError: (error: unknown) => void): Promise<K
   const { url } = import.meta;
   const worker = new Worker(startUrl(url), {
     name: "pulsing keeper",
+    env: threadEnvironment(),
     workerData: { pulsingEntry: url },
   });
   const ended = new Promise((resolve) => worker.once("exit", resolve));

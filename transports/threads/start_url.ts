@@ -4,6 +4,9 @@
  * @module
  */
 
+import { SHARE_ENV } from "node:worker_threads";
+import { isGranted } from "../../lib/world/runtime.ts";
+
 const OWN_FILE = /\/threads\/(?:worker|keeper)_entry\.m?[jt]s$/;
 
 /** A thread that started from a bundle would run the whole program before it has a system. */
@@ -21,4 +24,13 @@ export function startUrl(entry: string | undefined): URL {
   if (url.protocol === "file:") return url;
   // Deno loads packages of JSR from `https:`, but starts threads only from `file:` and `data:`.
   return new URL(`data:text/javascript,${encodeURIComponent(`import ${JSON.stringify(entry)};`)}`);
+}
+
+/**
+ * The option `env` for `new Worker`.
+ *
+ * By default a thread gets a copy of all variables, and Deno would prompt for the right to make it.
+ */
+export function threadEnvironment(): typeof SHARE_ENV | undefined {
+  return isGranted({ name: "env" }) ? undefined : SHARE_ENV;
 }

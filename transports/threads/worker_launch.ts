@@ -18,7 +18,7 @@ import type {
 } from "../../lib/contracts/worker_thread.ts";
 import { loadOutsideCalls } from "../../lib/world/async_scope.ts";
 import { PortConnection } from "./message_port.ts";
-import { startUrl } from "./start_url.ts";
+import { startUrl, threadEnvironment } from "./start_url.ts";
 import { ENTRY_URL } from "./worker_entry.ts";
 
 /** What a thread is started with. */
@@ -55,6 +55,7 @@ class Thread implements WorkerThread {
     const workerData: WorkerStart = { pulsingEntry: ENTRY_URL, settings, port: port2 };
     const worker = new Worker(url, {
       name: `pulsing ${settings.workerId}`,
+      env: threadEnvironment(),
       workerData,
       transferList: [port2],
     });

@@ -7,8 +7,8 @@
 import { isLoopbackHost } from "../../address.ts";
 import { type Clock, systemClock } from "../../world/clock.ts";
 import { type Environment, systemEnvironment } from "../../world/environment.ts";
-import { isGranted } from "../../world/runtime.ts";
-import { isPulsingError, PulsingRuntimeError } from "../../errors.ts";
+import { checkPermission } from "../../world/runtime.ts";
+import { asError, isPulsingError, PulsingRuntimeError } from "../../errors.ts";
 import { GcsClient, type GcsOptions } from "./gcs_client.ts";
 import { rayCertificates, rayToken } from "./credentials.ts";
 import { readText } from "./read_text.ts";
@@ -61,8 +61,10 @@ export async function reachRay(
   signal: AbortSignal,
 ): Promise<RayHead> {
   const location = await findRay(rayAddress, environment, readText);
-  if (!isGranted({ name: "net", host: location.address })) {
-    const message = `Cannot reach Ray at ${location.address}: Deno needs --allow-net for it`;
+  try {
+    checkPermission({ name: "net", host: location.address });
+  } catch (error) {
+    const message = `Cannot reach Ray at ${location.address}: ${asError(error).message}`;
     throw new PulsingRuntimeError(message, { kind: "unsupported" });
   }
   const [token, credentials] = await Promise.all([
