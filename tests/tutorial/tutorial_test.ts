@@ -73,7 +73,8 @@ class Reader implements AsyncDisposable {
         process.kill(this.#server!.child.pid!, "SIGINT"); // after `child.kill`, Deno reports no code
 
         // Windows has no signals, and ends the process without its shutdown.
-        return assert.ok(await this.#server!.ended === 130 || process.platform === "win32");
+        assert.ok(await this.#server!.ended === 130 || process.platform === "win32");
+        return assert.equal(this.#server!.printed.stderr, "");
       case "run":
         return await this.#run(step[runtime].split(" ").slice(1), step.shown);
       case "browse": {
