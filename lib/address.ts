@@ -75,6 +75,11 @@ export function isId(text: string): boolean {
   return ID_REGEXP.test(text);
 }
 
+/** Like {@link isId}, for a value that comes from outside. */
+export function isIdText(value: unknown): value is string {
+  return typeof value === "string" && isId(value);
+}
+
 /**
  * Checks an actor path and returns its normal form.
  *
@@ -253,4 +258,13 @@ function badPath(path: string, why: string): TypeError {
 
 function utf8Length(text: string): number {
   return new TextEncoder().encode(text).length;
+}
+
+/** Like {@link parseHostPort}, but returns `undefined` for what is not `host:port`. */
+export function hostPortOf(address: string | undefined): HostPort | undefined {
+  try {
+    return address === undefined ? undefined : parseHostPort(address);
+  } catch {
+    return undefined;
+  }
 }

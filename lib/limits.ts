@@ -6,6 +6,8 @@
  * @module
  */
 
+import { integer, readOptions } from "./options.ts";
+
 /**
  * The bounds of one system, for the option `limits`.
  *
@@ -448,17 +450,6 @@ export function overridden<T extends object>(what: string, overrides: unknown, d
   if (typeof overrides !== "object" || overrides === null || Array.isArray(overrides)) {
     throw new TypeError(`Cannot set ${what}s to "${String(overrides)}": expected an object`);
   }
-  const given = Object.entries(overrides).filter(([, value]) => value !== undefined);
-  for (const [name, value] of given) {
-    if (!Object.hasOwn(defaults, name)) {
-      const known = Object.keys(defaults).join(", ");
-      throw new TypeError(`Cannot set ${what} "${name}": expected one of ${known}`);
-    }
-    if (!Number.isSafeInteger(value) || value < 1) {
-      throw new RangeError(
-        `Cannot set ${what} "${name}" to "${String(value)}": expected a positive integer`,
-      );
-    }
-  }
-  return { ...defaults, ...Object.fromEntries(given) };
+  const table = Object.fromEntries(Object.keys(defaults).map((name) => [name, integer(1)]));
+  return { ...defaults, ...readOptions(`the ${what}s`, overrides, table) };
 }

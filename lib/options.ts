@@ -207,6 +207,15 @@ export function isText(value: unknown): value is string {
   return typeof value === "string";
 }
 
+export function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
+  return typeof value === "object" && value !== null;
+}
+
+/** Whether a value is a safe integer from 0 on. */
+export function isCount(value: unknown): value is number {
+  return Number.isSafeInteger(value) && Number(value) >= 0;
+}
+
 function isAbsent(value: unknown, check: Check): boolean {
   return value === undefined || (value === null && check.isNullAbsent === true);
 }

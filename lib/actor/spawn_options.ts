@@ -4,7 +4,7 @@
  * @module
  */
 
-import { type ActorId, isId, type NodeId, pathOfName } from "../address.ts";
+import { type ActorId, isIdText, type NodeId, pathOfName } from "../address.ts";
 import {
   anything,
   checkOptions,
@@ -184,8 +184,7 @@ function checked(
 
 /** @throws {TypeError} The value is neither a known placement nor the id of a node. */
 export function checkPlacement(placement: unknown): void {
-  if (placement === undefined || PLACES.has(placement)) return;
-  if (typeof placement === "string" && isId(placement)) return;
+  if (placement === undefined || PLACES.has(placement) || isIdText(placement)) return;
   throw new TypeError(
     `Cannot spawn actor with placement "${String(placement)}": expected "local", "worker", ` +
       '"remote" or the id of a node',

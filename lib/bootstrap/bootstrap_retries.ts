@@ -7,6 +7,7 @@
 import { type Clock, endsWithin, sleep } from "../world/clock.ts";
 import { asError, isPulsingError } from "../errors.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
+import { Backoff } from "../world/backoff.ts";
 
 /**
  * A program that starts processes on many machines, and tells them how to find each other.
@@ -166,7 +167,9 @@ export class BootstrapRetries {
     start: Start,
     onTried: (system: ActorSystem | undefined) => void,
   ): Promise<ActorSystem> {
-    for (let pauseMs = MIN_PAUSE_MS;; pauseMs = Math.min(2 * pauseMs, MAX_PAUSE_MS)) {
+    const backoff = new Backoff(MIN_PAUSE_MS, MAX_PAUSE_MS);
+    while (true) {
+      const pauseMs = backoff.next();
       const began = this.#clock.now();
       try {
         const system = await this.#try(start);

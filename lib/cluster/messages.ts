@@ -4,12 +4,13 @@
  * @module
  */
 
-import { isId, type NodeId } from "../address.ts";
+import { isIdText, type NodeId } from "../address.ts";
 import { isNodeUrl, toWireAddress } from "../node_url.ts";
 import { type Load, readLoad } from "./gossip/loads.ts";
 import type { NameList, RegistryEntry } from "./gossip/owned_names.ts";
 import { readEntry } from "./gossip/registry.ts";
 import { type MemberUpdate, readMember } from "./membership/member.ts";
+import { isCount, isObject } from "../options.ts";
 
 /** Updates, which every message can carry. */
 export interface Updates {
@@ -81,11 +82,10 @@ function wireMemberOf(member: MemberUpdate): MemberUpdate {
  * @returns `undefined` if nothing of the message can be used, or if its kind is unknown.
  */
 export function readMessage(value: unknown): ClusterMessage | undefined {
-  if (typeof value !== "object" || value === null) return undefined;
-  const record = value as Record<string, unknown>; // each field is checked where it is read
-  const body = readBody(record);
+  if (!isObject(value)) return undefined;
+  const body = readBody(value);
   if (body === undefined) return undefined;
-  const { members, entries, loads } = record;
+  const { members, entries, loads } = value;
   return {
     ...body,
     ...(Array.isArray(members) && { members: readAll(members, readMember) }),
@@ -104,7 +104,7 @@ function readBody(record: Record<string, unknown>): ClusterMessage | undefined {
     case "nack":
       return isCount(seq) ? { kind, seq } : undefined;
     case "probe-for":
-      return isCount(seq) && isNode(target) ? { kind, seq, target } : undefined;
+      return isCount(seq) && isIdText(target) ? { kind, seq, target } : undefined;
     case "sync":
       return isNumbers(digest) ? { kind, digest } : undefined;
     case "summary":
@@ -119,8 +119,8 @@ function readBody(record: Record<string, unknown>): ClusterMessage | undefined {
 }
 
 function readRow(value: unknown): SummaryRow | undefined {
-  if (typeof value !== "object" || value === null) return undefined;
-  const { member, floor, hash, load } = value as Record<string, unknown>; // checked next
+  if (!isObject(value)) return undefined;
+  const { member, floor, hash, load } = value;
   const update = readMember(member);
   if (update === undefined || !isCount(floor) || !Number.isInteger(hash)) return undefined;
   const loadOfMember = readLoad(load);
@@ -129,29 +129,16 @@ function readRow(value: unknown): SummaryRow | undefined {
 }
 
 function readList(value: unknown): NameList | undefined {
-  if (typeof value !== "object" || value === null) return undefined;
-  const { owner, floor, versions } = value as Record<string, unknown>; // checked next
-  if (!isNode(owner) || !isCount(floor) || !isNumbers(versions)) return undefined;
+  if (!isObject(value)) return undefined;
+  const { owner, floor, versions } = value;
+  if (!isIdText(owner) || !isCount(floor) || !isNumbers(versions)) return undefined;
   return { owner, floor, versions };
 }
 
 function readAll<T>(values: readonly unknown[], read: (value: unknown) => T | undefined): T[] {
-  const valid: T[] = [];
-  for (const value of values) {
-    const one = read(value);
-    if (one !== undefined) valid.push(one);
-  }
-  return valid;
-}
-
-function isCount(value: unknown): value is number {
-  return Number.isSafeInteger(value) && (value as number) >= 0; // an integer is a number
+  return values.map(read).filter((one) => one !== undefined);
 }
 
 function isNumbers(value: unknown): value is number[] {
   return Array.isArray(value) && value.every((one) => Number.isSafeInteger(one));
-}
-
-function isNode(value: unknown): value is NodeId {
-  return typeof value === "string" && isId(value);
 }

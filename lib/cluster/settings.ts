@@ -5,7 +5,7 @@
  */
 
 import { overridden } from "../limits.ts";
-import { checkOption, oneOf } from "../options.ts";
+import { checkOption, isObject, oneOf } from "../options.ts";
 
 /**
  * How quickly nodes notice changes in the cluster, and how much they send for it.
@@ -170,7 +170,7 @@ export const DEFAULT_CLUSTER_SETTINGS: ClusterSettings = CLUSTER_PRESETS.lan;
  * setting.
  */
 export function resolveClusterSettings(options: GossipOptions = {}): ClusterSettings {
-  if (typeof options !== "string" && !isRecord(options)) {
+  if (typeof options !== "string" && (!isObject(options) || Array.isArray(options))) {
     throw new TypeError(
       `Cannot set option "gossip" to "${String(options)}": expected "local", "lan", "wan" or an ` +
         "object of settings",
@@ -203,8 +203,4 @@ function checkProbe(
     `Cannot set gossip setting "probeTimeoutMs" to "${probeTimeoutMs}": it must be below ` +
       `"probeIntervalMs", which is ${probeIntervalMs}${ofPreset}`,
   );
-}
-
-function isRecord(value: unknown): boolean {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
 }

@@ -5,18 +5,18 @@
  */
 
 import { PulsingTimeoutError } from "../errors.ts";
-import type { Clock } from "../world/clock.ts";
+import { abortAfter, type Clock, type TimeLimit } from "../world/clock.ts";
 
 /** Returns a signal that aborts with the given one, or at the timeout unless it is disposed. */
 export function timeLimit(
   clock: Clock,
   operation: string,
   { timeoutMs, signal }: { readonly timeoutMs: number; readonly signal: AbortSignal },
-): Disposable & { readonly signal: AbortSignal } {
-  const late = new AbortController();
-  const timer = clock.setTimer(
-    () => late.abort(new PulsingTimeoutError(operation, timeoutMs)),
+): TimeLimit {
+  return abortAfter(
+    clock,
     timeoutMs,
+    [signal],
+    () => new PulsingTimeoutError(operation, timeoutMs),
   );
-  return { signal: AbortSignal.any([signal, late.signal]), [Symbol.dispose]: () => timer.cancel() };
 }

@@ -133,3 +133,25 @@ export function sleep(clock: Clock, delayMs: number, signal?: AbortSignal): Prom
     signal?.addEventListener("abort", onAbort, { once: true });
   });
 }
+
+/** A signal that has a timer. Disposing of it cancels the timer. */
+export interface TimeLimit extends Disposable {
+  readonly signal: AbortSignal;
+}
+
+/**
+ * Returns a signal that aborts after a time, or with the first of some others.
+ *
+ * @param reason Makes the reason for the timeout; absent: an `AbortError`.
+ */
+export function abortAfter(
+  clock: Clock,
+  timeoutMs: number,
+  others: readonly (AbortSignal | undefined)[],
+  reason?: () => Error,
+): TimeLimit {
+  const late = new AbortController();
+  const timer = clock.setTimer(() => late.abort(reason?.()), timeoutMs);
+  const signal = AbortSignal.any([late.signal, ...others.filter((other) => other !== undefined)]);
+  return { signal, [Symbol.dispose]: () => timer.cancel() };
+}

@@ -26,7 +26,7 @@ test("resolveLimits accepts only positive integers, for every limit", () => {
   for (const name of names) {
     for (const value of [0, -1, 1.5, NaN, Infinity, 2 ** 53]) {
       assert.throws(() => resolveLimits({ [name]: value }), (error) => {
-        return error instanceof RangeError && error.message.includes(`"${name}" to "${value}"`);
+        return error instanceof RangeError && error.message.includes(`"${name}" of the limits to `);
       });
     }
   }

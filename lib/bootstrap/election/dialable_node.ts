@@ -4,7 +4,14 @@
  * @module
  */
 
-import { formatHostPort, isId, isWildcardHost, type NodeId, parseHostPort } from "../../address.ts";
+import {
+  formatHostPort,
+  hostPortOf,
+  isIdText,
+  isWildcardHost,
+  type NodeId,
+  parseHostPort,
+} from "../../address.ts";
 import type { Newcomer } from "../../system/meeting_point.ts";
 
 /** A node, and where to dial it. */
@@ -17,7 +24,7 @@ export interface NodeAddress {
 /** Reads an address that another node has written; `undefined` if it cannot be dialled. */
 export function readNodeAddress(value: unknown): NodeAddress | undefined {
   const { nodeId, addr } = Object(value);
-  if (typeof nodeId !== "string" || !isId(nodeId)) return undefined;
+  if (!isIdText(nodeId)) return undefined;
   return typeof addr === "string" && isHostPort(addr) ? { nodeId, addr } : undefined;
 }
 
@@ -42,9 +49,5 @@ export function reachableAt(host: string, newcomer: Newcomer): Newcomer {
 
 /** Whether a text is a `host:port` that can be dialled. */
 export function isHostPort(text: string): boolean {
-  try {
-    return parseHostPort(text).port > 0;
-  } catch {
-    return false;
-  }
+  return (hostPortOf(text)?.port ?? 0) > 0;
 }

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { type Clock, sleep } from "../../world/clock.ts";
+import { abortAfter, type Clock, sleep } from "../../world/clock.ts";
 import { isPulsingError, PulsingRuntimeError } from "../../errors.ts";
 import { type Random, randomInteger } from "../../world/random.ts";
 
@@ -43,24 +43,18 @@ export async function joinWithin<T>(
   attempt: JoinTry<T>,
 ): Promise<T> {
   let lastError: Error | undefined;
-  const limit = new AbortController();
-  const timer = clock.setTimer(() => limit.abort(tooLate(timeoutMs, lastError)), timeoutMs);
-  const given = signals.filter((signal) => signal !== undefined);
-  const signal = AbortSignal.any([limit.signal, ...given]);
-  try {
-    for (;;) {
-      try {
-        const joined = await attempt(signal, (error) => lastError = error);
-        if (joined !== undefined) return joined;
-      } catch (error) {
-        signal.throwIfAborted();
-        if (!isPulsingError(error) || !error.retryable) throw error;
-        lastError = error;
-      }
-      await sleep(clock, shortestMs + randomInteger(random, longestMs - shortestMs), signal);
+  using limit = abortAfter(clock, timeoutMs, signals, () => tooLate(timeoutMs, lastError));
+  const { signal } = limit;
+  for (;;) {
+    try {
+      const joined = await attempt(signal, (error) => lastError = error);
+      if (joined !== undefined) return joined;
+    } catch (error) {
+      signal.throwIfAborted();
+      if (!isPulsingError(error) || !error.retryable) throw error;
+      lastError = error;
     }
-  } finally {
-    timer.cancel();
+    await sleep(clock, shortestMs + randomInteger(random, longestMs - shortestMs), signal);
   }
 }
 

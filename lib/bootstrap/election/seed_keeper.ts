@@ -5,7 +5,7 @@
  */
 
 import { backoffMs } from "../../world/backoff.ts";
-import { endsWithin, sleep } from "../../world/clock.ts";
+import { abortAfter, endsWithin, sleep } from "../../world/clock.ts";
 import { asError, PulsingTimeoutError } from "../../errors.ts";
 import type { Newcomer } from "../../system/meeting_point.ts";
 import { checkIntervalMs, handover, isCheckDue, memberStep, nextRecord } from "./election.ts";
@@ -76,19 +76,15 @@ export class SeedKeeper implements AsyncDisposable {
   async #check(): Promise<boolean> {
     const { clock, signal } = this.#newcomer;
     this.#checkedAt = clock.now();
-    const limit = new AbortController();
-    const late = () =>
-      limit.abort(new PulsingTimeoutError("look at the log of seeds", CHECK_TIMEOUT_MS));
-    const timer = clock.setTimer(late, CHECK_TIMEOUT_MS);
+    const late = () => new PulsingTimeoutError("look at the log of seeds", CHECK_TIMEOUT_MS);
+    using limit = abortAfter(clock, CHECK_TIMEOUT_MS, [signal], late);
     try {
-      await this.#doStep(AbortSignal.any([signal, limit.signal]));
+      await this.#doStep(limit.signal);
       return true;
     } catch (error) {
       signal.throwIfAborted();
       this.#report(error);
       return false;
-    } finally {
-      timer.cancel();
     }
   }
 

@@ -13,6 +13,8 @@ import {
   type IncomingHttpHeaders,
 } from "node:http2";
 import { PulsingRuntimeError } from "../../errors.ts";
+import { untilAborted } from "../../system/services/waiting.ts";
+import { joined } from "../../world/byte_allocation.ts";
 
 /** Requests with a longer answer fail. The answers that are needed here are short. */
 const MAX_ANSWER_BYTES = 4_194_304;
@@ -68,17 +70,13 @@ export class Http2Connection implements Disposable {
   ): Promise<Http2Answer> {
     signal.throwIfAborted();
     const { promise, resolve, reject } = Promise.withResolvers<Http2Answer>();
-    const onAbort = () => reject(signal.reason);
+
     this.#failed = reject;
-    signal.addEventListener("abort", onAbort, { once: true });
-    try {
-      const stream = this.#session.request({ ":method": "POST", ":path": path, ...headers });
-      readAnswer(stream).then(resolve, reject);
-      stream.end(body);
-      return await promise;
-    } finally {
-      signal.removeEventListener("abort", onAbort);
-    }
+
+    const stream = this.#session.request({ ":method": "POST", ":path": path, ...headers });
+    readAnswer(stream).then(resolve, reject);
+    stream.end(body);
+    return await untilAborted(promise, signal);
   }
 
   /** Closes the connection at once. */
@@ -109,11 +107,4 @@ function tooLong(): PulsingRuntimeError {
     `Cannot read answer: it is longer than ${MAX_ANSWER_BYTES} bytes`,
     { kind: "protocol-violation" },
   );
-}
-
-function joined(one: Uint8Array, other: Uint8Array): Uint8Array<ArrayBuffer> {
-  const whole = new Uint8Array(one.length + other.length);
-  whole.set(one);
-  whole.set(other, one.length);
-  return whole;
 }

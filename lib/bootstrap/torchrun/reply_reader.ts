@@ -6,6 +6,7 @@
 
 import { PulsingRuntimeError } from "../../errors.ts";
 import type { Connection, ConnectionHandler } from "../../contracts/transport.ts";
+import { joined } from "../../world/byte_allocation.ts";
 
 /** A call of {@link ReplyReader.read} that waits for bytes. */
 interface Reading {
@@ -55,10 +56,7 @@ export class ReplyReader implements ConnectionHandler {
   }
 
   onBytes(bytes: Uint8Array): void {
-    const held = new Uint8Array(this.#held.length + bytes.length);
-    held.set(this.#held);
-    held.set(bytes, this.#held.length);
-    this.#held = held;
+    this.#held = joined(this.#held, bytes);
     this.#settle();
     if (this.#held.length > this.#maxHeldBytes) this.end(tooMuch(this.#connection.remoteAddress));
   }

@@ -11,6 +11,8 @@
  * @module
  */
 
+import { joined } from "../../world/byte_allocation.ts";
+
 /** The codes of the requests, as in torch 2.4 and newer. */
 const CODES = {
   validate: 0,
@@ -32,15 +34,7 @@ export const VALIDATION: Uint8Array = requestOf("validate", word(MAGIC));
 
 /** Encodes a request: its code, followed by its fields. */
 export function requestOf(operation: StoreOperation, ...fields: readonly Uint8Array[]): Uint8Array {
-  const length = fields.reduce((sum, field) => sum + field.length, 1);
-  const bytes = new Uint8Array(length);
-  bytes[0] = CODES[operation];
-  let offset = 1;
-  for (const field of fields) {
-    bytes.set(field, offset);
-    offset += field.length;
-  }
-  return bytes;
+  return joined([CODES[operation]], ...fields);
 }
 
 /** Encodes a key, with the `/` that all keys begin with. */
@@ -51,10 +45,7 @@ export function keyField(key: string): Uint8Array {
 /** Encodes a text, with its length in front. */
 export function textField(text: string): Uint8Array {
   const content = new TextEncoder().encode(text);
-  const bytes = new Uint8Array(8 + content.length);
-  new DataView(bytes.buffer).setBigUint64(0, BigInt(content.length), true);
-  bytes.set(content, 8);
-  return bytes;
+  return joined(countField(content.length), content);
 }
 
 /** Encodes the number of keys that follow. */

@@ -7,7 +7,8 @@
  * @module
  */
 
-import { isId, type NodeId } from "../../address.ts";
+import { isIdText, type NodeId } from "../../address.ts";
+import { isCount, isObject } from "../../options.ts";
 
 /** The load that a node has announced. */
 export interface Load {
@@ -65,10 +66,8 @@ export class Loads {
 
 /** Reads a load from another node; `undefined` if it is malformed. */
 export function readLoad(value: unknown): Load | undefined {
-  if (typeof value !== "object" || value === null) return undefined;
-  const { nodeId, seq, actors } = value as Partial<Load>; // checked next
-  if (typeof nodeId !== "string" || !isId(nodeId)) return undefined;
-  if (!Number.isSafeInteger(seq) || !Number.isSafeInteger(actors)) return undefined;
-  if (seq === undefined || actors === undefined || seq < 1 || actors < 0) return undefined;
+  if (!isObject(value)) return undefined;
+  const { nodeId, seq, actors } = value;
+  if (!isIdText(nodeId) || !isCount(seq) || seq < 1 || !isCount(actors)) return undefined;
   return { nodeId, seq, actors };
 }

@@ -8,9 +8,10 @@
  */
 
 import { isMetadata } from "../../actor/metadata.ts";
-import { type ActorId, type ActorPath, isId, isPath, type NodeId } from "../../address.ts";
+import { type ActorId, type ActorPath, isIdText, isPath, type NodeId } from "../../address.ts";
 import { ChangedNames } from "./changed_names.ts";
 import { type NameList, OwnedNames, type RegistryEntry } from "./owned_names.ts";
+import { isCount, isObject } from "../../options.ts";
 
 /** A named actor of this node that is added to the registry. */
 export interface Registration {
@@ -216,20 +217,16 @@ export class Registry {
 
 /** Reads an entry from another node; `undefined` if it is malformed. */
 export function readEntry(value: unknown): RegistryEntry | undefined {
-  if (typeof value !== "object" || value === null) return undefined;
-  const { path, actorId, nodeId, version, state, className, metadata } = value as Partial<
-    RegistryEntry
-  >; // checked next
+  if (!isObject(value)) return undefined;
+  const { path, actorId, nodeId, version, state, className, metadata } = value;
   if (typeof path !== "string" || !isPath(path)) return undefined;
-  if (typeof actorId !== "string" || !isId(actorId)) return undefined;
-  if (typeof nodeId !== "string" || !isId(nodeId)) return undefined;
-  if (!Number.isSafeInteger(version) || (version ?? 0) < 1) return undefined;
+  if (!isIdText(actorId) || !isIdText(nodeId) || !isCount(version) || version < 1) return undefined;
   if (state !== "live" && state !== "stopped") return undefined;
   return {
     path,
     actorId,
     nodeId,
-    version: version ?? 1,
+    version,
     state,
     ...(isText(className) && { className }),
     ...(isMetadata(metadata) && { metadata }),

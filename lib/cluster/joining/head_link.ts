@@ -6,7 +6,7 @@
 
 import type { NodeBasics } from "../../actor/cell/cell_node.ts";
 import { isWildcardAddress, type NodeId } from "../../address.ts";
-import { sleep } from "../../world/clock.ts";
+import { abortAfter, sleep } from "../../world/clock.ts";
 import { asError, PulsingRuntimeError } from "../../errors.ts";
 import { type Random, randomFraction } from "../../world/random.ts";
 import type { Link } from "../../link/link.ts";
@@ -88,14 +88,13 @@ export class HeadLink {
 
   async #linkWithin(timeoutMs: number): Promise<Link> {
     const { clock } = this.#options.node;
-    const limit = new AbortController();
-    const timer = clock.setTimer(() => limit.abort(notAnswering("link to")), timeoutMs);
-    const signal = AbortSignal.any([limit.signal, this.#options.signal]);
-    try {
-      return await this.#link({ deadline: clock.now() + timeoutMs, signal });
-    } finally {
-      timer.cancel();
-    }
+    using limit = abortAfter(
+      clock,
+      timeoutMs,
+      [this.#options.signal],
+      () => notAnswering("link to"),
+    );
+    return await this.#link({ deadline: clock.now() + timeoutMs, signal: limit.signal });
   }
 
   async #link(attempt: Attempt): Promise<Link> {

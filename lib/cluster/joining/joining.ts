@@ -14,6 +14,7 @@ import { Backoff } from "../../world/backoff.ts";
 import type { InitialSync } from "./initial_sync.ts";
 import { SeedDials } from "./seed_dials.ts";
 import { SeedProbing } from "./seed_probing.ts";
+import { abortAfter } from "../../world/clock.ts";
 
 /** Maximum time between two tries, in milliseconds: a seed that starts late is found soon. */
 const MAX_WAIT_MS = 1_000;
@@ -96,14 +97,8 @@ export class Joining {
 
   async #linkWithin(seeds: readonly string[], timeoutMs: number): Promise<void> {
     const { clock } = this.#options.node;
-    const limit = new AbortController();
-    const timer = clock.setTimer(() => limit.abort(noAnswer()), timeoutMs);
-    const signal = AbortSignal.any([limit.signal, this.#options.signal]);
-    try {
-      await this.#link({ seeds, deadline: clock.now() + timeoutMs, signal });
-    } finally {
-      timer.cancel();
-    }
+    using limit = abortAfter(clock, timeoutMs, [this.#options.signal], noAnswer);
+    await this.#link({ seeds, deadline: clock.now() + timeoutMs, signal: limit.signal });
   }
 
   async #link({ seeds, deadline, signal }: Attempt): Promise<void> {

@@ -4,9 +4,10 @@
  * @module
  */
 
-import { isId, type NodeId } from "../../address.ts";
+import { isIdText, type NodeId } from "../../address.ts";
 import { isAddress } from "../../link/calls/ref_checks.ts";
 import { type NodeRecord, readNodeRecord } from "../../link/handshake/node_record.ts";
+import { isObject } from "../../options.ts";
 
 /**
  * The status of a member, as one node sees it.
@@ -94,16 +95,15 @@ export function memberOf(node: NodeRecord, status: MemberStatus): MemberRecord {
 
 /** Reads a statement from another node; `undefined` if it is malformed. Skips unknown fields. */
 export function readMember(value: unknown): MemberUpdate | undefined {
-  if (typeof value !== "object" || value === null) return undefined;
-  const fields = value as Record<string, unknown>; // each field is checked where it is read
-  const { status, by } = fields;
-  const node = readNodeRecord(fields);
+  if (!isObject(value)) return undefined;
+  const { status, by } = value;
+  const node = readNodeRecord(value);
   if (node === undefined || !isStatus(status)) return undefined;
   if (node.addr !== "" && !isAddress(node.addr)) return undefined; // this node may dial it
   const maxIncarnation = status === "alive" ? MAX_INCARNATION : MAX_INCARNATION - 1;
   if (node.incarnation > maxIncarnation) return undefined;
   const member = memberOf(node, status);
-  return status === "suspect" && typeof by === "string" && isId(by) ? { ...member, by } : member;
+  return status === "suspect" && isIdText(by) ? { ...member, by } : member;
 }
 
 function isStatus(value: unknown): value is MemberStatus {

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { isId, isPath, parseHostPort } from "../../address.ts";
+import { hostPortOf, isId, isPath } from "../../address.ts";
 import { faultOfNodeUrl, isNodeUrl } from "../../node_url.ts";
 import type { RefRecord } from "../../wire/codec.ts";
 
@@ -24,10 +24,5 @@ export function faultOf({ actorId, nodeId, address, path }: RefRecord): string |
 export function isAddress(text: string): boolean {
   if (text.length > MAX_ADDRESS_LENGTH) return false;
   if (isNodeUrl(text)) return faultOfNodeUrl(text) === undefined;
-  try {
-    parseHostPort(text);
-    return true;
-  } catch {
-    return false;
-  }
+  return hostPortOf(text) !== undefined;
 }

@@ -15,7 +15,7 @@ import { PulsingRuntimeError } from "../../errors.ts";
 import type { Limits } from "../../limits.ts";
 import { isNodeUrl } from "../../node_url.ts";
 import type { Connection, Transport } from "../../contracts/transport.ts";
-import { type Clock, sleep, type Timer } from "../../world/clock.ts";
+import { abortAfter, type Clock, sleep, type TimeLimit } from "../../world/clock.ts";
 import { type Introduction, isRejected } from "../handshake/handshake_messages.ts";
 import type { NodeCertificates } from "../handshake/node_certificates.ts";
 import type { Link } from "../link.ts";
@@ -139,12 +139,8 @@ export class Dialler {
     const { transport } = this.#options.host;
     // A proxy needs the name in a URL, for its certificate and to choose the site.
     if (transport.lookup === undefined || isNodeUrl(address)) return [address];
-    const limit = this.#limit(address, signal);
-    try {
-      return await transport.lookup(address, { signal: limit.signal });
-    } finally {
-      limit.timer.cancel();
-    }
+    using limit = this.#limit(address, signal);
+    return await transport.lookup(address, { signal: limit.signal });
   }
 
   /** Dials; after a rejection as duplicate, waits for the link of the other node's dial. */
@@ -182,33 +178,27 @@ export class Dialler {
   async #dialOnce(attempt: Attempt, fields: DialFields): Promise<Link> {
     const { host, open } = this.#options;
     const { dial: { address }, signal, linked } = attempt;
-    const limit = this.#limit(address, untilLinked(attempt));
+    using limit = this.#limit(address, untilLinked(attempt));
     try {
       const { certificates } = host;
       const encryption = certificates && { credentials: await certificates.current() };
       const options = { signal: limit.signal, ...encryption };
       const connection = await host.transport.dial(address, options);
-      limit.timer.cancel();
+      limit[Symbol.dispose]();
       // With an aborted signal, the connection is closed before anything is sent.
       const ended = linked.signal.aborted ? linked.signal : signal;
       if (fields.isOnlyLink) this.#replacing.add(attempt);
       return await open(connection, { ...host.introduce(), ...fields }, ended);
     } finally {
       this.#replacing.delete(attempt);
-      limit.timer.cancel();
     }
   }
 
   /** Limits the time of the transport; the caller cancels the timer. */
-  #limit(address: string, signal: AbortSignal): { signal: AbortSignal; timer: Timer } {
+  #limit(address: string, signal: AbortSignal): TimeLimit {
     const { clock, limits } = this.#options.host;
-    const timeout = new AbortController();
-    const timer = clock.setTimer(
-      () =>
-        timeout.abort(unreachable(address, "it did not accept in time, or is not a Pulsing node")),
-      limits.dialTimeoutMs,
-    );
-    return { signal: AbortSignal.any([timeout.signal, signal]), timer };
+    const why = "it did not accept in time, or is not a Pulsing node";
+    return abortAfter(clock, limits.dialTimeoutMs, [signal], () => unreachable(address, why));
   }
 }
 

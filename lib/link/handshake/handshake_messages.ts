@@ -20,13 +20,14 @@
  * @module
  */
 
-import { isId, type NodeId } from "../../address.ts";
+import { isIdText, type NodeId } from "../../address.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import { toWireAddress } from "../../node_url.ts";
 import { decodeValue, encodeValue } from "../../wire/codec.ts";
 import type { Credit } from "../streams/credit.ts";
 import { NONCE_BYTES } from "./passphrase_proofs.ts";
 import { type NodeRecord, readNodeRecord } from "./node_record.ts";
+import { isCount, isObject } from "../../options.ts";
 
 /** The oldest and the newest protocol version that this code speaks. */
 export const PROTOCOL: { readonly oldest: number; readonly newest: number } = Object.freeze({
@@ -130,7 +131,7 @@ export function decodeIntroduction(bytes: Uint8Array): Introduction {
   if (
     node !== undefined && isRange(protocol) && typeof cluster === "string" &&
     Array.isArray(features) && features.every(isShortText) && isWindow(window) &&
-    isOptional(expects, isNodeId) && isOptional(seenAs, isShortText) && isOptional(nonce, isNonce)
+    isOptional(expects, isIdText) && isOptional(seenAs, isShortText) && isOptional(nonce, isNonce)
   ) {
     return {
       ...node,
@@ -169,7 +170,7 @@ export function decodeRejection(bytes: Uint8Array): Rejection {
     return { reason, message, incarnation };
   }
   if (reason !== "duplicate" || nodeId === undefined) return { reason, message };
-  if (typeof nodeId !== "string" || !isId(nodeId)) throw malformed();
+  if (!isIdText(nodeId)) throw malformed();
   return { reason, message, nodeId };
 }
 
@@ -214,8 +215,8 @@ export function isRejected(
 
 function decodeRecord(bytes: Uint8Array): Record<string, unknown> {
   const value = valueOf(bytes);
-  if (typeof value !== "object" || value === null) throw malformed();
-  return value as Record<string, unknown>; // every field is checked where it is read
+  if (!isObject(value)) throw malformed();
+  return value;
 }
 
 function valueOf(bytes: Uint8Array): unknown {
@@ -227,19 +228,15 @@ function valueOf(bytes: Uint8Array): unknown {
 }
 
 function isRange(value: unknown): value is Introduction["protocol"] {
-  if (typeof value !== "object" || value === null) return false;
-  const { oldest, newest } = value as Partial<Introduction["protocol"]>; // checked next
+  if (!isObject(value)) return false;
+  const { oldest, newest } = value;
   return isCount(oldest) && isCount(newest) && oldest <= newest;
 }
 
 function isWindow(value: unknown): value is Credit {
-  if (typeof value !== "object" || value === null) return false;
-  const { items, bytes } = value as Partial<Credit>; // checked next
+  if (!isObject(value)) return false;
+  const { items, bytes } = value;
   return isCount(items) && isCount(bytes) && items > 0 && bytes > 0;
-}
-
-function isCount(value: unknown): value is number {
-  return Number.isSafeInteger(value) && (value as number) >= 0; // an integer is a number
 }
 
 /**
@@ -252,10 +249,6 @@ function isOptional<T>(
   isIt: (value: unknown) => value is T,
 ): value is T | undefined {
   return value === undefined || isIt(value);
-}
-
-function isNodeId(value: unknown): value is NodeId {
-  return typeof value === "string" && isId(value);
 }
 
 /** Reads a role; an unknown one of a later version counts as none. */

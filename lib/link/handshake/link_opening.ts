@@ -27,6 +27,7 @@ import type { Side } from "./passphrase_proofs.ts";
 import { dialableAddress, hostOf, isOtherFamily } from "./peer_address.ts";
 import { ReadTurns } from "../read_turns.ts";
 import { judgeTrust } from "./trust.ts";
+import { joined } from "../../world/byte_allocation.ts";
 
 const SHUTTING_DOWN: Rejection = {
   reason: "shutdown",
@@ -329,7 +330,7 @@ class LinkOpening implements ConnectionHandler, FrameSink {
   }
 
   #write(...parts: readonly Uint8Array[]): void {
-    if (parts.length > 0) this.#options.connection.write(joined(parts));
+    if (parts.length > 0) this.#options.connection.write(joined(...parts));
   }
 
   #rejected(rejection: Rejection): HandshakeRejected {
@@ -364,14 +365,4 @@ class LinkOpening implements ConnectionHandler, FrameSink {
       ...(cause === undefined ? {} : { cause }),
     });
   }
-}
-
-function joined(parts: readonly Uint8Array[]): Uint8Array {
-  const whole = new Uint8Array(parts.reduce((sum, { length }) => sum + length, 0));
-  let offset = 0;
-  for (const part of parts) {
-    whole.set(part, offset);
-    offset += part.length;
-  }
-  return whole;
 }

@@ -23,8 +23,9 @@
  * @module
  */
 
-import { isId, type NodeId } from "../../address.ts";
+import { isIdText, type NodeId } from "../../address.ts";
 import { fromWireAddress } from "../../node_url.ts";
+import { isCount } from "../../options.ts";
 
 /** What a node tells the others about itself. */
 export interface NodeRecord {
@@ -68,10 +69,9 @@ export function firstRecord(nodeId: NodeId, address: string | undefined): NodeRe
 /** Reads the record among the fields of a message; `undefined` when it is malformed. */
 export function readNodeRecord(fields: Readonly<Record<string, unknown>>): NodeRecord | undefined {
   const { nodeId, addr, incarnation } = fields;
-  if (typeof nodeId !== "string" || !isId(nodeId)) return undefined;
+  if (!isIdText(nodeId) || !isCount(incarnation)) return undefined;
   if (typeof addr !== "string" || addr.length > MAX_ADDRESS) return undefined;
-  if (typeof incarnation !== "number" || !Number.isSafeInteger(incarnation)) return undefined;
-  if (incarnation < 0) return undefined;
+
   return { nodeId, addr: fromWireAddress(addr), incarnation, ...optionalFieldsIn(fields) };
 }
 

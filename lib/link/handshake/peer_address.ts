@@ -7,13 +7,7 @@
  * @module
  */
 
-import {
-  formatHostPort,
-  type HostPort,
-  isLoopbackHost,
-  isWildcardHost,
-  parseHostPort,
-} from "../../address.ts";
+import { formatHostPort, hostPortOf, isLoopbackHost, isWildcardHost } from "../../address.ts";
 import { isNodeUrl } from "../../node_url.ts";
 
 const HOST_AND_PORT = /^(?:\[([^[\]\s]+)\]|([^[\]\s]+)):\d{1,5}$/;
@@ -93,12 +87,4 @@ export function betterAddress(
     (isLoopbackHost(tells.host) && !isLoopbackHost(host));
   const isUsable = isDialable(host) && !isOtherFamily(bound, host);
   return isBetter && isUsable ? formatHostPort({ host, port: tells.port }) : undefined;
-}
-
-function hostPortOf(address: string | undefined): HostPort | undefined {
-  try {
-    return address === undefined ? undefined : parseHostPort(address);
-  } catch {
-    return undefined; // addresses of other transports may have another form
-  }
 }

@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { Clock } from "../../world/clock.ts";
+import { abortAfter, type Clock } from "../../world/clock.ts";
 import { isPulsingError } from "../../errors.ts";
 import { within } from "../../system/services/waiting.ts";
 import type { BucketName } from "../bucket_name.ts";
@@ -78,24 +78,18 @@ async function retryWhenFreed(
   target: PutTarget,
   signal: AbortSignal,
 ): Promise<PutReply> {
-  const late = new AbortController();
-  const either = AbortSignal.any([signal, late.signal]);
-  const timer = target.clock.setTimer(() => late.abort(), request.patienceMs);
-  try {
-    for (let [error, seen] = [refusal, commits];;) {
-      if (!isFull(error) || either.aborted) throw error;
-      if (target.served().log.newCommits.count === seen) {
-        await target.served().log.newCommits.wait(either);
-      }
-      seen = target.served().log.newCommits.count;
-      try {
-        return await append(request, target);
-      } catch (again) {
-        error = again;
-      }
+  using patience = abortAfter(target.clock, request.patienceMs, [signal]);
+  for (let [error, seen] = [refusal, commits];;) {
+    if (!isFull(error) || patience.signal.aborted) throw error;
+    if (target.served().log.newCommits.count === seen) {
+      await target.served().log.newCommits.wait(patience.signal);
     }
-  } finally {
-    timer.cancel();
+    seen = target.served().log.newCommits.count;
+    try {
+      return await append(request, target);
+    } catch (again) {
+      error = again;
+    }
   }
 }
 

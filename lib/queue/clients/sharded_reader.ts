@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { Timer } from "../../world/clock.ts";
+import { abortAfter, type Timer } from "../../world/clock.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import type { TakenRecord } from "../../contracts/jobs.ts";
 import type {
@@ -102,17 +102,12 @@ export class ShardedReader<T extends object> implements QueueReader<T> {
       // Calls that are running when the system shuts down may still look at what is there.
       const canWait = !isOnePoll && !draining.aborted;
       const end = canWait || this.#buckets.areShared ? draining : ended;
-      const late = new AbortController();
-      const timer = this.#host.clock.setTimer(() => late.abort(), timeoutMs || Infinity);
-      const given = signal === undefined ? [] : [signal];
-      const over = AbortSignal.any([late.signal, this.#end.closed, end, ...given]);
-      try {
-        await this.#poll(canWait ? this.#watches.unwatched(this.#cursors) : this.#cursors, over);
-        if (canWait && this.#hasRecords) this.#watches.skipWait(this.#cursors);
-        while (canWait && !this.#hasRecords && !over.aborted) await this.#wait(over);
-      } finally {
-        timer.cancel();
-      }
+      const ends = [this.#end.closed, end, signal];
+      using patience = abortAfter(this.#host.clock, timeoutMs || Infinity, ends);
+      const over = patience.signal;
+      await this.#poll(canWait ? this.#watches.unwatched(this.#cursors) : this.#cursors, over);
+      if (canWait && this.#hasRecords) this.#watches.skipWait(this.#cursors);
+      while (canWait && !this.#hasRecords && !over.aborted) await this.#wait(over);
       // Check before records are taken: those are never given out again.
       signal?.throwIfAborted();
       if (this.#end.closed.aborted) return [];

@@ -9,7 +9,7 @@ import { checkOptions } from "../../options.ts";
 import type { QueueGetOptions } from "../../contracts/queues.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
 import { within } from "../../system/services/waiting.ts";
-import { endsWithin } from "../../world/clock.ts";
+import { abortAfter, endsWithin } from "../../world/clock.ts";
 import { DEFAULT_TIMEOUT_MS } from "../clients/default_timeout.ts";
 import type { QueueHandle } from "../clients/queue_handle.ts";
 import type { JobTaker } from "../clients/job_taker_contract.ts";
@@ -52,26 +52,13 @@ export class ReaderJobs<T> implements JobTaker<T> {
     const source = this.#source;
     const isOneLook = !wait || timeoutMs === 0;
     if (isOneLook) await this.#handle.countBuckets(); // the first writer may have come since
-    const late = new AbortController();
-    const timer = clock.setTimer(
-      () => late.abort(),
-      timeoutMs || (isOneLook ? DEFAULT_TIMEOUT_MS : Infinity),
-    );
-    const over = AbortSignal.any([
-      late.signal,
-      this.#closed.signal,
-      draining,
-      ...signal ? [signal] : [],
-    ]);
+    const waitMs = timeoutMs || (isOneLook ? DEFAULT_TIMEOUT_MS : Infinity);
+    using patience = abortAfter(clock, waitMs, [this.#closed.signal, draining, signal]);
     const givesUp = () => !source.isAwaited && (isOneLook || source.failure !== undefined);
     if (isOneLook) source.doubt();
-    try {
-      for (let jobs; (jobs = await source.take(limit, over, givesUp)).length > 0;) {
-        const records = jobs.flatMap((job) => this.#recordOf(job) ?? []);
-        if (records.length > 0) return records;
-      }
-    } finally {
-      timer.cancel();
+    for (let jobs; (jobs = await source.take(limit, patience.signal, givesUp)).length > 0;) {
+      const records = jobs.flatMap((job) => this.#recordOf(job) ?? []);
+      if (records.length > 0) return records;
     }
     signal?.throwIfAborted();
     draining.throwIfAborted();

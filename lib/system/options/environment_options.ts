@@ -4,7 +4,7 @@
  * @module
  */
 
-import { parseHostPort, withListenHost } from "../../address.ts";
+import { hostPortOf, withListenHost } from "../../address.ts";
 import { faultOfNodeUrl, looksLikeUrl } from "../../node_url.ts";
 import { type Environment, settingOf, systemEnvironment } from "../../world/environment.ts";
 import type { InitOptions } from "./init_options.ts";
@@ -103,11 +103,7 @@ function checkAddress(
   lowestPort: number,
   completed: string = address,
 ): void {
-  try {
-    if (parseHostPort(completed).port >= lowestPort) return;
-  } catch {
-    // the error below names the variable
-  }
+  if ((hostPortOf(completed)?.port ?? -1) >= lowestPort) return;
   throw new TypeError(
     `Cannot use ${name} with "${address}": expected "host:port", for example "10.0.0.1:7000"`,
   );

@@ -7,6 +7,7 @@
  */
 
 import { FrameKind, LENGTH_BYTES, MAGIC } from "../../wire/frame.ts";
+import { joined } from "../../world/byte_allocation.ts";
 
 /** Decides how many times the next control frame arrives: 0, 1 or 2. */
 export type DrawCopies = () => number;
@@ -124,11 +125,4 @@ function controlEnd(bytes: Uint8Array, at: number): number {
 
 function addPiece(pieces: Uint8Array[], bytes: Uint8Array, from: number, end: number): void {
   if (end > from) pieces.push(bytes.subarray(from, end));
-}
-
-function joined(first: Uint8Array, second: Uint8Array): Uint8Array {
-  const all = new Uint8Array(first.length + second.length);
-  all.set(first);
-  all.set(second, first.length);
-  return all;
 }

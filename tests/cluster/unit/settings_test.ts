@@ -86,7 +86,7 @@ test("resolveClusterSettings names the setting of the user in errors, and the va
 
 test("resolveClusterSettings lists all settings in the error for an unknown one", () => {
   const unknown: object = { probeInterval: 1 };
-  assert.throws(() => resolveClusterSettings(unknown), /"probeInterval": .*probeIntervalMs, probe/);
+  assert.throws(() => resolveClusterSettings(unknown), /"probeInterval" .*probeIntervalMs, probe/);
 });
 
 test("resolveClusterSettings ignores undefined, and refuses what is no object", () => {
