@@ -12,7 +12,7 @@ import { FEATURES, type Introduction, PROTOCOL } from "../link/handshake/handsha
 import { firstRecord } from "../link/handshake/node_record.ts";
 import type { LinkHost } from "../link/link_host.ts";
 import type { Connection, ConnectionHandler } from "../contracts/transport.ts";
-import { FrameReader, type FrameSink } from "../wire/frame.ts";
+import { FrameReader } from "../wire/frame.ts";
 import type { PeerSide } from "../contracts/worker_thread.ts";
 
 /** How much longer than its chunk a frame may be. */
@@ -41,14 +41,14 @@ export function linkThreads(
 }
 
 /** Splits what arrives into frames and passes them to the link. */
-class LinkReader implements ConnectionHandler, FrameSink {
+class LinkReader implements ConnectionHandler {
   readonly #link: Link;
   readonly #reader: FrameReader;
 
   constructor({ limits }: LinkHost, link: Link) {
     this.#link = link;
     const longest = 2 * Math.max(limits.chunkBytes, limits.chunkThresholdBytes) + FIELD_BYTES;
-    this.#reader = new FrameReader(this, longest);
+    this.#reader = new FrameReader(link, longest);
   }
 
   onBytes(bytes: Uint8Array): void {
@@ -57,14 +57,6 @@ class LinkReader implements ConnectionHandler, FrameSink {
     } catch (error) {
       this.#link.abort(asError(error));
     }
-  }
-
-  onFrame(kind: number, bytes: Uint8Array, start: number, end: number): void {
-    this.#link.onFrame(kind, bytes, start, end);
-  }
-
-  onChunkPart(bytes: Uint8Array, start: number, end: number, left: number): void {
-    this.#link.onChunkPart(bytes, start, end, left);
   }
 
   onHanded(buffers: readonly ArrayBuffer[]): void {

@@ -56,11 +56,12 @@ export interface WorkerPoolHost {
 
 /** Starts workers and chooses one for each actor. */
 export class WorkerPool {
+  /** Ends the threads, also those of workers that were given up. */
+  readonly threads: ThreadEnds;
   readonly #host: WorkerPoolHost;
   readonly #nodePrefix: string;
   /** The workers whose link is up. */
   readonly #workers = new Map<WorkerId, PoolWorker>();
-  readonly #threads: ThreadEnds;
   readonly #monitor: WorkerMonitor;
   #launcher: Promise<WorkerLauncher> | undefined = undefined;
   #started = 0;
@@ -70,25 +71,20 @@ export class WorkerPool {
     this.#host = host;
     this.#nodePrefix = host.nodePrefix;
     const { clock, limits, logger, labelOf } = host;
-    this.#threads = new ThreadEnds({ logger, labelOf });
+    this.threads = new ThreadEnds({ logger, labelOf });
     this.#monitor = new WorkerMonitor({
       clock,
       limits,
       logger,
       labelOf,
       workers: () => this.workers,
-      giveUp: (worker) => this.#threads.giveUp(worker),
+      giveUp: (worker) => this.threads.giveUp(worker),
     });
   }
 
   /** The running workers, in the order in which they were started. */
   get workers(): readonly PoolWorker[] {
     return [...this.#workers.values()];
-  }
-
-  /** How many workers were given up and still compute; they have no actors. */
-  get givenUp(): number {
-    return this.#threads.givenUp;
   }
 
   /**
@@ -165,46 +161,32 @@ export class WorkerPool {
       // A peer that does not answer is gone too.
       for (const peer of peers) void peer.ask("lost", [worker.id]).catch(() => {});
     }
-    this.#threads.linkDown(worker);
+    this.threads.linkDown(worker);
   }
 
   /** From now on no worker is started. */
   beginShutdown(): void {
     this.#isShuttingDown = true;
     this.#monitor.stop();
-    this.#threads.beginShutdown();
-  }
-
-  /** Probes all threads; {@link WorkerPool.terminate} can then end those that did not answer. */
-  probe(): void {
-    this.#threads.probe();
+    this.threads.beginShutdown();
   }
 
   /** Has each worker stop its actors and end; resolves when all threads have ended. */
   async close(): Promise<void> {
     await this.#launcher?.catch(() => {}); // the caller that needed it has got the error
-    await this.#threads.close();
-  }
-
-  /**
-   * Ends workers by force; everything pending in them fails.
-   *
-   * @param which The workers that have not answered {@link WorkerPool.probe}, or all.
-   */
-  terminate(which: "silent" | "all"): void {
-    this.#threads.terminate(which);
+    await this.threads.close();
   }
 
   #choose(launcher: WorkerLauncher, max: number): PoolWorker {
     const { maxStuckWorkers } = this.#host.limits;
-    const choice = chooseWorker(this.workers, max, maxStuckWorkers - this.givenUp);
+    const choice = chooseWorker(this.workers, max, maxStuckWorkers - this.threads.givenUp);
     switch (choice.kind) {
       case "use":
         return choice.worker;
       case "start": // what the worker sends later does not belong to the call that needs it now
         return outsideCalls(() => this.#start(launcher));
       case "refuse":
-        throw allStuck(this.#workers.size + this.givenUp);
+        throw allStuck(this.#workers.size + this.threads.givenUp);
     }
   }
 
@@ -244,7 +226,7 @@ export class WorkerPool {
       onSend: () => this.#monitor.start(),
     });
     this.#workers.set(id, worker);
-    this.#threads.add(worker, launcher);
+    this.threads.add(worker, launcher);
     worker.preparing = host.onUp(worker)?.then(() => worker.preparing = undefined);
     host.logger.info("worker started", { worker: id });
     return worker;
@@ -254,7 +236,7 @@ export class WorkerPool {
     const { settings } = this.#host;
     try {
       if (this.#started > MAX_WORKERS) throw new RangeError("Cannot number worker: too many were");
-      const onEnd = (end: ThreadEnd) => this.#threads.ended(id, end);
+      const onEnd = (end: ThreadEnd) => this.threads.ended(id, end);
       return launcher.launch(settings(id, current.memory), onEnd);
     } catch (error) {
       throw cannotStart(asError(error));

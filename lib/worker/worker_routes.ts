@@ -14,32 +14,22 @@
  */
 
 import type { Watcher } from "../actor/termination_notice.ts";
-import type { WithTimeout } from "../actor/cell/cell_node.ts";
-import type { Interceptors } from "../actor/calls/interceptors.ts";
 import type { ActorId, NodeId } from "../address.ts";
-import type { Clock } from "../world/clock.ts";
 import type { Limits } from "../limits.ts";
-import type { Random } from "../world/random.ts";
 import type { Link } from "../link/link.ts";
 import { Dials } from "../link/dialling/dials.ts";
 import { callerText } from "../link/calls/caller_address.ts";
-import type { RemoteActor, RemoteTargetNode } from "../link/calls/remote_target.ts";
+import type { CallingNode, RemoteActor, RemoteTargetNode } from "../link/calls/remote_target.ts";
 import { ThreadWatches } from "./thread_watches.ts";
 import { placedPrefix, type WorkerId, workerIdIn } from "./worker_id.ts";
-import type { CallObserver } from "../actor/call_observer.ts";
 
 /** What the routes need from the worker's system. */
 export interface WorkerRoutesHost {
   readonly nodeId: NodeId;
   /** The id of this worker. */
   readonly workerId: WorkerId;
-  readonly clock: Clock;
-  readonly random: Random;
+  readonly local: CallingNode;
   readonly limits: Limits;
-  /** Adds the default timeout of the system to a call; absent without one. */
-  readonly withTimeout: WithTimeout | undefined;
-  interceptors(): Interceptors | undefined;
-  observer?(): CallObserver | undefined;
   copy(message: unknown): unknown;
   /** The link to the node. */
   parent(): Link;
@@ -54,8 +44,7 @@ const MAX_LOCATED = 16_384;
 
 /** The links of a worker: one to the node, and one to each worker that it has called. */
 export class WorkerRoutes implements RemoteTargetNode {
-  readonly clock: Clock;
-  readonly random: Random;
+  readonly local: CallingNode;
   readonly #host: WorkerRoutesHost;
   /** What the ids of placed actors begin with; the node knows in which worker they are. */
   readonly #placedPrefix: string;
@@ -70,8 +59,7 @@ export class WorkerRoutes implements RemoteTargetNode {
 
   constructor(host: WorkerRoutesHost) {
     this.#host = host;
-    this.clock = host.clock;
-    this.random = host.random;
+    this.local = host.local;
     this.#placedPrefix = placedPrefix(host.workerId);
     this.#dials = new Dials(host.limits);
     this.#watches = new ThreadWatches({
@@ -79,18 +67,6 @@ export class WorkerRoutes implements RemoteTargetNode {
       watch: (actor) => host.parent().watch(this.nameOf(actor)),
       unwatch: (actor) => host.parent().unwatch(this.nameOf(actor)),
     });
-  }
-
-  get withTimeout(): WithTimeout | undefined {
-    return this.#host.withTimeout;
-  }
-
-  get interceptors(): Interceptors | undefined {
-    return this.#host.interceptors();
-  }
-
-  get observer(): CallObserver | undefined {
-    return this.#host.observer?.();
   }
 
   /** The links to other workers. */

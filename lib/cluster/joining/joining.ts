@@ -4,16 +4,12 @@
  * @module
  */
 
-import type { NodeBasics } from "../../actor/cell/cell_node.ts";
-import type { NodeId } from "../../address.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
-import type { Random } from "../../world/random.ts";
-import type { Links } from "../../link/links.ts";
 import { lastingRefusal, RefusingSeeds } from "../../link/dialling/refusal_log.ts";
 import { Backoff } from "../../world/backoff.ts";
 import type { InitialSync } from "./initial_sync.ts";
 import { SeedDials } from "./seed_dials.ts";
-import { SeedProbing } from "./seed_probing.ts";
+import { SeedProbing, type SeedProbingOptions } from "./seed_probing.ts";
 import { abortAfter } from "../../world/clock.ts";
 
 /** Maximum time between two tries, in milliseconds: a seed that starts late is found soon. */
@@ -23,22 +19,9 @@ const MAX_WAIT_MS = 1_000;
 const WARN_AFTER_MS = 5_000;
 
 /** What joining depends on. */
-export interface JoiningOptions {
-  readonly node: NodeBasics;
-  readonly links: Links;
-  readonly random: Random;
+export interface JoiningOptions extends Omit<SeedProbingOptions, "seeds" | "refusing" | "bound"> {
   /** Gets what linked members know. */
   readonly initialSync: InitialSync;
-  /** Aborts when the node leaves the cluster. */
-  readonly signal: AbortSignal;
-  /** Time between two dials of seeds after this node has joined, in milliseconds. */
-  readonly probeIntervalMs: number;
-  /** Whether a link or a reachable member has an address. */
-  isKnown(address: string): boolean;
-  /** The members with an address, whatever their status, this node included. */
-  nodesAt(address: string): readonly NodeId[];
-  /** Whether a member is alive or suspect. */
-  isReachable(nodeId: NodeId): boolean;
 }
 
 /** Which seeds to dial, and for how long. */

@@ -42,8 +42,8 @@ export interface RemoteActor {
   readonly className: string | undefined;
 }
 
-/** The parts of this node that references to other nodes need. */
-export interface RemoteTargetNode {
+/** What the calls of a node go through, wherever their actors are. */
+export interface CallingNode {
   readonly clock: Clock;
   readonly random: Random;
   /** Adds the default timeout of the system to a call; absent without one. */
@@ -52,6 +52,11 @@ export interface RemoteTargetNode {
   readonly interceptors: Interceptors | undefined;
   /** Measures and traces calls; absent while nothing asks for that. */
   readonly observer?: CallObserver | undefined;
+}
+
+/** How references reach the actors of other nodes or threads. */
+export interface RemoteTargetNode {
+  readonly local: CallingNode;
   /**
    * Returns the link to an actor, or opens it.
    *
@@ -91,7 +96,7 @@ export class RemoteTarget extends GatedTarget implements ActorTarget, Addressee 
     this.path = actor.path;
     this.address = actor.address;
     this.className = actor.className;
-    machineOf(node.clock)?.adoptTarget(this);
+    machineOf(node.local.clock)?.adoptTarget(this);
   }
 
   askNow(
@@ -100,7 +105,7 @@ export class RemoteTarget extends GatedTarget implements ActorTarget, Addressee 
     given?: CallOptions,
     onRefused?: OnRefused,
   ): Promise<unknown> {
-    const { interceptors, withTimeout } = this.#node;
+    const { interceptors, withTimeout } = this.#node.local;
     const options = withTimeout === undefined ? given : withTimeout(this, given);
     if (interceptors === undefined) return this.#ask(method, payload, options, onRefused);
     return this.#askIntercepted(interceptors, { method, payload, options }, onRefused);
@@ -112,7 +117,7 @@ export class RemoteTarget extends GatedTarget implements ActorTarget, Addressee 
     options?: CallOptions,
     onRefused?: OnRefused,
   ): Promise<void> {
-    const { interceptors } = this.#node;
+    const { interceptors } = this.#node.local;
     if (interceptors === undefined) return this.#tell(method, payload, options, onRefused);
     return tellThrough(
       this.#way(interceptors),
@@ -163,7 +168,7 @@ export class RemoteTarget extends GatedTarget implements ActorTarget, Addressee 
   }
 
   #way(interceptors: Interceptors): InterceptedTarget {
-    const { random, clock, observer } = this.#node;
+    const { random, clock, observer } = this.#node.local;
     return { interceptors, observer, clock, random, target: this };
   }
 
@@ -173,7 +178,7 @@ export class RemoteTarget extends GatedTarget implements ActorTarget, Addressee 
     options: CallOptions | undefined,
     onRefused: OnRefused | undefined,
   ): Promise<unknown> {
-    const { observer } = this.#node;
+    const { observer } = this.#node.local;
     if (observer === undefined) return this.#sendAsk(method, payload, options, onRefused);
     const call = { kind: "ask", target: this, method, options, onRefused } as const;
     return observer.send(call, this.#sendAsk.bind(this, method, payload));
@@ -199,7 +204,7 @@ export class RemoteTarget extends GatedTarget implements ActorTarget, Addressee 
     options: CallOptions | undefined,
     onRefused: OnRefused | undefined,
   ): Promise<unknown> {
-    const { clock } = this.#node;
+    const { clock } = this.#node.local;
     const caller = new AbortController();
     const { signal } = caller;
     const wait = {
@@ -234,7 +239,7 @@ export class RemoteTarget extends GatedTarget implements ActorTarget, Addressee 
     options: CallOptions | undefined,
     onRefused: OnRefused | undefined,
   ): Promise<void> {
-    const { observer } = this.#node;
+    const { observer } = this.#node.local;
     if (observer === undefined) return this.#sendTell(method, payload, options, onRefused);
     const call = { kind: "tell", target: this, method, options, onRefused } as const;
     return observer.send(call, this.#sendTell.bind(this, method, payload));
@@ -273,7 +278,7 @@ export class RemoteTarget extends GatedTarget implements ActorTarget, Addressee 
   ): Promise<R> {
     this.#node.waitForLink(this); // first, since it limits the number of copies
     const copy = this.#node.copy(payload);
-    const sender = captureSender(this.#node);
+    const sender = captureSender(this.#node.local);
     return await link.then(
       (open) => sender.run(() => send(open, copy)),
       onRefused && ((error) => sender.run(() => onRefused(asError(error)))),

@@ -5,46 +5,25 @@
  * @module
  */
 
-import type { WithTimeout } from "../../actor/cell/cell_node.ts";
-import type { Interceptors } from "../../actor/calls/interceptors.ts";
 import type { Watcher } from "../../actor/termination_notice.ts";
-import type { Clock } from "../../world/clock.ts";
-import type { Random } from "../../world/random.ts";
 import type { Link } from "../../link/link.ts";
 import type { RemoteActor, RemoteTargetNode } from "../../link/calls/remote_target.ts";
 import type { RemoteWatches } from "../../link/remote_watches.ts";
 import type { LocalNode } from "./local_node.ts";
 import type { NodeLinks } from "../network.ts";
-import type { CallObserver } from "../../actor/call_observer.ts";
 
 /** Gives remote references access to the parts of their node. */
 export class RemoteTargetHost implements RemoteTargetNode {
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly #node: LocalNode;
+  readonly local: LocalNode;
   readonly #watches: RemoteWatches;
   readonly #getLinks: () => NodeLinks;
   #cachedLinks: NodeLinks | undefined = undefined;
 
   /** @param links Called at the first use, because the links are made after the references. */
   constructor(node: LocalNode, watches: RemoteWatches, links: () => NodeLinks) {
-    this.#node = node;
-    this.clock = node.clock;
-    this.random = node.random;
+    this.local = node;
     this.#watches = watches;
     this.#getLinks = links;
-  }
-
-  get withTimeout(): WithTimeout | undefined {
-    return this.#node.withTimeout;
-  }
-
-  get interceptors(): Interceptors | undefined {
-    return this.#node.interceptors;
-  }
-
-  get observer(): CallObserver | undefined {
-    return this.#node.observer;
   }
 
   open({ nodeId, address }: RemoteActor): Link | Promise<Link> {

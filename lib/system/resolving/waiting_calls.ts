@@ -7,22 +7,14 @@
 import type { Sender } from "../../actor/current_call.ts";
 import type { ActorPath } from "../../address.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
+import type { ChangeNotifier } from "../../cluster/change_notifier.ts";
 
 /** What waiting calls need of their node. */
 export interface WaitingCallsOptions {
   /** Maximum number of calls that wait at the same time. */
   readonly maxCalls: number;
-  /**
-   * Waits until a condition holds, which is checked at each change of the name.
-   *
-   * @returns Whether it holds within `timeoutMs`.
-   */
-  until(
-    check: () => boolean,
-    timeoutMs: number,
-    signal?: AbortSignal,
-    path?: ActorPath,
-  ): Promise<boolean>;
+  /** Waits until a condition holds, which is checked at each change of the name. */
+  readonly until: ChangeNotifier["until"];
   /**
    * Copies a message for an actor of another node.
    *

@@ -50,7 +50,7 @@ export class Workers implements OtherThreads {
 
   get counts(): WorkerCounts {
     const { running } = this;
-    const givenUp = this.#openPool?.givenUp ?? 0;
+    const givenUp = this.#openPool?.threads.givenUp ?? 0;
     return {
       workers: running.length + givenUp,
       silentWorkers: running.filter((worker) => worker.isSilent).length + givenUp,
@@ -155,9 +155,9 @@ export class Workers implements OtherThreads {
     pool.beginShutdown();
     // A worker that answers waits for its actors, whose stop has a time limit of its own.
     this.#shutdownTimers = [
-      clock.setTimer(() => pool.probe(), hookMs / 2),
-      clock.setTimer(() => pool.terminate("silent"), hookMs),
-      clock.setTimer(() => pool.terminate("all"), workerMs),
+      clock.setTimer(() => pool.threads.probe(), hookMs / 2),
+      clock.setTimer(() => pool.threads.terminate("silent"), hookMs),
+      clock.setTimer(() => pool.threads.terminate("all"), workerMs),
     ];
   }
 
@@ -199,15 +199,7 @@ export class Workers implements OtherThreads {
   #targetNodeOf(worker: PoolWorker): RemoteTargetNode {
     const { node, refs } = this.#parts;
     return {
-      clock: node.clock,
-      random: node.random,
-      withTimeout: node.withTimeout,
-      get interceptors() {
-        return node.interceptors;
-      },
-      get observer() {
-        return node.observer;
-      },
+      local: node,
       open: () => {
         worker.onSend();
         return worker.link;
