@@ -4,29 +4,18 @@
  * @module
  */
 
-import type { NodeBasics } from "../../actor/cell/cell_node.ts";
 import type { NodeId } from "../../address.ts";
 import { sleep } from "../../world/clock.ts";
 import { asError } from "../../errors.ts";
-import { type Random, randomInteger } from "../../world/random.ts";
+import { randomInteger } from "../../world/random.ts";
 import { isRejected } from "../../link/handshake/handshake_messages.ts";
-import type { Links } from "../../link/links.ts";
-import type { RefusingSeeds } from "../../link/dialling/refusal_log.ts";
 import { type Candidate, lookUpSeeds } from "./seeds.ts";
+import type { SeedDialsOptions } from "./seed_dials.ts";
 
 /** What probing seeds depends on. */
-export interface SeedProbingOptions {
-  readonly node: NodeBasics;
-  readonly links: Links;
-  readonly random: Random;
-  /** Ends the probing when it aborts. */
-  readonly signal: AbortSignal;
-  /** `host:port` each. */
-  readonly seeds: readonly string[];
+export interface SeedProbingOptions extends Omit<SeedDialsOptions, "initialSync"> {
   /** Time between two dials, in milliseconds. */
   readonly probeIntervalMs: number;
-  /** Warns of seeds that refuse this node. */
-  readonly refusing: RefusingSeeds;
   /** Whether a link or a reachable member has an address. */
   isKnown(address: string): boolean;
   /** The members with an address, whatever their status, this node included. */

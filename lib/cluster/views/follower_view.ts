@@ -262,8 +262,7 @@ export class FollowerView extends ViewTables implements ClusterView {
   }
 
   #send(message: ClusterMessage): void {
-    if (this.#head === undefined) return;
-    this.send({ to: this.#head.nodeId, addr: undefined, message });
+    if (this.#head !== undefined) this.sendOverLink(this.#head.nodeId, message);
   }
 }
 

@@ -211,7 +211,7 @@ export class GossipView extends ViewTables implements ClusterView {
         return this.#prober.onProbeFor(from, message.seq, message.target, now);
       case "sync":
         if (this.fullComparisons.isAnyOpen) this.#early.add(from);
-        for (const one of this.antiEntropy.answerSync(message.digest)) this.#reply(from, one);
+        for (const one of this.antiEntropy.answerSync(message.digest)) this.sendOverLink(from, one);
         return this.#letRefute(from);
       case "summary":
         for (const { member, load } of message.rows) {
@@ -221,14 +221,14 @@ export class GossipView extends ViewTables implements ClusterView {
         return this.#answerSummary(from, message.bucket, message.rows);
       case "names":
         if (!message.answer) this.fullComparisons.onNames(from, message.lists);
-        return this.#reply(from, this.antiEntropy.answerNames(message.lists, message.answer));
+        return this.sendOverLink(from, this.antiEntropy.answerNames(message.lists, message.answer));
     }
   }
 
   #answerSummary(from: NodeId, bucket: number, rows: readonly SummaryRow[]): void {
     const answer = this.antiEntropy.answerSummary(bucket, rows);
     this.fullComparisons.onSummary(from, bucket, answer?.kind === "names" ? answer.lists : []);
-    this.#reply(from, answer);
+    this.sendOverLink(from, answer);
   }
 
   /** Answers a probe; a node that suspects this one gets the refutation with the answer. */
@@ -375,7 +375,7 @@ export class GossipView extends ViewTables implements ClusterView {
       const known = this.member(statement.nodeId);
       if (known !== undefined && supersedes(known, statement)) members.push(known);
     }
-    if (members.length > 0) this.#reply(to, { kind: "gossip", members });
+    if (members.length > 0) this.sendOverLink(to, { kind: "gossip", members });
   }
 
   /**
@@ -387,11 +387,6 @@ export class GossipView extends ViewTables implements ClusterView {
   #letRefute(nodeId: NodeId): void {
     const known = this.membership.get(nodeId);
     if (known === undefined || known.status === "alive") return;
-    this.#reply(nodeId, { kind: "gossip", members: [known, this.self] });
-  }
-
-  /** Answers over the open link; without one, the message is dropped. */
-  #reply(to: NodeId, message: ClusterMessage | undefined): void {
-    if (message !== undefined) this.send({ to, addr: undefined, message });
+    this.sendOverLink(nodeId, { kind: "gossip", members: [known, this.self] });
   }
 }

@@ -94,7 +94,7 @@ export class HeadView extends ViewTables implements ClusterView {
     this.#answer(from, message);
     const known = this.member(from);
     if (known === undefined || known.status === "alive") return;
-    this.#reply(from, { kind: "gossip", members: [known] }); // lets it refute
+    this.sendOverLink(from, { kind: "gossip", members: [known] }); // lets it refute
   }
 
   tick(at: number): void {
@@ -142,14 +142,14 @@ export class HeadView extends ViewTables implements ClusterView {
     switch (message.kind) {
       case "probe": {
         const own = { members: [this.self], ...this.ownLoad };
-        return this.#reply(from, { kind: "ack", seq: message.seq, ...own });
+        return this.sendOverLink(from, { kind: "ack", seq: message.seq, ...own });
       }
       case "sync":
-        for (const one of this.antiEntropy.answerSync(message.digest)) this.#reply(from, one);
+        for (const one of this.antiEntropy.answerSync(message.digest)) this.sendOverLink(from, one);
         return;
       case "names": {
         const answer = this.antiEntropy.answerNames(message.lists, message.answer);
-        if (answer !== undefined) this.#reply(from, answer);
+        if (answer !== undefined) this.sendOverLink(from, answer);
         return;
       }
       case "gossip":
@@ -200,9 +200,9 @@ export class HeadView extends ViewTables implements ClusterView {
     if (this.#updates.length === 0) return;
     this.#updates = [];
     for (const { nodeId } of this.#followers()) {
-      if (nodeId !== sender) this.#reply(nodeId, { kind: "gossip", ...updates });
+      if (nodeId !== sender) this.sendOverLink(nodeId, { kind: "gossip", ...updates });
       else if (updates.members !== undefined) {
-        this.#reply(nodeId, { kind: "gossip", members: updates.members });
+        this.sendOverLink(nodeId, { kind: "gossip", members: updates.members });
       }
     }
   }
@@ -210,10 +210,5 @@ export class HeadView extends ViewTables implements ClusterView {
   #followers(): readonly MemberRecord[] {
     const { nodeId } = this.self;
     return this.members.filter((member) => isReachable(member) && member.nodeId !== nodeId);
-  }
-
-  /** Sends a message over the open link; without one, it is dropped. */
-  #reply(to: NodeId, message: ClusterMessage): void {
-    this.send({ to, addr: undefined, message });
   }
 }

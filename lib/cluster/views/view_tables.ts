@@ -201,6 +201,11 @@ export abstract class ViewTables {
     this.#outgoing.push(message);
   }
 
+  /** Sends a message over the open link; without one, it is dropped. */
+  sendOverLink(to: NodeId, message: ClusterMessage | undefined): void {
+    if (message !== undefined) this.send({ to, addr: undefined, message });
+  }
+
   /**
    * The load that this node has announced last.
    *

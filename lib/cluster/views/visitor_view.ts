@@ -40,7 +40,7 @@ export class VisitorView extends ViewTables implements ClusterView {
     if ((this.#answers.get(nodeId)?.summaries.size ?? BUCKETS) < BUCKETS) return;
     this.#answers.set(nodeId, { summaries: new Map(), missingNames: 0 });
     // Without hashes: they do not show that a member has become suspect.
-    this.send({ to: nodeId, addr: undefined, message: { kind: "sync", digest: [] } });
+    this.sendOverLink(nodeId, { kind: "sync", digest: [] });
   }
 
   override hasToldAll(nodeId: NodeId): boolean {
@@ -109,7 +109,7 @@ export class VisitorView extends ViewTables implements ClusterView {
       );
     const buckets = Map.groupBy(differing, ({ owner }) => bucketOf(owner));
     for (const lists of buckets.values()) {
-      this.send({ to, addr: undefined, message: { kind: "names", lists, answer: true } });
+      this.sendOverLink(to, { kind: "names", lists, answer: true });
     }
     return buckets.size;
   }

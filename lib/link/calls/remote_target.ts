@@ -12,7 +12,7 @@ import {
 } from "../../actor/calls/call_options.ts";
 import { captureSender, currentEnvelope, GatedTarget } from "../../actor/current_call.ts";
 import type { Watcher } from "../../actor/termination_notice.ts";
-import type { WithTimeout } from "../../actor/cell/cell_node.ts";
+import type { CellNode } from "../../actor/cell/cell_node.ts";
 import type { Envelope } from "../../actor/calls/envelope.ts";
 import { type OnRefused, Refusal } from "../../actor/calls/refusal.ts";
 import {
@@ -24,13 +24,11 @@ import {
 import type { Interceptors } from "../../actor/calls/interceptors.ts";
 import { refusedTell, tellPromise } from "../../actor/calls/tell_promise.ts";
 import type { ActorId, ActorPath, NodeId } from "../../address.ts";
-import { type Clock, machineOf } from "../../world/clock.ts";
+import { machineOf } from "../../world/clock.ts";
 import { asError } from "../../errors.ts";
-import type { Random } from "../../world/random.ts";
 import type { Link } from "../link.ts";
 import type { Addressee } from "../link_host.ts";
 import type { RemoteMessage } from "./outbound_call_data.ts";
-import type { CallObserver } from "../../actor/call_observer.ts";
 
 /** An actor that is not on this node, and how to reach it. */
 export interface RemoteActor {
@@ -43,16 +41,10 @@ export interface RemoteActor {
 }
 
 /** What the calls of a node go through, wherever their actors are. */
-export interface CallingNode {
-  readonly clock: Clock;
-  readonly random: Random;
-  /** Adds the default timeout of the system to a call; absent without one. */
-  readonly withTimeout?: WithTimeout | undefined;
-  /** Run around every call; absent while there are none. */
-  readonly interceptors: Interceptors | undefined;
-  /** Measures and traces calls; absent while nothing asks for that. */
-  readonly observer?: CallObserver | undefined;
-}
+export type CallingNode = Pick<
+  CellNode,
+  "clock" | "random" | "withTimeout" | "interceptors" | "observer"
+>;
 
 /** How references reach the actors of other nodes or threads. */
 export interface RemoteTargetNode {
