@@ -1,8 +1,4 @@
-/**
- * The address of a node behind an HTTP proxy: `ws://host/path` or `wss://host/path`.
- *
- * @module
- */
+/** The address of a node behind an HTTP proxy: `ws://host/path` or `wss://host/path`. */
 
 /** The path at which a node accepts WebSockets of other nodes. */
 export const WEBSOCKET_PATH = "/pulsing";

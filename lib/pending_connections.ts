@@ -1,8 +1,4 @@
-/**
- * A bound on connections whose other side has not identified itself yet.
- *
- * @module
- */
+/** A bound on connections whose other side has not identified itself yet. */
 
 /** Groups of an IPv6 address that make a /64: what one customer of a provider usually gets. */
 const PREFIX_GROUPS = 4;

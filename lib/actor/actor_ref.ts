@@ -1,8 +1,4 @@
-/**
- * References to actors: with one you can send messages to an actor on any node.
- *
- * @module
- */
+/** References to actors: with one you can send messages to an actor on any node. */
 
 import type { ActorId, ActorPath, NodeId } from "../address.ts";
 import { compareBy, refuseClones, showAs } from "./inspect_hooks.ts";

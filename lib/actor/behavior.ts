@@ -1,8 +1,4 @@
-/**
- * Actors as functions: a function handles a message and returns the behaviour for the next one.
- *
- * @module
- */
+/** Actors as functions: a function handles a message and returns the behaviour for the next one. */
 
 import type { Receiver } from "./actor_interfaces.ts";
 import type { CellContext } from "./context.ts";

@@ -1,8 +1,4 @@
-/**
- * The initial state of actors made from one behaviour: each actor gets its own.
- *
- * @module
- */
+/** The initial state of actors made from one behaviour: each actor gets its own. */
 
 /**
  * Returns a function that makes the initial state for one actor.

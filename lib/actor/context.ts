@@ -1,8 +1,4 @@
-/**
- * The context of running code: which actor it belongs to and which message it handles.
- *
- * @module
- */
+/** The context of running code: which actor it belongs to and which message it handles. */
 
 import type { ActorId, ActorPath, NodeId } from "../address.ts";
 import { PulsingRuntimeError } from "../errors.ts";

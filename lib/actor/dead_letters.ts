@@ -1,8 +1,4 @@
-/**
- * Dead letters: messages that no actor handled.
- *
- * @module
- */
+/** Dead letters: messages that no actor handled. */
 
 import type { ActorId } from "../address.ts";
 import { type ErrorKind, PulsingRuntimeError } from "../errors.ts";

@@ -1,8 +1,4 @@
-/**
- * Calls that an actor makes to itself after a delay.
- *
- * @module
- */
+/** Calls that an actor makes to itself after a delay. */
 
 import type { Timer } from "../world/clock.ts";
 import { PulsingRuntimeError } from "../errors.ts";

@@ -1,8 +1,4 @@
-/**
- * What the code of an entity has in its context, and how its messages wait for its state.
- *
- * @module
- */
+/** What the code of an entity has in its context, and how its messages wait for its state. */
 
 import type { ActorOperations, ActorRef } from "./actor_ref.ts";
 import type { MethodName } from "./classes/proxy.ts";

@@ -1,8 +1,4 @@
-/**
- * How references, proxies and streams look to tools that print, compare, copy or wrap objects.
- *
- * @module
- */
+/** How references, proxies and streams look to tools that print, compare, copy or wrap objects. */
 
 /** The methods that `console.log` calls on Node, Bun and Deno. */
 const INSPECT = [Symbol.for("nodejs.util.inspect.custom"), Symbol.for("Deno.customInspect")];

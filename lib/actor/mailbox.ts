@@ -1,8 +1,4 @@
-/**
- * The bounded queue of messages that wait for one actor.
- *
- * @module
- */
+/** The bounded queue of messages that wait for one actor. */
 
 import type { NodeId } from "../address.ts";
 import { PulsingRuntimeError } from "../errors.ts";

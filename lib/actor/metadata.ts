@@ -1,8 +1,4 @@
-/**
- * The facts that an actor returns from its `metadata` hook.
- *
- * @module
- */
+/** The facts that an actor returns from its `metadata` hook. */
 
 import { asActorError } from "../errors.ts";
 import type { ActorHooks } from "./actor_interfaces.ts";

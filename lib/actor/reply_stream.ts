@@ -1,8 +1,4 @@
-/**
- * Answers that consist of a sequence of items.
- *
- * @module
- */
+/** Answers that consist of a sequence of items. */
 
 import { isCollectionIterator } from "../world/is_collection_iterator.ts";
 import { refuseClones, showAs } from "./inspect_hooks.ts";

@@ -1,8 +1,4 @@
-/**
- * The options of `spawn`, and how they are checked.
- *
- * @module
- */
+/** The options of `spawn`, and how they are checked. */
 
 import { type ActorId, isIdText, type NodeId, pathOfName } from "../address.ts";
 import {

@@ -1,8 +1,4 @@
-/**
- * Streams whose items are written by calls, instead of yielded by a generator.
- *
- * @module
- */
+/** Streams whose items are written by calls, instead of yielded by a generator. */
 
 import { asActorError, PulsingRuntimeError } from "../errors.ts";
 import { DEFAULT_STREAM_BUFFER, MAX_WAITING_READS, MAX_WAITING_WRITES } from "../fixed_limits.ts";

@@ -1,8 +1,4 @@
-/**
- * The notice that an actor has ended, and who gets it.
- *
- * @module
- */
+/** The notice that an actor has ended, and who gets it. */
 
 import type { ActorId, ActorPath, NodeId } from "../address.ts";
 

@@ -1,8 +1,4 @@
-/**
- * `bootstrap`: joins the cluster of all processes that Ray or torchrun has started.
- *
- * @module
- */
+/** `bootstrap`: joins the cluster of all processes that Ray or torchrun has started. */
 
 import { type Clock, systemClock } from "../world/clock.ts";
 import { type Environment, hintIfHidden, systemEnvironment } from "../world/environment.ts";

@@ -1,8 +1,4 @@
-/**
- * `BootstrapRetries`: tries to start the global system while somebody waits for it.
- *
- * @module
- */
+/** `BootstrapRetries`: tries to start the global system while somebody waits for it. */
 
 import { type Clock, endsWithin, sleep } from "../world/clock.ts";
 import { asError, isPulsingError } from "../errors.ts";

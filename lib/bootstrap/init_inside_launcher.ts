@@ -1,8 +1,4 @@
-/**
- * Starts the global system inside Ray or torchrun. The code of each is loaded on its first use.
- *
- * @module
- */
+/** Starts the global system inside Ray or torchrun. The code of each is loaded on its first use. */
 
 import { loadOutsideCalls } from "../world/async_scope.ts";
 import type { ActorSystem } from "../system/actor_system.ts";

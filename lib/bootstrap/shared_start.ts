@@ -1,8 +1,4 @@
-/**
- * `SharedStart`: lets several callers share one start of the global system.
- *
- * @module
- */
+/** `SharedStart`: lets several callers share one start of the global system. */
 
 import type { ActorSystem } from "../system/actor_system.ts";
 import { shutdownSignal } from "../system/global.ts";

@@ -1,8 +1,4 @@
-/**
- * Shuts down the nodes that Ray and torchrun have started, when their processes get a SIGTERM.
- *
- * @module
- */
+/** Shuts down the nodes that Ray and torchrun have started, when their processes get a SIGTERM. */
 
 import type { ActorSystem } from "../system/actor_system.ts";
 import { shutdownSignal } from "../system/global.ts";

@@ -1,8 +1,4 @@
-/**
- * The arguments of a command, checked against its flags.
- *
- * @module
- */
+/** The arguments of a command, checked against its flags. */
 
 import { parseArgs } from "node:util";
 import { CommandError } from "./exit_codes.ts";

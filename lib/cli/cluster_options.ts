@@ -1,8 +1,4 @@
-/**
- * Which cluster a command uses: flags first, then the variables that nodes read too.
- *
- * @module
- */
+/** Which cluster a command uses: flags first, then the variables that nodes read too. */
 
 import { formatHostPort, isWildcardHost, parseHostPort, withListenHost } from "../address.ts";
 import { asError } from "../errors.ts";

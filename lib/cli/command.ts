@@ -1,8 +1,4 @@
-/**
- * The contract of a command.
- *
- * @module
- */
+/** The contract of a command. */
 
 import type { Arguments, Flags } from "./arguments.ts";
 import type { Outcome } from "./exit_codes.ts";

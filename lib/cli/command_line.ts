@@ -1,8 +1,4 @@
-/**
- * Finds the command that the arguments name, runs it, and turns its end into an exit code.
- *
- * @module
- */
+/** Finds the command that the arguments name, runs it, and turns its end into an exit code. */
 
 import "../../mod.ts"; // installs the transports, queues and topics
 import { isPulsingError } from "../errors.ts";

@@ -1,8 +1,4 @@
-/**
- * How a command ends.
- *
- * @module
- */
+/** How a command ends. */
 
 import { type ErrorKind, isPulsingError } from "../errors.ts";
 

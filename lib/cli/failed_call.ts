@@ -1,8 +1,4 @@
-/**
- * What helps to understand a call that an actor has answered with an error.
- *
- * @module
- */
+/** What helps to understand a call that an actor has answered with an error. */
 
 import type { ActorRef } from "../actor/actor_ref.ts";
 import type { CallOptions } from "../actor/calls/call_options.ts";

@@ -1,8 +1,4 @@
-/**
- * The text of `--help`.
- *
- * @module
- */
+/** The text of `--help`. */
 
 import type { Flags } from "./arguments.ts";
 import type { Command } from "./command.ts";

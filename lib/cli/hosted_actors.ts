@@ -1,8 +1,4 @@
-/**
- * Which actors `run` spawns of the classes that its modules export.
- *
- * @module
- */
+/** Which actors `run` spawns of the classes that its modules export. */
 
 import type { ActorClass } from "../actor/classes/proxy.ts";
 import { definitionNamed, definitionOf } from "../actor/classes/remote_class.ts";

@@ -1,8 +1,4 @@
-/**
- * The values that `call`, `topic` and `queue` read from the standard input.
- *
- * @module
- */
+/** The values that `call`, `topic` and `queue` read from the standard input. */
 
 import { asError } from "../errors.ts";
 import { untilAborted } from "../system/services/waiting.ts";

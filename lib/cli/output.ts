@@ -1,8 +1,4 @@
-/**
- * Prints for people on a terminal, and JSON everywhere else.
- *
- * @module
- */
+/** Prints for people on a terminal, and JSON everywhere else. */
 
 import { isPulsingError, PulsingActorError } from "../errors.ts";
 import { errorOf, plainValue } from "../survey/plain_value.ts";

@@ -1,8 +1,4 @@
-/**
- * The whole window of a terminal, redrawn in place.
- *
- * @module
- */
+/** The whole window of a terminal, redrawn in place. */
 
 import { endsWithin } from "../world/clock.ts";
 import type { Output } from "./output.ts";

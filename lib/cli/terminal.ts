@@ -1,8 +1,4 @@
-/**
- * What a command needs of the process that runs it.
- *
- * @module
- */
+/** What a command needs of the process that runs it. */
 
 import type { Clock } from "../world/clock.ts";
 import type { Environment } from "../world/environment.ts";

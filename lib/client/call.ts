@@ -1,8 +1,4 @@
-/**
- * One call of a client, from the wait for a connection to the end of its stream.
- *
- * @module
- */
+/** One call of a client, from the wait for a connection to the end of its stream. */
 
 import { AbortableSource, ReplyStream } from "../actor/reply_stream.ts";
 import { PulsingRuntimeError, PulsingTimeoutError } from "../errors.ts";

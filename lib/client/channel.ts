@@ -1,8 +1,4 @@
-/**
- * The two ways to carry bytes to a gateway and back.
- *
- * @module
- */
+/** The two ways to carry bytes to a gateway and back. */
 
 import {
   CONNECTION_HEADER,

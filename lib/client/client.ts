@@ -1,8 +1,4 @@
-/**
- * A client of a cluster, for programs that are not nodes.
- *
- * @module
- */
+/** A client of a cluster, for programs that are not nodes. */
 
 import type { ReplyStream } from "../actor/reply_stream.ts";
 import { PulsingRuntimeError } from "../errors.ts";

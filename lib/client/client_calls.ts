@@ -1,8 +1,4 @@
-/**
- * Sends the calls of a client in order, and replaces its connection when that is lost.
- *
- * @module
- */
+/** Sends the calls of a client in order, and replaces its connection when that is lost. */
 
 import type { Clock, Timer } from "../world/clock.ts";
 import { warnOnConsole } from "../world/console_warning.ts";

@@ -1,8 +1,4 @@
-/**
- * The options of a client and of its calls.
- *
- * @module
- */
+/** The options of a client and of its calls. */
 
 import {
   abortSignal,

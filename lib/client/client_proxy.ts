@@ -1,8 +1,4 @@
-/**
- * The proxy through which a client calls an actor.
- *
- * @module
- */
+/** The proxy through which a client calls an actor. */
 
 import type { MethodName, ProxyMethod } from "../actor/classes/proxy.ts";
 import type { ReplyStream } from "../actor/reply_stream.ts";

@@ -1,8 +1,4 @@
-/**
- * Finds a gateway that answers.
- *
- * @module
- */
+/** Finds a gateway that answers. */
 
 import { asError, isPulsingError } from "../errors.ts";
 import { Backoff } from "../world/backoff.ts";

@@ -1,8 +1,4 @@
-/**
- * The errors of a client. They have the classes and kinds that a node would throw.
- *
- * @module
- */
+/** The errors of a client. They have the classes and kinds that a node would throw. */
 
 import {
   type ErrorKind,

@@ -1,8 +1,4 @@
-/**
- * One connection of a client to one gateway: its handshake, its heartbeat and its frames.
- *
- * @module
- */
+/** One connection of a client to one gateway: its handshake, its heartbeat and its frames. */
 
 import { type Clock, endsWithin, type Timer } from "../world/clock.ts";
 import type { Channel, OpenChannel } from "./channel.ts";

@@ -1,8 +1,4 @@
-/**
- * A stream that outlasts connections and gateways: the state of an entity, or a topic.
- *
- * @module
- */
+/** A stream that outlasts connections and gateways: the state of an entity, or a topic. */
 
 import { ReplyStream } from "../actor/reply_stream.ts";
 import { isPulsingError } from "../errors.ts";

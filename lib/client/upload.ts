@@ -1,8 +1,4 @@
-/**
- * A stream in the arguments of a call. Nothing is read from it until the actor asks for items.
- *
- * @module
- */
+/** A stream in the arguments of a call. Nothing is read from it until the actor asks for items. */
 
 import { iteratorOf, IteratorSource, type StreamSource } from "../actor/reply_stream.ts";
 import { tooLarge } from "./error_conversion.ts";

@@ -1,8 +1,4 @@
-/**
- * Tells others in the same process that members, names or links have changed.
- *
- * @module
- */
+/** Tells others in the same process that members, names or links have changed. */
 
 import type { ActorPath } from "../address.ts";
 import type { Clock } from "../world/clock.ts";

@@ -1,8 +1,4 @@
-/**
- * The messages with which the nodes of a cluster exchange members, names and loads.
- *
- * @module
- */
+/** The messages with which the nodes of a cluster exchange members, names and loads. */
 
 import { isIdText, type NodeId } from "../address.ts";
 import { isNodeUrl, toWireAddress } from "../node_url.ts";

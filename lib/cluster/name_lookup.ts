@@ -1,8 +1,4 @@
-/**
- * Finds named actors anywhere in the cluster.
- *
- * @module
- */
+/** Finds named actors anywhere in the cluster. */
 
 import type { Metadata } from "../actor/metadata.ts";
 import type { ActorId, ActorPath, NodeId } from "../address.ts";

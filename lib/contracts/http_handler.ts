@@ -1,8 +1,4 @@
-/**
- * The contract between the port of a node and the HTTP application that it serves.
- *
- * @module
- */
+/** The contract between the port of a node and the HTTP application that it serves. */
 
 /**
  * An accepted WebSocket for binary messages.

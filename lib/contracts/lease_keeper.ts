@@ -1,8 +1,4 @@
-/**
- * The contract of the thread that renews leases while a job blocks the thread of its node.
- *
- * @module
- */
+/** The contract of the thread that renews leases while a job blocks the thread of its node. */
 
 /** A worker or reader whose leases are to be kept. Part of the protocol between nodes. */
 export interface LeaseHolder {

@@ -1,8 +1,4 @@
-/**
- * The certificates of nodes on encrypted connections, as transports use them.
- *
- * @module
- */
+/** The certificates of nodes on encrypted connections, as transports use them. */
 
 import type { NodeId } from "../address.ts";
 import { PulsingRuntimeError } from "../errors.ts";

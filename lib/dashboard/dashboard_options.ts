@@ -1,8 +1,4 @@
-/**
- * The options of the live page.
- *
- * @module
- */
+/** The options of the live page. */
 
 import type { ActorSystem } from "../system/actor_system.ts";
 

@@ -1,8 +1,4 @@
-/**
- * The live page on a port of its own, for the browsers of this machine.
- *
- * @module
- */
+/** The live page on a port of its own, for the browsers of this machine. */
 
 import { listenOnSharedPort } from "../../transports/port/listener.ts";
 import { parseHostPort } from "../address.ts";

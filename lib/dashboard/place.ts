@@ -1,8 +1,4 @@
-/**
- * What a viewer looks at. It is all in the URL, so links, bookmarks and the back button work.
- *
- * @module
- */
+/** What a viewer looks at. It is all in the URL, so links, bookmarks and the back button work. */
 
 import { ACTOR_SORTS, type ActorSort } from "../survey/actor_rows.ts";
 

@@ -1,8 +1,4 @@
-/**
- * The contract of a view: one screen of the page.
- *
- * @module
- */
+/** The contract of a view: one screen of the page. */
 
 import type { Snapshot } from "../survey/snapshot.ts";
 import type { Survey, SurveyOptions } from "../survey/survey.ts";

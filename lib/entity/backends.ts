@@ -1,8 +1,4 @@
-/**
- * The backends of entities. Those that need a database are loaded when they are first used.
- *
- * @module
- */
+/** The backends of entities. Those that need a database are loaded when they are first used. */
 
 import { LateModule } from "../world/late_module.ts";
 import type { EntityDefinition } from "./entity_types.ts";

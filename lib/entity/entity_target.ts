@@ -1,8 +1,4 @@
-/**
- * Where a call to an entity begins: a reference turns it into a call with a key.
- *
- * @module
- */
+/** Where a call to an entity begins: a reference turns it into a call with a key. */
 
 import type { ActorOperations, ActorTarget } from "../actor/actor_ref.ts";
 import type { CallOptions } from "../actor/calls/call_options.ts";

@@ -1,8 +1,4 @@
-/**
- * What `entity` takes and returns.
- *
- * @module
- */
+/** What `entity` takes and returns. */
 
 import type { CallOptions } from "../actor/calls/call_options.ts";
 import type { ActorRef } from "../actor/actor_ref.ts";

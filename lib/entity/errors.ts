@@ -1,8 +1,4 @@
-/**
- * The errors that several parts of entities throw.
- *
- * @module
- */
+/** The errors that several parts of entities throw. */
 
 import { asError, isActorGone, isPulsingError, PulsingRuntimeError } from "../errors.ts";
 

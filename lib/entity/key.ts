@@ -1,8 +1,4 @@
-/**
- * What identifies an entity: the name of its class, and its key.
- *
- * @module
- */
+/** What identifies an entity: the name of its class, and its key. */
 
 /** With the name of a class, the path of the actor that hosts its entities on each node. */
 export const HOST_PREFIX = "system/entities/";

@@ -1,8 +1,4 @@
-/**
- * The hosts of one class, as one node sees them in the registry of names.
- *
- * @module
- */
+/** The hosts of one class, as one node sees them in the registry of names. */
 
 import type { ActorTarget } from "../actor/actor_ref.ts";
 import type { Metadata } from "../actor/metadata.ts";

@@ -1,8 +1,4 @@
-/**
- * The backend `"memory"`. Each node has the records of its own keys, which move with them.
- *
- * @module
- */
+/** The backend `"memory"`. Each node has the records of its own keys, which move with them. */
 
 import type { MovedRecord } from "./protocol.ts";
 import type { DueEntity, EntityRecord, EntityStorage } from "./storage.ts";

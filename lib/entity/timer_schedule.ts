@@ -1,8 +1,4 @@
-/**
- * Decides when the stored timers of an entity run. All times are milliseconds since 1970.
- *
- * @module
- */
+/** Decides when the stored timers of an entity run. All times are milliseconds since 1970. */
 
 import type { ScheduleOptions } from "../actor/entity_context.ts";
 import { PulsingRuntimeError } from "../errors.ts";

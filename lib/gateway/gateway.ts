@@ -1,8 +1,4 @@
-/**
- * The routes of a gateway.
- *
- * @module
- */
+/** The routes of a gateway. */
 
 import { pathOf } from "../../transports/port/request_target.ts";
 import { type Context, type Hono, HttpApp, type RouteHandler } from "../http/http_app.ts";

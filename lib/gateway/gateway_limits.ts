@@ -1,8 +1,4 @@
-/**
- * The bounds of a gateway.
- *
- * @module
- */
+/** The bounds of a gateway. */
 
 import { BODY_LIMITS, type BodyLimits } from "../http/request_body.ts";
 

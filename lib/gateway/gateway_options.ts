@@ -1,8 +1,4 @@
-/**
- * The options of a gateway.
- *
- * @module
- */
+/** The options of a gateway. */
 
 import { APP_OPTIONS, type AppOptions, readLimits } from "../http/http_app.ts";
 import {

@@ -1,8 +1,4 @@
-/**
- * Validates values with any library that implements Standard Schema, such as Zod or Valibot.
- *
- * @module
- */
+/** Validates values with any library that implements Standard Schema, such as Zod or Valibot. */
 
 import { badRequest } from "../http/http_error.ts";
 

@@ -1,8 +1,4 @@
-/**
- * The bytes of a request body: decompressed, bounded, and also if a middleware has read them.
- *
- * @module
- */
+/** The bytes of a request body: decompressed, bounded, and also if a middleware has read them. */
 
 import { pipeline, type Transform } from "node:stream";
 import { createGunzip, createInflate } from "node:zlib";

@@ -1,8 +1,4 @@
-/**
- * Calls actors on behalf of a client.
- *
- * @module
- */
+/** Calls actors on behalf of a client. */
 
 import type { ActorRef } from "../actor/actor_ref.ts";
 import { parseTraceparent, TraceChain } from "../actor/calls/trace_chain.ts";

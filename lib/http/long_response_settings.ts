@@ -1,8 +1,4 @@
-/**
- * What a slow or streamed response needs of servers and proxies.
- *
- * @module
- */
+/** What a slow or streamed response needs of servers and proxies. */
 
 /** Tells proxies neither to keep nor to hold back a streamed response. */
 export const STREAM_HEADERS: Readonly<Record<string, string>> = {

@@ -1,8 +1,4 @@
-/**
- * Reads the body of a request within limits for its size and its time.
- *
- * @module
- */
+/** Reads the body of a request within limits for its size and its time. */
 
 import { asError } from "../errors.ts";
 import type { Clock } from "../world/clock.ts";

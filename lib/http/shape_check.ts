@@ -1,8 +1,4 @@
-/**
- * Refuses values that are small on the wire and costly for any code that walks them.
- *
- * @module
- */
+/** Refuses values that are small on the wire and costly for any code that walks them. */
 
 import { badRequest } from "./http_error.ts";
 

@@ -1,8 +1,4 @@
-/**
- * Decodes the values in the frames of one link.
- *
- * @module
- */
+/** Decodes the values in the frames of one link. */
 
 import type { Decoder } from "../wire/codec.ts";
 import { fromErrorRecord } from "../wire/wire_error.ts";

@@ -1,8 +1,4 @@
-/**
- * Encodes the values in the frames of one link, and sends those that are large apart.
- *
- * @module
- */
+/** Encodes the values in the frames of one link, and sends those that are large apart. */
 
 import { PulsingRuntimeError } from "../errors.ts";
 import type { Limits } from "../limits.ts";

@@ -1,8 +1,4 @@
-/**
- * Writes the errors in the frames of one link, shortened when they are too large.
- *
- * @module
- */
+/** Writes the errors in the frames of one link, shortened when they are too large. */
 
 import { isStream } from "../actor/reply_stream.ts";
 import type { Limits } from "../limits.ts";

@@ -1,8 +1,4 @@
-/**
- * Writes all frames that one side of a link sends after the handshake.
- *
- * @module
- */
+/** Writes all frames that one side of a link sends after the handshake. */
 
 import { type Terminated, TERMINATION_REASONS } from "../actor/termination_notice.ts";
 import { FrameKind } from "../wire/frame.ts";

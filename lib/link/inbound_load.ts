@@ -1,8 +1,4 @@
-/**
- * How much memory the messages of one peer take on this node, and when that is too much.
- *
- * @module
- */
+/** How much memory the messages of one peer take on this node, and when that is too much. */
 
 import { PulsingRuntimeError } from "../errors.ts";
 

@@ -1,8 +1,4 @@
-/**
- * The actors of this node that the peer of a link watches.
- *
- * @module
- */
+/** The actors of this node that the peer of a link watches. */
 
 import type { Terminated, Watcher } from "../actor/termination_notice.ts";
 import { type ActorId, idIn } from "../address.ts";

@@ -1,8 +1,4 @@
-/**
- * The parts of a node that its links need.
- *
- * @module
- */
+/** The parts of a node that its links need. */
 
 import type { Envelope } from "../actor/calls/envelope.ts";
 import type { DeadLetters } from "../actor/dead_letters.ts";

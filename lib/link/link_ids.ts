@@ -1,8 +1,4 @@
-/**
- * The ids of the calls and streams of one link.
- *
- * @module
- */
+/** The ids of the calls and streams of one link. */
 
 /** Ids that the two sides of a link never both use: odd ones for the dialler, even ones else. */
 export class LinkIds {

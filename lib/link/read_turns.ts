@@ -1,8 +1,4 @@
-/**
- * Shares the event loop between links: limits what one link reads in one turn of the loop.
- *
- * @module
- */
+/** Shares the event loop between links: limits what one link reads in one turn of the loop. */
 
 import type { Connection } from "../contracts/transport.ts";
 import { FrameKind, type FrameReader } from "../wire/frame.ts";

@@ -1,8 +1,4 @@
-/**
- * The actors of other nodes that are watched by actors of this node.
- *
- * @module
- */
+/** The actors of other nodes that are watched by actors of this node. */
 
 import type { Terminated, Watcher } from "../actor/termination_notice.ts";
 import type { ActorId, NodeId } from "../address.ts";

@@ -1,8 +1,4 @@
-/**
- * Counts how the bytes of messages are sent, and how many are copied for it.
- *
- * @module
- */
+/** Counts how the bytes of messages are sent, and how many are copied for it. */
 
 /**
  * Bytes of messages since the start of a node, by the way they were sent.

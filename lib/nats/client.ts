@@ -1,8 +1,4 @@
-/**
- * A connection to NATS servers with JetStream that outlasts their restarts and elections.
- *
- * @module
- */
+/** A connection to NATS servers with JetStream that outlasts their restarts and elections. */
 
 import {
   jetstream,

@@ -1,8 +1,4 @@
-/**
- * Classifies errors of the NATS client, and says what the user can do about them.
- *
- * @module
- */
+/** Classifies errors of the NATS client, and says what the user can do about them. */
 
 import { asError, type ErrorKind } from "../errors.ts";
 

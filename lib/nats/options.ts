@@ -1,8 +1,4 @@
-/**
- * The `backendOptions` of everything that is stored on NATS servers.
- *
- * @module
- */
+/** The `backendOptions` of everything that is stored on NATS servers. */
 
 import type { JetStreamOptions } from "@nats-io/jetstream";
 import {

@@ -1,8 +1,4 @@
-/**
- * Logs when NATS servers are lost and found again, once for all connections of a node.
- *
- * @module
- */
+/** Logs when NATS servers are lost and found again, once for all connections of a node. */
 
 import type { NodeId } from "../address.ts";
 import type { Logger } from "../world/logger.ts";

@@ -1,8 +1,4 @@
-/**
- * Errors in the form of the OpenAI API.
- *
- * @module
- */
+/** Errors in the form of the OpenAI API. */
 
 import { HttpError } from "../http/http_error.ts";
 import { isFields, isText } from "./type_guards.ts";

@@ -1,8 +1,4 @@
-/**
- * The routes of the OpenAI API.
- *
- * @module
- */
+/** The routes of the OpenAI API. */
 
 import {
   type Context,

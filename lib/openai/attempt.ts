@@ -1,8 +1,4 @@
-/**
- * One call to one instance of a model.
- *
- * @module
- */
+/** One call to one instance of a model. */
 
 import { ReplyStream } from "../actor/reply_stream.ts";
 import { PulsingTimeoutError } from "../errors.ts";

@@ -1,8 +1,4 @@
-/**
- * Chooses the instance of a model that gets a request.
- *
- * @module
- */
+/** Chooses the instance of a model that gets a request. */
 
 import type { ActorId } from "../address.ts";
 import { CacheAwarePolicy } from "../cluster/policies/cache_aware.ts";

@@ -1,8 +1,4 @@
-/**
- * The models of an app, and who may use them.
- *
- * @module
- */
+/** The models of an app, and who may use them. */
 
 import { decide, HttpError } from "../http/http_error.ts";
 import { InFlightCalls } from "../system/resolving/in_flight_calls.ts";

@@ -1,8 +1,4 @@
-/**
- * Answers a request for a chat completion, as a stream or as a whole.
- *
- * @module
- */
+/** Answers a request for a chat completion, as a stream or as a whole. */
 
 import type { HttpError } from "../http/http_error.ts";
 import { STREAM_HEADERS } from "../http/long_response_settings.ts";

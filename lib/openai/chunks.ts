@@ -1,8 +1,4 @@
-/**
- * The server-sent events of a streamed chat completion.
- *
- * @module
- */
+/** The server-sent events of a streamed chat completion. */
 
 import type { Completion, CompletionHead, Piece } from "./completion_pieces.ts";
 import type { ChatRequest } from "./model.ts";

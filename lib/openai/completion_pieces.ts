@@ -1,8 +1,4 @@
-/**
- * Turns what a model yields into the pieces that OpenAI clients expect.
- *
- * @module
- */
+/** Turns what a model yields into the pieces that OpenAI clients expect. */
 
 import { invalidAnswer } from "./api_error.ts";
 import { deltaOf } from "./delta_checks.ts";

@@ -1,8 +1,4 @@
-/**
- * Checks what a model yields.
- *
- * @module
- */
+/** Checks what a model yields. */
 
 import { invalidAnswer } from "./api_error.ts";
 import type { ChatDelta, Usage } from "./model.ts";

@@ -1,8 +1,4 @@
-/**
- * Turns a model's vectors into the answer of `/v1/embeddings`.
- *
- * @module
- */
+/** Turns a model's vectors into the answer of `/v1/embeddings`. */
 
 import { invalidAnswer, invalidField } from "./api_error.ts";
 import { isUsage } from "./delta_checks.ts";

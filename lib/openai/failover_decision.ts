@@ -1,8 +1,4 @@
-/**
- * Decides what follows when an instance fails before its first token.
- *
- * @module
- */
+/** Decides what follows when an instance fails before its first token. */
 
 import { isPulsingError, PulsingBusinessError } from "../errors.ts";
 import { HttpError } from "../http/http_error.ts";

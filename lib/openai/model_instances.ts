@@ -1,8 +1,4 @@
-/**
- * The instances of one model, as a router sees them.
- *
- * @module
- */
+/** The instances of one model, as a router sees them. */
 
 import type { ActorRef } from "../actor/actor_ref.ts";
 import type { ActorId } from "../address.ts";

@@ -1,8 +1,4 @@
-/**
- * The options of the OpenAI app, with their checks and defaults.
- *
- * @module
- */
+/** The options of the OpenAI app, with their checks and defaults. */
 
 import { pathOfName } from "../address.ts";
 import { APP_OPTIONS, type AppOptions, readLimits } from "../http/http_app.ts";

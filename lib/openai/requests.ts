@@ -1,8 +1,4 @@
-/**
- * Checks the bodies of requests, so that a malformed one never reaches a model.
- *
- * @module
- */
+/** Checks the bodies of requests, so that a malformed one never reaches a model. */
 
 import { invalidField } from "./api_error.ts";
 import type { ChatRequest, EmbedOptions } from "./model.ts";

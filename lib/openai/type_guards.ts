@@ -1,8 +1,4 @@
-/**
- * Checks for the values that clients and models send.
- *
- * @module
- */
+/** Checks for the values that clients and models send. */
 
 /** A JSON object. */
 export type Fields = Readonly<Record<string, unknown>>;

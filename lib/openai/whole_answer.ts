@@ -1,8 +1,4 @@
-/**
- * Joins the pieces of an answer for a client that does not read a stream.
- *
- * @module
- */
+/** Joins the pieces of an answer for a client that does not read a stream. */
 
 import { invalidAnswer } from "./api_error.ts";
 import type { Completion, CompletionHead, Piece, ToolCallPiece } from "./completion_pieces.ts";

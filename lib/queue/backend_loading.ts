@@ -1,8 +1,4 @@
-/**
- * Finds the backend of a queue by its name, and loads it.
- *
- * @module
- */
+/** Finds the backend of a queue by its name, and loads it. */
 
 import { loadOutsideCalls } from "../world/async_scope.ts";
 import { BUILT_IN, listBackends, registeredBackend } from "./backends.ts";

@@ -1,8 +1,4 @@
-/**
- * Walks through the batches of a storage, and finds one that is stored already.
- *
- * @module
- */
+/** Walks through the batches of a storage, and finds one that is stored already. */
 
 import { isSameBatch } from "./batch_header.ts";
 import type { BucketStorage, ReadLimits, StoredBatch } from "./storage.ts";

@@ -1,8 +1,4 @@
-/**
- * The names of a bucket's files.
- *
- * @module
- */
+/** The names of a bucket's files. */
 
 import { md5Hex } from "../service/md5.ts";
 

@@ -1,8 +1,4 @@
-/**
- * The open log of a bucket: queues the calls of many users to one storage.
- *
- * @module
- */
+/** The open log of a bucket: queues the calls of many users to one storage. */
 
 import type { NodeId } from "../address.ts";
 import { isPulsingError, type PulsingError } from "../errors.ts";

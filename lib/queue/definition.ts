@@ -1,8 +1,4 @@
-/**
- * The definition of a queue: the settings that all its writers and readers must agree on.
- *
- * @module
- */
+/** The definition of a queue: the settings that all its writers and readers must agree on. */
 
 import { md5 } from "../service/md5.ts";
 import type { QueueRetention, QueueStorageOptions } from "../contracts/queues.ts";

@@ -1,8 +1,4 @@
-/**
- * How far the groups of a bucket have read, which decides what a full bucket may delete.
- *
- * @module
- */
+/** How far the groups of a bucket have read, which decides what a full bucket may delete. */
 
 /**
  * What was committed to a bucket, by name: offsets of its groups, and its own metadata.

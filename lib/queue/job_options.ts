@@ -1,8 +1,4 @@
-/**
- * Checks the options of workers and jobs, and fills in their defaults.
- *
- * @module
- */
+/** Checks the options of workers and jobs, and fills in their defaults. */
 
 import { MAX_JOB_ID_LENGTH } from "../fixed_limits.ts";
 import type { LeaseOptions, QueueWorkOptions } from "../contracts/jobs.ts";

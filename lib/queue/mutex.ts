@@ -1,8 +1,4 @@
-/**
- * Runs tasks one at a time, in the order in which they were given.
- *
- * @module
- */
+/** Runs tasks one at a time, in the order in which they were given. */
 
 /** Runs one task at a time; synchronously, without a promise, if no other task is running. */
 export class Mutex {

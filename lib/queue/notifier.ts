@@ -1,8 +1,4 @@
-/**
- * Lets many calls wait for the next change of something.
- *
- * @module
- */
+/** Lets many calls wait for the next change of something. */
 
 import { PulsingRuntimeError } from "../errors.ts";
 import { MAX_BUCKET_WAITERS } from "../fixed_limits.ts";

@@ -1,8 +1,4 @@
-/**
- * The error of a node that is asked for a bucket of another node.
- *
- * @module
- */
+/** The error of a node that is asked for a bucket of another node. */
 
 import type { NodeId } from "../address.ts";
 import { PulsingRuntimeError } from "../errors.ts";

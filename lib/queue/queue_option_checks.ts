@@ -1,8 +1,4 @@
-/**
- * Checks the options with which users open queues.
- *
- * @module
- */
+/** Checks the options with which users open queues. */
 
 import { MAX_BUCKETS } from "../fixed_limits.ts";
 import {

@@ -1,8 +1,4 @@
-/**
- * The buckets that a reader without a group selects with its options.
- *
- * @module
- */
+/** The buckets that a reader without a group selects with its options. */
 
 import type { QueueReadOptions } from "../contracts/queues.ts";
 import { checkOption, integer } from "../options.ts";

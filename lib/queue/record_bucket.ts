@@ -1,8 +1,4 @@
-/**
- * Decides which bucket of a queue a record goes to.
- *
- * @module
- */
+/** Decides which bucket of a queue a record goes to. */
 
 import { md5, remainderOf } from "../service/md5.ts";
 

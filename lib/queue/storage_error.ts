@@ -1,8 +1,4 @@
-/**
- * Errors of storages, which say what is wrong and what to do about it.
- *
- * @module
- */
+/** Errors of storages, which say what is wrong and what to do about it. */
 
 import type { NodeId } from "../address.ts";
 import { type ErrorKind, PulsingRuntimeError } from "../errors.ts";

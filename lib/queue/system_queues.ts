@@ -1,8 +1,4 @@
-/**
- * Opens writers, readers and workers of queues: the implementation of `system.queue`.
- *
- * @module
- */
+/** Opens writers, readers and workers of queues: the implementation of `system.queue`. */
 
 import { PulsingRuntimeError } from "../errors.ts";
 import type { JobHandler, QueueWorker, QueueWorkOptions } from "../contracts/jobs.ts";

@@ -1,8 +1,4 @@
-/**
- * Translates errors of SQLite: what is wrong, and what the user can do.
- *
- * @module
- */
+/** Translates errors of SQLite: what is wrong, and what the user can do. */
 
 import { asError, type ErrorKind, isPulsingError } from "../errors.ts";
 import { isOutOfFiles, OUT_OF_FILES } from "../world/runtime.ts";

@@ -1,8 +1,4 @@
-/**
- * Opens SQLite files, with what differs between runtimes and operating systems.
- *
- * @module
- */
+/** Opens SQLite files, with what differs between runtimes and operating systems. */
 
 import { mkdirSync, readdirSync } from "node:fs";
 import { dirname } from "node:path";

@@ -1,8 +1,4 @@
-/**
- * Write transactions on a real or simulated SQLite database.
- *
- * @module
- */
+/** Write transactions on a real or simulated SQLite database. */
 
 import type { SqliteDatabase } from "../world/simulated_machine.ts";
 

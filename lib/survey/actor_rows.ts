@@ -1,8 +1,4 @@
-/**
- * Actors of several nodes in one list.
- *
- * @module
- */
+/** Actors of several nodes in one list. */
 
 import { DEFAULT_NAMESPACE, type NodeId, SYSTEM_NAMESPACE } from "../address.ts";
 import type { ActorReport, ReportQuery } from "../system/node_report.ts";

@@ -1,8 +1,4 @@
-/**
- * Joins the calls that several nodes have recorded into one tree for each call of an actor.
- *
- * @module
- */
+/** Joins the calls that several nodes have recorded into one tree for each call of an actor. */
 
 import type { FollowedCall } from "../system/node_report.ts";
 import type { Located } from "./snapshot.ts";

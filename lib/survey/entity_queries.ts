@@ -1,8 +1,4 @@
-/**
- * Asks the nodes that host entities about them. No entity is woken.
- *
- * @module
- */
+/** Asks the nodes that host entities about them. No entity is woken. */
 
 import type { ActorRef, ActorTarget } from "../actor/actor_ref.ts";
 import type { CallOptions } from "../actor/calls/call_options.ts";

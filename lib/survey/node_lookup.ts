@@ -1,8 +1,4 @@
-/**
- * Finds nodes and their actors by what a person has typed.
- *
- * @module
- */
+/** Finds nodes and their actors by what a person has typed. */
 
 import type { ActorRef } from "../actor/actor_ref.ts";
 import type { CallOptions } from "../actor/calls/call_options.ts";

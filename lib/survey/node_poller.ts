@@ -1,8 +1,4 @@
-/**
- * What one node has reported so far.
- *
- * @module
- */
+/** What one node has reported so far. */
 
 import type { CallOptions } from "../actor/calls/call_options.ts";
 import type { ActorProxy } from "../actor/classes/proxy.ts";

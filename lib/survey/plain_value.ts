@@ -1,8 +1,4 @@
-/**
- * Turns whatever an actor can return into data that JSON can hold.
- *
- * @module
- */
+/** Turns whatever an actor can return into data that JSON can hold. */
 
 import { ActorRef } from "../actor/actor_ref.ts";
 import { refOfProxy } from "../actor/classes/proxy.ts";

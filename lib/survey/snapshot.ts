@@ -1,8 +1,4 @@
-/**
- * The state of a cluster, added up from the reports of its nodes.
- *
- * @module
- */
+/** The state of a cluster, added up from the reports of its nodes. */
 
 import { isReachable, type MemberRecord, type MemberStatus } from "../cluster/membership/member.ts";
 import type {

@@ -1,8 +1,4 @@
-/**
- * A deadline for a call and its whole stream. `timeoutMs` covers only the opening of a stream.
- *
- * @module
- */
+/** A deadline for a call and its whole stream. `timeoutMs` covers only the opening of a stream. */
 
 import { PulsingTimeoutError } from "../errors.ts";
 import { abortAfter, type Clock, type TimeLimit } from "../world/clock.ts";

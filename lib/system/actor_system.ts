@@ -1,8 +1,4 @@
-/**
- * `ActorSystem`: one node with its actors, queues and topics.
- *
- * @module
- */
+/** `ActorSystem`: one node with its actors, queues and topics. */
 
 import { observeWait } from "../actor/calls/await_detection.ts";
 import type { CellContext } from "../actor/context.ts";

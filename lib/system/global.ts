@@ -1,8 +1,4 @@
-/**
- * The global system of a process, and the functions that use it.
- *
- * @module
- */
+/** The global system of a process, and the functions that use it. */
 
 import type { Receiver } from "../actor/actor_interfaces.ts";
 import type { ActorRef } from "../actor/actor_ref.ts";

@@ -1,8 +1,4 @@
-/**
- * The queues and topics of the global system.
- *
- * @module
- */
+/** The queues and topics of the global system. */
 
 import type { Queues } from "../contracts/queues.ts";
 import type { Topics } from "../contracts/topics.ts";

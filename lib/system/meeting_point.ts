@@ -1,8 +1,4 @@
-/**
- * The contract of meeting points: how nodes find each other without knowing any address.
- *
- * @module
- */
+/** The contract of meeting points: how nodes find each other without knowing any address. */
 
 import type { NodeId } from "../address.ts";
 import type { Member } from "../cluster/membership/member.ts";

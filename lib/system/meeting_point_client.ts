@@ -1,8 +1,4 @@
-/**
- * A node's use of its meeting point, from its start to its shutdown.
- *
- * @module
- */
+/** A node's use of its meeting point, from its start to its shutdown. */
 
 import type { NodeId } from "../address.ts";
 import { isPulsingError, PulsingRuntimeError } from "../errors.ts";

@@ -1,8 +1,4 @@
-/**
- * The existing objects that were made actors of a node with `mount`.
- *
- * @module
- */
+/** The existing objects that were made actors of a node with `mount`. */
 
 import type { ActorCell } from "../actor/cell/actor_cell.ts";
 import { anything, checkOptions } from "../options.ts";

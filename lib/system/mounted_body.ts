@@ -1,8 +1,4 @@
-/**
- * The body of a mounted object, whose constructor may still be running.
- *
- * @module
- */
+/** The body of a mounted object, whose constructor may still be running. */
 
 import type { ActorHooks } from "../actor/actor_interfaces.ts";
 import type { ActorBody } from "../actor/cell/actor_body.ts";

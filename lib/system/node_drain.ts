@@ -1,8 +1,4 @@
-/**
- * The shutdown of a node with all its threads, up to the end of its last actor.
- *
- * @module
- */
+/** The shutdown of a node with all its threads, up to the end of its last actor. */
 
 import type { Timer } from "../world/clock.ts";
 import type { ShutdownDeadline } from "./node/shutdown_deadline.ts";

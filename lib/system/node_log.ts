@@ -1,8 +1,4 @@
-/**
- * The log of a node: where each entry comes from, its JSON form, and the latest trouble.
- *
- * @module
- */
+/** The log of a node: where each entry comes from, its JSON form, and the latest trouble. */
 
 import { formatTraceparent, type TracePoint } from "../actor/calls/trace_chain.ts";
 import { currentEnvelope } from "../actor/current_call.ts";

@@ -1,8 +1,4 @@
-/**
- * The parts of one node, and the connections between them.
- *
- * @module
- */
+/** The parts of one node, and the connections between them. */
 
 import { withDefaultTimeout } from "../actor/calls/call_options.ts";
 import { ClassBody } from "../actor/cell/actor_body.ts";

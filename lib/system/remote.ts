@@ -1,8 +1,4 @@
-/**
- * `remote`, which declares a class as an actor class.
- *
- * @module
- */
+/** `remote`, which declares a class as an actor class. */
 
 import type { ActorClass, ActorProxy } from "../actor/classes/proxy.ts";
 import { type ClassOptions, defineClass } from "../actor/classes/remote_class.ts";

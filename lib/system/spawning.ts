@@ -1,8 +1,4 @@
-/**
- * Starts actors from what users pass to `spawn` and `mount`.
- *
- * @module
- */
+/** Starts actors from what users pass to `spawn` and `mount`. */
 
 import { isReceiver, type Receiver } from "../actor/actor_interfaces.ts";
 import { ClassBody, ReceiverBody } from "../actor/cell/actor_body.ts";

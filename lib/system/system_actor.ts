@@ -1,8 +1,4 @@
-/**
- * The system actor, `system/core`: every node has one, to answer questions and spawn actors.
- *
- * @module
- */
+/** The system actor, `system/core`: every node has one, to answer questions and spawn actors. */
 
 import type { ActorCell } from "../actor/cell/actor_cell.ts";
 import type { ActorRef } from "../actor/actor_ref.ts";

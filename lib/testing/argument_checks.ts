@@ -1,8 +1,4 @@
-/**
- * Checks of numbers. Without them a mistake in a test could look like a test that passes.
- *
- * @module
- */
+/** Checks of numbers. Without them a mistake in a test could look like a test that passes. */
 
 import { type Check, integer, range, typed } from "../options.ts";
 

@@ -1,8 +1,4 @@
-/**
- * `ClusterNode`: one node of a `TestCluster`.
- *
- * @module
- */
+/** `ClusterNode`: one node of a `TestCluster`. */
 
 import type { ActorSystem } from "../system/actor_system.ts";
 import type { NodeDisk } from "./disk/node_disk.ts";

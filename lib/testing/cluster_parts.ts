@@ -1,8 +1,4 @@
-/**
- * `ClusterParts`: builds, starts and ends what a `TestCluster` consists of.
- *
- * @module
- */
+/** `ClusterParts`: builds, starts and ends what a `TestCluster` consists of. */
 
 import { loadCryptography } from "../link/handshake/passphrase_proofs.ts";
 import { networkCode } from "../system/network/network_code.ts";

@@ -1,8 +1,4 @@
-/**
- * `ClusterTime`: lets the simulated time of a test cluster pass.
- *
- * @module
- */
+/** `ClusterTime`: lets the simulated time of a test cluster pass. */
 
 import { PulsingRuntimeError } from "../errors.ts";
 import type { TimeControl } from "./time_control_registry.ts";

@@ -1,8 +1,4 @@
-/**
- * Whose code is running: that of a simulated node, of a scenario, or of neither.
- *
- * @module
- */
+/** Whose code is running: that of a simulated node, of a scenario, or of neither. */
 
 import type { ActorCell } from "../actor/cell/actor_cell.ts";
 import { currentEnvelope } from "../actor/current_call.ts";

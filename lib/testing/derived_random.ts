@@ -1,8 +1,4 @@
-/**
- * The random numbers of a test cluster's parts, all derived from one seed.
- *
- * @module
- */
+/** The random numbers of a test cluster's parts, all derived from one seed. */
 
 import { type Random, seededRandom } from "../world/random.ts";
 

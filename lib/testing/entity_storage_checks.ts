@@ -1,8 +1,4 @@
-/**
- * The test suite that every storage of entities must pass.
- *
- * @module
- */
+/** The test suite that every storage of entities must pass. */
 
 import type { EntityRecord, EntityStorage } from "../entity/storage.ts";
 import { sleep, systemClock } from "../world/clock.ts";

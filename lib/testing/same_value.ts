@@ -1,8 +1,4 @@
-/**
- * Deep equality of messages.
- *
- * @module
- */
+/** Deep equality of messages. */
 
 import { ActorRef } from "../actor/actor_ref.ts";
 import { refOfProxy } from "../actor/classes/proxy.ts";

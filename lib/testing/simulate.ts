@@ -1,8 +1,4 @@
-/**
- * `simulate`: runs a scenario once for each of many seeds.
- *
- * @module
- */
+/** `simulate`: runs a scenario once for each of many seeds. */
 
 import { systemEnvironment } from "../world/environment.ts";
 import { escapeInLines } from "../world/text_escaping.ts";

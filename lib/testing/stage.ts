@@ -1,8 +1,4 @@
-/**
- * `Stage`: what all machines of one test cluster share.
- *
- * @module
- */
+/** `Stage`: what all machines of one test cluster share. */
 
 import type { ClusterTime } from "./cluster_time.ts";
 import { SqliteVolume } from "./disk/sqlite_volume.ts";

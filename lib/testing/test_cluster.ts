@@ -1,8 +1,4 @@
-/**
- * `TestCluster`: a whole cluster in one thread, with a simulated clock and network.
- *
- * @module
- */
+/** `TestCluster`: a whole cluster in one thread, with a simulated clock and network. */
 
 import type { ActorSystem } from "../system/actor_system.ts";
 import { ClusterParts, registerParts } from "./cluster_parts.ts";

@@ -1,8 +1,4 @@
-/**
- * Options of `TestCluster`, and their checks.
- *
- * @module
- */
+/** Options of `TestCluster`, and their checks. */
 
 import { parseHostPort } from "../address.ts";
 import type { InitOptions } from "../system/options/init_options.ts";

@@ -1,8 +1,4 @@
-/**
- * `TestProbe`: an actor that records its messages for a test.
- *
- * @module
- */
+/** `TestProbe`: an actor that records its messages for a test. */
 
 import type { Receiver } from "../actor/actor_interfaces.ts";
 import type { ActorRef } from "../actor/actor_ref.ts";

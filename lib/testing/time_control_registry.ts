@@ -1,8 +1,4 @@
-/**
- * Which clock moves the time of a simulated system.
- *
- * @module
- */
+/** Which clock moves the time of a simulated system. */
 
 import type { ActorSystem } from "../system/actor_system.ts";
 import type { ManualClock } from "./time/manual_clock.ts";

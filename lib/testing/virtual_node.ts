@@ -1,8 +1,4 @@
-/**
- * `VirtualNode`: one node of a test cluster, with its state and its system.
- *
- * @module
- */
+/** `VirtualNode`: one node of a test cluster, with its state and its system. */
 
 import type { Clock, Timer } from "../world/clock.ts";
 import { PulsingRuntimeError } from "../errors.ts";

@@ -1,8 +1,4 @@
-/**
- * The nodes of a test cluster: starts their systems, and records what they see.
- *
- * @module
- */
+/** The nodes of a test cluster: starts their systems, and records what they see. */
 
 import { PulsingRuntimeError } from "../errors.ts";
 import { ActorSystem } from "../system/actor_system.ts";

@@ -1,8 +1,4 @@
-/**
- * The key that decides on the owner of a topic, and the path of its broker.
- *
- * @module
- */
+/** The key that decides on the owner of a topic, and the path of its broker. */
 
 import { md5Hex } from "../service/md5.ts";
 

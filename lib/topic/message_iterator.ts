@@ -1,8 +1,4 @@
-/**
- * Lets a user read a topic with a `for await` loop.
- *
- * @module
- */
+/** Lets a user read a topic with a `for await` loop. */
 
 /** Where the messages of a loop come from. */
 export interface MessageSource {

@@ -1,8 +1,4 @@
-/**
- * A reader of a topic, as users see it.
- *
- * @module
- */
+/** A reader of a topic, as users see it. */
 
 import { PulsingRuntimeError } from "../errors.ts";
 import type { MessageCallback, TopicReader, TopicWaitOptions } from "../contracts/topics.ts";

@@ -1,8 +1,4 @@
-/**
- * Opens writers and readers of topics: the implementation of `system.topic`.
- *
- * @module
- */
+/** Opens writers and readers of topics: the implementation of `system.topic`. */
 
 import { DEFAULT_TOPIC_OUTBOX, MAX_IDLE_TOPICS } from "../fixed_limits.ts";
 import {

@@ -1,8 +1,4 @@
-/**
- * The errors of topics.
- *
- * @module
- */
+/** The errors of topics. */
 
 import type { NodeId } from "../address.ts";
 import {

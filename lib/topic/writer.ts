@@ -1,8 +1,4 @@
-/**
- * A writer of a topic, as users see it.
- *
- * @module
- */
+/** A writer of a topic, as users see it. */
 
 import { PulsingRuntimeError } from "../errors.ts";
 import type {

@@ -1,8 +1,4 @@
-/**
- * Lists that also have named properties, such as the result of `text.match(/a/)`.
- *
- * @module
- */
+/** Lists that also have named properties, such as the result of `text.match(/a/)`. */
 
 /**
  * The longest list of numbers in which names are looked for.

@@ -1,8 +1,4 @@
-/**
- * Reads big-endian integers from bytes.
- *
- * @module
- */
+/** Reads big-endian integers from bytes. */
 
 /** Reads an unsigned 32-bit integer; the array must have all four bytes. */
 export function uint32At(bytes: Uint8Array, at: number): number {

@@ -1,8 +1,4 @@
-/**
- * Reads numbers and strings from bytes that have arrived.
- *
- * @module
- */
+/** Reads numbers and strings from bytes that have arrived. */
 
 import { copyOf } from "./typed_array_decoding.ts";
 import { uint32At } from "./big_endian.ts";

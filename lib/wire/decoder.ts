@@ -1,8 +1,4 @@
-/**
- * Decodes values; the bytes may come from anywhere and are checked.
- *
- * @module
- */
+/** Decodes values; the bytes may come from anywhere and are checked. */
 
 import { asError } from "../errors.ts";
 import type { Limits } from "../limits.ts";

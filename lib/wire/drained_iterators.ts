@@ -1,8 +1,4 @@
-/**
- * The items of an iterator that is sent as data.
- *
- * @module
- */
+/** The items of an iterator that is sent as data. */
 
 /** All items of an iterator: a list, or a generator if they are too many for one message. */
 type Items = unknown[] | Generator<unknown>;

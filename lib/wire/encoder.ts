@@ -1,8 +1,4 @@
-/**
- * Encodes values; see `codec.ts` for what can be encoded.
- *
- * @module
- */
+/** Encodes values; see `codec.ts` for what can be encoded. */
 
 import { isCollectionIterator } from "../world/is_collection_iterator.ts";
 import { isPulsingError, PulsingRuntimeError } from "../errors.ts";

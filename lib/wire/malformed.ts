@@ -1,8 +1,4 @@
-/**
- * The error for bytes that cannot be decoded.
- *
- * @module
- */
+/** The error for bytes that cannot be decoded. */
 
 import { PulsingRuntimeError } from "../errors.ts";
 

@@ -1,8 +1,4 @@
-/**
- * Writes the values that contain no other values: numbers, strings, buffers, lengths of lists.
- *
- * @module
- */
+/** Writes the values that contain no other values: numbers, strings, buffers, lengths of lists. */
 
 import type { ByteWriter } from "./byte_writer.ts";
 import { Ext, NODE_BUFFER, UINT8_VIEW } from "./codec_hooks.ts";

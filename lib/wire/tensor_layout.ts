@@ -1,8 +1,4 @@
-/**
- * Defines and checks the layout of arrays in buffers: type, shape and strides, as in numpy.
- *
- * @module
- */
+/** Defines and checks the layout of arrays in buffers: type, shape and strides, as in numpy. */
 
 import { shownValue } from "./shown_value.ts";
 

@@ -1,8 +1,4 @@
-/**
- * Makes typed arrays and buffers of bytes that have arrived.
- *
- * @module
- */
+/** Makes typed arrays and buffers of bytes that have arrived. */
 
 import { toNodeBuffer } from "../world/node_buffer.ts";
 import { BARE_BUFFER, NODE_BUFFER, UINT8_VIEW, VIEWS } from "./codec_hooks.ts";

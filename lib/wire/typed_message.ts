@@ -1,8 +1,4 @@
-/**
- * Messages with a type name, whose content is bytes, a value or a stream.
- *
- * @module
- */
+/** Messages with a type name, whose content is bytes, a value or a stream. */
 
 import { PulsingRuntimeError } from "../errors.ts";
 

@@ -1,8 +1,4 @@
-/**
- * What to send in place of an object whose data cannot be read from outside.
- *
- * @module
- */
+/** What to send in place of an object whose data cannot be read from outside. */
 
 /** The advice for classes that users try to send, by the name that the runtimes give them. */
 const ADVICE: Readonly<Record<string, string>> = Object.assign(Object.create(null), {

@@ -1,8 +1,4 @@
-/**
- * Sends objects as their buffers with a description, instead of property by property.
- *
- * @module
- */
+/** Sends objects as their buffers with a description, instead of property by property. */
 
 import { checksumOf } from "../world/checksum.ts";
 import { type BufferLayout, checkLayout, type DType } from "./tensor_layout.ts";

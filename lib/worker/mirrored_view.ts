@@ -1,8 +1,4 @@
-/**
- * A worker's copy of its node's view of the cluster.
- *
- * @module
- */
+/** A worker's copy of its node's view of the cluster. */
 
 import type { ActorId, ActorPath, NodeId } from "../address.ts";
 import { ChangedNames } from "../cluster/gossip/changed_names.ts";

@@ -1,8 +1,4 @@
-/**
- * One worker, as the thread of its node sees it.
- *
- * @module
- */
+/** One worker, as the thread of its node sees it. */
 
 import type { CallOptions } from "../actor/calls/call_options.ts";
 import { outsideCalls } from "../actor/current_call.ts";

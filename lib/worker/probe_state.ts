@@ -1,8 +1,4 @@
-/**
- * Decides when a worker is probed, and when it counts as silent.
- *
- * @module
- */
+/** Decides when a worker is probed, and when it counts as silent. */
 
 /** What is known of the probes of one worker. */
 export interface ProbeState {

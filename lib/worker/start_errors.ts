@@ -1,8 +1,4 @@
-/**
- * Why an actor gets no worker.
- *
- * @module
- */
+/** Why an actor gets no worker. */
 
 import { asError, PulsingRuntimeError } from "../errors.ts";
 

@@ -1,8 +1,4 @@
-/**
- * Ends the threads of a worker pool, and takes note when they have ended.
- *
- * @module
- */
+/** Ends the threads of a worker pool, and takes note when they have ended. */
 
 import type { ActorId } from "../address.ts";
 import type { Logger } from "../world/logger.ts";

@@ -1,8 +1,4 @@
-/**
- * Answers requests that one thread sends to another thread itself, not to an actor in it.
- *
- * @module
- */
+/** Answers requests that one thread sends to another thread itself, not to an actor in it. */
 
 import { runAcrossTurns } from "../actor/current_call.ts";
 import type { Envelope } from "../actor/calls/envelope.ts";

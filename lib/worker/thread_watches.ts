@@ -1,8 +1,4 @@
-/**
- * Watches of actors in other threads of the node.
- *
- * @module
- */
+/** Watches of actors in other threads of the node. */
 
 import type { Terminated, Watcher } from "../actor/termination_notice.ts";
 import type { ActorId } from "../address.ts";

@@ -1,8 +1,4 @@
-/**
- * Sends the node's view of the cluster to its workers.
- *
- * @module
- */
+/** Sends the node's view of the cluster to its workers. */
 
 import type { ActorPath, NodeId } from "../address.ts";
 import type { Clock } from "../world/clock.ts";

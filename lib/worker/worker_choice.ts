@@ -1,8 +1,4 @@
-/**
- * Decides which worker gets the next actor.
- *
- * @module
- */
+/** Decides which worker gets the next actor. */
 
 /** What the choice depends on, for one worker. */
 export interface WorkerLoad {

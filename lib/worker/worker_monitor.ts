@@ -1,8 +1,4 @@
-/**
- * Watches over the workers of a pool while anything waits for them.
- *
- * @module
- */
+/** Watches over the workers of a pool while anything waits for them. */
 
 import type { ActorId } from "../address.ts";
 import type { Limits } from "../limits.ts";

@@ -1,8 +1,4 @@
-/**
- * The moment between the last microtask and the next I/O.
- *
- * @module
- */
+/** The moment between the last microtask and the next I/O. */
 
 import { nextTick } from "node:process";
 

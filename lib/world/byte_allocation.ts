@@ -1,8 +1,4 @@
-/**
- * Allocates and frees memory for bytes, faster than a new array for each use.
- *
- * @module
- */
+/** Allocates and frees memory for bytes, faster than a new array for each use. */
 
 import { Buffer } from "node:buffer";
 

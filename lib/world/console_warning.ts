@@ -1,8 +1,4 @@
-/**
- * Warnings of code that has no logger, such as the client in a browser.
- *
- * @module
- */
+/** Warnings of code that has no logger, such as the client in a browser. */
 
 /** Writes a warning to the console. */
 export function warnOnConsole(message: string, ...details: unknown[]): void {

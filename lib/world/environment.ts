@@ -1,8 +1,4 @@
-/**
- * The environment variables of the process.
- *
- * @module
- */
+/** The environment variables of the process. */
 
 import { isGranted } from "./runtime.ts";
 

@@ -1,8 +1,4 @@
-/**
- * Tells the iterators of collections, which are data, from generators, which are streams.
- *
- * @module
- */
+/** Tells the iterators of collections, which are data, from generators, which are streams. */
 
 /** The prototype that all iterators of the language have in common. */
 const ITERATOR: unknown = Object.getPrototypeOf(Object.getPrototypeOf([].values()));

@@ -1,8 +1,4 @@
-/**
- * A module that is loaded when it is first used.
- *
- * @module
- */
+/** A module that is loaded when it is first used. */
 
 import { loadOutsideCalls } from "./async_scope.ts";
 

@@ -1,8 +1,4 @@
-/**
- * Loggers: their levels, their text format, and how errors appear in them.
- *
- * @module
- */
+/** Loggers: their levels, their text format, and how errors appear in them. */
 
 import { errorClassName } from "../errors.ts";
 import { escapeControls } from "./text_escaping.ts";

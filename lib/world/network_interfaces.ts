@@ -1,8 +1,4 @@
-/**
- * The network interfaces of this machine.
- *
- * @module
- */
+/** The network interfaces of this machine. */
 
 import process from "node:process";
 import { isGranted } from "./runtime.ts";

@@ -1,8 +1,4 @@
-/**
- * The `Buffer` class of Node, in runtimes that have it.
- *
- * @module
- */
+/** The `Buffer` class of Node, in runtimes that have it. */
 
 /** What is used of the class. */
 interface BufferClass {

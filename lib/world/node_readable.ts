@@ -1,8 +1,4 @@
-/**
- * The `Readable` streams of Node, in runtimes that have them.
- *
- * @module
- */
+/** The `Readable` streams of Node, in runtimes that have them. */
 
 import type { Readable } from "node:stream";
 

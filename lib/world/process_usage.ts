@@ -1,8 +1,4 @@
-/**
- * What the process uses of its machine, and how late its event loop runs.
- *
- * @module
- */
+/** What the process uses of its machine, and how late its event loop runs. */
 
 import process from "node:process";
 import { clearTimeout, setTimeout } from "node:timers";

@@ -1,8 +1,4 @@
-/**
- * Warnings about faults that other machines can cause as often as they like.
- *
- * @module
- */
+/** Warnings about faults that other machines can cause as often as they like. */
 
 import type { Clock } from "./clock.ts";
 import type { LogFields, Logger } from "./logger.ts";

@@ -1,8 +1,4 @@
-/**
- * What the runtime can and may do, for errors that name the real cause.
- *
- * @module
- */
+/** What the runtime can and may do, for errors that name the real cause. */
 
 import { PulsingRuntimeError } from "../errors.ts";
 

@@ -1,8 +1,4 @@
-/**
- * Makes text harmless for a terminal and for a log of lines.
- *
- * @module
- */
+/** Makes text harmless for a terminal and for a log of lines. */
 
 /** Control characters, line separators, and what changes the direction of the text after it. */
 const UNSAFE = /[\p{Cc}\u2028-\u202e\u2066-\u2069]/gu;

@@ -1,8 +1,4 @@
-/**
- * Finds where the user's code threw an error, in the text of its stack.
- *
- * @module
- */
+/** Finds where the user's code threw an error, in the text of its stack. */
 
 import { errorClassName, isPulsingError } from "../errors.ts";
 

@@ -1,8 +1,4 @@
-/**
- * Lets long work that runs in microtasks make way for timers and I/O.
- *
- * @module
- */
+/** Lets long work that runs in microtasks make way for timers and I/O. */
 
 import type { Clock } from "./clock.ts";
 

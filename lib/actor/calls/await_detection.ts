@@ -1,8 +1,4 @@
-/**
- * Detects whether a handler awaits the start or the stop of an actor, to find call cycles.
- *
- * @module
- */
+/** Detects whether a handler awaits the start or the stop of an actor, to find call cycles. */
 
 import { currentEnvelope } from "../current_call.ts";
 import { Envelope } from "./envelope.ts";

@@ -1,8 +1,4 @@
-/**
- * The options of a call, and how a caller waits for an answer within them.
- *
- * @module
- */
+/** The options of a call, and how a caller waits for an answer within them. */
 
 import { rejectSoon } from "../../world/microtask.ts";
 import type { Clock } from "../../world/clock.ts";

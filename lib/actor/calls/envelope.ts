@@ -1,8 +1,4 @@
-/**
- * A message to an actor, with everything that is needed to answer or cancel it.
- *
- * @module
- */
+/** A message to an actor, with everything that is needed to answer or cancel it. */
 
 import type { ActorId, NodeId } from "../../address.ts";
 import type { Random } from "../../world/random.ts";

@@ -1,8 +1,4 @@
-/**
- * A call as interceptors see it.
- *
- * @module
- */
+/** A call as interceptors see it. */
 
 import type { ActorId, NodeId } from "../../address.ts";
 import { anything, checkOptions, type OptionTable } from "../../options.ts";

@@ -1,8 +1,4 @@
-/**
- * Sends messages through the interceptors of the sender's node.
- *
- * @module
- */
+/** Sends messages through the interceptors of the sender's node. */
 
 import type { Clock } from "../../world/clock.ts";
 import type { Random } from "../../world/random.ts";

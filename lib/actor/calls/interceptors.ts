@@ -1,8 +1,4 @@
-/**
- * Interceptors: functions that run around every call, for authorisation, logging or metrics.
- *
- * @module
- */
+/** Interceptors: functions that run around every call, for authorisation, logging or metrics. */
 
 import { currentEnvelope, runAcrossTurns } from "../current_call.ts";
 import { Call, type CallChanges, type InterceptedCall } from "./intercepted_call.ts";

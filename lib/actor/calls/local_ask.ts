@@ -1,8 +1,4 @@
-/**
- * Asks whose answer settles a promise in the same thread.
- *
- * @module
- */
+/** Asks whose answer settles a promise in the same thread. */
 
 import { inMicrotask } from "../../world/microtask.ts";
 import { Envelope } from "./envelope.ts";

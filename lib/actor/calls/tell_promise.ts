@@ -1,8 +1,4 @@
-/**
- * The promise that a `tell` returns, which is pending while the mailbox is full.
- *
- * @module
- */
+/** The promise that a `tell` returns, which is pending while the mailbox is full. */
 
 import { Envelope } from "./envelope.ts";
 import type { OnRefused } from "./refusal.ts";

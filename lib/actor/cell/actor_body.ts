@@ -1,8 +1,4 @@
-/**
- * The user's object behind an actor: an instance of a class, or an object with `receive`.
- *
- * @module
- */
+/** The user's object behind an actor: an instance of a class, or an object with `receive`. */
 
 import { asError, PulsingActorError, PulsingRuntimeError } from "../../errors.ts";
 import {

@@ -1,8 +1,4 @@
-/**
- * Restarts an actor as its policy says: ends the user's object, waits, and starts a new one.
- *
- * @module
- */
+/** Restarts an actor as its policy says: ends the user's object, waits, and starts a new one. */
 
 import { asActorError } from "../../errors.ts";
 import { discardPromise } from "../classes/methods.ts";

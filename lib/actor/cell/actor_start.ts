@@ -1,8 +1,4 @@
-/**
- * One attempt to start an actor: its constructor and its `onStart`.
- *
- * @module
- */
+/** One attempt to start an actor: its constructor and its `onStart`. */
 
 import { endsWithin } from "../../world/clock.ts";
 import type { ActorHooks } from "../actor_interfaces.ts";

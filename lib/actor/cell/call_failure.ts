@@ -1,8 +1,4 @@
-/**
- * Failed calls: answers the caller with the error and writes it to the log.
- *
- * @module
- */
+/** Failed calls: answers the caller with the error and writes it to the log. */
 
 import { asActorError, asError } from "../../errors.ts";
 import type { Envelope } from "../calls/envelope.ts";

@@ -1,8 +1,4 @@
-/**
- * What an {@link ActorCell} needs to know: its node, and its own options.
- *
- * @module
- */
+/** What an {@link ActorCell} needs to know: its node, and its own options. */
 
 import type { ActorPath, NodeId } from "../../address.ts";
 import type { Clock } from "../../world/clock.ts";

@@ -1,8 +1,4 @@
-/**
- * The actors that an actor has started. They stop when their parent stops or restarts.
- *
- * @module
- */
+/** The actors that an actor has started. They stop when their parent stops or restarts. */
 
 import type { ActorId } from "../../address.ts";
 import type { Envelope } from "../calls/envelope.ts";

@@ -1,8 +1,4 @@
-/**
- * The scheduler that lets the actors of a node take turns.
- *
- * @module
- */
+/** The scheduler that lets the actors of a node take turns. */
 
 import type { Clock } from "../../world/clock.ts";
 import type { Limits } from "../../limits.ts";

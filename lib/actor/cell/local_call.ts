@@ -1,8 +1,4 @@
-/**
- * Sends messages to actors of the same node.
- *
- * @module
- */
+/** Sends messages to actors of the same node. */
 
 import { rejectSoon } from "../../world/microtask.ts";
 import type { ActorIdentity, ActorTarget } from "../actor_ref.ts";

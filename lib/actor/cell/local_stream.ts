@@ -1,8 +1,4 @@
-/**
- * The source of a stream whose producer runs in this thread.
- *
- * @module
- */
+/** The source of a stream whose producer runs in this thread. */
 
 import { asActorError } from "../../errors.ts";
 import type { ActorCell } from "./actor_cell.ts";

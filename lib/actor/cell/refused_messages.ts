@@ -1,8 +1,4 @@
-/**
- * Refuses the messages that an actor will not handle.
- *
- * @module
- */
+/** Refuses the messages that an actor will not handle. */
 
 import type { PulsingRuntimeError } from "../../errors.ts";
 import type { Envelope } from "../calls/envelope.ts";

@@ -1,8 +1,4 @@
-/**
- * References to actors of this node that have ended, and the errors of their calls.
- *
- * @module
- */
+/** References to actors of this node that have ended, and the errors of their calls. */
 
 import type { ActorId, ActorPath, NodeId } from "../../address.ts";
 import { PulsingRuntimeError } from "../../errors.ts";

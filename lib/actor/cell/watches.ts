@@ -1,8 +1,4 @@
-/**
- * Who is told when an actor ends, and which actors it watches itself.
- *
- * @module
- */
+/** Who is told when an actor ends, and which actors it watches itself. */
 
 import type { ActorId, ActorPath } from "../../address.ts";
 import { PulsingRuntimeError } from "../../errors.ts";

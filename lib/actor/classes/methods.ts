@@ -1,8 +1,4 @@
-/**
- * The public methods and the hooks of an actor class, and how each of them returns its result.
- *
- * @module
- */
+/** The public methods and the hooks of an actor class, and how each of them returns its result. */
 
 /** How a method is declared. */
 export type MethodForm =

@@ -1,8 +1,4 @@
-/**
- * Classes declared with `remote`, which other nodes and workers can spawn by name.
- *
- * @module
- */
+/** Classes declared with `remote`, which other nodes and workers can spawn by name. */
 
 import {
   anything,

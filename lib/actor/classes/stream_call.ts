@@ -1,8 +1,4 @@
-/**
- * Calls whose answer is a stream, or may turn out to be one.
- *
- * @module
- */
+/** Calls whose answer is a stream, or may turn out to be one. */
 
 import { isCollectionIterator } from "../../world/is_collection_iterator.ts";
 import { PulsingRuntimeError } from "../../errors.ts";

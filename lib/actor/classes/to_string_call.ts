@@ -1,8 +1,4 @@
-/**
- * Calls of methods that JavaScript itself calls to print an object, such as `toString`.
- *
- * @module
- */
+/** Calls of methods that JavaScript itself calls to print an object, such as `toString`. */
 
 /** Methods that JavaScript and its tools call to turn an object into a text or into JSON. */
 export const TEXT_METHODS: ReadonlySet<string> = new Set([

@@ -1,8 +1,4 @@
-/**
- * Nodes with the addresses at which others reach them.
- *
- * @module
- */
+/** Nodes with the addresses at which others reach them. */
 
 import {
   formatHostPort,

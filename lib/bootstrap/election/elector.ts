@@ -1,8 +1,4 @@
-/**
- * `Elector`: a meeting point that elects the first node of a cluster with a shared log.
- *
- * @module
- */
+/** `Elector`: a meeting point that elects the first node of a cluster with a shared log. */
 
 import type { MeetingPoint, Newcomer } from "../../system/meeting_point.ts";
 import { countFailedRound, newcomerStep, NO_FAILED_ROUNDS } from "./election.ts";

@@ -1,8 +1,4 @@
-/**
- * `joinWithin`: tries to join a cluster until that succeeds or takes too long.
- *
- * @module
- */
+/** `joinWithin`: tries to join a cluster until that succeeds or takes too long. */
 
 import { abortAfter, type Clock, sleep } from "../../world/clock.ts";
 import { isPulsingError, PulsingRuntimeError } from "../../errors.ts";

@@ -1,8 +1,4 @@
-/**
- * Links a node to one of several others.
- *
- * @module
- */
+/** Links a node to one of several others. */
 
 import { asError, isPulsingError, PulsingRuntimeError } from "../../errors.ts";
 import type { Newcomer } from "../../system/meeting_point.ts";

@@ -1,8 +1,4 @@
-/**
- * `SeedKeeper`: keeps the log of seeds up to date while a node is a member.
- *
- * @module
- */
+/** `SeedKeeper`: keeps the log of seeds up to date while a node is a member. */
 
 import { backoffMs } from "../../world/backoff.ts";
 import { abortAfter, endsWithin, sleep } from "../../world/clock.ts";

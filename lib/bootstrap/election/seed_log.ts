@@ -1,8 +1,4 @@
-/**
- * The log of seeds: the contract of the stores in which a cluster keeps its seed.
- *
- * @module
- */
+/** The log of seeds: the contract of the stores in which a cluster keeps its seed. */
 
 import { type NodeAddress, readNodeAddress } from "./dialable_node.ts";
 

@@ -1,8 +1,4 @@
-/**
- * Finds the token and the certificates for a Ray cluster, in the same places as Ray itself.
- *
- * @module
- */
+/** Finds the token and the certificates for a Ray cluster, in the same places as Ray itself. */
 
 import type { Environment } from "../../world/environment.ts";
 import { asError, PulsingRuntimeError } from "../../errors.ts";

@@ -1,8 +1,4 @@
-/**
- * Finds the address of the Ray head, from environment variables and files of this machine.
- *
- * @module
- */
+/** Finds the address of the Ray head, from environment variables and files of this machine. */
 
 import { parseHostPort } from "../../address.ts";
 import { type Environment, hintIfHidden } from "../../world/environment.ts";

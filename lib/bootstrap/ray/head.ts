@@ -1,8 +1,4 @@
-/**
- * `reachRay`: finds the head of the Ray cluster, and checks that it answers.
- *
- * @module
- */
+/** `reachRay`: finds the head of the Ray cluster, and checks that it answers. */
 
 import { isLoopbackHost } from "../../address.ts";
 import { type Clock, systemClock } from "../../world/clock.ts";

@@ -1,8 +1,4 @@
-/**
- * The part of Protocol Buffers that the Ray head needs: messages of bytes and numbers.
- *
- * @module
- */
+/** The part of Protocol Buffers that the Ray head needs: messages of bytes and numbers. */
 
 import { PulsingRuntimeError } from "../../errors.ts";
 

@@ -1,8 +1,4 @@
-/**
- * Starts the global system inside a Ray cluster. Nodes find each other through the Ray head.
- *
- * @module
- */
+/** Starts the global system inside a Ray cluster. Nodes find each other through the Ray head. */
 
 import { formatHostPort } from "../../address.ts";
 import { systemClock } from "../../world/clock.ts";

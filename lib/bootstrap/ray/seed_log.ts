@@ -1,8 +1,4 @@
-/**
- * `RaySeedLog`: the log of seeds in the key-value store of a Ray cluster.
- *
- * @module
- */
+/** `RaySeedLog`: the log of seeds in the key-value store of a Ray cluster. */
 
 import { GcsClient, type GcsOptions } from "./gcs_client.ts";
 import { decodeRecord, encodeRecord, type SeedLog, type SeedRecord } from "../election/seed_log.ts";

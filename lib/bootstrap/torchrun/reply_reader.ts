@@ -1,8 +1,4 @@
-/**
- * `ReplyReader`: reads a fixed number of bytes at a time from a connection.
- *
- * @module
- */
+/** `ReplyReader`: reads a fixed number of bytes at a time from a connection. */
 
 import { PulsingRuntimeError } from "../../errors.ts";
 import type { Connection, ConnectionHandler } from "../../contracts/transport.ts";

@@ -1,8 +1,4 @@
-/**
- * `TcpSeedLog`: the log of seeds in the store of torchrun's agent.
- *
- * @module
- */
+/** `TcpSeedLog`: the log of seeds in the store of torchrun's agent. */
 
 import type { Transport } from "../../contracts/transport.ts";
 import { decodeRecord, encodeRecord, type SeedLog, type SeedRecord } from "../election/seed_log.ts";

@@ -1,8 +1,4 @@
-/**
- * Reads the environment variables with which torchrun tells a process about its run.
- *
- * @module
- */
+/** Reads the environment variables with which torchrun tells a process about its run. */
 
 import { formatHostPort, isLoopbackHost } from "../../address.ts";
 import { type Environment, hintIfHidden } from "../../world/environment.ts";

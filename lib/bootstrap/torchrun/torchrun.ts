@@ -1,8 +1,4 @@
-/**
- * Starts the global system in a process that torchrun has started.
- *
- * @module
- */
+/** Starts the global system in a process that torchrun has started. */
 
 import { formatHostPort } from "../../address.ts";
 import { systemEnvironment } from "../../world/environment.ts";

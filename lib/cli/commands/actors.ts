@@ -1,8 +1,4 @@
-/**
- * `pulsing actors`
- *
- * @module
- */
+/** `pulsing actors` */
 
 import { isReachable } from "../../cluster/membership/member.ts";
 import { asError } from "../../errors.ts";

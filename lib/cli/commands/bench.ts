@@ -1,8 +1,4 @@
-/**
- * `pulsing bench`
- *
- * @module
- */
+/** `pulsing bench` */
 
 import { SYSTEM_ACTOR_PATH } from "../../address.ts";
 import { count, counted, duration } from "../../survey/number_formats.ts";

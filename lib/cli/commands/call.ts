@@ -1,8 +1,4 @@
-/**
- * `pulsing call`
- *
- * @module
- */
+/** `pulsing call` */
 
 import { findEntity } from "../../survey/entity_queries.ts";
 import { findActor } from "../../survey/node_lookup.ts";

@@ -1,8 +1,4 @@
-/**
- * `pulsing dashboard`
- *
- * @module
- */
+/** `pulsing dashboard` */
 
 import { loadOutsideCalls } from "../../world/async_scope.ts";
 import { sleep } from "../../world/clock.ts";

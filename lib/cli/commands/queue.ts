@@ -1,8 +1,4 @@
-/**
- * `pulsing queue`
- *
- * @module
- */
+/** `pulsing queue` */
 
 import type { QueueDeadLetters } from "../../contracts/jobs.ts";
 import type { QueueRecord, QueueStats } from "../../contracts/queues.ts";

@@ -1,8 +1,4 @@
-/**
- * `pulsing run`
- *
- * @module
- */
+/** `pulsing run` */
 
 import { actorName } from "../../survey/actor_rows.ts";
 import { init, shutdown } from "../../system/global.ts";

@@ -1,8 +1,4 @@
-/**
- * `pulsing status`
- *
- * @module
- */
+/** `pulsing status` */
 
 import type { NodeRow } from "../../survey/snapshot.ts";
 import { Survey } from "../../survey/survey.ts";

@@ -1,8 +1,4 @@
-/**
- * `pulsing top`
- *
- * @module
- */
+/** `pulsing top` */
 
 import { ACTOR_SORTS, type ActorSort } from "../../survey/actor_rows.ts";
 import { gapIn } from "../../survey/snapshot.ts";

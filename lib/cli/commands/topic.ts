@@ -1,8 +1,4 @@
-/**
- * `pulsing topic`
- *
- * @module
- */
+/** `pulsing topic` */
 
 import { counted } from "../../survey/number_formats.ts";
 import { gapIn, type Snapshot } from "../../survey/snapshot.ts";

@@ -1,8 +1,4 @@
-/**
- * The terminal of this process.
- *
- * @module
- */
+/** The terminal of this process. */
 
 import { readFile } from "node:fs/promises";
 import process from "node:process";

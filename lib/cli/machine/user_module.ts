@@ -1,8 +1,4 @@
-/**
- * Loads the modules that the user has named on the command line.
- *
- * @module
- */
+/** Loads the modules that the user has named on the command line. */
 
 import { existsSync } from "node:fs";
 import { pathToFileURL } from "node:url";

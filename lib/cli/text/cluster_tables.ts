@@ -1,8 +1,4 @@
-/**
- * The tables that several commands print.
- *
- * @module
- */
+/** The tables that several commands print. */
 
 import { actorName, type ActorRow, labelOf } from "../../survey/actor_rows.ts";
 import {

@@ -1,8 +1,4 @@
-/**
- * Colours and widths of text on a terminal.
- *
- * @module
- */
+/** Colours and widths of text on a terminal. */
 
 import { escapeControls } from "../../world/text_escaping.ts";
 

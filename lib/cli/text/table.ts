@@ -1,8 +1,4 @@
-/**
- * Tables that fit their window.
- *
- * @module
- */
+/** Tables that fit their window. */
 
 import { cut, type Line, type Span, toned, widthOf } from "./style.ts";
 

@@ -1,8 +1,4 @@
-/**
- * One frame of `top`.
- *
- * @module
- */
+/** One frame of `top`. */
 
 import type { ActorSort } from "../../survey/actor_rows.ts";
 import { count } from "../../survey/number_formats.ts";

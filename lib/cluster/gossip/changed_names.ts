@@ -1,8 +1,4 @@
-/**
- * Notes which names have changed, so that only the calls that wait for those are woken.
- *
- * @module
- */
+/** Notes which names have changed, so that only the calls that wait for those are woken. */
 
 import type { ActorPath } from "../../address.ts";
 

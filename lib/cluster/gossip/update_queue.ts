@@ -1,8 +1,4 @@
-/**
- * The updates that one node still has to send to others.
- *
- * @module
- */
+/** The updates that one node still has to send to others. */
 
 import type { Updates } from "../messages.ts";
 import { estimatedBytes, listsOf, NO_UPDATES, type Update } from "./updates.ts";

@@ -1,8 +1,4 @@
-/**
- * Updates about members, names and loads, and how they are packed into messages.
- *
- * @module
- */
+/** Updates about members, names and loads, and how they are packed into messages. */
 
 import type { ClusterMessage, Updates } from "../messages.ts";
 import type { MemberUpdate } from "../membership/member.ts";

@@ -1,8 +1,4 @@
-/**
- * Links a follower to its head, again whenever the link is lost.
- *
- * @module
- */
+/** Links a follower to its head, again whenever the link is lost. */
 
 import type { NodeBasics } from "../../actor/cell/cell_node.ts";
 import { isWildcardAddress, type NodeId } from "../../address.ts";

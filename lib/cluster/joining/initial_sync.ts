@@ -1,8 +1,4 @@
-/**
- * Gets the members and names that others know, before a node has joined.
- *
- * @module
- */
+/** Gets the members and names that others know, before a node has joined. */
 
 import type { NodeId } from "../../address.ts";
 import { PulsingRuntimeError } from "../../errors.ts";

@@ -1,8 +1,4 @@
-/**
- * Joins a cluster by dialling seeds until a member has told this node what it knows.
- *
- * @module
- */
+/** Joins a cluster by dialling seeds until a member has told this node what it knows. */
 
 import { PulsingRuntimeError } from "../../errors.ts";
 import { lastingRefusal, RefusingSeeds } from "../../link/dialling/refusal_log.ts";

@@ -1,8 +1,4 @@
-/**
- * Dials several seeds at the same time, so that one that does not answer delays no other.
- *
- * @module
- */
+/** Dials several seeds at the same time, so that one that does not answer delays no other. */
 
 import type { NodeBasics } from "../../actor/cell/cell_node.ts";
 import { endsWithin } from "../../world/clock.ts";

@@ -1,8 +1,4 @@
-/**
- * Dials seeds after the node has joined, which reunites separated parts of a cluster.
- *
- * @module
- */
+/** Dials seeds after the node has joined, which reunites separated parts of a cluster. */
 
 import type { NodeId } from "../../address.ts";
 import { sleep } from "../../world/clock.ts";

@@ -1,8 +1,4 @@
-/**
- * Looks up the addresses of seeds.
- *
- * @module
- */
+/** Looks up the addresses of seeds. */
 
 import { asError } from "../../errors.ts";
 import { type Random, shuffled } from "../../world/random.ts";

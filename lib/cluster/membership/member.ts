@@ -1,8 +1,4 @@
-/**
- * What nodes know and tell about the members of a cluster.
- *
- * @module
- */
+/** What nodes know and tell about the members of a cluster. */
 
 import { isIdText, type NodeId } from "../../address.ts";
 import { isAddress } from "../../link/calls/ref_checks.ts";

@@ -1,8 +1,4 @@
-/**
- * Decides whether a node may be linked, by what is known about it in the cluster.
- *
- * @module
- */
+/** Decides whether a node may be linked, by what is known about it in the cluster. */
 
 import type { Introduction, Rejection } from "../../link/handshake/handshake_messages.ts";
 import { isReachable, MAX_INCARNATION, type Member } from "./member.ts";

@@ -1,8 +1,4 @@
-/**
- * The order in which a node probes the others: round robin, shuffled for each round.
- *
- * @module
- */
+/** The order in which a node probes the others: round robin, shuffled for each round. */
 
 import type { NodeId } from "../../address.ts";
 import { type Random, randomInteger, shuffled } from "../../world/random.ts";

@@ -1,8 +1,4 @@
-/**
- * What the links of a node show about its members: who can be reached, and whose data arrives.
- *
- * @module
- */
+/** What the links of a node show about its members: who can be reached, and whose data arrives. */
 
 import type { NodeId } from "../../address.ts";
 import type { ClusterSettings } from "../settings.ts";

@@ -1,8 +1,4 @@
-/**
- * The policy that sends a text to the actor that has received its beginning before.
- *
- * @module
- */
+/** The policy that sends a text to the actor that has received its beginning before. */
 
 import type { ActorId } from "../../address.ts";
 import {

@@ -1,8 +1,4 @@
-/**
- * Reads the text of a call that some policies decide by.
- *
- * @module
- */
+/** Reads the text of a call that some policies decide by. */
 
 import type { PolicyCall } from "./policies.ts";
 

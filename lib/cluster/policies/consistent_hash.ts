@@ -1,8 +1,4 @@
-/**
- * The policy that sends all calls with the same key to the same actor.
- *
- * @module
- */
+/** The policy that sends all calls with the same key to the same actor. */
 
 import { callback, integer, type OptionTable, readOptions, withDefault } from "../../options.ts";
 import { DEFAULT_VIRTUAL_NODES, HashRing } from "./hash_ring.ts";

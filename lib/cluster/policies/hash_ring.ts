@@ -1,8 +1,4 @@
-/**
- * A hash ring, as used for consistent hashing.
- *
- * @module
- */
+/** A hash ring, as used for consistent hashing. */
 
 import { compareHashes, type Hash64, murmurHash64A } from "./murmur_hash.ts";
 

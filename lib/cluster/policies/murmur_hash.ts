@@ -1,8 +1,4 @@
-/**
- * The hash function MurmurHash64A. It is fast and not cryptographic.
- *
- * @module
- */
+/** The hash function MurmurHash64A. It is fast and not cryptographic. */
 
 /** An unsigned 64-bit number in two halves, which are several times faster than a bigint. */
 export interface Hash64 {

@@ -1,8 +1,4 @@
-/**
- * Policies that choose one of several actors with the same name.
- *
- * @module
- */
+/** Policies that choose one of several actors with the same name. */
 
 import type { ActorId, ActorPath, NodeId } from "../../address.ts";
 import { type Random, randomInteger, systemRandom } from "../../world/random.ts";

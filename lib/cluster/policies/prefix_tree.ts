@@ -1,8 +1,4 @@
-/**
- * A set of texts of limited size that finds the longest known beginning of another text.
- *
- * @module
- */
+/** A set of texts of limited size that finds the longest known beginning of another text. */
 
 /** A node of the tree: a piece of text and the pieces that follow it. Only the root's is empty. */
 interface Branch {

@@ -1,8 +1,4 @@
-/**
- * The log lines about members: one when a member is gone, one when it is back.
- *
- * @module
- */
+/** The log lines about members: one when a member is gone, one when it is back. */
 
 import type { NodeId } from "../../address.ts";
 import type { Logger } from "../../world/logger.ts";

@@ -1,8 +1,4 @@
-/**
- * Sends the messages of a view in parts of limited size, and long answers over several turns.
- *
- * @module
- */
+/** Sends the messages of a view in parts of limited size, and long answers over several turns. */
 
 import type { NodeBasics } from "../../actor/cell/cell_node.ts";
 import type { Link } from "../../link/link.ts";

@@ -1,8 +1,4 @@
-/**
- * The warnings about members that are alive but cannot be dialled, with what to set.
- *
- * @module
- */
+/** The warnings about members that are alive but cannot be dialled, with what to set. */
 
 import type { NodeId } from "../../address.ts";
 import type { Clock } from "../../world/clock.ts";

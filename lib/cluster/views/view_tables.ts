@@ -1,8 +1,4 @@
-/**
- * The tables that all views of a node have: members, names and loads.
- *
- * @module
- */
+/** The tables that all views of a node have: members, names and loads. */
 
 import type { ActorId, ActorPath, NodeId } from "../../address.ts";
 import type { Limits } from "../../limits.ts";

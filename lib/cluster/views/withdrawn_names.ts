@@ -1,8 +1,4 @@
-/**
- * The named actors of a node that shuts down, which only the node itself still finds.
- *
- * @module
- */
+/** The named actors of a node that shuts down, which only the node itself still finds. */
 
 import type { ActorId, ActorPath, NodeId } from "../../address.ts";
 import type { ChangedNames } from "../gossip/changed_names.ts";

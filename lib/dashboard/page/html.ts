@@ -1,8 +1,4 @@
-/**
- * HTML in which users' text stays text.
- *
- * @module
- */
+/** HTML in which users' text stays text. */
 
 /** Markup that {@link markup} has made. It is a class, so no value of a node can pass for one. */
 export class Html {

@@ -1,8 +1,4 @@
-/**
- * The building blocks of all views.
- *
- * @module
- */
+/** The building blocks of all views. */
 
 import { count } from "../../survey/number_formats.ts";
 import { linkTo, type Place } from "../place.ts";

@@ -1,8 +1,4 @@
-/**
- * What surrounds every view: the tabs, the health of the members, and the age of the figures.
- *
- * @module
- */
+/** What surrounds every view: the tabs, the health of the members, and the age of the figures. */
 
 import { count } from "../../survey/number_formats.ts";
 import { gapIn, STATE_TONES, stateCounts } from "../../survey/snapshot.ts";

@@ -1,8 +1,4 @@
-/**
- * One actor: its instances, a form to call it, and its calls followed over the nodes.
- *
- * @module
- */
+/** One actor: its instances, a form to call it, and its calls followed over the nodes. */
 
 import { SYSTEM_NAMESPACE } from "../../address.ts";
 import { actorName, type ActorRow, formOf, labelOf } from "../../survey/actor_rows.ts";

@@ -1,8 +1,4 @@
-/**
- * The list of actors. The nodes search and sort, so its cost hardly depends on their number.
- *
- * @module
- */
+/** The list of actors. The nodes search and sort, so its cost hardly depends on their number. */
 
 import { actorName, type ActorRow, type ActorSort, labelOf } from "../../survey/actor_rows.ts";
 import { count, duration, shortId } from "../../survey/number_formats.ts";

@@ -1,8 +1,4 @@
-/**
- * The views, by their names in the URL.
- *
- * @module
- */
+/** The views, by their names in the URL. */
 
 import type { Place } from "../place.ts";
 import type { View } from "../view.ts";

@@ -1,8 +1,4 @@
-/**
- * Entities by class, and the state of one.
- *
- * @module
- */
+/** Entities by class, and the state of one. */
 
 import type { InspectedEntity } from "../../entity/protocol.ts";
 import { asError } from "../../errors.ts";

@@ -1,8 +1,4 @@
-/**
- * The members on a circle, with the links between them.
- *
- * @module
- */
+/** The members on a circle, with the links between them. */
 
 import { count } from "../../survey/number_formats.ts";
 import { type NodeRow, STATE_TONES } from "../../survey/snapshot.ts";

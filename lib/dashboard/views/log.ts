@@ -1,8 +1,4 @@
-/**
- * The last warnings and dead letters of all nodes.
- *
- * @module
- */
+/** The last warnings and dead letters of all nodes. */
 
 import { actorName } from "../../survey/actor_rows.ts";
 import type { Snapshot } from "../../survey/snapshot.ts";

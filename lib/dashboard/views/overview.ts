@@ -1,8 +1,4 @@
-/**
- * The first screen: totals, members, the busiest actors and the last warnings.
- *
- * @module
- */
+/** The first screen: totals, members, the busiest actors and the last warnings. */
 
 import { age, bytes, count, counted, duration, percent, sum } from "../../survey/number_formats.ts";
 import { type NodeRow, STATE_TONES, type Totals, troubledFirst } from "../../survey/snapshot.ts";

@@ -1,8 +1,4 @@
-/**
- * Queues with the lag and the failed jobs of each group, and topics.
- *
- * @module
- */
+/** Queues with the lag and the failed jobs of each group, and topics. */
 
 import { count } from "../../survey/number_formats.ts";
 import { type GroupRow, groupRows, type Snapshot } from "../../survey/snapshot.ts";

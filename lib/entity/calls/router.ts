@@ -1,8 +1,4 @@
-/**
- * Sends the calls of one node to the entities of one class.
- *
- * @module
- */
+/** Sends the calls of one node to the entities of one class. */
 
 import type { ActorOperations } from "../../actor/actor_ref.ts";
 import { checkCallOptions } from "../../actor/calls/call_options.ts";

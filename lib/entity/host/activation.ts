@@ -1,8 +1,4 @@
-/**
- * Wakes an entity: loads its record, and starts an instance with it.
- *
- * @module
- */
+/** Wakes an entity: loads its record, and starts an instance with it. */
 
 import type { SpawnCellOptions } from "../../actor/spawn_options.ts";
 import { PulsingRuntimeError } from "../../errors.ts";

@@ -1,8 +1,4 @@
-/**
- * The readers of `$changes` that wait on the owner of a key. They keep no entity awake.
- *
- * @module
- */
+/** The readers of `$changes` that wait on the owner of a key. They keep no entity awake. */
 
 import { LocalAsk } from "../../actor/calls/local_ask.ts";
 import { READ_ATTRIBUTE } from "../../actor/classes/methods.ts";

@@ -1,8 +1,4 @@
-/**
- * The entities of one class on one node.
- *
- * @module
- */
+/** The entities of one class on one node. */
 
 import type { Envelope } from "../../actor/calls/envelope.ts";
 import { deadLetterOf } from "../../actor/dead_letters.ts";

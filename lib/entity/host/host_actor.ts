@@ -1,8 +1,4 @@
-/**
- * The actor `system/entities/<class>`, through which other nodes and tools reach a host.
- *
- * @module
- */
+/** The actor `system/entities/<class>`, through which other nodes and tools reach a host. */
 
 import type { Envelope } from "../../actor/calls/envelope.ts";
 import { ClassBody } from "../../actor/cell/actor_body.ts";

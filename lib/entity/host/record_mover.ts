@@ -1,8 +1,4 @@
-/**
- * Sends the records of the backend `"memory"` after their keys, when nodes join and leave.
- *
- * @module
- */
+/** Sends the records of the backend `"memory"` after their keys, when nodes join and leave. */
 
 import type { Limits } from "../../limits.ts";
 import { runInBackground } from "../../service/run_outside_call.ts";

@@ -1,8 +1,4 @@
-/**
- * The user's object behind an entity: its methods, timers and hooks, each run as a turn.
- *
- * @module
- */
+/** The user's object behind an entity: its methods, timers and hooks, each run as a turn. */
 
 import type { ActorHooks } from "../../actor/actor_interfaces.ts";
 import type { Envelope } from "../../actor/calls/envelope.ts";

@@ -1,8 +1,4 @@
-/**
- * Holds back the messages of an entity until the changes before them are stored.
- *
- * @module
- */
+/** Holds back the messages of an entity until the changes before them are stored. */
 
 import type { ActorOperations } from "../../actor/actor_ref.ts";
 import { tellPromise } from "../../actor/calls/tell_promise.ts";

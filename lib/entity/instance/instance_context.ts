@@ -1,8 +1,4 @@
-/**
- * What `context()` has in an entity.
- *
- * @module
- */
+/** What `context()` has in an entity. */
 
 import { currentEnvelope } from "../../actor/current_call.ts";
 import type {

@@ -1,8 +1,4 @@
-/**
- * Runs a call or a hook of an entity as one transaction: it is stored or undone before it ends.
- *
- * @module
- */
+/** Runs a call or a hook of an entity as one transaction: it is stored or undone before it ends. */
 
 import type { Envelope } from "../../actor/calls/envelope.ts";
 import { isThenable } from "../../actor/classes/methods.ts";

@@ -1,8 +1,4 @@
-/**
- * The field `state` and the timers of an instance, with commit and undo.
- *
- * @module
- */
+/** The field `state` and the timers of an instance, with commit and undo. */
 
 import type { Envelope } from "../../actor/calls/envelope.ts";
 import { currentEnvelope } from "../../actor/current_call.ts";

@@ -1,8 +1,4 @@
-/**
- * The backend `"nats"`. The revision of a record is its sequence number in the bucket's stream.
- *
- * @module
- */
+/** The backend `"nats"`. The revision of a record is its sequence number in the bucket's stream. */
 
 import type { StoredMsg } from "@nats-io/jetstream";
 import { headers as emptyHeaders } from "@nats-io/transport-node";

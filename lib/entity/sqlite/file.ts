@@ -1,8 +1,4 @@
-/**
- * The SQLite file of one class. All processes of a machine open the same one.
- *
- * @module
- */
+/** The SQLite file of one class. All processes of a machine open the same one. */
 
 import { resolve } from "node:path";
 import { DatabaseSync, type StatementSync } from "node:sqlite";

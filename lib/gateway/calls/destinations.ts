@@ -1,8 +1,4 @@
-/**
- * Passes a call that is allowed to its actor, entity, topic or queue.
- *
- * @module
- */
+/** Passes a call that is allowed to its actor, entity, topic or queue. */
 
 import type { ActorRef } from "../../actor/actor_ref.ts";
 import { ReplyStream } from "../../actor/reply_stream.ts";

@@ -1,8 +1,4 @@
-/**
- * What the calls of one gateway on one system share.
- *
- * @module
- */
+/** What the calls of one gateway on one system share. */
 
 import type { HttpApp, Identity } from "../../http/http_app.ts";
 import { HttpError, notHandled } from "../../http/http_error.ts";

@@ -1,8 +1,4 @@
-/**
- * A bound on what each client has open.
- *
- * @module
- */
+/** A bound on what each client has open. */
 
 import { overLimit } from "../../http/http_error.ts";
 import type { GatewayLimits } from "../gateway_limits.ts";

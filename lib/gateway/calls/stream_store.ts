@@ -1,8 +1,4 @@
-/**
- * The resumable streams of a gateway, by their random ids.
- *
- * @module
- */
+/** The resumable streams of a gateway, by their random ids. */
 
 import type { ServiceHost } from "../../system/services/service_host.ts";
 import { randomId } from "../../world/random.ts";

@@ -1,8 +1,4 @@
-/**
- * Keeps the calls of a connection in order.
- *
- * @module
- */
+/** Keeps the calls of a connection in order. */
 
 /** A waiting line. Unlike a chain of promises, it keeps nothing for those who have left it early. */
 export class CallOrder {

@@ -1,8 +1,4 @@
-/**
- * The gateway's side of one connection: who its user is, whether it is alive, and how it ends.
- *
- * @module
- */
+/** The gateway's side of one connection: who its user is, whether it is alive, and how it ends. */
 
 import {
   Frame,

@@ -1,8 +1,4 @@
-/**
- * The calls, streams and uploads on one connection of a client.
- *
- * @module
- */
+/** The calls, streams and uploads on one connection of a client. */
 
 import { ReplyStream, toWebStream } from "../../actor/reply_stream.ts";
 import { type CallBody, Frame, violation } from "../../client/protocol/frames.ts";

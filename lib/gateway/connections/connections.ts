@@ -1,8 +1,4 @@
-/**
- * Accepts the connections of the client library, as WebSockets or as HTTP requests.
- *
- * @module
- */
+/** Accepts the connections of the client library, as WebSockets or as HTTP requests. */
 
 import { CONNECTION_HEADER, MAX_MESSAGE_BYTES, PIECE_BYTES } from "../../client/protocol/frames.ts";
 import { openBody } from "../../http/body_stream.ts";

@@ -1,8 +1,4 @@
-/**
- * The body of a response as the sending half of a socket.
- *
- * @module
- */
+/** The body of a response as the sending half of a socket. */
 
 import type { AcceptedSocket } from "../../contracts/http_handler.ts";
 

@@ -1,8 +1,4 @@
-/**
- * The JSON that plain HTTP clients get.
- *
- * @module
- */
+/** The JSON that plain HTTP clients get. */
 
 import { checkPlain } from "../../client/protocol/values.ts";
 import { isCollectionIterator } from "../../world/is_collection_iterator.ts";

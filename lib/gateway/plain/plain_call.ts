@@ -1,8 +1,4 @@
-/**
- * A call as one HTTP request with JSON.
- *
- * @module
- */
+/** A call as one HTTP request with JSON. */
 
 import { type HonoRequest, wantsWebSocket } from "../../http/http_app.ts";
 import { badRequest } from "../../http/http_error.ts";

@@ -1,8 +1,4 @@
-/**
- * Answers with a stream, as server-sent events or as JSON lines.
- *
- * @module
- */
+/** Answers with a stream, as server-sent events or as JSON lines. */
 
 import type { Context } from "../../http/http_app.ts";
 import { toHttpError } from "../../http/http_error.ts";

@@ -1,8 +1,4 @@
-/**
- * The body of a request as a stream for an actor. It is read only as fast as the actor reads.
- *
- * @module
- */
+/** The body of a request as a stream for an actor. It is read only as fast as the actor reads. */
 
 import { toWebStream } from "../../actor/reply_stream.ts";
 import { openBody } from "../../http/body_stream.ts";

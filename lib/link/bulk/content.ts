@@ -1,8 +1,4 @@
-/**
- * The content of a large message as it is sent: cut into pieces, or as whole buffers.
- *
- * @module
- */
+/** The content of a large message as it is sent: cut into pieces, or as whole buffers. */
 
 import type { OutgoingBytes } from "../../wire/transfer.ts";
 import { copyBytes } from "../../world/byte_allocation.ts";

@@ -1,8 +1,4 @@
-/**
- * Assembles large messages from their chunks, or takes them as buffers that are handed over.
- *
- * @module
- */
+/** Assembles large messages from their chunks, or takes them as buffers that are handed over. */
 
 import { PulsingRuntimeError } from "../../errors.ts";
 import type { Limits } from "../../limits.ts";

@@ -1,8 +1,4 @@
-/**
- * Asks an actor that waits for the sender of the ask, which may be a call cycle.
- *
- * @module
- */
+/** Asks an actor that waits for the sender of the ask, which may be a call cycle. */
 
 import { type OnRefused, refused } from "../../actor/calls/refusal.ts";
 import { ObservedPromise } from "../../actor/calls/await_detection.ts";

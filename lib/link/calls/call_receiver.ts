@@ -1,8 +1,4 @@
-/**
- * Takes the calls that the peer sends to actors of this node, and sends their answers.
- *
- * @module
- */
+/** Takes the calls that the peer sends to actors of this node, and sends their answers. */
 
 import type { ActorRef } from "../../actor/actor_ref.ts";
 import { actorStopped } from "../../actor/cell/stopped_target.ts";

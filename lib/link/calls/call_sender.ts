@@ -1,8 +1,4 @@
-/**
- * Sends calls to actors of the peer, and settles them when their answers arrive.
- *
- * @module
- */
+/** Sends calls to actors of the peer, and settles them when their answers arrive. */
 
 import { rejectSoon } from "../../world/microtask.ts";
 import {

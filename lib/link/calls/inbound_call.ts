@@ -1,8 +1,4 @@
-/**
- * A call that arrived over a link.
- *
- * @module
- */
+/** A call that arrived over a link. */
 
 import type { ActorRef } from "../../actor/actor_ref.ts";
 import type { WaitingActor } from "../../actor/calls/ask_cycle.ts";

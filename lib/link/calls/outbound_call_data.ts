@@ -1,8 +1,4 @@
-/**
- * Builds the calls that are sent: a message with its caller, trace, deadline and headers.
- *
- * @module
- */
+/** Builds the calls that are sent: a message with its caller, trace, deadline and headers. */
 
 import { type WaitingActor, waitingActors } from "../../actor/calls/ask_cycle.ts";
 import { parseTraceparent } from "../../actor/calls/trace_chain.ts";

@@ -1,8 +1,4 @@
-/**
- * The asks of one link that wait for their answer.
- *
- * @module
- */
+/** The asks of one link that wait for their answer. */
 
 import type { OnRefused } from "../../actor/calls/refusal.ts";
 import type { Envelope } from "../../actor/calls/envelope.ts";

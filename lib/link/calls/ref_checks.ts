@@ -1,8 +1,4 @@
-/**
- * Checks references that arrive from a peer, before anything is made of them.
- *
- * @module
- */
+/** Checks references that arrive from a peer, before anything is made of them. */
 
 import { hostPortOf, isId, isPath } from "../../address.ts";
 import { faultOfNodeUrl, isNodeUrl } from "../../node_url.ts";

@@ -1,8 +1,4 @@
-/**
- * The target of a reference to an actor of another node or another thread.
- *
- * @module
- */
+/** The target of a reference to an actor of another node or another thread. */
 
 import type { ActorTarget } from "../../actor/actor_ref.ts";
 import {

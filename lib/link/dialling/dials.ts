@@ -1,8 +1,4 @@
-/**
- * The dials in progress, and the messages that wait for them.
- *
- * @module
- */
+/** The dials in progress, and the messages that wait for them. */
 
 import { outsideCalls } from "../../actor/current_call.ts";
 import type { NodeId } from "../../address.ts";

@@ -1,8 +1,4 @@
-/**
- * Links to nodes by their id, when something is to be sent to them.
- *
- * @module
- */
+/** Links to nodes by their id, when something is to be sent to them. */
 
 import { isWildcardAddress, type NodeId } from "../../address.ts";
 import { asError } from "../../errors.ts";

@@ -1,8 +1,4 @@
-/**
- * The open connections of one node, for its shutdown.
- *
- * @module
- */
+/** The open connections of one node, for its shutdown. */
 
 import type { Connection } from "../../contracts/transport.ts";
 import type { Clock } from "../../world/clock.ts";

@@ -1,8 +1,4 @@
-/**
- * Logs refused links that stay refused until somebody changes the settings of a node.
- *
- * @module
- */
+/** Logs refused links that stay refused until somebody changes the settings of a node. */
 
 import { PeerWithoutPassphraseError } from "../../contracts/tls_credentials.ts";
 import { asError, isPulsingError } from "../../errors.ts";

@@ -1,8 +1,4 @@
-/**
- * Keeps messages in the order of sending while a large one among them is still arriving.
- *
- * @module
- */
+/** Keeps messages in the order of sending while a large one among them is still arriving. */
 
 /** What must be delivered in order. */
 interface Lane {

@@ -1,8 +1,4 @@
-/**
- * Reads the head of a frame: the fields in front of its body.
- *
- * @module
- */
+/** Reads the head of a frame: the fields in front of its body. */
 
 import { PulsingRuntimeError } from "../../errors.ts";
 import { ByteReader } from "../../wire/byte_reader.ts";

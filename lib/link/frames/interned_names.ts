@@ -1,8 +1,4 @@
-/**
- * Interning of names: an actor's id or a method's name is sent once per link, later its number.
- *
- * @module
- */
+/** Interning of names: an actor's id or a method's name is sent once per link, later its number. */
 
 import { PulsingRuntimeError } from "../../errors.ts";
 import type { Limits } from "../../limits.ts";

@@ -1,8 +1,4 @@
-/**
- * A pool of reusable memory for the chunks of large messages.
- *
- * @module
- */
+/** A pool of reusable memory for the chunks of large messages. */
 
 import type { Limits } from "../../limits.ts";
 

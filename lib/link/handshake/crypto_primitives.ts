@@ -1,8 +1,4 @@
-/**
- * Key derivation and message authentication codes, made by `node:crypto`.
- *
- * @module
- */
+/** Key derivation and message authentication codes, made by `node:crypto`. */
 
 import { createHmac, hkdfSync, scrypt, type ScryptOptions, scryptSync } from "node:crypto";
 

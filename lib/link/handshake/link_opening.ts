@@ -1,8 +1,4 @@
-/**
- * Turns a new connection into a link: first the handshake, then everything goes to the link.
- *
- * @module
- */
+/** Turns a new connection into a link: first the handshake, then everything goes to the link. */
 
 import { isWildcardAddress } from "../../address.ts";
 import type { Timer } from "../../world/clock.ts";

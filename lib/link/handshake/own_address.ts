@@ -1,8 +1,4 @@
-/**
- * The address of a node that listens on all interfaces, as it learns it from other nodes.
- *
- * @module
- */
+/** The address of a node that listens on all interfaces, as it learns it from other nodes. */
 
 import { isWildcardAddress } from "../../address.ts";
 import type { Logger } from "../../world/logger.ts";

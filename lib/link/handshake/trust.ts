@@ -1,8 +1,4 @@
-/**
- * Decides about a connection by its encryption and the certificate of the other side.
- *
- * @module
- */
+/** Decides about a connection by its encryption and the certificate of the other side. */
 
 import { isTrusted, type Trust, type TrustFault } from "../../contracts/tls_credentials.ts";
 import type { Side } from "./passphrase_proofs.ts";

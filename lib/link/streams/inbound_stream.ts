@@ -1,8 +1,4 @@
-/**
- * The consumer's end of a stream over a link.
- *
- * @module
- */
+/** The consumer's end of a stream over a link. */
 
 import type { Envelope } from "../../actor/calls/envelope.ts";
 import { isRunningCall } from "../../actor/current_call.ts";

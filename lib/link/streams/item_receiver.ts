@@ -1,8 +1,4 @@
-/**
- * Takes the items and ends of streams that the peer produces.
- *
- * @module
- */
+/** Takes the items and ends of streams that the peer produces. */
 
 import { FrameKind } from "../../wire/frame.ts";
 import { type Body, type BodyReader, sizeOf } from "../body_reader.ts";

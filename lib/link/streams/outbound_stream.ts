@@ -1,8 +1,4 @@
-/**
- * The producer's end of a stream over a link.
- *
- * @module
- */
+/** The producer's end of a stream over a link. */
 
 import type { LocalStream } from "../../actor/cell/local_stream.ts";
 import { outsideCalls } from "../../actor/current_call.ts";

@@ -1,8 +1,4 @@
-/**
- * Streams that arrive as what they were: a `ReadableStream`, or a `Readable` of Node.
- *
- * @module
- */
+/** Streams that arrive as what they were: a `ReadableStream`, or a `Readable` of Node. */
 
 import { type StreamSource, toWebStream } from "../../actor/reply_stream.ts";
 import type { StreamForm } from "../../wire/codec_hooks.ts";

@@ -1,8 +1,4 @@
-/**
- * What the streams of a link need from it.
- *
- * @module
- */
+/** What the streams of a link need from it. */
 
 import type { Limits } from "../../limits.ts";
 import type { Clock } from "../../world/clock.ts";

@@ -1,8 +1,4 @@
-/**
- * The open streams of one link, by id.
- *
- * @module
- */
+/** The open streams of one link, by id. */
 
 import { LocalStream } from "../../actor/cell/local_stream.ts";
 import { ReplyStream } from "../../actor/reply_stream.ts";

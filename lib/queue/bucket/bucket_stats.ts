@@ -1,8 +1,4 @@
-/**
- * The numbers of an open bucket, for `stats()` and for metrics.
- *
- * @module
- */
+/** The numbers of an open bucket, for `stats()` and for metrics. */
 
 import type { NodeId } from "../../address.ts";
 import type { BucketStats, GroupStats, QueueRetention } from "../../contracts/queues.ts";

@@ -1,8 +1,4 @@
-/**
- * Asks the new owner of a bucket to take it over, until it does.
- *
- * @module
- */
+/** Asks the new owner of a bucket to take it over, until it does. */
 
 import type { NodeId } from "../../address.ts";
 import { isPulsingError } from "../../errors.ts";

@@ -1,8 +1,4 @@
-/**
- * Removes a queue when all its buckets have been idle for `queueIdleMs`.
- *
- * @module
- */
+/** Removes a queue when all its buckets have been idle for `queueIdleMs`. */
 
 import type { Logger } from "../../world/logger.ts";
 import type { BucketName } from "../bucket_name.ts";

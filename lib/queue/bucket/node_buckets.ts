@@ -1,8 +1,4 @@
-/**
- * The buckets that one node has, and how it hands them over when it leaves the cluster.
- *
- * @module
- */
+/** The buckets that one node has, and how it hands them over when it leaves the cluster. */
 
 import type { NodeId } from "../../address.ts";
 import { endsWithin } from "../../world/clock.ts";

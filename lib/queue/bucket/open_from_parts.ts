@@ -1,8 +1,4 @@
-/**
- * Opens a bucket with the parts that other nodes hand over, see `takeover.ts`.
- *
- * @module
- */
+/** Opens a bucket with the parts that other nodes hand over, see `takeover.ts`. */
 
 import type { NodeId } from "../../address.ts";
 import { type BucketLog, KnownBatches } from "../bucket_log.ts";

@@ -1,8 +1,4 @@
-/**
- * Opens the log of a bucket with the backend of its queue.
- *
- * @module
- */
+/** Opens the log of a bucket with the backend of its queue. */
 
 import { randomId } from "../../world/random.ts";
 import { isGone } from "../../service/key_owners.ts";

@@ -1,8 +1,4 @@
-/**
- * Decides what a node does with a bucket when the members of the cluster change.
- *
- * @module
- */
+/** Decides what a node does with a bucket when the members of the cluster change. */
 
 import type { NodeId } from "../../address.ts";
 

@@ -1,8 +1,4 @@
-/**
- * How long a node waits for other nodes that it asks about a queue.
- *
- * @module
- */
+/** How long a node waits for other nodes that it asks about a queue. */
 
 import type { NodeId } from "../../address.ts";
 import { effectOfFailedCall, isPulsingError } from "../../errors.ts";

@@ -1,8 +1,4 @@
-/**
- * Everything that lives as long as one log of a bucket is open: its groups, jobs and retention.
- *
- * @module
- */
+/** Everything that lives as long as one log of a bucket is open: its groups, jobs and retention. */
 
 import type { QueueRetention } from "../../contracts/queues.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";

@@ -1,8 +1,4 @@
-/**
- * Stores a batch. If the bucket is full, the batch waits until there is space for it.
- *
- * @module
- */
+/** Stores a batch. If the bucket is full, the batch waits until there is space for it. */
 
 import { abortAfter, type Clock } from "../../world/clock.ts";
 import { isPulsingError } from "../../errors.ts";

@@ -1,8 +1,4 @@
-/**
- * Calls a bucket on the node that owns it, and finds it again when it has moved.
- *
- * @module
- */
+/** Calls a bucket on the node that owns it, and finds it again when it has moved. */
 
 import type { NodeId } from "../../address.ts";
 import { sleep } from "../../world/clock.ts";

@@ -1,8 +1,4 @@
-/**
- * The position of one reader in one bucket, with the records that it has fetched ahead.
- *
- * @module
- */
+/** The position of one reader in one bucket, with the records that it has fetched ahead. */
 
 import { PulsingRuntimeError } from "../../errors.ts";
 import { MAX_FETCHED_BYTES, MAX_FETCHED_RECORDS } from "../../fixed_limits.ts";

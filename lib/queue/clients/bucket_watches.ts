@@ -1,8 +1,4 @@
-/**
- * The requests with which a reader waits for records, one at each of its buckets.
- *
- * @module
- */
+/** The requests with which a reader waits for records, one at each of its buckets. */
 
 import { runInBackground } from "../../service/run_outside_call.ts";
 import type { Clock, Timer } from "../../world/clock.ts";

@@ -1,8 +1,4 @@
-/**
- * Writes to one bucket: collects records to batches, and sends one batch after the other.
- *
- * @module
- */
+/** Writes to one bucket: collects records to batches, and sends one batch after the other. */
 
 import type { Clock } from "../../world/clock.ts";
 import type { TimeSlice } from "../../world/time_slice.ts";

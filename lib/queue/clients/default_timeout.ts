@@ -1,8 +1,4 @@
-/**
- * The default timeout of queues.
- *
- * @module
- */
+/** The default timeout of queues. */
 
 /**
  * How long to look for a bucket, and to wait for its storage, unless users set a timeout.

@@ -1,8 +1,4 @@
-/**
- * Finds the buckets of a reader that have fetched records, without looking at all of them.
- *
- * @module
- */
+/** Finds the buckets of a reader that have fetched records, without looking at all of them. */
 
 import type { BucketCursor } from "./bucket_cursor.ts";
 

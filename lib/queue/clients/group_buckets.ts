@@ -1,8 +1,4 @@
-/**
- * The buckets that a reader gets from its group. They change when readers come and go.
- *
- * @module
- */
+/** The buckets that a reader gets from its group. They change when readers come and go. */
 
 import { type PulsingError, PulsingRuntimeError } from "../../errors.ts";
 import type { Timer } from "../../world/clock.ts";

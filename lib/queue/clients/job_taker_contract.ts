@@ -1,8 +1,4 @@
-/**
- * The part of a reader that takes records as jobs.
- *
- * @module
- */
+/** The part of a reader that takes records as jobs. */
 
 import type { TakenRecord } from "../../contracts/jobs.ts";
 import type { QueueGetOptions } from "../../contracts/queues.ts";

@@ -1,8 +1,4 @@
-/**
- * Divides the limit of one `get` among the buckets of a reader.
- *
- * @module
- */
+/** Divides the limit of one `get` among the buckets of a reader. */
 
 /**
  * Says how many records to take from each bucket, so that a full one does not keep others waiting.

@@ -1,8 +1,4 @@
-/**
- * A batch on its way to a bucket, with the puts that wait for it.
- *
- * @module
- */
+/** A batch on its way to a bucket, with the puts that wait for it. */
 
 import { HEADER_BYTES } from "../batch_header.ts";
 import type { BatchLabel, PutLabel } from "../job_messages.ts";

@@ -1,8 +1,4 @@
-/**
- * What writers and readers of a queue have in common.
- *
- * @module
- */
+/** What writers and readers of a queue have in common. */
 
 import { isPulsingError, PulsingActorError } from "../../errors.ts";
 import type { QueueRetention, QueueStats, QueueWaitOptions } from "../../contracts/queues.ts";

@@ -1,8 +1,4 @@
-/**
- * Adds up the stats of a queue's buckets.
- *
- * @module
- */
+/** Adds up the stats of a queue's buckets. */
 
 import type { BucketStats, GroupStats, QueueStats } from "../../contracts/queues.ts";
 import type { StatsReply } from "../bucket/bucket_stats.ts";

@@ -1,8 +1,4 @@
-/**
- * The buckets that a reader reads: chosen by its user, or assigned by its group.
- *
- * @module
- */
+/** The buckets that a reader reads: chosen by its user, or assigned by its group. */
 
 import type { QueueWaitOptions } from "../../contracts/queues.ts";
 import type { BucketCursor } from "./bucket_cursor.ts";

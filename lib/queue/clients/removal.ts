@@ -1,8 +1,4 @@
-/**
- * Removes a queue or one of its groups, at a user's request.
- *
- * @module
- */
+/** Removes a queue or one of its groups, at a user's request. */
 
 import { PulsingRuntimeError } from "../../errors.ts";
 import { type Clock, sleep } from "../../world/clock.ts";

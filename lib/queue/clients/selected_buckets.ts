@@ -1,8 +1,4 @@
-/**
- * The buckets of a reader without a group. They never change once the queue is defined.
- *
- * @module
- */
+/** The buckets of a reader without a group. They never change once the queue is defined. */
 
 import type { QueueReadOptions } from "../../contracts/queues.ts";
 import { BucketCursor } from "./bucket_cursor.ts";

@@ -1,8 +1,4 @@
-/**
- * Reads the buckets of a queue.
- *
- * @module
- */
+/** Reads the buckets of a queue. */
 
 import { abortAfter, type Timer } from "../../world/clock.ts";
 import { PulsingRuntimeError } from "../../errors.ts";

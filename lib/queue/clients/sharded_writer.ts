@@ -1,8 +1,4 @@
-/**
- * Writes records to the buckets of a queue.
- *
- * @module
- */
+/** Writes records to the buckets of a queue. */
 
 import { PulsingRuntimeError } from "../../errors.ts";
 import { bucketOf } from "../record_bucket.ts";

@@ -1,8 +1,4 @@
-/**
- * The groups that read one bucket.
- *
- * @module
- */
+/** The groups that read one bucket. */
 
 import { BucketGroup, type BucketGroupOptions } from "./bucket_group.ts";
 

@@ -1,8 +1,4 @@
-/**
- * Divides the buckets of a queue among the readers of a group, and moves as few as it can.
- *
- * @module
- */
+/** Divides the buckets of a queue among the readers of a group, and moves as few as it can. */
 
 /** The buckets of each reader, in the order in which it got them. */
 export type Shares = ReadonlyMap<string, readonly number[]>;

@@ -1,8 +1,4 @@
-/**
- * The jobs of one bucket, for all its groups.
- *
- * @module
- */
+/** The jobs of one bucket, for all its groups. */
 
 import { isPulsingError } from "../../errors.ts";
 import { MAX_FETCHED_BYTES, MAX_JOB_STATE_BYTES } from "../../fixed_limits.ts";

@@ -1,8 +1,4 @@
-/**
- * Lists, sends back or removes the dead letters of a group, one page at a time.
- *
- * @module
- */
+/** Lists, sends back or removes the dead letters of a group, one page at a time. */
 
 import { type DeadReply, type DeadRequest, messageBytesOf } from "../job_messages.ts";
 import { keyAfter, LAST_KEY, textKey } from "../state/typed_rows.ts";

@@ -1,8 +1,4 @@
-/**
- * Counts what a group has left to do at one bucket.
- *
- * @module
- */
+/** Counts what a group has left to do at one bucket. */
 
 import type { GroupStats } from "../../contracts/queues.ts";
 import type { BucketLog } from "../bucket_log.ts";

@@ -1,8 +1,4 @@
-/**
- * What the jobs of a bucket are kept in.
- *
- * @module
- */
+/** What the jobs of a bucket are kept in. */
 
 import type { BucketLog } from "../bucket_log.ts";
 import type { BucketName } from "../bucket_name.ts";

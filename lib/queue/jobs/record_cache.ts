@@ -1,8 +1,4 @@
-/**
- * Reads single records from a log of batches.
- *
- * @module
- */
+/** Reads single records from a log of batches. */
 
 import { splitRecords } from "../../service/encoded_records.ts";
 import { HEADER_BYTES, putTimeOf } from "../batch_header.ts";

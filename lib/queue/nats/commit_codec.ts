@@ -1,8 +1,4 @@
-/**
- * How far the groups of a bucket have committed, as one message on a NATS server.
- *
- * @module
- */
+/** How far the groups of a bucket have committed, as one message on a NATS server. */
 
 /** Encodes the offsets of all groups, as JSON. */
 export function encodeCommits(committed: ReadonlyMap<string, number>): Uint8Array {

@@ -1,8 +1,4 @@
-/**
- * Reads the log of a bucket by offset, from a stream that only knows sequence numbers.
- *
- * @module
- */
+/** Reads the log of a bucket by offset, from a stream that only knows sequence numbers. */
 
 import type { ReadLimits, StoredBatch } from "../storage.ts";
 import { endOf, type Entry, sequenceOf } from "./message_header.ts";

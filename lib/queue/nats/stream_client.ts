@@ -1,8 +1,4 @@
-/**
- * A stream on a NATS server, as one bucket sees it.
- *
- * @module
- */
+/** A stream on a NATS server, as one bucket sees it. */
 
 import {
   JetStreamApiError,

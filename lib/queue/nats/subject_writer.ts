@@ -1,8 +1,4 @@
-/**
- * Writes to one subject on a NATS server, as its only writer.
- *
- * @module
- */
+/** Writes to one subject on a NATS server, as its only writer. */
 
 import { headers } from "@nats-io/transport-node";
 import { publishAfter } from "../../nats/conditional_publish.ts";

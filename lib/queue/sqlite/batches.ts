@@ -1,8 +1,4 @@
-/**
- * The table with the records of a bucket, one row for each batch.
- *
- * @module
- */
+/** The table with the records of a bucket, one row for each batch. */
 
 import { checksumOf } from "../../world/checksum.ts";
 import type { Database, Statement } from "./files.ts";

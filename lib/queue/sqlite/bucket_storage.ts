@@ -1,8 +1,4 @@
-/**
- * A bucket in a file that this node has taken over.
- *
- * @module
- */
+/** A bucket in a file that this node has taken over. */
 
 import { type Clock, sleep } from "../../world/clock.ts";
 import { isPulsingError } from "../../errors.ts";

@@ -1,8 +1,4 @@
-/**
- * The files of one bucket on a simulated node.
- *
- * @module
- */
+/** The files of one bucket on a simulated node. */
 
 import type { SimulatedStorage } from "../../world/simulated_machine.ts";
 import { type BucketFiles, memoryDatabase } from "./files.ts";

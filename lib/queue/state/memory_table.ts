@@ -1,8 +1,4 @@
-/**
- * A sorted table in memory.
- *
- * @module
- */
+/** A sorted table in memory. */
 
 import type { StateTable, TableChanges, TableRow } from "../storage.ts";
 import { LAST_KEY } from "./typed_rows.ts";

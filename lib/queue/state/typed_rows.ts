@@ -1,8 +1,4 @@
-/**
- * Typed rows in a state table: those whose keys have one prefix, with values as JSON.
- *
- * @module
- */
+/** Typed rows in a state table: those whose keys have one prefix, with values as JSON. */
 
 import type { StateTable } from "../storage.ts";
 

@@ -1,8 +1,4 @@
-/**
- * Finds the records of a bucket that its retention lets go.
- *
- * @module
- */
+/** Finds the records of a bucket that its retention lets go. */
 
 import type { QueueRetention } from "../../contracts/queues.ts";
 import { putTimeOf } from "../batch_header.ts";

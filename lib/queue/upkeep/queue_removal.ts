@@ -1,8 +1,4 @@
-/**
- * Removes a group or a whole queue from all buckets.
- *
- * @module
- */
+/** Removes a group or a whole queue from all buckets. */
 
 /** What to remove. Part of the protocol between nodes: do not rename its fields. */
 export interface Removal {

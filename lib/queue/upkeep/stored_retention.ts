@@ -1,8 +1,4 @@
-/**
- * The retention of a queue as each bucket stores it: one number for each rule.
- *
- * @module
- */
+/** The retention of a queue as each bucket stores it: one number for each rule. */
 
 import type { QueueRetention } from "../../contracts/queues.ts";
 import type { BucketLog } from "../bucket_log.ts";

@@ -1,8 +1,4 @@
-/**
- * Applies the retention of a queue to one bucket, at intervals.
- *
- * @module
- */
+/** Applies the retention of a queue to one bucket, at intervals. */
 
 import { effectOfFailedCall } from "../../errors.ts";
 import type { QueueRetention } from "../../contracts/queues.ts";

@@ -1,8 +1,4 @@
-/**
- * The dead letters of all buckets of a queue: the implementation of `queue.deadLetters`.
- *
- * @module
- */
+/** The dead letters of all buckets of a queue: the implementation of `queue.deadLetters`. */
 
 import type { DeadJob, QueueDeadLetters } from "../../contracts/jobs.ts";
 import { checkArgument, integer, readOptions, withDefault } from "../../options.ts";

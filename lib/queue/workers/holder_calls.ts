@@ -1,8 +1,4 @@
-/**
- * The calls of one worker or reader to one bucket. They are repeated until they are answered.
- *
- * @module
- */
+/** The calls of one worker or reader to one bucket. They are repeated until they are answered. */
 
 import type { ServiceHost } from "../../system/services/service_host.ts";
 import { sleep } from "../../world/clock.ts";

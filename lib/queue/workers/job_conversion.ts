@@ -1,8 +1,4 @@
-/**
- * Converts between what users see of a job and what its bucket stores.
- *
- * @module
- */
+/** Converts between what users see of a job and what its bucket stores. */
 
 import type { Job, JobFailure } from "../../contracts/jobs.ts";
 import { readRecords } from "../../service/encoded_records.ts";

@@ -1,8 +1,4 @@
-/**
- * Takes the jobs of a group from all buckets of a queue, for one worker or reader.
- *
- * @module
- */
+/** Takes the jobs of a group from all buckets of a queue, for one worker or reader. */
 
 import { isPulsingError } from "../../errors.ts";
 import { runInBackground } from "../../service/run_outside_call.ts";

@@ -1,8 +1,4 @@
-/**
- * Runs a handler for the jobs of a queue: the implementation of `queue.work`.
- *
- * @module
- */
+/** Runs a handler for the jobs of a queue: the implementation of `queue.work`. */
 
 import type { JobHandler, QueueWorker } from "../../contracts/jobs.ts";
 import type { QueueWaitOptions } from "../../contracts/queues.ts";

@@ -1,8 +1,4 @@
-/**
- * The records that a reader takes one by one: the implementation of `reader.take`.
- *
- * @module
- */
+/** The records that a reader takes one by one: the implementation of `reader.take`. */
 
 import type { TakenRecord } from "../../contracts/jobs.ts";
 import { checkOptions } from "../../options.ts";

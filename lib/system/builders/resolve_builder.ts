@@ -1,8 +1,4 @@
-/**
- * The resolution of a name as chained methods, with policies and lazy references.
- *
- * @module
- */
+/** The resolution of a name as chained methods, with policies and lazy references. */
 
 import type { ActorRef } from "../../actor/actor_ref.ts";
 import type { NodeId } from "../../address.ts";

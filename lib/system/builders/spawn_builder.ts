@@ -1,8 +1,4 @@
-/**
- * The options of a new actor as chained methods.
- *
- * @module
- */
+/** The options of a new actor as chained methods. */
 
 import type { Receiver } from "../../actor/actor_interfaces.ts";
 import type { ActorRef } from "../../actor/actor_ref.ts";

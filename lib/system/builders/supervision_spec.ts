@@ -1,8 +1,4 @@
-/**
- * A restart policy as chained methods.
- *
- * @module
- */
+/** A restart policy as chained methods. */
 
 import { resolveSupervision, type SupervisionOptions } from "../../actor/supervision.ts";
 

@@ -1,8 +1,4 @@
-/**
- * The options of a system as chained methods.
- *
- * @module
- */
+/** The options of a system as chained methods. */
 
 import type { InitOptions } from "../options/init_options.ts";
 

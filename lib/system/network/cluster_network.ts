@@ -1,8 +1,4 @@
-/**
- * The network of a node with an address: its port, its links and its part in the cluster.
- *
- * @module
- */
+/** The network of a node with an address: its port, its links and its part in the cluster. */
 
 import { isLoopbackHost, parseHostPort } from "../../address.ts";
 import { isNodeUrl } from "../../node_url.ts";

@@ -1,8 +1,4 @@
-/**
- * The members and names that a system without an address knows: itself, and its own.
- *
- * @module
- */
+/** The members and names that a system without an address knows: itself, and its own. */
 
 import type { ActorCell } from "../../actor/cell/actor_cell.ts";
 import type { CellNode } from "../../actor/cell/cell_node.ts";

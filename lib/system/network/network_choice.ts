@@ -1,8 +1,4 @@
-/**
- * Which network a system gets.
- *
- * @module
- */
+/** Which network a system gets. */
 
 import type { Transport } from "../../contracts/transport.ts";
 import type { MakeNetwork } from "../network.ts";

@@ -1,8 +1,4 @@
-/**
- * Loads `cluster_network.ts`, with links and gossip, when the first system needs it.
- *
- * @module
- */
+/** Loads `cluster_network.ts`, with links and gossip, when the first system needs it. */
 
 import { LateModule } from "../../world/late_module.ts";
 

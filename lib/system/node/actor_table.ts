@@ -1,8 +1,4 @@
-/**
- * The actors of one node by id and by name, and how the last ones ended.
- *
- * @module
- */
+/** The actors of one node by id and by name, and how the last ones ended. */
 
 import type { ActorCell } from "../../actor/cell/actor_cell.ts";
 import type { Terminated } from "../../actor/termination_notice.ts";

@@ -1,8 +1,4 @@
-/**
- * Turns a passphrase into a node's proofs for handshakes and its certificates for TLS.
- *
- * @module
- */
+/** Turns a passphrase into a node's proofs for handshakes and its certificates for TLS. */
 
 import type { NodeId } from "../../address.ts";
 import {

@@ -1,8 +1,4 @@
-/**
- * The HTTP requests that a node answers on its port.
- *
- * @module
- */
+/** The HTTP requests that a node answers on its port. */
 
 import type { NodeId } from "../../address.ts";
 import type { HttpApplication } from "../../contracts/http_handler.ts";

@@ -1,8 +1,4 @@
-/**
- * `LocalNode`: spawns the actors of one node, and gives them what they need of it.
- *
- * @module
- */
+/** `LocalNode`: spawns the actors of one node, and gives them what they need of it. */
 
 import { ActorCell } from "../../actor/cell/actor_cell.ts";
 import type {

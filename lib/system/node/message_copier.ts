@@ -1,8 +1,4 @@
-/**
- * Copies messages between actors of one node, for the option `isolate: "clone"`.
- *
- * @module
- */
+/** Copies messages between actors of one node, for the option `isolate: "clone"`. */
 
 import { isStream } from "../../actor/reply_stream.ts";
 import { ByteWriter } from "../../wire/byte_writer.ts";

@@ -1,8 +1,4 @@
-/**
- * Connects the links of a node with its actors and its view of the cluster.
- *
- * @module
- */
+/** Connects the links of a node with its actors and its view of the cluster. */
 
 import type { ActorId } from "../../address.ts";
 import { ipv4Beside } from "../../world/network_interfaces.ts";

@@ -1,8 +1,4 @@
-/**
- * Turns references into records that can be sent, and records into references.
- *
- * @module
- */
+/** Turns references into records that can be sent, and records into references. */
 
 import { ActorRef, type ActorTarget } from "../../actor/actor_ref.ts";
 import { refOfProxy } from "../../actor/classes/proxy.ts";

@@ -1,8 +1,4 @@
-/**
- * Checks of the options that contain addresses, or replace them.
- *
- * @module
- */
+/** Checks of the options that contain addresses, or replace them. */
 
 import { type HostPort, parseHostPort, withListenHost } from "../../address.ts";
 import type { NodeRole } from "../../link/handshake/handshake_messages.ts";

@@ -1,8 +1,4 @@
-/**
- * Options of the global system that environment variables can set.
- *
- * @module
- */
+/** Options of the global system that environment variables can set. */
 
 import { hostPortOf, withListenHost } from "../../address.ts";
 import { faultOfNodeUrl, looksLikeUrl } from "../../node_url.ts";

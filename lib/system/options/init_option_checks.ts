@@ -1,8 +1,4 @@
-/**
- * Checks the options of `init`, and fills in their defaults.
- *
- * @module
- */
+/** Checks the options of `init`, and fills in their defaults. */
 
 import { withListenHost } from "../../address.ts";
 import { systemClock } from "../../world/clock.ts";

@@ -1,8 +1,4 @@
-/**
- * The options of `init` and `actorSystem`, as a program writes them.
- *
- * @module
- */
+/** The options of `init` and `actorSystem`, as a program writes them. */
 
 import type { GossipOptions } from "../../cluster/settings.ts";
 import type { HttpConnection } from "../../contracts/http_handler.ts";

@@ -1,8 +1,4 @@
-/**
- * The checked options of a system, as its parts read them.
- *
- * @module
- */
+/** The checked options of a system, as its parts read them. */
 
 import type { ClusterSettings } from "../../cluster/settings.ts";
 import type { HttpConnection } from "../../contracts/http_handler.ts";

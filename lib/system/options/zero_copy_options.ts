@@ -1,8 +1,4 @@
-/**
- * The environment variables that decide how buffers are sent.
- *
- * @module
- */
+/** The environment variables that decide how buffers are sent. */
 
 import { type Environment, settingOf } from "../../world/environment.ts";
 import { DEFAULT_LIMITS, type Limits } from "../../limits.ts";

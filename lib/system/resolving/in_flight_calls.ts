@@ -1,8 +1,4 @@
-/**
- * Counts the calls that this node has sent to each actor and that have not ended.
- *
- * @module
- */
+/** Counts the calls that this node has sent to each actor and that have not ended. */
 
 import { ReplyStream, whenStreamEnds } from "../../actor/reply_stream.ts";
 import type { ActorId } from "../../address.ts";

@@ -1,8 +1,4 @@
-/**
- * Reads what a program resolves: a name, a path, or the `actor://` address of a reference.
- *
- * @module
- */
+/** Reads what a program resolves: a name, a path, or the `actor://` address of a reference. */
 
 import {
   type ActorId,

@@ -1,8 +1,4 @@
-/**
- * The target of references that follow a name: they lead to an actor that has the name now.
- *
- * @module
- */
+/** The target of references that follow a name: they lead to an actor that has the name now. */
 
 import type { ActorTarget } from "../../actor/actor_ref.ts";
 import { type CallOptions, checkCallOptions } from "../../actor/calls/call_options.ts";

@@ -1,8 +1,4 @@
-/**
- * The options to resolve a name.
- *
- * @module
- */
+/** The options to resolve a name. */
 
 import type { NodeId } from "../../address.ts";
 import { anything, checkOptions, duration } from "../../options.ts";

@@ -1,8 +1,4 @@
-/**
- * Finds actors by name or id, on this node and on others.
- *
- * @module
- */
+/** Finds actors by name or id, on this node and on others. */
 
 import { ActorRef, type ActorTarget } from "../../actor/actor_ref.ts";
 import type { CallOptions } from "../../actor/calls/call_options.ts";

@@ -1,8 +1,4 @@
-/**
- * Subscriptions to a name: events when actors get the name and lose it.
- *
- * @module
- */
+/** Subscriptions to a name: events when actors get the name and lose it. */
 
 import type { ActorRef } from "../../actor/actor_ref.ts";
 import type { ActorId, ActorPath, NodeId } from "../../address.ts";

@@ -1,8 +1,4 @@
-/**
- * Calls that wait until an actor has their name.
- *
- * @module
- */
+/** Calls that wait until an actor has their name. */
 
 import type { Sender } from "../../actor/current_call.ts";
 import type { ActorPath } from "../../address.ts";

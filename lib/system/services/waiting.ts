@@ -1,8 +1,4 @@
-/**
- * Waits with a timeout and an abort signal, as users of queues and topics set them.
- *
- * @module
- */
+/** Waits with a timeout and an abort signal, as users of queues and topics set them. */
 
 import type { Clock } from "../../world/clock.ts";
 import { PulsingTimeoutError } from "../../errors.ts";

@@ -1,8 +1,4 @@
-/**
- * The calls of each actor of a node, and the list of actors in a report.
- *
- * @module
- */
+/** The calls of each actor of a node, and the list of actors in a report. */
 
 import type { ActorCell } from "../../actor/cell/actor_cell.ts";
 import type { LocalNode } from "../node/local_node.ts";

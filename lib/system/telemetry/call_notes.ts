@@ -1,8 +1,4 @@
-/**
- * What an observer tells the next one about a call, in a header that the next one removes.
- *
- * @module
- */
+/** What an observer tells the next one about a call, in a header that the next one removes. */
 
 import { withUser } from "../../actor/calls/call_user.ts";
 import { type CallHeaders, type Envelope, NOTES_HEADER } from "../../actor/calls/envelope.ts";

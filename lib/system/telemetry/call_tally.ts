@@ -1,8 +1,4 @@
-/**
- * Counts the calls of one actor or one node, and turns the counts into rates.
- *
- * @module
- */
+/** Counts the calls of one actor or one node, and turns the counts into rates. */
 
 import type { CallFigures } from "../node_report.ts";
 import type { HandledCall } from "./measurement.ts";

@@ -1,8 +1,4 @@
-/**
- * What an observer finds out about finished work. Plain data, which workers send to their node.
- *
- * @module
- */
+/** What an observer finds out about finished work. Plain data, which workers send to their node. */
 
 import type { MessagingWork } from "../../actor/call_observer.ts";
 import type { ActorId } from "../../address.ts";

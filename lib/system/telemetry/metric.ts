@@ -1,8 +1,4 @@
-/**
- * Metrics and their series, described once for Prometheus and OpenTelemetry.
- *
- * @module
- */
+/** Metrics and their series, described once for Prometheus and OpenTelemetry. */
 
 /** Series of one metric. Further ones are added up in one series with {@link OVERFLOW}. */
 export const MAX_SERIES = 500;

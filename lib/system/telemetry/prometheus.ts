@@ -1,8 +1,4 @@
-/**
- * The text format of Prometheus, version 0.0.4.
- *
- * @module
- */
+/** The text format of Prometheus, version 0.0.4. */
 
 import type { Metric, Reading, Series } from "./metric.ts";
 

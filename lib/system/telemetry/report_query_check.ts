@@ -1,8 +1,4 @@
-/**
- * Checks the question for a report, which may come from any node.
- *
- * @module
- */
+/** Checks the question for a report, which may come from any node. */
 
 import type { ReportQuery } from "../node_report.ts";
 import { boolean, check, checkOption, isText, oneOf, type OptionTable } from "../../options.ts";

@@ -1,8 +1,4 @@
-/**
- * Observes one message from its arrival at a mailbox to its end.
- *
- * @module
- */
+/** Observes one message from its arrival at a mailbox to its end. */
 
 import type { Callee } from "../../actor/call_observer.ts";
 import type { ObservedCall, Producer } from "../../actor/calls/envelope.ts";

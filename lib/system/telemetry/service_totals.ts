@@ -1,8 +1,4 @@
-/**
- * Adds up what the buckets, brokers and entity hosts of a node report.
- *
- * @module
- */
+/** Adds up what the buckets, brokers and entity hosts of a node report. */
 
 import type { ServiceFigures } from "../node_report.ts";
 import type { ReadFigures } from "../services/service_host.ts";

@@ -1,8 +1,4 @@
-/**
- * The metrics that are read from the state of a node when somebody asks.
- *
- * @module
- */
+/** The metrics that are read from the state of a node when somebody asks. */
 
 import type { ActorCell } from "../../actor/cell/actor_cell.ts";
 import type { Member } from "../../cluster/membership/member.ts";

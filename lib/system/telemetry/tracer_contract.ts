@@ -1,8 +1,4 @@
-/**
- * What the observer needs of a tracer. `open_telemetry.ts` implements it.
- *
- * @module
- */
+/** What the observer needs of a tracer. `open_telemetry.ts` implements it. */
 
 import type { TracePoint } from "../../actor/calls/trace_chain.ts";
 import type { TraceScope } from "../../actor/current_call.ts";

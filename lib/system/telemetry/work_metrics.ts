@@ -1,8 +1,4 @@
-/**
- * The metrics that are recorded when work ends.
- *
- * @module
- */
+/** The metrics that are recorded when work ends. */
 
 import {
   type AnsweredCall,

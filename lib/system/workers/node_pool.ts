@@ -1,8 +1,4 @@
-/**
- * Connects a pool of workers with the actors and names of its node.
- *
- * @module
- */
+/** Connects a pool of workers with the actors and names of its node. */
 
 import { type ActorId, isId } from "../../address.ts";
 import { readCaller } from "../../link/calls/caller_address.ts";

@@ -1,8 +1,4 @@
-/**
- * The worker's side of its node: it answers the node's requests and sends its own.
- *
- * @module
- */
+/** The worker's side of its node: it answers the node's requests and sends its own. */
 
 import { ActorRef, type ActorTarget } from "../../actor/actor_ref.ts";
 import { ActorCell } from "../../actor/cell/actor_cell.ts";

@@ -1,8 +1,4 @@
-/**
- * The parts of a {@link LinkHost} that are the same at both ends of a link between two threads.
- *
- * @module
- */
+/** The parts of a {@link LinkHost} that are the same at both ends of a link between two threads. */
 
 import { RateLimitedWarnings } from "../../world/rate_limited_warnings.ts";
 import type { LinkHost } from "../../link/link_host.ts";

@@ -1,8 +1,4 @@
-/**
- * Answers what a worker asks of its node.
- *
- * @module
- */
+/** Answers what a worker asks of its node. */
 
 import type { Metadata } from "../../actor/metadata.ts";
 import type { ActorId } from "../../address.ts";

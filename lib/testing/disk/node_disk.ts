@@ -1,8 +1,4 @@
-/**
- * `NodeDisk`: the disk of one node of a `TestCluster`.
- *
- * @module
- */
+/** `NodeDisk`: the disk of one node of a `TestCluster`. */
 
 /**
  * The files of a simulated node. They survive crashes and restarts.

@@ -1,8 +1,4 @@
-/**
- * `UndoableDatabase`: one SQLite database in memory, which can lose its last transaction.
- *
- * @module
- */
+/** `UndoableDatabase`: one SQLite database in memory, which can lose its last transaction. */
 
 import type { SqliteDatabase } from "../../world/simulated_machine.ts";
 

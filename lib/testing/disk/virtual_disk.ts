@@ -1,8 +1,4 @@
-/**
- * `VirtualDisk`: the files of one simulated host, and the faults of its disk.
- *
- * @module
- */
+/** `VirtualDisk`: the files of one simulated host, and the faults of its disk. */
 
 import { PulsingRuntimeError } from "../../errors.ts";
 import { sleep } from "../../world/clock.ts";

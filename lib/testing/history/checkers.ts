@@ -1,8 +1,4 @@
-/**
- * Checkers of calls and streams: functions that look for errors in a history.
- *
- * @module
- */
+/** Checkers of calls and streams: functions that look for errors in a history. */
 
 import { type HistoryEntry, lineOf } from "./history.ts";
 

@@ -1,8 +1,4 @@
-/**
- * Checkers of members and names: functions that look for errors in a history.
- *
- * @module
- */
+/** Checkers of members and names: functions that look for errors in a history. */
 
 import type { NodeId } from "../../address.ts";
 import { violation } from "./checkers.ts";

@@ -1,8 +1,4 @@
-/**
- * `ViewRecorder`: records how the members and names change that one node sees.
- *
- * @module
- */
+/** `ViewRecorder`: records how the members and names change that one node sees. */
 
 import type { ActorId, ActorPath, NodeId } from "../../address.ts";
 import type { Member } from "../../cluster/membership/member.ts";

@@ -1,8 +1,4 @@
-/**
- * Wraps the actors of a simulated node, and the references through which it calls actors.
- *
- * @module
- */
+/** Wraps the actors of a simulated node, and the references through which it calls actors. */
 
 import type { ActorTarget } from "../../actor/actor_ref.ts";
 import type { Envelope } from "../../actor/calls/envelope.ts";

@@ -1,8 +1,4 @@
-/**
- * Replaces functions of the runtime for simulated code, and puts them back.
- *
- * @module
- */
+/** Replaces functions of the runtime for simulated code, and puts them back. */
 
 import modules from "node:module";
 import process from "node:process";

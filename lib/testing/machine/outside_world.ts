@@ -1,8 +1,4 @@
-/**
- * What a simulated node cannot have: sockets are refused, and real files and threads are named.
- *
- * @module
- */
+/** What a simulated node cannot have: sockets are refused, and real files and threads are named. */
 
 import fs, * as fsByName from "node:fs";
 import fsPromises, * as fsPromisesByName from "node:fs/promises";

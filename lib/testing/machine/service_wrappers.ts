@@ -1,8 +1,4 @@
-/**
- * Wraps the system of a simulated node, and the writers and readers of its queues and topics.
- *
- * @module
- */
+/** Wraps the system of a simulated node, and the writers and readers of its queues and topics. */
 
 import type { ActorSystem } from "../../system/actor_system.ts";
 import { describe, describeError } from "../trace/describe.ts";

@@ -1,8 +1,4 @@
-/**
- * Puts the timers of simulated code on its clock: the global ones, and those of `node:timers`.
- *
- * @module
- */
+/** Puts the timers of simulated code on its clock: the global ones, and those of `node:timers`. */
 
 import timers, * as timersByName from "node:timers";
 import timerPromises, * as timerPromisesByName from "node:timers/promises";

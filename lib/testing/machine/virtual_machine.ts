@@ -1,8 +1,4 @@
-/**
- * `VirtualMachine`: the process of a simulated node, from one start to the next end.
- *
- * @module
- */
+/** `VirtualMachine`: the process of a simulated node, from one start to the next end. */
 
 import type { ActorTarget } from "../../actor/actor_ref.ts";
 import { ActorCell } from "../../actor/cell/actor_cell.ts";

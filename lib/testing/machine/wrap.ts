@@ -1,8 +1,4 @@
-/**
- * Replaces methods of single objects, and watches promises without delaying them.
- *
- * @module
- */
+/** Replaces methods of single objects, and watches promises without delaying them. */
 
 import type { Outcome } from "../trace/recorder.ts";
 

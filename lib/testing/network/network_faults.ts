@@ -1,8 +1,4 @@
-/**
- * The faults that a test causes in the network of its cluster.
- *
- * @module
- */
+/** The faults that a test causes in the network of its cluster. */
 
 import { checkDelay } from "../test_cluster_options.ts";
 import { checkArgument, number, typed } from "../../options.ts";

@@ -1,8 +1,4 @@
-/**
- * `Pipe`: one direction of a connection in the simulated network.
- *
- * @module
- */
+/** `Pipe`: one direction of a connection in the simulated network. */
 
 import type { Clock } from "../../world/clock.ts";
 import { FrameFaults } from "./frame_faults.ts";

@@ -1,8 +1,4 @@
-/**
- * `Route`: the path from one host of the simulated network to another one, with its faults.
- *
- * @module
- */
+/** `Route`: the path from one host of the simulated network to another one, with its faults. */
 
 import type { Clock } from "../../world/clock.ts";
 import { type Random, randomFraction, seededRandom } from "../../world/random.ts";

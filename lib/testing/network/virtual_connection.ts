@@ -1,8 +1,4 @@
-/**
- * `VirtualConnection`: one end of a connection in the simulated network.
- *
- * @module
- */
+/** `VirtualConnection`: one end of a connection in the simulated network. */
 
 import type { Connection, ConnectionHandler } from "../../contracts/transport.ts";
 import type { NodeClock } from "../time/node_clock.ts";

@@ -1,8 +1,4 @@
-/**
- * `joinTestCluster`: makes a script a node of the `ProcessCluster` that has started it.
- *
- * @module
- */
+/** `joinTestCluster`: makes a script a node of the `ProcessCluster` that has started it. */
 
 import { isPulsingError, PulsingRuntimeError } from "../../errors.ts";
 import { ActorSystem } from "../../system/actor_system.ts";

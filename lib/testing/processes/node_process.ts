@@ -1,8 +1,4 @@
-/**
- * `NodeProcess`: one node of a `ProcessCluster`, with its process.
- *
- * @module
- */
+/** `NodeProcess`: one node of a `ProcessCluster`, with its process. */
 
 import type { NodeId } from "../../address.ts";
 import { type Clock, endsWithin } from "../../world/clock.ts";

@@ -1,8 +1,4 @@
-/**
- * `ProcessCluster`: a cluster of real processes that a test controls.
- *
- * @module
- */
+/** `ProcessCluster`: a cluster of real processes that a test controls. */
 
 import { type Clock, systemClock } from "../../world/clock.ts";
 import type { Member } from "../../cluster/membership/member.ts";

@@ -1,8 +1,4 @@
-/**
- * Options of `ProcessCluster`, and how it starts its processes.
- *
- * @module
- */
+/** Options of `ProcessCluster`, and how it starts its processes. */
 
 import { anything, type OptionTable, readOptions } from "../../options.ts";
 import type { ChildProcess, Runtime, RuntimeVersions } from "./child_process.ts";

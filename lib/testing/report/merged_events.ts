@@ -1,8 +1,4 @@
-/**
- * Merges the trace of a run with what its nodes believed, and puts names in the place of ids.
- *
- * @module
- */
+/** Merges the trace of a run with what its nodes believed, and puts names in the place of ids. */
 
 import type { History } from "../history/history.ts";
 import type { Trace, TraceEvent } from "../trace/trace.ts";

@@ -1,8 +1,4 @@
-/**
- * How reports write times, counts and lists.
- *
- * @module
- */
+/** How reports write times, counts and lists. */
 
 import { escapeControls } from "../../world/text_escaping.ts";
 

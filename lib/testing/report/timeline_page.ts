@@ -1,8 +1,4 @@
-/**
- * The timeline of a run: one HTML page that loads nothing.
- *
- * @module
- */
+/** The timeline of a run: one HTML page that loads nothing. */
 
 import { LOOK } from "../../page_theme.ts";
 import type { TraceEvent } from "../trace/trace.ts";

@@ -1,8 +1,4 @@
-/**
- * Compares two runs of one seed.
- *
- * @module
- */
+/** Compares two runs of one seed. */
 
 import { lineOf } from "../history/history.ts";
 import { seconds } from "../report/text_formatting.ts";

@@ -1,8 +1,4 @@
-/**
- * Explains a failed seed: shrinks it, records it, and puts its report together.
- *
- * @module
- */
+/** Explains a failed seed: shrinks it, records it, and puts its report together. */
 
 import { DISPOSED } from "../cluster_parts.ts";
 import { type History, lineOf } from "../history/history.ts";

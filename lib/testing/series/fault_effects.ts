@@ -1,8 +1,4 @@
-/**
- * Causes one planned fault in a cluster, and ends it.
- *
- * @module
- */
+/** Causes one planned fault in a cluster, and ends it. */
 
 import { isPulsingError } from "../../errors.ts";
 import { type Clock, endsWithin, sleep } from "../../world/clock.ts";

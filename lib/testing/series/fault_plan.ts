@@ -1,8 +1,4 @@
-/**
- * Draws the faults of `chaos`, all before the first one begins, so that any can be left out.
- *
- * @module
- */
+/** Draws the faults of `chaos`, all before the first one begins, so that any can be left out. */
 
 import { anything, callback, checkOption, checkOptions } from "../../options.ts";
 import { type Random, randomInteger, shuffled } from "../../world/random.ts";

@@ -1,8 +1,4 @@
-/**
- * Which faults and steps of a seed take place, and the text that replays them.
- *
- * @module
- */
+/** Which faults and steps of a seed take place, and the text that replays them. */
 
 /** The variable that makes `simulate` run one schedule only. */
 export const REPLAY_VARIABLE = "PULSING_REPLAY";

@@ -1,8 +1,4 @@
-/**
- * What a scenario of `simulate` can do.
- *
- * @module
- */
+/** What a scenario of `simulate` can do. */
 
 import type { ClusterNode } from "../cluster_node.ts";
 import type { History } from "../history/history.ts";

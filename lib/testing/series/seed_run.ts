@@ -1,8 +1,4 @@
-/**
- * `SeedRun`: runs a scenario once, with one seed and one schedule.
- *
- * @module
- */
+/** `SeedRun`: runs a scenario once, with one seed and one schedule. */
 
 import {
   callback,

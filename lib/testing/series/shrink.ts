@@ -1,8 +1,4 @@
-/**
- * Finds a small schedule that still fails, by delta debugging.
- *
- * @module
- */
+/** Finds a small schedule that still fails, by delta debugging. */
 
 import type { Schedule } from "./replay_schedule.ts";
 

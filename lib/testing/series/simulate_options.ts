@@ -1,8 +1,4 @@
-/**
- * Options of `simulate`, and their checks.
- *
- * @module
- */
+/** Options of `simulate`, and their checks. */
 
 import {
   anything,

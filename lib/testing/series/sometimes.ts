@@ -1,8 +1,4 @@
-/**
- * `sometimes`: makes sure that a simulation reaches what it is meant to test.
- *
- * @module
- */
+/** `sometimes`: makes sure that a simulation reaches what it is meant to test. */
 
 import { currentOwner } from "../code_owner.ts";
 

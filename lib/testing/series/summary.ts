@@ -1,8 +1,4 @@
-/**
- * Counts what a series of seeds has done.
- *
- * @module
- */
+/** Counts what a series of seeds has done. */
 
 import { counted } from "../report/text_formatting.ts";
 import type { SeedRun } from "./seed_run.ts";

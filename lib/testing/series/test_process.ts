@@ -1,8 +1,4 @@
-/**
- * The real process that runs a simulation: its command, its files and its console.
- *
- * @module
- */
+/** The real process that runs a simulation: its command, its files and its console. */
 
 import { mkdirSync, mkdtempSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -1,8 +1,4 @@
-/**
- * `Verdict`: whether one run has failed, and the checks that decide it.
- *
- * @module
- */
+/** `Verdict`: whether one run has failed, and the checks that decide it. */
 
 import type { Stage } from "../stage.ts";
 import { messageOf } from "../trace/describe.ts";

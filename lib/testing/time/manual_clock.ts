@@ -1,8 +1,4 @@
-/**
- * `ManualClock`: a clock that stands still until a test moves it.
- *
- * @module
- */
+/** `ManualClock`: a clock that stands still until a test moves it. */
 
 import type { Clock, Timer } from "../../world/clock.ts";
 import { nextTurn } from "./next_turn.ts";

@@ -1,8 +1,4 @@
-/**
- * The pause between two events of a simulation.
- *
- * @module
- */
+/** The pause between two events of a simulation. */
 
 import { pendingImports } from "../../world/async_scope.ts";
 import { realClock } from "./real_time.ts";

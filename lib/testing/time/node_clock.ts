@@ -1,8 +1,4 @@
-/**
- * `NodeClock`: the event loop of one simulated node.
- *
- * @module
- */
+/** `NodeClock`: the event loop of one simulated node. */
 
 import type { Clock, Timer } from "../../world/clock.ts";
 import type { SimulatedMachine } from "../../world/simulated_machine.ts";

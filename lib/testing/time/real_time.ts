@@ -1,8 +1,4 @@
-/**
- * The time of the real machine, for code that runs while the globals are simulated.
- *
- * @module
- */
+/** The time of the real machine, for code that runs while the globals are simulated. */
 
 import type { Clock } from "../../world/clock.ts";
 

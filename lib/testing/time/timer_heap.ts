@@ -1,8 +1,4 @@
-/**
- * `TimerHeap`: the timers of a manual clock, sorted by their times.
- *
- * @module
- */
+/** `TimerHeap`: the timers of a manual clock, sorted by their times. */
 
 import type { Timer } from "../../world/clock.ts";
 

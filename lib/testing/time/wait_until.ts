@@ -1,8 +1,4 @@
-/**
- * `until`: waits until a condition holds in a cluster.
- *
- * @module
- */
+/** `until`: waits until a condition holds in a cluster. */
 
 import { type Clock, endsWithin, sleep } from "../../world/clock.ts";
 import { PulsingRuntimeError } from "../../errors.ts";

@@ -1,8 +1,4 @@
-/**
- * Short texts of values, equal on all runtimes. Making one calls no getter of the value.
- *
- * @module
- */
+/** Short texts of values, equal on all runtimes. Making one calls no getter of the value. */
 
 import { ActorRef } from "../../actor/actor_ref.ts";
 import { refOfProxy } from "../../actor/classes/proxy.ts";

@@ -1,8 +1,4 @@
-/**
- * Messages whose publishers wait until readers have handled them.
- *
- * @module
- */
+/** Messages whose publishers wait until readers have handled them. */
 
 import type { PublishMode } from "../../contracts/topics.ts";
 import type { Outcome } from "../broker_protocol.ts";

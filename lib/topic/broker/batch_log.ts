@@ -1,8 +1,4 @@
-/**
- * The batches of a topic that a reader may still need.
- *
- * @module
- */
+/** The batches of a topic that a reader may still need. */
 
 import { MAX_TOPIC_HISTORY, MAX_TOPIC_HISTORY_BYTES } from "../../fixed_limits.ts";
 import type { BrokerBatch, PublishedBatch } from "../broker_protocol.ts";

@@ -1,8 +1,4 @@
-/**
- * Sends deliveries to one session.
- *
- * @module
- */
+/** Sends deliveries to one session. */
 
 import { type Clock, sleep } from "../../world/clock.ts";
 import { isPulsingError } from "../../errors.ts";

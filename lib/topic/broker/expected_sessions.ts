@@ -1,8 +1,4 @@
-/**
- * Sessions with readers that a broker expects, but that are not attached.
- *
- * @module
- */
+/** Sessions with readers that a broker expects, but that are not attached. */
 
 import type { FormerBroker } from "../broker_protocol.ts";
 import type { SessionStates } from "./session_states.ts";

@@ -1,8 +1,4 @@
-/**
- * Decides which reader gets which message of a topic. Works without time, network and actors.
- *
- * @module
- */
+/** Decides which reader gets which message of a topic. Works without time, network and actors. */
 
 import { DEFAULT_TOPIC_OUTBOX, MAX_TOPIC_OUTBOX_BYTES } from "../../fixed_limits.ts";
 import { ExpectedSessions, type FormerReaders } from "./expected_sessions.ts";

@@ -1,8 +1,4 @@
-/**
- * What a broker knows of one session, and what it has to send to it.
- *
- * @module
- */
+/** What a broker knows of one session, and what it has to send to it. */
 
 import type { BatchLog } from "./batch_log.ts";
 import type { BatchResult, Delivery, Eviction, MissedBatch, Outcome } from "../broker_protocol.ts";

@@ -1,8 +1,4 @@
-/**
- * The sessions that are attached to a broker.
- *
- * @module
- */
+/** The sessions that are attached to a broker. */
 
 import { SessionState } from "./session_state.ts";
 

@@ -1,8 +1,4 @@
-/**
- * A reader, as the broker knows it.
- *
- * @module
- */
+/** A reader, as the broker knows it. */
 
 import { MAX_TOPIC_OUTBOX_BYTES } from "../../fixed_limits.ts";
 import type { BatchLog } from "./batch_log.ts";

@@ -1,8 +1,4 @@
-/**
- * A received batch, decoded once for all readers of a node.
- *
- * @module
- */
+/** A received batch, decoded once for all readers of a node. */
 
 import { readRecords, splitRecords } from "../../service/encoded_records.ts";
 import type { BrokerBatch } from "../broker_protocol.ts";

@@ -1,8 +1,4 @@
-/**
- * The calls of a session to the broker to which it is attached.
- *
- * @module
- */
+/** The calls of a session to the broker to which it is attached. */
 
 import type { NodeId } from "../../address.ts";
 import { ANSWER_MS } from "./broker_finder.ts";

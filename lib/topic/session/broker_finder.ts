@@ -1,8 +1,4 @@
-/**
- * Finds the broker of a topic.
- *
- * @module
- */
+/** Finds the broker of a topic. */
 
 import { sleep } from "../../world/clock.ts";
 import type { NodeId } from "../../address.ts";

@@ -1,8 +1,4 @@
-/**
- * The messages that wait for one reader, on its own node.
- *
- * @module
- */
+/** The messages that wait for one reader, on its own node. */
 
 import type { ArrivedBatch } from "./arrived_batch.ts";
 import type { BrokerBatch, EvictionCause } from "../broker_protocol.ts";

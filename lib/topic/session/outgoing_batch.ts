@@ -1,8 +1,4 @@
-/**
- * A batch of messages on its way from a session to the broker.
- *
- * @module
- */
+/** A batch of messages on its way from a session to the broker. */
 
 import type { Timer } from "../../world/clock.ts";
 import type { BatchResult, PublishedBatch } from "../broker_protocol.ts";

@@ -1,8 +1,4 @@
-/**
- * A published message, for which its publisher waits.
- *
- * @module
- */
+/** A published message, for which its publisher waits. */
 
 import { PulsingTimeoutError } from "../../errors.ts";
 import type { PublishMode, PublishResult } from "../../contracts/topics.ts";

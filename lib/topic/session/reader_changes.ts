@@ -1,8 +1,4 @@
-/**
- * Readers that were started or stopped, until the broker knows of them.
- *
- * @module
- */
+/** Readers that were started or stopped, until the broker knows of them. */
 
 import type { Attached, Attachment, ReaderEntry, ReaderProgress } from "../broker_protocol.ts";
 import type { Inbox } from "./inbox.ts";

@@ -1,8 +1,4 @@
-/**
- * Runs the readers of a session, and reports their progress to the broker.
- *
- * @module
- */
+/** Runs the readers of a session, and reports their progress to the broker. */
 
 import { startInBackground } from "../../service/run_outside_call.ts";
 import { isWithinWork, runWithinWork } from "../../service/within_work.ts";

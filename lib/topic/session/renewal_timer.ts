@@ -1,8 +1,4 @@
-/**
- * Repeats a call for as long as something depends on it.
- *
- * @module
- */
+/** Repeats a call for as long as something depends on it. */
 
 import type { Clock, Timer } from "../../world/clock.ts";
 import { startInBackground } from "../../service/run_outside_call.ts";

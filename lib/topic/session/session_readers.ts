@@ -1,8 +1,4 @@
-/**
- * The readers of a session, and what they have received and handled.
- *
- * @module
- */
+/** The readers of a session, and what they have received and handled. */
 
 import { MAX_TOPIC_PUBLISHERS } from "../../fixed_limits.ts";
 import { ArrivedBatch } from "./arrived_batch.ts";

@@ -1,8 +1,4 @@
-/**
- * The connection of one node to the broker of a topic, for all its writers and readers.
- *
- * @module
- */
+/** The connection of one node to the broker of a topic, for all its writers and readers. */
 
 import { sleep } from "../../world/clock.ts";
 import { randomId } from "../../world/random.ts";
