@@ -1,8 +1,4 @@
-/**
- * The backend `"memory"`. Each node has the records of its own keys, which move with them.
- *
- * @module
- */
+/** The backend `"memory"`. Each node has the records of its own keys, which move with them. */
 
 import type { MovedItem, MovedRecord } from "./protocol.ts";
 import { compareUtf8, SortedKeys } from "./sorted_keys.ts";

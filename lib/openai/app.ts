@@ -1,8 +1,4 @@
-/**
- * The routes of the OpenAI API.
- *
- * @module
- */
+/** The routes of the OpenAI API. */
 
 import { BodyBudget } from "../http/body_budget.ts";
 import { type Context, type Hono, HttpApp, type RouteHandler } from "../http/http_app.ts";

@@ -1,8 +1,4 @@
-/**
- * The server-sent events of a streamed chat completion.
- *
- * @module
- */
+/** The server-sent events of a streamed chat completion. */
 
 import type { HttpError } from "../http/http_error.ts";
 import { errorBody } from "./api_error.ts";

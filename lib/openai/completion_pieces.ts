@@ -1,8 +1,4 @@
-/**
- * Turns what a model yields into the pieces that OpenAI clients expect.
- *
- * @module
- */
+/** Turns what a model yields into the pieces that OpenAI clients expect. */
 
 import { deltaOf } from "./delta_checks.ts";
 import type { Usage } from "./model.ts";

@@ -1,8 +1,4 @@
-/**
- * The test suite that every storage of entities must pass.
- *
- * @module
- */
+/** The test suite that every storage of entities must pass. */
 
 import type { EntityRecord, EntityStorage, ItemChange, ItemQuery } from "../entity/storage.ts";
 import { assertMethods, type OptionalMethod, type StorageWith } from "../entity/storage_methods.ts";

@@ -1,8 +1,4 @@
-/**
- * Allocates and frees memory for bytes, faster than a new array for each use.
- *
- * @module
- */
+/** Allocates and frees memory for bytes, faster than a new array for each use. */
 
 import { Buffer } from "node:buffer";
 
@@ -56,4 +52,15 @@ export function copyBytes(bytes: Uint8Array): Uint8Array {
   const copy = allocateBytes(bytes.length);
   copy.set(bytes);
   return copy;
+}
+
+/** Copies some parts into new memory, one after the other. */
+export function joined(...parts: readonly ArrayLike<number>[]): Uint8Array<ArrayBuffer> {
+  const whole = new Uint8Array(parts.reduce((sum, { length }) => sum + length, 0));
+  let offset = 0;
+  for (const part of parts) {
+    whole.set(part, offset);
+    offset += part.length;
+  }
+  return whole;
 }

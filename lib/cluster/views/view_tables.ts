@@ -1,8 +1,4 @@
-/**
- * The tables that all views of a node have: members, names and loads.
- *
- * @module
- */
+/** The tables that all views of a node have: members, names and loads. */
 
 import type { ActorId, ActorPath, NodeId } from "../../address.ts";
 import type { Limits } from "../../limits.ts";
@@ -199,6 +195,11 @@ export abstract class ViewTables {
   /** Sends a message when the current event has been handled. */
   send(message: OutgoingMessage): void {
     this.#outgoing.push(message);
+  }
+
+  /** Sends a message over the open link; without one, it is dropped. */
+  sendOverLink(to: NodeId, message: ClusterMessage | undefined): void {
+    if (message !== undefined) this.send({ to, addr: undefined, message });
   }
 
   /**

@@ -1,8 +1,4 @@
-/**
- * The target of a reference to an actor of another node or another thread.
- *
- * @module
- */
+/** The target of a reference to an actor of another node or another thread. */
 
 import type { ActorTarget } from "../../actor/actor_ref.ts";
 import {
@@ -12,7 +8,7 @@ import {
 } from "../../actor/calls/call_options.ts";
 import { captureSender, currentEnvelope, GatedTarget } from "../../actor/current_call.ts";
 import type { Watcher } from "../../actor/termination_notice.ts";
-import type { WithTimeout } from "../../actor/cell/cell_node.ts";
+import type { CellNode } from "../../actor/cell/cell_node.ts";
 import type { Envelope } from "../../actor/calls/envelope.ts";
 import { type OnRefused, Refusal } from "../../actor/calls/refusal.ts";
 import {
@@ -24,13 +20,11 @@ import {
 import type { Interceptors } from "../../actor/calls/interceptors.ts";
 import { refusedTell, tellPromise } from "../../actor/calls/tell_promise.ts";
 import type { ActorId, ActorPath, NodeId } from "../../address.ts";
-import { type Clock, machineOf } from "../../world/clock.ts";
+import { machineOf } from "../../world/clock.ts";
 import { asError } from "../../errors.ts";
-import type { Random } from "../../world/random.ts";
 import type { Link } from "../link.ts";
 import type { Addressee } from "../link_host.ts";
 import type { RemoteMessage } from "./outbound_call_data.ts";
-import type { CallObserver } from "../../actor/call_observer.ts";
 
 /** An actor that is not on this node, and how to reach it. */
 export interface RemoteActor {
@@ -42,16 +36,15 @@ export interface RemoteActor {
   readonly className: string | undefined;
 }
 
-/** The parts of this node that references to other nodes need. */
+/** What the calls of a node go through, wherever their actors are. */
+export type CallingNode = Pick<
+  CellNode,
+  "clock" | "random" | "withTimeout" | "interceptors" | "observer"
+>;
+
+/** How references reach the actors of other nodes or threads. */
 export interface RemoteTargetNode {
-  readonly clock: Clock;
-  readonly random: Random;
-  /** Adds the default timeout of the system to a call; absent without one. */
-  readonly withTimeout?: WithTimeout | undefined;
-  /** Run around every call; absent while there are none. */
-  readonly interceptors: Interceptors | undefined;
-  /** Measures and traces calls; absent while nothing asks for that. */
-  readonly observer?: CallObserver | undefined;
+  readonly local: CallingNode;
   /**
    * Returns the link to an actor, or opens it.
    *
@@ -91,7 +84,7 @@ export class RemoteTarget extends GatedTarget implements ActorTarget, Addressee 
     this.path = actor.path;
     this.address = actor.address;
     this.className = actor.className;
-    machineOf(node.clock)?.adoptTarget(this);
+    machineOf(node.local.clock)?.adoptTarget(this);
   }
 
   askNow(
@@ -100,7 +93,7 @@ export class RemoteTarget extends GatedTarget implements ActorTarget, Addressee 
     given?: CallOptions,
     onRefused?: OnRefused,
   ): Promise<unknown> {
-    const { interceptors, withTimeout } = this.#node;
+    const { interceptors, withTimeout } = this.#node.local;
     const options = withTimeout === undefined ? given : withTimeout(this, given);
     if (interceptors === undefined) return this.#ask(method, payload, options, onRefused);
     return this.#askIntercepted(interceptors, { method, payload, options }, onRefused);
@@ -112,7 +105,7 @@ export class RemoteTarget extends GatedTarget implements ActorTarget, Addressee 
     options?: CallOptions,
     onRefused?: OnRefused,
   ): Promise<void> {
-    const { interceptors } = this.#node;
+    const { interceptors } = this.#node.local;
     if (interceptors === undefined) return this.#tell(method, payload, options, onRefused);
     return tellThrough(
       this.#way(interceptors),
@@ -163,7 +156,7 @@ export class RemoteTarget extends GatedTarget implements ActorTarget, Addressee 
   }
 
   #way(interceptors: Interceptors): InterceptedTarget {
-    const { random, clock, observer } = this.#node;
+    const { random, clock, observer } = this.#node.local;
     return { interceptors, observer, clock, random, target: this };
   }
 
@@ -173,7 +166,7 @@ export class RemoteTarget extends GatedTarget implements ActorTarget, Addressee 
     options: CallOptions | undefined,
     onRefused: OnRefused | undefined,
   ): Promise<unknown> {
-    const { observer } = this.#node;
+    const { observer } = this.#node.local;
     if (observer === undefined) return this.#sendAsk(method, payload, options, onRefused);
     const call = { kind: "ask", target: this, method, options, onRefused } as const;
     return observer.send(call, this.#sendAsk.bind(this, method, payload));
@@ -199,7 +192,7 @@ export class RemoteTarget extends GatedTarget implements ActorTarget, Addressee 
     options: CallOptions | undefined,
     onRefused: OnRefused | undefined,
   ): Promise<unknown> {
-    const { clock } = this.#node;
+    const { clock } = this.#node.local;
     const caller = new AbortController();
     const { signal } = caller;
     const wait = {
@@ -234,7 +227,7 @@ export class RemoteTarget extends GatedTarget implements ActorTarget, Addressee 
     options: CallOptions | undefined,
     onRefused: OnRefused | undefined,
   ): Promise<void> {
-    const { observer } = this.#node;
+    const { observer } = this.#node.local;
     if (observer === undefined) return this.#sendTell(method, payload, options, onRefused);
     const call = { kind: "tell", target: this, method, options, onRefused } as const;
     return observer.send(call, this.#sendTell.bind(this, method, payload));
@@ -273,7 +266,7 @@ export class RemoteTarget extends GatedTarget implements ActorTarget, Addressee 
   ): Promise<R> {
     this.#node.waitForLink(this); // first, since it limits the number of copies
     const copy = this.#node.copy(payload);
-    const sender = captureSender(this.#node);
+    const sender = captureSender(this.#node.local);
     return await link.then(
       (open) => sender.run(() => send(open, copy)),
       onRefused && ((error) => sender.run(() => onRefused(asError(error)))),

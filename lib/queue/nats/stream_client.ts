@@ -1,8 +1,4 @@
-/**
- * A stream on a NATS server, as one bucket sees it.
- *
- * @module
- */
+/** A stream on a NATS server, as one bucket sees it. */
 
 import type { StoredMsg, StreamConfig } from "@nats-io/jetstream";
 import type { NatsClient } from "../../nats/client.ts";

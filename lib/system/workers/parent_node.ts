@@ -1,8 +1,4 @@
-/**
- * The worker's side of its node: it answers the node's requests and sends its own.
- *
- * @module
- */
+/** The worker's side of its node: it answers the node's requests and sends its own. */
 
 import { ActorRef, type ActorTarget } from "../../actor/actor_ref.ts";
 import { ActorCell } from "../../actor/cell/actor_cell.ts";
@@ -216,11 +212,7 @@ export class ParentNode implements OtherThreads {
       nodeId,
       workerId,
       limits,
-      clock: node.clock,
-      random: node.random,
-      withTimeout: node.withTimeout,
-      interceptors: () => node.interceptors,
-      observer: () => node.observer,
+      local: node,
       copy: (message) => refs.copy(message),
       parent: () => this.#link,
       locate: (actorId) => this.#ask("locate", [actorId]),
