@@ -16,7 +16,6 @@
 
 import { RecordCodec } from "../record_codec.ts";
 import type { ItemChange } from "../storage.ts";
-import { PulsingRuntimeError } from "../../errors.ts";
 import { checksumOf } from "../../world/checksum.ts";
 
 const FORMAT = 255;
@@ -54,21 +53,14 @@ export function pack(record: Uint8Array, backlog: Backlog): Uint8Array {
   return bytes;
 }
 
-/**
- * The reverse of {@link pack}. Any other message is a record by itself.
- *
- * @throws {PulsingRuntimeError} Kind `"storage-corrupt"`.
- */
+/** The reverse of {@link pack}. Any other message counts as a record, whose codec reports damage. */
 export function unpack(message: Uint8Array): { record: Uint8Array; backlog: Backlog } {
-  if (message[0] !== FORMAT) return { record: message, backlog: NO_BACKLOG };
+  const plain = { record: message, backlog: NO_BACKLOG };
+  if (message[0] !== FORMAT || message.length <= HEAD_BYTES) return plain;
   const bytes = new Uint8Array(message); // not a `Buffer`
   const body = bytes.subarray(HEAD_BYTES);
-  if (body.length > 0 && new DataView(bytes.buffer).getUint32(1) === checksumOf([body])) {
-    return codec.decode(body) as ReturnType<typeof unpack>; // `pack` wrote it
-  }
-  throw new PulsingRuntimeError("Cannot read a record: it is damaged, restore or delete it", {
-    kind: "storage-corrupt",
-  });
+  if (new DataView(bytes.buffer).getUint32(1) !== checksumOf([body])) return plain;
+  return codec.decode(body) as typeof plain; // `pack` wrote it
 }
 
 /** Cuts changes into the messages of a spill. One change may span several of them. */

@@ -102,17 +102,6 @@ export class EntityStream extends NatsStream<EntityStreamPlan> {
       .then(() => false, (error) => asError(error).message === `wrong last sequence: ${sequence}`);
   }
 
-  /** The subjects that match a filter and have a message. */
-  async subjects(filter: string): Promise<string[]> {
-    const { streams } = this.client.manager;
-    const { state } = await this.run(async () => {
-      const info = await streams.info(this.plan.name, { subjects_filter: filter });
-      if (info.config.num_replicas > 1 && !info.cluster?.leader) throw notCurrent();
-      return info;
-    });
-    return Object.keys(state.subjects ?? {});
-  }
-
   /**
    * Whether the stream has come as far as a sequence number.
    *

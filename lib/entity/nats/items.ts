@@ -23,6 +23,7 @@ import type { ItemChange, ItemQuery, StoredItem } from "../storage.ts";
 import { type Backlog, fromParts, merge, NO_BACKLOG, type Spill, toParts } from "./backlog.ts";
 import { fromToken, toToken } from "./bucket.ts";
 import type { EntityStream } from "./entity_stream.ts";
+import { listSubjects } from "./subject_listing.ts";
 
 /** The revision of the record from which an item was applied. */
 const REVISION_HEADER = "Pulsing-Revision";
@@ -204,7 +205,7 @@ export class Items {
     if (query.kind === "entry") return [query.key];
     if (query.kind === "list") return range(query.from, query.to);
     const root = `${this.#rootOf(key)}${query.collection}.`;
-    const stored = (await this.#stream.subjects(`${root}*`))
+    const stored = (await listSubjects(this.#stream, `${root}*`))
       .flatMap((subject) => fromToken(subject.slice(root.length + 1)) ?? []);
     return within(new Set([...stored, ...Array.from(newer, String)]), query.prefix, query.after);
   }

@@ -35,6 +35,7 @@ import type { Marker } from "./bucket_index.ts";
 import { EntityStream } from "./entity_stream.ts";
 import { Items, within } from "./items.ts";
 import { type Head, NO_HEAD, Records } from "./records.ts";
+import { listSubjects } from "./subject_listing.ts";
 
 /** A backlog is applied before it would pass this size. Each commit writes all of it again. */
 const BACKLOG_BYTES = 8_192;
@@ -137,7 +138,7 @@ class NatsStorage implements EntityStorage {
   delete(key: string, expected: number): Promise<boolean> {
     return this.#try("delete", async () => {
       const itemsBefore = await this.#hasItems() ? await (await this.#items()).end() : 0;
-      const spill = this.#records.known(key)?.backlog.spill; // a damaged record can be deleted too
+      const spill = this.#records.known(key)?.backlog.spill;
       const marker = await this.#records.mark(key, expected, itemsBefore);
       if (marker === undefined) return false;
       if (spill !== undefined) await this.#tidy((await this.#items()).removeSpill(key, spill));
@@ -150,7 +151,7 @@ class NatsStorage implements EntityStorage {
     const { stream, index } = this.#records;
     yield* await this.#try("list", async () => {
       await index.update();
-      const keys = (await stream.subjects(stream.plan.subjects))
+      const keys = (await listSubjects(stream, stream.plan.subjects))
         .flatMap((subject) => fromToken(subject.slice(stream.plan.root.length)) ?? []);
       return within(keys.filter((key) => !index.markers.has(key)), prefix, after);
     });

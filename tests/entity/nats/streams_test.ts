@@ -27,6 +27,7 @@ import {
 const SUBJECTS = "$KV.pulsing_entities_Cart.";
 const subjectOf = (key: string) => SUBJECTS + btoa(key);
 const LARGE = put(3, 7, 70_000);
+const codec = new RecordCodec({ attach: () => undefined, detach: () => undefined });
 
 test("a full stream drops nothing, and can be freed", ({ open }) => fillAndFree(open));
 
@@ -171,6 +172,20 @@ test("records without their items are refused, and can be deleted", async ({ ope
   assert.ok(await storage.delete("a", revision));
 });
 
+test(
+  "a damaged record with collections is reported, and can be deleted",
+  async ({ open }, admin) => {
+    await commit(await open(), put(0, 1));
+    const { data } =
+      (await admin.manager.streams.getMessage(RECORDS, { last_by_subj: subjectOf("a") }))!;
+    await admin.jetstream.publish(subjectOf("a"), data.subarray(0, -1));
+    const storage = await open();
+    const { bytes } = (await storage.load("a"))!;
+    assert.throws(() => codec.fromRecord(bytes, "Cart"), { kind: "storage-corrupt" });
+    assert.ok(await storage.delete("a", await storage.revision("a")));
+  },
+);
+
 test("what is trimmed, dropped or deleted leaves the server", async ({ open }, admin) => {
   const storage = await open();
   const count = async () => (await admin.manager.streams.info(ITEMS)).state.messages;
@@ -212,10 +227,7 @@ test(
     assert.deepEqual([...await stored("b")], [...recordOf(9).bytes]);
     assert.deepEqual(await Array.fromAsync(streams.names()), [RECORDS]);
     await commit(storage, put(0, 1));
-    const [codec, bytes] = [
-      new RecordCodec({ attach: () => undefined, detach: () => undefined }),
-      await stored("a"),
-    ];
+    const bytes = await stored("a");
     assert.throws(() => codec.fromRecord(bytes, "Cart"), /update this package/);
   },
 );

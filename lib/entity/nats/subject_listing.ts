@@ -1,0 +1,60 @@
+/**
+ * Lists the subjects of a stream that have a message.
+ *
+ * The server cuts a long list into sorted pages by position. When subjects are deleted between two
+ * requests the others move up, and the client's own paging would skip some.
+ *
+ * @module
+ */
+
+import { JetStreamApiError, type StreamInfo } from "@nats-io/jetstream";
+import { type NatsStream, notCurrent } from "../../nats/stream.ts";
+
+/** The share of a page that the next one repeats. */
+const OVERLAP = 1 / 100;
+
+/** Some subjects from a position on, and how many there are in all. */
+export interface SubjectPage {
+  readonly subjects: readonly string[];
+  readonly total: number;
+}
+
+/** Has every subject that matches the filter throughout the call. */
+export function listSubjects(stream: NatsStream, filter: string): Promise<string[]> {
+  return joinPages((offset) => stream.run(() => requestPage(stream, filter, offset)));
+}
+
+/** Reads pages so that each begins at or before the end of those before it. */
+export async function joinPages(read: (offset: number) => Promise<SubjectPage>): Promise<string[]> {
+  const all: string[] = [];
+  for (let [offset, step] = [0, 1];;) {
+    const { subjects, total } = await read(offset);
+    const [sorted, last = ""] = [subjects.toSorted(), all.at(-1)];
+    if (offset > 0 && (sorted[0] === undefined || sorted[0] > last)) {
+      offset = Math.max(0, offset - (step *= 2));
+      continue;
+    }
+    for (const subject of sorted) if (subject > last) all.push(subject);
+    if (sorted.length === 0 || offset + sorted.length >= total) return all;
+    step = Math.ceil(sorted.length * OVERLAP);
+    offset += sorted.length - step;
+  }
+}
+
+async function requestPage(
+  { client: { connection, manager, options }, plan }: NatsStream,
+  filter: string,
+  offset: number,
+): Promise<SubjectPage> {
+  const answer = await connection.request(
+    `${manager.getOptions().apiPrefix}.STREAM.INFO.${plan.name}`,
+    JSON.stringify({ subjects_filter: filter, offset }),
+    { timeout: options.jetstream.timeout },
+  );
+  const { error, config, cluster, state, total = 0 } = answer.json<
+    StreamInfo & { total?: number; error?: ConstructorParameters<typeof JetStreamApiError>[0] }
+  >();
+  if (error !== undefined) throw new JetStreamApiError(error);
+  if (config.num_replicas > 1 && !cluster?.leader) throw notCurrent();
+  return { subjects: Object.keys(state.subjects ?? {}), total };
+}

@@ -1,0 +1,17 @@
+import assert from "node:assert/strict";
+import fc from "fast-check";
+import { joinPages } from "../../../lib/entity/nats/subject_listing.ts";
+import { test } from "../../harness.ts";
+
+test("a listing of subjects skips none while others come and go between its pages", async () => {
+  const names = fc.uniqueArray(fc.nat(99).map(String), { maxLength: 60, size: "max" });
+  await fc.assert(fc.asyncProperty(names, fc.array(names), async (lasting, passing) => {
+    let requests = 0;
+    const listed = await joinPages((offset) => {
+      const now = [...new Set([...lasting, ...passing[requests++] ?? []])].sort();
+      const subjects = now.slice(offset, offset + 5).reverse();
+      return Promise.resolve({ subjects, total: now.length });
+    });
+    assert.deepEqual(listed.filter((name) => lasting.includes(name)), lasting.toSorted());
+  }));
+});
