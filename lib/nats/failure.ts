@@ -98,6 +98,11 @@ export function hasNoResponders(thrown: unknown): boolean {
   return rootCause(thrown).name === "NoResponders";
 }
 
+/** Whether a message was turned away, and so not stored, while another of its subject was stored. */
+export function wasTurnedAway(thrown: unknown): boolean {
+  return rootCause(thrown).code === 10_164;
+}
+
 /** Describes an error of the client. */
 export function natsFailure(address: string, thrown: unknown): NatsFailure {
   const problem = problemOf(thrown);

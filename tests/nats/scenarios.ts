@@ -170,7 +170,7 @@ const entityFaults: Scenario = async (cluster) => {
   const length = Number(new TextDecoder().decode((await reader.load("a"))?.bytes));
   assert.ok(length >= acknowledged);
   const list = Array.from({ length }, (_, n) => `${n}:${n % 256}`);
-  assert.equal(await itemsOf(reader, length), `${list.join(" ")} ${length - 1}:1`);
+  assert.deepEqual((await itemsOf(reader, length)).split(" "), [...list, `${length - 1}:1`]);
   return `${length} commits, ${acknowledged} of them acknowledged`;
 };
 

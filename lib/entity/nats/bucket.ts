@@ -25,7 +25,7 @@ export const OPERATION_HEADER = "KV-Operation";
 /** In the marker of a deleted key: its items are those below this sequence number. */
 export const ITEMS_HEADER = "Pulsing-Items-Before";
 
-/** One stream of a class. It keeps the last message of each subject. */
+/** One stream of a class. The last message of each subject counts. */
 export interface EntityStreamPlan extends StreamNeeds {
   readonly holds: "records" | "items";
   /** What all subjects begin with. */
@@ -50,7 +50,12 @@ export function planStream(
       route: /^\$JS\.[^.]+\.API$/.test(api) ? `${api}.` : "",
     };
   const subjects = `${names.root}>`;
-  const needs = { subjects, subject: subjects, keepsHistory: false, reservesRoom: true };
+  const needs = {
+    subjects,
+    subject: subjects,
+    keepsHistory: holds === "items",
+    reservesRoom: true,
+  };
   return { ...names, ...needs, holds, replicas, maxBytes };
 }
 
@@ -61,7 +66,7 @@ export function configOf(plan: EntityStreamPlan): NewStream {
     subjects: [plan.subjects],
     storage: StorageType.File,
     num_replicas: plan.replicas,
-    max_msgs_per_subject: 1,
+    max_msgs_per_subject: plan.keepsHistory ? -1 : 1,
     max_bytes: plan.maxBytes ?? -1,
     discard: DiscardPolicy.New,
     ...plan.holds === "records" && { allow_rollup_hdrs: true, deny_delete: true },
@@ -78,7 +83,7 @@ export function flawOf(plan: EntityStreamPlan, config: StreamConfig): string | u
   const missing = missingSetting(plan, config) ?? Object.entries({
     '"retention" "limits"': config.retention !== RetentionPolicy.Limits,
     '"discard_new_per_subject" turned off': config.discard_new_per_subject,
-    '"max_msgs_per_subject" 1': hasItems && config.max_msgs_per_subject !== 1,
+    'no "max_msgs_per_subject"': hasItems && config.max_msgs_per_subject > 0,
     '"deny_delete" and "deny_purge" turned off': hasItems &&
       (config.deny_delete || config.deny_purge),
   }).find(([, isMissing]) => isMissing)?.[0];

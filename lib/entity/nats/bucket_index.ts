@@ -36,7 +36,10 @@ export function markerOf(sequence: number, headers: MsgHdrs | undefined): Marker
 /** Reads what was stored since the last look. */
 export class BucketIndex {
   readonly dueAt: Map<string, number> = new Map();
-  readonly markers: Map<string, Marker> = new Map();
+  /** The keys that have a marker. */
+  readonly deleted: Set<string> = new Set();
+  /** The markers of keys that may still have items. */
+  readonly unfinished: Map<string, Marker> = new Map();
   readonly #stream: EntityStream;
   #consumer: Consumer | undefined = undefined;
   #delivered = 0;
@@ -57,11 +60,11 @@ export class BucketIndex {
   }
 
   /**
-   * Runs a read of a key, and forgets its timer if there is no message. A purge leaves no trace.
+   * Runs a read of a key, and forgets the key if there is no message. A purge leaves no trace.
    */
   async checking<T>(key: string, read: () => Promise<T | null>): Promise<T | null> {
     const [seen, found] = [this.#seen, await read()];
-    if (found === null && seen === this.#seen) this.dueAt.delete(key);
+    if (found === null && seen === this.#seen) this.#note(key, undefined);
     return found;
   }
 
@@ -112,15 +115,18 @@ export class BucketIndex {
     const [dueAt, marker] = [headers?.get(DUE_HEADER), markerOf(this.#seen, headers)];
     if (dueAt) this.dueAt.set(key, Number(dueAt));
     else this.dueAt.delete(key);
-    if (marker) this.markers.set(key, marker);
-    else this.markers.delete(key);
+    if (marker) this.deleted.add(key);
+    else this.deleted.delete(key);
+    if (marker?.itemsBefore) this.unfinished.set(key, marker);
+    else this.unfinished.delete(key);
   }
 
   #startOver(): void {
     this.#consumer = undefined;
     this.#seen = 0;
     this.dueAt.clear();
-    this.markers.clear();
+    this.deleted.clear();
+    this.unfinished.clear();
   }
 
   async #newConsumer(): Promise<Consumer> {

@@ -1,5 +1,5 @@
 /**
- * A stream that keeps the last message of each subject, and that all nodes of a class write to.
+ * A stream that all nodes of a class write to, and in which the last message of a subject counts.
  *
  * @module
  */
@@ -9,6 +9,7 @@ import { headers as emptyHeaders } from "@nats-io/transport-node";
 import { asError, PulsingRuntimeError } from "../../errors.ts";
 import type { NatsClient } from "../../nats/client.ts";
 import { publishAfter } from "../../nats/conditional_publish.ts";
+import { wasTurnedAway } from "../../nats/failure.ts";
 import { findOrCreate, NatsStream, notCurrent } from "../../nats/stream.ts";
 import { type MessageKind, StreamSizeLimit } from "../../nats/stream_size_limit.ts";
 import { sleep } from "../../world/clock.ts";
@@ -126,37 +127,34 @@ export class EntityStream extends NatsStream<EntityStreamPlan> {
     { subject, bytes, after, kind, headers }: Write,
   ): Promise<number | "refused" | "unsure"> {
     const size = bytes.length + OVERHEAD_BYTES + 2 * subject.length;
-    let unanswered = 0;
+    const { route } = this.plan;
+    let mayHaveArrived = false;
     const send = async () => {
       await this.#account.take(size, kind);
       const afterInStream = await this.#space.take(size, kind);
-      const message = { bytes, after, afterInStream, headers: emptyHeaders() };
+      const message = { subject, route, bytes, after, afterInStream, headers: emptyHeaders() };
       for (const [name, value] of Object.entries(headers ?? {})) message.headers.set(name, value);
-      unanswered++;
-      const sequence = await publishAfter(this.client, {
-        ...message,
-        subject,
-        route: this.plan.route,
+      const sequence = await publishAfter(this.client, message).catch((error) => {
+        mayHaveArrived ||= !wasTurnedAway(error);
+        throw error;
       });
-      unanswered--;
       if (sequence !== undefined || afterInStream === undefined) return sequence;
       // It may have been another subject that came first.
       if (((await this.last(subject))?.seq ?? 0) === after) throw notCurrent();
       return undefined;
     };
     const sequence = await this.run(() => this.#needsTurns ? this.#inTurn(send) : send());
-    return sequence ?? (unanswered > 0 ? "unsure" : "refused");
+    return sequence ?? (mayHaveArrived ? "unsure" : "refused");
   }
 
-  /** Deletes the messages that match a filter, below a sequence number if one is given. */
+  /** Deletes the messages that match a filter, oldest first and only below a sequence number. */
   async remove(filter: string, before?: number): Promise<void> {
-    const hasWildcard = filter.endsWith(">");
-    if (hasWildcard && await this.run(() => this.purgeIfSafe(filter, before))) return;
-    let found = await (hasWildcard ? this.next(filter, 1) : this.last(filter));
-    while (found !== null && found.seq < (before ?? Infinity)) {
-      const { seq } = found;
+    if (filter.endsWith(">") && await this.run(() => this.purgeIfSafe(filter, before))) return;
+    for (let from = 1; from < (before ?? Infinity);) {
+      const { seq } = await this.next(filter, from) ?? {};
+      if (seq === undefined || seq >= (before ?? Infinity)) return;
       await this.run(() => this.deleteMessage(seq));
-      found = hasWildcard ? await this.next(filter, seq + 1) : null;
+      from = seq + 1;
     }
   }
 

@@ -12,6 +12,9 @@
  * message" is no such number, since it comes again when a key of a map is deleted. So step 1 gives a
  * missing key an empty message first. An index of a list never comes again, and needs none.
  *
+ * Writers delete the messages that they replace. A limit of one message per subject would not do:
+ * a current server does not record such removals, so after a crash a deleted item would be back.
+ *
  * @module
  */
 
@@ -255,15 +258,18 @@ export class Items {
     revision: number,
   ): Promise<number | undefined> {
     const stream = this.#stream;
+    const subject = this.#subjectOf(key, change.collection, change.key);
     const sequence = await stream.write({
-      subject: this.#subjectOf(key, change.collection, change.key),
+      subject,
       bytes: bytesOf(change),
       headers: { [REVISION_HEADER]: `${revision}` },
       after,
       kind: change.kind === "put" ? "content" : "marker",
     });
     if (typeof sequence !== "number") return undefined;
-    if (change.kind === "delete") await stream.run(() => stream.deleteMessage(sequence));
+    if (after > 0) await stream.run(() => stream.deleteMessage(after));
+    // A crash may have left older messages. They go first, or one would become the last.
+    if (change.kind === "delete") await stream.remove(subject, sequence + 1);
     this.#reached = Math.max(this.#reached, sequence);
     return sequence;
   }

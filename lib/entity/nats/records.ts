@@ -19,6 +19,9 @@ const MAX_KNOWN_BYTES = 32 * 1_048_576;
 /** What a remembered key costs, apart from its backlog. */
 const KEY_BYTES = 512;
 
+/** A node before 0.2.0 knows no markers. These bytes make it ask for an update. */
+const MARKER_BYTES = pack(new Uint8Array(), NO_BACKLOG);
+
 /** The last message of a key, without the bytes of its record. */
 export interface Head {
   /** 0 for a marker, or if there is no message. */
@@ -90,10 +93,11 @@ export class Records {
     return this.remember(key, { revision, size: bytes.length, backlog: backlog ?? NO_BACKLOG });
   }
 
-  /** Replaces a record with a marker; `undefined` if the key has another revision. */
-  async mark(key: string, revision: number, itemsBefore: number): Promise<Marker | undefined> {
+  /** Replaces a message with a marker; `undefined` if the key has another one. */
+  async mark(key: string, after: number, itemsBefore: number): Promise<Marker | undefined> {
     const headers = { [OPERATION_HEADER]: "DEL", [ITEMS_HEADER]: `${itemsBefore}` };
-    const sequence = await this.#write(key, { ...NO_HEAD, revision }, new Uint8Array(), headers);
+    const old = { ...NO_HEAD, revision: after, size: Infinity };
+    const sequence = await this.#write(key, old, MARKER_BYTES, headers);
     if (sequence === undefined) return undefined;
     return this.remember(key, { ...NO_HEAD, marker: { sequence, itemsBefore } }).marker;
   }

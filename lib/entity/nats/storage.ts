@@ -6,8 +6,9 @@
  * first applies it to the stream of items, which can be repeated. Changes that are too large for the
  * record are spilled before it, and are unreachable unless it is stored.
  *
- * A delete writes a marker, then removes the items, and last the marker. Any node that finds a
- * marker finishes that.
+ * A delete writes a marker, removes the items, and notes that in a second marker. Any node that finds
+ * the first one finishes that. The marker stays: after a crash, a current server finds replaced
+ * messages in its files again, and without the marker the last of them would be the record.
  *
  * @module
  */
@@ -67,7 +68,7 @@ class NatsStorage implements EntityStorage {
   readonly #records: Records;
   /** A class without collections never creates their stream. */
   #opened: Promise<Items> | undefined = undefined;
-  /** Markers that have to stay, and whose items are gone. */
+  /** Each marker is tried once. */
   readonly #swept = new WeakSet<Marker>();
   #hasWarned = false;
 
@@ -153,7 +154,7 @@ class NatsStorage implements EntityStorage {
       await index.update();
       const keys = (await listSubjects(stream, stream.plan.subjects))
         .flatMap((subject) => fromToken(subject.slice(stream.plan.root.length)) ?? []);
-      return within(keys.filter((key) => !index.markers.has(key)), prefix, after);
+      return within(keys.filter((key) => !index.deleted.has(key)), prefix, after);
     });
   }
 
@@ -167,7 +168,7 @@ class NatsStorage implements EntityStorage {
     return this.#try("load", async () => {
       await this.#updateIndex();
       const { state } = await stream.run(() => stream.info());
-      return Math.max(0, (state.num_subjects ?? state.messages) - index.markers.size);
+      return Math.max(0, (state.num_subjects ?? state.messages) - index.deleted.size);
     });
   }
 
@@ -225,22 +226,17 @@ class NatsStorage implements EntityStorage {
   async #updateIndex(): Promise<void> {
     const { index } = this.#records;
     await index.update();
-    const found = index.markers.entries().filter(([, marker]) => !this.#swept.has(marker));
+    const found = index.unfinished.entries().filter(([, marker]) => !this.#swept.has(marker));
     const sweeps = found.take(MAX_SWEPT).map(([key, marker]) => this.#sweep(key, marker));
     await Promise.all(sweeps.map((sweep) => this.#tidy(sweep)));
   }
 
-  /** Finishes a delete. Both removals have a bound, so they spare a key that is used again. */
+  /** Finishes a delete. It has a bound and a condition, so it spares a key that is used again. */
   async #sweep(key: string, marker: Marker): Promise<void> {
-    const { stream, index } = this.#records;
+    if (marker.itemsBefore === 0) return;
     this.#swept.add(marker);
     await this.#removeItems(key, marker);
-    const subject = this.#records.subjectOf(key);
-    if (!await stream.run(() => stream.purgeIfSafe(subject, marker.sequence + 1))) return;
-    if (index.markers.get(key)?.sequence === marker.sequence) index.markers.delete(key);
-    // The index may never see the marker. Finding no message makes it forget the timer.
-    this.#records.forget(key);
-    if (index.dueAt.has(key)) await this.#records.load(key);
+    await this.#records.mark(key, marker.sequence, 0);
   }
 
   async #removeItems(key: string, { itemsBefore }: Marker): Promise<void> {

@@ -3,17 +3,7 @@
 import assert from "node:assert/strict";
 import type { ItemChange } from "../../../lib/entity/storage.ts";
 import { StallingProxy } from "./stalling_proxy.ts";
-import {
-  commit,
-  ITEMS,
-  itemsOf,
-  put,
-  recordOf,
-  RECORDS,
-  remove,
-  type Storage,
-  test,
-} from "./storages.ts";
+import { commit, ITEMS, itemsOf, put, recordOf, remove, type Storage, test } from "./storages.ts";
 
 /** Too large to travel with a record, so its commit is applied at once. */
 const LARGE = put(3, 7, 70_000);
@@ -75,9 +65,7 @@ for (const [name, { write, after }] of Object.entries(STORIES)) {
         assert.ok(await next.delete("a", await next.revision("a")));
       }
       assert.deepEqual(outcomes, new Set([BEFORE, after]));
-      for (const stream of [RECORDS, ITEMS]) {
-        assert.equal((await admin.manager.streams.info(stream)).state.messages, 0, stream);
-      }
+      assert.equal((await admin.manager.streams.info(ITEMS)).state.messages, 0);
     },
   );
 }

@@ -72,7 +72,12 @@ test(
   "streams of an administrator work, or their flaw is named",
   async ({ open, warnings }, { manager: { streams } }) => {
     const base = { name: RECORDS, subjects: [`${SUBJECTS}>`], max_msgs_per_subject: 1 };
-    const items = { ...base, name: ITEMS, subjects: ["pulsing_items.Cart.>"] };
+    const items = {
+      ...base,
+      name: ITEMS,
+      subjects: ["pulsing_items.Cart.>"],
+      max_msgs_per_subject: -1,
+    };
     const flawed = [
       [{ ...base, retention: "interest" }, '"retention"'],
       [{ ...base, retention: "workqueue" }, '"retention"'],
@@ -81,7 +86,7 @@ test(
       [{ ...base, max_age: 1e12 }, '"max_age"'],
       [{ ...base, max_bytes: 1e6 }, '"discard"'],
       [{ ...base, discard: "new", discard_new_per_subject: true }, '"discard_new_per_subject"'],
-      [{ ...items, max_msgs_per_subject: 5 }, '"max_msgs_per_subject"'],
+      [{ ...items, max_msgs_per_subject: 1 }, '"max_msgs_per_subject"'],
       [{ ...items, deny_delete: true }, '"deny_delete"'],
     ] as const;
     for (const [config, word] of flawed) {
@@ -251,3 +256,17 @@ test("they work through a leaf node", async ({ open }, _, hub) => {
     assert.ok(await storage.delete("a", await commit(direct)));
   }
 }, `jetstream { domain: hub }\nleafnodes { listen: "127.0.0.1:${leafPort}" }`);
+
+test("what was deleted came back when the server was killed", async ({ open }, _, server) => {
+  const storage = await open();
+  await commit(storage, put("kept", 1), LARGE);
+  for (const value of [1, 2]) await commit(storage, put("x", value), LARGE);
+  const first = await storage.store("b", recordOf(1), 0) ?? 0;
+  await storage.delete("b", await storage.store("b", recordOf(2), first) ?? 0);
+  await commit(storage, remove("x"));
+  await commit(storage, put(0, 1), LARGE);
+  await storage.count();
+  await server.restart();
+  const next = await open();
+  assert.deepEqual([await itemsOf(next), await next.load("b")], ["0:1 3:7 kept:1", undefined]);
+});
