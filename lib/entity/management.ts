@@ -113,10 +113,10 @@ export interface EntityManagement {
    * @throws {PulsingRuntimeError} Kind `"storage-corrupt"`: the bytes are cut off or damaged. Kind
    * `"not-decodable"`: they are no export, or one of another class or of a later format.
    */
-  import(
+  readonly import: (
     bytes: ReadableStream<Uint8Array> | AsyncIterable<Uint8Array> | Uint8Array,
     options?: ImportOptions,
-  ): Promise<ImportResult>;
+  ) => Promise<ImportResult>;
 }
 
 const SHARED = { signal: abortSignal, system: anything };
@@ -140,6 +140,7 @@ const BYTES = check<Uint8Array | AsyncIterable<Uint8Array>>(
 );
 
 const code = new LateModule(() => import("./managing/operations.ts"));
+const routers = new LateModule(() => import("./node_entities.ts"));
 
 /** @param servicesOf Finds the node that asks, from the option `system`. */
 export function managementOf(
@@ -147,7 +148,10 @@ export function managementOf(
   servicesOf: (system: ActorSystem | undefined) => ServiceHost,
 ): EntityManagement {
   const operations = async (services: ServiceHost, signal: AbortSignal | undefined) =>
-    new (await code.load()).Operations(services, name, signal);
+    new (await code.load()).Operations(
+      (await routers.load()).routerOf(services, name).owners,
+      signal,
+    );
   return {
     keys(options = {}) {
       checkOptions("keys", options, KEYS);
@@ -164,10 +168,10 @@ export function managementOf(
         yield* (await operations(services, signal)).export(prefixText(options), options);
       });
     },
-    async import(bytes, options = {}) {
+    import: async (bytes, options = {}) => {
       checkOptions("import", options, IMPORT);
       const source = checkArgument("bytes", bytes, BYTES);
-      return await (await operations(servicesOf(options.system), options.signal)).import(
+      return await (await operations(servicesOf(options.system), options.signal)).importFrom(
         source,
         options,
       );

@@ -5,9 +5,8 @@
  */
 
 import type { EntityKey } from "../../actor/entity_context.ts";
-import type { ServiceHost } from "../../system/services/service_host.ts";
+import type { KnownHosts } from "../known_hosts.ts";
 import type { ExportOptions, ImportOptions, ImportResult } from "../management.ts";
-import { routerOf } from "../node_entities.ts";
 import { exportBytes } from "./exporting.ts";
 import { HostCalls } from "./host_calls.ts";
 import { Import } from "./importing.ts";
@@ -17,8 +16,8 @@ import { keyPages } from "./listing.ts";
 export class Operations {
   readonly #calls: HostCalls;
 
-  constructor(services: ServiceHost, name: string, signal: AbortSignal | undefined) {
-    this.#calls = new HostCalls(routerOf(services, name).owners, signal);
+  constructor(owners: KnownHosts, signal: AbortSignal | undefined) {
+    this.#calls = new HostCalls(owners, signal);
   }
 
   async *keys(prefix: string): AsyncGenerator<EntityKey, void> {
@@ -34,7 +33,7 @@ export class Operations {
     return exportBytes(this.#calls, prefix, onProgress);
   }
 
-  async import(
+  async importFrom(
     source: Uint8Array | AsyncIterable<Uint8Array>,
     options: ImportOptions,
   ): Promise<ImportResult> {
