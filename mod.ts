@@ -113,6 +113,26 @@ export type {
   StoredItem,
 } from "./lib/entity/storage.ts";
 
+// Async functions that survive their process.
+export { workflow } from "./lib/workflow/workflow.ts";
+export type {
+  AttemptStatus,
+  OutputEvent,
+  RunKeysOptions,
+  RunState,
+  RunStatus,
+  SleepOptions,
+  StepContext,
+  StepOptions,
+  StepStatus,
+  WaitForOptions,
+  Workflow,
+  WorkflowContext,
+  WorkflowOptions,
+  WorkflowRun,
+  Workflows,
+} from "./lib/workflow/workflow_types.ts";
+
 // Errors.
 export {
   type ErrorClassName,

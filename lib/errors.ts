@@ -52,6 +52,9 @@
  * | `"storage-in-use"`       | another program has the storage of the queue open            |
  * | `"storage-failed"`       | the storage of a queue or entity cannot be opened or written |
  * | `"storage-corrupt"`      | durable records are damaged or missing                       |
+ * | `"wrong-state"`          | the run of a workflow is not in a state that allows the call |
+ * | `"cancelled"`            | the run of a workflow was cancelled                          |
+ * | `"not-deterministic"`    | the code of a workflow no longer fits what its run recorded  |
  * | `"unauthenticated"`      | a gateway does not know the user of a client                 |
  * | `"forbidden"`            | a gateway does not allow the user this call                  |
  * | `"stream-expired"`       | a gateway no longer has the items to resume a stream         |
@@ -94,6 +97,9 @@ export type ErrorKind =
   | "storage-in-use"
   | "storage-failed"
   | "storage-corrupt"
+  | "wrong-state"
+  | "cancelled"
+  | "not-deterministic"
   | "unauthenticated"
   | "forbidden"
   | "stream-expired"

@@ -42,6 +42,7 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
     ...["lib", "lib/world", "lib/actor", "lib/wire", "lib/system", "lib/service"],
     ...["lib/nats", "lib/sqlite"],
   ],
+  "lib/workflow": ["lib", "lib/world", "lib/actor", "lib/system", "lib/entity"],
   "lib/bootstrap": ["lib", "lib/world", "lib/system"],
   "lib/client": [
     "lib",
@@ -144,6 +145,7 @@ const INNER_ROOMS: Readonly<Record<string, readonly string[]>> = {
   "lib/entity/managing": [],
   "lib/entity/sqlite": [],
   "lib/entity/nats": [],
+  "lib/workflow/run": [],
   "lib/topic/broker": [],
   "lib/topic/session": ["lib/topic/broker"],
   "lib/bootstrap/election": [],
@@ -205,6 +207,7 @@ const WORLD_READERS =
 const LOADED_LATE: Readonly<Record<string, RegExp>> = {
   "mod.ts": /^lib\/(?:queue|topic)\/system_\w+\.ts$/,
   "lib/entity": /^lib\/(?:entity\/)?(?:(?:sqlite|nats)\/\w+|node_entities)\.ts$/,
+  "lib/workflow": /^lib\/workflow\/(?!workflow(?:_types)?\.ts$)/,
   "lib/link": /^lib\/link\/handshake\/passphrase\.ts$/,
   "lib/openai":
     /^lib\/openai\/upstream\/(?:server_(?:watch|events|dialect)|model_server|offer)\.ts$/,

@@ -167,7 +167,8 @@ function refAt(
   return new ActorRef(new EntityTarget(name, keyText(key), router));
 }
 
-function servicesOf(given: ActorSystem | undefined, fallback?: ActorSystem): ServiceHost {
+/** The system that a call goes out from: the given one, the caller's, the fallback or the global one. */
+export function servicesOf(given: ActorSystem | undefined, fallback?: ActorSystem): ServiceHost {
   const ofCaller = () => currentEnvelope()?.cell?.node.system as ActorSystem | undefined; // a node's
   return hostOf(given ?? ofCaller() ?? fallback ?? getSystem());
 }

@@ -3,6 +3,9 @@
 /** With the name of a class, the path of the actor that hosts its entities on each node. */
 export const HOST_PREFIX = "system/entities/";
 
+/** With the name of a workflow, the name of the class whose entities are its runs. */
+export const WORKFLOW_PREFIX = "workflow-";
+
 const MAX_KEY_BYTES = 1_024;
 
 /** The form of a key in messages and storages. JSON gives different keys different texts. */

@@ -5,7 +5,7 @@ import { MAX_TEXT, type Metadata } from "../actor/metadata.ts";
 import { isPulsingError, PulsingRuntimeError } from "../errors.ts";
 import type { ServiceHost } from "../system/services/service_host.ts";
 import { Backoff } from "../world/backoff.ts";
-import { HOST_PREFIX } from "./key.ts";
+import { HOST_PREFIX, WORKFLOW_PREFIX } from "./key.ts";
 import { type Claimant, claimsIn, KnownStorage } from "./known_storage.ts";
 import { eligible, hashOf, type Host, ownerAmong } from "./placement.ts";
 import { FORMAT } from "./record_codec.ts";
@@ -82,8 +82,11 @@ export class KnownHosts {
 
   /** The error for a call when no node hosts the class. */
   noHost(): Error {
+    const workflow = this.name.slice(WORKFLOW_PREFIX.length);
     return this.storage.refusal ?? this.failure ?? new PulsingRuntimeError(
-      `Cannot reach the entities of "${this.name}": no node has declared the class with entity()`,
+      this.name.startsWith(WORKFLOW_PREFIX)
+        ? `Cannot reach workflow "${workflow}": no node has declared it with workflow(name, body)`
+        : `Cannot reach the entities of "${this.name}": no node has declared the class with entity()`,
       { kind: "no-instance", retryable: true, actor: this.path },
     );
   }

@@ -196,7 +196,8 @@ export class EntityHost implements EntityHome {
     // Also on the last host: `follow` never ends by itself, so the shutdown would wait in vain.
     for (const { cell } of this.slots.values()) cell?.onMoved();
     this.followOwners();
-    await Promise.all(this.slots.values().map((slot) => slot.settled()));
+    const slots = [...this.slots.values()];
+    await Promise.all(slots.flatMap((slot) => [slot.cell?.sideWork?.finish(), slot.settled()]));
     await this.mover?.moving;
   }
 

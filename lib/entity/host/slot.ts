@@ -46,7 +46,9 @@ export class Slot implements CellSlot, Runnable {
 
   /** Whether it is awake with nothing to do. */
   get isIdle(): boolean {
-    return this.cell?.state === "running" && this.cell.inFlight === 0 && this.#waiting.length === 0;
+    const { cell } = this;
+    return cell?.state === "running" && cell.inFlight === 0 && this.#waiting.length === 0 &&
+      !cell.sideWork?.isBusy;
   }
 
   post(envelope: Envelope): PulsingRuntimeError | undefined {
@@ -240,6 +242,7 @@ export class Slot implements CellSlot, Runnable {
   #endWhenDone(cell: EntityCell): void {
     const readers = readersOf(cell);
     if (cell.state !== "running" || cell.inFlight > readers || cell.isSequential) return;
+    if (cell.sideWork?.isBusy) return;
     const stop = () => void cell.stop(this.#stopReason);
     if (readers === 0) return stop();
     cell.writer.close();

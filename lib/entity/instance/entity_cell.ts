@@ -23,6 +23,7 @@ import type { ChangeSet } from "./change_set.ts";
 import type { CollectionField } from "./collection_field.ts";
 import { ReadOnlyCalls } from "./read_only_calls.ts";
 import { RecordWriter } from "./record_writer.ts";
+import type { SideWork } from "./side_work.ts";
 import { InstanceContext } from "./instance_context.ts";
 import { noteFields } from "./new_fields.ts";
 import { type StateStore, WorkingState } from "./working_state.ts";
@@ -75,6 +76,8 @@ export class EntityCell extends ActorCell {
   unnamed: Map<object, CollectionField> | undefined = undefined;
   /** Called after each write, and when the key moves or the instance stops. */
   followers: Set<(changes?: ChangeSet) => void> | undefined = undefined;
+  /** What the instance does beside its calls. */
+  sideWork: SideWork | undefined = undefined;
   readonly reads: ReadOnlyCalls | undefined;
   readonly #slot: CellSlot;
   #scope: InstanceContext | undefined = undefined;
@@ -178,8 +181,10 @@ export class EntityCell extends ActorCell {
     if (envelope instanceof LocalAsk && envelope.reply !== reply) envelope.reply.catch(() => {});
   }
 
-  /** Ends `follow`, whose reader should go to the next owner. */
+  /** Ends `follow`, whose reader should go to the next owner. Side work keeps its readers. */
   onMoved(): void {
+    const finishing = this.sideWork?.finish();
+    if (finishing !== undefined) return void finishing.then(() => (this.onMoved(), this.wake()));
     this.hasMoved = true;
     this.followers?.forEach((follower) => follower());
   }

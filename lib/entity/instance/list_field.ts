@@ -84,11 +84,13 @@ export class ListField<T> implements StoredList<T> {
   }
 
   follow(from = 0): AsyncIterableIterator<T> {
-    return this.#follow(checkArgument("from", from, integer(0)));
+    return this.followUntil(checkArgument("from", from, integer(0)), () => false);
   }
 
-  async *#follow(next: number): AsyncIterableIterator<T> {
+  /** Like `follow`, but ends after the last item once a condition on what is stored holds. */
+  async *followUntil(next: number, isComplete: () => boolean): AsyncIterableIterator<T> {
     for (;;) {
+      if (next >= this.length && isComplete()) return;
       this.#field.checkFollowing();
       const { first = 0, length = 0 } = this.#field.head ?? {};
       next = Math.max(next, first);

@@ -23,6 +23,7 @@ export class Transactions {
   onUndo: (() => void) | undefined = undefined;
   /** Work of the runtime that the running turn has begun and has to wait for. */
   #included: Set<Promise<unknown>> | undefined = undefined;
+  #free: PromiseWithResolvers<void> | undefined = undefined;
   readonly #state: WorkingState;
   readonly #writer: RecordWriter;
 
@@ -51,6 +52,11 @@ export class Transactions {
     return this.#writer.isSettled ? result : this.#writer.after(() => result);
   }
 
+  /** Resolves when the code of the running turn has returned. */
+  whenFree(): Promise<void> {
+    return (this.#free ??= Promise.withResolvers()).promise;
+  }
+
   /** If the code of the running turn returns first, the turn waits for some work and fails with it. */
   include(work: Promise<unknown>): void {
     const included = (this.#included ??= new Set()).add(work);
@@ -75,14 +81,19 @@ export class Transactions {
     }
   }
 
+  #leave(): void {
+    this.#free?.resolve();
+    this.running = this.#included = this.#free = undefined;
+  }
+
   #commit(envelope: Envelope): boolean {
     if (envelope.isAbandoned) throw envelope.reason;
-    this.running = this.#included = undefined;
+    this.#leave();
     return this.#state.finish();
   }
 
   #undo(envelope: Envelope, error: unknown, end: TurnEnd): boolean {
-    this.running = this.#included = undefined;
+    this.#leave();
     end.detach?.(error);
     this.onUndo?.();
     this.#state.undo();

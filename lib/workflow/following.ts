@@ -1,0 +1,96 @@
+/**
+ * Reads the output or the result of a run, and finds the run again after a crash or a move.
+ *
+ * @module
+ */
+
+import type { CallOptions } from "../actor/calls/call_options.ts";
+import type { AnyProxy } from "../actor/classes/proxy.ts";
+import { captureSender } from "../actor/current_call.ts";
+import { searchPauses } from "../entity/known_hosts.ts";
+import {
+  asActorError,
+  effectOfFailedCall,
+  isPulsingError,
+  PulsingTimeoutError,
+} from "../errors.ts";
+import type { ServiceHost } from "../system/services/service_host.ts";
+import { sleep } from "../world/clock.ts";
+import type { Outcome } from "./run/run_keeper.ts";
+import type { OutputEvent } from "./workflow_types.ts";
+
+/** How a handle reaches its run. */
+export interface RunAccess {
+  /** The entity of the run. It has the options already. */
+  readonly proxy: AnyProxy;
+  readonly options: CallOptions;
+  services(): ServiceHost;
+}
+
+/** The events from an index on. Ends without an error when `cancelled` aborts. */
+export async function* followOutput(
+  access: RunAccess,
+  from: number,
+  cancelled: AbortSignal,
+): AsyncGenerator<OutputEvent> {
+  try {
+    for await (const event of follow<OutputEvent>(access, (run) => run.output(from), cancelled)) {
+      from = event.index + 1;
+      yield event;
+    }
+  } catch (error) {
+    if (!cancelled.aborted) throw error;
+  }
+}
+
+/** The run's error arrives as an item, so it cannot be taken for a failure of the call. */
+export async function awaitResult(access: RunAccess): Promise<unknown> {
+  const [{ timeoutMs = Infinity }, late] = [access.options, new AbortController()];
+  const giveUp = () => late.abort(new PulsingTimeoutError("result", timeoutMs));
+  const timer = timeoutMs < Infinity
+    ? access.services().clock.setTimer(giveUp, timeoutMs)
+    : undefined;
+  try {
+    for await (const outcome of follow<Outcome>(access, (run) => run.result(), late.signal)) {
+      if ("error" in outcome) throw asActorError(outcome.error);
+      return outcome.value;
+    }
+    throw late.signal.reason; // only an abort ends the stream before its item
+  } finally {
+    timer?.cancel();
+  }
+}
+
+/** Opens a stream again and again, until it ends or fails for good. */
+async function* follow<T>(
+  { proxy, options, services }: RunAccess,
+  open: (run: AnyProxy) => Promise<AsyncIterable<T>>,
+  stop: AbortSignal,
+): AsyncGenerator<T> {
+  const { node, clock, ended, draining } = services();
+  const sender = captureSender(node, options);
+  const signal = AbortSignal.any([stop, sender.signal ?? stop]);
+  const pauses = searchPauses();
+  for (let wasHosted = false;; wasHosted = true) {
+    try {
+      const stream = await sender.resume(() => open(proxy.$with({ signal })));
+      wasHosted = true;
+      pauses.reset();
+      return yield* stream;
+    } catch (error) {
+      signal.throwIfAborted();
+      ended.throwIfAborted();
+      if (sender.from === undefined) draining.throwIfAborted();
+      const isOwnTimeout = options.timeoutMs !== undefined && isPulsingError(error, "timeout");
+      const isNowhere = isPulsingError(error, "no-instance") ||
+        isPulsingError(error, "storage-failed");
+      if (!mayPass(error) || (!wasHosted && (isOwnTimeout || isNowhere))) throw error;
+    }
+    await sleep(clock, pauses.next(), signal);
+  }
+}
+
+function mayPass(error: unknown): boolean {
+  return isPulsingError(error) &&
+    (error.retryable || error.kind === "shutdown" || effectOfFailedCall(error) !== undefined);
+}

@@ -1,0 +1,48 @@
+/**
+ * A queue that hands out its items by rank, and those of one rank in their order.
+ *
+ * @module
+ */
+
+/** A sorted array: most items arrive in order, and are added at its end. */
+export class Agenda<T> {
+  #items: { readonly rank: number; readonly item: T }[] = [];
+  #head = 0;
+
+  /** `Infinity` if it is empty. */
+  get firstRank(): number {
+    return this.#items[this.#head]?.rank ?? Infinity;
+  }
+
+  get first(): T | undefined {
+    return this.#items[this.#head]?.item;
+  }
+
+  add(rank: number, item: T): void {
+    this.#items.splice(this.#after(rank), 0, { rank, item });
+  }
+
+  delete(rank: number, item: T): void {
+    if (item === this.first) return void this.shift();
+    const index = this.#items.findLastIndex((one) => one.rank === rank && one.item === item);
+    if (index >= this.#head) this.#items.splice(index, 1);
+  }
+
+  shift(): T | undefined {
+    const { first } = this;
+    if (2 * ++this.#head < this.#items.length) return first;
+    this.#items = this.#items.slice(this.#head);
+    this.#head = 0;
+    return first;
+  }
+
+  #after(rank: number): number {
+    let [low, high] = [this.#head, this.#items.length];
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      if ((this.#items[middle]?.rank ?? Infinity) <= rank) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+}

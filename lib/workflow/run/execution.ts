@@ -1,0 +1,392 @@
+/**
+ * One call of a workflow's function, from the top. It replays what is recorded, then goes on.
+ *
+ * It advances in turns, and the workflow's microtasks run out between two of them. A turn settles
+ * one promise: of those that the workflow has asked for, the one whose end was recorded first. Only
+ * when there is none does anything new happen. A first run and a replay take the same turns, so they
+ * see the same order.
+ *
+ * @module
+ */
+
+import type { Envelope } from "../../actor/calls/envelope.ts";
+import { currentEnvelope, runAcrossTurns } from "../../actor/current_call.ts";
+import type { EntityKey } from "../../actor/entity_context.ts";
+import { PulsingTimeoutError } from "../../errors.ts";
+import { callback, checkArgument, nonEmptyText } from "../../options.ts";
+import type { ServiceHost } from "../../system/services/service_host.ts";
+import { afterMicrotasks } from "../../world/after_microtasks.ts";
+import type { LogFields } from "../../world/logger.ts";
+import { inMicrotask } from "../../world/microtask.ts";
+import type { WorkflowContext, WorkflowDefinition } from "../workflow_types.ts";
+import { Agenda } from "./agenda.ts";
+import { cancelled, changedKind, ended, insideStep, MAX_STEPS, tooManySteps } from "./errors.ts";
+import { type Entry, nameOf } from "./history.ts";
+import type { Journal } from "./journal.ts";
+import { OpenWaits } from "./open_waits.ts";
+import { quietRejection, Step, type StepHome } from "./step.ts";
+import { sleepTermsOf, stepTermsOf, type WaitTerms, waitTermsOf } from "./step_terms.ts";
+
+/** After so many turns in a row, the event loop gets one. */
+const TURNS_IN_A_ROW = 256;
+/** Output that is not durable yet. Above either bound, `emit` waits for the write. */
+const [MAX_BUFFERED_ITEMS, MAX_BUFFERED_BYTES] = [1_024, 1_048_576];
+
+/** What an execution needs of the entity of its run. */
+export interface ExecutionHome {
+  readonly services: ServiceHost;
+  readonly definition: WorkflowDefinition;
+  readonly id: EntityKey;
+  /** Such as `run "7" of workflow "refund"`. */
+  readonly label: string;
+  envelopeFor(journal: Journal, step?: Step): Envelope;
+  warn(message: string, fields?: LogFields): void;
+  /** Writes what the journal has gathered. Resolves with `false` if the instance has ended. */
+  write(): Promise<boolean>;
+}
+
+/** A promise that the workflow has got, and that is not settled. */
+interface Asked extends PromiseWithResolvers<unknown> {
+  readonly id: string;
+  step?: Step;
+  signal?: AbortSignal;
+  onAbort?: () => void;
+}
+
+/** Once it has stopped, no promise of the workflow settles, so none of its code runs. */
+export class Execution implements StepHome {
+  readonly services: ServiceHost;
+  readonly journal: Journal;
+  readonly active: Set<Step> = new Set();
+  readonly #home: ExecutionHome;
+  readonly #counts = new Map<string, number>();
+  readonly #asked = new Map<string, Asked>();
+  /** Those that have ended, by the index of that record. */
+  readonly #ready = new Agenda<Asked>();
+  readonly #waits = new OpenWaits();
+  /** The steps that were asked for since the workflow last had nothing to take. */
+  #fresh: Step[] = [];
+  /** The entry behind each error that the workflow has got. */
+  readonly #origins = new WeakMap<object, string>();
+  #afterWrite: (() => void)[] = [];
+  readonly #buffered = { items: 0, bytes: 0 };
+  #room: PromiseWithResolvers<void> | undefined = undefined;
+  #isScheduled = false;
+  #turns = 0;
+  #isStopped = false;
+  /** Set while the run leaves this node. Called when no step runs any more. */
+  #onDrained: (() => void) | undefined = undefined;
+
+  constructor(home: ExecutionHome, journal: Journal) {
+    this.#home = home;
+    this.services = home.services;
+    this.journal = journal;
+    this.#isScheduled = true;
+    runAcrossTurns(undefined, inMicrotask, () => void this.#run());
+  }
+
+  /** Whether it has work that no timer and no event would bring back after a crash. */
+  get isActive(): boolean {
+    return this.#isScheduled || this.active.size > 0 || this.#fresh.length > 0 || this.isAstray;
+  }
+
+  /** Whether the workflow awaits something that is not a step, a sleep or a wait. */
+  get isAstray(): boolean {
+    return this.#asked.size === 0 && !this.#isScheduled;
+  }
+
+  /** Whether only sleeps and waits are open. */
+  get isWaiting(): boolean {
+    return !this.isActive && this.#asked.values().every(({ step }) => step === undefined);
+  }
+
+  /** When the next sleep, wait or pause ends. */
+  get dueAt(): number {
+    return this.#waits.dueAt;
+  }
+
+  /** Takes a turn soon, since something has happened. */
+  wake(): void {
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
+    inMicrotask(this.#queueTurn);
+  }
+
+  /** Begins no more attempts, and resolves when the running ones have ended. */
+  drain(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#onDrained = resolve;
+      for (const step of this.active) {
+        if (!step.hasAttempt) step.abort(undefined), this.#fresh.push(step);
+      }
+      this.wake();
+    });
+  }
+
+  /** Ends the running attempts so that they do not count. */
+  interrupt(reason: Error): void {
+    for (const step of this.active) step.interrupt(reason), this.#fresh.push(step);
+    this.wake();
+  }
+
+  /** Aborts the running attempts, and forgets the workflow where it is. */
+  stop(reason: () => Error): void {
+    this.#isStopped = true;
+    const error = this.active.size > 0 ? reason() : undefined;
+    for (const step of this.active) step.abort(error);
+    for (const { signal, onAbort } of this.#asked.values()) {
+      if (onAbort !== undefined) signal?.removeEventListener("abort", onAbort);
+    }
+    this.#room?.resolve();
+    this.#onDrained?.();
+  }
+
+  /** Ends the run, whatever the workflow does. */
+  abandon(error: unknown): void {
+    this.#end({ error }, undefined);
+  }
+
+  envelopeFor(step: Step): Envelope {
+    return this.#home.envelopeFor(this.journal, step);
+  }
+
+  warn(message: string, fields: LogFields): void {
+    this.#home.warn(message, fields);
+  }
+
+  afterWrite(callback: () => void): void {
+    this.#afterWrite.push(callback);
+    this.wake();
+  }
+
+  onOutput(bytes: number): Promise<void> {
+    const buffered = this.#buffered;
+    buffered.items++;
+    buffered.bytes += bytes;
+    this.afterWrite(() => {
+      buffered.items--;
+      buffered.bytes -= bytes;
+      this.#room?.resolve();
+      this.#room = undefined;
+    });
+    const hasRoom = buffered.items < MAX_BUFFERED_ITEMS && buffered.bytes < MAX_BUFFERED_BYTES;
+    return hasRoom ? Promise.resolve() : (this.#room ??= Promise.withResolvers()).promise;
+  }
+
+  onRest(step: Step): void {
+    const [entry, asked] = [this.#entry(step.id), this.#asked.get(step.id)];
+    if (entry?.end !== undefined && asked !== undefined) this.#ready.add(entry.end.index, asked);
+    else if (entry?.dueAt !== undefined) this.#waits.add(entry);
+    else this.#fresh.push(step);
+    this.wake();
+  }
+
+  async #run(): Promise<void> {
+    const { journal } = this;
+    if (this.#isStopped) return;
+    this.#queueTurn();
+    try {
+      const args = journal.decode(journal.history.start?.args) as unknown[]; // `start` has checked it
+      const { body } = this.#home.definition;
+      const value = await runAcrossTurns(
+        this.#home.envelopeFor(journal),
+        body,
+        this.#context(),
+        ...args,
+      );
+      const [{ id: step } = { id: undefined }] = this.#isStopped || this.#onDrained
+        ? []
+        : this.#fresh;
+      if (step) {
+        this.warn("a workflow has returned before its step began: await the step", { step });
+      }
+      this.#end({ value }, undefined);
+    } catch (error) {
+      this.#end({ error }, this.#originOf(error) ?? journal.history.lastFailure);
+    }
+  }
+
+  #context(): WorkflowContext {
+    const { user } = this.journal.history.start ?? {};
+    const now = () => this.services.clock.wallTime();
+    const context = {
+      id: this.#home.id,
+      user: user === undefined ? undefined : JSON.parse(user),
+      step: (name, body, options) =>
+        this.#ask("step", name, (id) => {
+          checkArgument("body", body, callback);
+          return new Step(this, id, body, stepTermsOf(name, options));
+        }),
+      sleep: (name, options) => this.#ask("sleep", name, () => sleepTermsOf(name, options, now())),
+      waitFor: (name, options) => this.#ask("wait", name, () => waitTermsOf(name, options, now())),
+    } satisfies WorkflowContext;
+    return context;
+  }
+
+  /** @typeParam T What the user says that the result is. */
+  #ask<T>(kind: Entry["kind"], name: string, plan: (id: string) => Step | WaitTerms): Promise<T> {
+    const outer = currentEnvelope()?.payload;
+    if (outer instanceof Step) {
+      const error = insideStep(kind, name, outer.id);
+      outer.refuse(error);
+      return quietRejection(error);
+    }
+    if (this.#isStopped) return new Promise(() => {});
+    try {
+      const count = (this.#counts.get(checkArgument("name", name, nonEmptyText)) ?? 0) + 1;
+      const asked = { id: `${name}#${count}`, ...Promise.withResolvers<unknown>() };
+      const planned = plan(asked.id);
+      this.#counts.set(name, count);
+      asked.promise.catch(() => {}); // the loser of a race may fail later
+      this.#open(kind, asked, planned);
+      return asked.promise as Promise<T>; // as the user says
+    } catch (error) {
+      return quietRejection(error);
+    }
+  }
+
+  #open(kind: Entry["kind"], asked: Asked, planned: Step | WaitTerms): void {
+    const [entry, { label }] = [this.#entry(asked.id), this.#home];
+    if (entry !== undefined && entry.kind !== kind) {
+      return this.abandon(changedKind(label, entry, kind));
+    }
+    if (
+      entry === undefined && this.journal.history.entries.size + this.#fresh.length >= MAX_STEPS
+    ) {
+      return this.abandon(tooManySteps(label));
+    }
+    this.#asked.set(asked.id, asked);
+    this.wake();
+    if (planned instanceof Step) asked.step = planned;
+    else if (planned.signal !== undefined) asked.signal = planned.signal;
+    if (entry?.end !== undefined) this.#ready.add(entry.end.index, asked);
+    else if (planned instanceof Step) this.#fresh.push(planned);
+    else if (kind !== "step") this.#openWait(kind, asked, planned);
+  }
+
+  #openWait(kind: "sleep" | "wait", asked: Asked, { dueAt, signal }: WaitTerms): void {
+    const { id: step } = asked;
+    if (this.#entry(step)?.dueAt === undefined) this.journal.add({ kind, step, dueAt });
+    this.#waits.add(this.#entry(step) as Entry); // the record has made it
+    if (signal === undefined) return;
+    asked.onAbort = () => this.#reject(asked, "aborted", signal.reason);
+    if (signal.aborted) asked.onAbort();
+    else signal.addEventListener("abort", asked.onAbort);
+  }
+
+  readonly #queueTurn = (): void => afterMicrotasks(this.#turn);
+
+  readonly #turn = (): void => {
+    if (this.#isStopped) return;
+    if (this.#ready.first === undefined && this.#onDrained === undefined) this.#decide();
+    const next = this.#ready.shift();
+    if (next === undefined) {
+      this.#isScheduled = false;
+      this.#turns = 0;
+      if (this.active.size === 0) this.#onDrained?.();
+      return this.#write();
+    }
+    this.#settle(next);
+    if (++this.#turns % TURNS_IN_A_ROW !== 0) return inMicrotask(this.#queueTurn);
+    this.#write();
+    this.services.clock.defer(this.#turn);
+  };
+
+  /** Lets something new happen. A wait ends in the turn that settles it, so no abort comes between. */
+  #decide(): void {
+    const { history } = this.journal;
+    if (history.cancel === "asked" && this.#asked.size > 0) {
+      const error = cancelled(this.#home.label);
+      this.#fresh = [];
+      return this.#asked.forEach((asked) => this.#reject(asked, "cancelled", error));
+    }
+    for (const step of this.#fresh.splice(0)) step.advance();
+    while (this.#ready.first === undefined) {
+      const { entry, by } = this.#waits.take(history, this.services.clock.wallTime()) ?? {};
+      const asked = entry && this.#asked.get(entry.step);
+      if (entry === undefined || asked === undefined) return;
+      if (asked.step !== undefined) asked.step.advance();
+      else if (entry.kind === "wait" && by === "time") {
+        const waitedMs = (entry.dueAt ?? 0) - entry.startedAt;
+        this.#reject(asked, "failed", new PulsingTimeoutError(nameOf(entry.step), waitedMs));
+      } else {
+        this.#ready.add(history.length, asked);
+        this.journal.add({ kind: "done", step: asked.id });
+      }
+    }
+  }
+
+  #reject(asked: Asked, kind: "failed" | "aborted" | "cancelled", error: unknown): void {
+    const [entry, { journal }] = [this.#entry(asked.id), this];
+    if (entry?.end !== undefined) return;
+    if (entry !== undefined) this.#waits.delete(entry);
+    this.#ready.add(journal.history.length, asked);
+    journal.add({ kind, step: asked.id, error: journal.encodeError(error) });
+    asked.step?.abort(error);
+    this.wake();
+  }
+
+  #settle({ id, resolve, reject, signal, onAbort }: Asked): void {
+    const entry = this.#entry(id) as Entry; // its end has made it ready
+    this.#asked.delete(id);
+    if (onAbort !== undefined) signal?.removeEventListener("abort", onAbort);
+    try {
+      if (entry.end?.kind === "aborted" && signal?.aborted) return reject(signal.reason);
+      const outcome = this.journal.decode(entry.error?.bytes ?? entry.value);
+      entry.value = undefined; // the next execution reads the journal again
+      if (entry.error === undefined) return resolve(outcome);
+      if (entry.end?.kind === "failed") this.#origins.set(Object(outcome), id);
+      reject(outcome);
+    } catch (error) {
+      this.abandon(error);
+    }
+  }
+
+  #write(): void {
+    const callbacks = this.#afterWrite.splice(0);
+    void this.#home.write().then((isStored) => {
+      if (isStored && !this.#isStopped) { for (const callback of callbacks) callback(); }
+    });
+  }
+
+  #end(outcome: { value: unknown } | { error: unknown }, culprit: string | undefined): void {
+    if (this.#isStopped) return;
+    const [{ journal }, { label }] = [this, this.#home];
+    if ("error" in outcome && !["business", "cancelled"].includes(Object(outcome.error).kind)) {
+      this.warn("a workflow has failed", { error: outcome.error });
+    }
+    if (journal.history.cancel !== undefined) {
+      journal.add({
+        kind: "end",
+        state: "cancelled",
+        error: journal.encodeError(cancelled(label)),
+      });
+    } else if ("error" in outcome) {
+      journal.add({
+        kind: "end",
+        state: "failed",
+        error: journal.encodeError(outcome.error),
+        culprit,
+      });
+    } else {
+      try {
+        const value = journal.encode(outcome.value, `the result of ${label}`);
+        journal.add({ kind: "end", state: "done", value });
+      } catch (error) {
+        return this.abandon(error);
+      }
+    }
+    this.stop(() => ended(label));
+    this.#write();
+  }
+
+  /** The entry whose error this is, or was caused by. */
+  #originOf(error: unknown, depth = 8): string | undefined {
+    if (!(error instanceof Error) || depth === 0) return undefined;
+    return this.#origins.get(error) ?? this.#originOf(error.cause, depth - 1);
+  }
+
+  #entry(id: string): Entry | undefined {
+    return this.journal.history.entries.get(id);
+  }
+}

@@ -1,0 +1,216 @@
+/**
+ * What the records of a journal mean. It is the same fold for a replay, a live run and `status`.
+ *
+ * @module
+ */
+
+import type { AttemptStatus, StepStatus } from "../workflow_types.ts";
+import type { JournalRecord, StepRecord, StoredError } from "./journal_records.ts";
+
+/** Attempts of one step that `status` shows. */
+const SHOWN_ATTEMPTS = 20;
+
+type RecordOf<Kind> = JournalRecord & { readonly kind: Kind };
+
+/** A step, sleep or wait that has begun. */
+export interface Entry {
+  readonly step: string;
+  readonly kind: StepStatus["kind"];
+  readonly startedAt: number;
+  /** The index of its first record. */
+  readonly begunIndex: number;
+  /** The attempts that count, and how many of them have died with their process. */
+  attempts: number;
+  deaths: number;
+  history: AttemptStatus[];
+  /** `undefined` for a step that is not between attempts, and for a wait after `retry`. */
+  dueAt: number | undefined;
+  hasOutput: boolean;
+  error: StoredError | undefined;
+  value: Uint8Array | undefined;
+  end: { readonly kind: EndKind; readonly at: number; readonly index: number } | undefined;
+}
+
+type EndKind = "done" | "failed" | "aborted" | "cancelled";
+
+/** An event that no wait has taken. */
+export type PendingEvent = RecordOf<"event"> & { readonly index: number };
+
+/** A run, as far as its records have been applied. */
+export class History {
+  length = 0;
+  start: RecordOf<"start"> | undefined = undefined;
+  end: RecordOf<"end"> | undefined = undefined;
+  readonly entries: Map<string, Entry> = new Map();
+  /** By name, the oldest first. No list is empty. */
+  readonly inbox: Map<string, PendingEvent[]> = new Map();
+  inboxSize = 0;
+  readonly eventIds: Set<string> = new Set();
+  /** `"thrown"` once the workflow has got the error. */
+  cancel: "asked" | "thrown" | undefined = undefined;
+  #lastBegunStep: Entry | undefined = undefined;
+
+  apply(record: JournalRecord): void {
+    if ("step" in record) this.#applyToEntry(this.#entryFor(record), record);
+    else if (record.kind === "start") this.start = record;
+    else if (record.kind === "event") this.#receive({ ...record, index: this.length });
+    else if (record.kind === "cancel") this.cancel ??= "asked";
+    else if (record.kind === "end") this.#end(record);
+    else this.#retry();
+    this.length++;
+  }
+
+  /** A step that has begun after the failure of another one, and so may have undone earlier work. */
+  begunAfter(failed: string | undefined): string | undefined {
+    const [index, last] = [this.entries.get(failed ?? "")?.end?.index, this.#lastBegunStep];
+    return index !== undefined && last !== undefined && last.begunIndex > index
+      ? last.step
+      : undefined;
+  }
+
+  /** The step that has failed last. */
+  get lastFailure(): string | undefined {
+    let last: Entry | undefined;
+    for (const entry of this.entries.values()) {
+      const isFailed = entry.kind === "step" && entry.end?.kind === "failed";
+      if (isFailed && (entry.end?.index ?? 0) > (last?.end?.index ?? -1)) last = entry;
+    }
+    return last?.step;
+  }
+
+  /** The names of the open waits. */
+  get waitingFor(): string[] {
+    const waits = this.entries.values().filter(({ kind, end }) => kind === "wait" && !end);
+    return this.end === undefined ? [...new Set(waits.map(({ step }) => nameOf(step)))] : [];
+  }
+
+  describe({ step, kind, startedAt, attempts, history, dueAt, error, end }: Entry): StepStatus {
+    const open = history.at(-1)?.state === "running" ? "running" : "waiting";
+    const ended = end ?? (this.end && { kind: "cancelled" as const, at: this.end.at });
+    return {
+      name: nameOf(step),
+      step,
+      kind,
+      state: ended?.kind === "aborted" ? "cancelled" : ended?.kind ?? open,
+      attempts,
+      ...(error && { error: error.message }),
+      startedAt,
+      ...(ended ? { endedAt: ended.at } : dueAt !== undefined && dueAt < Infinity && { dueAt }),
+      history,
+    };
+  }
+
+  #entryFor({ step, kind: first, at }: StepRecord & { step: string; at: number }): Entry {
+    let entry = this.entries.get(step);
+    if (entry !== undefined) return entry;
+    entry = {
+      step,
+      kind: first === "sleep" || first === "wait" ? first : "step",
+      startedAt: at,
+      begunIndex: this.length,
+      attempts: 0,
+      deaths: 0,
+      history: [],
+      dueAt: undefined,
+      hasOutput: false,
+      error: undefined,
+      value: undefined,
+      end: undefined,
+    };
+    this.entries.set(step, entry);
+    if (entry.kind === "step") this.#lastBegunStep = entry;
+    return entry;
+  }
+
+  #applyToEntry(entry: Entry, record: StepRecord & { at: number }): void {
+    const { at } = record;
+    switch (record.kind) {
+      case "sleep":
+      case "wait":
+        return void (entry.dueAt = record.dueAt);
+      case "attempt": {
+        const attempt = { state: "running", nodeId: record.nodeId, startedAt: at } as const;
+        entry.history = [...entry.history.slice(1 - SHOWN_ATTEMPTS), attempt];
+        entry.attempts++;
+        entry.hasOutput = false;
+        return void (entry.dueAt = undefined);
+      }
+      case "emitted":
+        return void (entry.hasOutput = true);
+      case "backoff":
+        entry.dueAt = record.dueAt;
+        return endAttempt(entry, "failed", at, entry.error = record.error);
+      case "lost":
+        entry.deaths++;
+        return endAttempt(entry, "lost", at);
+      case "interrupted":
+        entry.attempts--;
+        return endAttempt(entry, "interrupted", at);
+      case "done":
+        entry.value = entry.kind === "wait" ? this.#take(nameOf(entry.step)) : record.value;
+        entry.error = undefined;
+        entry.end = { kind: "done", at, index: this.length };
+        return endAttempt(entry, "done", at);
+      case "failed":
+      case "aborted":
+      case "cancelled":
+        if (record.kind === "cancelled") this.cancel = "thrown";
+        entry.error = record.error;
+        entry.end = { kind: record.kind, at, index: this.length };
+        if (record.kind === "failed") return endAttempt(entry, "failed", at, record.error);
+        return endAttempt(entry, "interrupted", at);
+      default:
+        return record satisfies never;
+    }
+  }
+
+  #receive(event: PendingEvent): void {
+    const events = this.inbox.get(event.name);
+    if (events === undefined) this.inbox.set(event.name, [event]);
+    else events.push(event);
+    this.inboxSize++;
+    if (event.id !== undefined) this.eventIds.add(event.id);
+  }
+
+  #take(name: string): Uint8Array | undefined {
+    const events = this.inbox.get(name);
+    if (events?.length === 1) this.inbox.delete(name);
+    this.inboxSize--;
+    return events?.shift()?.value;
+  }
+
+  #end(record: RecordOf<"end">): void {
+    this.end = record;
+    for (const entry of this.entries.values()) endAttempt(entry, "interrupted", record.at);
+  }
+
+  /** Opens the culprit again, with the steps that have failed beside it or were cut short. */
+  #retry(): void {
+    const culprit = this.end?.culprit;
+    this.end = undefined;
+    for (const entry of this.entries.values()) {
+      const { step, kind, end } = entry;
+      const isBeside = culprit !== undefined && end?.kind === "failed" && !this.begunAfter(step);
+      if (step !== culprit && (kind !== "step" || (end !== undefined && !isBeside))) continue;
+      entry.attempts = entry.deaths = 0;
+      entry.end = entry.dueAt = entry.error = undefined;
+    }
+  }
+}
+
+/** The name in `"add#3"`. */
+export function nameOf(step: string): string {
+  return step.slice(0, step.lastIndexOf("#"));
+}
+
+function endAttempt(
+  entry: Entry,
+  state: AttemptStatus["state"],
+  endedAt: number,
+  error?: StoredError,
+): void {
+  const last = entry.history.at(-1);
+  if (last?.state !== "running") return;
+  const ended = { ...last, state, endedAt, ...(error && { error: error.message }) };
+  entry.history = entry.history.with(-1, ended);
+}

@@ -1,0 +1,48 @@
+/**
+ * Decides which sleep, wait or pause between attempts ends next.
+ *
+ * @module
+ */
+
+import { Agenda } from "./agenda.ts";
+import { type Entry, type History, nameOf, type PendingEvent } from "./history.ts";
+
+/** The entries that one execution waits for, by their times and by the names of their events. */
+export class OpenWaits {
+  readonly #timed = new Agenda<Entry>();
+  /** The oldest first. No set is empty. */
+  readonly #byName = new Map<string, Set<Entry>>();
+
+  /** `Infinity` if none has a time. */
+  get dueAt(): number {
+    return this.#timed.firstRank;
+  }
+
+  add(entry: Entry): void {
+    const { dueAt = 0, kind, step } = entry;
+    if (dueAt < Infinity) this.#timed.add(dueAt, entry);
+    if (kind !== "wait") return;
+    const name = nameOf(step);
+    this.#byName.set(name, (this.#byName.get(name) ?? new Set()).add(entry));
+  }
+
+  delete(entry: Entry): void {
+    const [{ dueAt = 0, kind }, name] = [entry, nameOf(entry.step)];
+    if (dueAt < Infinity) this.#timed.delete(dueAt, entry);
+    const waits = kind === "wait" ? this.#byName.get(name) : undefined;
+    if (waits?.delete(entry) && waits.size === 0) this.#byName.delete(name);
+  }
+
+  /** Removes what has happened first. So an event that came in time wins, however late it is seen. */
+  take({ inbox }: History, now: number): { entry: Entry; by: "event" | "time" } | undefined {
+    let event: PendingEvent | undefined;
+    for (const name of (inbox.size < this.#byName.size ? inbox : this.#byName).keys()) {
+      const oldest = this.#byName.has(name) ? inbox.get(name)?.[0] : undefined;
+      if (oldest !== undefined && oldest.index < (event?.index ?? Infinity)) event = oldest;
+    }
+    const isDue = this.dueAt <= now && this.dueAt < (event?.at ?? Infinity);
+    const [entry] = isDue ? [this.#timed.first] : event && this.#byName.get(event.name) || [];
+    if (entry !== undefined) this.delete(entry);
+    return entry && { entry, by: isDue ? "time" : "event" };
+  }
+}

@@ -1,0 +1,356 @@
+/**
+ * The entity of one run: it answers calls, writes the journal, and sees to it that the run goes on.
+ *
+ * One stored timer brings a run back. For a run that waits, it is the next time of a sleep or a
+ * timeout. For one that works it is a lease, which the instance keeps moving ahead. It comes due
+ * only if the instance is gone, and then wakes the run on the node that has its key.
+ *
+ * @module
+ */
+
+import { Envelope } from "../../actor/calls/envelope.ts";
+import { TraceChain } from "../../actor/calls/trace_chain.ts";
+import { currentEnvelope, outsideCalls } from "../../actor/current_call.ts";
+import type { EntityKey } from "../../actor/entity_context.ts";
+import type { EntityCell } from "../../entity/instance/entity_cell.ts";
+import type { ListField } from "../../entity/instance/list_field.ts";
+import { type SideWork, turnBeside } from "../../entity/instance/side_work.ts";
+import type { StoredList } from "../../entity/stored_collections.ts";
+import { checkArgument, list, nonEmptyText } from "../../options.ts";
+import type { ServiceHost } from "../../system/services/service_host.ts";
+import { endsWithin, type Timer } from "../../world/clock.ts";
+import type { LogFields } from "../../world/logger.ts";
+import { randomId } from "../../world/random.ts";
+import type { OutputEvent, RunState, RunStatus, WorkflowDefinition } from "../workflow_types.ts";
+import { cancelled, leftNode, MAX_EVENTS, tooManyEvents, wrongState } from "./errors.ts";
+import { Execution, type ExecutionHome } from "./execution.ts";
+import { History } from "./history.ts";
+import { Journal } from "./journal.ts";
+import type { JournalRecord, StoredOutput } from "./journal_records.ts";
+import type { Step } from "./step.ts";
+
+/** A run continues at most this long after its node has died, if its key has a new owner by then. */
+const LEASE_MS = 4_000;
+const RENEW_MS = 1_500;
+/** How long steps may go on when their key moves. Calls to the run wait meanwhile. */
+const MOVE_MS = 2_000;
+/** The part of a shutdown's time that steps get at least, and the time that is kept from them. */
+const [SHUTDOWN_SHARE, HAND_OVER_MS] = [0.4, 6_000];
+const TIMER = "wake";
+
+/** The `state` of the entity: what can be known about a run without waking it. */
+export interface RunSummary {
+  state: RunState;
+  startedAt?: number;
+  endedAt?: number | undefined;
+}
+
+/** How a run has ended. */
+export type Outcome = { readonly value: unknown } | { readonly error: unknown };
+
+/** The stored fields of the entity. */
+interface RunFields {
+  readonly state: RunSummary;
+  readonly journal: StoredList<JournalRecord>;
+  readonly emitted: StoredList<StoredOutput>;
+}
+
+/** Made in `onStart`. It reads the journal and runs the workflow only when there is a reason to. */
+export class RunKeeper implements ExecutionHome, SideWork {
+  readonly services: ServiceHost;
+  readonly definition: WorkflowDefinition;
+  readonly id: EntityKey;
+  readonly label: string;
+  readonly #cell: EntityCell;
+  readonly #fields: RunFields;
+  #journal: Journal | undefined = undefined;
+  #execution: Execution | undefined = undefined;
+  /** What `status` has read so far. */
+  #stored: History | undefined = undefined;
+  /** The time of the stored timer, if this instance has set it. */
+  #wakeAt: number | undefined = undefined;
+  #renewal: Timer | undefined = undefined;
+  #leaving: Promise<void> | undefined = undefined;
+  #hasLeft = false;
+
+  constructor(fields: RunFields, definition: WorkflowDefinition) {
+    const cell = this.#cell = currentEnvelope()?.cell as EntityCell; // `onStart` of an entity runs
+    this.#fields = fields;
+    this.definition = definition;
+    this.services = cell.home.services;
+    this.id = cell.entity.key;
+    this.label = `run ${cell.key} of workflow "${definition.name}"`;
+    this.#hasLeft = cell.hasMoved || this.services.draining.aborted;
+    cell.sideWork = this;
+  }
+
+  get isBusy(): boolean {
+    return !this.#hasLeft && (this.#leaving !== undefined || this.#execution?.isActive === true);
+  }
+
+  start(args: unknown[]): boolean {
+    const { state } = this.#fields;
+    if (state.state !== "not-started") return false;
+    const { random, clock } = this.services;
+    const journal = new Journal(this.#cell.home.codec, clock);
+    journal.add({
+      kind: "start",
+      uid: randomId(random),
+      args: journal.encode(checkArgument("args", args, list), `the arguments of ${this.label}`),
+      user: currentEnvelope()?.userJson,
+      traceparent: this.services.observer()?.traceparent,
+    });
+    state.startedAt = clock.wallTime();
+    this.#goOn(journal);
+    return true;
+  }
+
+  async send(name: string, value: unknown, id: string | undefined): Promise<void> {
+    const journal = await this.#load("send to");
+    const { eventIds, end, inboxSize } = journal.history;
+    if (id !== undefined && eventIds.has(id)) return;
+    if (end !== undefined) {
+      throw wrongState("send to", this.label, `it has ended as "${end.state}"`);
+    }
+    if (inboxSize >= MAX_EVENTS) throw tooManyEvents(this.label);
+    checkArgument("name", name, nonEmptyText);
+    journal.add({ kind: "event", name, value: journal.encode(value, `event "${name}"`), id });
+    this.#goOn(journal);
+  }
+
+  async cancel(): Promise<void> {
+    if (hasEnded(this.#fields.state)) return;
+    const journal = await this.#load("cancel");
+    if (journal.history.cancel !== undefined || journal.history.end !== undefined) return;
+    journal.add({ kind: "cancel" });
+    this.#goOn(journal);
+  }
+
+  async retry(): Promise<void> {
+    const { state } = this.#fields.state;
+    if (state !== "failed") throw wrongState("retry", this.label, `it is "${state}", not "failed"`);
+    const journal = await this.#load("retry");
+    const { culprit } = journal.history.end ?? {};
+    const later = journal.history.begunAfter(culprit);
+    if (later !== undefined) {
+      const why =
+        `step "${later}" has begun after "${culprit}" failed and may have undone earlier steps`;
+      throw wrongState("retry", this.label, `${why}, start a new run`);
+    }
+    journal.add({ kind: "retry" });
+    this.#goOn(journal);
+  }
+
+  /** The method of the timer. */
+  async wake(): Promise<void> {
+    const { state } = this.#fields;
+    this.#wakeAt = undefined;
+    if (!hasEnded(state)) return this.#goOn(await this.#load("wake"));
+    const expiresAt = (state.endedAt ?? 0) + this.definition.keepMs; // the option may have changed
+    if (expiresAt <= this.services.clock.wallTime()) this.#cell.entity.delete();
+    else this.#setTimer(expiresAt);
+  }
+
+  async status(lastSteps = Infinity): Promise<RunStatus> {
+    const [{ journal, emitted }, history] = [this.#fields, this.#stored ??= new History()];
+    // The summary and the length are those of one write.
+    const [{ state, startedAt, endedAt }, { length }] = [this.#fields.state, journal];
+    const outputLength = emitted.length;
+    await catchUp(history, journal, length);
+    const entries = [...history.entries.values()];
+    const shown = entries.slice(Math.max(0, entries.length - lastSteps));
+    return {
+      state,
+      steps: shown.map((entry) => history.describe(entry)),
+      stepCount: entries.length,
+      waitingFor: history.waitingFor,
+      outputLength,
+      ...(startedAt !== undefined && { startedAt }),
+      ...(endedAt !== undefined && { endedAt }),
+      ...(history.end?.error && { error: history.end.error.message }),
+    };
+  }
+
+  async *output(from: number): AsyncGenerator<OutputEvent> {
+    let index = from;
+    for await (const event of this.#follow("read the output of", from)) {
+      const { step } = event;
+      if (event.kind === "retry") yield { kind: "retry", index: index++, step };
+      else yield { kind: "item", index: index++, step, value: this.#decode(event.value) };
+    }
+  }
+
+  async result(): Promise<Outcome> {
+    for (;;) {
+      await this.#follow("await", Number.MAX_SAFE_INTEGER).next();
+      const last = await this.#fields.journal.at(-1);
+      if (last?.kind !== "end") continue; // `retry` has come between
+      return last.error
+        ? { error: this.#decode(last.error.bytes) }
+        : { value: this.#decode(last.value) };
+    }
+  }
+
+  /** Lets the running steps finish for a while, and leaves the run to the next instance. */
+  finish(): Promise<void> | undefined {
+    if (this.isBusy) return this.#leaving ??= outsideCalls(() => this.#leave());
+    this.stop();
+    return undefined;
+  }
+
+  stop(): void {
+    this.#hasLeft = true;
+    this.#renewal?.cancel();
+    this.#execution?.stop(() => leftNode(this.label));
+    this.#execution = undefined;
+  }
+
+  envelopeFor({ history: { start } }: Journal, step?: Step): Envelope {
+    const envelope = new Envelope(step?.id, step);
+    envelope.cell = this.#cell;
+    if (start?.user !== undefined) envelope.chain = new TraceChain(undefined, start.user);
+    if (step !== undefined) envelope.allowCancel();
+    return envelope;
+  }
+
+  warn(message: string, fields?: LogFields): void {
+    this.#cell.entity.warn(message, fields);
+  }
+
+  async write(): Promise<boolean> {
+    const journal = this.#journal;
+    if (journal === undefined) return true;
+    try {
+      await turnBeside(this.#cell, this.envelopeFor(journal), () => this.#store());
+      return true;
+    } catch (error) {
+      this.stop();
+      if (!this.#cell.writer.isOpen) return false; // the entity has logged why
+      this.warn("a run cannot be stored", { error });
+      this.#cell.writer.close();
+      void this.#cell.stop("failed");
+      return false;
+    }
+  }
+
+  async #leave(): Promise<void> {
+    const [{ clock, limits: { shutdownTimeoutMs: allMs }, draining }, execution] = [
+      this.services,
+      this.#execution as Execution, // it is busy
+    ];
+    const graceMs = draining.aborted
+      ? Math.max(SHUTDOWN_SHARE * allMs, allMs - HAND_OVER_MS)
+      : MOVE_MS;
+    const drained = execution.drain();
+    if (!await endsWithin(clock, drained, graceMs)) execution.interrupt(leftNode(this.label));
+    await drained;
+    const isWaiting = !execution.isActive;
+    if (isWaiting) await this.write();
+    this.stop();
+    if (!isWaiting) await this.write();
+  }
+
+  /** The journal, with all that is stored. */
+  async #load(verb: string): Promise<Journal> {
+    if (this.#journal !== undefined) return this.#journal;
+    this.#checkStarted(verb);
+    const journal = new Journal(this.#cell.home.codec, this.services.clock);
+    await catchUp(journal.history, this.#fields.journal, this.#fields.journal.length);
+    return journal;
+  }
+
+  /** Ends a call that has given the run something to do. */
+  #goOn(journal: Journal): void {
+    this.#journal = journal;
+    if (!this.#hasLeft && journal.history.end === undefined) {
+      (this.#execution ??= new Execution(this, journal)).wake();
+    }
+    this.#store();
+  }
+
+  /** Runs in a turn of the entity, and puts all that is new into its write. */
+  #store(): void {
+    const [{ state, journal: records, emitted }, journal] = [this.#fields, this.#journal];
+    if (journal === undefined) return;
+    for (const record of journal.records.splice(0)) records.push(record);
+    for (const event of journal.output.splice(0)) emitted.push(event);
+    const { end } = journal.history;
+    state.state = end?.state ?? (this.#execution?.isWaiting ? "waiting" : "running");
+    if (state.endedAt !== end?.at) state.endedAt = end?.at;
+    if (end !== undefined) this.#journal = this.#execution = undefined;
+    this.#setTimer(end === undefined ? this.#nextWake() : end.at + this.definition.keepMs);
+    if (this.#execution?.isActive) return this.#renewLater();
+    this.#renewal?.cancel();
+    this.#renewal = undefined;
+  }
+
+  /** Never the time of a timer that is running, which the entity removes afterwards. */
+  #nextWake(): number {
+    const [execution, now] = [this.#execution, this.services.clock.wallTime()];
+    if (execution === undefined) return now + 1;
+    if (!execution.isActive) return execution.dueAt;
+    const leftMs = (this.#wakeAt ?? 0) - now;
+    const isFresh = leftMs > LEASE_MS - RENEW_MS / 2 && leftMs <= LEASE_MS;
+    const lease = now + (isFresh ? leftMs : LEASE_MS);
+    return execution.dueAt > now ? Math.min(lease, execution.dueAt) : lease;
+  }
+
+  #setTimer(at: number): void {
+    if (at === this.#wakeAt) return;
+    const { entity } = this.#cell;
+    if (at > 8.64e15) entity.unschedule(TIMER);
+    else void entity.schedule<RunKeeper>(TIMER, { at }).wake();
+    this.#wakeAt = at;
+  }
+
+  #renewLater(): void {
+    const renew = () => {
+      const execution = this.#execution;
+      this.#renewal = undefined;
+      if (execution?.isAstray && this.#journal?.history.cancel === "asked") {
+        return execution.abandon(cancelled(this.label));
+      }
+      if (execution?.isAstray) {
+        this.warn(
+          "a workflow awaits something outside of its steps: use run.step() or run.sleep()",
+        );
+      }
+      if (execution?.isActive) execution.wake();
+    };
+    this.#renewal ??= outsideCalls(() => this.services.clock.setTimer(renew, RENEW_MS));
+  }
+
+  /** The stored output from an index on, until the run has ended. */
+  #follow(verb: string, from: number): AsyncIterator<StoredOutput> & AsyncIterable<StoredOutput> {
+    this.#checkStarted(verb);
+    const emitted = this.#fields.emitted as ListField<StoredOutput>; // as every stored list is
+    return emitted.followUntil(from, () => hasEnded(this.#fields.state));
+  }
+
+  #checkStarted(verb: string): void {
+    if (this.#fields.state.state !== "not-started") return;
+    throw wrongState(
+      verb,
+      this.label,
+      "it has not been started or was deleted, await start() first",
+    );
+  }
+
+  #decode(bytes: Uint8Array | undefined): unknown {
+    return bytes && this.#cell.home.codec.decode(bytes.slice());
+  }
+}
+
+function hasEnded({ state }: RunSummary): boolean {
+  return state === "done" || state === "failed" || state === "cancelled";
+}
+
+/** Applies the records that a history lacks. Several callers may do so at once. */
+async function catchUp(history: History, journal: StoredList<JournalRecord>, length: number) {
+  while (history.length < length) {
+    const from = history.length;
+    const page = await journal.slice(from, Math.min(length, from + 1_024));
+    if (page.length === 0) return; // the run was deleted after its key had moved
+    for (const record of page.slice(history.length - from)) history.apply(record);
+  }
+}

@@ -1,0 +1,109 @@
+/**
+ * Checks the options of steps, sleeps and waits, and decides what follows a failed attempt.
+ *
+ * @module
+ */
+
+import { isPulsingError } from "../../errors.ts";
+import {
+  abortSignal,
+  anything,
+  callback,
+  checkOption,
+  duration,
+  integer,
+  type OptionTable,
+  positive,
+  range,
+  readOptions,
+  withDefault,
+} from "../../options.ts";
+import { backoffMs } from "../../world/backoff.ts";
+import type { SleepOptions, StepContext, StepOptions, WaitForOptions } from "../workflow_types.ts";
+
+/** A hundred years. */
+const MAX_DELAY_MS = 3_155_760_000_000;
+/** A negative delay counts as 0, since `dueAt - now` may just have passed. */
+const DELAY = range(`a number up to ${MAX_DELAY_MS}`, (ms) => ms <= MAX_DELAY_MS);
+const TIME = range("a Date, or milliseconds from 0 on", (ms) => ms >= 0 && ms <= 8.64e15);
+
+const STEP = {
+  attempts: withDefault(integer(1), 5),
+  minBackoffMs: integer(0, MAX_DELAY_MS),
+  maxBackoffMs: integer(0, MAX_DELAY_MS),
+  retryAfter: callback,
+  timeoutMs: withDefault(positive, Infinity),
+} satisfies OptionTable<StepOptions>;
+const SLEEP = { afterMs: DELAY, at: anything, signal: abortSignal } satisfies OptionTable<
+  SleepOptions
+>;
+const WAIT = {
+  timeoutMs: withDefault(duration, Infinity),
+  signal: abortSignal,
+} satisfies OptionTable<WaitForOptions>;
+
+/** The options of a step, with their defaults. */
+export interface StepTerms extends Required<Omit<StepOptions, "retryAfter">> {
+  readonly retryAfter: StepOptions["retryAfter"];
+}
+
+/** The options of a sleep or a wait. */
+export interface WaitTerms {
+  readonly dueAt: number;
+  readonly signal: AbortSignal | undefined;
+}
+
+/** @throws {TypeError | RangeError} An option is wrong. */
+export function stepTermsOf(name: string, options: StepOptions | undefined): StepTerms {
+  const what = `step "${name}"`;
+  const { attempts, timeoutMs, retryAfter, ...read } = readOptions(what, options, STEP);
+  const { minBackoffMs = Math.min(1_000, read.maxBackoffMs ?? Infinity) } = read;
+  const { maxBackoffMs = Math.max(3_600_000, minBackoffMs) } = read;
+  if (options) checkOption(what, "maxBackoffMs", maxBackoffMs, integer(minBackoffMs));
+  return { attempts, timeoutMs, retryAfter, minBackoffMs, maxBackoffMs };
+}
+
+/** @throws {TypeError | RangeError} The options name no time, two times, or an invalid one. */
+export function sleepTermsOf(name: string, options: SleepOptions, now: number): WaitTerms {
+  const what = `sleep "${name}"`;
+  const { afterMs, at, signal } = readOptions(what, options, SLEEP);
+  if ((afterMs === undefined) === (at === undefined)) {
+    throw new TypeError(`Cannot begin ${what}: expected either { afterMs } or { at }`);
+  }
+  const time = afterMs === undefined ? Number(at) : now + Math.max(0, afterMs);
+  return { dueAt: checkOption(what, "at", time, TIME), signal };
+}
+
+/** @throws {TypeError | RangeError} An option is wrong. */
+export function waitTermsOf(
+  name: string,
+  options: WaitForOptions | undefined,
+  now: number,
+): WaitTerms {
+  const { timeoutMs, signal } = readOptions(`wait "${name}"`, options, WAIT);
+  return { dueAt: timeoutMs > MAX_DELAY_MS ? Infinity : now + timeoutMs, signal };
+}
+
+/**
+ * The delay before the next attempt; `"never"` if the error is final.
+ *
+ * @param chance A random number from 0 to 1: steps that failed together should not return together.
+ * @param onMistake Gets what `retryAfter` has thrown, or why its answer is of no use.
+ */
+export function delayAfter(
+  { attempts, minBackoffMs, maxBackoffMs, retryAfter }: StepTerms,
+  { error, step, chance }: { error: unknown; step: StepContext; chance: number },
+  onMistake: (error: unknown) => void,
+): number | "never" {
+  if (step.attempt >= attempts || isPulsingError(error, "business")) return "never";
+  try {
+    const delay = retryAfter?.(error, step);
+    if (delay === "never") return delay;
+    if (delay !== undefined) {
+      return Math.max(0, checkOption("the step", "retryAfter", delay, DELAY));
+    }
+  } catch (mistake) {
+    onMistake(mistake);
+  }
+  return backoffMs(minBackoffMs * (1 + chance / 4), maxBackoffMs, step.attempt - 1);
+}

@@ -1,0 +1,40 @@
+/**
+ * Lists the runs of a workflow by their state.
+ *
+ * @module
+ */
+
+import type { EntityKey } from "../actor/entity_context.ts";
+import { WORKFLOW_PREFIX } from "../entity/key.ts";
+import type { EntityManagement } from "../entity/management.ts";
+import { routerOf } from "../entity/node_entities.ts";
+import type { InspectedEntity } from "../entity/protocol.ts";
+import { checkOption, oneOf } from "../options.ts";
+import type { ServiceHost } from "../system/services/service_host.ts";
+import type { RunKeysOptions } from "./workflow_types.ts";
+
+const STATE = oneOf("not-started", "running", "waiting", "done", "failed", "cancelled");
+/** Records that are read at a time. */
+const BATCH = 64;
+
+/** Reads the record of each run at its owner, which wakes none. */
+export async function* runKeys(
+  { name, runs, services }: { name: string; runs: EntityManagement; services: ServiceHost },
+  { state, ...options }: RunKeysOptions,
+): AsyncGenerator<EntityKey> {
+  if (state === undefined) return yield* runs.keys(options);
+  checkOption("keys", "state", state, STATE);
+  const { owners } = routerOf(services, WORKFLOW_PREFIX + name);
+  const ifInState = async (key: EntityKey) => {
+    const owner = owners.of(JSON.stringify(key))?.target;
+    if (owner === undefined) throw owners.noHost();
+    const found = await owner.ask("inspect", [key], { signal: options.signal });
+    return Object((found as InspectedEntity | undefined)?.state).state === state ? [key] : []; // see `HostActor`
+  };
+  const batch: EntityKey[] = [];
+  const matching = async () => (await Promise.all(batch.splice(0).map(ifInState))).flat();
+  for await (const key of runs.keys(options)) {
+    if (batch.push(key) === BATCH) yield* await matching();
+  }
+  yield* await matching();
+}

@@ -1,0 +1,208 @@
+/**
+ * `workflow`, which declares an async function that survives its process.
+ *
+ * Every program loads this file, with all that must answer at once: the checks, the class of the
+ * entities that keep the runs, and the handles. The rest is loaded through `node_workflows.ts`.
+ *
+ * @module
+ */
+
+import { type CallOptions, checkCallOptions } from "../actor/calls/call_options.ts";
+import type { AnyProxy } from "../actor/classes/proxy.ts";
+import { ReplyStream } from "../actor/reply_stream.ts";
+import { entity, servicesOf } from "../entity/entity.ts";
+import type { Entities } from "../entity/entity_types.ts";
+import { WORKFLOW_PREFIX } from "../entity/key.ts";
+import { storedList } from "../entity/stored_collections.ts";
+import {
+  anything,
+  callback,
+  checkArgument,
+  duration,
+  integer,
+  nonEmptyText,
+  type OptionTable,
+  readOptions,
+  withDefault,
+} from "../options.ts";
+import type { ActorSystem } from "../system/actor_system.ts";
+import { LateModule } from "../world/late_module.ts";
+import type { RunAccess } from "./following.ts";
+import type { JournalRecord, StoredOutput } from "./run/journal_records.ts";
+import type { RunKeeper, RunSummary } from "./run/run_keeper.ts";
+import type {
+  OutputEvent,
+  Workflow,
+  WorkflowContext,
+  WorkflowDefinition,
+  WorkflowOptions,
+  WorkflowRun,
+  Workflows,
+} from "./workflow_types.ts";
+
+/** `entity` checks the options that are passed on to it. */
+const OPTIONS = {
+  backend: withDefault(anything, "sqlite"),
+  storagePath: anything,
+  backendOptions: anything,
+  adoptStorage: anything,
+  idleMs: anything,
+  maxAwake: anything,
+  system: anything,
+  keepMs: withDefault(duration, Infinity),
+} satisfies OptionTable<WorkflowOptions>;
+
+const code = new LateModule(() => import("./node_workflows.ts"));
+
+/**
+ * Declares an async function that survives its process.
+ *
+ * After a crash or a move it runs again from the top, and the steps that have ended return their
+ * stored results. So all that has an effect, or may differ next time, belongs into a step.
+ * `docs/workflows.md` has the details.
+ *
+ * @param name The name in the cluster and in the storage: up to 55 of `A-Z a-z 0-9 _ -`.
+ * @param body Gets the run, and the arguments of `start`.
+ * @param options The storage, and how long runs are kept.
+ * @throws {TypeError | RangeError} The name or an option is wrong.
+ * @category Workflows
+ *
+ * @example A refund that waits for its approval
+ * ```ts
+ * import * as pul from "@pulsing/core";
+ * import assert from "node:assert/strict";
+ *
+ * const Refund = pul.workflow("refund", async (run, cents: number) => {
+ *   if (!await run.waitFor<boolean>("approval")) return "declined";
+ *   return await run.step("pay", () => `paid ${cents}`);
+ * }, { backend: "memory" });
+ * await pul.init();
+ * const refund = Refund.at("order-7");
+ * await refund.start(250);
+ * await refund.send("approval", true);
+ * assert.equal(await refund.result(), "paid 250");
+ * await pul.shutdown();
+ * ```
+ */
+export function workflow<Args extends unknown[], Result>(
+  name: string,
+  body: (run: WorkflowContext, ...args: Args) => Result,
+  options?: WorkflowOptions,
+): Workflow<Args, Awaited<Result>>;
+/** Reaches the runs that other nodes host: `pul.workflow<typeof Refund>("refund")`. */
+export function workflow<W extends Pick<Workflows<never>, "at"> = Workflows>(
+  name: string,
+): Pick<W, "at"> & Omit<Workflows, "at">;
+export function workflow(name: string, body?: unknown, options?: WorkflowOptions): unknown {
+  if (typeof name !== "string" || !/^[\w-]{1,55}$/.test(name)) {
+    throw new TypeError(
+      `Cannot name a workflow "${
+        String(name)
+      }": expected 1 to 55 ASCII letters, digits, "_" and "-"`,
+    );
+  }
+  const runs = entity(WORKFLOW_PREFIX + name);
+  if (body === undefined && options === undefined) return workflowsOf(name, runs, undefined);
+  checkArgument("body", body, callback);
+  const { keepMs, ...storage } = readOptions(`workflow "${name}"`, options, OPTIONS);
+  const cls = runClass({ name, body: body as WorkflowDefinition["body"], keepMs }); // checked above
+  const hosted = entity(cls, { ...storage, name: cls.name, readOnly: ["status"] });
+  return {
+    ...workflowsOf(name, hosted, storage.system),
+    [Symbol.asyncDispose]: () => hosted[Symbol.asyncDispose](),
+  };
+}
+
+/** A run is an entity of this class. */
+function runClass(definition: WorkflowDefinition) {
+  class Run {
+    state: RunSummary = { state: "not-started" };
+    journal = storedList<JournalRecord>();
+    emitted = storedList<StoredOutput>();
+    #keeper!: RunKeeper;
+
+    async onStart() {
+      this.#keeper = new (code.loaded ?? await code.load()).RunKeeper(this, definition);
+    }
+    onStop() {
+      this.#keeper?.stop();
+    }
+    start(args: unknown[]) {
+      return this.#keeper.start(args);
+    }
+    send(name: string, value: unknown, id: string | undefined) {
+      return this.#keeper.send(name, value, id);
+    }
+    cancel() {
+      return this.#keeper.cancel();
+    }
+    retry() {
+      return this.#keeper.retry();
+    }
+    wake() {
+      return this.#keeper.wake();
+    }
+    status(lastSteps: number | undefined) {
+      return this.#keeper.status(lastSteps);
+    }
+    async *output(from: number) {
+      yield* this.#keeper.output(from);
+    }
+    async *result() {
+      yield await this.#keeper.result();
+    }
+  }
+  return Object.defineProperty(Run, "name", { value: WORKFLOW_PREFIX + definition.name });
+}
+
+function workflowsOf(
+  name: string,
+  runs: Entities<{ $any(): AnyProxy }>,
+  home: ActorSystem | undefined,
+): Workflows {
+  return {
+    name,
+    at(id, options) {
+      const services = () => servicesOf(options?.system, home);
+      return handleOf({ proxy: runs.at(id, options).$any(), services, options: {} });
+    },
+    async *keys(options = {}) {
+      const services = servicesOf(options.system, home);
+      yield* (await code.load()).runKeys({ name, runs, services }, options);
+    },
+    export: (options) => runs.export(options),
+    import: (bytes, options) => runs.import(bytes, options),
+  };
+}
+
+function handleOf(access: RunAccess): WorkflowRun {
+  const { proxy } = access;
+  return {
+    start: (...args) => proxy.start(args),
+    async send(name, value, options) {
+      const { id } = readOptions("send", options, { id: nonEmptyText });
+      await proxy.send(checkArgument("name", name, nonEmptyText), value, id);
+    },
+    output<T>(options?: { readonly from?: number }) {
+      const { from } = readOptions("output", options, { from: withDefault(integer(0), 0) });
+      const cancelled = new AbortController();
+      const events = (async function* () {
+        yield* (await code.load()).followOutput(access, from, cancelled.signal);
+        return undefined;
+      })() as AsyncGenerator<OutputEvent<T>, undefined>; // the type of the items is not checked
+      const cancel = async () => void (cancelled.abort(), await events.return(undefined));
+      return new ReplyStream({ pull: () => events.next(), cancel });
+    },
+    result: async () => await (await code.load()).awaitResult(access),
+    status: async (options) =>
+      await proxy.status(readOptions("status", options, { lastSteps: integer(0) }).lastSteps),
+    cancel: () => proxy.cancel(),
+    retry: () => proxy.retry(),
+    $delete: () => proxy.$delete(),
+    $with(given: CallOptions) {
+      checkCallOptions(given);
+      const options = { ...access.options, ...given };
+      return handleOf({ ...access, proxy: proxy.$with(given), options });
+    },
+  };
+}

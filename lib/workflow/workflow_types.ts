@@ -1,0 +1,314 @@
+/**
+ * What `workflow` takes and returns.
+ *
+ * @module
+ */
+
+import type { CallOptions } from "../actor/calls/call_options.ts";
+import type { EntityKey } from "../actor/entity_context.ts";
+import type { ReplyStream } from "../actor/reply_stream.ts";
+import type { EntityAtOptions, EntityOptions } from "../entity/entity_types.ts";
+import type { EntityManagement, KeysOptions } from "../entity/management.ts";
+
+/**
+ * The options of all runs of a workflow. Give every node the same ones.
+ *
+ * @category Workflows
+ */
+export interface WorkflowOptions extends
+  Pick<
+    EntityOptions,
+    "storagePath" | "backendOptions" | "adoptStorage" | "idleMs" | "maxAwake" | "system"
+  > {
+  /**
+   * Where the runs are kept, as for entities.
+   *
+   * @default "sqlite"
+   */
+  readonly backend?: NonNullable<EntityOptions["backend"]>;
+  /**
+   * Milliseconds after which a run that has ended is deleted. Its id can then be started again.
+   *
+   * @default Infinity
+   */
+  readonly keepMs?: number;
+}
+
+/**
+ * The first argument of a workflow. What goes through it is recorded, and is not repeated in a replay.
+ *
+ * @category Workflows
+ */
+export interface WorkflowContext {
+  /** The key of the run. */
+  readonly id: EntityKey;
+  /** The user who has started the run. Calls from its steps carry that user. */
+  readonly user: unknown;
+  /**
+   * Runs a function at least once, and stores its result. After that it never runs again.
+   *
+   * @param name Identifies the step, together with how often this name has occurred in the run.
+   * @returns A copy of the result, which must be plain data. Rejects with a copy of the last error.
+   */
+  step<T>(name: string, body: (step: StepContext) => T, options?: StepOptions): Promise<Awaited<T>>;
+  /** Waits for a time, which is fixed when the run first gets here. It needs no memory meanwhile. */
+  sleep(name: string, options: SleepOptions): Promise<void>;
+  /**
+   * Takes the oldest event of this name that `send` has stored, or waits for one.
+   *
+   * @throws {PulsingTimeoutError} None has come within `timeoutMs`.
+   */
+  waitFor<T = unknown>(name: string, options?: WaitForOptions): Promise<T>;
+}
+
+/**
+ * What one attempt of a step gets.
+ *
+ * @category Workflows
+ */
+export interface StepContext {
+  /** Unique across runs, and the same in each attempt: the idempotency key for other services. */
+  readonly stepId: string;
+  /** Counts from 1. An attempt that a shutdown or a move has interrupted is not counted. */
+  readonly attempt: number;
+  /** Aborts at the timeout, and when the run is cancelled, ends or leaves this node. */
+  readonly signal: AbortSignal;
+  /** Adds a value to the run's output. Resolves when it is buffered, and rejects after the attempt. */
+  readonly emit: (value: unknown) => Promise<void>;
+}
+
+/**
+ * How a step is repeated when it fails. A `PulsingBusinessError` is final at once.
+ *
+ * @category Workflows
+ */
+export interface StepOptions {
+  /**
+   * How often it may run. An attempt that dies with its process counts.
+   *
+   * @default 5
+   */
+  readonly attempts?: number;
+  /**
+   * The delay after the first failed attempt, in milliseconds. It doubles with each further one, and
+   * up to a quarter is added at random.
+   *
+   * @default 1 000, or `maxBackoffMs` if that is less
+   */
+  readonly minBackoffMs?: number;
+  /**
+   * The longest delay between two attempts, in milliseconds.
+   *
+   * @default 3 600 000, or `minBackoffMs` if that is more
+   */
+  readonly maxBackoffMs?: number;
+  /**
+   * Decides what follows when an attempt has thrown. It cannot add attempts.
+   *
+   * @returns The delay in milliseconds, `"never"` to fail at once, or `undefined` for the usual
+   * backoff. If it throws or returns anything else, that is logged and the backoff applies.
+   */
+  readonly retryAfter?: (error: unknown, step: StepContext) => number | "never" | undefined;
+  /**
+   * Milliseconds after which an attempt fails and its signal aborts, even if it never returns.
+   *
+   * @default Infinity
+   */
+  readonly timeoutMs?: number;
+}
+
+/**
+ * When a sleep ends. Give either `afterMs` or `at`.
+ *
+ * @category Workflows
+ */
+export interface SleepOptions {
+  /** Milliseconds from now. */
+  readonly afterMs?: number;
+  /** A date, or milliseconds since 1970. */
+  readonly at?: Date | number;
+  /** Ends the sleep early, with the signal's reason. */
+  readonly signal?: AbortSignal;
+}
+
+/**
+ * Options of `waitFor`.
+ *
+ * @category Workflows
+ */
+export interface WaitForOptions {
+  /**
+   * Milliseconds to wait.
+   *
+   * @default Infinity
+   */
+  readonly timeoutMs?: number;
+  /** Ends the wait with the signal's reason. It then takes no event. */
+  readonly signal?: AbortSignal;
+}
+
+/**
+ * Where a run is. It is `"waiting"` while it has only sleeps and waits open.
+ *
+ * @category Workflows
+ */
+export type RunState = "not-started" | "running" | "waiting" | "done" | "failed" | "cancelled";
+
+/**
+ * An event of a run's output. `"retry"` says that the items of that step so far are void.
+ *
+ * `index` counts all events of the run from 0, and `step` is such as `"add#3"`.
+ *
+ * @category Workflows
+ */
+export type OutputEvent<T = unknown> =
+  | { readonly kind: "item"; readonly index: number; readonly step: string; readonly value: T }
+  | { readonly kind: "retry"; readonly index: number; readonly step: string };
+
+/**
+ * What is stored about a run. Times are milliseconds since 1970.
+ *
+ * @category Workflows
+ */
+export interface RunStatus {
+  readonly state: RunState;
+  /** Its steps, sleeps and waits, in the order in which they began. */
+  readonly steps: readonly StepStatus[];
+  /** How many there are, also if `lastSteps` has left some out. */
+  readonly stepCount: number;
+  /** The names of the events that it waits for. */
+  readonly waitingFor: readonly string[];
+  /** The index that the next event of its output gets. */
+  readonly outputLength: number;
+  readonly startedAt?: number;
+  readonly endedAt?: number;
+  /** The message of the error with which it has ended. */
+  readonly error?: string;
+}
+
+/**
+ * One step, sleep or wait of a run.
+ *
+ * @category Workflows
+ */
+export interface StepStatus {
+  /** As the workflow has given it, such as `"add"`. */
+  readonly name: string;
+  /** With its count, such as `"add#3"`, as in the output. */
+  readonly step: string;
+  readonly kind: "step" | "sleep" | "wait";
+  /** A step is `"waiting"` between attempts. `"cancelled"`: it was aborted, or the run ended first. */
+  readonly state: "running" | "waiting" | "done" | "failed" | "cancelled";
+  /** The attempts that count; 0 for sleeps and waits. */
+  readonly attempts: number;
+  /** The message of its last error, unless it is done. */
+  readonly error?: string;
+  readonly startedAt: number;
+  readonly endedAt?: number;
+  /** While it waits: when the sleep ends, the wait times out, or the next attempt begins. */
+  readonly dueAt?: number;
+  /** Its last 20 attempts, including those that do not count. */
+  readonly history: readonly AttemptStatus[];
+}
+
+/**
+ * One attempt of a step.
+ *
+ * @category Workflows
+ */
+export interface AttemptStatus {
+  /** `"lost"`: it died with its process. `"interrupted"`: by a shutdown, a move or a cancel. */
+  readonly state: "running" | "done" | "failed" | "lost" | "interrupted";
+  readonly nodeId: string;
+  readonly startedAt: number;
+  /** For a lost attempt, this is when the loss was noticed. */
+  readonly endedAt?: number;
+  readonly error?: string;
+}
+
+/**
+ * One run of a workflow, wherever it is. All methods but `start`, `status` and `$delete` reject with
+ * the kind `"wrong-state"` if it has not been started.
+ *
+ * @typeParam Args The arguments of the workflow after its first one.
+ * @typeParam Result What it returns.
+ * @category Workflows
+ */
+export interface WorkflowRun<Args extends unknown[] = unknown[], Result = unknown> {
+  /** Resolves with `true` once the run is stored, and with `false` if it was started before. */
+  start(...args: Args): Promise<boolean>;
+  /**
+   * Stores an event, which is kept until a `waitFor` of that name takes it.
+   *
+   * @param options An `id` that the run has seen is ignored, so the call can be repeated.
+   * @throws {PulsingRuntimeError} Kind `"wrong-state"`: the run has ended. Kind `"limit-exceeded"`:
+   * it has 1 024 events that nobody has taken.
+   */
+  send(name: string, value?: unknown, options?: { readonly id?: string }): Promise<void>;
+  /** Streams the output from an index on, through crashes and moves, and ends with the run. */
+  output<T = unknown>(options?: { readonly from?: number }): ReplyStream<OutputEvent<T>>;
+  /** Waits for the end of the run, through crashes and moves. Rejects with the run's error. */
+  result(): Promise<Result>;
+  /** Tells what is stored, and runs no code of the workflow. `lastSteps` lists only so many steps. */
+  status(options?: { readonly lastSteps?: number }): Promise<RunStatus>;
+  /**
+   * Aborts the open steps, sleeps and waits, which throw the kind `"cancelled"` in the workflow.
+   *
+   * Resolves once that is stored; `result` waits for the clean-up. Does nothing after the end.
+   */
+  cancel(): Promise<void>;
+  /**
+   * Continues a failed run at its failed step, with fresh attempts.
+   *
+   * @throws {PulsingRuntimeError} Kind `"wrong-state"`: the run has not failed, or has begun other
+   * steps after that failure.
+   */
+  retry(): Promise<void>;
+  /** Deletes the run in any state. Its steps are aborted, and no `finally` runs. */
+  $delete(): Promise<void>;
+  /** Returns the same run with options for its calls. `timeoutMs` bounds the whole of `result`. */
+  $with(options: CallOptions): WorkflowRun<Args, Result>;
+}
+
+/**
+ * Options of `keys` of a workflow.
+ *
+ * @category Workflows
+ */
+export interface RunKeysOptions extends KeysOptions {
+  /** Only the runs in this state. That reads the record of each run, but wakes none. */
+  readonly state?: RunState;
+}
+
+/**
+ * The runs of one workflow.
+ *
+ * @category Workflows
+ */
+export interface Workflows<Args extends unknown[] = unknown[], Result = unknown>
+  extends Omit<EntityManagement, "keys"> {
+  readonly name: string;
+  /**
+   * Returns the run of a key. Nothing is sent before its first call.
+   *
+   * @throws {TypeError | RangeError} The key is not one that an entity could have.
+   */
+  at(id: EntityKey, options?: EntityAtOptions): WorkflowRun<Args, Result>;
+  /** Lists the ids of the stored runs. */
+  keys(options?: RunKeysOptions): AsyncIterableIterator<EntityKey>;
+}
+
+/**
+ * A workflow that this process runs. Disposing it hands its runs to other nodes, as a shutdown does.
+ *
+ * @category Workflows
+ */
+export interface Workflow<Args extends unknown[] = unknown[], Result = unknown>
+  extends Workflows<Args, Result>, AsyncDisposable {}
+
+/** A workflow with its checked options. */
+export interface WorkflowDefinition {
+  readonly name: string;
+  readonly body: (run: WorkflowContext, ...args: unknown[]) => unknown;
+  readonly keepMs: number;
+}
