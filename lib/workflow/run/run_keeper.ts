@@ -151,7 +151,7 @@ export class RunKeeper implements ExecutionHome, SideWork {
     else this.#setTimer(expiresAt);
   }
 
-  async status(lastSteps = Infinity): Promise<RunStatus> {
+  async status(lastSteps: number = Infinity): Promise<RunStatus> {
     const [{ journal, emitted }, history] = [this.#fields, this.#stored ??= new History()];
     // The summary and the length are those of one write.
     const [{ state, startedAt, endedAt }, { length }] = [this.#fields.state, journal];
