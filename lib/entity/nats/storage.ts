@@ -112,7 +112,7 @@ class NatsStorage implements EntityStorage {
       if (head === undefined) {
         const { spill } = backlog;
         if (spill && spill !== old.backlog.spill) await this.#tidy(items.removeSpill(key, spill));
-      } else if (backlog.spill !== undefined || freesRoom(record.changes)) {
+      } else if (isLarge(backlog) || freesRoom(record.changes)) {
         await this.#tidy(this.#apply(key, head));
       }
       return head?.revision;
@@ -285,6 +285,11 @@ class NatsStorage implements EntityStorage {
       throw explained(verb, this.#opening, this.#client.failure(error), error);
     }
   }
+}
+
+/** A large backlog is applied at once, so that the next small commit does not pay for it. */
+function isLarge({ spill, changes }: Backlog): boolean {
+  return spill !== undefined || sizeOf(changes) > BACKLOG_BYTES;
 }
 
 /** Whether changes drop a collection, or only remove items. */

@@ -107,9 +107,9 @@ test(
   async ({ open }, _, server) => {
     await using proxy = await StallingProxy.start(server.address);
     const storage = await open({ servers: proxy.address });
-    let revision = await commit(storage, ...Array.from({ length: 300 }, (_, n) => put(n, 1, 400)));
+    let revision = await commit(storage, ...Array.from({ length: 100 }, (_, n) => put(n, 1, 400)));
     proxy.subjects.length = 0;
-    for (let n = 300; n < 310; n++) {
+    for (let n = 100; n < 110; n++) {
       revision = await committing(put(n, 1, 400))(
         storage,
         revision,

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { openNatsStorage } from "../../../lib/entity/nats/storage.ts";
-import type { EntityStorage, ItemChange } from "../../../lib/entity/storage.ts";
+import type { EntityRecord, EntityStorage, ItemChange } from "../../../lib/entity/storage.ts";
 import type { NatsClient } from "../../../lib/nats/client.ts";
 import { silentLogger, systemClock, systemRandom } from "../../../mod.ts";
 import { SLOW_DIAL, test as testWithServer } from "../../nats/buckets.ts";
@@ -12,8 +12,10 @@ type Options = Readonly<Record<string, unknown>>;
 
 export type Storage = Required<Omit<EntityStorage, "place">>;
 
-export const [RECORDS, ITEMS] = ["KV_pulsing_entities_Cart", "pulsing_entities_Cart_items"];
-export const [LIST, MAP] = ["1".repeat(32), "2".repeat(32)];
+export const RECORDS = "KV_pulsing_entities_Cart";
+export const ITEMS = "pulsing_entities_Cart_items";
+export const LIST: string = "1".repeat(32);
+export const MAP: string = "2".repeat(32);
 
 /** What one test has opened. */
 export class Storages implements AsyncDisposable {
@@ -57,7 +59,7 @@ export function test(
   }, config);
 }
 
-export function recordOf(length: number, dueAt?: number) {
+export function recordOf(length: number, dueAt?: number): EntityRecord {
   return { bytes: new Uint8Array(length).fill(1), dueAt };
 }
 
