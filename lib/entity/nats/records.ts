@@ -87,7 +87,7 @@ export class Records {
     backlog?: Backlog,
   ): Promise<Head | undefined> {
     const bytes = backlog === undefined ? record : pack(record, backlog);
-    const headers = dueAt === undefined ? {} : { [DUE_HEADER]: `${dueAt}` };
+    const headers: Record<string, string> = dueAt === undefined ? {} : { [DUE_HEADER]: `${dueAt}` };
     const revision = await this.#write(key, old, bytes, headers);
     if (revision === undefined) return undefined;
     return this.remember(key, { revision, size: bytes.length, backlog: backlog ?? NO_BACKLOG });
