@@ -70,6 +70,10 @@ export class EntityStream extends NatsStream<EntityStreamPlan> {
     const flaw = flawOf(plan, config);
     if (flaw !== undefined) throw stream.unusable(flaw, { retryable: false });
     await stream.adjust((message, fields) => stream.warn(message, fields));
+    if (plan.holds === "items" && config.num_replicas > 1 && client.mayBeOldCluster) {
+      const remedy = "upgrade the NATS servers";
+      stream.warn("old replicated NATS servers can lose items of collections", { remedy });
+    }
     return stream;
   }
 
