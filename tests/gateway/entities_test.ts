@@ -5,6 +5,7 @@ import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import { connect } from "../../lib/client/mod.ts";
 import { gateway } from "../../lib/gateway/mod.ts";
+import { silentLogger } from "../../lib/world/logger.ts";
 import { eventually, test } from "../harness.ts";
 import { startRelay } from "./relay.ts";
 import { brief, by, byToken, startSite } from "./site.ts";
@@ -118,4 +119,22 @@ test("gateway: entities are found when the app is mounted below /entities", asyn
     body: '["hi"]',
   });
   assert.equal(await response.json(), 1);
+});
+
+test("gateway: a shutdown ends subscriptions as unavailable, and logs no failure", async () => {
+  const warnings: string[] = [];
+  const logger = { ...silentLogger, warn: (message: string) => void warnings.push(message) };
+  const exposed = { entities: { Room: ["$changes"] }, topics: { news: ["read" as const] } };
+  await using site = await startSite(exposed, "node port", { logger });
+  pul.entity(Room, { system: site.system });
+  await using cluster = await connect(site.url, { reconnectMs: 1 });
+  const changes = cluster.entity<typeof Room>("Room").at("a").$changes();
+  await changes.next();
+  const paths = ["/entities/Room/a/$changes", "/topics/news"];
+  const responses = await Promise.all(paths.map((path) => fetch(site.url + path)));
+  const texts = Promise.all(responses.map((response) => response.text()));
+  await site.system.shutdown();
+  for (const text of await texts) assert.match(text, /"shutdown".*the service is unavailable/);
+  await assert.rejects(changes.next());
+  assert.deepEqual(warnings, []);
 });

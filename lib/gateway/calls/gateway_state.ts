@@ -1,5 +1,6 @@
 /** What the calls of one gateway on one system share. */
 
+import { isPulsingError } from "../../errors.ts";
 import type { HttpApp, Identity } from "../../http/http_app.ts";
 import { HttpError, notHandled } from "../../http/http_error.ts";
 import { originOf } from "../../pending_connections.ts";
@@ -88,7 +89,9 @@ export class GatewayState {
   /** What the client is told about an error. */
   report(error: unknown, target?: Target): HttpError {
     const fields = target && { [target.kind]: target.name, method: target.method };
-    return this.#app.report(error, this.#system, fields);
+    // Following a state changes nothing, so the client can repeat it on another gateway.
+    const isLeaving = target?.method === "$changes" && isPulsingError(error, "shutdown");
+    return this.#app.report(isLeaving ? notHandled(error) : error, this.#system, fields);
   }
 
   /** @throws {HttpError} 503: the system is shutting down. */
