@@ -112,9 +112,10 @@ function jsonOrWord(text: string, where: string): unknown {
     return JSON.parse(text);
   } catch {
     if (!/^\s*["[{]/.test(text)) return text;
+    const advice = where === "" ? "" : ", write each value on one line, as jq -c does";
     throw new CommandError(
       "usage",
-      `Cannot read ${text.slice(0, 200)}${where}: it is not valid JSON`,
+      `Cannot read ${text.slice(0, 200)}${where}: it is not valid JSON${advice}`,
     );
   }
 }

@@ -57,7 +57,7 @@ test("pulsing names the line that is not valid text or JSON, and stores none gar
     id: "Ann",
   }]);
   const { message } = await pulsing("topic news --publish -", { input: "1\n\n{\n" }).error(2);
-  assert.equal(message, "Cannot read { in line 3: it is not valid JSON");
+  assert.match(message, /^Cannot read { in line 3: it is not valid JSON, write each value on one/);
   const file = join(folder.path, "passphrase.txt");
   await writeFile(file, Buffer.from("gr\xfcner Tee mit Milch", "latin1"));
   const refused = await pulsing(["status", "--passphrase-file", file]).error(2);
