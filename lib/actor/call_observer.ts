@@ -43,7 +43,9 @@ export interface CallObserver {
     send: (options: CallOptions | undefined, onRefused: OnRefused | undefined) => Promise<R>,
   ): Promise<R>;
   /** Begins work that is not the call of an actor. The caller must end it. */
-  begin(work: MessagingWork | RequestWork): ObservedWork;
+  begin(work: MessagingWork | RequestWork | StepWork): ObservedWork;
+  /** Counts a run of a workflow that has started, or has ended after some time. */
+  countRun(run: RunChange): void;
   /** The span that the running code belongs to, if it is traced. */
   readonly traceparent: string | undefined;
 }
@@ -77,6 +79,27 @@ export interface RequestWork {
   readonly name: string;
   /** As the client has sent it. */
   readonly traceparent?: string | undefined;
+}
+
+/** One attempt of a step of a workflow. */
+export interface StepWork {
+  readonly kind: "step";
+  readonly workflow: string;
+  /** The name of the step, without its count. */
+  readonly name: string;
+  /** Of the call that has started the run. */
+  readonly traceparent: string | undefined;
+  /** For the span only. */
+  readonly attributes: Readonly<Record<string, string | number>>;
+}
+
+/** The start or the end of a run of a workflow. */
+export interface RunChange {
+  readonly kind: "run";
+  readonly workflow: string;
+  readonly state: "started" | "done" | "failed" | "cancelled";
+  /** The time since its start. */
+  readonly durationMs: number;
 }
 
 /** Work that is measured, and that is a span if traces are on. */

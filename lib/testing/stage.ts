@@ -6,6 +6,7 @@ import type { RunHooks } from "./code_owner.ts";
 import { PendingTestCalls } from "./machine/pending_test_calls.ts";
 import type { TestClusterOptions } from "./test_cluster_options.ts";
 import type { ManualClock } from "./time/manual_clock.ts";
+import { StoredTimers } from "./time/stored_timers.ts";
 import { Recorder } from "./trace/recorder.ts";
 import { Trace } from "./trace/trace.ts";
 
@@ -21,6 +22,7 @@ export interface TrailEntry {
 /** The parts of a cluster that tests do not see. */
 export class Stage {
   readonly clock: ManualClock;
+  readonly storedTimers: StoredTimers;
   readonly time: ClusterTime;
   readonly calls: PendingTestCalls;
   readonly volume: SqliteVolume = new SqliteVolume();
@@ -42,6 +44,7 @@ export class Stage {
 
   constructor(clock: ManualClock, time: ClusterTime, options: TestClusterOptions) {
     this.clock = clock;
+    this.storedTimers = new StoredTimers(clock);
     this.time = time;
     this.calls = new PendingTestCalls(clock, time);
     time.demand = this.calls;

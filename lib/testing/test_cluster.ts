@@ -132,6 +132,18 @@ export class TestCluster implements AsyncDisposable {
     return this.#parts.time.advance(ms);
   }
 
+  /**
+   * Lets days pass in milliseconds, for the timers of entities and the sleeps of workflows.
+   *
+   * The wall clock jumps from one stored timer to the next, and time passes as usual around each.
+   * {@link TestCluster.now}, `setTimeout` and the deadlines of calls do not notice the jumps.
+   *
+   * @param ms How much, in milliseconds.
+   */
+  skip(ms: number): Promise<void> {
+    return this.#parts.stage.storedTimers.skip(ms, (ms) => this.advance(ms));
+  }
+
   /** Runs everything that can happen without time passing. */
   async settle(): Promise<void> {
     await this.#parts.time.advanceUntil(() => true, 0);

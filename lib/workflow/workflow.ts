@@ -26,6 +26,7 @@ import {
   withDefault,
 } from "../options.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
+import { machineOf } from "../world/clock.ts";
 import { LateModule } from "../world/late_module.ts";
 import type { RunAccess } from "./following.ts";
 import type { JournalRecord, StoredOutput } from "./run/journal_records.ts";
@@ -177,6 +178,12 @@ function workflowsOf(
 
 function handleOf(access: RunAccess): WorkflowRun {
   const { proxy } = access;
+  // The simulator has to know of the whole wait, also between two tries.
+  const perform = async <R>(method: string, begin: () => Promise<R>) => {
+    const machine = machineOf(access.services().clock);
+    const what = () => `${method}() of ${proxy.$ref} (cluster.skip() passes its long sleeps)`;
+    return await (machine === undefined ? begin() : machine.perform(what, begin));
+  };
   return {
     start: (...args) => proxy.start(args),
     async send(name, value, options) {
@@ -190,10 +197,16 @@ function handleOf(access: RunAccess): WorkflowRun {
         yield* (await code.load()).followOutput(access, from, cancelled.signal);
         return undefined;
       })() as AsyncGenerator<OutputEvent<T>, undefined>; // the type of the items is not checked
-      const cancel = async () => void (cancelled.abort(), await events.return(undefined));
-      return new ReplyStream({ pull: () => events.next(), cancel });
+      return new ReplyStream({
+        pull: () => perform("output", () => events.next()),
+        cancel() {
+          cancelled.abort(); // also ends the stream of the entity
+          events.return(undefined).catch(() => {});
+          return Promise.resolve();
+        },
+      });
     },
-    result: async () => await (await code.load()).awaitResult(access),
+    result: () => perform("result", async () => await (await code.load()).awaitResult(access)),
     status: async (options) =>
       await proxy.status(readOptions("status", options, { lastSteps: integer(0) }).lastSteps),
     cancel: () => proxy.cancel(),

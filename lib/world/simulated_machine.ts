@@ -17,6 +17,10 @@ export interface SimulatedMachine {
   adoptTarget(target: object): void;
   /** Does the same for the queues or topics of the node. Returns what to use in their place. */
   adoptService<S extends object>(kind: "queue" | "topic", service: S): S;
+  /** Begins an operation. If the test awaits it, time passes meanwhile and a kill fails it. */
+  perform<R>(what: () => string, begin: () => R): R;
+  /** Notes the next stored timer of an entity, so that a test can skip the time until then. */
+  noteTimer(entity: string, dueAt: number | undefined): void;
 }
 
 /**

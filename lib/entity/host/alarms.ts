@@ -8,7 +8,7 @@
  */
 
 import { outsideCalls } from "../../actor/current_call.ts";
-import type { Timer } from "../../world/clock.ts";
+import { machineOf, type Timer } from "../../world/clock.ts";
 import { TimerCall } from "../instance/timer_run.ts";
 import { earliest, retryDelayMs } from "../timer_schedule.ts";
 import type { EntityHost } from "./entity_host.ts";
@@ -59,6 +59,7 @@ export class Alarms {
 
   /** Notes what an instance on this node has stored. */
   update(key: string, dueAt: number | undefined): void {
+    machineOf(this.#host.services.clock)?.noteTimer(this.#host.definition.name + key, dueAt);
     this.#backoffs.delete(key);
     this.#arm(key, dueAt);
   }

@@ -1,6 +1,6 @@
 /** What an observer finds out about finished work. Plain data, which workers send to their node. */
 
-import type { MessagingWork } from "../../actor/call_observer.ts";
+import type { MessagingWork, RunChange, StepWork } from "../../actor/call_observer.ts";
 import type { ActorId } from "../../address.ts";
 import { asError, isPulsingError, PulsingActorError } from "../../errors.ts";
 import type { FollowedCall } from "../node_report.ts";
@@ -41,8 +41,14 @@ export interface FinishedWork extends MessagingWork {
   readonly error: string | undefined;
 }
 
+/** An attempt of a step of a workflow. */
+export interface FinishedStep extends Pick<StepWork, "kind" | "workflow" | "name"> {
+  readonly durationMs: number;
+  readonly error: string | undefined;
+}
+
 /** One piece of finished work. */
-export type Measurement = HandledCall | AnsweredCall | FinishedWork;
+export type Measurement = HandledCall | AnsweredCall | FinishedWork | FinishedStep | RunChange;
 
 /** The value of `rpc.method`. */
 export function fullName({ className = "Actor", method = "receive" }: MethodName): string {

@@ -14,7 +14,9 @@ import type {
   MessagingWork,
   ObservedWork,
   RequestWork,
+  RunChange,
   SentCall,
+  StepWork,
 } from "../../actor/call_observer.ts";
 import type { TraceScope } from "../../actor/current_call.ts";
 import {
@@ -120,10 +122,17 @@ export class ThreadObserver implements CallObserver {
     }
   }
 
-  begin(work: MessagingWork | RequestWork): ObservedWork {
+  countRun(run: RunChange): void {
+    this.#sink.record(run, this.#clock.now());
+  }
+
+  begin(work: MessagingWork | RequestWork | StepWork): ObservedWork {
     const span = this.#tracing && workSpan(this.#tracing, work);
     const end = this.#timed(span, (durationMs, _thrown, error) => {
       if (work.kind === "request") return undefined;
+      if (work.kind === "step") {
+        return { kind: "step", workflow: work.workflow, name: work.name, durationMs, error };
+      }
       const { kind, service, name, group, count = 1 } = work;
       return { kind, service, name, group, count, durationMs, error };
     });
@@ -250,11 +259,18 @@ function callSpan(
   return tracing.start({ name: fullName({ className, method }), kind, parent, attributes });
 }
 
-function workSpan(tracing: Tracing, work: MessagingWork | RequestWork): OpenSpan | undefined {
+function workSpan(
+  tracing: Tracing,
+  work: MessagingWork | RequestWork | StepWork,
+): OpenSpan | undefined {
   const given = parseTraceparent(work.traceparent ?? "");
   if (work.kind === "request") {
     const parent = requestParent(given, tracing.recording());
     return tracing.start({ name: work.name, kind: "SERVER", parent, attributes: {} });
+  }
+  if (work.kind === "step") {
+    const [name, { attributes }] = [`step ${work.workflow}/${work.name}`, work];
+    return tracing.start({ name, kind: "INTERNAL", parent: given, attributes });
   }
   if (work.kind === "receive") return undefined;
   const isSend = work.kind === "send";

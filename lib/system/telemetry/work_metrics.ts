@@ -1,7 +1,9 @@
 /** The metrics that are recorded when work ends. */
 
+import type { RunChange } from "../../actor/call_observer.ts";
 import {
   type AnsweredCall,
+  type FinishedStep,
   type FinishedWork,
   type HandledCall,
   type Measurement,
@@ -22,6 +24,9 @@ const STANDARD = [0.005, 0.01, 0.025, 0.05, 0.075, 0.1, 0.25, 0.5, 0.75, 1, 2.5,
 /** Most methods take far less than the first standard bucket. */
 const FINE = [0.00001, 0.0001, 0.0005, 0.001, 0.005, 0.01, 0.05, 0.1, 0.5, 1, 5, 10, 60];
 
+/** Steps call models and people wait for runs, from milliseconds to a month. */
+const LONG = [0.01, 0.1, 0.5, 1, 5, 15, 60, 300, 3_600, 86_400, 604_800, 2_592_000];
+
 /** The series of a method, or of one kind of work on a queue. Each begins with its first value. */
 interface SeriesSet {
   readonly labels: Labels;
@@ -38,6 +43,7 @@ export class WorkMetrics {
   readonly loopDelay: Family;
   readonly #rpc: Readonly<Record<"served" | "answered" | "waited" | "handled", Family>>;
   readonly #messaging: Readonly<Record<"sending" | "processing" | "sent" | "consumed", Family>>;
+  readonly #workflow: Readonly<Record<"started" | "runs" | "steps", Family>>;
   readonly #methods = new SeriesCache();
   readonly #work = {
     queue: { send: new SeriesCache(), receive: new SeriesCache(), process: new SeriesCache() },
@@ -65,13 +71,30 @@ export class WorkMetrics {
       sent: count("messaging.client.sent.messages", "Messages sent to queues and topics."),
       consumed: count("messaging.client.consumed.messages", "Messages given to readers."),
     };
+    this.#workflow = {
+      started: count("pulsing.workflow.starts", "Runs of workflows that have started."),
+      runs: time("pulsing.workflow.run.duration", "Time from the start of a run to its end.", LONG),
+      steps: time("pulsing.workflow.step.duration", "Time of each attempt of a step.", LONG),
+    };
     this.loopDelay = time("pulsing.event_loop.delay", "How late the event loop ran a timer.", FINE);
   }
 
   record(measurement: Measurement): void {
     if (measurement.kind === "handled") this.#handled(measurement);
     else if (measurement.kind === "answered") this.#answered(measurement);
+    else if (measurement.kind === "step") this.#step(measurement);
+    else if (measurement.kind === "run") this.#run(measurement);
     else this.#finished(measurement);
+  }
+
+  #step({ workflow, name: step, durationMs, error }: FinishedStep): void {
+    const labels = { workflow, step, ...(error !== undefined && { "error.type": error }) };
+    this.#workflow.steps.series(labels).add(durationMs / 1_000);
+  }
+
+  #run({ workflow, state, durationMs }: RunChange): void {
+    if (state === "started") this.#workflow.started.series({ workflow }).add(1);
+    else this.#workflow.runs.series({ workflow, state }).add(durationMs / 1_000);
   }
 
   #handled(call: HandledCall): void {

@@ -66,6 +66,10 @@ export class VirtualMachine implements SimulatedMachine {
     return wrapService(this, kind, service);
   }
 
+  noteTimer(entity: string, dueAt: number | undefined): void {
+    this.stage.storedTimers.note(entity, dueAt);
+  }
+
   /** Takes the system once it has started. */
   adoptSystem(system: ActorSystem): void {
     this.#system = system;

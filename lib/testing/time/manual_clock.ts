@@ -44,7 +44,7 @@ const MAX_TURNS_AT_REST = 100_000;
  * ```
  */
 export class ManualClock implements Clock {
-  readonly #startWallTimeMs: number;
+  #startWallTimeMs: number;
   readonly #timers = new TimerHeap();
   #deferred: (() => void)[] = [];
   /** How many of the deferred callbacks have run. */
@@ -74,6 +74,12 @@ export class ManualClock implements Clock {
   /** The wall time, in milliseconds since 1970. It advances with {@link ManualClock.now}. */
   wallTime(): number {
     return this.#startWallTimeMs + this.#nowMs;
+  }
+
+  /** Sets the wall time ahead by some milliseconds. `now` and the timers do not notice. */
+  jump(ms: number): void {
+    checkSpan(ms);
+    this.#startWallTimeMs += ms;
   }
 
   /**

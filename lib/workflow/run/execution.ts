@@ -14,7 +14,7 @@ import { currentEnvelope, runAcrossTurns } from "../../actor/current_call.ts";
 import type { EntityKey } from "../../actor/entity_context.ts";
 import { PulsingTimeoutError } from "../../errors.ts";
 import { callback, checkArgument, nonEmptyText } from "../../options.ts";
-import type { ServiceHost } from "../../system/services/service_host.ts";
+import type { ObservedWork, ServiceHost } from "../../system/services/service_host.ts";
 import { afterMicrotasks } from "../../world/after_microtasks.ts";
 import type { LogFields } from "../../world/logger.ts";
 import { inMicrotask } from "../../world/microtask.ts";
@@ -71,6 +71,8 @@ export class Execution implements StepHome {
   #afterWrite: (() => void)[] = [];
   readonly #buffered = { items: 0, bytes: 0 };
   #room: PromiseWithResolvers<void> | undefined = undefined;
+  #total = 0;
+  #hasReplayed = false;
   #isScheduled = false;
   #turns = 0;
   #isStopped = false;
@@ -87,7 +89,8 @@ export class Execution implements StepHome {
 
   /** Whether it has work that no timer and no event would bring back after a crash. */
   get isActive(): boolean {
-    return this.#isScheduled || this.active.size > 0 || this.#fresh.length > 0 || this.isAstray;
+    return this.#isScheduled || this.active.size > 0 || this.#fresh.length > 0 || this.isAstray ||
+      this.#onDrained !== undefined; // it takes no events any more
   }
 
   /** Whether the workflow awaits something that is not a step, a sleep or a wait. */
@@ -152,6 +155,27 @@ export class Execution implements StepHome {
 
   warn(message: string, fields: LogFields): void {
     this.#home.warn(message, fields);
+  }
+
+  observe(step: string, attempt: number): ObservedWork | undefined {
+    const { definition: { name: workflow }, id } = this.#home;
+    return this.services.observer()?.begin({
+      kind: "step",
+      workflow,
+      name: nameOf(step),
+      traceparent: this.journal.history.start?.traceparent,
+      attributes: {
+        "pulsing.workflow.name": workflow,
+        "pulsing.workflow.run": typeof id === "string" ? id : JSON.stringify(id),
+        "pulsing.workflow.step": step,
+        "pulsing.workflow.attempt": attempt,
+        "pulsing.node.id": this.services.nodeId,
+      },
+    });
+  }
+
+  async write(): Promise<void> {
+    await this.#home.write();
   }
 
   afterWrite(callback: () => void): void {
@@ -251,10 +275,11 @@ export class Execution implements StepHome {
       return this.abandon(changedKind(label, entry, kind));
     }
     if (
-      entry === undefined && this.journal.history.entries.size + this.#fresh.length >= MAX_STEPS
+      entry === undefined && this.#total >= MAX_STEPS
     ) {
       return this.abandon(tooManySteps(label));
     }
+    this.#total++;
     this.#asked.set(asked.id, asked);
     this.wake();
     if (planned instanceof Step) asked.step = planned;
@@ -266,7 +291,10 @@ export class Execution implements StepHome {
 
   #openWait(kind: "sleep" | "wait", asked: Asked, { dueAt, signal }: WaitTerms): void {
     const { id: step } = asked;
-    if (this.#entry(step)?.dueAt === undefined) this.journal.add({ kind, step, dueAt });
+    const { dueAt: recorded, isSkipped } = this.#entry(step) ?? {};
+    if (recorded === undefined || isSkipped) {
+      this.journal.add({ kind, step, dueAt: recorded ?? dueAt });
+    }
     this.#waits.add(this.#entry(step) as Entry); // the record has made it
     if (signal === undefined) return;
     asked.onAbort = () => this.#reject(asked, "aborted", signal.reason);
@@ -284,17 +312,18 @@ export class Execution implements StepHome {
       this.#isScheduled = false;
       this.#turns = 0;
       if (this.active.size === 0) this.#onDrained?.();
-      return this.#write();
+      return this.#flush();
     }
     this.#settle(next);
     if (++this.#turns % TURNS_IN_A_ROW !== 0) return inMicrotask(this.#queueTurn);
-    this.#write();
+    this.#flush();
     this.services.clock.defer(this.#turn);
   };
 
   /** Lets something new happen. A wait ends in the turn that settles it, so no abort comes between. */
   #decide(): void {
     const { history } = this.journal;
+    if (!this.#hasReplayed && this.#asked.size > 0) this.#skipTheRest();
     if (history.cancel === "asked" && this.#asked.size > 0) {
       const error = cancelled(this.#home.label);
       this.#fresh = [];
@@ -314,6 +343,22 @@ export class Execution implements StepHome {
         this.journal.add({ kind: "done", step: asked.id });
       }
     }
+  }
+
+  /** Ends the replay. What the workflow has not asked for by now was dropped from its code. */
+  #skipTheRest(): void {
+    const { journal } = this;
+    this.#hasReplayed = true;
+    let first: string | undefined;
+    for (const { step, end, isSkipped } of journal.history.entries.values()) {
+      const name = nameOf(step);
+      if (Number(step.slice(name.length + 1)) <= (this.#counts.get(name) ?? 0)) continue;
+      first ??= step;
+      if (end === undefined && !isSkipped) journal.add({ kind: "skipped", step });
+    }
+    if (first === undefined) return;
+    const advice = "unless its code has changed, move times, random numbers and reads into steps";
+    this.warn(`a replay has not asked for a recorded step: ${advice}`, { step: first });
   }
 
   #reject(asked: Asked, kind: "failed" | "aborted" | "cancelled", error: unknown): void {
@@ -342,7 +387,7 @@ export class Execution implements StepHome {
     }
   }
 
-  #write(): void {
+  #flush(): void {
     const callbacks = this.#afterWrite.splice(0);
     void this.#home.write().then((isStored) => {
       if (isStored && !this.#isStopped) { for (const callback of callbacks) callback(); }
@@ -376,8 +421,15 @@ export class Execution implements StepHome {
         return this.abandon(error);
       }
     }
+    const { start, end } = journal.history;
+    this.services.observer()?.countRun({
+      kind: "run",
+      workflow: this.#home.definition.name,
+      state: end?.state ?? "failed",
+      durationMs: (end?.at ?? 0) - (start?.at ?? 0),
+    });
     this.stop(() => ended(label));
-    this.#write();
+    this.#flush();
   }
 
   /** The entry whose error this is, or was caused by. */

@@ -26,6 +26,7 @@ export interface Entry {
   /** `undefined` for a step that is not between attempts, and for a wait after `retry`. */
   dueAt: number | undefined;
   hasOutput: boolean;
+  isSkipped: boolean;
   error: StoredError | undefined;
   value: Uint8Array | undefined;
   end: { readonly kind: EndKind; readonly at: number; readonly index: number } | undefined;
@@ -80,12 +81,16 @@ export class History {
 
   /** The names of the open waits. */
   get waitingFor(): string[] {
-    const waits = this.entries.values().filter(({ kind, end }) => kind === "wait" && !end);
+    const waits = this.entries.values().filter((one) =>
+      one.kind === "wait" && !one.end && !one.isSkipped
+    );
     return this.end === undefined ? [...new Set(waits.map(({ step }) => nameOf(step)))] : [];
   }
 
-  describe({ step, kind, startedAt, attempts, history, dueAt, error, end }: Entry): StepStatus {
-    const open = history.at(-1)?.state === "running" ? "running" : "waiting";
+  describe(entry: Entry): StepStatus {
+    const { step, kind, startedAt, attempts, history, dueAt, error, end, isSkipped } = entry;
+    const isRunning = history.at(-1)?.state === "running";
+    const open = isSkipped ? "cancelled" : isRunning ? "running" : "waiting";
     const ended = end ?? (this.end && { kind: "cancelled" as const, at: this.end.at });
     return {
       name: nameOf(step),
@@ -113,6 +118,7 @@ export class History {
       history: [],
       dueAt: undefined,
       hasOutput: false,
+      isSkipped: false,
       error: undefined,
       value: undefined,
       end: undefined,
@@ -124,6 +130,7 @@ export class History {
 
   #applyToEntry(entry: Entry, record: StepRecord & { at: number }): void {
     const { at } = record;
+    entry.isSkipped = record.kind === "skipped";
     switch (record.kind) {
       case "sleep":
       case "wait":
@@ -143,8 +150,9 @@ export class History {
       case "lost":
         entry.deaths++;
         return endAttempt(entry, "lost", at);
+      case "skipped":
       case "interrupted":
-        entry.attempts--;
+        if (entry.history.at(-1)?.state === "running") entry.attempts--;
         return endAttempt(entry, "interrupted", at);
       case "done":
         entry.value = entry.kind === "wait" ? this.#take(nameOf(entry.step)) : record.value;

@@ -58,6 +58,8 @@ export type StepRecord =
   | { readonly kind: "emitted" }
   | { readonly kind: "backoff"; readonly error: StoredError; readonly dueAt: number }
   | { readonly kind: "lost" | "interrupted" }
+  /** A replay has not asked for it, since the code has changed. */
+  | { readonly kind: "skipped" }
   /** A wait has no value of its own: it takes the oldest event of its name. */
   | { readonly kind: "done"; readonly value?: Uint8Array }
   | { readonly kind: "failed" | "aborted" | "cancelled"; readonly error: StoredError };

@@ -34,8 +34,8 @@ const LEASE_MS = 4_000;
 const RENEW_MS = 1_500;
 /** How long steps may go on when their key moves. Calls to the run wait meanwhile. */
 const MOVE_MS = 2_000;
-/** The part of a shutdown's time that steps get at least, and the time that is kept from them. */
-const [SHUTDOWN_SHARE, HAND_OVER_MS] = [0.4, 6_000];
+/** The share of a shutdown's time that running steps get. The rest is for handing their runs over. */
+const SHUTDOWN_SHARE = 0.8;
 const TIMER = "wake";
 
 /** The `state` of the entity: what can be known about a run without waking it. */
@@ -101,18 +101,22 @@ export class RunKeeper implements ExecutionHome, SideWork {
       traceparent: this.services.observer()?.traceparent,
     });
     state.startedAt = clock.wallTime();
+    const workflow = this.definition.name;
+    this.services.observer()?.countRun({ kind: "run", workflow, state: "started", durationMs: 0 });
     this.#goOn(journal);
     return true;
   }
 
   async send(name: string, value: unknown, id: string | undefined): Promise<void> {
     const journal = await this.#load("send to");
-    const { eventIds, end, inboxSize } = journal.history;
+    const { eventIds, end, inboxSize, inbox } = journal.history;
     if (id !== undefined && eventIds.has(id)) return;
     if (end !== undefined) {
       throw wrongState("send to", this.label, `it has ended as "${end.state}"`);
     }
-    if (inboxSize >= MAX_EVENTS) throw tooManyEvents(this.label);
+    // Events of other names must not lock out the one that would let the run go on.
+    const isAwaited = () => !inbox.has(name) && journal.history.waitingFor.includes(name);
+    if (inboxSize >= MAX_EVENTS && !isAwaited()) throw tooManyEvents(this.label);
     checkArgument("name", name, nonEmptyText);
     journal.add({ kind: "event", name, value: journal.encode(value, `event "${name}"`), id });
     this.#goOn(journal);
@@ -234,20 +238,14 @@ export class RunKeeper implements ExecutionHome, SideWork {
   }
 
   async #leave(): Promise<void> {
-    const [{ clock, limits: { shutdownTimeoutMs: allMs }, draining }, execution] = [
-      this.services,
-      this.#execution as Execution, // it is busy
-    ];
-    const graceMs = draining.aborted
-      ? Math.max(SHUTDOWN_SHARE * allMs, allMs - HAND_OVER_MS)
-      : MOVE_MS;
+    const { clock, limits, draining } = this.services;
+    const execution = this.#execution as Execution; // it is busy
+    const graceMs = draining.aborted ? SHUTDOWN_SHARE * limits.shutdownTimeoutMs : MOVE_MS;
     const drained = execution.drain();
     if (!await endsWithin(clock, drained, graceMs)) execution.interrupt(leftNode(this.label));
     await drained;
-    const isWaiting = !execution.isActive;
-    if (isWaiting) await this.write();
     this.stop();
-    if (!isWaiting) await this.write();
+    await this.write();
   }
 
   /** The journal, with all that is stored. */

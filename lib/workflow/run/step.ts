@@ -7,9 +7,10 @@
 import type { Envelope } from "../../actor/calls/envelope.ts";
 import { runAcrossTurns } from "../../actor/current_call.ts";
 import { PulsingRuntimeError, PulsingTimeoutError } from "../../errors.ts";
-import type { ServiceHost } from "../../system/services/service_host.ts";
+import type { ObservedWork, ServiceHost } from "../../system/services/service_host.ts";
 import type { Timer } from "../../world/clock.ts";
 import type { LogFields } from "../../world/logger.ts";
+import { inMicrotask } from "../../world/microtask.ts";
 import { randomFraction } from "../../world/random.ts";
 import type { StepContext } from "../workflow_types.ts";
 import type { Journal } from "./journal.ts";
@@ -25,7 +26,11 @@ export interface StepHome {
   readonly active: Set<Step>;
   /** Makes the context for code of the run. */
   envelopeFor(step: Step): Envelope;
+  /** Begins the span of an attempt; `undefined` while nothing is measured. */
+  observe(step: string, attempt: number): ObservedWork | undefined;
   warn(message: string, fields: LogFields): void;
+  /** Writes all records so far, also after the execution has stopped. Never rejects. */
+  write(): Promise<void>;
   /** Calls back when all records so far are durable; never if this instance has been replaced. */
   afterWrite(callback: () => void): void;
   /** Resolves when there is room for more output. */
@@ -38,6 +43,7 @@ interface Attempt {
   readonly envelope: Envelope;
   readonly context: StepContext;
   timer: Timer | undefined;
+  work: ObservedWork | undefined;
 }
 
 /** Only its current attempt can emit or end it. Code of an earlier one may go on, without effect. */
@@ -91,6 +97,7 @@ export class Step {
   /** Ends the attempt without a record, and aborts its signal. */
   abort(reason: unknown): void {
     const attempt = this.#attempt;
+    attempt?.work?.end(reason);
     this.#release();
     attempt?.envelope.cancel(reason);
   }
@@ -123,7 +130,12 @@ export class Step {
       },
       emit: (value) => this.#emit(attempt, value),
     };
-    const attempt: Attempt = this.#attempt = { envelope, context, timer: undefined };
+    const attempt: Attempt = this.#attempt = {
+      envelope,
+      context,
+      timer: undefined,
+      work: undefined,
+    };
     this.#home.afterWrite(() => void this.#run(attempt));
   }
 
@@ -134,9 +146,11 @@ export class Step {
       const late = () => this.#fail(attempt, new PulsingTimeoutError(this.id, timeoutMs));
       attempt.timer = clock.setTimer(late, timeoutMs);
     }
+    const work = attempt.work = this.#home.observe(this.id, attempt.context.attempt);
+    const body = () => runAcrossTurns(attempt.envelope, this.#body, attempt.context);
     let result: unknown;
     try {
-      result = await runAcrossTurns(attempt.envelope, this.#body, attempt.context);
+      result = await (work === undefined ? body() : work.run(body));
     } catch (error) {
       return this.#fail(attempt, error);
     }
@@ -192,7 +206,10 @@ export class Step {
     this.#home.active.delete(this);
     attempt?.timer?.cancel();
     attempt?.envelope.done();
-    leave?.(); // the next suspect runs only after a write of its own, which is not before this one
+    attempt?.work?.end();
+    if (attempt === undefined) return leave?.();
+    // The next suspect may kill the process, so the end of this one has to be stored first.
+    if (leave !== undefined) inMicrotask(() => void this.#home.write().then(leave));
   }
 
   #rest(record: StepRecord): void {

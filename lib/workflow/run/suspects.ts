@@ -10,6 +10,7 @@
 
 import type { ServiceHost } from "../../system/services/service_host.ts";
 import type { Clock, Timer } from "../../world/clock.ts";
+import { inMicrotask } from "../../world/microtask.ts";
 
 /** How long a suspect keeps others waiting at most. */
 const WATCH_MS = 30_000;
@@ -44,7 +45,7 @@ export class Suspects {
     this.#running.get(suspect)?.cancel();
     this.#running.delete(suspect);
     this.#waiting.delete(suspect);
-    this.#admit();
+    inMicrotask(() => this.#admit()); // its run may be ending, and the next one with it
   }
 
   #admit(): void {
