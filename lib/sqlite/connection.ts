@@ -10,7 +10,7 @@ import type { DatabaseSync, StatementSync } from "node:sqlite";
  * Makes SQLite overwrite deleted content with zeros.
  *
  * Older versions of a page stay in the log until {@link emptyLog}. And a row that SQLite has moved
- * between pages can leave a copy in their unused space, until {@link rebuildIfSmall}.
+ * between pages can leave a copy in their unused space, until {@link Connection.eraseStrays}.
  */
 export const ERASE_DELETED = "PRAGMA secure_delete = ON";
 
@@ -32,6 +32,13 @@ export interface Connection {
   check(): string | undefined;
   /** Throws if the commit that has just ended may have gone to files that nobody else sees. */
   confirm(): void;
+  /**
+   * Erases stray copies of rows: in a small file all, in a large one those of the next part.
+   *
+   * @param from 0, or the last result.
+   * @returns Where to go on; `undefined` at the end.
+   */
+  eraseStrays(from: number): number | undefined;
   close(): void;
 }
 
@@ -55,9 +62,10 @@ export function emptyLog(database: DatabaseSync): boolean {
 }
 
 /** Writes the database anew, from its rows alone. The result is in the log. */
-export function rebuildIfSmall(database: DatabaseSync): void {
+export function rebuildIfSmall(database: DatabaseSync): boolean {
   const query = "SELECT (page_count - freelist_count) * page_size AS bytes " +
     "FROM pragma_page_count, pragma_freelist_count, pragma_page_size";
-  if (Number(database.prepare(query).get()?.["bytes"]) > MAX_REBUILT_BYTES) return;
+  if (Number(database.prepare(query).get()?.["bytes"]) > MAX_REBUILT_BYTES) return false;
   database.exec("PRAGMA temp_store = MEMORY; VACUUM");
+  return true;
 }

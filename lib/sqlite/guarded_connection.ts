@@ -8,11 +8,12 @@
  * @module
  */
 
-import { realpathSync, statSync } from "node:fs";
+import { closeSync, openSync, realpathSync, statSync } from "node:fs";
 import { DatabaseSync, type StatementSync } from "node:sqlite";
-import { type Connection, emptyLog, statementsOf } from "./connection.ts";
+import { type Connection, emptyLog, rebuildIfSmall, statementsOf } from "./connection.ts";
 import { LockProbe } from "./file_locks.ts";
 import { openDatabase } from "./files.ts";
+import { clearGaps } from "./page_gaps.ts";
 
 /** Checks a database that was just opened, and puts it into WAL mode. */
 export type SetUp = (database: DatabaseSync) => void;
@@ -34,6 +35,8 @@ interface OpenFiles {
   readonly log: string | undefined;
   readonly index: string | undefined;
   readonly locks: LockProbe;
+  /** Of the main file, once {@link clearGaps} has needed it. */
+  descriptor?: number;
 }
 
 /** By inode. SQLite takes its locks again only when all connections of the process have closed. */
@@ -103,6 +106,14 @@ class GuardedConnection implements Connection {
     throw new Error("Cannot confirm the write: the log was deleted meanwhile");
   }
 
+  eraseStrays(from: number): number | undefined {
+    const [files, path] = [this.#open(), this.#path];
+    if (rebuildIfSmall(files.database)) return undefined;
+    const descriptor = files.descriptor ??= openSync(path, "r+");
+    this.#mainFile(); // it was not replaced before it was opened
+    return clearGaps(files.database, { path, descriptor }, from);
+  }
+
   close(): void {
     if (--this.#users > 0) return;
     shared.delete(this.#inode);
@@ -128,6 +139,7 @@ class GuardedConnection implements Connection {
     files?.locks.close();
     files?.database.close();
     files?.reader.close();
+    if (files?.descriptor !== undefined) closeSync(files.descriptor);
   }
 }
 

@@ -172,31 +172,64 @@ test("entity sqlite: a delete does not wait for many items, and the next opening
   await eventually(() => !textIn(folder.path).includes("private"));
 });
 
-test("entity sqlite: what was replaced, trimmed or dropped is in no file", async () => {
-  await using folder = await temporaryFolder();
+/** Replaces and trims texts in many rounds. Returns those that are to stay. */
+async function churn(storage: Required<EntityStorage>): Promise<Set<string>> {
   const random = seededRandom(1);
   const below = (count: number) => randomInteger(random, count);
   const live = new Map<string, string>();
   let serial = 0;
   const textFor = (place: string) => {
     live.set(place, `<${serial++}>`);
-    return `${live.get(place)}${".".repeat(below(below(9) === 0 ? 6_000 : 300))}`;
+    return `${live.get(place)}${".".repeat(1 + below(below(9) === 0 ? 6_000 : 300))}`;
   };
-  {
-    using storage = await open(folder.path);
-    for (let round = 0; round < 40; round++) {
-      await Promise.all(Array.from({ length: 100 }, (_, key) => {
-        const entry = `${below(20)}`;
-        const changes = [put(LIST, round, textFor(`${key} ${round}`))];
-        if (round % 7 === 6) {
-          changes.push({ kind: "trim", collection: LIST, from: 0, to: round - 2 });
-          for (let index = 0; index < round - 2; index++) live.delete(`${key} ${index}`);
-        }
-        changes.push(put(MAP, entry, textFor(`${key} map ${entry}`)));
-        return storage.commit(`${key}`, recordOf(textFor(`${key}`), changes), round);
-      }));
-    }
+  for (let round = 0; round < 40; round++) {
+    await Promise.all(Array.from({ length: 100 }, (_, key) => {
+      const entry = `${below(20)}`;
+      const changes = [put(LIST, round, textFor(`${key} ${round}`))];
+      if (round % 7 === 6) {
+        changes.push({ kind: "trim", collection: LIST, from: 0, to: round - 2 });
+        for (let index = 0; index < round - 2; index++) live.delete(`${key} ${index}`);
+      }
+      changes.push(put(MAP, entry, textFor(`${key} map ${entry}`)));
+      return storage.commit(`${key}`, recordOf(textFor(`${key}`), changes), round);
+    }));
   }
-  const kept = new Set(live.values());
-  assert.deepEqual(textIn(folder.path).match(/<\d+>(?=\.)/g)!.filter((one) => !kept.has(one)), []);
+  return new Set(live.values());
+}
+
+function churnedIn(folder: string): Set<string> {
+  return new Set(textIn(folder).match(/<\d+>(?=\.)/g));
+}
+
+test("entity sqlite: what was replaced, trimmed or dropped is in no file", async () => {
+  await using folder = await temporaryFolder();
+  const storage = await open(folder.path);
+  const kept = await churn(storage).finally(() => storage.close());
+  assert.deepEqual([...churnedIn(folder.path).difference(kept)], []);
 });
+
+for (const occasion of ["a delete", "ten minutes", "a shutdown"]) {
+  test(`entity sqlite: a file too large to rebuild has no stray copies after ${occasion}`, async () => {
+    await using folder = await temporaryFolder();
+    const clock = new ManualClock();
+    clock.defer = (flush) => systemClock.defer(flush);
+    using storage = await open(folder.path, clock);
+    const ballast = "\r".repeat(17 * 1_048_576); // the byte with which a page of a table begins
+    await storage.store("ballast", recordOf(ballast), 0);
+    await storage.store("deleted", recordOf("x"), 0);
+    const kept = await churn(storage);
+    if (occasion === "a delete") await storage.delete("deleted", 1);
+    if (occasion === "a shutdown") await storage.close();
+    await clock.advance(occasion === "ten minutes" ? 605_000 : 5_000);
+    assert.deepEqual([...churnedIn(folder.path).difference(kept)], []);
+    using copy = new DatabaseSync(`${folder.path}/Box.sqlite`, { readOnly: true });
+    const valueOf = (query: string) => Object.values(copy.prepare(query).get()!)[0];
+    assert.equal(valueOf("PRAGMA integrity_check"), "ok");
+    assert.ok(
+      valueOf("SELECT CAST(record AS TEXT) FROM entities WHERE key = 'ballast'") === ballast,
+    );
+    const starts = "SELECT group_concat(CAST(substr(bytes, 1, 9) AS TEXT)) FROM " +
+      "(SELECT bytes FROM items UNION ALL SELECT record FROM entities)";
+    assert.deepEqual(new Set(`${valueOf(starts)}`.match(/<\d+>/g)), kept);
+  });
+}

@@ -84,7 +84,8 @@ export function openFile(opening: EntityOpening): { file: Connection; id: string
   const database = simulated.openDatabase(path, () => new DatabaseSync(":memory:"));
   setUp(database);
   const [sql, close] = [statementsOf(database), () => database.close()];
-  return { file: { database, sql, close, check: () => undefined, confirm() {} }, id };
+  const none = () => undefined;
+  return { file: { database, sql, close, check: none, confirm: none, eraseStrays: none }, id };
 }
 
 /** Whether the file has version 2. Another process may raise it at any time. */

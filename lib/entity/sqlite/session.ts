@@ -8,13 +8,14 @@
  */
 
 import { isPulsingError, PulsingRuntimeError } from "../../errors.ts";
-import { type Connection, emptyLog, rebuildIfSmall } from "../../sqlite/connection.ts";
+import { type Connection, emptyLog } from "../../sqlite/connection.ts";
 import { isBusy, sqliteFailure } from "../../sqlite/errors.ts";
 import { inTransaction } from "../../sqlite/transaction.ts";
 import { machineOf, sleep, type Timer } from "../../world/clock.ts";
 import { RateLimitedWarnings } from "../../world/rate_limited_warnings.ts";
 import type { EntityOpening } from "../storage.ts";
-import { type Database, pathOf } from "./file.ts";
+import { pathOf } from "./file.ts";
+import { StrayCopies } from "./stray_copies.ts";
 import { WriteCounter } from "./write_counter.ts";
 
 /** How long to wait while other processes write. */
@@ -25,8 +26,6 @@ const TRUST_MS = 20;
 const [TICK_MS, MAX_BUSY_TICKS] = [500, 20];
 /** How often {@link Session.erase} tries while other processes read, a millisecond apart. */
 const ERASE_TRIES = 100;
-/** The least time between two rebuilds after deletes. */
-const REBUILD_MS = 30_000;
 
 interface Write {
   /** Runs within the transaction, perhaps again. Returns what to do after the commit. */
@@ -40,15 +39,13 @@ export class Session {
   readonly #file: Connection;
   /** Simulated nodes have no real file. */
   readonly #counter: WriteCounter | undefined;
+  readonly #strays: StrayCopies | undefined;
   readonly #warnings: RateLimitedWarnings;
   #writes: Write[] = [];
   #trustedUntil = -Infinity;
   #tick: Timer | undefined = undefined;
-  /** Since the last tick, and since the last rebuild. */
+  /** Since the last tick. */
   #hasWritten = false;
-  #hasChanged = false;
-  #hasDeleted = false;
-  #rebuiltAt = -Infinity;
   #isClosed = false;
 
   constructor(opening: EntityOpening, file: Connection) {
@@ -56,6 +53,7 @@ export class Session {
     this.#file = file;
     this.#warnings = new RateLimitedWarnings(opening.clock, opening.logger);
     this.#counter = machineOf(opening.clock) ? undefined : new WriteCounter(pathOf(opening));
+    this.#strays = this.#counter && new StrayCopies(opening.clock, (at) => this.#eraseStrays(at));
     this.#tidyLater(); // a process that was killed has left its log
   }
 
@@ -76,7 +74,7 @@ export class Session {
 
   /** Empties the log now. If another process keeps reading, that is left to a later tick. */
   async erase(): Promise<void> {
-    this.#hasDeleted = true;
+    this.#strays?.after("delete");
     for (let left = ERASE_TRIES; left > 0 && !this.#emptyLog(); left--) {
       await sleep(this.#opening.clock, 1);
     }
@@ -84,8 +82,8 @@ export class Session {
 
   close(): void {
     if (this.#isClosed) return;
+    this.#strays?.close();
     this.#tick?.cancel();
-    if (this.#hasChanged) this.#tidy(rebuildIfSmall);
     this.#emptyLog();
     this.#isClosed = true;
     this.#trustedUntil = -Infinity;
@@ -123,7 +121,8 @@ export class Session {
       this.#writes = [];
       for (const { reject } of writes) reject(error);
     }
-    this.#hasWritten = this.#hasChanged = true;
+    this.#hasWritten = true;
+    this.#strays?.after("change");
     this.#tidyLater();
   }
 
@@ -133,28 +132,30 @@ export class Session {
   }
 
   #onTick(ticks: number): void {
-    const [isIdle, now] = [!this.#hasWritten, this.#opening.clock.now()];
+    const isIdle = !this.#hasWritten;
     this.#tick = undefined;
     this.#hasWritten = false;
-    if (!isIdle && ticks < MAX_BUSY_TICKS) return this.#tidyLater(ticks + 1);
-    if (this.#hasDeleted && now >= this.#rebuiltAt + REBUILD_MS && this.#tidy(rebuildIfSmall)) {
-      this.#hasDeleted = this.#hasChanged = false;
-      this.#rebuiltAt = now;
-    }
-    if (!this.#emptyLog()) this.#tidyLater(ticks + 1);
-    else if (this.#hasDeleted) this.#tidyLater();
+    if ((!isIdle && ticks < MAX_BUSY_TICKS) || !this.#emptyLog()) this.#tidyLater(ticks + 1);
   }
 
   #emptyLog(): boolean {
-    return this.#tidy(emptyLog);
+    return this.#tidy(() => emptyLog(this.#file.database));
+  }
+
+  /** After an error, the pass ends. */
+  #eraseStrays(from: number): number | undefined {
+    let next: number | undefined;
+    const isFree = this.#tidy(() => void (next = this.#file.eraseStrays(from)));
+    this.#tidyLater();
+    return isFree ? next : from;
   }
 
   /** Returns `false` if another process is in the way. */
-  #tidy(step: (database: Database) => boolean | void): boolean {
+  #tidy(step: () => boolean | void): boolean {
     if (this.#counter === undefined || this.#isClosed) return true;
     try {
       this.#check();
-      return step(this.#file.database) ?? true;
+      return step() ?? true;
     } catch (error) {
       if (isBusy(error)) return false;
       const fields = { entity: this.#opening.name, error };
