@@ -78,7 +78,9 @@ export class Call implements Exchange {
     if (body.length > maxBodyBytes) return this.#fail(tooLarge(body.length, maxBodyBytes));
     this.#connection = connection;
     connection.add(this.#id, this);
-    connection.unanswered.add(this.#id);
+    // The wait for a run counts as a stream. It must not hold back the event that ends the run.
+    const [kind, , method] = this.#target;
+    if (kind !== "workflow" || method !== "result") connection.unanswered.add(this.#id);
     connection.send(Frame.call, this.#id, body);
     this.#items?.resume();
     for (const upload of this.#uploads) upload.attach(connection, (error) => this.abort(error));

@@ -24,11 +24,12 @@ import {
   type ClientProxy,
   clientProxy,
 } from "./client_proxy.ts";
+import { clientRun, type ClientRunOf } from "./client_run.ts";
 import { Dialler } from "./dialler.ts";
 import { ClientCalls } from "./client_calls.ts";
 import { subscription } from "./subscription.ts";
 
-/** The actors, entities, topics and queues that a gateway exposes. All calls share one connection. */
+/** What a gateway exposes. All calls share one connection. */
 export interface Client extends AsyncDisposable {
   /** Whether it has a connection. The option `onState` reports each change. */
   readonly state: ClientState;
@@ -56,6 +57,12 @@ export interface Client extends AsyncDisposable {
   entity<T>(
     name: string,
   ): ClientEntities<ClientEntityProxy<T extends abstract new () => infer I ? I : T>>;
+  /**
+   * Returns the runs of a workflow: `cluster.workflow<typeof Refund>("refund").at("order-7")`.
+   *
+   * @typeParam T The type of what `pul.workflow` has returned.
+   */
+  workflow<T = unknown>(name: string): ClientEntities<ClientRunOf<T>>;
   /**
    * Reads a topic. The stream has all messages from the time at which the promise resolves.
    *
@@ -153,24 +160,20 @@ function clientOf(clientCalls: ClientCalls): Client {
       return clientProxy(clientCalls, name, {});
     },
     entity: (name: string) => ({
-      at(key) {
-        const parts: unknown[] = [key].flat();
-        if (parts.length === 0 || parts.some((part) => typeof part !== "string")) {
-          throw new TypeError(
-            "Cannot use the key: expected a string or a non-empty array of strings",
-          );
-        }
-        // The proxy has every method, so it fits any class.
-        return clientProxy(clientCalls, `${name}/${JSON.stringify(key)}`, {}, "entity") as never;
-      },
+      // The proxy has every method, so it fits any class.
+      at: (key) => clientProxy(clientCalls, keyedName(name, key), {}, "entity") as never,
     } satisfies ClientEntities<never>),
+    workflow: (name) => ({
+      // The caller names the types of the arguments and the result.
+      at: (key) => clientRun(clientCalls, keyedName(name, key), {}) as never,
+    }),
     read(topic, options = {}) {
       checkOptions("the call", options, READ_OPTIONS);
       const { onGap } = options;
       const open = () => begin(["topic", topic, "read"], [], options);
       const first = open();
       const opened = first.reply.then((stream) =>
-        onGap ? subscription(clientCalls, first, open, onGap) : stream
+        onGap ? subscription(clientCalls, first, open, { onGap }) : stream
       );
       return opened as Promise<never>; // the caller names the type of the messages
     },
@@ -179,4 +182,12 @@ function clientOf(clientCalls: ClientCalls): Client {
     close,
     [Symbol.asyncDispose]: close,
   };
+}
+
+function keyedName(name: string, key: string | readonly string[]): string {
+  const parts: unknown[] = [key].flat();
+  if (parts.length === 0 || parts.some((part) => typeof part !== "string")) {
+    throw new TypeError("Cannot use the key: expected a string or a non-empty array of strings");
+  }
+  return `${name}/${JSON.stringify(key)}`;
 }

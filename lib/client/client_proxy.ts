@@ -32,7 +32,7 @@ export type ClientEntityProxy<T> =
     $changes(): ReplyStream<T extends { readonly state: infer S } ? S : undefined>;
   };
 
-/** The entities of one class, with proxies of the type `P`. */
+/** The entities of one class or the runs of one workflow, with proxies of the type `P`. */
 export interface ClientEntities<P> {
   /** Returns the proxy of a key. Nothing is sent before its first call. */
   at(key: string | readonly string[]): P;

@@ -21,6 +21,15 @@ export type {
   ClientEntityProxy,
   ClientProxy,
 } from "./client_proxy.ts";
+export type { ClientRun, ClientRunOf } from "./client_run.ts";
+export {
+  type ChatMessage,
+  type ChatRequest,
+  type ChatTransport,
+  chatTransport,
+  type ChatTransportOptions,
+} from "./chat/chat_transport.ts";
+export type { OutputEvent, RunStatus } from "../workflow/workflow_types.ts";
 export type { ReplyStream } from "../actor/reply_stream.ts";
 export {
   type ErrorKind,

@@ -1,4 +1,4 @@
-/** A stream that outlasts connections and gateways: the state of an entity, or a topic. */
+/** A stream that outlasts connections and gateways: a state, a topic or a run's output. */
 
 import { ReplyStream } from "../actor/reply_stream.ts";
 import { isPulsingError } from "../errors.ts";
@@ -9,46 +9,47 @@ import { type Call, type CallHost, streamOf } from "./call.ts";
 const PAUSE_MS = 100;
 const LONGEST_PAUSE_MS = 3_000;
 
+/** What a subscription tells its owner. */
+export interface SubscriptionHooks {
+  /** Runs between the last item of one subscription and the first of the next. */
+  readonly onGap?: () => unknown;
+  /** Runs before an item is handed on. */
+  readonly onItem?: (item: unknown) => void;
+}
+
 /**
  * Reads the stream of a call, and repeats the call when the stream is interrupted.
  *
  * @param open Subscribes again; like any call, that waits for a connection.
- * @param onGap Runs between the last item of one subscription and the first of the next.
  */
 export function subscription(
   host: CallHost,
   first: Call,
   open: () => Call,
-  onGap?: () => unknown,
+  { onGap, onItem }: SubscriptionHooks = {},
 ): ReplyStream<unknown> {
   const cancelled = new AbortController();
   let stream = streamOf(first);
 
-  async function subscribeAgain(): Promise<void> {
-    const { clock, reconnectMs, closed } = host;
-    const deadline = clock.now() + reconnectMs;
-    const signal = AbortSignal.any([cancelled.signal, closed]);
-    for (let attempt = 1;; attempt++) {
-      await sleep(clock, Math.min(attempt * PAUSE_MS, LONGEST_PAUSE_MS), signal);
-      const call = open();
-      stream = streamOf(call);
-      try {
-        return void await call.reply;
-      } catch (error) {
-        if (!isPulsingError(error) || !error.retryable || clock.now() >= deadline) throw error;
-      }
-    }
+  function subscribe(): Call {
+    const call = open();
+    stream = streamOf(call);
+    return call;
   }
 
   async function* read(): AsyncGenerator<unknown, undefined> {
     try {
       while (true) {
         try {
-          return void (yield* stream);
+          for await (const item of stream) {
+            onItem?.(item);
+            yield item;
+          }
+          return;
         } catch (error) {
           if (!isInterruption(error)) throw error;
         }
-        await subscribeAgain();
+        await callAgain(host, subscribe, cancelled.signal);
         await onGap?.();
       }
     } catch (error) {
@@ -67,6 +68,25 @@ export function subscription(
   });
 }
 
-function isInterruption(error: unknown): boolean {
+/** Repeats an interrupted call, with pauses, until it is answered or `reconnectMs` have passed. */
+export async function callAgain(
+  { clock, reconnectMs, closed }: CallHost,
+  open: () => Call,
+  cancelled: AbortSignal = closed,
+): Promise<unknown> {
+  const deadline = clock.now() + reconnectMs;
+  const signal = AbortSignal.any([cancelled, closed]);
+  for (let attempt = 1;; attempt++) {
+    await sleep(clock, Math.min(attempt * PAUSE_MS, LONGEST_PAUSE_MS), signal);
+    try {
+      return await open().reply;
+    } catch (error) {
+      if (!isPulsingError(error) || !error.retryable || clock.now() >= deadline) throw error;
+    }
+  }
+}
+
+/** Whether a call has lost its gateway, and says nothing about what it has asked for. */
+export function isInterruption(error: unknown): boolean {
   return isPulsingError(error) && ["node-lost", "shutdown", "reader-evicted"].includes(error.kind);
 }

@@ -12,6 +12,7 @@ import { DEFAULT_NAMESPACE, lookupPath } from "../address.ts";
 import { STATE_SUFFIX } from "../queue/bucket_name.ts";
 import { isSchema, type Schema } from "./schema.ts";
 import { checkClassName, keyText } from "../entity/key.ts";
+import { workflow } from "../workflow/workflow.ts";
 import type { EntityKey } from "../actor/entity_context.ts";
 
 /**
@@ -24,7 +25,20 @@ export type Exposed<Method extends string = string> = Readonly<
 >;
 
 /** What a name belongs to. */
-export type TargetKind = "actor" | "entity" | "topic" | "queue";
+export type TargetKind = "actor" | "entity" | "workflow" | "topic" | "queue";
+
+/** What clients can do with a run of a workflow. */
+export type WorkflowOperation =
+  | "start"
+  | "send"
+  | "output"
+  | "result"
+  | "status"
+  | "cancel"
+  | "retry";
+
+/** The kinds whose targets have a key. */
+export type KeyedKind = "entity" | "workflow";
 
 /** How one method is exposed. */
 export interface Rule {
@@ -35,7 +49,7 @@ export interface Rule {
 /** Something that a client may call. */
 export interface Target {
   readonly kind: TargetKind;
-  /** For an entity, the name of its class. */
+  /** For an entity, the name of its class. For a run, that of its workflow. */
   readonly name: string;
   readonly key?: EntityKey;
   readonly method: string;
@@ -55,6 +69,7 @@ interface Entry {
 const ANY_SEGMENT: Readonly<Record<TargetKind, string>> = {
   actor: "[\\p{L}\\p{N}_-]{1,64}",
   entity: "", // a class is always named in full
+  workflow: "",
   topic: "[^/\\p{Cc}\\p{Cs}]{1,1024}",
   // With this ending, a name would share its storage with the job states of another queue.
   queue: `[^/\\p{Cc}\\p{Cs}]{1,1024}(?<!\\${STATE_SUFFIX})`,
@@ -62,7 +77,11 @@ const ANY_SEGMENT: Readonly<Record<TargetKind, string>> = {
 const RUNTIME_NAMESPACE = /^(?:system|queue|topics|\*)\//;
 const DEFAULT_PREFIX = new RegExp(`^${DEFAULT_NAMESPACE}/(?=[^/]*$)`);
 const HOOKS = ["onStart", "onStop", "onTerminated"];
-const OPERATIONS = { topic: ["read", "write"], queue: ["write"] };
+const OPERATIONS = {
+  workflow: ["start", "send", "output", "result", "status", "cancel", "retry"],
+  topic: ["read", "write"],
+  queue: ["write"],
+};
 
 /** The names and methods that a gateway exposes. */
 export class Exposure {
@@ -70,14 +89,16 @@ export class Exposure {
 
   /** @throws {TypeError} Something is named that cannot be exposed. */
   constructor(
-    options: Partial<Record<"actors" | "entities" | "topics" | "queues", Exposed>> & {
-      resumable?: Resumable;
-    },
+    options:
+      & Partial<Record<"actors" | "entities" | "workflows" | "topics" | "queues", Exposed>>
+      & { resumable?: Resumable },
   ) {
-    const { actors = {}, entities = {}, topics = {}, queues = {}, resumable = {} } = options;
+    const { actors = {}, entities = {}, workflows = {}, topics = {}, queues = {} } = options;
+    const { resumable = {} } = options;
     this.#entries = {
       actor: entriesOf("actor", actors, resumable),
       entity: entriesOf("entity", entities, resumable),
+      workflow: entriesOf("workflow", workflows, {}),
       topic: entriesOf("topic", topics, {}),
       queue: entriesOf("queue", queues, {}),
     };
@@ -103,9 +124,14 @@ export class Exposure {
     return undefined;
   }
 
-  /** @param readKey May throw. A key that no entity can have is not exposed. */
-  findEntity(name: string, readKey: () => unknown, method: string): Target | undefined {
-    const target = this.find("entity", name, method);
+  /** @param readKey May throw. A key that no entity or run can have is not exposed. */
+  findKeyed(
+    kind: KeyedKind,
+    name: string,
+    readKey: () => unknown,
+    method: string,
+  ): Target | undefined {
+    const target = this.find(kind, name, method);
     try {
       // Frozen, so that the entity is the one that `allow` has seen.
       return target && { ...target, key: Object.freeze(JSON.parse(keyText(readKey()))) };
@@ -123,7 +149,12 @@ export class Exposure {
 }
 
 /** Whether a call of this kind has a method and a list of arguments. */
-export function hasMethods(kind: string): kind is "actor" | "entity" {
+export function hasMethods(kind: string): kind is "actor" | KeyedKind {
+  return isClass(kind) || kind === "workflow";
+}
+
+/** Whether a call of this kind runs a method of the user's class. Only those can read an upload. */
+export function isClass(kind: string): kind is "actor" | "entity" {
   return kind === "actor" || kind === "entity";
 }
 
@@ -141,6 +172,7 @@ function entriesOf(kind: TargetKind, exposed: Exposed, resumable: Resumable): En
   return Object.entries(exposed).map(([key, methods]): Entry => {
     if (kind === "actor") checkActorName(key);
     if (kind === "entity") checkClassName(key);
+    if (kind === "workflow") workflow(key); // checks the name
     const segments = (kind === "actor" ? shortName(key) : key).split("/");
     const source = segments.map((segment) => sourceOf(kind, segment, key)).join("/");
     const rules = rulesOf(kind, key, methods, Object.hasOwn(resumable, key) ? resumable[key] : []);
@@ -190,6 +222,11 @@ function rulesOf(
     if (schema !== true && kind === "topic" && method === "read") {
       throw new TypeError(`Cannot expose "read" of "${key}": only "write" can have a schema`);
     }
+    if (schema !== true && kind === "workflow" && method !== "start" && method !== "send") {
+      throw new TypeError(
+        `Cannot expose "${method}" of "${key}": only "start" and "send" can have a schema`,
+      );
+    }
     const isResumable = Array.isArray(resumable) && resumable.includes(method);
     return [method, { schema: schema === true ? undefined : schema, isResumable }];
   }));
@@ -199,10 +236,10 @@ function checkMethod(kind: TargetKind, key: string, method: unknown): void {
   if (kind === "entity" && method === CHANGES) return;
   const hooks = kind === "entity" ? [...HOOKS, "onIdle"] : HOOKS;
   const isValid = typeof method === "string" &&
-    (hasMethods(kind)
+    (isClass(kind)
       ? isPublicName(method) && !hooks.includes(method) && !/[*/]/.test(method)
       : OPERATIONS[kind].includes(method));
   if (isValid) return;
-  const expected = hasMethods(kind) ? "the name of a public method" : OPERATIONS[kind].join(" or ");
+  const expected = isClass(kind) ? "the name of a public method" : OPERATIONS[kind].join(" or ");
   throw new TypeError(`Cannot expose "${String(method)}" of "${key}": expected ${expected}`);
 }

@@ -7,7 +7,7 @@ import { keepOpen } from "../http/long_response_settings.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
 import { type Caller, GatewayState } from "./calls/gateway_state.ts";
 import { Connections } from "./connections/connections.ts";
-import type { Exposure, Target } from "./exposure.ts";
+import type { Exposure, KeyedKind, Target } from "./exposure.ts";
 import { type GatewayOptions, resolveGatewayOptions } from "./gateway_options.ts";
 import { errorJson } from "./plain/json.ts";
 import { answerCall, hasUtf8Escapes } from "./plain/plain_call.ts";
@@ -33,10 +33,10 @@ interface Served {
 
 type FindTarget = (exposure: Exposure, path: string, request: Request) => Target | undefined;
 
-const ENTITY_PATH = /^\/entities\/([^/]+)\/(.*)\/([^/]+)$/;
+const KEYED_PATH = /^\/\w+\/([^/]+)\/(.*)\/([^/]+)$/;
 
 /**
- * Makes an HTTP app through which clients reach the actors, entities, topics and queues it names.
+ * Makes an HTTP app through which clients reach actors, entities, workflows, topics and queues.
  *
  * It needs no closing: its calls and connections finish when the system shuts down.
  *
@@ -98,12 +98,15 @@ function addRoutes(app: HttpApp, servedOf: (system: ActorSystem) => Served): voi
     if (!gatewayState.store.cancel(id, userKey)) throw notFound(id, "the user has no such stream");
     return new Response(null, { status: 204 });
   };
-  for (const prefix of ["/entities", "/topics"]) {
+  for (const prefix of ["/entities", "/workflows", "/topics"]) {
     app.hono.get(`${prefix}/:path{.+}`, keepEventSource);
   }
   // No path has HEAD: Hono would drop the stream of GET without closing it.
   app.route("/actors/:path{.+}", { POST: call(findActor) });
-  app.route("/entities/:path{.+}", { GET: call(findEntity), POST: call(findEntity) });
+  const entity = call(keyedFinder("entity", "entities", [CHANGES]));
+  const run = call(keyedFinder("workflow", "workflows", ["output", "result", "status"]));
+  app.route("/entities/:path{.+}", { GET: entity, POST: entity });
+  app.route("/workflows/:path{.+}", { GET: run, POST: run });
   app.route("/topics/:path{.+}", {
     GET: call((exposure, name) => exposure.find("topic", name, "read")),
     POST: call((exposure, name) => exposure.find("topic", name, "write")),
@@ -128,18 +131,26 @@ function findActor(exposure: Exposure, path: string): Target | undefined {
   return exposure.find("actor", path.slice(0, slash), path.slice(slash + 1));
 }
 
-/** Splits the URL before it is decoded, so that a `%2F` stays within its part of the key. */
-function findEntity(exposure: Exposure, path: string, request: Request): Target | undefined {
-  if (request.method === "GET" && !path.endsWith(`/${CHANGES}`)) throw wrongMethod("GET", ["POST"]);
-  const pathname = pathOf(request.url);
-  // The path at which the app is mounted may contain "/entities/" as well.
-  const start = pathname.indexOf(`/entities/${path.split("/", 1)[0]}/`);
-  const [, name = "", key = "", last = ""] = ENTITY_PATH.exec(pathname.slice(start)) ?? [];
-  try {
-    const [parts, method] = [key.split("/").map(decodeURIComponent), decodeURIComponent(last)];
-    if (request.method !== "POST" && method !== CHANGES) return undefined;
-    return exposure.findEntity(name, () => parts.length === 1 ? parts[0] : parts, method);
-  } catch {
-    return undefined; // a malformed escape
-  }
+/**
+ * Splits the URL before it is decoded, so that a `%2F` stays within its part of the key.
+ *
+ * @param reading The methods that change nothing, and so can be called with `GET`.
+ */
+function keyedFinder(kind: KeyedKind, route: string, reading: readonly string[]): FindTarget {
+  return (exposure, path, request) => {
+    if (request.method === "GET" && !reading.some((method) => path.endsWith(`/${method}`))) {
+      throw wrongMethod("GET", ["POST"]);
+    }
+    const pathname = pathOf(request.url);
+    // The path at which the app is mounted may contain the route as well.
+    const start = pathname.indexOf(`/${route}/${path.split("/", 1)[0]}/`);
+    const [, name = "", key = "", last = ""] = KEYED_PATH.exec(pathname.slice(start)) ?? [];
+    try {
+      const [parts, method] = [key.split("/").map(decodeURIComponent), decodeURIComponent(last)];
+      if (request.method !== "POST" && !reading.includes(method)) return undefined;
+      return exposure.findKeyed(kind, name, () => parts.length === 1 ? parts[0] : parts, method);
+    } catch {
+      return undefined; // a malformed escape
+    }
+  };
 }

@@ -10,7 +10,7 @@ import {
   withDefault,
 } from "../options.ts";
 import type { QueueWriteOptions } from "../contracts/queues.ts";
-import { type Exposed, Exposure } from "./exposure.ts";
+import { type Exposed, Exposure, type WorkflowOperation } from "./exposure.ts";
 import { GATEWAY_LIMITS, type GatewayLimits } from "./gateway_limits.ts";
 import type { EntityKey } from "../actor/entity_context.ts";
 
@@ -25,10 +25,10 @@ export interface GatewayCall<User = unknown> {
   /** What `identify` has returned. */
   readonly user: User;
   /** What `actor` is the name of. */
-  readonly kind: "actor" | "entity" | "topic" | "queue";
-  /** The actor, class of entities, topic or queue. It is always `"chat"` and never `"actors/chat"`. */
+  readonly kind: "actor" | "entity" | "workflow" | "topic" | "queue";
+  /** The actor, class of entities, workflow, topic or queue. It is `"chat"` and never `"actors/chat"`. */
   readonly actor: string;
-  /** The key of an entity. The client chooses it, and whether it is a text or a list. */
+  /** The key of an entity or a run. The client chooses it, and whether it is a text or a list. */
   readonly key?: EntityKey;
   /** The method; `"read"` or `"write"` for topics and queues. */
   readonly method: string;
@@ -46,6 +46,8 @@ export interface GatewayOptions<User = unknown> extends AppOptions<User> {
   readonly actors?: Exposed;
   /** The methods of entities, by class. `"$changes"` lets clients follow the whole state. */
   readonly entities?: Exposed;
+  /** What clients may do with runs, by workflow. A schema validates the list of arguments. */
+  readonly workflows?: Exposed<WorkflowOperation>;
   /** The topics to read and to publish to. A schema validates the message. */
   readonly topics?: Exposed<"read" | "write">;
   /** The queues to put records into. A schema validates each record. */
@@ -74,7 +76,7 @@ export interface GatewayOptions<User = unknown> extends AppOptions<User> {
 
 /** {@link GatewayOptions} after the check. */
 export interface GatewaySettings
-  extends Pick<GatewayOptions, "allow" | "clientKey" | "queueOptions"> {
+  extends Pick<GatewayOptions, "allow" | "clientKey" | "exposeErrors" | "queueOptions"> {
   readonly exposure: Exposure;
   readonly limits: GatewayLimits;
   readonly resumeMs: number;
@@ -83,7 +85,13 @@ export interface GatewaySettings
 /** `Exposure` checks what is exposed. */
 const GATEWAY_OPTIONS = {
   ...APP_OPTIONS,
-  ...{ actors: anything, entities: anything, topics: anything, queues: anything },
+  ...{
+    actors: anything,
+    entities: anything,
+    workflows: anything,
+    topics: anything,
+    queues: anything,
+  },
   queueOptions: callback,
   resumable: anything,
   resumeMs: withDefault(positive, 30_000),

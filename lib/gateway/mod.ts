@@ -9,7 +9,7 @@
  */
 
 export { type Gateway, gateway } from "./gateway.ts";
-export type { Exposed } from "./exposure.ts";
+export type { Exposed, WorkflowOperation } from "./exposure.ts";
 export type { GatewayLimits } from "./gateway_limits.ts";
 export type { GatewayCall, GatewayOptions } from "./gateway_options.ts";
 export type { Schema, SchemaResult } from "./schema.ts";

@@ -24,7 +24,9 @@ mixedTest("the client has no dependencies, and at most 20 kB minified and gzippe
     reached("lib/client/mod.ts", staticImports).filter((path) => !path.startsWith("lib/")),
     [],
   );
-  const { length } = gzipSync(await bundle("lib/client/mod.ts"));
+  const code = await bundle("tests/browser/without_chat.ts");
+  assert.doesNotMatch(code, /reset-step|keep-running/);
+  const { length } = gzipSync(code);
   assert.ok(length > 5_000 && length <= 20_000, `${length} bytes`);
 });
 

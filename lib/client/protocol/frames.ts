@@ -57,9 +57,9 @@ export interface Welcome {
 /**
  * What a call is for. `"resolve"` only asks whether the name of an actor is exposed.
  *
- * The name of an entity is `<class>/<key as JSON>`.
+ * The name of an entity is `<class>/<key as JSON>`, and that of a run `<workflow>/<key as JSON>`.
  */
-export type CallKind = "actor" | "entity" | "topic" | "queue" | "resolve";
+export type CallKind = "actor" | "entity" | "workflow" | "topic" | "queue" | "resolve";
 
 /** The body of a `call`. The arguments are encoded apart, so that bad ones fail only their call. */
 export type CallBody = readonly [

@@ -1,4 +1,4 @@
-/** Passes a call that is allowed to its actor, entity, topic or queue. */
+/** Passes a call that is allowed to its actor, entity, run, topic or queue. */
 
 import type { ActorRef } from "../../actor/actor_ref.ts";
 import { ReplyStream } from "../../actor/reply_stream.ts";
@@ -12,6 +12,8 @@ import type { TopicWriter } from "../../contracts/topics.ts";
 import type { Rule, Target } from "../exposure.ts";
 import type { GatewaySettings } from "../gateway_options.ts";
 import { entity } from "../../entity/entity.ts";
+import { workflow } from "../../workflow/workflow.ts";
+import { callRun, publicStatus } from "./run_calls.ts";
 
 /** References and writers of each kind that are kept. Clients choose the names that match a `*`. */
 const MAX_KEPT = 1_024;
@@ -42,12 +44,21 @@ export class Destinations {
       return method === "read" ? this.#read(name, call) : this.#publish(name, args[0], call);
     }
     const system = this.#system;
+    if (kind === "workflow") return this.#callRun(target, args, call);
     const actor = key === undefined ? this.#actor(name) : entity(name).at(key, { system }).$ref;
     return call.ask(actor, method, args, { timeoutMs }).catch((error) => {
       if (!isPulsingError(error, "method-not-found") || error.method !== method) throw error;
       this.#logMissing(target);
       throw notFound(`${name}/${method}`);
     });
+  }
+
+  async #callRun({ name, key = "", method }: Target, args: unknown[], call: ClientCall) {
+    const run = workflow(name).at(key, { system: this.#system });
+    const answer = await callRun(run, { method, args }, call);
+    return method === "status" && !this.#settings.exposeErrors
+      ? publicStatus(Object(answer))
+      : answer;
   }
 
   #logMissing({ name: actor, method, rule }: Target): void {

@@ -9,11 +9,12 @@
 import { ReplyStream } from "../../actor/reply_stream.ts";
 import { PulsingTimeoutError } from "../../errors.ts";
 import { ClientCall } from "../../http/client_call.ts";
-import { badRequest, decide, HttpError } from "../../http/http_error.ts";
+import { badRequest, decide, HttpError, notHandled } from "../../http/http_error.ts";
 import type { Timer } from "../../world/clock.ts";
 import { hasMethods, type Target } from "../exposure.ts";
 import { validate } from "../schema.ts";
 import { type Encoded, expired, type Items } from "./resumable_stream.ts";
+import { checkRunArguments, firstIndexOf, followsRun } from "./run_calls.ts";
 import type { Caller, GatewayState, Work } from "./gateway_state.ts";
 import type { ObservedWork } from "../../actor/call_observer.ts";
 import { CHANGES } from "../../actor/classes/methods.ts";
@@ -47,7 +48,9 @@ export interface OpenStream<T extends Encoded> {
   readonly items: Items<T>;
   /** Set if the stream can be resumed. */
   readonly streamId: string | undefined;
-  /** How many items the client has seen before. */
+  /** What the id of an item begins with; it ends with its position. Unset if items have no ids. */
+  readonly idPrefix: string | undefined;
+  /** The position of the first item. */
   readonly position: number;
 }
 
@@ -59,6 +62,7 @@ export class Operation<T extends Encoded> implements Work {
   readonly #gatewayState: GatewayState;
   readonly #request: OperationRequest<T>;
   readonly #call: ClientCall;
+  readonly #start: number;
   readonly #observed: ObservedWork | undefined;
   readonly #outcome = Promise.withResolvers<Outcome<T>>();
   readonly #streamPlaces: (() => void)[] = [];
@@ -69,7 +73,7 @@ export class Operation<T extends Encoded> implements Work {
   /** The schema or `allow`, while it runs. */
   #check: Promise<unknown> | undefined = undefined;
   #isOver = false;
-  /** What `allow` has accepted for the open stream. */
+  /** What `allow` has accepted for the open stream, or for the wait for the result of a run. */
   #streamArgs: unknown[] | undefined = undefined;
   /** When `reauthorize` began, while it runs. */
   #reauthorizingSince: number | undefined = undefined;
@@ -77,6 +81,7 @@ export class Operation<T extends Encoded> implements Work {
   constructor(gatewayState: GatewayState, request: OperationRequest<T>) {
     this.#gatewayState = gatewayState;
     this.#request = request;
+    this.#start = gatewayState.resources.clock.now();
     const { caller, target, traceparent } = request;
     this.#observed = gatewayState.resources.observer()?.begin({
       kind: "request",
@@ -97,6 +102,12 @@ export class Operation<T extends Encoded> implements Work {
   cancel(): void {
     if (this.#items) this.#items.cancel();
     else this.#giveUp();
+  }
+
+  /** A run may take days, so its followers are sent to another gateway instead of waited for. */
+  drain(): void {
+    if (!followsRun(this.#request.target)) return;
+    this.abort(notHandled(this.#gatewayState.resources.draining.reason));
   }
 
   /** The connection of the client is lost. Only a resumable stream goes on. */
@@ -165,6 +176,7 @@ export class Operation<T extends Encoded> implements Work {
     const args = await this.#checked(() => argumentsFor(target, given));
     await this.#checked(() => this.#authorize(args));
     await request.turn;
+    if (target.kind === "workflow" && target.method === "result") this.#waitForRun(args);
     const result = await this.#send(args);
     this.checkWanted();
     if (result instanceof ReplyStream) return this.#open(result, args);
@@ -176,22 +188,38 @@ export class Operation<T extends Encoded> implements Work {
 
   /** All places are taken before the actor is called, so that a 429 is safe to repeat. */
   #admit(): void {
-    const { quotas, streaming, settings: { limits }, resources: { clock } } = this.#gatewayState;
-    const { caller: { clientKey }, target: { kind, rule, method }, lastItemId } = this.#request;
+    const { quotas, streaming, settings: { limits } } = this.#gatewayState;
+    const { caller: { clientKey }, target, lastItemId } = this.#request;
+    const { kind, rule, method } = target;
     this.#gatewayState.begin(this);
     this.#gatewayState.abandoned.admit(clientKey);
     this.#callPlace = quotas.calls.take(clientKey);
     const willStream = rule.isResumable || streaming.has(rule) || method === CHANGES ||
-      (kind === "topic" && method === "read");
+      (kind === "topic" && method === "read") || followsRun(target);
     if (willStream && lastItemId === undefined) {
       this.#streamPlaces.push(quotas.streams.take(clientKey));
       if (rule.isResumable) this.#streamPlaces.push(quotas.resumable.take("all clients"));
     }
-    const timeoutMs = Math.min(this.#request.timeoutMs ?? Infinity, limits.callTimeoutMs);
+    this.#limitTo(Math.min(this.#request.timeoutMs ?? Infinity, limits.callTimeoutMs));
+  }
+
+  /** Sets the deadline, counted from the beginning of the call. */
+  #limitTo(timeoutMs: number): void {
+    this.#call.deadline = timeoutMs === Infinity ? 0 : this.#start + timeoutMs;
     if (timeoutMs === Infinity) return;
-    this.#call.deadline = clock.now() + timeoutMs;
-    const onTimeout = () => this.abort(new PulsingTimeoutError(method, timeoutMs));
-    this.#timer = clock.setTimer(onTimeout, timeoutMs + GRACE_MS);
+    const { clock } = this.#gatewayState.resources;
+    const onTimeout = () =>
+      this.abort(new PulsingTimeoutError(this.#request.target.method, timeoutMs));
+    const leftMs = Math.max(0, this.#call.deadline - clock.now());
+    this.#timer = clock.setTimer(onTimeout, leftMs + GRACE_MS);
+  }
+
+  /** From here on the call counts as a stream, and only its client can give it a deadline. */
+  #waitForRun(args: unknown[]): void {
+    this.checkWanted();
+    this.#answered();
+    this.#streamArgs = args;
+    this.#limitTo(this.#request.timeoutMs ?? Infinity);
   }
 
   async #checked<R>(check: () => Promise<R>): Promise<R> {
@@ -239,7 +267,10 @@ export class Operation<T extends Encoded> implements Work {
       ? store.add(source, { userKey, target, encode }, args)
       : undefined;
     this.#items = stored?.stream.attach(0) ?? source;
-    return { items: this.#items, streamId: stored?.id, position: 0 };
+    const [items, streamId] = [this.#items, stored?.id];
+    return target.kind === "workflow"
+      ? { items, streamId, idPrefix: "", position: firstIndexOf(args) }
+      : { items, streamId, idPrefix: streamId && `${streamId}:`, position: 1 };
   }
 
   async #resume(lastItemId: string): Promise<OpenStream<T>> {
@@ -253,7 +284,7 @@ export class Operation<T extends Encoded> implements Work {
     this.#items = stream.attach(Number(seen));
     this.#streamArgs = args;
     this.#end();
-    return { items: this.#items, streamId, position: Number(seen) };
+    return { items: this.#items, streamId, idPrefix: `${streamId}:`, position: Number(seen) + 1 };
   }
 
   async #pull(stream: ReplyStream<unknown>): Promise<IteratorResult<T, undefined>> {
@@ -302,6 +333,6 @@ async function argumentsFor(
     return values;
   }
   const args = schema === undefined ? given : await validate(schema, given);
-  if (Array.isArray(args)) return args;
+  if (Array.isArray(args)) return kind === "workflow" ? checkRunArguments(method, args) : args;
   throw new TypeError(`Cannot call "${method}": its schema must return the list of arguments`);
 }

@@ -10,7 +10,7 @@ import type { Caller, GatewayState } from "../calls/gateway_state.ts";
 import { checkShape } from "../../http/shape_check.ts";
 import { type AttachUpload, decode } from "./restricted_decoder.ts";
 import { CallOrder } from "./call_order.ts";
-import { type Exposure, hasMethods, type Target } from "../exposure.ts";
+import { type Exposure, hasMethods, isClass, type Target } from "../exposure.ts";
 
 /** Streams in the arguments of one call. Each can hold a window of items. */
 const MAX_UPLOADS = 16;
@@ -118,7 +118,7 @@ export class ConnectionCalls {
     }
     const { turn, leave: onSent } = this.#order.join();
     const attach: AttachUpload = (uploadId, form) => this.#attach(call, uploadId, form);
-    const readArgs = () => readValue(args, hasMethods(kind) ? attach : undefined);
+    const readArgs = () => readValue(args, isClass(kind) ? attach : undefined);
     const request = {
       caller,
       target,
@@ -216,9 +216,10 @@ export function encodeFailure({ status, body, retryable }: HttpError): Uint8Arra
 }
 
 function targetOf(exposure: Exposure, [kind, name, method]: CallBody): Target | undefined {
-  if (kind !== "entity") return kind === "resolve" ? undefined : exposure.find(kind, name, method);
+  if (kind === "resolve") return undefined;
+  if (kind !== "entity" && kind !== "workflow") return exposure.find(kind, name, method);
   const [, className = "", key = ""] = /^([^/]*)\/(.{1,2048})$/s.exec(name) ?? [];
-  return exposure.findEntity(className, () => JSON.parse(key), method);
+  return exposure.findKeyed(kind, className, () => JSON.parse(key), method);
 }
 
 function readValue(bytes: Uint8Array, attach?: AttachUpload): unknown {
@@ -232,7 +233,7 @@ function readValue(bytes: Uint8Array, attach?: AttachUpload): unknown {
 function isCallBody(body: unknown): body is CallBody {
   if (!Array.isArray(body)) return false;
   const [kind, name, method, args, timeoutMs = 0, traceparent = "", lastItemId = ""] = body;
-  return ["actor", "entity", "topic", "queue", "resolve"].includes(kind) &&
+  return ["actor", "entity", "workflow", "topic", "queue", "resolve"].includes(kind) &&
     args instanceof Uint8Array &&
     [name, method, traceparent, lastItemId].every((text) => typeof text === "string") &&
     typeof timeoutMs === "number" && timeoutMs >= 0;

@@ -5,10 +5,11 @@ import { badRequest } from "../../http/http_error.ts";
 import { parseJson, readJson } from "../../http/request_body.ts";
 import { Operation } from "../calls/operation.ts";
 import type { Caller, GatewayState } from "../calls/gateway_state.ts";
+import { followsRun } from "../calls/run_calls.ts";
 import { checkShape } from "../../http/shape_check.ts";
-import { hasMethods, type Target } from "../exposure.ts";
+import { hasMethods, isClass, type Target } from "../exposure.ts";
 import { toJson } from "./json.ts";
-import { EVENTS, LINES, streamResponse } from "./stream_response.ts";
+import { EVENTS, keepIdentifying, LINES, streamResponse } from "./stream_response.ts";
 import { uploadOf } from "./upload_body.ts";
 
 /** A faster call never reads `request.signal`, which costs `Deno.serve` almost as much as a request. */
@@ -32,14 +33,20 @@ export async function answerCall(
     target,
     timeoutMs: timeoutOf(headers.get("pulsing-timeout-ms")),
     traceparent: headers.get("traceparent") ?? undefined,
-    lastItemId: headers.get("last-event-id") || undefined,
+    lastItemId: target.kind !== "workflow" && headers.get("last-event-id") || undefined,
     encode: toJson,
     readArgs: () => readArgs(req, target, gatewayState, operation),
   });
   const onLeft = () => operation.detach();
   const { clock } = gatewayState.resources;
   const timer = clock.setTimer(() => watch(request, onLeft), WATCH_AFTER_MS);
-  const outcome = await operation.run().finally(() => timer.cancel());
+  const stopIdentifying = followsRun(target)
+    ? keepIdentifying({ gatewayState, operation, caller }, (error) => operation.abort(error))
+    : undefined;
+  const outcome = await operation.run().finally(() => {
+    timer.cancel();
+    stopIdentifying?.();
+  });
   if ("value" in outcome) return new Response(outcome.value, JSON_RESPONSE);
   watch(request, onLeft);
   const format = headers.get("accept")?.toLowerCase().includes(LINES.contentType) ? LINES : EVENTS;
@@ -59,20 +66,21 @@ function timeoutOf(header: string | null): number | undefined {
 
 async function readArgs(
   request: HonoRequest,
-  { kind }: Target,
+  { kind, method }: Target,
   gatewayState: GatewayState,
   operation: Operation<string>,
 ): Promise<unknown> {
+  if (kind === "workflow" && method === "output") return [{ from: outputStart(request) }];
   if (request.method === "GET") return [];
   const type = request.header("content-type")?.toLowerCase() ?? "";
-  const form = hasMethods(kind) ? uploadForm(type) : undefined;
+  const form = isClass(kind) ? uploadForm(type) : undefined;
   if (form !== undefined) {
     const others = argsInQuery(request.url);
     return Array.isArray(others)
       ? [...others, uploadOf(request, form, gatewayState, operation)]
       : others;
   }
-  if (hasMethods(kind) && looksLikeUpload(request.url, type)) {
+  if (isClass(kind) && looksLikeUpload(request.url, type)) {
     throw badRequest(
       `an upload and "?args" need the type application/octet-stream or ${LINES.contentType}`,
     );
@@ -83,6 +91,14 @@ async function readArgs(
   if (hasMethods(kind)) return value === undefined ? [] : value;
   if (value === undefined) throw badRequest("it has no body");
   return [value];
+}
+
+/** An `EventSource` repeats its URL when it reconnects, so the header counts before the query. */
+function outputStart(request: HonoRequest): number {
+  const lastId = request.header("last-event-id");
+  const index = lastId || (request.query("from") ?? "0");
+  if (/^\d+$/.test(index)) return Number(index) + (lastId ? 1 : 0);
+  throw badRequest(`"${lastId ? "last-event-id" : "from"}" is not the index of an event`);
 }
 
 function argsInQuery(url: string): unknown {

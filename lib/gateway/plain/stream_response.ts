@@ -1,7 +1,7 @@
 /** Answers with a stream, as server-sent events or as JSON lines. */
 
 import type { Context } from "../../http/http_app.ts";
-import { toHttpError } from "../../http/http_error.ts";
+import { type HttpError, toHttpError } from "../../http/http_error.ts";
 import { STREAM_HEADERS } from "../../http/long_response_settings.ts";
 import type { Timer } from "../../world/clock.ts";
 import type { Caller, GatewayState } from "../calls/gateway_state.ts";
@@ -80,6 +80,33 @@ export async function keepEventSource(context: Context, next: () => Promise<void
   context.res = new Response(forgetId + EVENTS.error(await res.text()), { headers });
 }
 
+/**
+ * Identifies the user of a long request again and again, by that request: it has no fresh token.
+ *
+ * @returns A function that stops it.
+ */
+export function keepIdentifying(
+  { gatewayState, operation, caller }: Omit<StreamSettings, "format">,
+  onRefused: (error: HttpError) => void,
+): () => void {
+  if (caller.userJson === undefined) return () => {};
+  const { settings: { limits }, resources: { clock }, atEnd } = gatewayState;
+  let timer: Timer = clock.setTimer(identify, limits.reidentifyMs);
+  atEnd.add(stop);
+  return stop;
+
+  function identify(): void {
+    timer = clock.setTimer(identify, limits.reidentifyMs);
+    const again = () => gatewayState.identify(caller.request, () => "", caller);
+    void operation.reauthorize(again, onRefused);
+  }
+
+  function stop(): void {
+    timer.cancel();
+    atEnd.delete(stop);
+  }
+}
+
 class StreamBody {
   readonly #stream: OpenStream<string>;
   readonly #settings: StreamSettings;
@@ -89,17 +116,14 @@ class StreamBody {
   #isFirst = true;
   #isFilling = false;
   #wake: (() => void) | undefined = undefined;
-  #identifyTimer: Timer | undefined = undefined;
-  readonly #stopIdentifying = (): void => {
-    this.#identifyTimer?.cancel();
-    this.#settings.gatewayState.atEnd.delete(this.#stopIdentifying);
-  };
+  readonly #stopIdentifying: () => void;
 
   constructor(stream: OpenStream<string>, settings: StreamSettings) {
     this.#stream = stream;
     this.#settings = settings;
     this.#position = stream.position;
-    if (settings.caller.userJson !== undefined) this.#identifyLater();
+    const onRefused = (error: HttpError) => this.#finish(settings.format.error(errorJson(error)));
+    this.#stopIdentifying = keepIdentifying(settings, onRefused);
   }
 
   async pull(controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> {
@@ -123,20 +147,6 @@ class StreamBody {
     this.#settings.operation.detach();
   }
 
-  /** A plain request has no fresh token, so its user is identified by the same request again. */
-  #identifyLater(): void {
-    const { gatewayState, operation, caller, format } = this.#settings;
-    const { settings: { limits }, resources: { clock }, atEnd } = gatewayState;
-    atEnd.add(this.#stopIdentifying);
-    this.#identifyTimer = clock.setTimer(() => {
-      this.#identifyLater();
-      void operation.reauthorize(
-        () => gatewayState.identify(caller.request, () => "", caller),
-        (error) => this.#finish(format.error(errorJson(error))),
-      );
-    }, limits.reidentifyMs);
-  }
-
   async #nextText(): Promise<void> {
     const { gatewayState: { settings, resources: { clock } }, format: { heartbeat } } =
       this.#settings;
@@ -150,14 +160,14 @@ class StreamBody {
   async #fill(): Promise<void> {
     if (this.#isFilling) return;
     this.#isFilling = true;
-    const { items, streamId } = this.#stream;
+    const { items, idPrefix } = this.#stream;
     const { format, gatewayState: { resources: { clock } } } = this.#settings;
     const until = clock.now() + BATCH_MS;
     try {
       while (this.#state === "open" && this.#text.length < BATCH_LENGTH) {
         const next = await items.pull();
         if (next.done) this.#finish(format.end);
-        else this.#write(format.item(next.value, streamId && `${streamId}:${++this.#position}`));
+        else this.#write(format.item(next.value, idPrefix?.concat(`${this.#position++}`)));
         if (clock.now() > until) break;
       }
     } catch (error) {

@@ -1,0 +1,234 @@
+/** Connects the `useChat` of the AI SDK to the runs of a workflow, without importing the SDK. */
+
+import { isPulsingError } from "../../errors.ts";
+import { anything, callback, checkOptions, oneOf, type OptionTable } from "../../options.ts";
+import { systemClock } from "../../world/clock.ts";
+import { warnOnConsole } from "../../world/console_warning.ts";
+import { randomId, systemRandom } from "../../world/random.ts";
+import type { ClientEntities } from "../client_proxy.ts";
+import type { ClientRun } from "../client_run.ts";
+import { answerChunks, approvalEvent, repeated } from "./answer_stream.ts";
+import type { Approval } from "./shown_chunks.ts";
+
+/** What the transport reads of the SDK's `UIMessage`. */
+export interface ChatMessage {
+  /** For a message of the assistant, the second part of the key of its run. */
+  readonly id: string;
+  /** Who has written it. */
+  readonly role: string;
+  /** Its texts and calls of tools. */
+  readonly parts: readonly { readonly type: string }[];
+}
+
+/** What `useChat` asks its transport to send. */
+export interface ChatRequest {
+  /** The `id` of `useChat`. */
+  readonly chatId: string;
+  /** The messages of the page. */
+  readonly messages: readonly ChatMessage[];
+  /** Whether the user has sent a message, or asks for another answer. */
+  readonly trigger: "submit-message" | "regenerate-message";
+  /** The message that is continued, edited or answered again. */
+  readonly messageId?: string | undefined;
+  /** The `body` that was passed to `sendMessage`. */
+  readonly body?: object | undefined;
+  /** Aborts at `stop`. */
+  readonly abortSignal?: AbortSignal | undefined;
+}
+
+/** The options of {@link chatTransport}. */
+export interface ChatTransportOptions {
+  /** The messages with which the page starts. `resume` continues the last one if it is an answer. */
+  readonly messages?: readonly ChatMessage[];
+  /**
+   * Returns the input of a run.
+   *
+   * @default the last message, which is the user's
+   */
+  readonly input?: (request: ChatRequest) => unknown;
+  /**
+   * What `stop` does to the run. `useChat` also stops when its component is unmounted.
+   *
+   * @default "cancel"
+   */
+  readonly onStop?: "cancel" | "keep-running";
+}
+
+/** A `ChatTransport` of the AI SDK. Its streams hold what the steps have emitted. */
+export interface ChatTransport {
+  /** A resumed stream begins at the start of its message. */
+  readonly resumeStreamIsReplay: true;
+  /** Starts a run, or sends it the user's decisions about tools. */
+  sendMessages(request: ChatRequest): Promise<ReadableStream<never>>;
+  /** Reads the last answer again, unless the page has started with all of it. */
+  reconnectToStream(
+    request: Pick<ChatRequest, "chatId" | "abortSignal">,
+  ): Promise<ReadableStream<never> | null>;
+}
+
+const OPTIONS: OptionTable<ChatTransportOptions> = {
+  messages: anything,
+  input: callback,
+  onStop: /* @__PURE__ */ oneOf("cancel", "keep-running"),
+};
+
+/**
+ * Makes a transport with which `useChat` of the AI SDK 7 shows the runs of a workflow.
+ *
+ * Each answer is a run with the key `[chatId, messageId]`, whose steps emit `UIMessageChunk`s. The
+ * text of a step that runs again is taken back. A decision about a tool is sent as the event
+ * `approval:<approvalId>` with `{ approved, reason }`. The gateway must expose `start`, `send`,
+ * `output`, `status`, `result` and `cancel`.
+ *
+ * @param runs What `cluster.workflow(name)` returns.
+ * @param options The messages to resume, and the input of a run.
+ * @throws {TypeError} An option is unknown or has a wrong value.
+ *
+ * @example Read an answer as `useChat({ transport })` does
+ * ```ts
+ * import * as pul from "@pulsing/core";
+ * import { chatTransport, connect } from "@pulsing/core/client";
+ * import { gateway } from "@pulsing/core/gateway";
+ * import assert from "node:assert/strict";
+ *
+ * const app = gateway({ workflows: { answer: ["start", "output", "status"] } });
+ * await using system = await pul.actorSystem({ addr: "127.0.0.1:0", http: app.fetch });
+ * const chunk = { type: "data-weather", data: "sunny" };
+ * pul.workflow("answer", (run) => run.step("look", ({ emit }) => emit(chunk)), {
+ *   backend: "memory",
+ *   system,
+ * });
+ *
+ * await using cluster = await connect(`http://${system.addr}`);
+ * const answer = await chatTransport(cluster.workflow("answer")).sendMessages({
+ *   chatId: "ann",
+ *   trigger: "submit-message",
+ *   messages: [{ id: "1", role: "user", parts: [] }],
+ * });
+ * assert.deepEqual((await Array.fromAsync(answer)).at(-1), chunk);
+ * ```
+ */
+export function chatTransport(
+  runs: ClientEntities<ClientRun>,
+  options: ChatTransportOptions = {},
+): ChatTransport {
+  checkOptions("the chat transport", options, OPTIONS);
+  const answers = new Answers(runs, options);
+  return {
+    resumeStreamIsReplay: true,
+    sendMessages: (request) => answers.send(request),
+    reconnectToStream: ({ chatId, abortSignal }) => answers.resume(chatId, abortSignal),
+  };
+}
+
+/** The last answer of a chat. Each request makes a new object. */
+interface Answer {
+  readonly chatId: string;
+  readonly id: string;
+  readonly run: ClientRun;
+}
+
+class Answers {
+  readonly #runs: ClientEntities<ClientRun>;
+  readonly #options: ChatTransportOptions;
+  readonly #last = new Map<string, Answer>();
+
+  constructor(runs: ClientEntities<ClientRun>, options: ChatTransportOptions) {
+    this.#runs = runs;
+    this.#options = options;
+  }
+
+  async send(request: ChatRequest): Promise<ReadableStream<never>> {
+    const { chatId, messages, messageId, abortSignal } = request;
+    const message = messages.find(({ id }) => id === messageId) ?? messages.at(-1);
+    if (message?.role === "assistant") return await this.#decide(message, request);
+    // A new question takes the place of the decisions that the last answer waits for.
+    const before = messages.findLast(({ role }) => role === "assistant");
+    if (before && approvalsOf(before, "approval-requested").length > 0) {
+      cancel(this.#runs.at([chatId, before.id]));
+    }
+    const input = this.#options.input ? await this.#options.input(request) : messages.at(-1);
+    const answer = this.#open(chatId, randomId(systemRandom));
+    await repeated(systemClock, () => answer.run.start(input));
+    return this.#stream(answer, [], abortSignal);
+  }
+
+  async resume(chatId: string, stopped?: AbortSignal): Promise<ReadableStream<never> | null> {
+    const [known, given] = [this.#last.get(chatId), this.#options.messages?.at(-1)];
+    const id = known?.id ?? (given?.role === "assistant" ? given.id : undefined);
+    if (id === undefined) return null;
+    const answer = this.#open(chatId, id);
+    const { state } = await repeated(systemClock, () => answer.run.status({ lastSteps: 0 }));
+    // The messages may have been read just before the run ended, so an empty one is read anyway.
+    const isShown = state === "done" && id === given?.id && given.parts.length > 0 && !known;
+    if (isShown || state === "not-started" || stopped?.aborted) return null;
+    return this.#stream(answer, [], stopped);
+  }
+
+  async #decide(message: ChatMessage, request: ChatRequest): Promise<ReadableStream<never>> {
+    const decided = approvalsOf(message, "approval-responded");
+    if (decided.length === 0) {
+      throw new TypeError(
+        "Cannot continue the answer: it has no decision about a tool, so run tools in the workflow",
+      );
+    }
+    const answer = this.#open(request.chatId, message.id);
+    for (const { id, approved, reason } of decided) {
+      const send = () => answer.run.send(approvalEvent(id), { approved, reason }, { id });
+      // Another tab may have decided first, and the run may have ended. Its output shows how.
+      await repeated(systemClock, send).catch(async (error) => {
+        const { state } = await answer.run.status({ lastSteps: 0 });
+        if (state === "running" || state === "waiting" || state === "not-started") throw error;
+      });
+    }
+    return this.#stream(answer, decided, request.abortSignal);
+  }
+
+  #open(chatId: string, id: string): Answer {
+    const answer = { chatId, id, run: this.#runs.at([chatId, id]) };
+    this.#last.set(chatId, answer);
+    return answer;
+  }
+
+  #stream(answer: Answer, decided: Approval[], stopped?: AbortSignal): ReadableStream<never> {
+    const reading = new AbortController();
+    const { signal } = reading;
+    const chunks = answerChunks({ run: answer.run, clock: systemClock, signal, decided });
+    // The SDK also aborts a stream just before it replaces it by a resumed one.
+    const onStop = () =>
+      queueMicrotask(() => {
+        const isReplaced = this.#last.get(answer.chatId) !== answer &&
+          this.#last.get(answer.chatId)?.id === answer.id;
+        if (!isReplaced && this.#options.onStop !== "keep-running") cancel(answer.run);
+      });
+    if (stopped?.aborted) onStop();
+    else stopped?.addEventListener("abort", onStop);
+    const end = () => {
+      stopped?.removeEventListener("abort", onStop);
+      reading.abort();
+    };
+    return new ReadableStream<unknown>({
+      start: (controller) => controller.enqueue({ type: "start", messageId: answer.id }),
+      async pull(controller) {
+        const next = await chunks.next().catch((error) => {
+          end();
+          throw error;
+        });
+        if (!next.done) return controller.enqueue(next.value);
+        end();
+        controller.close();
+      },
+      cancel: () => reading.abort(),
+    }) as ReadableStream<never>; // fits the chunks of any `UIMessage`, which only the SDK can name
+  }
+}
+
+function approvalsOf({ parts }: ChatMessage, state: string): Approval[] {
+  return parts.map(Object).filter((part) => part.state === state).map((part) => part.approval);
+}
+
+function cancel(run: ClientRun): void {
+  repeated(systemClock, () => run.cancel()).catch((error) => {
+    if (!isPulsingError(error, "shutdown")) warnOnConsole("an answer was not cancelled", error);
+  });
+}

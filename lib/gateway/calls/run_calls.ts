@@ -1,0 +1,100 @@
+/**
+ * What clients do with the runs of workflows.
+ *
+ * The gateway keeps nothing of a run. The output is stored, so any gateway can continue it.
+ *
+ * @module
+ */
+
+import { runAcrossTurns } from "../../actor/current_call.ts";
+import { isPulsingError, isRefusalKind, PulsingBusinessError } from "../../errors.ts";
+import type { ClientCall } from "../../http/client_call.ts";
+import { badRequest, HttpError, notHandled } from "../../http/http_error.ts";
+import { checkArgument, integer, nonEmptyText, readOptions } from "../../options.ts";
+import type { RunStatus, WorkflowRun } from "../../workflow/workflow_types.ts";
+import type { Target } from "../exposure.ts";
+
+/** What a client reads in place of the message of an error. */
+const HIDDEN = "It failed on the server";
+
+/** Whether a call lasts as long as a run. */
+export function followsRun({ kind, method }: Target): boolean {
+  return kind === "workflow" && (method === "output" || method === "result");
+}
+
+/** The index at which a call of `output` begins. */
+export function firstIndexOf([options]: readonly unknown[]): number {
+  return Object(options).from ?? 0;
+}
+
+/** @throws {HttpError} 400: the arguments do not fit the operation. */
+export function checkRunArguments(method: string, args: unknown[]): unknown[] {
+  try {
+    if (method === "output") readOptions("output", Object(args[0]), { from: integer(0) });
+    if (method === "status") readOptions("status", Object(args[0]), { lastSteps: integer(0) });
+    if (method === "send") {
+      checkArgument("name", args[0], nonEmptyText);
+      readOptions("send", Object(args[2]), { id: nonEmptyText });
+    }
+    return args;
+  } catch (error) {
+    throw badRequest(Object(error).message.replace(/^C/, "c"));
+  }
+}
+
+/**
+ * Calls a run as the user of the client.
+ *
+ * @param args They have passed {@link checkRunArguments}.
+ */
+export function callRun(
+  handle: WorkflowRun,
+  { method, args }: { readonly method: string; readonly args: unknown[] },
+  call: ClientCall,
+): Promise<unknown> {
+  const run = handle.$with({ signal: call.signal });
+  return runAcrossTurns(call, async () => {
+    if (method === "start") return await run.start(...args);
+    if (method === "send") return await run.send(`${args[0]}`, args[1], Object(args[2]));
+    if (method === "status") return await run.status(Object(args[0]));
+    if (method === "output") return await outputOf(run, firstIndexOf(args));
+    if (method === "result") return await resultOf(run);
+    return await (method === "cancel" ? run.cancel() : run.retry());
+  }).catch((error) => Promise.reject(refusalOf(error) ?? error));
+}
+
+/** The status without what only the operators should know: messages of errors, and nodes. */
+export function publicStatus(status: RunStatus): RunStatus {
+  const hidden = ({ error }: { error?: string }) => error !== undefined && { error: HIDDEN };
+  const steps = status.steps.map((step) => ({ ...step, ...hidden(step), history: [] }));
+  return { ...status, ...hidden(status), steps };
+}
+
+/** A stream asks only at its first item, which is too late for the status of the response. */
+async function outputOf(run: WorkflowRun, from: number): Promise<unknown> {
+  if ((await run.status({ lastSteps: 0 })).state !== "not-started") return run.output({ from });
+  throw new HttpError(409, "wrong-state", "Cannot read the output: the run has not been started");
+}
+
+/** A run can fail with any kind of error. None may look like a call that is worth repeating. */
+async function resultOf(run: WorkflowRun): Promise<unknown> {
+  try {
+    return await run.result();
+  } catch (cause) {
+    if (cause instanceof PulsingBusinessError) throw cause;
+    if ((await run.status({ lastSteps: 0 })).state !== "failed") throw cause;
+    const message = "Cannot get the result: the run has failed on the server";
+    throw Object.assign(new HttpError(500, "actor-error", message, { cause }), {
+      retryable: false,
+    });
+  }
+}
+
+/** A run calls nobody while it answers, so these errors are about the call itself. */
+function refusalOf(error: unknown): HttpError | undefined {
+  if (!isPulsingError(error)) return undefined;
+  const { kind, message, retryable } = error;
+  if (kind === "wrong-state" || kind === "cancelled") return new HttpError(409, kind, message);
+  if (kind === "limit-exceeded") return new HttpError(retryable ? 429 : 413, kind, message);
+  return isRefusalKind(kind) ? notHandled(error) : undefined;
+}

@@ -1,0 +1,179 @@
+/** Workflows behind a gateway, by plain HTTP and with the client. */
+
+import assert from "node:assert/strict";
+import { z } from "zod";
+import * as pul from "../../mod.ts";
+import { connect } from "../../lib/client/mod.ts";
+import { gateway, type GatewayOptions } from "../../lib/gateway/mod.ts";
+import { ManualClock } from "../../lib/testing/mod.ts";
+import { systemClock } from "../../lib/world/clock.ts";
+import { eventually, test } from "../harness.ts";
+import { startRelay } from "./relay.ts";
+import { brief, by, byToken, startSite } from "./site.ts";
+
+const ALL = ["start", "send", "output", "result", "status", "cancel", "retry"] as const;
+
+/** Emits its words, and then each word that is sent to it, up to `"end"` or an error. */
+async function echo(run: pul.WorkflowContext, ...words: string[]): Promise<unknown> {
+  for (let word = words.shift();; word = words.shift()) {
+    word ??= await run.waitFor<string>("word");
+    if (word === "end") return run.user ?? "nobody";
+    await run.step("say", ({ emit }) => {
+      if (word === "refuse") throw new pul.PulsingBusinessError("no", "Refused");
+      if (word !== "fail") return emit(word);
+      throw new pul.PulsingRuntimeError("a secret", { kind: "node-lost", retryable: true });
+    }, { attempts: 1 });
+  }
+}
+
+async function startEcho<User>(options: GatewayOptions<User> = {}) {
+  const site = await startSite({ workflows: { echo: ALL }, ...options });
+  const Echo = pul.workflow("echo", echo, { backend: "memory", system: site.system });
+  const post = (path: string, args?: unknown[], init?: RequestInit) =>
+    brief(site.post(`/workflows/echo/${path}`, args, init));
+  return { ...site, Echo, call: post };
+}
+
+test("gateway: a run is reached by its key, after its schema and allow, as its user", async () => {
+  await using site = await startEcho({
+    workflows: { echo: { start: z.array(z.string().trim()), result: true } },
+    identify: byToken,
+    allow: ({ kind, actor, key, user }) =>
+      kind === "workflow" && actor === "echo" && key?.[0] === user.id,
+  });
+  assert.equal(await site.call("ann/1/start", [7], by("ann")), "400 invalid-message");
+  assert.equal(await site.call("ann/1/start", ["end"], by("bob")), "403 forbidden");
+  assert.equal(await site.call("ann/1/start", [" end "], by("ann")), "200 true");
+  assert.equal(await site.call("ann/1/start", ["end"], by("ann")), "200 false");
+  assert.equal(await site.call("ann/1/result", [], by("ann")), '200 {"id":"ann"}');
+  for (const hidden of ["cancel", "output", "$delete", "wake"]) {
+    assert.equal(await site.call(`ann/1/${hidden}`, [], by("ann")), "404 actor-not-found");
+  }
+  assert.match(await brief(fetch(`${site.url}/workflows/echo/ann/1/start`, by("ann"))), /^405/);
+  for (const workflows of [{ "*": [] }, { echo: ["$delete"] }, { echo: { output: z.any() } }]) {
+    assert.throws(() => gateway({ workflows } as GatewayOptions), TypeError);
+  }
+});
+
+test("gateway: each refusal of a run has its status, and its errors stay hidden", async () => {
+  await using site = await startEcho();
+  for (const word of ["end", "fail", "refuse", "wait"]) await site.Echo.at(word).start(word);
+  await site.Echo.at("wait").cancel();
+  const cases: [string, unknown[], string][] = [
+    ["new/send", ["word"], "409 wrong-state"],
+    ["new/output", [], "409 wrong-state"],
+    ["new/result", [], "409 wrong-state"],
+    ["end/result", [], '200 "nobody"'],
+    ["end/send", ["word"], "409 wrong-state"],
+    ["end/retry", [], "409 wrong-state"],
+    ["wait/result", [], "409 cancelled"],
+    ["refuse/result", [], "422 business"],
+    ["fail/result", [], "500 actor-error"],
+    ["end/send", [7], "400 invalid-message"],
+    ["end/send", ["word", 1, { signal: 1 }], "400 invalid-message"],
+    ["end/status", [{ lastSteps: -1 }], "400 invalid-message"],
+    ["end/output?from=-1", [], "400 invalid-message"],
+    ["big/start", ["x".repeat(1_010_000)], "413 limit-exceeded"],
+  ];
+  for (const [path, args, answer] of cases) assert.equal(await site.call(path, args), answer, path);
+  const status = await site.call("fail/status");
+  assert.match(status, /^200 .*"state":"failed"/);
+  assert.doesNotMatch(status, /secret|nodeId/);
+
+  await using cluster = await connect(site.url);
+  const failure = { kind: "actor-error", retryable: false };
+  await assert.rejects(cluster.workflow("echo").at("fail").result(), failure);
+  await assert.rejects(cluster.workflow("echo").at("wait").result(), { kind: "cancelled" });
+  await assert.rejects(cluster.workflow("echo").at("new").output().next(), { kind: "wrong-state" });
+});
+
+test("gateway: the ids of a run's events are its indexes, and any gateway resumes there", async () => {
+  await using site = await startEcho();
+  await using other = await startSite({ workflows: { echo: ALL } }, "node port", {
+    seeds: [site.addr],
+  });
+  await site.Echo.at("a").start("x", "y", "z", "end");
+  const read = async (query: string, headers = {}) =>
+    await (await fetch(`${other.url}/workflows/echo/a/output${query}`, { headers })).text();
+  const idsIn = (text: string) =>
+    [...text.matchAll(/^id: (.*)\ndata: (.*)$/gm)].map(([, id, data]) => {
+      assert.equal(id, `${JSON.parse(data!).index}`);
+      return id + JSON.parse(data!).value;
+    });
+  assert.deepEqual(idsIn(await read("")), ["0x", "1y", "2z"]);
+  assert.deepEqual(idsIn(await read("?from=1")), ["1y", "2z"]);
+  assert.deepEqual(idsIn(await read("?from=0", { "last-event-id": "0" })), ["1y", "2z"]);
+  assert.match(await read("", { "last-event-id": "2" }), /^(?::\n\n)?event: end\n/);
+});
+
+for (const transport of ["websocket", "http"] as const) {
+  test(`client: output and result go on after a cut and on another gateway, by ${transport}`, async () => {
+    await using site = await startEcho();
+    const limits = { shutdownTimeoutMs: 600_000 }; // a shutdown that waits for the run fails here
+    await using first = await startSite({ workflows: { echo: ALL } }, "node port", {
+      seeds: [site.addr],
+      limits,
+    });
+    await using relay = await startRelay(first.addr);
+    await using cluster = await connect([relay.url, site.url], { transport });
+    const run = cluster.workflow<typeof site.Echo>("echo").at(["a", "b"]);
+    assert.equal(await run.start("skipped", "one"), true);
+    const [output, result] = [run.output<string>({ from: 1 }), run.result()];
+    const say = async (word: string, index: number) => {
+      if (index > 1) await site.Echo.at(["a", "b"]).send("word", word);
+      const event = { kind: "item", index, step: `say#${index + 1}`, value: word };
+      assert.deepEqual((await output.next()).value, event);
+    };
+    await say("one", 1);
+    relay.cut();
+    await say("two", 2);
+    await first.system.shutdown();
+    await say("three", 3);
+    await run.send("word", "end", { id: "last" });
+    assert.equal(await result, "nobody");
+    assert.equal((await output.next()).done, true);
+    assert.equal((await run.status()).state, "done");
+  });
+}
+
+test("gateway: waiting for a result is bound by neither callTimeoutMs nor maxCalls", async () => {
+  const clock = Object.assign(new ManualClock(), { defer: systemClock.defer });
+  let allowed = 0;
+  await using site = await startSite(
+    {
+      workflows: { echo: ALL },
+      limits: { callTimeoutMs: 100, maxCalls: 1 },
+      allow: () => ++allowed > 0,
+    },
+    "node port",
+    { clock },
+  );
+  const Echo = pul.workflow("echo", echo, { backend: "memory", system: site.system });
+  await Echo.at("a").start();
+  await using cluster = await connect(site.url);
+  const run = cluster.workflow("echo").at("a");
+  const result = run.result().catch((error) => error);
+  await eventually(() => allowed === 1);
+  const plain = brief(fetch(`${site.url}/workflows/echo/a/result`));
+  await eventually(() => allowed === 2);
+  const headers = { "pulsing-timeout-ms": "500" };
+  const impatient = brief(fetch(`${site.url}/workflows/echo/a/result`, { headers }));
+  await eventually(() => allowed === 3);
+  await clock.advance(1_000);
+  assert.equal(await impatient, "504 timeout");
+  await run.send("word", "end");
+  assert.deepEqual([await result, await plain], ["nobody", '200 "nobody"']);
+});
+
+test("gateway: a user who is no longer allowed stops waiting for a result", async () => {
+  let checks = 0;
+  await using site = await startEcho({
+    identify: byToken,
+    allow: () => ++checks % 3 !== 0,
+    limits: { reidentifyMs: 20 },
+  });
+  await site.Echo.at("a").start();
+  assert.equal(await site.call("a/result", [], by("ann")), "403 forbidden");
+  await using cluster = await connect(site.url, { token: "ann" });
+  await assert.rejects(cluster.workflow("echo").at("a").result(), { kind: "forbidden" });
+});
