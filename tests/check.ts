@@ -47,6 +47,7 @@ const CHECKS: NamedCommands = {
   operations: script("tests/telemetry/run.ts", "OTLP, a real Prometheus, and a rolling update"),
   python: script("tests/openai/python_requests.ts", "Python's openai package on every runtime"),
   browser: script("tests/browser/run.ts", "the client and the live page in Chromium"),
+  agent: script("tests/agent/run.ts", "the agent example in Chromium, with MCP and Python"),
   cli: script("tests/cli/run.ts", "the command line as processes, in a pipe and in tmux"),
   models: script(
     "tests/openai/real/run.ts",

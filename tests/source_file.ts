@@ -61,9 +61,10 @@ export function lineAt({ text }: SourceFile, position: number): number {
 
 function listFiles(place: string): string[] {
   if (place.endsWith(".ts")) return [place];
-  return readdirSync(ROOT + place, { recursive: true, encoding: "utf8" })
-    .filter((name) => name.endsWith(".ts"))
-    .map((name) => `${place}/${name.replaceAll("\\", "/")}`);
+  return readdirSync(ROOT + place, { withFileTypes: true })
+    .filter((entry) => entry.isDirectory() || entry.name.endsWith(".ts"))
+    .filter(({ name }) => name !== "node_modules") // an example has packages of its own
+    .flatMap(({ name }) => listFiles(`${place}/${name}`));
 }
 
 /** A slash begins a regular expression after one of these, else it divides. */

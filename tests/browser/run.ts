@@ -6,8 +6,6 @@
 
 // deno-lint-ignore-file no-console -- a command-line tool
 
-import { existsSync } from "node:fs";
-import { delimiter, join } from "node:path";
 import process from "node:process";
 import { gzipSync } from "node:zlib";
 import { type Browser, chromium } from "playwright-core";
@@ -16,6 +14,7 @@ import { endsWithin, systemClock } from "../../lib/world/clock.ts";
 import { readCommandLine, runTool } from "../tools/command_line.ts";
 import { startScript } from "../other_runtime.ts";
 import { bundle } from "./bundle.ts";
+import { findChromium, FLAGS } from "./chromium.ts";
 import { CHECKS, type OpenTab } from "./checks.ts";
 import { DASHBOARD_CHECKS, openShop, saveScreenshots } from "./dashboard_checks.ts";
 import type { Tab, TabOptions } from "./tab.ts";
@@ -33,11 +32,6 @@ is taken from the PATH, or from the variable PULSING_TEST_CHROMIUM.
 
 const CHECK_TIMEOUT_MS = 180_000;
 const SERVER = new URL("./server_script.ts", import.meta.url);
-const FLAGS = [
-  "--disable-gpu",
-  "--disable-quic",
-  "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
-];
 const WORKER = `import { openTab } from "/tab.js";
 onmessage = async ({ data, source }) => source.postMessage(await (await openTab(data)).desk.add(1, 2));`;
 
@@ -165,7 +159,7 @@ function fail(name: string, error: unknown): false {
 }
 
 async function serveClient(): Promise<Deno.HttpServer<Deno.NetAddr>> {
-  const { length } = gzipSync(await bundle("lib/client/mod.ts"));
+  const { length } = gzipSync(await bundle("tests/browser/without_chat.ts"));
   console.log(`The client has ${length} bytes, minified and gzipped.`);
   return servePages({ "/tab.js": await bundle("tests/browser/tab.ts"), "/worker.js": WORKER });
 }
@@ -176,11 +170,4 @@ function servePages(scripts: Readonly<Record<string, string>>): Deno.HttpServer<
     const headers = { "content-type": script === undefined ? "text/html" : "text/javascript" };
     return new Response(script ?? "<!doctype html><title>tab</title>", { headers });
   });
-}
-
-function findChromium(): string | undefined {
-  const names = ["chromium", "chromium-browser", "google-chrome"];
-  const folders = process.env.PATH?.split(delimiter) ?? [];
-  return process.env.PULSING_TEST_CHROMIUM ??
-    folders.flatMap((folder) => names.map((name) => join(folder, name))).find(existsSync);
 }

@@ -1,0 +1,96 @@
+/** The agent example in headless Chromium, with real processes that are killed. */
+
+// deno-lint-ignore-file no-console -- a command-line tool
+
+import { execFile } from "node:child_process";
+import { mkdtemp, rm } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { promisify } from "node:util";
+import { type Browser, chromium } from "playwright-core";
+import type { Runtime } from "../../lib/testing/processes/child_process.ts";
+import { findChromium, FLAGS } from "../browser/chromium.ts";
+import { readArguments, runTool } from "../tools/command_line.ts";
+import { CHECKS, COUNT_COPIES } from "./checks.ts";
+import { EXAMPLE, Stage } from "./stage.ts";
+
+const HELP =
+  `deno task check agent [--short] [--runtime NAME] [--storage URL] [--screenshots FOLDER]
+
+Installs the packages of examples/agent, checks its style and types, and uses it in Chromium while
+its nodes are killed: on Deno and on Bun. It also needs python3.
+
+--short        only on Deno, and without the types
+--runtime      only on deno or only on bun
+--storage      AGENT_STORAGE, which must be empty; by default a temporary folder
+--screenshots  saves a picture of the page after each check`;
+
+const counts = { passed: 0, failed: 0 };
+
+await runTool(async (args) => {
+  const { short, runtime, storage, screenshots, help } = readArguments(args, {
+    short: { type: "boolean" },
+    runtime: { type: "string" },
+    storage: { type: "string" },
+    screenshots: { type: "string" },
+    help: { type: "boolean" },
+  });
+  if (help) return (console.log(HELP), 0);
+  const executablePath = findChromium();
+  if (executablePath === undefined) return skip("install Chromium, or set PULSING_TEST_CHROMIUM");
+  const failure = await deno("install").then(() => undefined, String);
+  if (failure !== undefined) return skip(failure);
+  await check("the style of the example", () => deno("fmt", "--check").then(() => deno("lint")));
+  if (!short) await check("the types of the example", () => deno("check"));
+  await using browser = await chromium.launch({ executablePath, args: FLAGS });
+  for (const name of ["deno", "bun"] as const) {
+    if (name !== (runtime ?? (short ? "deno" : name))) continue;
+    const folder = await mkdtemp(join(tmpdir(), "pulsing-agent-"));
+    await runOn(name, browser, { storage: storage ?? folder, screenshots })
+      .finally(() => rm(folder, { recursive: true }));
+  }
+  console.log(`${counts.passed} passed, ${counts.failed} failed`);
+  return counts.failed === 0 ? 0 : 1;
+});
+
+async function runOn(
+  runtime: Runtime,
+  browser: Browser,
+  { storage, screenshots }: { storage: string; screenshots: string | undefined },
+): Promise<void> {
+  console.log(`== Chromium ${browser.version()} with the agent on ${runtime}`);
+  await using stage = new Stage(runtime, storage);
+  await using context = await browser.newContext({ viewport: { width: 900, height: 900 } });
+  await context.addInitScript(COUNT_COPIES);
+  const page = await context.newPage();
+  page.setDefaultTimeout(60_000);
+  page.on("pageerror", (error) => check("the page throws nothing", () => Promise.reject(error)));
+  const open = async () => {
+    await Promise.all([stage.listen(), stage.start()]);
+    await page.goto(`${stage.url}/?user=ann`);
+  };
+  const checks = Object.entries({ "a node starts and serves the page": open, ...CHECKS });
+  for (const [index, [name, body]] of checks.entries()) {
+    const isOk = await check(name, () => body(stage, page));
+    if (screenshots) await page.screenshot({ path: join(screenshots, `${runtime}-${index}.png`) });
+    if (!isOk) return console.log(stage.lines.slice(-40).join("\n"), await page.innerText("body"));
+  }
+}
+
+async function check(name: string, body: () => Promise<unknown>): Promise<boolean> {
+  const began = performance.now();
+  const failure = await body().then(() => undefined, String);
+  const seconds = ((performance.now() - began) / 1_000).toFixed(1);
+  console.log(failure === undefined ? `OK    ${name} (${seconds} s)` : `FAIL  ${name}: ${failure}`);
+  counts[failure === undefined ? "passed" : "failed"]++;
+  return failure === undefined;
+}
+
+function deno(...args: string[]): Promise<unknown> {
+  return promisify(execFile)(Deno.execPath(), args, { cwd: EXAMPLE, timeout: 300_000 });
+}
+
+function skip(why: string): 0 {
+  console.log(`SKIP  THE AGENT EXAMPLE: ${why}`);
+  return 0;
+}
