@@ -66,11 +66,17 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
   ],
   "lib/survey": [
     ...["lib", "lib/world", "lib/actor", "lib/system"],
-    ...["lib/cluster/membership/member.ts", "lib/entity", "lib/gateway/plain/json.ts"],
+    ...[
+      "lib/cluster/membership/member.ts",
+      "lib/entity",
+      "lib/workflow",
+      "lib/gateway/plain/json.ts",
+    ],
   ],
   "lib/dashboard": [
     ...["lib", "lib/world", "lib/actor", "lib/system", "lib/http", "lib/survey"],
     ...["lib/gateway/plain/json.ts", "lib/entity/protocol.ts"],
+    ...["lib/workflow/workflow.ts", "lib/workflow/workflow_types.ts"],
     "transports/port/listener.ts",
   ],
   "lib/cli": [
@@ -80,6 +86,8 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
       "lib/cluster/membership/member.ts",
       "lib/dashboard/own_port.ts",
       "lib/openai/mod.ts",
+      "lib/workflow/workflow.ts",
+      "lib/workflow/workflow_types.ts",
       "mod.ts",
     ],
   ],

@@ -4,6 +4,7 @@
  * ```sh
  * deno task pulsing run examples/shop/shop.ts
  * deno task pulsing dashboard --allow-calls
+ * deno task pulsing workflow refund order-0 --send approval --value true
  * ```
  *
  * @module
@@ -23,6 +24,19 @@ const Account = pul.entity(
   },
   { backend: "memory", idleMs: 2_000 },
 );
+
+const Refund = pul.workflow("refund", async (run, cents: number) => {
+  await run.step("look up", () => sleep(400));
+  if (cents > 5_000 && !await run.waitFor("approval", { timeoutMs: 600_000 })) return "declined";
+  await run.step("pay", async ({ attempt }) => {
+    await sleep(600);
+    if (cents === 1_300) throw new pul.PulsingBusinessError("closed", "The account is closed");
+    if (attempt < 3) throw new Error("The bank does not answer");
+  }, { minBackoffMs: 300 });
+  await run.sleep("cool off", { afterMs: 3_000 });
+  await run.step("write", () => sleep(900));
+  return "paid";
+}, { backend: "memory", keepMs: 600_000 });
 
 class StockActor {
   async reserve(item: string): Promise<void> {
@@ -82,6 +96,9 @@ class CustomersActor {
     pul.context().delayed(35 + 15 * Math.sin(visit / 100)).visit();
     const order = [`customer-${visit % 300}`, visit % 40 === 0 ? "saffron" : "tea"];
     await service("checkout").then((checkout) => checkout.order(...order)).catch(() => {}); // gives up
+    if (visit % 200 > 0) return;
+    const cents = [9_900, 450, 1_300, 2_000][visit / 200 % 4] ?? 0;
+    await Refund.at(`order-${visit}`).start(cents).catch(() => {});
   }
 }
 

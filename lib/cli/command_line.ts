@@ -75,6 +75,7 @@ function hintFor(error: unknown, command: Command | undefined): string | undefin
   if (outcome === "usage") return `See "pulsing ${command ? `${command.name} ` : ""}--help".`;
   if (isPulsingError(error, "actor-not-found")) {
     if (command?.name === "entity") return '"pulsing entity" lists the classes.';
+    if (command?.name === "workflow") return '"pulsing workflow" lists the workflows.';
     return '"pulsing actors" lists the names. To call an entity, add --key.';
   }
   if (outcome === "refused") {

@@ -1,4 +1,4 @@
-/** The values that `call`, `topic` and `queue` read from the standard input. */
+/** The values that commands read from the standard input. */
 
 import { asError } from "../errors.ts";
 import { untilAborted } from "../system/services/waiting.ts";
@@ -20,6 +20,15 @@ export async function* valuesOf(
     if (line.trim() !== "") yield parseValue(line, ` in line ${number}`);
   }
   terminal.signal.throwIfAborted();
+}
+
+/** Parses one value for each text. `-` stands for the whole input. */
+export async function wholeValuesOf(
+  texts: readonly string[],
+  terminal: Terminal,
+): Promise<unknown[]> {
+  const input = texts.includes("-") ? (await Array.fromAsync(linesOf(terminal))).join("\n") : "";
+  return texts.map((text) => parseValue(text === "-" ? input : text));
 }
 
 /** The lines of the standard input. Waiting for one throws when the terminal's signal aborts. */

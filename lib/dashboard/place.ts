@@ -5,15 +5,19 @@ import { ACTOR_SORTS, type ActorSort } from "../survey/actor_rows.ts";
 const MAX_TEXT = 1_024;
 
 /** The views that have a tab. */
-export const TABS = ["overview", "actors", "queues", "entities", "log"] as const;
+export const TABS = ["overview", "actors", "queues", "entities", "workflows", "log"] as const;
 
 /** A view and what is chosen in it. A text is empty if nothing is. */
 export interface Place {
   readonly view: typeof TABS[number] | "actor";
-  /** The path or id of an actor, the name of a queue or of a class of entities, or a search text. */
+  /** The path or id of an actor, the name of a queue, a class or a workflow, or a search text. */
   readonly name: string;
-  /** The key of an entity, or the group of a queue. */
+  /** The key of an entity, the id of a run, or the group of a queue. */
   readonly key: string;
+  /** What the ids of the listed runs begin with. */
+  readonly prefix: string;
+  /** The state of the listed runs. */
+  readonly state: string;
   /** The id of a node. */
   readonly node: string;
   readonly sort: ActorSort | undefined;
@@ -26,6 +30,8 @@ export function placeOf(query: URLSearchParams): Place {
     view: ([...TABS, "actor"] as const).find((view) => view === text("view")) ?? "overview",
     name: text("name"),
     key: text("key"),
+    prefix: text("prefix"),
+    state: text("state"),
     node: text("node"),
     sort: ACTOR_SORTS.find((sort) => sort === text("sort")),
   };

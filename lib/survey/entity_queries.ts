@@ -4,6 +4,7 @@ import type { ActorRef, ActorTarget } from "../actor/actor_ref.ts";
 import type { CallOptions } from "../actor/calls/call_options.ts";
 import { entity } from "../entity/entity.ts";
 import { EntityTarget } from "../entity/entity_target.ts";
+import { WORKFLOW_PREFIX } from "../entity/key.ts";
 import type { HostStats, InspectedEntity } from "../entity/protocol.ts";
 import { isPulsingError, PulsingRuntimeError } from "../errors.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
@@ -26,10 +27,14 @@ export interface EntityClass {
   readonly writes: number;
 }
 
-/** All classes, by name. */
-export function entityClasses(system: ActorSystem, options: CallOptions): Promise<EntityClass[]> {
+/** The classes, by name. Without `isWanted`, all but those that keep the runs of workflows. */
+export function entityClasses(
+  system: ActorSystem,
+  options: CallOptions,
+  isWanted = (name: string): boolean => !name.startsWith(WORKFLOW_PREFIX),
+): Promise<EntityClass[]> {
   const paths = system.allNamedActors().map(({ path }) => path).filter((path) =>
-    path.startsWith(HOSTS)
+    path.startsWith(HOSTS) && isWanted(path.slice(HOSTS.length))
   );
   return Promise.all(
     paths.sort().map(async (path) => {

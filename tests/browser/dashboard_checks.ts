@@ -20,7 +20,7 @@ import { eventually } from "../harness.ts";
 const PATIENCE_MS = 90_000;
 const MARKUP = '"><img src=x>';
 const SCREENS = { desktop: { width: 1280, height: 860 }, phone: { width: 375, height: 760 } };
-const PLACES = [...TABS, "actor&name=actors/checkout"];
+const PLACES = [...TABS, "actor&name=actors/checkout", "workflows&name=refund&key=order-200"];
 const NODES: readonly (readonly [Runtime, string])[] = [
   ["bun", "--spawn stock=Stock --spawn mailer=Mailer"],
   ["deno", "--spawn payments=Payments --spawn stock=Stock"],
@@ -92,7 +92,10 @@ export async function saveScreenshots({ page, url }: Shop, folder: string): Prom
       for (const colorScheme of ["dark", "light"] as const) {
         await page.emulateMedia({ colorScheme });
         await page.screenshot({
-          path: join(folder, `${place.split("&")[0]}-${screen}-${colorScheme}.png`),
+          path: join(
+            folder,
+            `${place.includes("&key") ? "run" : place.split("&")[0]}-${screen}-${colorScheme}.png`,
+          ),
           fullPage: true,
         });
       }
@@ -175,6 +178,21 @@ export const DASHBOARD_CHECKS: Readonly<Record<string, (shop: Shop) => Promise<s
     await page.click("nav >> text=entities");
     await page.getByRole("searchbox").fill(MARKUP);
     await shows(page, ".state", MARKUP);
+    assert.equal(await page.locator("img").count(), 0);
+  },
+
+  async "a run's timeline follows it through an approval and failed attempts"(
+    { page, url, system },
+  ) {
+    const refund = pul.workflow("refund").at(MARKUP, { system });
+    await refund.start(9_900);
+    await page.goto(`${url}?view=workflows`);
+    await page.getByRole("searchbox").fill(MARKUP.slice(0, 4));
+    await page.getByRole("link", { name: MARKUP }).click();
+    await shows(page, ".stage", /approval.*waits for this event/s);
+    await refund.send("approval", true);
+    await shows(page, ".stage", /pay.*3 attempts.*done.*The bank does not answer \(2 times\)/s);
+    assert.equal(await page.locator(".stage rect.bad").count(), 2);
     assert.equal(await page.locator("img").count(), 0);
   },
 

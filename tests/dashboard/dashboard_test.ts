@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { get } from "node:http";
 import { dashboard, type DashboardCall, serveDashboard } from "../../lib/dashboard/mod.ts";
 import { TABS } from "../../lib/dashboard/place.ts";
+import { axisOf } from "../../lib/dashboard/views/run_timeline.ts";
 import { ManualClock, TestCluster } from "../../lib/testing/mod.ts";
 import * as pul from "../../mod.ts";
 import { Desk } from "../cli/desk.ts";
@@ -111,7 +112,15 @@ test("dashboard keeps the text of a URL as text in every view", async () => {
   const app = dashboard({ system, identify, allow: () => true });
   const text = '"><img/>';
   for (const view of [...TABS, "actor", "constructor"]) {
-    const query = new URLSearchParams({ view, name: text, key: text, node: text, sort: text });
+    const query = new URLSearchParams({
+      view,
+      name: text,
+      key: text,
+      node: text,
+      sort: text,
+      state: text,
+      prefix: text,
+    });
     const { html } = await (await app.request(`/?known&${query}`, { headers })).json();
     assert.ok(html.includes("<main>") && !html.includes("<img"), view);
   }
@@ -203,4 +212,45 @@ test("dashboard lists all of the busiest actors at once when one node gets them"
   for (const _ of [1, 2]) await look("").then(() => cluster.advance(2_000));
   await cluster.run(Promise.all(late.map((desk) => desk.echo())));
   assert.equal((await look("")).match(/late-/g)?.length, 6);
+});
+
+test("dashboard lists runs by state, and shows a run's attempts and errors as text", async () => {
+  await using cluster = await TestCluster.start(2);
+  const refunds = pul.workflow("refund", async (run, failures: number) => {
+    await run.step("<img>", ({ attempt }) => assert.ok(attempt > failures, "<b>"), { attempts: 3 });
+    await run.waitFor("approval");
+  }, { system: cluster.at(1).system, backend: "memory" });
+  const start = (id: string, failures: number) => refunds.at(id).start(failures);
+  await cluster.run(Promise.all([start("late", 2), start("lost", 3)]));
+  await cluster.advance(60_000);
+  const look = viewerOf(cluster);
+  const list = await look("view=workflows&state=failed");
+  assert.match(
+    list,
+    /refund memory 1 2 .* all 2 running 0 waiting 1 done 0 failed 1 .* lost failed/,
+  );
+  assert.doesNotMatch(list, /late|Only the first/);
+  assert.match(
+    await look("view=workflows&name=refund&key=late"),
+    /&#60;img&#62; 3 attempts done .* &#60;b&#62; \(2 times\) approval wait waiting .* waits for/,
+  );
+  assert.match(await look("view=workflows&name=refund&key=never"), /There is no run/);
+  assert.match(await look("view=workflows&name=other&key=late"), /no node hosts it/);
+  assert.match(await look("view=entities"), /No node hosts entities/);
+
+  await cluster.run(Promise.all(Array.from({ length: 300 }, (_, at) => start(`a${at}`, 0))));
+  assert.match(await look("view=workflows"), /all 300 .*Only the first 300 runs/);
+  assert.match(await look("view=workflows&prefix=l"), /all 2 /);
+});
+
+test("a timeline shortens a long wait, but not the time in which a step runs", () => {
+  const span = (kind: string, startedAt: number, endedAt: number) =>
+    Object({ startedAt, endedAt, history: kind === "step" ? [{ startedAt, endedAt }] : [] });
+  const DAY = 86_400_000;
+  const apart = axisOf([span("step", 0, 5), span("wait", 5, DAY), span("step", DAY, DAY + 5)], 0);
+  assert.deepEqual([...apart.places.values()], [0, 5 / 13, 8 / 13, 1]);
+  const beside = axisOf([span("step", 0, 100), span("wait", 10, 90)], 0);
+  assert.deepEqual([...beside.places.values()], [0, 0.1, 0.9, 1]);
+  assert.deepEqual([apart.isShortened, beside.isShortened], [true, false]);
+  assert.deepEqual([...axisOf([span("step", 7, 7)], 7).places.values()], [0]);
 });

@@ -13,6 +13,7 @@ import { run } from "./run.ts";
 import { status } from "./status.ts";
 import { top } from "./top.ts";
 import { topic } from "./topic.ts";
+import { workflow } from "./workflow.ts";
 
 export const COMMANDS: readonly Command[] = [
   status,
@@ -21,6 +22,7 @@ export const COMMANDS: readonly Command[] = [
   topic,
   queue,
   entity,
+  workflow,
   top,
   dashboard,
   run,

@@ -4,11 +4,10 @@ import { findEntity } from "../../survey/entity_queries.ts";
 import { findActor } from "../../survey/node_lookup.ts";
 import { isStream } from "../../survey/plain_value.ts";
 import { timeLimit } from "../../survey/timeout_signal.ts";
-import { parseValue } from "../arguments.ts";
 import type { Command, Invocation } from "../command.ts";
 import { outcomeOf } from "../exit_codes.ts";
 import { explanationOf, factsOf } from "../failed_call.ts";
-import { linesOf } from "../input_values.ts";
+import { wholeValuesOf } from "../input_values.ts";
 
 export const call: Command = {
   name: "call",
@@ -39,8 +38,7 @@ export const call: Command = {
       timeoutMs,
       signal,
     };
-    const input = texts.includes("-") ? (await Array.fromAsync(linesOf(terminal))).join("\n") : "";
-    const values = texts.map((text) => parseValue(text === "-" ? input : text));
+    const values = await wholeValuesOf(texts, terminal);
     await using visitor = await visit();
     const key = args.text("key");
     const actor = key === undefined

@@ -17,6 +17,7 @@ import {
 } from "../../survey/entity_queries.ts";
 import { bytes, counted } from "../../survey/number_formats.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
+import { type Action, chooseAction } from "../action.ts";
 import type { Command, Invocation } from "../command.ts";
 import { CommandError } from "../exit_codes.ts";
 import { openInput, writeWhole } from "../machine/files.ts";
@@ -40,19 +41,13 @@ interface Found extends Invocation {
   readonly entities: EntityManagement;
 }
 
-interface Action {
-  readonly run: (found: Found) => Promise<void>;
-  readonly words: number;
-  readonly flags: readonly string[];
-}
-
 const ACTIONS = {
   delete: { run: remove, words: 2, flags: ["delete"] },
   export: { run: exportTo, words: 1, flags: ["export", "prefix"] },
   import: { run: importFrom, words: 1, flags: ["import", "replace", "from"] },
   show: { run: show, words: 2, flags: [] },
   list: { run: list, words: 1, flags: ["prefix", "limit"] },
-} satisfies Record<string, Action>;
+} satisfies Record<string, Action<Found>>;
 
 export const entity: Command = {
   name: "entity",
@@ -78,7 +73,7 @@ export const entity: Command = {
   },
   async run(invocation) {
     const { words: [name, key = ""], output, terminal: { signal }, timeoutMs, visit } = invocation;
-    const action = actionOf(invocation);
+    const action = chooseAction<Found>(ACTIONS, invocation, ["a class", "key"]);
     await using visitor = await visit();
     const { system } = visitor;
     if (name === undefined) {
@@ -93,21 +88,6 @@ export const entity: Command = {
     await action.run({ ...invocation, name, key, system, entities });
   },
 };
-
-/** A flag that is ignored could delete or replace more than was meant. */
-function actionOf({ args, words }: Invocation): Action {
-  const chosen = (["delete", "export", "import"] as const).find((flag) => args.has(flag));
-  const name = chosen ?? (words.length === 2 ? "show" : "list");
-  const action: Action = ACTIONS[name];
-  const given = Object.keys(entity.flags).filter((flag) => args.has(flag));
-  const stray = given.find((flag) => !action.flags.includes(flag));
-  if (stray !== undefined) {
-    throw new CommandError("usage", `Cannot use --${stray}: it does not apply when you ${name}`);
-  }
-  if (given.length === 0 || words.length === action.words) return action;
-  const needed = action.words === 2 ? "a class and a key" : "a class and no key";
-  throw new CommandError("usage", `Cannot use --${given[0]}: expected ${needed}`);
-}
 
 function selection({ args, system, terminal: { signal } }: Found) {
   const prefix = args.text("prefix");
@@ -148,8 +128,8 @@ async function exportTo(found: Found): Promise<void> {
   if (path === "-" && terminal.size() !== undefined) {
     throw new CommandError("usage", "Cannot export to a terminal: name a file, or use a pipe");
   }
-  const classes = await entityClasses(system, { timeoutMs, signal: terminal.signal });
-  const { awake = 0, asleep = 0 } = classes.find((one) => one.name === name) ?? {};
+  const call = { timeoutMs, signal: terminal.signal };
+  const [{ awake = 0, asleep = 0 } = {}] = await entityClasses(system, call, (one) => one === name);
   let done: TransferProgress = { entities: 0, bytes: 0 };
   {
     using progress = new Progress(found);

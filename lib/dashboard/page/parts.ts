@@ -68,7 +68,7 @@ export function time(at: number): Html {
 }
 
 /** An input that changes one field of the place while the viewer types. */
-export function search(place: Place, field: "name" | "key", label: string): Html {
+export function search(place: Place, field: "name" | "key" | "prefix", label: string): Html {
   return markup`<input type="search" name="${field}" value="${place[field]}" placeholder="${label}"
     aria-label="${label}" autocomplete="off" autocapitalize="off" spellcheck="false">`;
 }

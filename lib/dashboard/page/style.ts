@@ -106,7 +106,14 @@ td.prose { white-space: normal; overflow-wrap: anywhere; }
 .step { display: grid; grid-template-columns: 64px minmax(0, 5fr) 130px minmax(0, 6fr) 60px;
   align-items: center; gap: 0 14px; padding: 2px 0; }
 .step > span { overflow: hidden; text-overflow: ellipsis; white-space: pre; }
-.step svg { width: 100%; height: 10px; border-radius: 3px; background: var(--ground); fill: currentColor; }
+.step svg, .stage svg { width: 100%; height: 10px; border-radius: 3px; background: var(--ground); fill: currentColor; }
+.stage { display: grid; grid-template-columns: minmax(0, 2fr) 92px minmax(0, 5fr) 60px; align-items: center;
+  gap: 4px 14px; padding: 10px var(--pad); border-top: 1px solid var(--line); font-size: 13px; }
+.stage .name { font-weight: 550; overflow-wrap: anywhere; }
+.stage p { grid-column: 3 / -1; max-height: 9em; overflow: auto; overflow-wrap: anywhere; }
+.stage .pause { opacity: .35; }
+.legend { padding: 0 var(--pad) 12px; font-size: 12px; text-align: right; }
+.card .alert { margin: 0 var(--pad) 14px; }
 .call { display: flex; flex-wrap: wrap; gap: 8px; padding: 0 var(--pad) var(--pad); }
 .call [name=args] { flex: 1 1 220px; min-width: 0; }
 .call:not(:has([aria-busy=true])) [data-action=cancel] { display: none; }
@@ -116,6 +123,7 @@ output { flex-basis: 100%; }
 .state, .keys { margin: 0 var(--pad) var(--pad); }
 .keys { display: flex; flex-wrap: wrap; gap: 6px; max-height: 132px; overflow: auto; }
 .keys a { padding: 2px 10px; border-radius: 6px; background: var(--tint); font-size: 13px; overflow-wrap: anywhere; }
+.keys [aria-current=true] { box-shadow: inset 0 0 0 1px currentColor; }
 
 @media (max-width: 1180px) { .extra { display: none; } }
 @media (max-width: 940px) {
@@ -129,7 +137,8 @@ output { flex-basis: 100%; }
   input, select { max-width: 100%; font-size: 16px; }
   .minor { display: none; }
   .bar { gap: 12px; margin-bottom: 12px; border: 0; }
-  nav { flex: 100%; justify-content: space-between; gap: 8px; border-bottom: 1px solid var(--line); }
+  nav { flex: 100%; justify-content: space-between; gap: 0 6px; flex-wrap: wrap; border-bottom: 1px solid var(--line);
+    font-size: 13px; }
   td { max-width: 38vw; }
   th, td { padding: 10px 12px 10px 0; }
   .tile p { flex-direction: column; min-height: 54px; }
@@ -138,5 +147,7 @@ output { flex-basis: 100%; }
   .entry { grid-template-columns: auto minmax(0, 1fr); }
   .entry > :last-child { grid-column: 2; }
   .step { grid-template-columns: minmax(0, 1fr) 20% 54px; gap: 8px; }
+  .stage { grid-template-columns: minmax(0, 1fr) auto 54px; gap: 6px 8px; }
+  .stage svg, .stage p { grid-column: 1 / -1; order: 1; }
 }
 `;

@@ -8,6 +8,7 @@ import { entities } from "./entities.ts";
 import { log } from "./log.ts";
 import { overview } from "./overview.ts";
 import { queues } from "./queues.ts";
+import { workflows } from "./workflows.ts";
 
 export const VIEWS: Readonly<Record<Place["view"], View>> = {
   overview,
@@ -15,5 +16,6 @@ export const VIEWS: Readonly<Record<Place["view"], View>> = {
   actor,
   queues,
   entities,
+  workflows,
   log,
 };

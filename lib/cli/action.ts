@@ -1,0 +1,35 @@
+/** Chooses among the actions of a command that takes a collection and one of its members. */
+
+import type { Invocation } from "./command.ts";
+import { CommandError } from "./exit_codes.ts";
+
+/** One action, with the number of words and the flags that it takes. */
+export interface Action<Found> {
+  readonly run: (found: Found) => Promise<void>;
+  readonly words: number;
+  readonly flags: readonly string[];
+}
+
+/**
+ * Takes the action that a flag names; otherwise `show` for two words, and `list` for fewer.
+ *
+ * @param nouns What the two words are, such as `["a class", "key"]`.
+ * @throws {CommandError} A flag does not apply. If it were ignored, more could be changed than meant.
+ */
+export function chooseAction<Found>(
+  actions: Readonly<Record<string, Action<Found>> & Record<"show" | "list", Action<Found>>>,
+  { args, words }: Invocation,
+  [first, second]: readonly [string, string],
+): Action<Found> {
+  const usual = words.length === 2 ? "show" : "list";
+  const [name, action] = Object.entries(actions).find(([name]) => args.has(name)) ??
+    [usual, actions[usual]];
+  const given = Object.values(actions).flatMap(({ flags }) => flags).filter((one) => args.has(one));
+  const stray = given.find((flag) => !action.flags.includes(flag));
+  if (stray !== undefined) {
+    throw new CommandError("usage", `Cannot use --${stray}: it does not apply when you ${name}`);
+  }
+  if (given.length === 0 || words.length === action.words) return action;
+  const needed = `${first} and ${action.words === 2 ? "a" : "no"} ${second}`;
+  throw new CommandError("usage", `Cannot use --${given[0]}: expected ${needed}`);
+}

@@ -1,0 +1,171 @@
+/** `pulsing workflow` */
+
+import { parseKey } from "../../survey/entity_queries.ts";
+import { counted } from "../../survey/number_formats.ts";
+import {
+  findWorkflow,
+  RUN_STATES,
+  type RunRow,
+  runRows,
+  workflowRows,
+} from "../../survey/workflow_queries.ts";
+import type { ActorSystem } from "../../system/actor_system.ts";
+import { workflow as workflowNamed } from "../../workflow/workflow.ts";
+import type { RunStatus, WorkflowRun } from "../../workflow/workflow_types.ts";
+import { type Action, chooseAction } from "../action.ts";
+import type { Command, Invocation } from "../command.ts";
+import { CommandError } from "../exit_codes.ts";
+import { wholeValuesOf } from "../input_values.ts";
+import { Progress } from "../progress.ts";
+import { runReport, runTable, workflowTable } from "../text/workflow_tables.ts";
+
+/** Rows of a table without `--limit`. JSON has no such bound, since it is not kept in memory. */
+const DEFAULT_ROWS = 100;
+
+/** A workflow that some node hosts, and the command that has found it. */
+interface Found extends Invocation {
+  readonly name: string;
+  readonly id: string;
+  readonly system: ActorSystem;
+}
+
+const ACTIONS = {
+  send: { run: send, words: 2, flags: ["send", "value", "event-id"] },
+  cancel: { run: cancel, words: 2, flags: ["cancel"] },
+  retry: { run: retry, words: 2, flags: ["retry"] },
+  delete: { run: remove, words: 2, flags: ["delete"] },
+  show: { run: show, words: 2, flags: ["limit"] },
+  list: { run: list, words: 1, flags: ["state", "prefix", "limit"] },
+} satisfies Record<string, Action<Found>>;
+
+export const workflow: Command = {
+  name: "workflow",
+  usage: "[name] [id]",
+  summary: "List the runs of a workflow; show, answer, cancel or retry one",
+  details:
+    "Without a name, lists the workflows. With one, lists its runs; with an id, shows the steps of that run with their attempts and errors. An id is a word, or a JSON list of strings.",
+  flags: {
+    state: { value: "state", help: `List only the runs in one state: ${RUN_STATES.join(", ")}` },
+    prefix: { value: "id", help: "List only the runs whose ids begin like this" },
+    limit: { value: "n", help: "The first n runs, or the last n steps; in a table 100 by default" },
+    send: { value: "event", help: "Send the run an event, for a waitFor of that name" },
+    value: { value: "json", help: 'With --send: the value of the event; "-" reads the input' },
+    "event-id": { value: "id", help: "With --send: the run ignores an id that it has seen" },
+    cancel: { help: "Cancel the run; its catch and finally blocks still run" },
+    retry: { help: "Continue a failed run at its failed step" },
+    delete: { help: "Delete the run, without any clean-up of its own" },
+  },
+  examples: {
+    "Find the runs that have failed": "workflow refund --state failed",
+    "See the steps of one": "workflow refund order-7",
+    "Approve it": "workflow refund order-7 --send approval --value true",
+    "Try its failed step again": "workflow refund order-7 --retry",
+  },
+  async run(invocation) {
+    const { words: [name, id = ""], output, terminal: { signal }, timeoutMs, visit } = invocation;
+    const action = chooseAction<Found>(ACTIONS, invocation, ["a workflow", "run id"]);
+    const repeated = ["send", "value"].find((flag) => invocation.args.all(flag).length > 1);
+    if (repeated) throw new CommandError("usage", `Cannot use --${repeated} twice: send one event`);
+    await using visitor = await visit();
+    const { system } = visitor;
+    if (name === undefined) {
+      const rows = await workflowRows(system, { timeoutMs, signal });
+      return await output.result(rows, (width) => workflowTable(rows, width));
+    }
+    workflowNamed(name); // checks the name
+    await findWorkflow(system, name, { timeoutMs, signal });
+    await action.run({ ...invocation, name, id, system });
+  },
+};
+
+async function list(found: Found): Promise<void> {
+  const { args, output, terminal: { clock } } = found;
+  const limit = limitOf(found);
+  const rows: RunRow[] = [];
+  let listed = 0;
+  for await (const row of chosenRuns(found)) {
+    if (output.isJson) await output.value(row);
+    else rows.push(row);
+    if (++listed === limit) break;
+  }
+  if (output.isJson) return;
+  await output.lines(runTable(rows, clock.wallTime(), output.width));
+  if (listed === limit && !args.has("limit")) {
+    output.note(`These are the first ${limit} runs. See --limit, --state and --prefix for others.`);
+  }
+}
+
+async function* chosenRuns(found: Found): AsyncGenerator<RunRow> {
+  const { args, system, name, timeoutMs, terminal: { signal } } = found;
+  const [state, text] = [args.choice("state", RUN_STATES), args.text("prefix")];
+  const prefix = text === undefined ? undefined : parseKey(text);
+  using progress = new Progress(found);
+  let read = 0;
+  for await (const row of runRows(system, name, { prefix, timeoutMs, signal })) {
+    progress.show(`${counted(++read, "run")} read`, NaN);
+    if (state === undefined || row.state === state) yield row;
+  }
+}
+
+async function show(found: Found): Promise<void> {
+  const { output, terminal: { clock } } = found;
+  const status = await statusOf(found, limitOf(found));
+  await output.result(status, (width) => runReport(status, clock.wallTime(), width));
+}
+
+async function send(found: Found): Promise<void> {
+  const { args, id, output, terminal } = found;
+  const [event = "", eventId] = [args.text("send"), args.text("event-id")];
+  const [value] = await wholeValuesOf(args.all("value"), terminal);
+  const { waitingFor } = await statusOf(found);
+  await runOf(found).send(event, value, eventId === undefined ? {} : { id: eventId });
+  await output.result({ sent: event }, () => [[`Sent "${event}" to "${id}".`]]);
+  if (waitingFor.length > 0 && !waitingFor.includes(event)) {
+    output.note(`The event is kept for later: the run waits for "${waitingFor.join('", "')}".`);
+  }
+}
+
+async function cancel(found: Found): Promise<void> {
+  const { id, output } = found;
+  const { state, endedAt } = await statusOf(found);
+  if (endedAt !== undefined && state !== "cancelled") {
+    throw new CommandError("failed", `Cannot cancel "${id}": it has ended as "${state}"`);
+  }
+  await runOf(found).cancel();
+  await output.result(
+    { cancelled: parseKey(id) },
+    () => [[`Cancelled "${id}". It ends after its clean-up.`]],
+  );
+}
+
+async function retry(found: Found): Promise<void> {
+  const { id, output } = found;
+  await statusOf(found);
+  await runOf(found).retry();
+  await output.result({ retried: parseKey(id) }, () => [[`Run "${id}" continues.`]]);
+}
+
+async function remove(found: Found): Promise<void> {
+  const { id, output } = found;
+  // A run that cannot be read is there, and may be deleted.
+  await statusOf(found).catch((error) => {
+    if (error instanceof CommandError) throw error;
+  });
+  await runOf(found).$delete();
+  await output.result({ deleted: parseKey(id) }, () => [[`Deleted "${id}".`]]);
+}
+
+/** @throws {CommandError} There is no such run. */
+async function statusOf(found: Found, lastSteps = 0): Promise<RunStatus> {
+  const status = await runOf(found).status(lastSteps === Infinity ? {} : { lastSteps });
+  if (status.state !== "not-started") return status;
+  throw new CommandError("not-found", `Cannot find "${found.id}": "${found.name}" has no such run`);
+}
+
+function runOf({ system, name, id, timeoutMs, terminal: { signal } }: Found): WorkflowRun {
+  return workflowNamed(name).at(parseKey(id), { system }).$with({ timeoutMs, signal });
+}
+
+function limitOf({ args, output }: Found): number {
+  return args.integer("limit", output.isJson ? Infinity : DEFAULT_ROWS);
+}

@@ -1,0 +1,73 @@
+/** Workflows, runs and steps as text. */
+
+import { shownKey } from "../../survey/entity_queries.ts";
+import { age, counted } from "../../survey/number_formats.ts";
+import {
+  outlookOf,
+  RUN_TONES,
+  type RunRow,
+  type Span,
+  stepLabel,
+  timeTaken,
+  troublesOf,
+  type WorkflowRow,
+} from "../../survey/workflow_queries.ts";
+import type { RunState, RunStatus, StepStatus } from "../../workflow/workflow_types.ts";
+import { figure } from "./cluster_tables.ts";
+import { type Line, toned } from "./style.ts";
+import { type Column, table } from "./table.ts";
+
+const WORKFLOW_COLUMNS: readonly Column<WorkflowRow>[] = [
+  { title: "WORKFLOW", rank: 0, cell: ({ name }) => name },
+  { title: "BACKEND", rank: 1, cell: ({ backend }) => backend },
+  figure("HOSTS", 2, ({ hosts }) => hosts),
+  figure("RUNS", 0, ({ runs }) => runs),
+  figure("IN MEMORY", 3, ({ awake }) => awake),
+];
+
+export function workflowTable(rows: readonly WorkflowRow[], width: number): Line[] {
+  return rows.length > 0 ? table(WORKFLOW_COLUMNS, rows, width) : [["No workflows."]];
+}
+
+export function runTable(rows: readonly RunRow[], now: number, width: number): Line[] {
+  const id: Column<RunRow> = { title: "RUN", rank: 0, cell: ({ id }) => shownKey(id) };
+  return rows.length > 0 ? table([id, ...spanColumns(now)], rows, width) : [["No runs."]];
+}
+
+/** The state of a run, and its steps. Errors are never cut. */
+export function runReport(status: RunStatus, now: number, width: number): Line[] {
+  const { state, steps, stepCount, error, endedAt } = status;
+  const shown = steps.length < stepCount ? `, the last ${steps.length} are shown` : "";
+  const time = `${endedAt === undefined ? "started" : "after"} ${timeTaken(status, now)}`;
+  const columns: Column<StepStatus>[] = [
+    { title: "STEP", rank: 0, cell: stepLabel },
+    { title: "KIND", rank: 4, cell: ({ kind }) => toned("dim", kind) },
+    ...spanColumns(now),
+    figure("ATTEMPTS", 1, ({ kind, attempts }) => kind === "step" ? attempts : undefined),
+  ];
+  const [titles = [], ...rows] = table(columns, steps, width);
+  const stepLines = steps.flatMap((step, at): Line[] => {
+    const outlook = outlookOf(step, now);
+    const troubles = troublesOf(step).map((text) => ["  ", toned("bad", text)]);
+    return [rows[at] ?? [], ...troubles, ...outlook ? [["  ", toned("warn", outlook)]] : []];
+  });
+  return [
+    [
+      toned(RUN_TONES[state], state),
+      `${endedAt === undefined ? `, ${time} ago` : ` ${time}`}; ${
+        counted(stepCount, "step")
+      }${shown}`,
+    ],
+    ...error === undefined ? [] : [[toned("bad", error)]],
+    ...steps.length === 0 ? [] : [[], titles, ...stepLines],
+  ];
+}
+
+function spanColumns(now: number): Column<Span & { readonly state: RunState }>[] {
+  const started = ({ startedAt = now }: Span) => `${age(Math.max(0, now - startedAt))} ago`;
+  return [
+    { title: "STATE", rank: 0, cell: ({ state }) => toned(RUN_TONES[state], state) },
+    { title: "STARTED", rank: 3, isNumber: true, cell: started },
+    { title: "TIME", rank: 2, isNumber: true, cell: (span) => timeTaken(span, now) },
+  ];
+}

@@ -1,0 +1,134 @@
+/** Asks the nodes that host workflows about their runs. No code of a workflow runs for that. */
+
+import type { CallOptions } from "../actor/calls/call_options.ts";
+import type { EntityKey } from "../actor/entity_context.ts";
+import { WORKFLOW_PREFIX } from "../entity/key.ts";
+import { isPulsingError, PulsingRuntimeError } from "../errors.ts";
+import type { ActorSystem } from "../system/actor_system.ts";
+import type { RunSummary } from "../workflow/run/run_keeper.ts";
+import { workflow } from "../workflow/workflow.ts";
+import type { AttemptStatus, RunState, StepStatus } from "../workflow/workflow_types.ts";
+import { entityClasses, findClass, shownKey, storedEntity } from "./entity_queries.ts";
+import type { ActorSearch } from "./node_lookup.ts";
+import { age, duration } from "./number_formats.ts";
+
+/** Records that are read at a time. */
+const BATCH = 64;
+
+/** The states of stored runs. */
+export const RUN_STATES = ["running", "waiting", "done", "failed", "cancelled"] as const;
+
+/** The tone of each state of a run, a step or an attempt. */
+export const RUN_TONES = {
+  "not-started": "dim",
+  running: "accent",
+  waiting: "warn",
+  done: "good",
+  failed: "bad",
+  lost: "bad",
+  interrupted: "dim",
+  cancelled: "dim",
+} as const;
+
+/** One workflow, on all nodes that answer. */
+export interface WorkflowRow {
+  readonly name: string;
+  readonly backend: string;
+  readonly hosts: number;
+  readonly runs: number;
+  readonly awake: number;
+}
+
+/** One run, as far as it is known without reading its steps. */
+export interface RunRow extends Span {
+  readonly id: EntityKey;
+  readonly state: RunState;
+}
+
+/** A run, a step or an attempt. */
+export interface Span {
+  readonly startedAt?: number | undefined;
+  readonly endedAt?: number | undefined;
+}
+
+/** All workflows, by name. */
+export async function workflowRows(
+  system: ActorSystem,
+  options: CallOptions,
+): Promise<WorkflowRow[]> {
+  const classes = await entityClasses(system, options, (name) => name.startsWith(WORKFLOW_PREFIX));
+  return classes.map(({ name, backend, hosts, awake, asleep }) => (
+    { name: name.slice(WORKFLOW_PREFIX.length), backend, hosts, runs: awake + asleep, awake }
+  ));
+}
+
+/** @throws {PulsingRuntimeError} kind `"actor-not-found"`: no node hosts the workflow. */
+export async function findWorkflow(
+  system: ActorSystem,
+  name: string,
+  search: ActorSearch,
+): Promise<void> {
+  await findClass(system, WORKFLOW_PREFIX + name, search).catch((error) => {
+    if (!isPulsingError(error, "actor-not-found")) throw error;
+    throw new PulsingRuntimeError(`Cannot find workflow "${name}": no node hosts it`, {
+      kind: error.kind,
+    });
+  });
+}
+
+/** The runs in the order of their ids. None is woken. */
+export async function* runRows(
+  system: ActorSystem,
+  name: string,
+  options: { prefix?: EntityKey | undefined; timeoutMs: number; signal: AbortSignal },
+): AsyncGenerator<RunRow> {
+  const { prefix, ...call } = options;
+  const rowOf = async (id: EntityKey) => {
+    const stored = await storedEntity(system, WORKFLOW_PREFIX + name, shownKey(id), call);
+    return stored ? [{ id, ...stored.state as RunSummary }] : []; // the state of every run
+  };
+  const batch: EntityKey[] = [];
+  const rows = async () => (await Promise.all(batch.splice(0).map(rowOf))).flat();
+  const ids = workflow(name).keys({ system, signal: call.signal, ...prefix && { prefix } });
+  for await (const id of ids) if (batch.push(id) === BATCH) yield* await rows();
+  yield* await rows();
+}
+
+/** How long something took, or has taken so far: `3 ms`, `4.2 s`, `3h`. */
+export function timeTaken({ startedAt, endedAt }: Span, now: number): string {
+  if (startedAt === undefined) return duration(undefined);
+  const ms = Math.max(0, (endedAt ?? now) - startedAt); // the clocks of nodes differ
+  return ms < 1 ? "<1 ms" : ms < 120_000 ? duration(ms) : age(ms);
+}
+
+/** A step's name, with its count from the second one on. */
+export function stepLabel({ name, step }: StepStatus): string {
+  return step === `${name}#1` ? name : step;
+}
+
+/** What an open step, sleep or wait is waiting for. */
+export function outlookOf({ kind, state, dueAt }: StepStatus, now: number): string | undefined {
+  if (state !== "waiting") return undefined;
+  if (dueAt === undefined) return kind === "wait" ? "waits for this event" : undefined;
+  const verb = { step: "next attempt", sleep: "ends", wait: "waits for this event, times out" };
+  return `${verb[kind]} in ${age(Math.max(0, dueAt - now))}`;
+}
+
+/** What has gone wrong in a step, the oldest first. Attempts in a row that ended alike are one. */
+export function troublesOf({ state, history, error }: StepStatus): string[] {
+  const troubles: { text: string; times: number }[] = [];
+  for (const text of history.flatMap(troubleOf)) {
+    const last = troubles.at(-1);
+    if (last?.text === text) last.times++;
+    else troubles.push({ text, times: 1 });
+  }
+  const lines = troubles.map(({ text, times }) => times > 1 ? `${text} (${times} times)` : text);
+  const isTold = state === "cancelled" || troubles.some(({ text }) => text === error);
+  return error === undefined || isTold ? lines : [...lines, error];
+}
+
+function troubleOf({ state, error }: AttemptStatus): string[] {
+  if (state === "lost") return ["An attempt died with its process"];
+  if (state === "interrupted") return ["An attempt was interrupted"];
+  return error === undefined ? [] : [error];
+}

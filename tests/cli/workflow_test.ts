@@ -1,0 +1,94 @@
+import assert from "node:assert/strict";
+import { textOf } from "../../lib/cli/text/style.ts";
+import { runReport } from "../../lib/cli/text/workflow_tables.ts";
+import * as pul from "../../mod.ts";
+import { eventually, test } from "../harness.ts";
+import { inThisProcess } from "./running_command.ts";
+
+/** A node with a workflow that waits for an approval, and whose bank is closed at first. */
+async function refundsOn(system: pul.ActorSystem) {
+  const bank = { isOpen: false };
+  const refunds = pul.workflow("refund", async (run) => {
+    const approval = await run.waitFor("approval");
+    await run.step("pay", () => assert.ok(bank.isOpen, "closed"), { attempts: 2, minBackoffMs: 1 });
+    return approval;
+  }, { system, backend: "memory" });
+  for (const id of ["a", ["acme", "b"], "c"]) {
+    await refunds.at(id).start();
+    await eventually(async () => (await refunds.at(id).status()).state === "waiting");
+  }
+  const pulsing = inThisProcess({ PULSING_SEEDS: system.addr! });
+  return { bank, refunds, pulsing };
+}
+
+const node = () => pul.actorSystem({ addr: "127.0.0.1:0", logger: pul.silentLogger });
+
+test("pulsing workflow lists, shows, sends, retries, cancels and deletes", async () => {
+  await using system = await node();
+  const { bank, refunds, pulsing } = await refundsOn(system);
+  const run = (words: string) => pulsing(`workflow refund ${words}`);
+  const ids = async (words: string) => (await run(words).values()).map(({ id }) => id);
+  const [[{ name, hosts, runs }]] = await pulsing("workflow").values();
+  assert.deepEqual([name, hosts, runs], ["refund", 1, 3]);
+  assert.deepEqual(await pulsing("entity").values(), [[]]);
+  assert.deepEqual(await ids("--limit 2"), ["a", "c"]);
+  assert.deepEqual(await ids('--prefix ["acme"]'), [["acme", "b"]]);
+
+  await run("a --send aproval").noted("is kept for later");
+  const send = "workflow refund a --send approval --value - --event-id once";
+  await pulsing(send, { input: '{ "by":\n"ann" }' }).values();
+  await assert.rejects(refunds.at("a").result(), /closed/);
+  assert.deepEqual(await pulsing(send, { input: "1" }).values(), [{ sent: "approval" }]);
+  assert.deepEqual(await ids("--state failed"), ["a"]);
+  const [{ steps }] = await run("a --limit 1").values();
+  assert.deepEqual([steps.length, steps[0].attempts, steps[0].error], [1, 2, "closed"]);
+  assert.match((await run("a --cancel").error(1)).message, /has ended as "failed"/);
+
+  bank.isOpen = true;
+  assert.deepEqual(await run("a --retry").values(), [{ retried: "a" }]);
+  assert.deepEqual(await refunds.at("a").result(), { by: "ann" });
+  assert.equal((await run("a --retry").error(1)).kind, "wrong-state");
+  assert.deepEqual(await run('["acme","b"] --cancel').values(), [{ cancelled: ["acme", "b"] }]);
+  await assert.rejects(refunds.at(["acme", "b"]).result(), { kind: "cancelled" });
+  assert.deepEqual(await run("c --delete").values(), [{ deleted: "c" }]);
+
+  const table = run("--text");
+  await table.code;
+  assert.match(table.stdout, /^RUN +STATE +STARTED +TIME\na +done .*\n\["acme","b"\] +cancelled /);
+  for (const words of ["c", "c --send x", "c --cancel", "c --retry", "c --delete"]) {
+    assert.match((await run(words).error(4)).message, /has no such run/);
+  }
+  assert.match((await pulsing("workflow refnud").error(4)).message, /no node hosts it/);
+  await run("--state lost").error(2);
+  await pulsing("workflow re/fund").error(2);
+});
+
+test("pulsing workflow refuses flags that would be ignored", async () => {
+  const wrong = [
+    ...["--state failed", "refund --cancel", "refund a --cancel --retry", "refund a --value 1"],
+    ...["refund a --state failed", "refund a --send x --send y", "refund a --retry --limit 1"],
+  ];
+  for (const words of wrong) await inThisProcess()(`workflow ${words}`).error(2);
+});
+
+test("the report of a run has each error whole and once, and says what the run waits for", () => {
+  const error = "The bank does not answer, and this message is wider than the window";
+  const attempt = { nodeId: "n", startedAt: 0, endedAt: 5, state: "failed", error } as const;
+  const open = { state: "waiting", startedAt: 0, dueAt: 61_000 } as const;
+  const history = [{ ...attempt, state: "lost" } as const, attempt, attempt];
+  const steps: pul.StepStatus[] = [
+    { ...open, name: "pay", step: "pay#2", kind: "step", attempts: 3, error, history },
+    { ...open, name: "ok\x1b", step: "ok\x1b#1", kind: "wait", attempts: 0, history: [] },
+  ];
+  const status = { ...open, steps, stepCount: 9, waitingFor: [], outputLength: 0 };
+  const lines = runReport(status, 1_000, 40).map((line) => line.map(textOf).join(""));
+  assert.equal(lines[0], "waiting, started 1 s ago; 9 steps, the last 2 are shown");
+  assert.match(lines[3]!, /^pay#2 +waiting +1 s +3$/);
+  assert.deepEqual(lines.filter((line) => line.startsWith("  ")).map((line) => line.trim()), [
+    "An attempt died with its process",
+    `${error} (2 times)`,
+    "next attempt in 60s",
+    "waits for this event, times out in 60s",
+  ]);
+  assert.ok(!lines.join().includes("\x1b"));
+});
