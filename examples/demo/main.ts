@@ -1,85 +1,127 @@
 /**
- * Three processes render a picture, one of them is killed half way, and the picture is complete.
+ * Agents stream their answers from three processes. One is killed, and every answer is complete.
  *
  * @module
  */
 
-// deno-lint-ignore-file no-console -- a demo shows its output
-
-import { writeFile } from "node:fs/promises";
+import * as pul from "@pulsing/core";
+import { ProcessCluster } from "@pulsing/core/testing";
+import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
-import * as pul from "../../mod.ts";
-import { ProcessCluster } from "../../lib/testing/mod.ts";
-import { readArguments, runTool, UsageError } from "../../tests/tools/command_line.ts";
-import { renderOnCluster } from "./coordinator.ts";
-import { type Frame, rowOf } from "./fractal.ts";
-import { Picture } from "./picture.ts";
+import { setTimeout as sleep } from "node:timers/promises";
+import { readArguments, runTool } from "../../tests/tools/command_line.ts";
+import { Board, type Span } from "./board.ts";
+import { checksOf, type Reading } from "./checks.ts";
+import { SCRIPT, tokensOf } from "./script.ts";
+import { type Note, Witness } from "./witness.ts";
 
-const HELP = `deno task demo [--out FILE] [--width N] [--no-kill] [--help]
+const HELP = `deno task demo [--help]
 
-Renders the Mandelbrot set on three processes, two of Deno and one of Bun. One of them is killed
-half way and the others do its work. Then one process alone renders the same picture: the times of
-both are shown, and the pictures are compared.
+Six agents plan, search and stream an answer, as workflows on three processes. The busiest process
+is killed in mid-answer. Then the demo verifies that every run finished, that no finished step ran
+again, and that no token was lost or doubled. It exits with 1 if not. The model is a script.`;
 
-  --out FILE  where the picture is written, as PNG; mandelbrot.png in the folder for temporary
-              files when absent
-  --width N   pixels of a row, 2400 when absent
-  --no-kill   lets every process live
-  --help      shows this text`;
+const STEPS = ["plan", "search", "answer"];
+const FRAME_MS = 50;
+const PATIENCE_MS = 180_000;
 
-const OPTIONS = {
-  "out": { type: "string" },
-  "width": { type: "string" },
-  "no-kill": { type: "boolean" },
-  "help": { type: "boolean", short: "h" },
-} as const;
+const board = new Board();
+const readings: Reading[] = Object.entries(SCRIPT).map(([user, [question]]) => (
+  { user, question, expected: tokensOf(question), tokens: [], indexes: [] }
+));
 
-const PREVIEW_COLUMNS = 76;
-
-function renderHere(frame: Frame): Picture {
-  const picture = new Picture(frame);
-  for (let row = 0; row < frame.height; row++) picture.set(row, rowOf(frame, row));
-  return picture;
+/** Starts a run and reads its answer, as a chat page would. Nothing here handles a crash either. */
+async function read(system: pul.ActorSystem, reading: Reading): Promise<void> {
+  const run = pul.workflow("agent").at(reading.user, { system });
+  await run.start(reading.question);
+  for await (const event of run.output()) {
+    reading.indexes.push(event.index);
+    if (event.kind === "item") reading.tokens.push(event.value);
+    else {
+      tell("yellow", `${reading.user}'s answer begins again; plan and search are not repeated`);
+      reading.tokens = [];
+    }
+  }
+  reading.result = String(await run.result());
 }
 
-function frameOf(width = "2400"): Frame {
-  const pixels = Number(width);
-  if (!Number.isInteger(pixels) || pixels < 100 || pixels > 20_000) {
-    throw new UsageError(`Cannot use --width ${width}: expected 100 to 20000`);
+async function killBusiest(cluster: ProcessCluster, witness: Witness): Promise<void> {
+  const isHalfWay = ({ tokens, expected }: Reading) => tokens.length >= expected.length / 2;
+  await cluster.until(() => readings.every(isHalfWay), { withinMs: PATIENCE_MS });
+  const notes = witness.notes();
+  const { index, pid, users } = cluster.nodes.map(({ index, pid }) => {
+    const users = Object.keys(SCRIPT).filter((user) => lastBegun(notes, user)?.pid === pid);
+    return { index, pid, users };
+  }).reduce((one, other) => other.users.length > one.users.length ? other : one);
+  tell("red", `kill -9 ${pid}: process ${index + 1} was answering ${users.join(", ")}`);
+  await cluster.kill(index);
+  witness.note({ event: "killed" });
+}
+
+function lastBegun(notes: readonly Note[], user: string): Note | undefined {
+  return notes.findLast((note) => note.user === user && note.event === "begun");
+}
+
+function rowsOf(cluster: ProcessCluster, notes: readonly Note[]): Span[][] {
+  const rows = readings.flatMap(({ user, question, tokens, result }): Span[][] => {
+    const last = lastBegun(notes, user);
+    const node = cluster.nodes.find(({ pid }) => pid === last?.pid);
+    const isLost = node?.state !== "running";
+    const steps = STEPS.map((step): Span => {
+      const own = notes.filter((note) => note.user === user && note.step === step);
+      if (own.some(({ event }) => event === "finished")) return ["green", `✓ ${step}  `];
+      if (own.length === 0) return ["dim", `· ${step}  `];
+      return isLost ? ["red", `✗ ${step}  `] : ["cyan", `● ${step}  `];
+    });
+    const place = node ? `process ${node.index + 1}${isLost ? " is dead" : ""}` : "";
+    return [
+      [["bold", `${user}  ${question}`.padEnd(31)], ...steps, [isLost ? "red" : "dim", place]],
+      [[isLost ? "dim" : "plain", `     ${tokens.join("")}`], ["cyan", result ? "" : "▍"]],
+    ];
+  });
+  return [[], ...rows, []];
+}
+
+function tell(style: Span[0], text: string): void {
+  board.say(["dim", `${(performance.now() / 1_000).toFixed(1).padStart(5)} s  `], [style, text]);
+}
+
+async function demonstrate(folder: string): Promise<readonly Note[]> {
+  const witness = new Witness(folder);
+  tell("plain", "starting three processes that share one SQLite file");
+  await using cluster = await ProcessCluster.start({
+    script: new URL("./agent.ts", import.meta.url),
+    runtimes: ["deno", "deno", "deno"],
+    args: [folder],
+    system: { logger: pul.silentLogger },
+    startTimeoutMs: PATIENCE_MS,
+  });
+  tell("plain", `${readings.length} agents plan, search and answer; their model is a script`);
+  const runs = readings.map((reading) => read(cluster.system, reading));
+  const end = Promise.all([...runs, killBusiest(cluster, witness)]);
+  for (let isOver = false; !isOver;) {
+    isOver = await Promise.race([end.then(() => true), sleep(FRAME_MS, false)]);
+    board.show(rowsOf(cluster, witness.notes()));
   }
-  const view = { x: -0.74335, y: 0.13125, span: 0.0023, maxSteps: 5_000 };
-  return { width: pixels, height: Math.round(pixels / 1.6), ...view };
+  tell("plain", "all answers have arrived");
+  board.finish();
+  return witness.notes();
 }
 
 await runTool(async (args) => {
-  const values = readArguments(args, OPTIONS);
-  if (values.help) {
-    console.log(HELP);
+  if (readArguments(args, { help: { type: "boolean", short: "h" } }).help) {
+    board.say(["plain", HELP]);
     return 0;
   }
-  const { out = join(tmpdir(), "mandelbrot.png") } = values;
-  const frame = frameOf(values.width);
-  await using cluster = await ProcessCluster.start({
-    script: new URL("./renderer.ts", import.meta.url),
-    runtimes: ["deno", "deno", "bun"],
-    system: { logger: pul.silentLogger },
-  });
-  const names = cluster.nodes.map(({ index, runtime }) => `node ${index} (${runtime})`);
-  console.log(`the cluster is up: ${names.join(", ")}`);
-  const start = performance.now();
-  const picture = await renderOnCluster(cluster, frame, !values["no-kill"]);
-  const clusterMs = performance.now() - start;
-  const alone = renderHere(frame);
-  const aloneMs = performance.now() - start - clusterMs;
-  if (!picture.equals(alone)) throw new Error("Cannot confirm the picture: pixels differ");
-
-  const hasColours = process.stdout.isTTY && process.env.NO_COLOR === undefined;
-  console.log(picture.toText(PREVIEW_COLUMNS, hasColours));
-  await writeFile(out, picture.toPng());
-  const seconds = (ms: number) => `${(ms / 1_000).toFixed(1)} s`;
-  console.log(`cluster: ${seconds(clusterMs)}, one process: ${seconds(aloneMs)}, same picture`);
-  console.log(`written to ${out}`);
-  return 0;
+  const folder = mkdtempSync(join(tmpdir(), "pulsing-demo-"));
+  process.on("exit", () => rmSync(folder, { recursive: true, force: true, maxRetries: 3 }));
+  process.on("SIGINT", () => process.exit(130));
+  const checks = checksOf(readings, await demonstrate(folder));
+  for (const { claim, figures, faults } of checks) {
+    if (faults.length === 0) board.say(["green", `✓ ${claim}`], ["dim", ` (${figures})`]);
+    else board.say(["red", `✗ expected that ${claim}, but see ${faults.join(", ")}`]);
+  }
+  return checks.some(({ faults }) => faults.length > 0) ? 1 : 0;
 });

@@ -1,56 +1,38 @@
-/** The demo does what the README says: it loses a process, finishes, and the picture is right. */
+/** The demo does what the README says, and its checks notice when that is not so. */
 
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
-import { readFile } from "node:fs/promises";
-import { join } from "node:path";
-import { fileURLToPath } from "node:url";
-import { runtimeCommand } from "../../lib/testing/processes/child_process.ts";
-import { mixedTest } from "../harness.ts";
-import { temporaryFolder } from "../temporary_folder.ts";
+import { checksOf, type Reading } from "../../examples/demo/checks.ts";
+import type { Note } from "../../examples/demo/witness.ts";
+import { mixedTest, test } from "../harness.ts";
+import { runProgram } from "./program.ts";
 
-const DEMO = fileURLToPath(new URL("../../examples/demo/main.ts", import.meta.url));
-
-/** Runs the demo on Deno, as its task does, whatever runtime the tests run on. */
-async function demo(...args: string[]): Promise<{ code: number | null; output: string }> {
-  const { command, args: before } = await runtimeCommand("deno");
-  const child = spawn(command, [...before, DEMO, ...args], { stdio: ["ignore", "pipe", "pipe"] });
-  let output = "";
-  for (const stream of [child.stdout, child.stderr]) {
-    stream.setEncoding("utf8").on("data", (text: string) => output += text);
-  }
-  return await new Promise((resolve, reject) => {
-    child.on("error", reject);
-    child.on("close", (code) => resolve({ code, output }));
-  });
-}
-
-mixedTest(
-  "demo: a process is killed half way, and the picture is that of one process",
-  async () => {
-    await using folder = await temporaryFolder();
-    const out = join(folder.path, "picture.png");
-    const { code, output } = await demo("--out", out, "--width", "800");
-    assert.equal(code, 0, output);
-    assert.match(output, /kill -9 node 2 \(bun\)/);
-    assert.match(output, /cluster: [\d.]+ s, one process: [\d.]+ s, same picture/);
-    const png = await readFile(out);
-    assert.deepEqual([png.toString("latin1", 1, 4), png.readUInt32BE(16)], ["PNG", 800]);
-  },
-);
-
-mixedTest("demo: --no-kill lets all processes live", async () => {
-  await using folder = await temporaryFolder();
-  const out = join(folder.path, "picture.png");
-  const { code, output } = await demo("--out", out, "--width", "100", "--no-kill");
+mixedTest("demo: a process is killed in mid-answer, and every answer is complete", async () => {
+  const { code, output } = await runProgram("examples/demo/main.ts");
   assert.equal(code, 0, output);
-  assert.doesNotMatch(output, /kill -9|is lost/);
-});
+  assert.match(output, /kill -9 \d+: process \d was answering (\w+)[^]*\1's answer begins again/);
+  assert.match(output, /✓ every run finished \(6 of 6\)/);
+  assert.match(output, /✓ no finished step ran again \(18 steps, and [1-9]\d* interrupted/);
+  assert.match(output, /✓ no token was lost or doubled/);
+  assert.ok(!output.includes("\x1b"), "a pipe gets no control sequences");
+}, { timeoutMs: 300_000 });
 
-mixedTest("demo: an unknown flag and an impossible width are told", async () => {
-  for (const args of [["--no-such-flag"], ["--width", "wide"]]) {
-    const { code, output } = await demo(...args);
-    assert.equal(code, 2, output);
-    assert.match(output, /no-such-flag|--width wide/);
+test("demo: each check fails for its own fault, and for no other", () => {
+  const whole: Reading = {
+    ...{ user: "ann", question: "", result: "ab" },
+    ...{ expected: ["a", "b"], tokens: ["a", "b"], indexes: [0, 1] },
+  };
+  const cases: [Partial<Reading>, Note["event"][], number[]][] = [
+    [{}, ["begun", "killed", "begun", "finished", "finished"], []],
+    [{ result: "a" }, [], [0]],
+    [{}, ["begun", "finished", "begun"], [1]],
+    [{ tokens: ["a"] }, [], [2]],
+    [{ tokens: ["a", "a", "b"] }, [], [2]],
+    [{ tokens: ["b", "a"] }, [], [2]],
+    [{ indexes: [0, 2] }, [], [2]],
+  ];
+  for (const [change, events, failing] of cases) {
+    const notes = events.map((event) => ({ event, pid: 1, user: "ann", step: "plan" }));
+    const checks = checksOf([{ ...whole, ...change }], notes);
+    assert.deepEqual(checks.flatMap(({ faults }, at) => faults.length > 0 ? [at] : []), failing);
   }
 });

@@ -4,7 +4,7 @@
  * @module
  */
 
-// deno-lint-ignore-file no-console -- a demo shows its output
+// deno-lint-ignore-file no-console -- an example shows its output
 
 import * as pul from "../../mod.ts";
 import type { ProcessCluster, ProcessNode } from "../../lib/testing/mod.ts";

@@ -1,0 +1,62 @@
+/**
+ * The script of the three processes: each one hosts the workflow of an agent.
+ *
+ * @module
+ */
+
+import * as pul from "@pulsing/core";
+import { joinTestCluster } from "@pulsing/core/testing";
+import process from "node:process";
+import { setTimeout as sleep } from "node:timers/promises";
+import { tokensOf } from "./script.ts";
+import { Witness } from "./witness.ts";
+
+const THINKING_MS = 700;
+const TOKEN_MS = 200;
+
+const folder = process.argv[2] ?? "";
+const witness = new Witness(folder);
+
+/** Nothing here handles a crash. */
+async function agent(run: pul.WorkflowContext, question: string): Promise<string> {
+  await step(run, "plan", () => sleep(THINKING_MS));
+  await step(run, "search", () => sleep(THINKING_MS));
+  return await step(run, "answer", async ({ emit, signal }) => {
+    let answer = "";
+    for await (const token of model(question, signal)) {
+      answer += token;
+      await emit(token);
+    }
+    return answer;
+  });
+}
+
+/** `run.step`, in front of the witness. */
+async function step<T>(
+  run: pul.WorkflowContext,
+  name: string,
+  work: (step: pul.StepContext) => Promise<T>,
+): Promise<T> {
+  const place = { user: String(run.id), step: name };
+  const result = await run.step(name, (step) => {
+    witness.note({ event: "begun", ...place });
+    return work(step);
+  });
+  witness.note({ event: "finished", ...place });
+  return result;
+}
+
+/** It keeps its last token until the kill, which so falls into the answer on any machine. */
+async function* model(question: string, signal: AbortSignal): AsyncGenerator<string> {
+  const tokens = tokensOf(question);
+  const isBeforeKill = () => witness.notes().every(({ event }) => event !== "killed");
+  for (const [at, token] of tokens.entries()) {
+    do await sleep(TOKEN_MS, undefined, { signal }); while (
+      at === tokens.length - 1 && isBeforeKill()
+    );
+    yield token;
+  }
+}
+
+const system = await joinTestCluster({ logger: pul.silentLogger });
+pul.workflow("agent", agent, { system, storagePath: folder });

@@ -1,0 +1,27 @@
+/**
+ * Runs a program of the repository on Deno, whatever runtime the tests run on.
+ *
+ * @module
+ */
+
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { runtimeCommand } from "../../lib/testing/processes/child_process.ts";
+import { ROOT } from "../source_file.ts";
+
+/** Returns the exit code, and all that the program has printed. */
+export async function runProgram(
+  path: string,
+  ...args: string[]
+): Promise<{ code: number | null; output: string }> {
+  const { command, args: before } = await runtimeCommand("deno");
+  const child = spawn(command, [...before, ROOT + path, ...args], {
+    stdio: ["ignore", "pipe", "pipe"],
+  });
+  let output = "";
+  for (const stream of [child.stdout, child.stderr]) {
+    stream.setEncoding("utf8").on("data", (text: string) => output += text);
+  }
+  const [code] = await once(child, "close");
+  return { code, output };
+}
