@@ -11,8 +11,7 @@ import { startScript } from "../other_runtime.ts";
 import { ROOT } from "../source_file.ts";
 
 const page = readFileSync(`${ROOT}docs/gateway.md`, "utf8");
-const pages = page + readFileSync(`${ROOT}README.md`, "utf8");
-const TITLE = "each curl command of docs/gateway.md and the README prints what the page shows";
+const TITLE = "each curl command of docs/gateway.md prints what the page shows";
 
 /** Runs a command line. The verbose output of its curl tells when the response has begun. */
 function start(line: string) {
@@ -27,10 +26,10 @@ function start(line: string) {
 }
 
 async function runCommands(): Promise<void> {
-  const steps = [...pages.matchAll(/^\$ (curl .*7800.*|printf .*|fg)\n([^]*?)(?=^\$ |^```)/gm)];
+  const steps = [...page.matchAll(/^\$ (curl .*7800.*|printf .*|fg)\n([^]*?)(?=^\$ |^```)/gm)];
   assert.equal(
     steps.filter(([, line]) => line !== "fg").length,
-    pages.match(/curl .*:7800/g)?.length,
+    page.match(/curl .*:7800/g)?.length,
   );
   // On Node, the name of the package refers to its compiled form.
   const runtime = ownRuntime === "node"

@@ -50,6 +50,21 @@ test("the program of docs/workers.md prints what its comment says", async () => 
   await reader.follow({ kind: "run", deno: "deno run -R main.ts", bun: "bun main.ts", shown });
 });
 
+// Nor this one, which would leave its storage in the checkout.
+test("the README's agent streams its answer, and remembers it in the next process", async () => {
+  const page = readFileSync(`${ROOT}README.md`, "utf8");
+  const [, text = ""] = /^```ts ignore\s+([^]*?)^```/m.exec(page) ?? [];
+  await using folder = await temporaryFolder();
+  link(folder.path);
+  await using reader = new Reader(folder.path);
+  await reader.follow({ kind: "save", name: "main.ts", text });
+  for (const word of ["Notes", "More"]) {
+    const shown = `{…"${word}"…"bees"…\n${word} on bees`;
+    await reader.follow({ kind: "run", deno: "deno run -A main.ts", bun: "bun main.ts", shown });
+  }
+  assert.ok(page.trimEnd().split("\n").length <= 150, "the README is short");
+}, { timeoutMs: 120_000 });
+
 test("isShown notices other output, and warnings that the page does not show", () => {
   const [quiet, warned] = [{ stdout: "a\nb\n", stderr: "" }, { stdout: "a", stderr: "pulsing x" }];
   assert.ok(isShown(quiet, "a\nb") && isShown(quiet, "…\nb") && isShown(warned, "pulsing …\na"));
