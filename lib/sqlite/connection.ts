@@ -61,11 +61,21 @@ export function emptyLog(database: DatabaseSync): boolean {
   return database.prepare("PRAGMA wal_checkpoint(TRUNCATE)").get()?.["busy"] === 0;
 }
 
-/** Writes the database anew, from its rows alone. The result is in the log. */
+/**
+ * Writes the database anew, from its rows alone. The result is in the log.
+ *
+ * @returns `false` if it is too large, or if the runtime forbids that.
+ */
 export function rebuildIfSmall(database: DatabaseSync): boolean {
   const query = "SELECT (page_count - freelist_count) * page_size AS bytes " +
     "FROM pragma_page_count, pragma_freelist_count, pragma_page_size";
   if (Number(database.prepare(query).get()?.["bytes"]) > MAX_REBUILT_BYTES) return false;
-  database.exec("PRAGMA temp_store = MEMORY; VACUUM");
-  return true;
+  try {
+    database.exec("PRAGMA temp_store = MEMORY; VACUUM");
+    return true;
+  } catch (error) {
+    // `VACUUM` attaches a database, which Deno allows only with `--allow-all`.
+    if (String(error).includes("too many attached databases")) return false;
+    throw error;
+  }
 }
