@@ -123,3 +123,19 @@ test("metrics: a token is required once it is set, and a passphrase without one 
   await assert.rejects(pul.actorSystem({ metricsToken: "a b" }), TypeError);
   await assert.rejects(pul.actorSystem({ telemetry: "yes" as never }), TypeError);
 });
+
+test("metrics: runs of workflows count by their end, and steps by their attempts", async () => {
+  await using system = await pul.actorSystem(NODE);
+  await scrape(system);
+  const Pay = pul.workflow("pay", (run) =>
+    run.step("charge", ({ attempt }) => {
+      if (attempt === 1) throw new RangeError("busy");
+    }, { minBackoffMs: 0 }), { backend: "memory", system });
+  await Pay.at("order-4711").start();
+  await Pay.at("order-4711").result();
+  const [text, steps] = [await scrape(system), "pulsing_workflow_step_duration_seconds_count"];
+  assert.equal(sum(text, "pulsing_workflow_starts_total", 'workflow="pay"'), 1);
+  assert.equal(sum(text, "pulsing_workflow_run_duration_seconds_count", 'state="done"'), 1);
+  assert.deepEqual([sum(text, steps, 'step="charge"'), sum(text, steps, "RangeError")], [2, 1]);
+  assert.doesNotMatch(text, /4711/);
+});

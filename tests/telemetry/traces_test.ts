@@ -48,23 +48,24 @@ async function start() {
   await two.spawnClass(Step, { name: "far" });
   const [near, far] = [await one.resolve("near"), await one.resolve("far", { timeoutMs: 20_000 })];
   exporter.reset();
-  const expect = async (...lines: string[]) => {
-    await eventually(() => exporter.getFinishedSpans().length >= lines.length);
-    const spans = exporter.getFinishedSpans().map((span) => ({
+  const spans = () =>
+    exporter.getFinishedSpans().map((span) => ({
       ...span.spanContext(),
       parentId: span.parentSpanContext?.spanId,
       label: [span.kind && api.SpanKind[span.kind], span.name, span.attributes["error.type"]]
         .filter(Boolean).join(" "),
     }));
-    assert.deepEqual(spanTree(spans), lines);
-    return spans;
+  const expect = async (...lines: string[]) => {
+    await eventually(() => exporter.getFinishedSpans().length >= lines.length);
+    assert.deepEqual(spanTree(spans()), lines);
+    return spans();
   };
   const close = async () => {
     await Promise.all([one.shutdown(), two.shutdown()]);
     await provider.forceFlush();
     for (const part of [api.trace, api.context, api.propagation]) part.disable();
   };
-  return { one, two, near, far, expect, [Symbol.asyncDispose]: close };
+  return { one, two, near, far, spans, expect, [Symbol.asyncDispose]: close };
 }
 
 for (const how of ["", ", also if an interceptor reads the trace"]) {
@@ -271,4 +272,22 @@ test("telemetry: the meter provider gets the metrics, unless the option is off",
   assert.deepEqual(attributes, { "rpc.system.name": "pulsing", "rpc.method": "Step/here" });
   assert.match(JSON.stringify(value), /"boundaries":\[0.005,.*"count":1\b/);
   assert.equal(point("pulsing.actors").value, 1);
+});
+
+test("traces: each attempt of a step is a span below the start of its run", async () => {
+  await using stage = await start();
+  const Ask = pul.workflow("ask", (run) =>
+    run.step("near", async ({ attempt }) => {
+      if (attempt === 1) throw new RangeError("busy");
+      await stage.near.asType(Step).here();
+    }, { minBackoffMs: 0 }), { backend: "memory", system: stage.one });
+  await Ask.at("r").start();
+  await Ask.at("r").result();
+  const lines = spanTree(stage.spans());
+  const first = lines.indexOf("SERVER workflow-ask/start");
+  assert.deepEqual(lines.slice(first + 1, first + 4).sort(), [
+    "  SERVER Step/here",
+    " step ask/near",
+    " step ask/near RangeError",
+  ]);
 });

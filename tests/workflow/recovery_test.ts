@@ -141,8 +141,8 @@ test("a node that joins takes runs over, and their readers lose and repeat nothi
   assert.ok(outputs.some((events) => events.some(({ kind }) => kind === "retry")));
 });
 
-for (const attempts of [2, 3]) {
-  test(`a step that kills its process does not use up the ${attempts} attempts of others`, async () => {
+test("a step that kills its process does not use up the attempts of others", async () => {
+  for (const attempts of [2, 3]) {
     let kills = 0;
     await using rig: Rig = await Rig.start((run) =>
       run.id === "r"
@@ -158,8 +158,8 @@ for (const attempts of [2, 3]) {
       ...["done", "done", "has died with its process", "done", "done"],
     ]);
     assert.equal(kills, 4);
-  });
-}
+  }
+});
 
 test("new code can drop and add steps, and a step that has become a sleep can be mended", async () => {
   const ran: string[] = [];
@@ -189,7 +189,7 @@ test("new code can drop and add steps, and a step that has become a sleep can be
   assert.deepEqual(ran, ["a", "b", "new"]);
 });
 
-test("an event that came in time wins, and a delete aborts the step and fails the result", async () => {
+test("a delete aborts the step of a recovered run, and fails its result", async () => {
   let signal: AbortSignal | undefined;
   await using rig = await Rig.start(async (run) => {
     await run.waitFor("go", { timeoutMs: 1_000 });

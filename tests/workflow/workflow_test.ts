@@ -1,5 +1,9 @@
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
+import { Envelope } from "../../lib/actor/calls/envelope.ts";
+import { TraceChain } from "../../lib/actor/calls/trace_chain.ts";
+import { runAcrossTurns } from "../../lib/actor/current_call.ts";
+import { MemoryStorage } from "../../lib/entity/memory_storage.ts";
 import { test } from "../harness.ts";
 
 test("a workflow takes an event, retries a step, sleeps and streams", async () => {
@@ -33,4 +37,61 @@ test("a workflow takes an event, retries a step, sleeps and streams", async () =
   ]);
   assert.deepEqual(await Array.fromAsync(Refund.keys({ state: "done" })), ["order-7"]);
   assert.deepEqual(await Array.fromAsync(Refund.keys({ state: "failed" })), []);
+});
+
+test("each step takes one write, and no step begins before it", async () => {
+  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  const sizes: number[] = [];
+  class Counting extends MemoryStorage {
+    override commit(...write: Parameters<MemoryStorage["commit"]>) {
+      const { bytes, changes } = write[1];
+      const size = changes.reduce((sum, one) => sum + ("bytes" in one ? one.bytes.length : 0), 0);
+      if (size > 0) sizes.push(bytes.length + size); // the others renew the lease
+      return super.commit(...write);
+    }
+  }
+  const Count = pul.workflow("count", async (run) => {
+    const writes: number[] = [];
+    for (let n = 0; n < 500; n++) writes.push(await run.step("a", () => sizes.length));
+    return writes;
+  }, { backend: () => new Counting(), system });
+  const count = pul.workflow<typeof Count>("count").at("r", { system });
+  await count.start();
+  const writes: number[] = await count.result();
+  assert.deepEqual(writes, writes.map((_, n) => writes[0]! + n));
+  assert.ok(
+    writes[0]! <= 2 && sizes[499]! < sizes[10]! + 16,
+    `${sizes[10]} and ${sizes[499]} bytes`,
+  );
+});
+
+test("a run and the calls of its steps have the user who has started it", async () => {
+  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  const actor = await system.spawn({ receive: () => pul.context().user });
+  const Who = pul.workflow("who", async (run) => {
+    await run.waitFor("go");
+    return [run.id, run.user, await run.step("ask", () => actor.ask("who"))];
+  }, { backend: "memory", system });
+  const [run, ann] = [Who.at(["a", "b"]), new Envelope(undefined, undefined)];
+  ann.chain = new TraceChain(undefined, '"ann"');
+  await runAcrossTurns(ann, () => run.start());
+  await run.send("go");
+  assert.deepEqual(await run.result(), [["a", "b"], "ann", "ann"]);
+});
+
+test("an error of a class of one's own keeps its name, message, code and cause", async () => {
+  class Declined extends Error {
+    override name = "Declined";
+    code = "card";
+  }
+  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  const decline = () => Promise.reject(new Declined("no", { cause: new RangeError("limit") }));
+  const Pay = pul.workflow("pay", (run) =>
+    run.step("pay", decline, { attempts: 1 })
+      .catch(({ name, message, code, cause }) => [name, message, code, `${cause}`]), {
+    backend: "memory",
+    system,
+  });
+  await Pay.at("r").start();
+  assert.deepEqual(await Pay.at("r").result(), ["Declined", "no", "card", "RangeError: limit"]);
 });
