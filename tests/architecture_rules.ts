@@ -207,7 +207,7 @@ const LOADED_LATE: Readonly<Record<string, RegExp>> = {
   "lib/entity": /^lib\/(?:entity\/)?(?:(?:sqlite|nats)\/\w+|node_entities)\.ts$/,
   "lib/link": /^lib\/link\/handshake\/passphrase\.ts$/,
   "lib/openai":
-    /^lib\/openai\/upstream\/(?:server_(?:watch|events|dialect)|model_server|offer)\.ts$/,
+    /^lib\/(?:openai\/upstream\/(?:server_(?:watch|events|dialect)|model_server|offer)|world\/direct_request)\.ts$/,
   "lib/queue": /^lib\/(?:queue\/)?(?:sqlite|nats)\/\w+\.ts$/,
   "lib/system":
     /^lib\/(?:link\/handshake\/passphrase|world\/termination|system\/telemetry\/\w+)\.ts$/,

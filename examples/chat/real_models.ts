@@ -51,6 +51,8 @@ function generate(pipeline: Pipeline, request: ChatRequest): ReadableStream<Chat
   let isCancelled = false;
   return new ReadableStream({
     async start(out) {
+      const prompt_tokens = options.input_ids.size;
+      out.enqueue({ usage: { prompt_tokens } }); // so that a stopped answer has this count too
       const callback_function = (content: string) => isCancelled || out.enqueue({ content });
       const streamer = new TextStreamer(pipeline.tokenizer, {
         skip_prompt: true,
@@ -58,7 +60,6 @@ function generate(pipeline: Pipeline, request: ChatRequest): ReadableStream<Chat
       });
       const { size } = await pipeline.model.generate({ ...options, streamer, stopping_criteria });
       if (isCancelled) return;
-      const prompt_tokens = options.input_ids.size;
       const completion_tokens = size - prompt_tokens;
       const finish_reason = completion_tokens < options.max_new_tokens ? "stop" : "length";
       out.enqueue({ finish_reason, usage: { prompt_tokens, completion_tokens } });

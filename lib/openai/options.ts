@@ -73,8 +73,8 @@ export interface UsageReport<User = unknown> {
   /**
    * The counts, under the names of chat completions on every route.
    *
-   * Most models report them at the end. For an answer that was cut off before that, `prompt_tokens`
-   * is 0 and `completion_tokens` is the number of pieces so far.
+   * An answer that was cut off has what the model had reported by then. Without a report,
+   * `prompt_tokens` is 0 and `completion_tokens` is the number of pieces.
    */
   readonly usage:
     & Usage

@@ -2,11 +2,11 @@ import assert from "node:assert/strict";
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { warningsFor } from "../../lib/cli/commands/router.ts";
-import { eventually, test } from "../harness.ts";
+import { eventually, runtime, test } from "../harness.ts";
 import { outcomeOf } from "../openai/serving.ts";
 import { chunk, DONE, MockServer } from "../openai/upstream/mock_server.ts";
 import { temporaryFolder } from "../temporary_folder.ts";
-import { inThisProcess } from "./running_command.ts";
+import { asProcess, inThisProcess } from "./running_command.ts";
 
 const BODY = JSON.stringify({
   model: "llm",
@@ -51,6 +51,17 @@ test("pulsing router and model serve a server's models to the holders of a key, 
   server.posts[1]!.end(chunk({ content: "z" }, "stop"), DONE);
   assert.equal(await outcomeOf(begun), "az[DONE]");
   assert.deepEqual([await model.code, await router.code, router.stderr], [0, 0, ""]);
+});
+
+test("pulsing model does not send its server's key to the proxy of HTTP_PROXY", async () => {
+  await using server = await MockServer.start();
+  await using proxy = await MockServer.start();
+  await using router = inThisProcess()("router --addr 127.0.0.1:0");
+  const { origin } = new URL(proxy.url);
+  const variables = { HTTP_PROXY: origin, http_proxy: origin, NO_PROXY: "", no_proxy: "" };
+  const pulsing = await asProcess(runtime, { ...variables, PULSING_UPSTREAM_KEY: "of-the-server" });
+  await using model = pulsing(`model ${server.url} --seed ${(await router.value()).addr}`);
+  assert.deepEqual([(await model.value()).models, proxy.lists], [["llm"], 0]);
 });
 
 test("pulsing router warns if it listens beyond the loopback without a key or a passphrase", () => {

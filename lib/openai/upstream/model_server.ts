@@ -5,9 +5,10 @@
  */
 
 import { asError } from "../../errors.ts";
+import { type DirectAnswer, sendDirectly } from "../../world/direct_request.ts";
 import type { ChatDelta, ChatRequest, Embeddings, EmbedOptions } from "../model.ts";
 import { type Fields, isText } from "../type_guards.ts";
-import { chatBody, deltaIn, embeddingsIn, modelIdsIn } from "./server_dialect.ts";
+import { chatBody, deltaIn, embeddingsIn, modelIdsIn, ownerIn } from "./server_dialect.ts";
 import { eventReader } from "./server_events.ts";
 import { broken, reported, unavailable } from "./server_failure.ts";
 
@@ -16,7 +17,7 @@ const MAX_JSON_CHARS = 268_435_456;
 /** The rest of a longer error is not read. */
 const MAX_ERROR_CHARS = 65_536;
 
-const NOT_CONNECTED = /refused|unreachable|ENOTFOUND|EAI_AGAIN|dns error/i;
+const NOT_CONNECTED = /ECONNREFUSED|UNREACH|ENOTFOUND|EAI_AGAIN/;
 
 /** Each method throws a failure of `server_failure.ts`, or the reason of its signal. */
 export class ModelServer {
@@ -25,6 +26,8 @@ export class ModelServer {
   /** Rises whenever a part of an answer arrives. */
   progress = 0;
   readonly #apiKey: string | undefined;
+  /** What kind of server it said it is, at the last check. */
+  #owner: unknown;
 
   constructor(url: string, apiKey: string | undefined) {
     this.url = url;
@@ -33,7 +36,9 @@ export class ModelServer {
 
   /** The ids of the models that it serves now. */
   async models(signal: AbortSignal): Promise<readonly string[]> {
-    return modelIdsIn(await this.#json("models", undefined, signal));
+    const list = await this.#json("models", undefined, signal);
+    this.#owner = ownerIn(list);
+    return modelIdsIn(list);
   }
 
   async embed(
@@ -47,7 +52,8 @@ export class ModelServer {
 
   /** Streams an answer, and throws unless it is complete. Leaving the loop ends the request. */
   async *chat(model: string, request: ChatRequest, signal: AbortSignal): AsyncGenerator<ChatDelta> {
-    const response = await this.#send("chat/completions", chatBody(model, request), signal);
+    const body = chatBody(model, request, this.#owner);
+    const response = await this.#send("chat/completions", body, signal);
     const eventsIn = eventReader();
     let isComplete = false;
     for await (const text of this.#texts(response, signal)) {
@@ -72,30 +78,26 @@ export class ModelServer {
     throw broken(`its answer exceeds ${MAX_JSON_CHARS} characters`);
   }
 
-  async #send(path: string, body: Fields | undefined, signal: AbortSignal): Promise<Response> {
+  async #send(
+    path: string,
+    json: Fields | undefined,
+    signal: AbortSignal,
+  ): Promise<DirectAnswer> {
     const headers = {
       "content-type": "application/json",
-      // These servers close idle connections within seconds. A request that meets such a close
-      // would look like a crash, and a new connection costs nothing beside inference.
-      "connection": "close",
       ...this.#apiKey !== undefined && { authorization: `Bearer ${this.#apiKey}` },
     };
-    const post = body && { method: "POST", body: JSON.stringify(body) };
-    // A redirect is not followed, so the key and the prompts go to this server only.
-    const response = await fetch(`${this.url}/${path}`, {
-      headers,
-      signal,
-      redirect: "manual",
-      ...post,
-    })
+    const body = json && JSON.stringify(json);
+    const response = await sendDirectly(`${this.url}/${path}`, { headers, body, signal })
       .catch((error) => Promise.reject(this.#lost(error, signal)));
-    if (response.ok) return response;
+    const { statusCode = 500 } = response;
+    if (statusCode < 300) return response;
     const text = await this.#text(response, MAX_ERROR_CHARS, signal);
-    throw reported(response.status, this.#withoutKey(parsed(text)));
+    throw reported(statusCode, this.#withoutKey(parsed(text)));
   }
 
   /** Stops reading once the text is longer than `maxChars`. */
-  async #text(response: Response, maxChars: number, signal: AbortSignal): Promise<string> {
+  async #text(response: DirectAnswer, maxChars: number, signal: AbortSignal): Promise<string> {
     let whole = "";
     for await (const text of this.#texts(response, signal)) {
       if ((whole += text).length > maxChars) break;
@@ -103,13 +105,14 @@ export class ModelServer {
     return whole.slice(0, maxChars + 1);
   }
 
-  async *#texts({ body }: Response, signal: AbortSignal): AsyncGenerator<string> {
+  async *#texts(response: DirectAnswer, signal: AbortSignal): AsyncGenerator<string> {
     const decoder = new TextDecoder();
     try {
-      for await (const bytes of body ?? []) {
+      for await (const bytes of response) {
         this.progress++;
         yield decoder.decode(bytes, { stream: true });
       }
+      signal.throwIfAborted(); // a body without a length just ends with its connection
     } catch (error) {
       throw this.#lost(error, signal);
     }
@@ -118,9 +121,9 @@ export class ModelServer {
   /** The runtime's error is not kept as a cause, since it may hold the request's headers. */
   #lost(thrown: unknown, signal: AbortSignal): unknown {
     if (signal.aborted) return signal.reason;
-    const error = asError(thrown);
-    const { message, code = "" } = Object(error.cause ?? error);
-    const why = `the connection failed: ${this.#withoutKey(`${message} ${code}`.trim())}`;
+    const { message, code = "" } = Object(asError(thrown));
+    const reason = message.includes(code) ? message : `${message} ${code}`.trim();
+    const why = `the connection failed: ${this.#withoutKey(reason)}`;
     return NOT_CONNECTED.test(why) ? unavailable(why) : broken(why);
   }
 

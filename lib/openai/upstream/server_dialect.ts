@@ -4,8 +4,8 @@
  * @module
  */
 
-import type { ChatDelta, ChatMessage, ChatRequest, Embeddings } from "../model.ts";
-import { type Fields, isAbsent, isFields, isListOf, isText } from "../type_guards.ts";
+import type { ChatDelta, ChatMessage, ChatRequest, Embeddings, Usage } from "../model.ts";
+import { type Fields, isAbsent, isCount, isFields, isListOf, isText } from "../type_guards.ts";
 import { MAX_ID_LENGTH } from "./offer_format.ts";
 import { broken, reported } from "./server_failure.ts";
 
@@ -21,15 +21,31 @@ export function modelIdsIn(body: unknown): readonly string[] {
   return [...ids].filter(isText).filter((id) => id !== "" && id.length <= MAX_ID_LENGTH);
 }
 
-/** Always asks for a stream: only there can the router tell a slow answer from a stuck one. */
-export function chatBody(model: string, request: ChatRequest): Fields {
+/** Who owns the models in an answer of `/models`. vLLM and llama.cpp name themselves there. */
+export function ownerIn(body: unknown): unknown {
+  const list = isFields(body) && body["data"];
+  return Array.isArray(list) && isFields(list[0]) ? list[0]["owned_by"] : undefined;
+}
+
+/**
+ * Always asks for a stream: only there can the router tell a slow answer from a stuck one.
+ *
+ * vLLM and llama.cpp are asked for counts with each token, so that an answer that is cut off has
+ * them too. Other servers may refuse those fields.
+ */
+export function chatBody(model: string, request: ChatRequest, owner: unknown): Fields {
   return {
     ...request,
     model,
     messages: request.messages.map(withBothReasonings),
     max_tokens: request.max_completion_tokens ?? request["max_tokens"], // Ollama reads only this
     stream: true,
-    stream_options: { ...request.stream_options, include_usage: true },
+    stream_options: {
+      ...request.stream_options,
+      include_usage: true,
+      ...owner === "vllm" && { continuous_usage_stats: true },
+    },
+    ...owner === "llamacpp" && { timings_per_token: true },
   };
 }
 
@@ -43,7 +59,8 @@ function withBothReasonings(message: ChatMessage): ChatMessage {
 export function deltaIn(chunk: unknown): ChatDelta {
   if (!isFields(chunk)) throw broken("it sent an event that is no JSON object");
   if (!isAbsent(chunk["error"]) || chunk["object"] === "error") throw reported(undefined, chunk);
-  const { choices, usage } = chunk;
+  const { choices } = chunk;
+  const usage = chunk["usage"] ?? usageIn(chunk["timings"]);
   const choice: unknown = Array.isArray(choices) ? choices[0] : undefined;
   const { delta, logprobs, finish_reason } = isFields(choice) ? choice : {} as Fields; // all absent
   // vLLM ends an answer like this when its engine gives it up.
@@ -55,6 +72,17 @@ export function deltaIn(chunk: unknown): ChatDelta {
   if (!isAbsent(finish_reason)) fields["finish_reason"] = finish_reason;
   if (!isAbsent(usage)) fields["usage"] = usage;
   return fields;
+}
+
+/** The counts so far in llama.cpp's `timings`, whose `prompt_n` leaves out the cached tokens. */
+function usageIn(timings: unknown): Usage | undefined {
+  const { prompt_n, cache_n = 0, predicted_n }: Fields = isFields(timings) ? timings : {};
+  if (!isCount(prompt_n) || !isCount(cache_n) || !isCount(predicted_n)) return undefined;
+  return {
+    prompt_tokens: prompt_n + cache_n,
+    completion_tokens: predicted_n,
+    prompt_tokens_details: { cached_tokens: cache_n },
+  };
 }
 
 /** Whether a delta has more than the role, which servers send before they generate. */

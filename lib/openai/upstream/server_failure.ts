@@ -10,6 +10,10 @@ import { type Fields, isCount, isFields, isText } from "../type_guards.ts";
 
 const CODE = "upstream-failure";
 
+/** Mistakes of a request that llama.cpp answers with 500. */
+const WRONG_REQUEST =
+  /^(\w+ input is not supported|input .*is too large to process|Failed to parse tool call arguments)/;
+
 /** A failure of a model server, at the router. */
 export class UpstreamError extends HttpError {
   /** Whether the server may have worked on the request. */
@@ -61,12 +65,12 @@ export function reported(status: number | undefined, body: unknown): Error {
   if (status === 401 || status === 403) {
     return failure(`it refuses the API key with ${status}`, { status: 502 });
   }
+  if (status >= 400 && status < 500) {
+    return new PulsingBusinessError(CODE, message, { status, error });
+  }
   // llama.cpp answers 501 to embeddings unless it was started for them.
-  if (status >= 400 && status < 500 || status === 501) {
-    return new PulsingBusinessError(CODE, message, {
-      status: status === 501 ? 400 : status,
-      error,
-    });
+  if (status === 501 || status === 500 && WRONG_REQUEST.test(message)) {
+    return new PulsingBusinessError(CODE, message, { status: 400, error });
   }
   const why = `it answers ${status}: ${message.slice(0, 500)}`;
   return status === 503 ? unavailable(why) : broken(why);

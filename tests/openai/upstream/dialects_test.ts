@@ -182,6 +182,48 @@ test("upstream: a server's 4xx reaches the client as it is, and is not tried aga
   assert.equal(servers.flatMap(({ posts }) => posts).length, cases.length);
 });
 
+test("upstream: a request that llama.cpp refuses with 500 is no failure of the server", async () => {
+  await using fronting = await Fronting.start();
+  const servers = [(await fronting.add()).server, (await fronting.add()).server];
+  const messages = [
+    "image input is not supported - hint: if this is unexpected, you may need to provide the mmproj",
+    "audio input is not supported",
+    "input (701 tokens) is too large to process. increase the physical batch size",
+    "Failed to parse tool call arguments as JSON: [json.exception.parse_error.101]",
+  ];
+  for (const message of messages) {
+    for (const server of servers) {
+      server.onPost = (exchange) => exchange.answer(500, { error: { code: 500, message } });
+    }
+    const embedding = fronting.post("embeddings", { model: "llm", input: "a" });
+    for (const response of [await embedding, await fronting.chat()]) {
+      assert.deepEqual([response.status, (await response.json()).error.message], [400, message]);
+    }
+  }
+  assert.equal(servers.flatMap(({ posts }) => posts).length, 2 * messages.length);
+});
+
+test("upstream: an answer that is cut off does not lose its prompt tokens", async () => {
+  const counts: number[][] = [];
+  await using fronting = await Fronting.start({
+    onUsage: ({ usage }) => counts.push([usage.prompt_tokens, usage.completion_tokens]),
+  });
+  const timings = { cache_n: 4, prompt_n: 3, predicted_n: 5 };
+  for (const owned_by of ["vllm", "llamacpp", "library"]) {
+    await fronting.add({
+      onList: (exchange) => exchange.answer(200, { data: [{ id: owned_by, owned_by }] }),
+      onPost: ({ body, send }) =>
+        send({
+          ...chunk({ content: "a" }),
+          ...body.stream_options.continuous_usage_stats && { usage: USAGE },
+          ...body.timings_per_token && { timings },
+        }),
+    });
+    await (await fronting.chat({ model: owned_by, timings_per_token: false })).body!.cancel();
+  }
+  assert.deepEqual(counts, [[7, 5], [7, 5], [0, 1]]);
+});
+
 test("upstream: embeddings come in the order of their texts, also as base64", async () => {
   await using fronting = await Fronting.start();
   const data = [{ index: 1, embedding: [3, 4] }, { index: 0, embedding: [1, 0.5] }];

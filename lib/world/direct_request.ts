@@ -1,0 +1,40 @@
+/**
+ * One HTTP request that goes to its URL and nowhere else.
+ *
+ * `fetch` cannot promise that: on Deno and Bun it obeys `HTTP_PROXY`, even for 127.0.0.1.
+ *
+ * @module
+ */
+
+import http from "node:http";
+import https from "node:https";
+
+/** What to send. With a body it is a POST, else a GET. */
+export interface DirectRequest {
+  readonly headers: Readonly<Record<string, string>>;
+  readonly body: string | undefined;
+  /** Closes the connection, also while the answer is being read. */
+  readonly signal: AbortSignal;
+}
+
+/** An answer whose body is still to be read. */
+export interface DirectAnswer extends AsyncIterable<Uint8Array> {
+  readonly statusCode?: number | undefined;
+}
+
+/**
+ * Resolves with the head of the answer. A redirect is not followed.
+ *
+ * Each request has its own connection. Servers close idle ones, and a request that meets such a
+ * close would look like a crash.
+ */
+export function sendDirectly(
+  url: string,
+  { headers, body, signal }: DirectRequest,
+): Promise<DirectAnswer> {
+  return new Promise((resolve, reject) => {
+    const options = { method: body === undefined ? "GET" : "POST", headers, signal, agent: false };
+    (url.startsWith("https:") ? https : http).request(url, options, resolve)
+      .on("error", reject).end(body);
+  });
+}
