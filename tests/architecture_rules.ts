@@ -95,6 +95,7 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
     ...["lib", "lib/world", "lib/actor", "lib/wire", "lib/link", "lib/cluster", "lib/worker"],
     ...["lib/system", "transports/memory.ts", "transports/tcp.ts", "mod.ts"],
     "lib/entity/storage.ts",
+    "lib/entity/key.ts",
     "lib/entity/storage_methods.ts",
   ],
   "transports": [

@@ -5,6 +5,7 @@ import type { TimeControl } from "./time_control_registry.ts";
 import type { TimeMode } from "./test_cluster_options.ts";
 import { checkSpan, type ManualClock } from "./time/manual_clock.ts";
 import { nextTurn } from "./time/next_turn.ts";
+import { STRIDE_MS } from "./time/stored_timers.ts";
 import {
   checkUntil,
   checkWithin,
@@ -57,6 +58,8 @@ export class ClusterTime implements TimeControl {
     if (this.#waits.length === 0 && !this.demand?.size) throw error; // nobody else would see it
     if (this.#waits.length === 0) this.demand?.failAll(error);
   };
+  /** Asked before a hang. Tells whether it has skipped time that a pending call may be waiting for. */
+  skipAhead: () => boolean = () => false;
   readonly #clock: ManualClock;
   readonly #enter: ClusterTimeOptions["enter"];
   /** The promises that the test has got for its waits. */
@@ -65,6 +68,8 @@ export class ClusterTime implements TimeControl {
   #waits: readonly Wait[] = [];
   #loop: Promise<void> | undefined = undefined;
   #hangsAtMs: number;
+  /** Set by a skip. Until then, a wait is no hang but a reason to try the next skip. */
+  #skipsUntilMs = 0;
   #isStalled = false;
   #isOver = false;
 
@@ -128,7 +133,7 @@ export class ClusterTime implements TimeControl {
 
   /** Lets time pass by itself, if the mode allows it: the test has begun something. */
   wake(): void {
-    if (this.#isStalled || this.mode === "calls") this.#renew();
+    if (this.#isStalled || this.mode === "calls" || this.#skipsUntilMs > 0) this.#renew();
     if (this.#passesByItself) this.#start();
   }
 
@@ -179,6 +184,7 @@ export class ClusterTime implements TimeControl {
   }
 
   #renew(): void {
+    this.#skipsUntilMs = 0;
     this.#isStalled = false;
     this.#hangsAtMs = this.now() + this.hangMs;
   }
@@ -219,6 +225,8 @@ export class ClusterTime implements TimeControl {
   }
 
   #hang(): void {
+    if (this.demand?.size && this.skipAhead()) this.#skipsUntilMs = this.now() + this.hangMs;
+    if (this.now() < this.#skipsUntilMs) return void (this.#hangsAtMs = this.now() + STRIDE_MS);
     this.#isStalled = true;
     const waited = this.demand?.describe() ||
       "; no call is pending, so it awaits a promise of its own, a long timer or real I/O";

@@ -45,6 +45,7 @@ export class Stage {
   constructor(clock: ManualClock, time: ClusterTime, options: TestClusterOptions) {
     this.clock = clock;
     this.storedTimers = new StoredTimers(clock);
+    time.skipAhead = () => this.storedTimers.jumpForWorkflow();
     this.time = time;
     this.calls = new PendingTestCalls(clock, time);
     time.demand = this.calls;

@@ -16,7 +16,7 @@ import {
 } from "../errors.ts";
 import type { ServiceHost } from "../system/services/service_host.ts";
 import { sleep } from "../world/clock.ts";
-import type { Outcome } from "./run/run_keeper.ts";
+import type { Outcome } from "./run/run_end.ts";
 import type { OutputEvent } from "./workflow_types.ts";
 
 /** How a handle reaches its run. */

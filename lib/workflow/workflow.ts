@@ -181,7 +181,7 @@ function handleOf(access: RunAccess): WorkflowRun {
   // The simulator has to know of the whole wait, also between two tries.
   const perform = async <R>(method: string, begin: () => Promise<R>) => {
     const machine = machineOf(access.services().clock);
-    const what = () => `${method}() of ${proxy.$ref} (cluster.skip() passes its long sleeps)`;
+    const what = () => `${method}() of ${proxy.$ref}`;
     return await (machine === undefined ? begin() : machine.perform(what, begin));
   };
   return {

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
+import { MemoryStorage } from "../../lib/entity/memory_storage.ts";
 import { test } from "../harness.ts";
 import { DAY, never, pause, Rig } from "./rig.ts";
 
@@ -286,4 +287,42 @@ test("a run ends at its limit of steps, and says how to go on", async () => {
     kind: "limit-exceeded",
     message: /start a new run/,
   });
+});
+
+test("a test that awaits a result gets through long sleeps, and one that waits in vain hangs", async () => {
+  await using rig = await Rig.start(
+    async (run) => {
+      for (let week = 0; week < 4; week++) {
+        await run.sleep("week", { afterMs: 7 * DAY });
+        await run.step("work", () => pause(6_000));
+      }
+      if (run.id !== "r") await run.waitFor("nobody sends it");
+    },
+    {},
+    { hangMs: 10_000 },
+  );
+  await (await rig.started()).result();
+  await rig.at("stuck").start();
+  await assert.rejects(rig.at("stuck").result(), /still waits.*result\(\) of/s);
+});
+
+test("a step that emits without end is held back by the writes, and its readers get every item", async () => {
+  const backend = () => {
+    const storage = new MemoryStorage();
+    const commit = storage.commit.bind(storage);
+    const slow: typeof commit = (...write) => pause(50).then(() => commit(...write)) as never;
+    return Object.assign(storage, { commit: slow });
+  };
+  await using rig = await Rig.start((run) =>
+    run.step("flood", async ({ emit }) => {
+      for (let n = 0;; n++) await emit(n);
+    }, { attempts: 1 }), { backend });
+  const run = await rig.started();
+  let next = 0;
+  for await (const event of run.output()) {
+    assert.deepEqual(event, { kind: "item", index: next, step: "flood#1", value: next });
+    if (++next === 1_500) break;
+  }
+  await run.cancel();
+  await assert.rejects(run.result(), { kind: "cancelled" });
 });

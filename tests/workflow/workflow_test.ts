@@ -95,3 +95,18 @@ test("an error of a class of one's own keeps its name, message, code and cause",
   await Pay.at("r").start();
   assert.deepEqual(await Pay.at("r").result(), ["Declined", "no", "card", "RangeError: limit"]);
 });
+
+test("a run in memory that never waits still lets timers and calls through", async () => {
+  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  const Busy = pul.workflow("busy", async (run) => {
+    for (let n = 0; n < 50_000; n++) {
+      await (run.id === "steps" ? run.step("a", () => {}) : run.sleep("a", { afterMs: 0 }));
+    }
+  }, { backend: "memory", system });
+  for (const run of [Busy.at("steps"), Busy.at("sleeps")]) {
+    await run.start();
+    await new Promise((resolve) => setTimeout(resolve));
+    await run.cancel();
+    await assert.rejects(run.result(), { kind: "cancelled" });
+  }
+});

@@ -1,9 +1,12 @@
 /** `StoredTimers`: lets long times pass by jumping from one stored timer to the next. */
 
+import { WORKFLOW_PREFIX } from "../../entity/key.ts";
 import { checkSpan, type ManualClock } from "./manual_clock.ts";
 
 /** Time passes as usual this close to a timer. A workflow with a running step is never further. */
 const NEAR_MS = 4_100;
+/** The time between two jumps, in which the nodes find the timer and run it. */
+export const STRIDE_MS = 2_050;
 /** A timer that is this late waits for something else than time, such as a node. */
 const OVERDUE_MS = 60_000;
 
@@ -14,15 +17,6 @@ export class StoredTimers {
 
   constructor(clock: ManualClock) {
     this.#clock = clock;
-  }
-
-  /** `Infinity` if there is none. */
-  get next(): number {
-    const late = this.#clock.wallTime() - OVERDUE_MS;
-    return this.#dueAt.values().reduce(
-      (next, at) => at > late ? Math.min(next, at) : next,
-      Infinity,
-    );
   }
 
   note(entity: string, dueAt: number | undefined): void {
@@ -36,9 +30,24 @@ export class StoredTimers {
     const clock = this.#clock;
     const until = clock.wallTime() + ms;
     for (let leftMs = ms; leftMs >= 0.001; leftMs = until - clock.wallTime()) {
-      await advance(Math.min(leftMs, NEAR_MS / 2));
-      const freeMs = Math.min(until, this.next) - clock.wallTime();
-      if (freeMs > NEAR_MS) clock.jump(freeMs - NEAR_MS / 2);
+      await advance(Math.min(leftMs, STRIDE_MS));
+      this.#jump(until);
     }
+  }
+
+  /** Jumps to the next timer if a workflow has one that is far away, and tells whether it did. */
+  jumpForWorkflow(): boolean {
+    const now = this.#clock.wallTime();
+    const isSleeping = this.#dueAt.entries()
+      .some(([entity, at]) => entity.startsWith(WORKFLOW_PREFIX) && at > now);
+    return isSleeping && this.#jump(Infinity);
+  }
+
+  #jump(until: number): boolean {
+    const now = this.#clock.wallTime();
+    for (const at of this.#dueAt.values()) if (at > now - OVERDUE_MS && at < until) until = at;
+    if (until - now <= NEAR_MS) return false;
+    this.#clock.jump(until - now - STRIDE_MS);
+    return true;
   }
 }

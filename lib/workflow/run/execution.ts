@@ -9,41 +9,26 @@
  * @module
  */
 
-import type { Envelope } from "../../actor/calls/envelope.ts";
 import { currentEnvelope, runAcrossTurns } from "../../actor/current_call.ts";
-import type { EntityKey } from "../../actor/entity_context.ts";
 import { PulsingTimeoutError } from "../../errors.ts";
 import { callback, checkArgument, nonEmptyText } from "../../options.ts";
-import type { ObservedWork, ServiceHost } from "../../system/services/service_host.ts";
+import type { ServiceHost } from "../../system/services/service_host.ts";
 import { afterMicrotasks } from "../../world/after_microtasks.ts";
-import type { LogFields } from "../../world/logger.ts";
 import { inMicrotask } from "../../world/microtask.ts";
-import type { WorkflowContext, WorkflowDefinition } from "../workflow_types.ts";
+import type { WorkflowContext } from "../workflow_types.ts";
 import { Agenda } from "./agenda.ts";
 import { cancelled, changedKind, ended, insideStep, MAX_STEPS, tooManySteps } from "./errors.ts";
 import { type Entry, nameOf } from "./history.ts";
 import type { Journal } from "./journal.ts";
 import { OpenWaits } from "./open_waits.ts";
-import { quietRejection, Step, type StepHome } from "./step.ts";
+import { OutputBuffer } from "./output_buffer.ts";
+import { endRun, type Outcome } from "./run_end.ts";
+import type { RunHome } from "./run_home.ts";
+import { quietRejection, Step, type StepOwner } from "./step.ts";
 import { sleepTermsOf, stepTermsOf, type WaitTerms, waitTermsOf } from "./step_terms.ts";
 
-/** After so many turns in a row, the event loop gets one. */
-const TURNS_IN_A_ROW = 256;
-/** Output that is not durable yet. Above either bound, `emit` waits for the write. */
-const [MAX_BUFFERED_ITEMS, MAX_BUFFERED_BYTES] = [1_024, 1_048_576];
-
-/** What an execution needs of the entity of its run. */
-export interface ExecutionHome {
-  readonly services: ServiceHost;
-  readonly definition: WorkflowDefinition;
-  readonly id: EntityKey;
-  /** Such as `run "7" of workflow "refund"`. */
-  readonly label: string;
-  envelopeFor(journal: Journal, step?: Step): Envelope;
-  warn(message: string, fields?: LogFields): void;
-  /** Writes what the journal has gathered. Resolves with `false` if the instance has ended. */
-  write(): Promise<boolean>;
-}
+/** After so many turns or writes, the event loop runs. A write in memory does not wait for it. */
+const [TURNS_IN_A_ROW, WRITES_IN_A_ROW] = [256, 8];
 
 /** A promise that the workflow has got, and that is not settled. */
 interface Asked extends PromiseWithResolvers<unknown> {
@@ -54,11 +39,12 @@ interface Asked extends PromiseWithResolvers<unknown> {
 }
 
 /** Once it has stopped, no promise of the workflow settles, so none of its code runs. */
-export class Execution implements StepHome {
+export class Execution implements StepOwner {
   readonly services: ServiceHost;
   readonly journal: Journal;
   readonly active: Set<Step> = new Set();
-  readonly #home: ExecutionHome;
+  readonly home: RunHome;
+  readonly buffer: OutputBuffer = new OutputBuffer((callback) => this.afterWrite(callback));
   readonly #counts = new Map<string, number>();
   readonly #asked = new Map<string, Asked>();
   /** Those that have ended, by the index of that record. */
@@ -69,18 +55,17 @@ export class Execution implements StepHome {
   /** The entry behind each error that the workflow has got. */
   readonly #origins = new WeakMap<object, string>();
   #afterWrite: (() => void)[] = [];
-  readonly #buffered = { items: 0, bytes: 0 };
-  #room: PromiseWithResolvers<void> | undefined = undefined;
   #total = 0;
   #hasReplayed = false;
   #isScheduled = false;
   #turns = 0;
+  #writes = 0;
   #isStopped = false;
   /** Set while the run leaves this node. Called when no step runs any more. */
   #onDrained: (() => void) | undefined = undefined;
 
-  constructor(home: ExecutionHome, journal: Journal) {
-    this.#home = home;
+  constructor(home: RunHome, journal: Journal) {
+    this.home = home;
     this.services = home.services;
     this.journal = journal;
     this.#isScheduled = true;
@@ -118,6 +103,7 @@ export class Execution implements StepHome {
   /** Begins no more attempts, and resolves when the running ones have ended. */
   drain(): Promise<void> {
     return new Promise((resolve) => {
+      if (this.#isStopped) return resolve();
       this.#onDrained = resolve;
       for (const step of this.active) {
         if (!step.hasAttempt) step.abort(undefined), this.#fresh.push(step);
@@ -140,7 +126,7 @@ export class Execution implements StepHome {
     for (const { signal, onAbort } of this.#asked.values()) {
       if (onAbort !== undefined) signal?.removeEventListener("abort", onAbort);
     }
-    this.#room?.resolve();
+    this.buffer.release();
     this.#onDrained?.();
   }
 
@@ -149,52 +135,9 @@ export class Execution implements StepHome {
     this.#end({ error }, undefined);
   }
 
-  envelopeFor(step: Step): Envelope {
-    return this.#home.envelopeFor(this.journal, step);
-  }
-
-  warn(message: string, fields: LogFields): void {
-    this.#home.warn(message, fields);
-  }
-
-  observe(step: string, attempt: number): ObservedWork | undefined {
-    const { definition: { name: workflow }, id } = this.#home;
-    return this.services.observer()?.begin({
-      kind: "step",
-      workflow,
-      name: nameOf(step),
-      traceparent: this.journal.history.start?.traceparent,
-      attributes: {
-        "pulsing.workflow.name": workflow,
-        "pulsing.workflow.run": typeof id === "string" ? id : JSON.stringify(id),
-        "pulsing.workflow.step": step,
-        "pulsing.workflow.attempt": attempt,
-        "pulsing.node.id": this.services.nodeId,
-      },
-    });
-  }
-
-  async write(): Promise<void> {
-    await this.#home.write();
-  }
-
   afterWrite(callback: () => void): void {
     this.#afterWrite.push(callback);
     this.wake();
-  }
-
-  onOutput(bytes: number): Promise<void> {
-    const buffered = this.#buffered;
-    buffered.items++;
-    buffered.bytes += bytes;
-    this.afterWrite(() => {
-      buffered.items--;
-      buffered.bytes -= bytes;
-      this.#room?.resolve();
-      this.#room = undefined;
-    });
-    const hasRoom = buffered.items < MAX_BUFFERED_ITEMS && buffered.bytes < MAX_BUFFERED_BYTES;
-    return hasRoom ? Promise.resolve() : (this.#room ??= Promise.withResolvers()).promise;
   }
 
   onRest(step: Step): void {
@@ -211,18 +154,16 @@ export class Execution implements StepHome {
     this.#queueTurn();
     try {
       const args = journal.decode(journal.history.start?.args) as unknown[]; // `start` has checked it
-      const { body } = this.#home.definition;
+      const { body } = this.home.definition;
       const value = await runAcrossTurns(
-        this.#home.envelopeFor(journal),
+        this.home.envelopeFor(journal),
         body,
         this.#context(),
         ...args,
       );
-      const [{ id: step } = { id: undefined }] = this.#isStopped || this.#onDrained
-        ? []
-        : this.#fresh;
+      const step = this.#isStopped || this.#onDrained ? undefined : this.#fresh[0]?.id;
       if (step) {
-        this.warn("a workflow has returned before its step began: await the step", { step });
+        this.home.warn("a workflow has returned before its step began: await the step", { step });
       }
       this.#end({ value }, undefined);
     } catch (error) {
@@ -234,7 +175,7 @@ export class Execution implements StepHome {
     const { user } = this.journal.history.start ?? {};
     const now = () => this.services.clock.wallTime();
     const context = {
-      id: this.#home.id,
+      id: this.home.id,
       user: user === undefined ? undefined : JSON.parse(user),
       step: (name, body, options) =>
         this.#ask("step", name, (id) => {
@@ -270,7 +211,7 @@ export class Execution implements StepHome {
   }
 
   #open(kind: Entry["kind"], asked: Asked, planned: Step | WaitTerms): void {
-    const [entry, { label }] = [this.#entry(asked.id), this.#home];
+    const [entry, { label }] = [this.#entry(asked.id), this.home];
     if (entry !== undefined && entry.kind !== kind) {
       return this.abandon(changedKind(label, entry, kind));
     }
@@ -325,7 +266,7 @@ export class Execution implements StepHome {
     const { history } = this.journal;
     if (!this.#hasReplayed && this.#asked.size > 0) this.#skipTheRest();
     if (history.cancel === "asked" && this.#asked.size > 0) {
-      const error = cancelled(this.#home.label);
+      const error = cancelled(this.home.label);
       this.#fresh = [];
       return this.#asked.forEach((asked) => this.#reject(asked, "cancelled", error));
     }
@@ -358,7 +299,7 @@ export class Execution implements StepHome {
     }
     if (first === undefined) return;
     const advice = "unless its code has changed, move times, random numbers and reads into steps";
-    this.warn(`a replay has not asked for a recorded step: ${advice}`, { step: first });
+    this.home.warn(`a replay has not asked for a recorded step: ${advice}`, { step: first });
   }
 
   #reject(asked: Asked, kind: "failed" | "aborted" | "cancelled", error: unknown): void {
@@ -389,46 +330,20 @@ export class Execution implements StepHome {
 
   #flush(): void {
     const callbacks = this.#afterWrite.splice(0);
-    void this.#home.write().then((isStored) => {
-      if (isStored && !this.#isStopped) { for (const callback of callbacks) callback(); }
+    const goOn = () => {
+      if (!this.#isStopped) callbacks.forEach((callback) => callback());
+    };
+    void this.home.write().then((isStored) => {
+      if (!isStored || callbacks.length === 0) return;
+      if (++this.#writes % WRITES_IN_A_ROW === 0) this.services.clock.defer(goOn);
+      else goOn();
     });
   }
 
-  #end(outcome: { value: unknown } | { error: unknown }, culprit: string | undefined): void {
+  #end(outcome: Outcome, culprit: string | undefined): void {
     if (this.#isStopped) return;
-    const [{ journal }, { label }] = [this, this.#home];
-    if ("error" in outcome && !["business", "cancelled"].includes(Object(outcome.error).kind)) {
-      this.warn("a workflow has failed", { error: outcome.error });
-    }
-    if (journal.history.cancel !== undefined) {
-      journal.add({
-        kind: "end",
-        state: "cancelled",
-        error: journal.encodeError(cancelled(label)),
-      });
-    } else if ("error" in outcome) {
-      journal.add({
-        kind: "end",
-        state: "failed",
-        error: journal.encodeError(outcome.error),
-        culprit,
-      });
-    } else {
-      try {
-        const value = journal.encode(outcome.value, `the result of ${label}`);
-        journal.add({ kind: "end", state: "done", value });
-      } catch (error) {
-        return this.abandon(error);
-      }
-    }
-    const { start, end } = journal.history;
-    this.services.observer()?.countRun({
-      kind: "run",
-      workflow: this.#home.definition.name,
-      state: end?.state ?? "failed",
-      durationMs: (end?.at ?? 0) - (start?.at ?? 0),
-    });
-    this.stop(() => ended(label));
+    endRun(this.home, this.journal, { outcome, culprit });
+    this.stop(() => ended(this.home.label));
     this.#flush();
   }
 

@@ -23,10 +23,12 @@ import type { LogFields } from "../../world/logger.ts";
 import { randomId } from "../../world/random.ts";
 import type { OutputEvent, RunState, RunStatus, WorkflowDefinition } from "../workflow_types.ts";
 import { cancelled, leftNode, MAX_EVENTS, tooManyEvents, wrongState } from "./errors.ts";
-import { Execution, type ExecutionHome } from "./execution.ts";
+import { Execution } from "./execution.ts";
 import { History } from "./history.ts";
 import { Journal } from "./journal.ts";
 import type { JournalRecord, StoredOutput } from "./journal_records.ts";
+import type { Outcome } from "./run_end.ts";
+import type { RunHome } from "./run_home.ts";
 import type { Step } from "./step.ts";
 
 /** A run continues at most this long after its node has died, if its key has a new owner by then. */
@@ -45,9 +47,6 @@ export interface RunSummary {
   endedAt?: number | undefined;
 }
 
-/** How a run has ended. */
-export type Outcome = { readonly value: unknown } | { readonly error: unknown };
-
 /** The stored fields of the entity. */
 interface RunFields {
   readonly state: RunSummary;
@@ -56,7 +55,7 @@ interface RunFields {
 }
 
 /** Made in `onStart`. It reads the journal and runs the workflow only when there is a reason to. */
-export class RunKeeper implements ExecutionHome, SideWork {
+export class RunKeeper implements RunHome, SideWork {
   readonly services: ServiceHost;
   readonly definition: WorkflowDefinition;
   readonly id: EntityKey;

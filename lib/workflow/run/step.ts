@@ -9,32 +9,27 @@ import { runAcrossTurns } from "../../actor/current_call.ts";
 import { PulsingRuntimeError, PulsingTimeoutError } from "../../errors.ts";
 import type { ObservedWork, ServiceHost } from "../../system/services/service_host.ts";
 import type { Timer } from "../../world/clock.ts";
-import type { LogFields } from "../../world/logger.ts";
 import { inMicrotask } from "../../world/microtask.ts";
 import { randomFraction } from "../../world/random.ts";
 import type { StepContext } from "../workflow_types.ts";
+import { nameOf } from "./history.ts";
 import type { Journal } from "./journal.ts";
 import type { StepRecord } from "./journal_records.ts";
+import type { OutputBuffer } from "./output_buffer.ts";
+import type { RunHome } from "./run_home.ts";
 import { delayAfter, type StepTerms } from "./step_terms.ts";
 import { Suspects } from "./suspects.ts";
 
 /** What a step needs of the execution that has asked for it. */
-export interface StepHome {
+export interface StepOwner {
+  readonly home: RunHome;
   readonly services: ServiceHost;
   readonly journal: Journal;
+  readonly buffer: OutputBuffer;
   /** The steps that have an attempt, or wait for their turn as suspects. */
   readonly active: Set<Step>;
-  /** Makes the context for code of the run. */
-  envelopeFor(step: Step): Envelope;
-  /** Begins the span of an attempt; `undefined` while nothing is measured. */
-  observe(step: string, attempt: number): ObservedWork | undefined;
-  warn(message: string, fields: LogFields): void;
-  /** Writes all records so far, also after the execution has stopped. Never rejects. */
-  write(): Promise<void>;
-  /** Calls back when all records so far are durable; never if this instance has been replaced. */
+  /** Calls back when all records so far are durable; never if the execution has stopped by then. */
   afterWrite(callback: () => void): void;
-  /** Resolves when there is room for more output. */
-  onOutput(bytes: number): Promise<void>;
   /** The step has ended, or has to be advanced again at the time in its entry. */
   onRest(step: Step): void;
 }
@@ -50,14 +45,21 @@ interface Attempt {
 export class Step {
   /** Such as `"add#3"`. */
   readonly id: string;
-  readonly #home: StepHome;
+  readonly #owner: StepOwner;
+  readonly #run: RunHome;
   readonly #body: (step: StepContext) => unknown;
   readonly #terms: StepTerms;
   #attempt: Attempt | undefined = undefined;
   #leaveSuspects: (() => void) | undefined = undefined;
 
-  constructor(home: StepHome, id: string, body: (step: StepContext) => unknown, terms: StepTerms) {
-    this.#home = home;
+  constructor(
+    owner: StepOwner,
+    id: string,
+    body: (step: StepContext) => unknown,
+    terms: StepTerms,
+  ) {
+    this.#owner = owner;
+    this.#run = owner.home;
     this.id = id;
     this.#body = body;
     this.#terms = terms;
@@ -70,7 +72,7 @@ export class Step {
 
   /** Begins the next attempt, unless it is too early or none is left. */
   advance(): void {
-    const { journal, services, active } = this.#home;
+    const { journal, services, active } = this.#owner;
     const entry = journal.history.entries.get(this.id);
     const last = entry?.history.at(-1);
     if (last?.state === "running") {
@@ -87,7 +89,7 @@ export class Step {
         error: isLost ? journal.encodeError(died(this.id)) : error,
       });
     }
-    if (dueAt > services.clock.wallTime()) return this.#home.onRest(this);
+    if (dueAt > services.clock.wallTime()) return this.#owner.onRest(this);
     active.add(this);
     if (deaths === 0) return this.#begin();
     const isAlone = deaths > 1 || attempts + 1 === this.#terms.attempts;
@@ -111,17 +113,17 @@ export class Step {
   /** Ends the step with a mistake in its code, which no further attempt would mend. */
   refuse(error: unknown): void {
     if (this.#attempt === undefined) return;
-    this.#home.warn("a step has failed", { step: this.id, error });
+    this.#run.warn("a step has failed", { step: this.id, error });
     this.abort(error);
-    this.#rest({ kind: "failed", error: this.#home.journal.encodeError(error) });
+    this.#rest({ kind: "failed", error: this.#owner.journal.encodeError(error) });
   }
 
   #begin(): void {
-    const { journal, services: { nodeId } } = this.#home;
+    const { journal, services: { nodeId } } = this.#owner;
     const { entries, start } = journal.history;
     if (entries.get(this.id)?.hasOutput) journal.output.push({ kind: "retry", step: this.id });
     this.#add({ kind: "attempt", nodeId });
-    const envelope = this.#home.envelopeFor(this);
+    const envelope = this.#run.envelopeFor(journal, this);
     const context: StepContext = {
       stepId: `${start?.uid}/${this.id}`,
       attempt: entries.get(this.id)?.attempts ?? 1,
@@ -136,17 +138,17 @@ export class Step {
       timer: undefined,
       work: undefined,
     };
-    this.#home.afterWrite(() => void this.#run(attempt));
+    this.#owner.afterWrite(() => void this.#call(attempt));
   }
 
-  async #run(attempt: Attempt): Promise<void> {
+  async #call(attempt: Attempt): Promise<void> {
     if (attempt !== this.#attempt) return;
-    const [{ services: { clock }, journal }, { timeoutMs }] = [this.#home, this.#terms];
+    const [{ services: { clock }, journal }, { timeoutMs }] = [this.#owner, this.#terms];
     if (timeoutMs < Infinity) {
       const late = () => this.#fail(attempt, new PulsingTimeoutError(this.id, timeoutMs));
       attempt.timer = clock.setTimer(late, timeoutMs);
     }
-    const work = attempt.work = this.#home.observe(this.id, attempt.context.attempt);
+    const work = attempt.work = this.#observe(attempt.context.attempt);
     const body = () => runAcrossTurns(attempt.envelope, this.#body, attempt.context);
     let result: unknown;
     try {
@@ -166,59 +168,77 @@ export class Step {
 
   #fail(attempt: Attempt, error: unknown): void {
     if (attempt !== this.#attempt) return;
-    const { journal, services: { clock, random, draining } } = this.#home;
+    const { journal, services: { clock, random, draining } } = this.#owner;
     if (draining.aborted && Object(error).kind === "shutdown") {
       this.interrupt(error);
-      return this.#home.onRest(this);
+      return this.#owner.onRest(this);
     }
     this.abort(error);
     const [step, fields] = [attempt.context, { step: this.id, attempt: attempt.context.attempt }];
     const delayMs = delayAfter(
       this.#terms,
       { error, step, chance: randomFraction(random) },
-      (error) => this.#home.warn('"retryAfter" of a step has failed', { ...fields, error }),
+      (error) => this.#run.warn('"retryAfter" of a step has failed', { ...fields, error }),
     );
     const stored = journal.encodeError(error);
     if (Object(error).kind !== "business") {
-      this.#home.warn("a step has failed", { ...fields, error });
+      this.#run.warn("a step has failed", { ...fields, error });
     }
     if (delayMs === "never") return this.#rest({ kind: "failed", error: stored });
     this.#rest({ kind: "backoff", error: stored, dueAt: clock.wallTime() + delayMs });
   }
 
   #emit(attempt: Attempt, value: unknown): Promise<void> {
-    const { journal } = this.#home;
+    const { journal } = this.#owner;
     try {
       if (attempt !== this.#attempt) throw attempt.envelope.reason ?? lateEmit(this.id);
       const bytes = journal.encode(value, `what step "${this.id}" emits`);
       if (!journal.history.entries.get(this.id)?.hasOutput) this.#add({ kind: "emitted" });
       journal.output.push({ kind: "item", step: this.id, value: bytes });
-      return this.#home.onOutput(bytes.length);
+      return this.#owner.buffer.add(bytes.length);
     } catch (error) {
       if (attempt === this.#attempt) this.refuse(error);
       return quietRejection(error);
     }
   }
 
+  /** Begins the span of an attempt; `undefined` while nothing is measured. */
+  #observe(attempt: number): ObservedWork | undefined {
+    const { definition: { name: workflow }, id, services } = this.#run;
+    return services.observer()?.begin({
+      kind: "step",
+      workflow,
+      name: nameOf(this.id),
+      traceparent: this.#owner.journal.history.start?.traceparent,
+      attributes: {
+        "pulsing.workflow.name": workflow,
+        "pulsing.workflow.run": typeof id === "string" ? id : JSON.stringify(id),
+        "pulsing.workflow.step": this.id,
+        "pulsing.workflow.attempt": attempt,
+        "pulsing.node.id": services.nodeId,
+      },
+    });
+  }
+
   #release(): void {
     const [attempt, leave] = [this.#attempt, this.#leaveSuspects];
     this.#attempt = this.#leaveSuspects = undefined;
-    this.#home.active.delete(this);
+    this.#owner.active.delete(this);
     attempt?.timer?.cancel();
     attempt?.envelope.done();
     attempt?.work?.end();
     if (attempt === undefined) return leave?.();
     // The next suspect may kill the process, so the end of this one has to be stored first.
-    if (leave !== undefined) inMicrotask(() => void this.#home.write().then(leave));
+    if (leave !== undefined) inMicrotask(() => void this.#run.write().then(leave));
   }
 
   #rest(record: StepRecord): void {
     this.#add(record);
-    this.#home.onRest(this);
+    this.#owner.onRest(this);
   }
 
   #add(record: StepRecord): void {
-    this.#home.journal.add({ ...record, step: this.id });
+    this.#owner.journal.add({ ...record, step: this.id });
   }
 }
 
