@@ -67,6 +67,10 @@ export class MemoryStorage implements EntityStorage {
     else this.#collections.delete(key);
   }
 
+  stagedCollections(key: string): string[] {
+    return [...this.#collections.get(key)?.keys() ?? []];
+  }
+
   delete(key: string, expected: number): boolean {
     if (this.#records.get(key)?.revision !== expected) return false;
     this.#floor = Math.max(this.#floor, expected);

@@ -194,6 +194,13 @@ export interface EntityStorage {
    */
   stageItems?(key: string, changes: readonly ItemChange[]): void | Promise<void>;
   /**
+   * The ids of the collections of a key that got items from `stageItems`, and were not dropped.
+   *
+   * It may list other collections of the key too. The next import or delete of the key needs it to
+   * drop what a crashed import has left.
+   */
+  stagedCollections?(key: string): readonly string[] | Promise<readonly string[]>;
+  /**
    * Atomically removes a record if it still has a revision, and with it all items of its key.
    *
    * The key is then as if it had never been stored, with one exception: its later revisions are

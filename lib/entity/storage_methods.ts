@@ -8,7 +8,13 @@ import { PulsingRuntimeError } from "../errors.ts";
 import type { EntityStorage } from "./storage.ts";
 
 /** What a storage that was written for version 0.1 lacks. */
-export type OptionalMethod = "commit" | "readItems" | "stageItems" | "delete" | "keys";
+export type OptionalMethod =
+  | "commit"
+  | "readItems"
+  | "stageItems"
+  | "stagedCollections"
+  | "delete"
+  | "keys";
 
 /** A storage that has some of the optional methods. */
 export type StorageWith<M extends OptionalMethod> =

@@ -233,6 +233,24 @@ export const entityStorageChecks: Readonly<Record<string, EntityStorageCheck>> =
     },
   ),
 
+  "staged collections are listed until they are dropped": using(
+    ["stageItems", "stagedCollections", "delete", ...ITEMS],
+    async (one, other) => {
+      const expectStaged = async (...ids: string[]) =>
+        expect("the staged ids", `${(await other.stagedCollections("a")).toSorted()}`, `${ids}`);
+      await expectStaged();
+      await one.stageItems("b", [put(OTHER, "x", 1)]);
+      await one.stageItems("a", [put(LIST, 0, 1), put(MAP, "x", 2)]);
+      await expectStaged(LIST, MAP);
+      await one.stageItems("a", [{ kind: "drop", collection: MAP }, put(OTHER, "x", 3)]);
+      await expectStaged(LIST, OTHER);
+      const revision = await commit(one, "a", 0, [{ kind: "drop", collection: LIST }]);
+      await expectStaged(OTHER);
+      await one.delete("a", revision);
+      await expectStaged();
+    },
+  ),
+
   "a deleted key is gone, and its revisions never repeat": using(["delete"], async (one, other) => {
     expect("a delete without a record", await one.delete("a", 1), false);
     await one.store("b", recordOf(1), 0);

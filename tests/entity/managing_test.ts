@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import * as pul from "../../mod.ts";
+import { MemoryStorage } from "../../lib/entity/memory_storage.ts";
 import { hostOf } from "../../lib/system/services/service_host.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
 import { sleep } from "../../lib/world/clock.ts";
@@ -197,6 +198,41 @@ test("entity import: a cut or changed byte anywhere is noticed, and no entity is
   }
   assert.deepEqual([...stored], [0, 1, 2]);
   await assert.rejects(chats.import(Uint8Array.of(...bytes, ...bytes)), /damaged/);
+});
+
+test("entity import: what a crashed import has staged goes with its repetition, or a delete", async () => {
+  await using system = await pul.actorSystem({ logger });
+  const source = pul.entity(Chat, { system, name: "Source" });
+  await source.at("a").say(LONG, 700);
+  const bytes = await bytesOf(source.export());
+  for (const next of ["import", "replace", "delete"]) {
+    const storage = new MemoryStorage();
+    const chats = pul.entity(Chat, { system, name: next, backend: () => storage });
+    const run = () => chats.import(bytes, { from: "Source", replace: true });
+    if (next === "replace") await chats.at("a").say("old");
+    let batches = 0;
+    storage.stageItems = (...staged) => {
+      if (++batches > 1) throw new Error("the node is gone");
+      MemoryStorage.prototype.stageItems.apply(storage, staged);
+    };
+    await assert.rejects(run());
+    Reflect.deleteProperty(storage, "stageItems");
+    assert.ok([...storage.allItems('"a"')].length > 100);
+    await (next === "delete" ? chats.at("a").$delete() : run());
+    assert.equal([...storage.allItems('"a"')].length, next === "delete" ? 0 : 701, next);
+  }
+});
+
+test("entity import: stores nothing if another node has dropped its staged items", async () => {
+  await using system = await pul.actorSystem({ logger });
+  const [source, storage] = [pul.entity(Chat, { system, name: "Source" }), new MemoryStorage()];
+  const chats = pul.entity(Chat, { system, backend: () => storage });
+  await source.at("a").say(LONG, 2_000);
+  const onProgress = () => storage.remove('"a"');
+  await assert.rejects(chats.import(source.export(), { from: "Source", onProgress }), {
+    kind: "not-owner",
+  });
+  assert.equal(storage.count(), 0);
 });
 
 test("entity import: an export of format 1 opens", async () => {

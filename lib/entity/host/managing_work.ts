@@ -9,6 +9,7 @@ import { randomId } from "../../world/random.ts";
 import { labelOf, malformedKey, notHere, storageFailed } from "../errors.ts";
 import { isKeyText } from "../key.ts";
 import { type CollectionHead, newFeatureOf, type RecordContent } from "../record_codec.ts";
+import { dropsOf, Staging } from "../staging.ts";
 import type { ItemChange, ItemQuery } from "../storage.ts";
 import { assertMethods } from "../storage_methods.ts";
 import {
@@ -25,6 +26,8 @@ import {
 import type { EntityHost } from "./entity_host.ts";
 
 const PAGE_KEYS = 1_000;
+/** Items up to this size are stored with their record, in one write. */
+const UNSTAGED_BYTES = 8_192;
 
 /**
  * Lists keys in pages.
@@ -141,31 +144,34 @@ export async function* importEntity(
   if (feature !== undefined) host.owners.requireUpgraded(feature);
   if (heads) assertMethods(storage, ["commit", "readItems", "stageItems"], "stored collections");
   const hold = await holdOwn(host, key);
-  let staged: readonly CollectionHead[] = [];
+  const staging = new Staging(storage, key);
   try {
     const old = await storage.load(key);
     if (old !== undefined && !replace) return "skipped";
-    staged = heads ?? [];
-    for (let more: ItemsPart[] | undefined = items; more !== undefined; more = yield) {
+    const toPuts = (parts: ItemsPart[]) => parts.flatMap((part) => putsOf(part, heads ?? []));
+    const isSmall = items.reduce((sum, part) => sum + sizeOf(part), 0) <= UNSTAGED_BYTES;
+    let [puts, more] = [toPuts(items), yield];
+    for (; more !== undefined || (!isSmall && puts.length > 0); more &&= yield) {
       checkOwn(host, key);
-      const puts = more.flatMap((part) => putsOf(part, staged));
-      if (puts.length > 0) await storage.stageItems?.(key, puts);
+      await staging.add([...puts, ...toPuts(more ?? [])]);
+      puts = [];
     }
+    const replaced = old === undefined ? [] : headsIn(host, old.bytes).map(({ id }) => id);
+    const changes = [...dropsOf([...replaced, ...await staging.others()]), ...puts];
     checkOwn(host, key);
     const [next, expected] = [codec.toRecord(content), old?.revision ?? 0];
-    const changes = dropsOf(old === undefined ? [] : headsIn(host, old.bytes));
-    staged = []; // if the outcome of the write is unknown, its items must stay
+    staging.isNamed = true; // if the outcome of the write is unknown, its items must stay
     const revision = heads || changes.length > 0
       ? await storage.commit?.(key, { ...next, changes }, expected)
       : await storage.store(key, next, expected);
     if (revision !== undefined) return announce(host, key, content, revision);
-    staged = heads ?? [];
+    staging.isNamed = false;
     throw notHere(name, host.services.nodeId);
   } catch (error) {
     throw storageFailed("import", labelOf(name, key), error);
   } finally {
     hold[Symbol.dispose]();
-    if (staged.length > 0) await storage.stageItems?.(key, dropsOf(staged));
+    await staging.discard();
   }
 }
 
@@ -218,11 +224,7 @@ function putsOf(
   });
 }
 
-function dropsOf(heads: readonly CollectionHead[]): ItemChange[] {
-  return heads.map(({ id }) => ({ kind: "drop", collection: id }));
-}
-
-/** An import is how a damaged record is restored. Its items then stay until the key is deleted. */
+/** An import is how a damaged record is restored. Nothing names its items then. */
 function headsIn({ codec }: EntityHost, record: Uint8Array): readonly CollectionHead[] {
   try {
     return codec.fromRecord(record, "").collections ?? [];

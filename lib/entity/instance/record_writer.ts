@@ -15,6 +15,7 @@
 
 import type { Clock } from "../../world/clock.ts";
 import { replaced, storageFailed } from "../errors.ts";
+import { dropsOf } from "../staging.ts";
 import type { EntityRecord, EntityStorage, ItemQuery, StoredItem } from "../storage.ts";
 import { assertMethods } from "../storage_methods.ts";
 import type { ChangeSet } from "./change_set.ts";
@@ -200,10 +201,12 @@ export class RecordWriter {
 
   async #delete(): Promise<NewRevision> {
     const { storage, key } = this.#access;
-    const isGone = this.#revision === 0
-      ? await revisionOf(storage, key) === 0
-      : await storage.delete?.(key, this.#revision);
-    return isGone ? 0 : undefined;
+    if (this.#revision > 0) return await storage.delete?.(key, this.#revision) ? 0 : undefined;
+    const staged = await storage.stagedCollections?.(key) ?? []; // by an import that has crashed
+    if (await revisionOf(storage, key) > 0) return undefined;
+    if (staged.length === 0) return 0;
+    await storage.stageItems?.(key, dropsOf(staged));
+    return await revisionOf(storage, key) === 0 ? 0 : undefined;
   }
 
   #check(): Promise<void> | undefined {

@@ -36,6 +36,8 @@ const GROUP = 256;
 const PAGE = 32;
 /** How often an item is tried that others keep writing. */
 const MAX_ROUNDS = 16;
+/** In the place of a collection: the message with the ids of those that were staged. */
+const STAGED = "staged";
 const NO_BYTES = new Uint8Array();
 
 type KeyChange = Extract<ItemChange, { key: unknown }>;
@@ -115,6 +117,8 @@ export class Items {
   /** Changes collections that no record names. Nobody else writes them. */
   async stage(key: string, changes: readonly ItemChange[]): Promise<void> {
     await this.#free(key, changes);
+    const filled = new Set(changes.flatMap((one) => one.kind === "put" ? one.collection : []));
+    if (filled.size > 0) await this.#noteStaged(key, (ids) => ids.union(filled));
     const fence = { revision: 0, holds: () => Promise.resolve(true) };
     for (const page of pagesOf(changes.filter((change) => "key" in change), PAGE)) {
       const isNew = await Promise.all(page.map(async (change) => {
@@ -122,6 +126,11 @@ export class Items {
       }));
       await this.#replace(key, page.filter((_, n) => !isNew[n]), fence);
     }
+  }
+
+  /** The collections that {@link Items.stage} has filled. Listing all subjects would take long. */
+  async staged(key: string): Promise<string[]> {
+    return idsIn(await this.#stream.last(this.#rootOf(key) + STAGED));
   }
 
   /**
@@ -278,7 +287,10 @@ export class Items {
   async #free(key: string, changes: readonly ItemChange[]): Promise<void> {
     for (const change of changes) {
       const root = `${this.#rootOf(key)}${change.collection}.`;
-      if (change.kind === "drop") await this.#stream.remove(`${root}>`);
+      if (change.kind === "drop") {
+        await this.#stream.remove(`${root}>`);
+        await this.#noteStaged(key, (ids) => ids.difference(new Set([change.collection])));
+      }
       if (change.kind !== "trim") continue;
       // All that is below `from` was trimmed before, so the first group can go as a whole.
       const [first, end] = [Math.floor(change.from / GROUP), Math.floor(change.to / GROUP)];
@@ -290,6 +302,23 @@ export class Items {
         await Promise.all(page.map((filter) => this.#stream.remove(filter)));
       }
     }
+  }
+
+  async #noteStaged(key: string, change: (ids: Set<string>) => Set<string>): Promise<void> {
+    const [stream, subject] = [this.#stream, this.#rootOf(key) + STAGED];
+    for (let round = 0; round < MAX_ROUNDS; round++) {
+      const found = await stream.last(subject);
+      const [old, after] = [new Set(idsIn(found)), found?.seq ?? 0];
+      const ids = change(old);
+      if (ids.size === old.size) return;
+      const bytes = new TextEncoder().encode([...ids].join(" "));
+      const kind = ids.size < old.size ? "marker" : "content";
+      const sequence = await stream.write({ subject, bytes, after, kind });
+      if (typeof sequence !== "number") continue;
+      if (after > 0) await stream.remove(subject, ids.size > 0 ? sequence : sequence + 1);
+      return;
+    }
+    throw notCurrent();
   }
 
   #rootOf(key: string): string {
@@ -316,6 +345,10 @@ export function within(
 ): string[] {
   const isAfter = (key: string) => after === undefined || compareUtf8(key, after) > 0;
   return [...keys].filter((key) => key.startsWith(prefix) && isAfter(key)).sort(compareUtf8);
+}
+
+function idsIn(message: StoredMsg | null): string[] {
+  return message?.string().match(/\w+/g) ?? [];
 }
 
 /** An item is never empty, so no bytes stand for none. */

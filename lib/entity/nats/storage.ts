@@ -136,6 +136,13 @@ class NatsStorage implements EntityStorage {
     });
   }
 
+  stagedCollections(key: string): Promise<string[]> {
+    return this.#try(
+      "load",
+      async () => await this.#hasItems() ? await (await this.#items()).staged(key) : [],
+    );
+  }
+
   delete(key: string, expected: number): Promise<boolean> {
     return this.#try("delete", async () => {
       const itemsBefore = await this.#hasItems() ? await (await this.#items()).end() : 0;

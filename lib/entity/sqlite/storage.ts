@@ -92,6 +92,13 @@ class SqliteStorage implements EntityStorage {
     return this.#session.write(() => this.#change(key, changes));
   }
 
+  stagedCollections(key: string): string[] | Promise<string[]> {
+    const [file, query] = [this.#file, "SELECT id FROM collections WHERE entity = ?"];
+    return this.#session.read(() =>
+      isExtended(file) ? file.sql(query).all(key).map(({ id }) => String(id)) : []
+    );
+  }
+
   /** Resolves when the record and its items are in none of the files, unless these are many. */
   async delete(key: string, expected: number): Promise<boolean> {
     const file = this.#file;
