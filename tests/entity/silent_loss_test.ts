@@ -6,6 +6,8 @@ import * as pul from "../../mod.ts";
 import { RecordCodec } from "../../lib/entity/record_codec.ts";
 import { hostOf } from "../../lib/system/services/service_host.ts";
 import { test } from "../harness.ts";
+import { collect } from "../leak/collector.ts";
+import { bookAt, startBooks } from "./book.ts";
 import { Box, code, KEYS, pause, Rig } from "./rig.ts";
 
 type Fields = Record<string, unknown>;
@@ -108,6 +110,7 @@ test("entity: a change by a late callback that cannot be stored is reported", as
   const failing = code(() => pause(100).then(fail));
   const cases = [
     [later(1_000, (self) => self.add(1)), undefined, /^the state was changed after .* lost/],
+    [later(1_000, (_, items) => items.push(1)), undefined, /^the state was changed after .* lost/],
     [later(50, (self) => self.add(() => {})), undefined, /^a callback's change .* undone$/],
     [later(50, (self) => self.add(1)), failing, /^a callback used the state during a call/],
     [later(1_000, (self) => self.items()), undefined, /^$/],
@@ -122,9 +125,36 @@ test("entity: a change by a late callback that cannot be stored is reported", as
   }
 });
 
+test("entity: a change through a kept part is reported once, however long the entity has slept", async () => {
+  await using rig = await Rig.start(1, { idleMs: 500 });
+  const kept: { text: string }[] = [];
+  await rig.run(Promise.all(KEYS.map((key) => rig.at(key).add({ text: "" }))));
+  await rig.run(rig.at(KEYS[0]!).run(code((self) => kept.push(self.state.items[0] as never))));
+  await rig.cluster.advance(120_000);
+  collect();
+  assert.deepEqual(rig.warnings, []);
+  kept[0]!.text = "late";
+  await rig.cluster.advance(120_000);
+  assert.match(rig.warnings.join("\n"), /^the state was changed after .* lost.*$/);
+});
+
+test("entity: an assignment to the field of a collection fails, and loses no later item", async () => {
+  await using rig = await startBooks(1);
+  const book = bookAt(rig, "a");
+  await assert.rejects(rig.run(book.run((self) => self.pages = [] as never)), /deleteBefore/);
+  await assert.rejects(rig.run(book.run((self) => self.notes = new Map() as never)), /clear/);
+  await rig.run(book.run((self) => self.pages.push(1)));
+  await rig.cluster.advance(61_000);
+  assert.deepEqual(await rig.run(book.look((self) => self.pages.slice())), [1]);
+});
+
 test("entity: each change in a stream says what to do, and is logged even if it is swallowed", async () => {
   await using rig = await Rig.start(1);
   await rig.run(rig.at("a").add({ text: "", tags: new Set() }));
+  for (const length of [300, 300]) {
+    await rig.run(rig.at("a").add(Array.from({ length }, () => ({ at: new Date(0) }))));
+  }
+  const last = (self: Box, index: number) => (self.state.items[index] as { at: Date }[]).at(-1)!;
   const first = (self: Box) => self.state.items[0] as { text?: string; tags: Set<number> };
   const swallowable: readonly ((self: Box) => unknown)[] = [
     (self) => self.state = { items: [] },
@@ -133,10 +163,13 @@ test("entity: each change in a stream says what to do, and is logged even if it 
     (self) => self.state.items.sort(),
     (self) => first(self).text += "a",
     (self) => first(self).tags.add(1),
+    (self) => last(self, 1).at = new Date(1),
+    (self) => last(self, 2).at.setTime(1),
   ];
   const others: typeof swallowable = [
     (self) => self.state.items[0] = 1,
-    (self) => self.state.items[1] = 1,
+    (self) => self.state.items[3] = 1,
+    (self) => (self.state.items[1] as { at: Date }[])[0]!.at = new Date(1),
     (self) => self.state.items.length = 0,
     (self) => delete first(self).text,
     (self) => Object.assign(self.state, { added: 1 }),

@@ -12,7 +12,9 @@ import { type CallAddress, RefusedAddresses } from "../call_address.ts";
 import type { CallRouter } from "../entity_target.ts";
 import { isKeyText } from "../key.ts";
 import { labelOf, malformedKey, notHere } from "../errors.ts";
+import { EndedStates } from "../instance/ended_states.ts";
 import type { EntityHome } from "../instance/entity_cell.ts";
+import { LOST_CHANGE } from "../instance/late_changes.ts";
 import { ListField } from "../instance/list_field.ts";
 import { MapField } from "../instance/map_field.ts";
 import { WriteHolds } from "../instance/write_holds.ts";
@@ -47,6 +49,7 @@ export class EntityHost implements EntityHome {
   readonly owners: KnownHosts;
   readonly slots: Map<string, Slot> = new Map();
   readonly holds: WriteHolds = new WriteHolds();
+  readonly endedStates: EndedStates = new EndedStates();
   readonly awake: AwakeEntities;
   readonly handover: Handover;
   readonly watchers: ChangeWatchers = new ChangeWatchers(this);
@@ -238,6 +241,7 @@ export class EntityHost implements EntityHome {
     this.watchers.sweep();
     this.mover?.sweep();
     for (const slot of this.slots.values()) slot.check();
+    for (const actor of this.endedStates.changed()) this.warn(LOST_CHANGE, { actor });
     void this.owners.storage.askNewcomers().then(() => this.followOwners());
     const { current } = this.owners;
     if (this.isLeaving || current.some((owner) => owner.nodeId === nodeId)) return;

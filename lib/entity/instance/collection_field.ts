@@ -68,6 +68,17 @@ export class CollectionField {
     );
   }
 
+  /** Refuses assignments to the field, since whatever replaced the collection would not be stored. */
+  fixIn(instance: object, collection: object): void {
+    const remedy = this.#kind === "list" ? "deleteBefore(length)" : "clear()";
+    const set = () => {
+      throw new TypeError(
+        `Cannot replace the stored ${this.#kind} "${this.#name}": empty it with ${remedy}`,
+      );
+    };
+    Reflect.defineProperty(instance, this.#name, { get: () => collection, set });
+  }
+
   /** The head that the running code sees. */
   get head(): CollectionHead | undefined {
     return this.#headIn((this.#seesChanges ? this.#state : this.#state.stored).collections);

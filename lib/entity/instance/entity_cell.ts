@@ -18,6 +18,7 @@ import { labelOf } from "../errors.ts";
 import type { KnownHosts } from "../known_hosts.ts";
 import type { RecordCodec, RecordContent } from "../record_codec.ts";
 import type { EntityStorage } from "../storage.ts";
+import type { EndedStates } from "./ended_states.ts";
 import { EntityBody } from "./entity_body.ts";
 import type { ChangeSet } from "./change_set.ts";
 import type { CollectionField } from "./collection_field.ts";
@@ -38,6 +39,7 @@ export interface EntityHome {
   readonly codec: RecordCodec;
   readonly owners: KnownHosts;
   readonly holds: WriteHolds;
+  readonly endedStates: EndedStates;
   warn(message: string, fields: LogFields): void;
 }
 
@@ -117,6 +119,7 @@ export class EntityCell extends ActorCell {
         Reflect.get(instance, name) === collection
       );
       field.bind(names, loaded?.collections);
+      field.fixIn(instance, collection);
     }
     this.unnamed = undefined;
     const store: StateStore = {
@@ -202,6 +205,9 @@ export class EntityCell extends ActorCell {
     this.#slot.requeue(this.takeQueued());
     super.end(cause);
     this.#slot.onEnd(this);
+    if (this.body === undefined || this.isBare) return;
+    const { value, snapshot, stored } = this.body.state;
+    this.home.endedStates.add({ actor: this.label, value, snapshot, bytes: stored.state.length });
   }
 
   #refuse(envelope: Envelope): PulsingRuntimeError {

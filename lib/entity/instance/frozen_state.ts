@@ -7,12 +7,14 @@
  * @module
  */
 
+import { refOfProxy } from "../../actor/classes/proxy.ts";
 import { currentEnvelope } from "../../actor/current_call.ts";
 import type { EntityScope } from "../../actor/entity_context.ts";
 import { isPlain, objectsIn } from "./change_check.ts";
 
-/** How many lists and objects refuse changes by themselves. That takes longer than decoding them. */
+/** How many of the last items of a list refuse changes by themselves. The engine does for the rest. */
 const MAX_GUARDED = 256;
+const DATE_CHANGES = Object.getOwnPropertyNames(Date.prototype).filter((name) => /^set/.test(name));
 const COLLECTION_CHANGES = ["add", "set", "delete", "clear"];
 const LIST_CHANGES = [
   ...["push", "pop", "shift", "unshift", "splice"],
@@ -23,20 +25,22 @@ const ENGINE_WORDS =
   /read.?only property|not (?:extensible|writable)|(?:Cannot|Unable to) delete property/;
 const INSPECT = Symbol.for("nodejs.util.inspect.custom");
 
-/** Makes changes to a value throw a `TypeError`. Dates and bytes cannot be protected. */
-export function frozen(root: unknown): unknown {
-  let left = MAX_GUARDED; // those nearest to the root
-  for (const [value] of objectsIn(root)) {
-    if (value instanceof Map || value instanceof Set) refuseMethods(value, COLLECTION_CHANGES);
-    else if (Array.isArray(value)) {
-      if (left-- > 0) refuseMethods(value, LIST_CHANGES);
-      Object.freeze(value);
-    } else if (isPlain(value)) {
-      if (left-- > 0) refuseAssignments(value);
-      Object.freeze(value);
-    }
+/**
+ * Makes changes to a value throw a `TypeError`. Bytes cannot be protected.
+ *
+ * That takes longer than decoding, so each property of an object gets it when it is first read.
+ */
+export function frozen(value: unknown): unknown {
+  if (typeof value !== "object" || value === null) return value;
+  if (refOfProxy(value) !== undefined || !Object.isExtensible(value)) return value;
+  if (value instanceof Date) Object.freeze(refuseMethods(value, DATE_CHANGES));
+  else if (Array.isArray(value)) freezeList(value);
+  else if (isPlain(value)) refuseAssignments(value);
+  else if (value instanceof Map || value instanceof Set) {
+    Object.freeze(refuseMethods(value, COLLECTION_CHANGES));
+    value.forEach((item, key) => (frozen(item), frozen(key)));
   }
-  return root;
+  return value;
 }
 
 /** @throws {TypeError} Always. It is logged too, since libraries swallow the errors of callbacks. */
@@ -60,16 +64,29 @@ function refusal(entity: EntityScope | undefined, options?: ErrorOptions): TypeE
   return error;
 }
 
-function refuseMethods(value: object, names: readonly string[]): void {
+function refuseMethods(value: object, names: readonly string[]): object {
   for (const name of names) {
     if (name in value) Object.defineProperty(value, name, { value: refuseChange });
+  }
+  return value;
+}
+
+/** Without accessors for its indexes, with which Bun would find it equal to no other list. */
+function freezeList(list: unknown[]): void {
+  Object.freeze(refuseMethods(list, LIST_CHANGES));
+  list.slice(-MAX_GUARDED).forEach(frozen);
+  if (list.length <= MAX_GUARDED) return;
+  for (const [part] of objectsIn(list.slice(0, -MAX_GUARDED))) {
+    if (Array.isArray(part) || isPlain(part)) Object.freeze(part);
+    else frozen(part);
   }
 }
 
 function refuseAssignments(object: object): void {
-  for (const [name, value] of Object.entries(object)) {
-    Object.defineProperty(object, name, { get: () => value, set: refuseChange });
+  const copy = { ...object };
+  for (const [name, value] of Object.entries(copy)) {
+    Object.defineProperty(object, name, { get: () => frozen(value), set: refuseChange });
   }
-  let shown: object | undefined; // else a log shows accessors in place of the values
-  Object.defineProperty(object, INSPECT, { value: () => shown ??= { ...object } });
+  // Else a log shows accessors in place of the values.
+  Object.freeze(Object.defineProperty(object, INSPECT, { value: () => copy }));
 }

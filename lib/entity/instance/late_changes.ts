@@ -13,6 +13,9 @@ import type { Transactions } from "./transactions.ts";
 import type { WorkingState } from "./working_state.ts";
 
 const ADVICE = "await the callback in its method, or let it call a method of the entity";
+/** The warning for a change that comes too late to be stored. */
+export const LOST_CHANGE: string =
+  `the state was changed after its instance had ended, and is lost: ${ADVICE}`;
 
 /** The late changes of one instance. */
 export class LateChanges {
@@ -43,9 +46,7 @@ export class LateChanges {
     this.#isUsed = false;
     try {
       if (writer.isOpen) this.#state.commit();
-      else if (this.#state.isChanged) {
-        entity.warn(`the state was changed after its instance had ended, and is lost: ${ADVICE}`);
-      }
+      else if (this.#state.isChanged) entity.warn(LOST_CHANGE);
     } catch (error) {
       this.#state.undo();
       entity.warn("a callback's change of the state cannot be stored, and was undone", { error });

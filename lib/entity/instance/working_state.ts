@@ -93,6 +93,11 @@ export class WorkingState {
     return this.changes !== undefined || !this.#snapshot.matches(this.value);
   }
 
+  /** The state as of the last commit. */
+  get snapshot(): Snapshot {
+    return this.#snapshot;
+  }
+
   /** Whether a stream may have got the frozen state. */
   get hasView(): boolean {
     return this.#streams !== undefined;
