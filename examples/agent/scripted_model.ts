@@ -3,6 +3,8 @@
 import process from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
 
+type Message = { role: string; content: string };
+
 const WORD_MS = 60;
 const DIMENSIONS = 256;
 
@@ -29,7 +31,7 @@ export async function scriptedModel(request: Request): Promise<Response> {
   return new Response(body, { headers: { "content-type": "text/event-stream" } });
 }
 
-function replyTo({ role, content }: Record<string, string>): { text: string; call?: object } {
+function replyTo({ role, content }: Message): { text: string; call?: object } {
   if (role === "tool") return { text: `The tool has answered: ${content}` };
   const [, verb = "", rest = ""] = /^(\w+)\s+(.+)/s.exec(content.trim()) ?? [];
   const [to, ...words] = rest.split(" ");

@@ -54,13 +54,14 @@ export const CHECKS: Readonly<Record<string, Check>> = {
     assert.deepEqual(emails(stage, "eve"), []);
   },
 
-  async "an approval comes after a restart of all nodes and a reload"(stage, page) {
+  async "an approval comes after a reload and a restart of all nodes"(stage, page) {
     await say(page, "email bob hello");
+    await page.getByText("Approve").waitFor();
+    await page.reload();
     await page.getByText("Approve").waitFor();
     await ready(page);
     await stage.kill(...stage.nodes.keys());
     await stage.start("built-in script");
-    await page.reload();
     await page.getByText("Approve").click();
     await lastAnswer(page).getByText("was printed").waitFor();
     await ready(page);

@@ -69,8 +69,8 @@ async function runOn(
     await Promise.all([stage.listen(), stage.start()]);
     await page.goto(`${stage.url}/?user=ann`);
   };
-  const checks = Object.entries({ "a node starts and serves the page": open, ...CHECKS });
-  for (const [index, [name, body]] of checks.entries()) {
+  const checks: typeof CHECKS = { "a node starts and serves the page": open, ...CHECKS };
+  for (const [index, [name, body]] of Object.entries(checks).entries()) {
     const isOk = await check(name, () => body(stage, page));
     if (screenshots) await page.screenshot({ path: join(screenshots, `${runtime}-${index}.png`) });
     if (!isOk) return console.log(stage.lines.slice(-40).join("\n"), await page.innerText("body"));

@@ -51,7 +51,7 @@ test("gateway: a run is reached by its key, after its schema and allow, as its u
   }
   assert.match(await brief(fetch(`${site.url}/workflows/echo/ann/1/start`, by("ann"))), /^405/);
   for (const workflows of [{ "*": [] }, { echo: ["$delete"] }, { echo: { output: z.any() } }]) {
-    assert.throws(() => gateway({ workflows } as GatewayOptions), TypeError);
+    assert.throws(() => gateway({ workflows } as never), TypeError);
   }
 });
 
