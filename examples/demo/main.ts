@@ -98,6 +98,8 @@ async function demonstrate(folder: string): Promise<readonly Note[]> {
     system: { logger: pul.silentLogger },
     startTimeoutMs: PATIENCE_MS,
   });
+  const anyRun = pul.workflow("agent").at("any", { system: cluster.system });
+  await cluster.until(() => anyRun.status(), { withinMs: PATIENCE_MS }); // the storage is open
   tell("plain", `${readings.length} agents plan, search and answer; their model is a script`);
   const runs = readings.map((reading) => read(cluster.system, reading));
   const end = Promise.all([...runs, killBusiest(cluster, witness)]);
