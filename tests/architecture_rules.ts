@@ -42,7 +42,7 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
     ...["lib", "lib/world", "lib/actor", "lib/wire", "lib/system", "lib/service"],
     ...["lib/nats", "lib/sqlite"],
   ],
-  "lib/workflow": ["lib", "lib/world", "lib/actor", "lib/system", "lib/entity"],
+  "lib/workflow": ["lib", "lib/world", "lib/actor", "lib/wire", "lib/system", "lib/entity"],
   "lib/bootstrap": ["lib", "lib/world", "lib/system"],
   "lib/client": [
     "lib",

@@ -10,6 +10,7 @@
 
 import type { RecordCodec } from "../../entity/record_codec.ts";
 import { asError, isPulsingError, PulsingRuntimeError } from "../../errors.ts";
+import { fromErrorValue, toErrorRecord } from "../../wire/wire_error.ts";
 import type { Clock } from "../../world/clock.ts";
 import { History } from "./history.ts";
 import type {
@@ -70,14 +71,15 @@ export class Journal {
     return bytes && this.#codec.decode(bytes.slice());
   }
 
-  /** Never throws. Of an error that cannot be stored, the name and the message are kept. */
+  /** An error that cannot be stored loses its cause and its details. */
   encodeError(thrown: unknown): StoredError {
     const error = asError(thrown);
     const message = error.message.slice(0, MAX_MESSAGE);
     try {
       return { bytes: this.encode(error, "the error"), message };
     } catch {
-      const plain = Object.assign(new Error(message), { name: error.name.slice(0, MAX_MESSAGE) });
+      const without = { cause: undefined, details: undefined, errors: undefined };
+      const plain = fromErrorValue({ ...toErrorRecord(error), ...without, message });
       return { bytes: this.#codec.encode(plain), message };
     }
   }
