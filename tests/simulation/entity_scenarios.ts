@@ -1,11 +1,11 @@
 /** Entities whose nodes crash, freeze, join, leave and lose sight of each other. */
 
 import assert from "node:assert/strict";
-import * as pul from "../../mod.ts";
-import { Callers } from "../entity/check/callers.ts";
-import { violationsOf } from "../entity/check/checker.ts";
-import { Ledger } from "../entity/check/ledger.ts";
+import type * as pul from "../../mod.ts";
+import type { Callers } from "../entity/check/callers.ts";
+import { LedgerCallers } from "../entity/check/ledger_callers.ts";
 import { SimulatedStorage, type Tamper } from "../entity/check/simulated_storage.ts";
+import { JOURNALS, LEDGERS, type Subject } from "../entity/check/subjects.ts";
 import type { Scenario } from "./scenario.ts";
 import type { Trial } from "./trial.ts";
 
@@ -15,38 +15,57 @@ export const ENTITY_SCENARIOS: readonly Scenario[] = [
     name: "entities under crashes, freezes, partitions and joins",
     promise: "the stored state shows every answer, each key has one writer, and every timer runs",
     share: 0.5,
-    run: async (trial) => assert.deepEqual((await underFaults(trial)).slice(0, 5), []),
+    run: async (trial) => assert.deepEqual((await underFaults(trial, LEDGERS)).slice(0, 5), []),
   },
   {
     name: "entities in a rolling restart",
     promise: "no call with a deadline of 10 s fails, on shared storage and in memory",
     share: 0.25,
-    run: async (trial) => {
-      const cluster = await trial.start(trial.int(2, 4));
-      cluster.delay({ minMs: 1, maxMs: trial.int(2, 50) });
-      const storage = new SimulatedStorage(trial, 10);
-      const run = new LedgerRun(trial, trial.pick([storage.backend, "memory"] as const), 400);
-      for (const index of trial.indexes) {
-        await trial.wait(1_000, 2_000);
-        await cluster.run(run.callers.stop(trial.system(index)));
-        await cluster.stop(index);
-        await trial.wait(0, 1_000);
-        await cluster.restart(index);
-        run.join(index);
-        await trial.converge();
-      }
-      assert.deepEqual((await run.end(storage)).slice(0, 5), []);
-      assert.deepEqual(run.callers.failures.slice(0, 2), []);
-    },
+    run: (trial) => restartInTurn(trial, LEDGERS),
+  },
+  {
+    name: "collections and deletes under faults",
+    promise: "collections are stored with their state, what is deleted stays deleted, and " +
+      "read-only calls see what is stored",
+    share: 0.5,
+    run: async (trial) => assert.deepEqual((await underFaults(trial, JOURNALS)).slice(0, 5), []),
+  },
+  {
+    name: "collections and deletes in a rolling restart",
+    promise: "no call with a deadline of 10 s fails, on shared storage and in memory",
+    share: 0.25,
+    run: (trial) => restartInTurn(trial, JOURNALS),
   },
 ];
 
+async function restartInTurn(trial: Trial, subject: Subject): Promise<void> {
+  const cluster = await trial.start(trial.int(2, 4));
+  cluster.delay({ minMs: 1, maxMs: trial.int(2, 50) });
+  const storage = new SimulatedStorage(trial, 10);
+  const run = new EntityRun(trial, subject, trial.pick([true, false]) ? storage : undefined, 400);
+  for (const index of trial.indexes) {
+    await trial.wait(1_000, 2_000);
+    await cluster.run(run.callers.stop(trial.system(index)));
+    await cluster.stop(index);
+    await trial.wait(0, 1_000);
+    await cluster.restart(index);
+    run.join(index);
+    await trial.converge();
+  }
+  assert.deepEqual((await run.end()).slice(0, 5), []);
+  assert.deepEqual(run.callers.failures.slice(0, 5), []);
+}
+
 /** Runs one seed, and returns the promises that it has broken. */
-export async function underFaults(trial: Trial, tamper?: Tamper): Promise<string[]> {
+export async function underFaults(
+  trial: Trial,
+  subject: Subject,
+  tamper?: Tamper,
+): Promise<string[]> {
   const cluster = await trial.start(trial.int(2, 4));
   cluster.delay({ minMs: 1, maxMs: trial.int(2, 200) });
   const storage = new SimulatedStorage(trial, trial.int(1, 150), tamper);
-  const run = new LedgerRun(trial, storage.backend, 3_000);
+  const run = new EntityRun(trial, subject, storage, 3_000);
   for (let faults = trial.int(2, 4); faults > 0; faults--) {
     await trial.wait(500, 2_000);
     if (trial.running.length > 0) await strike(trial, run, storage);
@@ -55,10 +74,10 @@ export async function underFaults(trial: Trial, tamper?: Tamper): Promise<string
   storage.isFlaky = false;
   for (const node of cluster.nodes) node.thaw();
   cluster.heal();
-  return await run.end(storage);
+  return await run.end();
 }
 
-async function strike(trial: Trial, run: LedgerRun, storage: SimulatedStorage): Promise<void> {
+async function strike(trial: Trial, run: EntityRun, storage: SimulatedStorage): Promise<void> {
   const { cluster, running } = trial;
   const victim = trial.pick(running);
   const partition = () => cluster.partition(...trial.halves());
@@ -75,15 +94,25 @@ async function strike(trial: Trial, run: LedgerRun, storage: SimulatedStorage): 
   ])();
 }
 
-/** Every node hosts ledgers and calls them. */
-class LedgerRun {
+/** Every node hosts the class and calls it. */
+class EntityRun {
   readonly callers: Callers;
   readonly #trial: Trial;
-  readonly #options: pul.EntityOptions<Ledger["state"]>;
+  readonly #subject: Subject;
+  readonly #options: Parameters<Subject["declare"]>[0];
   readonly #maxPauseMs: number;
 
-  constructor(trial: Trial, backend: pul.EntityBackend | "memory", maxPauseMs: number) {
-    this.callers = new Callers(trial, trial.int(1, 5));
+  /** @param storage Without it, the nodes keep the entities in memory. */
+  constructor(
+    trial: Trial,
+    subject: Subject,
+    storage: SimulatedStorage | undefined,
+    maxPauseMs: number,
+  ) {
+    this.callers = new subject.Callers(trial, trial.int(1, 5));
+    if (storage && this.callers instanceof LedgerCallers) this.callers.writes = storage.writes;
+    const backend = (subject === LEDGERS ? storage?.plainBackend : storage?.backend) ?? "memory";
+    this.#subject = subject;
     this.#trial = trial;
     this.#options = { backend, idleMs: trial.pick([200, 60_000]), maxAwake: trial.pick([1, 100]) };
     this.#maxPauseMs = maxPauseMs;
@@ -92,11 +121,11 @@ class LedgerRun {
 
   join(index: number): void {
     const system = this.#trial.system(index);
-    pul.entity(Ledger, { ...this.#options, system });
+    this.#subject.declare({ ...this.#options, system });
     this.callers.start(system, this.#trial.clock(index), this.#maxPauseMs);
   }
 
-  async end({ writes }: SimulatedStorage): Promise<string[]> {
+  async end(): Promise<string[]> {
     const [trial, { callers }] = [this.#trial, this];
     const { cluster } = trial;
     await trial.converge();
@@ -108,8 +137,7 @@ class LedgerRun {
     // Timers that met a failing storage wait for their backoff.
     for (let looks = 1;; looks++) {
       await trial.wait(5_000);
-      const stored = await cluster.run(callers.stored(trial.pick(cluster.systems)));
-      const violations = violationsOf({ calls: callers.calls, stored, writes });
+      const violations = await cluster.run(callers.violations(trial.pick(cluster.systems)));
       if (violations.length === 0 || looks === 8) return violations;
     }
   }

@@ -1,12 +1,17 @@
 /** The checker finds faults that are planted in a running cluster, and in its history. */
 
 import assert from "node:assert/strict";
+import { ChangeSet } from "../../../lib/entity/instance/change_set.ts";
+import { ReadOnlyCalls } from "../../../lib/entity/instance/read_only_calls.ts";
+import { WorkingState } from "../../../lib/entity/instance/working_state.ts";
 import { simulatorTest, test } from "../../harness.ts";
 import { underFaults } from "../../simulation/entity_scenarios.ts";
 import { runScenario } from "../../simulation/scenario.ts";
 import type { Trial } from "../../simulation/trial.ts";
-import { type Call, violationsOf } from "./checker.ts";
+import { type Method, violationsOf as journalViolationsOf } from "./journal_rules.ts";
+import { type Call, violationsOf } from "./ledger_rules.ts";
 import type { Tamper } from "./simulated_storage.ts";
+import { JOURNALS, LEDGERS, type Subject } from "./subjects.ts";
 
 const PLANTED: Readonly<Record<string, readonly [promise: RegExp, Tamper]>> = {
   "a write that ignores the revision": [/^no two writers/, ({ store }, records) => ({
@@ -33,16 +38,67 @@ const PLANTED: Readonly<Record<string, readonly [promise: RegExp, Tamper]>> = {
   "timers that only awake entities know": [/^every stored timer/, () => ({ due: () => [] })],
 };
 
-for (const [fault, [promise, tamper]] of Object.entries(PLANTED)) {
+const PLANTED_IN_COLLECTIONS: typeof PLANTED = {
+  "items that are stored after their record": [
+    /^collections are|^no item/,
+    ({ commit, load }, records) => ({
+      async commit(key, record, expected) {
+        const revision = await commit(key, { ...record, changes: [] }, expected);
+        const later = () => records.stageItems(key, record.changes);
+        if (revision !== undefined) Promise.resolve(load(key)).then(later, () => {});
+        return revision;
+      },
+    }),
+  ],
+  "a map that keeps its deleted keys": [/^collections are/, ({ commit }) => ({
+    commit(key, { changes, ...record }, expected) {
+      const others = changes.filter(({ kind }) => kind !== "delete");
+      return commit(key, { ...record, changes: others }, expected);
+    },
+  })],
+  "a commit that ignores the revision": [/^no two writers/, (_, records) => ({
+    commit: (key, record) => records.commit(key, record, records.revision(key)),
+  })],
+  "a delete that only says so": [/^what is deleted/, () => ({ delete: () => true })],
+  "a delete that takes another key along": [/^only a delete/, (storage, records) => ({
+    delete: (key, expected) => (records.remove('"k0"'), storage.delete(key, expected)),
+  })],
+  "timers of collections that only awake entities know": [/^timers end/, () => ({ due: () => [] })],
+};
+
+/** Each changes a class of the runtime until its result is disposed. */
+const PLANTED_IN_RUNTIME: Readonly<Record<string, readonly [promise: RegExp, () => Disposable]>> = {
+  "an undo that keeps the changes of items": [
+    /^collections are|^a call that throws/,
+    () => undoKeeping("changes"),
+  ],
+  "an undo that keeps the wish to delete": [/^only a delete/, () => undoKeeping("isDeleting")],
+  "a read-only call that sees the running call": [
+    /^a call that throws/,
+    () => replaced(WorkingState.prototype, "addStream", () => {}),
+  ],
+  "a read-only call that waits its turn": [
+    /^a read-only call/,
+    () => replaced(ReadOnlyCalls.prototype, "takes", () => false),
+  ],
+  "a call that does not see its own items": [
+    /^collections are/,
+    () => replaced(ChangeSet.prototype, "itemsOf", () => new Map()),
+  ],
+};
+
+for (
+  const [subject, planted] of [[LEDGERS, PLANTED], [JOURNALS, PLANTED_IN_COLLECTIONS]] as const
+) {
+  for (const [fault, [promise, tamper]] of Object.entries(planted)) {
+    simulatorTest(`the entity simulation finds ${fault}`, () => find(promise, subject, tamper));
+  }
+}
+
+for (const [fault, [promise, plant]] of Object.entries(PLANTED_IN_RUNTIME)) {
   simulatorTest(`the entity simulation finds ${fault}`, async () => {
-    let isFound = false;
-    const run = async (trial: Trial) => {
-      isFound = (await underFaults(trial, tamper)).some((violation) => promise.test(violation));
-    };
-    for (let first = 1; first <= 50 && !isFound; first++) {
-      await runScenario({ name: "planted fault", promise: fault, run }, { first, seeds: 1 });
-    }
-    assert.ok(isFound);
+    using _ = plant();
+    await find(promise, JOURNALS);
   });
 }
 
@@ -66,3 +122,43 @@ test("the entity checker finds repeats, missing undos, early messages and overta
   assert.match(found([call("a", { method: "refuse" })], "a"), /is undone: a/);
   assert.match(found([call("a")], "a heard"), /before its write: a/);
 });
+
+test("the entity checker finds timers that outlive a delete, and a delete that counts twice", () => {
+  const found = (...calls: [Method, ...ids: string[]][]) =>
+    journalViolationsOf(calls.map(([method, ...ids], n) => {
+      const [id, began] = [method === "append" ? ids.at(-1)! : `c${n}`, 2 * n];
+      return { id, caller: 0, key: "k", method, began, ended: began + 1, answer: { ids } };
+    })).join();
+  assert.equal(found(["append", "a"], ["$delete"], ["append", "b"], ["look", "b"]), "");
+  assert.match(found(["append", "a"], ["$delete"], ["read", "a rang"]), /^timers end.*a rang/);
+  assert.match(found(["append", "a"], ["$delete"], ["append", "b"], ["read"]), /b is gone/);
+  assert.match(found(["append", "a"], ["append", "a", "b"], ["look", "a"]), /^a call sees all/);
+  assert.match(found(["append", "a"], ["append", "a", "b"], ["follow", "a", "x"]), /^no two/);
+});
+
+/** Fails unless one of the first seeds breaks the promise. */
+async function find(promise: RegExp, subject: Subject, tamper?: Tamper): Promise<void> {
+  let isFound = false;
+  const run = async (trial: Trial) => {
+    isFound = (await underFaults(trial, subject, tamper)).some((broken) => promise.test(broken));
+  };
+  for (let first = 1; first <= 50 && !isFound; first++) {
+    await runScenario({ name: "planted fault", promise: "none", run }, { first, seeds: 1 });
+  }
+  assert.ok(isFound);
+}
+
+function undoKeeping<K extends "changes" | "isDeleting">(field: K): Disposable {
+  const { undo } = WorkingState.prototype;
+  return replaced(WorkingState.prototype, "undo", function (this: WorkingState) {
+    const kept = this[field];
+    undo.call(this);
+    this[field] = kept;
+  });
+}
+
+function replaced<T, K extends keyof T>(prototype: T, name: K, method: T[K]): Disposable {
+  const original = prototype[name];
+  prototype[name] = method;
+  return { [Symbol.dispose]: () => void (prototype[name] = original) };
+}

@@ -1,4 +1,4 @@
-/** The entity of the checks. It only appends, so its last state shows all earlier ones. */
+/** The entity of the checks for state. It only appends, so its last state shows all earlier ones. */
 
 import * as pul from "../../../mod.ts";
 

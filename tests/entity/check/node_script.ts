@@ -1,9 +1,8 @@
-/** A process that hosts ledgers. Its argument is the options of the class, as JSON. */
+/** A process that hosts ledgers and journals. Its argument is their options, as JSON. */
 
 import process from "node:process";
-import * as pul from "../../../mod.ts";
 import { joinTestCluster } from "../../../lib/testing/mod.ts";
-import { Ledger } from "./ledger.ts";
+import { JOURNALS, LEDGERS } from "./subjects.ts";
 
-pul.entity(Ledger, JSON.parse(process.argv.at(-1)!));
+for (const subject of [LEDGERS, JOURNALS]) subject.declare(JSON.parse(process.argv.at(-1)!));
 await joinTestCluster();

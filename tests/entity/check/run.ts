@@ -14,8 +14,8 @@ import { NatsCluster } from "../../nats/nats_cluster.ts";
 import { whyNoNats } from "../../nats/nats_server.ts";
 import { Draws } from "../../simulation/draws.ts";
 import { temporaryFolder } from "../../temporary_folder.ts";
-import { Callers } from "./callers.ts";
-import { violationsOf } from "./checker.ts";
+import type { Callers } from "./callers.ts";
+import { JOURNALS, LEDGERS } from "./subjects.ts";
 
 const HELP = `Calls entities in three processes on Deno and Bun while these are killed and frozen.
 
@@ -27,7 +27,7 @@ const HELP = `Calls entities in three processes on Deno and Bun while these are 
   --verbose     shows the logs of the processes
 
 At the end all processes are killed, and a new one runs the remaining timers. The promises are in
-tests/entity/check/checker.ts. Ends with code 1 when one is broken.`;
+tests/entity/check/*_rules.ts. Ends with code 1 when one is broken.`;
 
 const OPTIONS = {
   seconds: { type: "string", default: "60" },
@@ -69,24 +69,31 @@ await runTool(async (args) => {
     stopTimeoutMs: PATIENT_MS,
     output: (line, index) => verbose && console.log(`[node ${index}] ${line}`),
   });
-  await cluster.system.resolve("system/entities/Ledger", { timeoutMs: 60_000 });
-  const callers = new Callers(new Draws(seed, "calls"), 32, short ? PATIENT_MS : undefined);
+  const loads = await Promise.all([LEDGERS, JOURNALS].map(async ({ name, Callers }) => {
+    await cluster.system.resolve(`system/entities/${name}`, { timeoutMs: 60_000 });
+    return {
+      name,
+      callers: new Callers(new Draws(seed, name), 16, short ? PATIENT_MS : undefined),
+    };
+  }));
+  const all = loads.map(({ callers }) => callers);
   const over = AbortSignal.timeout(1_000 * seconds);
-  callers.start(cluster.system, clock, 20);
+  for (const callers of all) callers.start(cluster.system, clock, 40);
   await Promise.all([
     rolling ? restartInTurn(cluster, over) : strike(cluster, new Draws(seed, "faults"), over),
     rolling ||
     nats?.rollFaults(over, ({ kind, server }) => console.log(`${kind} NATS server ${server}`)),
   ]);
-  await callers.stop(cluster.system);
-  const violations = await checkAfterCrash(cluster, callers);
-  if (rolling) {
-    violations.push(...callers.failures.map(({ id, error }) => `${id} failed: ${error}`));
-  }
-  console.log(
-    [summaryOf(callers), ...violations.slice(0, 20), `${violations.length} violations`].join("\n"),
-  );
-  return violations.length === 0 && callers.calls.some(({ answer }) => answer) ? 0 : 1;
+  await Promise.all(all.map((callers) => callers.stop(cluster.system)));
+  for (const { name, callers } of loads) console.log(`${name}: ${summaryOf(callers)}`);
+  const isAnswered = all.every(({ calls }) => calls.some(({ answer }) => answer));
+  const failures = rolling ? all.flatMap(({ failures }) => failures) : [];
+  const violations = [
+    ...await checkAfterCrash(cluster, all),
+    ...failures.map(({ id, method, error }) => `${id} (${method}) failed: ${error}`),
+  ];
+  console.log([...violations.slice(0, 20), `${violations.length} violations`].join("\n"));
+  return violations.length === 0 && isAnswered ? 0 : 1;
 });
 
 async function restartInTurn(cluster: ProcessCluster, over: AbortSignal): Promise<void> {
@@ -110,13 +117,13 @@ async function strike(cluster: ProcessCluster, draws: Draws, over: AbortSignal):
   }
 }
 
-async function checkAfterCrash(cluster: ProcessCluster, callers: Callers): Promise<string[]> {
+async function checkAfterCrash(cluster: ProcessCluster, all: Callers[]): Promise<string[]> {
   console.log("kill -9 all nodes");
   await Promise.all(cluster.nodes.map(({ index }) => cluster.kill(index)));
   await cluster.restart(1);
   for (const end = clock.now() + TIMERS_MS;; await sleep(clock, 250)) {
-    const violations = await callers.stored(cluster.system).then(
-      (stored) => violationsOf({ calls: callers.calls, stored }),
+    const violations = await Promise.all(all.map((one) => one.violations(cluster.system))).then(
+      (found) => found.flat(),
       (error) => [`the state cannot be read: ${error}`],
     );
     if (violations.length === 0 || clock.now() > end) return violations;
@@ -125,10 +132,11 @@ async function checkAfterCrash(cluster: ProcessCluster, callers: Callers): Promi
 
 function summaryOf({ calls, failures }: Callers): string {
   const timers = calls.filter(({ method, answer }) => method === "remind" && answer).length;
+  const answered = calls.filter(({ answer }) => answer).length;
   const byKind = Map.groupBy(
     failures,
     ({ error }) => pul.isPulsingError(error) ? error.kind : error,
   );
   const kinds = [...byKind].map(([kind, { length }]) => `, ${length} ${kind}`).join("");
-  return `${calls.length} calls, ${timers} timers; ${failures.length} calls failed${kinds}`;
+  return `${calls.length} calls, ${answered} answers, ${timers} timers; ${failures.length} calls failed${kinds}`;
 }

@@ -7,9 +7,16 @@ import { sleep } from "../../../lib/world/clock.ts";
 import type { Draws } from "../../simulation/draws.ts";
 import type { Ledger } from "./ledger.ts";
 
+/** The items that one request reads. */
+const PAGE = 4;
+
+type FullStorage =
+  & pul.EntityStorage
+  & Required<Pick<pul.EntityStorage, "commit" | "delete" | "readItems">>;
+
 /** Changes the storage of one node, to plant a fault. */
 export type Tamper = (
-  storage: pul.EntityStorage,
+  storage: FullStorage,
   records: MemoryStorage,
 ) => Partial<pul.EntityStorage>;
 
@@ -30,16 +37,33 @@ export class SimulatedStorage {
     this.#tamper = tamper;
   }
 
-  readonly backend: pul.EntityBackend = ({ clock }) => {
+  /** Has only the methods that every storage must have. */
+  readonly plainBackend: pul.EntityBackend = (opening) => {
+    const { load, store, due, count, close } = this.backend(opening);
+    return { load, store, due, count, close };
+  };
+
+  readonly backend = ({ clock }: pul.EntityOpening): pul.EntityStorage => {
     const records = this.#records;
     const travel = async () => {
       await sleep(clock, this.#draws.int(0, this.#maxDelayMs));
       if (this.isFlaky && this.#draws.int(1, 10) === 1) throw new Error("connection reset");
     };
     const request = <R>(serve: () => R) => travel().then(serve).finally(travel);
-    const storage: pul.EntityStorage = {
+    const storage: FullStorage = {
       load: (key) => request(() => records.load(key)),
       store: (...write) => request(() => this.#store(...write)),
+      commit: (...write) => request(() => records.commit(...write)),
+      delete: (...write) => request(() => records.delete(...write)),
+      async *readItems(key, query) {
+        // In pages, between which others may write.
+        const items = records.readItems(key, query);
+        for (let isFull = true; isFull;) {
+          const page = await request(() => Array.from({ length: PAGE }, () => items.next().value));
+          yield* page.filter((item) => item !== undefined);
+          isFull = page.at(-1) !== undefined;
+        }
+      },
       due: (until) => records.due(until),
       count: () => records.count(),
       close() {},
@@ -49,7 +73,9 @@ export class SimulatedStorage {
 
   #store(key: string, record: pul.EntityRecord, expected: number): number | undefined {
     const revision = this.#records.store(key, record, expected);
-    const { entries } = codec.decode(codec.fromRecord(record.bytes, key).state) as Ledger["state"];
+    const { entries = [] } = codec.decode(codec.fromRecord(record.bytes, key).state) as Partial<
+      Ledger["state"]
+    >;
     if (revision !== undefined) this.writes.push({ key, entries });
     return revision;
   }

@@ -1,18 +1,9 @@
 /** What must hold of entities, whatever has happened to their nodes. */
 
+import type { Call as AnyCall } from "./callers.ts";
 import type { Ledger, Sight } from "./ledger.ts";
 
-/** One call. Its times are positions in one sequence of all begins and ends. */
-export interface Call {
-  readonly id: string;
-  readonly caller: number;
-  readonly key: string;
-  readonly method: Exclude<keyof Ledger, "state">;
-  readonly began: number;
-  ended?: number;
-  answer?: Sight;
-  error?: unknown;
-}
+export type Call = AnyCall<Exclude<keyof Ledger, "state">, Sight>;
 
 /** A run after its end, when all timers have had their time. */
 export interface Outcome {

@@ -1,0 +1,30 @@
+/** The two classes of the checks. */
+
+import * as pul from "../../../mod.ts";
+import type { Draws } from "../../simulation/draws.ts";
+import type { Callers } from "./callers.ts";
+import { Journal, READ_ONLY } from "./journal.ts";
+import { JournalCallers } from "./journal_callers.ts";
+import { Ledger } from "./ledger.ts";
+import { LedgerCallers } from "./ledger_callers.ts";
+
+/** A class, with the load on it. */
+export interface Subject {
+  readonly name: string;
+  readonly Callers: new (draws: Draws, keys: number, deadlineMs?: number) => Callers;
+  declare(options: Pick<pul.EntityOptions, "backend" | "idleMs" | "maxAwake" | "system">): void;
+}
+
+/** State, timers and messages. They need only the required methods of a storage. */
+export const LEDGERS: Subject = {
+  name: "Ledger",
+  Callers: LedgerCallers,
+  declare: (options) => void pul.entity(Ledger, options),
+};
+
+/** Collections, deletes and read-only calls. */
+export const JOURNALS: Subject = {
+  name: "Journal",
+  Callers: JournalCallers,
+  declare: (options) => void pul.entity(Journal, { ...options, readOnly: READ_ONLY }),
+};
