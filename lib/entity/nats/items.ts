@@ -10,7 +10,8 @@
  *
  * A newer record can only come after step 2, and applying it changes the sequence number. "No
  * message" is no such number, since it comes again when a key of a map is deleted. So step 1 gives a
- * missing key an empty message first. An index of a list never comes again, and needs none.
+ * missing key an empty message first. An index of a list never comes again, and needs none. Most
+ * indexes are new, so the first try for one leaves out steps 1 and 2, and expects no message.
  *
  * Writers delete the messages that they replace. A limit of one message per subject would not do:
  * a current server does not record such removals, so after a crash a deleted item would be back.
@@ -231,7 +232,10 @@ export class Items {
     let last = 0;
     for (let [left, round] = [page, 0]; left.length > 0; round++) {
       if (round === MAX_ROUNDS) throw notCurrent();
-      const seen = await Promise.all(left.map((change) => this.#look(key, change)));
+      const seen = await Promise.all(left.map((change) => {
+        const mayBeNew = round === 0 && typeof change.key === "number";
+        return mayBeNew ? { change, after: 0, revision: 0 } : this.#look(key, change);
+      }));
       const isRisky = seen.some(({ after }) => after > 0);
       const least = Math.max(...seen.map(({ revision }) => revision));
       if (isRisky && !await fence.holds(least)) return undefined;

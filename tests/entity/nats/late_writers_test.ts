@@ -116,6 +116,11 @@ test(
       ) as number;
     }
     assert.equal(proxy.subjects.length, 10);
+    proxy.subjects.length = 0;
+    for (let n = 110; n < 210; n++) {
+      revision = await committing(put(n, 1, 400))(storage, revision) as number;
+    }
+    assert.ok(proxy.subjects.length <= 210, "a new item moves to its own message in one request");
 
     const large = await storage.store("b", recordOf(800_000), 0);
     const before = proxy.bytesDown;
