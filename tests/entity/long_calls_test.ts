@@ -115,6 +115,21 @@ test("entities that wait for each other: the call that fails is never one that h
   }
 });
 
+test("entities that wait for each other: a stream that an earlier ask has opened goes on", async () => {
+  await using rig = await Rig.start(1);
+  const at = (key: string) => pul.entity<typeof Box>("Box").at(key);
+  const askBack = (other: string) =>
+    code(async () => {
+      const stream = await at("third").stream(code(() => "item"));
+      await pause(100);
+      const outcome = await at(other).items().then(() => "ok", ({ kind }) => kind);
+      await stream.next();
+      return `${outcome} ${(await stream.next()).value}`;
+    });
+  const calls = [rig.at("a").run(askBack("b")), rig.at("b").run(askBack("a"))];
+  assert.deepEqual((await rig.run(Promise.all(calls))).sort(), ["call-cycle item", "ok item"]);
+});
+
 test("entities that wait for each other: in onStart, and in a group", async () => {
   const at = (key: string) => pul.entity<typeof Box>("Box").at(key);
   class Starting extends Box {

@@ -16,6 +16,7 @@ import { waitingActors } from "../../actor/calls/ask_cycle.ts";
 import { ObservedPromise } from "../../actor/calls/await_detection.ts";
 import { Envelope } from "../../actor/calls/envelope.ts";
 import { runAcrossTurns, withoutGate } from "../../actor/current_call.ts";
+import { ReplyStream } from "../../actor/reply_stream.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import type { EntityTarget } from "../entity_target.ts";
 import { PROBE } from "../protocol.ts";
@@ -58,6 +59,8 @@ export class EntityWaits {
   /** The probes that were passed on in this and the last tick. Each is passed on once. */
   #seen = [new Set<string>(), new Set<string>()] as const;
   #probes = 0;
+  /** That of an ask which has ended. A new one for each ask makes a local call 15 % slower on Bun. */
+  #spare: AbortController | undefined = undefined;
 
   constructor(cell: EntityCell) {
     this.#cell = cell;
@@ -69,13 +72,17 @@ export class EntityWaits {
     options: Parameters<ActorOperations["ask"]>[2],
     send: (given: typeof options) => Promise<unknown>,
   ): Promise<unknown> {
-    const cycle = new AbortController();
+    const cycle = this.#spare ?? new AbortController();
+    this.#spare = undefined;
     const own = options?.signal;
     const signal = own instanceof AbortSignal ? AbortSignal.any([cycle.signal, own]) : own;
     const sent = send({ ...options, signal: signal ?? cycle.signal });
     const ask = { target, method, from, cycle, reply: ObservedPromise.of(sent), ticks: 0 };
     this.#asks.add(ask);
-    sent.then(() => this.#asks.delete(ask), () => {
+    sent.then((answer) => {
+      this.#asks.delete(ask);
+      if (!(answer instanceof ReplyStream) && !cycle.signal.aborted && !own) this.#spare = cycle;
+    }, () => {
       this.#asks.delete(ask);
       if (!this.#cell.writer.isOpen) ask.reply.catch(() => {}); // as in `Gate.pass`
     });
@@ -110,7 +117,7 @@ export class EntityWaits {
     const { actorId, label } = this.#cell;
     const id = `${actorId} ${this.#probes++}`;
     const cycle = await this.#follow(ask, { id, origin: this.#identity });
-    if (cycle === undefined) return;
+    if (cycle === undefined || !this.#asks.has(ask)) return;
     const error = new PulsingRuntimeError(
       `Cannot ask ${cycle[1]}: the entities wait for each other, ${[...cycle, label].join(" → ")}` +
         "; let one of them use a tell or a timer, or call a read-only method",
