@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
+import { outsideCalls } from "../../lib/actor/current_call.ts";
 import { test } from "../harness.ts";
 import { Book, bookAt, contents, EMPTY, fill, FILLED, startBooks } from "./book.ts";
 import { KEYS, pause } from "./rig.ts";
@@ -188,3 +189,40 @@ for (const [name, options] of BACKENDS) {
     await assert.rejects(rig.run(streams[KEYS.indexOf(key)]!.next()), { kind: "actor-stopped" });
   });
 }
+
+test("entity: a read after a move showed items of a later write than its state", async () => {
+  const keys = Array.from({ length: 300 }, (_, n) => `${n}`.padStart(3, "0"));
+  const write = (self: Book) => {
+    const version = self.add("write");
+    if (version === 1) self.pages.push(version, version);
+    self.pages.set(0, version), self.pages.set(1, version), self.notes.clear();
+    for (const key of keys) self.notes.set(key, version);
+  };
+  const reads: Record<string, (self: Book) => Promise<unknown[]>> = {
+    slice: ({ pages }) => pages.slice(),
+    get: async ({ notes }) => [await notes.get("000")],
+    entries: ({ notes }) => Array.fromAsync(notes.entries(), ([, version]) => version),
+  };
+  for (const [name, read] of Object.entries(reads)) {
+    for (const writes of [1, Infinity]) {
+      await using rig = await startBooks(1);
+      const { promise: hasMoved, resolve } = Promise.withResolvers<string>();
+      const readers = await rig.run(Promise.all(KEYS.map(async (key) => {
+        await bookAt(rig, key).run(write);
+        const seen = bookAt(rig, key).look(async (self) =>
+          await hasMoved === key && [await read(self), self.state.items.length]
+        );
+        return { seen: seen.catch(({ kind, retryable }) => [kind, retryable]) };
+      })));
+      rig.host((await rig.cluster.add()).index);
+      await rig.cluster.advance(1_000);
+      const key = rig.keyOn(1);
+      let left = writes;
+      rig.beforeItems = () => left-- > 0 && outsideCalls(() => bookAt(rig, key, 1).run(write));
+      resolve(key);
+      const length = { slice: 2, get: 1 }[name] ?? keys.length;
+      const wanted = writes === 1 ? [Array(length).fill(2), 2] : ["not-owner", true];
+      assert.deepEqual(await rig.run(readers[KEYS.indexOf(key)]!.seen), wanted, name);
+    }
+  }
+});

@@ -57,6 +57,8 @@ export class Rig implements AsyncDisposable {
   beforeStore: () => unknown = () => {};
   /** Runs before each read. */
   beforeLoad: () => unknown = () => {};
+  /** Runs before each read of items. */
+  beforeItems: () => unknown = () => {};
   readonly #options: pul.EntityOptions<Box["state"]>;
   readonly #cls: typeof Box;
   readonly #backend = () => this.#open();
@@ -133,7 +135,7 @@ export class Rig implements AsyncDisposable {
   }
 
   async *#readItems(key: string, query: pul.ItemQuery): AsyncGenerator<pul.StoredItem> {
-    await this.beforeLoad();
+    await this.beforeLoad(), await this.beforeItems();
     for (const item of this.records.readItems(key, query)) yield (this.itemsRead++, item);
   }
 

@@ -20,6 +20,8 @@ import type { EntityHost } from "./entity_host.ts";
 const GRACE_MS = 30_000;
 /** The pause after a new owner has not answered. */
 const PAUSE_MS = 250;
+/** Then the reader is sent to the new owner, whose writes wait for reads. */
+const READ_TRIES = 8;
 
 /** The last 30 seconds of one instance. */
 export class Grace {
@@ -41,20 +43,21 @@ export class Grace {
     startInBackground(() => this.#follow());
   }
 
-  /** Reads items as the new owner has stored them. In memory they have left with their key. */
+  /**
+   * Reads items as the new owner has stored them. In memory they have left with their key.
+   *
+   * The new owner does not wait for this read, so it is repeated if a write has come in between.
+   */
   async read<R>(read: ItemRead<R>): Promise<R> {
     const [{ storage, mover }, { key, label }] = [this.#host, this.#cell];
-    const gone = () => moved("read the collections of", label);
-    if (mover !== undefined || !await this.#reload()) throw gone();
-    const revision = this.#revision;
-    try {
-      return await read(itemsOf(storage, key, revision));
-    } catch (error) {
-      // The new owner does not wait for this read, and may have removed its items.
-      throw await loadRevision(this.#host, key) === revision
-        ? storageFailed("load", label, error)
-        : gone();
+    for (let left = READ_TRIES; left > 0 && mover === undefined && await this.#reload(); left--) {
+      const revision = this.#revision;
+      const [outcome] = await Promise.allSettled([read(itemsOf(storage, key, revision))]);
+      if (await loadRevision(this.#host, key) !== revision) continue;
+      if (outcome.status === "fulfilled") return outcome.value;
+      throw storageFailed("load", label, outcome.reason);
     }
+    throw moved("read the collections of", label);
   }
 
   /** Called when the instance has ended. */

@@ -110,7 +110,7 @@ export class CollectionField {
    * Reads items between two writes.
    *
    * @param plan Takes what it needs from the view, and returns the read. For the running call it runs
-   * at once, so that the read does not show the changes that follow it.
+   * at once, so that the read does not show the changes that follow it. After a move it may run again.
    */
   async read<R>(plan: (view: CollectionView) => ItemRead<R>): Promise<R> {
     const [state, { grace, writer }] = [this.#state, this.#cell];

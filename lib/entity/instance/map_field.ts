@@ -92,11 +92,18 @@ export class MapField<V> implements StoredMap<V> {
   async *#entries(range: Range): AsyncIterableIterator<[string, V]> {
     let source: AsyncGenerator<Entry> | undefined;
     try {
-      for (let left = range.limit; left > 0;) {
+      for (let { after, limit: left } = range; left > 0;) {
+        let tries = 0;
         const { page, isLast } = await this.#field.read((view) => {
-          const open = source === undefined ? planEntries(view, range) : undefined;
-          return (read) => takePage(source ??= open?.(read), Math.min(left, PAGE_ITEMS));
+          // A page that is read again has used up its part of the source.
+          const isOpen = ++tries === 1 && source !== undefined;
+          const open = isOpen ? undefined : planEntries(view, { ...range, after, limit: left });
+          return async (read) => {
+            if (open !== undefined) await source?.return(undefined), source = open(read);
+            return await takePage(source, Math.min(left, PAGE_ITEMS));
+          };
         });
+        after = page.at(-1)?.[0];
         left = isLast ? 0 : left - page.length;
         for (const [key, bytes] of page) yield [key, this.#field.decode(bytes)];
       }
