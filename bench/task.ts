@@ -26,6 +26,7 @@ const BENCHES: NamedCommands = {
     about: "jobs a second, and memory at a backlog of a million",
     steps: [["run", "-A", "--v8-flags=--expose-gc", "bench/jobs.ts"]],
   },
+  growth: script("bench/entity_growth.ts", "appends, wakes and backups at a million messages"),
   telemetry: {
     ...script("bench/telemetry_costs.ts", "a scrape, a report, and the measuring of calls"),
     isPlain: true,
