@@ -1,5 +1,6 @@
 /** The errors that several parts of entities throw. */
 
+import type { ActorTarget } from "../actor/actor_ref.ts";
 import { asError, isActorGone, isPulsingError, PulsingRuntimeError } from "../errors.ts";
 
 const SHOWN_KEY_LENGTH = 64;
@@ -15,6 +16,15 @@ export function notHere(name: string, nodeId: string): PulsingRuntimeError {
   return new PulsingRuntimeError(
     `Cannot reach the entity of "${name}": its key does not belong to node ${nodeId}`,
     { kind: "not-owner", retryable: true, nodeId },
+  );
+}
+
+/** Sends a read-only call to the former owner, where a call is still running. It names that host. */
+export function stillAt(name: string, host: ActorTarget): PulsingRuntimeError {
+  const { actorId, nodeId, address = "" } = host;
+  return new PulsingRuntimeError(
+    `Cannot reach the entity of "${name}": its key has not left node ${nodeId} yet`,
+    { kind: "not-owner", retryable: true, actor: actorId, nodeId, address },
   );
 }
 

@@ -64,6 +64,15 @@ export class KnownHosts {
     return this.#own !== undefined && this.of(key) === this.#own;
   }
 
+  /** The host that a refusal of `stillAt` names. If it drains, it is not in the registry. */
+  namedIn(refusal: Error): ActorTarget | undefined {
+    if (!(refusal instanceof PulsingRuntimeError) || refusal.kind !== "not-owner") return undefined;
+    const { actor: actorId, nodeId, address } = refusal;
+    if (actorId === undefined || nodeId === undefined || address === undefined) return undefined;
+    const { name: className, path, services: { refs } } = this;
+    return refs.refTo({ actorId, nodeId, address, path, className }).target;
+  }
+
   /** Resolves when the hosts may have changed, or after a time. Rejects when the system ends. */
   changed(timeoutMs: number = LAST_PAUSE_MS): Promise<unknown> {
     const { cluster, ended } = this.services;

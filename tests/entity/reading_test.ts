@@ -5,7 +5,7 @@ import * as pul from "../../mod.ts";
 import { outsideCalls } from "../../lib/actor/current_call.ts";
 import { test } from "../harness.ts";
 import { Book, bookAt, contents, EMPTY, fill, FILLED, startBooks } from "./book.ts";
-import { KEYS, pause } from "./rig.ts";
+import { code, KEYS, pause } from "./rig.ts";
 
 const BACKENDS = [["shared storage", {}], ["memory", { backend: "memory" }]] as const;
 
@@ -175,6 +175,35 @@ for (const [name, options] of BACKENDS) {
     const seen = await rig.run(Promise.all(readers));
     const wanted = name === "memory" ? ["not-owner", true] : FILLED; // there the items have left
     assert.deepEqual(seen[KEYS.indexOf(rig.keyOn(1))], [wanted, wanted]);
+  });
+
+  test(`entity in ${name}: a call waited for ever for a read-only call after its key had moved`, async () => {
+    const at = (key: string) => pul.entity<typeof Book>("Box").at(key);
+    const look = (key: string) => at(key).look(code((self) => contents(self as Book)));
+    const keys = KEYS.slice(0, 6);
+    for (const change of ["join", "leave", "declare"]) {
+      await using rig = await startBooks(2, options);
+      const calls = keys.map((key) =>
+        bookAt(rig, key, 1).run(async (self) => {
+          fill(self), await pul.context().save(), await pause(1_500);
+          const stream = at(key).follow(0);
+          await stream.next().then(() => stream.return?.(undefined), () => {}); // fails after a move
+          return [await look(key), await at(`other ${key}`).run(code(() => look(key)))];
+        })
+      );
+      await rig.cluster.advance(100);
+      const stopped = change === "leave" && rig.cluster.at(0).system.shutdown();
+      if (change === "join") rig.host((await rig.cluster.add()).index);
+      if (change === "declare") rig.host(0);
+      await rig.cluster.advance(500);
+      const began = rig.cluster.now();
+      const seen = await rig.run(
+        Promise.all(keys.map((key) => bookAt(rig, key, 1).look(contents))),
+      );
+      assert.deepEqual([seen, rig.cluster.now() - began < 500], [keys.map(() => FILLED), true]);
+      assert.deepEqual(await rig.run(Promise.all(calls)), keys.map(() => [FILLED, FILLED]), change);
+      await rig.run(Promise.resolve(stopped));
+    }
   });
 
   test(`entity in ${name}: a stream that was left behind ends when its key is deleted`, async () => {

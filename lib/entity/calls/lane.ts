@@ -42,6 +42,8 @@ interface OpenCall {
   isCounted: boolean;
   /** When it was first tried again. */
   retriedAt: number | undefined;
+  /** Where the last refusal has sent a read-only call. */
+  formerOwner?: ActorTarget | undefined;
 }
 
 /** Boxed, so that the wait for a host ends when the call is sent. */
@@ -91,6 +93,7 @@ export class Lane {
     const onRefused = (error: Error) => {
       if (!isElsewhere(error)) return refused(error, open.call.onRefused);
       isRefused = true;
+      open.formerOwner = this.#router.owners.namedIn(error);
       this.#onRefusal(error);
       return this.#hold(open);
     };
@@ -187,7 +190,7 @@ export class Lane {
     const inOrder = [...this.#held].sort(([one], [other]) => one.serial - other.serial);
     // If all held calls were cancelled during the pause, newer ones may be under way.
     for (const [open, resolve] of this.#underWay > 0 ? [] : inOrder) {
-      const reply = this.#retry(open, target);
+      const reply = this.#retry(open, open.formerOwner ?? target);
       if (reply === undefined) continue;
       reply.catch(() => {}); // `#hold` awaits it a few microtasks later
       resolve({ reply });

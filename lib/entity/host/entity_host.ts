@@ -1,5 +1,6 @@
 /** The entities of one class on one node. */
 
+import { waitingActors } from "../../actor/calls/ask_cycle.ts";
 import type { Envelope } from "../../actor/calls/envelope.ts";
 import { deadLetterOf } from "../../actor/dead_letters.ts";
 import type { PulsingRuntimeError } from "../../errors.ts";
@@ -11,7 +12,7 @@ import type { EntityDefinition } from "../entity_types.ts";
 import { type CallAddress, RefusedAddresses } from "../call_address.ts";
 import type { CallRouter } from "../entity_target.ts";
 import { isKeyText } from "../key.ts";
-import { labelOf, malformedKey, notHere } from "../errors.ts";
+import { labelOf, malformedKey, notHere, stillAt } from "../errors.ts";
 import { EndedStates } from "../instance/ended_states.ts";
 import type { EntityHome } from "../instance/entity_cell.ts";
 import { LOST_CHANGE } from "../instance/late_changes.ts";
@@ -109,8 +110,11 @@ export class EntityHost implements EntityHome {
   route(envelope: Envelope, address: CallAddress): void {
     const { key } = address;
     if (takeProbe(this, key, envelope)) return;
-    if (this.#refused.has(address) || !this.owners.isOwn(key)) return this.turnAway([envelope]);
-    const slot = this.slots.get(key) ?? (isKeyText(key) ? this.slotOf(key) : undefined);
+    const known = this.slots.get(key);
+    const isWelcome = !this.#refused.has(address) && this.owners.isOwn(key);
+    if (!isWelcome && !known?.canPass(envelope)) return this.turnAway([envelope]);
+    if (known?.cell === undefined && this.sendBack(key, envelope)) return;
+    const slot = known ?? (isKeyText(key) ? this.slotOf(key) : undefined);
     if (slot === undefined) this.refuse(envelope, malformedKey());
     else slot.post(envelope);
   }
@@ -135,6 +139,31 @@ export class EntityHost implements EntityHome {
       this.#refused.add(envelope);
       this.refuse(envelope, error ??= this.#whyNotHere());
     }
+  }
+
+  /**
+   * Refuses a read-only call while the former owner of its key is busy, and tells whether it has.
+   *
+   * The call that is running there may take long, or even wait for this one.
+   */
+  sendBack(key: string, envelope: Envelope): boolean {
+    const keeper = this.handover.keeperOf(key);
+    if (keeper === undefined || !this.skipsMove(key, envelope)) return false;
+    this.refuse(envelope, stillAt(this.definition.name, keeper));
+    return true;
+  }
+
+  /**
+   * Whether a call is read-only, and so need not wait until its key has moved.
+   *
+   * A stream would be left behind there, so it does wait, unless the entity itself waits for it.
+   */
+  skipsMove(key: string, { method = "", from, remoteWaitingActors }: Envelope): boolean {
+    const { name, readOnly, methods } = this.definition;
+    if (!readOnly.includes(method)) return false;
+    if (methods.get(method)?.form !== "stream") return true;
+    const waiting = [...from === undefined ? remoteWaitingActors : waitingActors(from)];
+    return waiting.some(({ label }) => label === labelOf(name, key));
   }
 
   refuse(envelope: Envelope, error: PulsingRuntimeError): void {

@@ -100,10 +100,23 @@ export class Handover {
     return this.#unsettled.values().every((kept) => kept !== "any" && !kept.has(key));
   }
 
-  /** Waits until a key is free. Returns `false` as soon as it does not belong to this node. */
-  async untilFree(key: string): Promise<boolean> {
+  /** The host that has said that it still works on a key. */
+  keeperOf(key: string): ActorTarget | undefined {
+    for (const [nodeId, kept] of this.#unsettled) {
+      if (kept !== "any" && kept.has(key) && !this.isFree(key)) return this.#peers.get(nodeId);
+    }
+    return undefined;
+  }
+
+  /**
+   * Waits until a key is free. Returns `false` as soon as it does not belong to this node.
+   *
+   * @param onWait Called each time that it has to wait for more news.
+   */
+  async untilFree(key: string, onWait?: () => void): Promise<boolean> {
     while (this.#phase !== "closed" && this.#owners.isOwn(key)) {
       if (this.isFree(key)) return true;
+      onWait?.();
       await this.#progress.promise;
     }
     return false;

@@ -32,9 +32,8 @@ function cycleAt(
 ): Promise<Cycle> | undefined {
   const cell = host.slots.get(key)?.cell;
   if (cell === undefined) return where === HERE ? undefined : askFormerOwners(host, key, probe);
-  // A read-only call passes the running one, but it waits for a start and for a move.
-  const passes = host.definition.readOnly.includes(probe.method ?? "") &&
-    cell.state === "running" && host.owners.isOwn(key);
+  // A read-only call passes the running one, but it waits for a start.
+  const passes = host.definition.readOnly.includes(probe.method ?? "") && cell.state === "running";
   return passes ? undefined : cell.entity.waits.receive(probe);
 }
 

@@ -67,6 +67,13 @@ export class Slot implements CellSlot, Runnable {
     return undefined;
   }
 
+  /** Whether a call is read-only, and the instance can answer it beside its running call. */
+  canPass(envelope: Envelope): boolean {
+    const { cell } = this;
+    if (cell?.state !== "running" || !cell.isSequential) return false;
+    return cell.reads?.takes(envelope) === true && this.home.skipsMove(this.key, envelope);
+  }
+
   runTurn(): number {
     const { cell, home } = this;
     this.#isScheduled = false;
@@ -170,9 +177,12 @@ export class Slot implements CellSlot, Runnable {
   async #wake(): Promise<void> {
     const { home, key } = this;
     try {
-      if (!await home.handover.untilFree(key)) return home.turnAway(this.#takeAll());
+      const sendBack = () =>
+        this.#waiting = this.#waiting.filter((one) => !home.sendBack(key, one));
+      if (!await home.handover.untilFree(key, sendBack)) return home.turnAway(this.#takeAll());
       const [first, last] = [this.#waiting[0], this.#waiting.at(-1)];
-      if (first !== undefined && isErrand(first)) return await this.#runErrand(first);
+      if (first === undefined) return;
+      if (isErrand(first)) return await this.#runErrand(first);
       const loaded = await load(home, key);
       if (!home.owners.isOwn(key) || !home.handover.isFree(key)) return;
       if (loaded.revision === 0 && this.#dropTimerCalls()) return;
@@ -228,16 +238,25 @@ export class Slot implements CellSlot, Runnable {
   }
 
   #deliver(cell: EntityCell, last: Envelope | undefined): void {
-    if (last === undefined || cell.state !== "running" || this.#isRetiring) return;
+    if (last === undefined || cell.state !== "running") return;
     const covered = last === this.#waiting.at(-1)
       ? this.#takeAll()
       : this.#waiting.splice(0, this.#waiting.indexOf(last) + 1);
+    if (this.#isRetiring) return this.#deliverReads(cell, covered);
     for (const envelope of covered) cell.deliver(envelope);
     this.home.awake.touch(this);
   }
 
+  /** The other calls wait for the next instance. */
+  #deliverReads(cell: EntityCell, covered: readonly Envelope[]): void {
+    const reads = new Set(covered.filter((one) => this.canPass(one)));
+    this.requeue(covered.filter((one) => !reads.has(one)));
+    for (const envelope of reads) cell.deliver(envelope);
+  }
+
   /** Streams and read-only calls need not keep the next owner waiting. */
   #endWhenDone(cell: EntityCell): void {
+    if (this.#waiting.some((one) => this.canPass(one))) return this.#confirm(cell);
     const readers = readersOf(cell);
     if (cell.state !== "running" || cell.inFlight > readers || cell.isSequential) return;
     const stop = () => void cell.stop(this.#stopReason);
