@@ -25,9 +25,9 @@ export interface Call<Method, Answer> {
 /** A subclass knows the methods of one class of entities, and its promises. */
 export abstract class Callers<Method = string, Answer = unknown> {
   readonly calls: Call<Method, Answer>[] = [];
-  protected readonly draws: Draws;
-  protected readonly deadlineMs: number;
-  protected readonly keys: readonly string[];
+  readonly draws: Draws;
+  readonly deadlineMs: number;
+  readonly keys: readonly string[];
   readonly #running = new Map<pul.ActorSystem, { isOver: boolean; ended: Promise<unknown> }>();
   #position = 0;
 
@@ -40,9 +40,9 @@ export abstract class Callers<Method = string, Answer = unknown> {
   /** The promises that are broken, once the load is over. Timers may still mend some. */
   abstract violations(system: pul.ActorSystem): Promise<string[]>;
 
-  protected abstract draw(caller: number): Method;
+  abstract draw(caller: number): Method;
 
-  protected abstract send(call: Call<Method, Answer>, system: pul.ActorSystem): Promise<Answer>;
+  abstract send(call: Call<Method, Answer>, system: pul.ActorSystem): Promise<Answer>;
 
   /** The calls that have failed although their method did not throw. */
   get failures(): readonly Call<Method, Answer>[] {
@@ -75,7 +75,7 @@ export abstract class Callers<Method = string, Answer = unknown> {
     if (load !== undefined) await Object.assign(load, { isOver: true }).ended;
   }
 
-  protected async call(
+  async call(
     system: pul.ActorSystem,
     caller: number,
     key: string,

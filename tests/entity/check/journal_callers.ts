@@ -45,11 +45,11 @@ export class JournalCallers extends Callers<Method, Sight> {
     ];
   }
 
-  protected draw(): Method {
+  draw(): Method {
     return this.draws.pick(METHODS);
   }
 
-  protected async send({ id, key, method }: Call, system: pul.ActorSystem): Promise<Sight> {
+  async send({ id, key, method }: Call, system: pul.ActorSystem): Promise<Sight> {
     const journal = pul.entity<typeof Journal>("Journal").at(key, { system });
     if (method === "follow") return await follow(journal, system);
     const limited = journal.$with({ timeoutMs: this.deadlineMs });

@@ -30,12 +30,12 @@ export class LedgerCallers extends Callers<Call["method"], Sight> {
     return violationsOf({ calls: this.calls, stored: new Map(stored), writes: this.writes });
   }
 
-  protected draw(caller: number): Call["method"] {
+  draw(caller: number): Call["method"] {
     const [drawn, { size }] = [this.draws.pick(METHODS), this.#forwards[caller] ??= new Set()];
     return drawn === "forward" && size >= MAX_FORWARDS ? "read" : drawn;
   }
 
-  protected async send(call: Call, system: pul.ActorSystem): Promise<Sight> {
+  async send(call: Call, system: pul.ActorSystem): Promise<Sight> {
     const { id, caller, key, method } = call;
     const ledger = pul.entity<typeof Ledger>("Ledger").at(key, { system });
     if (method === "forward") this.#forwards[caller]!.add(call);
