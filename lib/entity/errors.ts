@@ -74,3 +74,11 @@ export function malformedKey(): PulsingRuntimeError {
     kind: "invalid-message",
   });
 }
+
+/** The storage lacks items that a record names. */
+export function itemsMissing(field: string, actor: string): Error {
+  return new PulsingRuntimeError(
+    `Cannot read "${field}" of ${actor}: items are missing, restore or delete the entity`,
+    { kind: "storage-corrupt", actor },
+  );
+}

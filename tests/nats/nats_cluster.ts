@@ -80,6 +80,15 @@ export class NatsCluster implements AsyncDisposable {
     });
   }
 
+  /** Has another server lead a stream. */
+  async stepDown(stream: string): Promise<void> {
+    await this.#until(`the leader of ${stream} step down`, async (_, { connection }) => {
+      const answer = await connection.request(`$JS.API.STREAM.LEADER.STEPDOWN.${stream}`);
+      return answer.json<{ success?: true }>().success;
+    });
+    await this.healthy();
+  }
+
   /** Runs one fault, brings the server back, and waits until the cluster is healthy. */
   async inflict({ kind, server, lastsMs }: NatsFault, signal?: AbortSignal): Promise<void> {
     const victim = this.servers[server]!;
@@ -126,13 +135,13 @@ export class NatsCluster implements AsyncDisposable {
 
   async #until<T>(
     what: string,
-    look: (manager: JetStreamManager) => Promise<T | undefined>,
+    look: (manager: JetStreamManager, client: NatsClient) => Promise<T | undefined>,
   ): Promise<T> {
     const deadline = systemClock.now() + HEALTHY_WITHIN_MS;
     const options = natsOptions({ ...this.backendOptions, requestTimeoutMs: 1_000 });
     let client: NatsClient | undefined;
     const lookOnce = async () =>
-      look((client ??= await NatsClient.connect(options, systemClock)).manager);
+      look((client ??= await NatsClient.connect(options, systemClock)).manager, client);
     let cause: unknown;
     try {
       while (systemClock.now() < deadline) {

@@ -10,7 +10,7 @@ import type { BucketStorage } from "../../lib/queue/storage.ts";
 import { entityStorageChecks } from "../../lib/testing/entity_storage_checks.ts";
 import { sleep, systemClock } from "../../lib/world/clock.ts";
 import { fillAndFree } from "../entity/nats/full_streams.ts";
-import { itemsOf, put, remove, type Storage, Storages } from "../entity/nats/storages.ts";
+import { ITEMS, itemsOf, put, remove, type Storage, Storages } from "../entity/nats/storages.ts";
 import { batchAt, expectWhole } from "../queue/storage_batches.ts";
 import type { NatsCluster } from "./nats_cluster.ts";
 import { ALL, type Buckets, fill } from "./buckets.ts";
@@ -144,7 +144,7 @@ const entities: Scenario = async ({ backendOptions }) => {
   return `${checks.length} checks of the contract`;
 };
 
-/** Two nodes race to change a list and a map while servers fail. No stored commit may be lost. */
+/** Two nodes race to change a list and a map while servers fail. No replica may lose a commit. */
 const entityFaults: Scenario = async (cluster) => {
   await using storages = new Storages(cluster.backendOptions);
   const nodes = [await storages.open(), await storages.open()];
@@ -170,8 +170,15 @@ const entityFaults: Scenario = async (cluster) => {
   const length = Number(new TextDecoder().decode((await reader.load("a"))?.bytes));
   assert.ok(length >= acknowledged);
   const list = Array.from({ length }, (_, n) => `${n}:${n % 256}`);
-  assert.deepEqual((await itemsOf(reader, length)).split(" "), [...list, `${length - 1}:1`]);
-  return `${length} commits, ${acknowledged} of them acknowledged`;
+  // Old replicas number differently. One that is behind the records by its numbers would be refused.
+  await reader.stageItems("b", Array.from({ length: 1_000 }, (_, n) => put(n, 1)));
+  const leaders = new Set<unknown>();
+  for (let turn = 0; turn < ROUNDS && leaders.size < cluster.servers.length; turn++) {
+    await cluster.stepDown(ITEMS);
+    leaders.add(await cluster.leaderOf(ITEMS));
+    assert.deepEqual((await itemsOf(reader, length)).split(" "), [...list, `${length - 1}:1`]);
+  }
+  return `${length} commits, ${acknowledged} of them acknowledged, on ${leaders.size} replicas`;
 };
 
 /** The scenarios without an election. */

@@ -6,7 +6,7 @@
 
 import { isPulsingError, PulsingRuntimeError } from "../../errors.ts";
 import { randomId } from "../../world/random.ts";
-import { labelOf, malformedKey, notHere, storageFailed } from "../errors.ts";
+import { itemsMissing, labelOf, malformedKey, notHere, storageFailed } from "../errors.ts";
 import { isKeyText } from "../key.ts";
 import { type CollectionHead, newFeatureOf, type RecordContent } from "../record_codec.ts";
 import { dropsOf, Staging } from "../staging.ts";
@@ -92,30 +92,36 @@ async function* copy(host: EntityHost, key: string): AsyncGenerator<EntityPart> 
     if (stored === undefined) return;
     const { collections = [] } = codec.fromRecord(stored.bytes, labelOf(name, key));
     yield { kind: "entity", key, record: stored.bytes };
+    let lacking: string | undefined;
     for (const [index, head] of collections.entries()) {
-      yield* itemsOf(host, key, { index, head, revision: stored.revision });
+      const count = yield* itemsOf(host, key, { index, head, revision: stored.revision });
+      if (count < head.length - head.first) lacking ??= head.name;
     }
     // Only another node can have written.
     const isSame = collections.length === 0 || await revisionOf(host, key) === stored.revision;
     if (!isSame) throw notHere(name, nodeId);
+    if (lacking !== undefined) throw itemsMissing(lacking, labelOf(name, key));
     yield { kind: "done" };
   } finally {
     hold[Symbol.dispose]();
   }
 }
 
+/** Returns the number of items. */
 async function* itemsOf(
   host: EntityHost,
   key: string,
   { index, head, revision }: { index: number; head: CollectionHead; revision: number },
-): AsyncGenerator<ItemsPart> {
+): AsyncGenerator<ItemsPart, number> {
   const { storage, services: { limits } } = host;
   assertMethods(storage, ["readItems"], "stored collections");
   const query: ItemQuery = head.kind === "list"
     ? { kind: "list", collection: head.id, from: head.first, to: head.length }
     : { kind: "map", collection: head.id, prefix: "", after: undefined, limit: Infinity };
   let [keys, values, bytes]: [(number | string)[], Uint8Array[], number] = [[], [], 0];
+  let count = 0;
   for await (const item of storage.readItems(key, query, revision)) {
+    count++;
     keys.push(item.key);
     values.push(item.bytes);
     if ((bytes += itemSize(item.key, item.bytes.length)) < batchBytes(limits)) continue;
@@ -124,6 +130,7 @@ async function* itemsOf(
     [keys, values, bytes] = [[], [], 0];
   }
   if (keys.length > 0) yield { kind: "items", collection: index, keys, values };
+  return count;
 }
 
 /**

@@ -10,7 +10,7 @@
 import { currentEnvelope } from "../../actor/current_call.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import { randomId } from "../../world/random.ts";
-import { moved } from "../errors.ts";
+import { itemsMissing, moved } from "../errors.ts";
 import type { CollectionHead, RecordContent } from "../record_codec.ts";
 import type { ItemChange } from "../storage.ts";
 import { assertMethods } from "../storage_methods.ts";
@@ -156,11 +156,7 @@ export class CollectionField {
 
   /** The error for items that the head promises and the storage lacks. */
   damaged(): Error {
-    const actor = this.#cell.label;
-    return new PulsingRuntimeError(
-      `Cannot read "${this.#name}" of ${actor}: items are missing, restore or delete the entity`,
-      { kind: "storage-corrupt", actor },
-    );
+    return itemsMissing(this.#name, this.#cell.label);
   }
 
   /** False also for an iterator that was sent away, which must not show what is not stored. */

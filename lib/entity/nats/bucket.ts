@@ -69,7 +69,8 @@ export function configOf(plan: EntityStreamPlan): NewStream {
     max_msgs_per_subject: plan.keepsHistory ? -1 : 1,
     max_bytes: plan.maxBytes ?? -1,
     discard: DiscardPolicy.New,
-    ...plan.holds === "records" && { allow_rollup_hdrs: true, deny_delete: true },
+    allow_rollup_hdrs: true,
+    deny_delete: plan.holds === "records",
   };
 }
 

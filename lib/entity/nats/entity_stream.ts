@@ -1,6 +1,11 @@
 /**
  * A stream that all nodes of a class write to, and in which the last message of a subject counts.
  *
+ * A replica on NATS 2.9.10 forgets in a restart how many messages it has refused. It stores some
+ * messages again, and from then on numbers all of them differently than the other replicas do. A
+ * delete names a number, and so removes another message there. On such servers nothing is deleted by
+ * number: a message rolls up its subject instead, and an empty one stays for what is removed.
+ *
  * @module
  */
 
@@ -16,6 +21,7 @@ import { sleep } from "../../world/clock.ts";
 import type { EntityOpening } from "../storage.ts";
 import { AccountRoom } from "./account_room.ts";
 import { configOf, type EntityStreamPlan, flawOf } from "./bucket.ts";
+import { requestSubjects } from "./subject_listing.ts";
 
 /** More than the headers and the server's framing add to a message, apart from its subject. */
 const OVERHEAD_BYTES = 280;
@@ -23,6 +29,7 @@ const OVERHEAD_BYTES = 280;
 const MAX_WRITERS = 256;
 /** How often, and at which distance, a server is asked again that is behind a known message. */
 const [LAG_TRIES, LAG_PAUSE_MS] = [50, 100];
+const ROLLUP = { "Nats-Rollup": "sub" };
 
 /** A message that replaces the last one of its subject. */
 export interface Write {
@@ -31,6 +38,8 @@ export interface Write {
   readonly headers?: Readonly<Record<string, string>>;
   /** The sequence number of the message to replace; 0 if there must be none. */
   readonly after: number;
+  /** A name of that message that is the same on all replicas. */
+  readonly afterName?: string | undefined;
   readonly kind: MessageKind;
 }
 
@@ -70,11 +79,20 @@ export class EntityStream extends NatsStream<EntityStreamPlan> {
     const flaw = flawOf(plan, config);
     if (flaw !== undefined) throw stream.unusable(flaw, { retryable: false });
     await stream.adjust((message, fields) => stream.warn(message, fields));
-    if (plan.holds === "items" && config.num_replicas > 1 && client.mayBeOldCluster) {
+    if (!await stream.mayDrift()) return stream;
+    if (plan.holds === "records") {
       const remedy = "upgrade the NATS servers";
-      stream.warn("old replicated NATS servers can lose items of collections", { remedy });
+      stream.warn("old replicated NATS servers can lose changes of entities", { remedy });
+    } else if (!config.allow_rollup_hdrs) {
+      throw stream.unusable('it needs "allow_rollup_hdrs"', { retryable: false });
     }
     return stream;
+  }
+
+  /** Whether replicas may number messages differently. Only a connected server can tell. */
+  async mayDrift(): Promise<boolean> {
+    return this.config.num_replicas > 1 &&
+      await this.run(() => Promise.resolve(this.client.mayBeOldCluster));
   }
 
   /** The most bytes that surely fit into a message. */
@@ -123,12 +141,22 @@ export class EntityStream extends NatsStream<EntityStreamPlan> {
   }
 
   /**
+   * Whether a subject has no message on a server that has come as far as a sequence number.
+   *
+   * One answer says both. Two could come from a former leader and from the new one.
+   */
+  async lacks(subject: string, sequence: number): Promise<boolean> {
+    const { subjects, lastSequence } = await this.run(() => requestSubjects(this, subject, 0));
+    return subjects.length === 0 && lastSequence >= sequence;
+  }
+
+  /**
    * Stores a message if its subject still ends with `after`.
    *
    * @returns Its sequence number; `"unsure"` if it was refused after a try that may have arrived.
    */
   async write(
-    { subject, bytes, after, kind, headers }: Write,
+    { subject, bytes, after, afterName, kind, headers }: Write,
   ): Promise<number | "refused" | "unsure"> {
     const size = bytes.length + OVERHEAD_BYTES + 2 * subject.length;
     const { route } = this.plan;
@@ -138,7 +166,8 @@ export class EntityStream extends NatsStream<EntityStreamPlan> {
       const afterInStream = await this.#space.take(size, kind);
       const message = { subject, route, bytes, after, afterInStream, headers: emptyHeaders() };
       for (const [name, value] of Object.entries(headers ?? {})) message.headers.set(name, value);
-      const sequence = await publishAfter(this.client, message).catch((error) => {
+      const named = { ...message, ...afterName && { afterName } };
+      const sequence = await publishAfter(this.client, named).catch((error) => {
         mayHaveArrived ||= !wasTurnedAway(error);
         throw error;
       });
@@ -151,13 +180,33 @@ export class EntityStream extends NatsStream<EntityStreamPlan> {
     return sequence ?? (mayHaveArrived ? "unsure" : "refused");
   }
 
+  /** Like {@link EntityStream.write}, and removes what it replaces. An empty message goes too. */
+  async replace(write: Write): Promise<number | undefined> {
+    const { subject, bytes, after, headers } = write;
+    const rollsUp = await this.mayDrift();
+    const sequence = await this.write(
+      rollsUp && after > 0 ? { ...write, headers: { ...headers, ...ROLLUP } } : write,
+    );
+    if (typeof sequence !== "number") return undefined;
+    if (rollsUp) return sequence;
+    if (after > 0) await this.run(() => this.deleteMessage(after));
+    // A crash may have left older messages. They go first, or one would become the last.
+    if (bytes.length === 0) await this.remove(subject, sequence + 1);
+    return sequence;
+  }
+
   /** Deletes the messages that match a filter, oldest first and only below a sequence number. */
   async remove(filter: string, before?: number): Promise<void> {
     if (filter.endsWith(">") && await this.run(() => this.purgeIfSafe(filter, before))) return;
+    const rollsUp = await this.mayDrift();
     for (let from = 1; from < (before ?? Infinity);) {
-      const { seq } = await this.next(filter, from) ?? {};
-      if (seq === undefined || seq >= (before ?? Infinity)) return;
-      await this.run(() => this.deleteMessage(seq));
+      const found = await this.next(filter, from);
+      if (found === null || found.seq >= (before ?? Infinity)) return;
+      const { subject, seq, data } = found;
+      if (!rollsUp) await this.run(() => this.deleteMessage(seq));
+      else if (data.length > 0) {
+        await this.replace({ subject, bytes: new Uint8Array(), after: seq, kind: "marker" });
+      }
       from = seq + 1;
     }
   }

@@ -152,11 +152,9 @@ export class Items {
     const parts = toParts(changes, this.#stream.roomIn(`${root}${Number.MAX_SAFE_INTEGER}`));
     const spill = { path, parts: parts.length };
     try {
-      for (const [n, bytes] of parts.entries()) {
-        // Only a repetition of this very message can be refused.
-        await this.#stream.write({ subject: root + n, bytes, after: 0, kind: "content" });
-      }
-      return { spill, changes: [], applied: await this.end() - 1 };
+      let applied = 0;
+      for (const [n, bytes] of parts.entries()) applied = await this.#writePart(root + n, bytes);
+      return { spill, changes: [], applied };
     } catch (error) {
       await this.removeSpill(key, spill).catch(() => {}); // the first error says why
       throw error;
@@ -177,6 +175,17 @@ export class Items {
     return this.#stream.remove(`${this.#rootOf(key)}>`, end);
   }
 
+  /** Returns the message's own number. A server that is behind would name an earlier end. */
+  async #writePart(subject: string, bytes: Uint8Array): Promise<number> {
+    const stream = this.#stream;
+    const written = await stream.write({ subject, bytes, after: 0, kind: "content" });
+    if (typeof written === "number") return written;
+    // Only a repetition of this very message can be refused.
+    return await stream.run(async () =>
+      (await stream.last(subject))?.seq ?? Promise.reject(notCurrent())
+    );
+  }
+
   async #changesOf(
     key: string,
     { spill, changes, applied }: Backlog,
@@ -186,18 +195,22 @@ export class Items {
     const parts: Uint8Array[] = [];
     while (parts.length < spill.parts) {
       const part = await this.#get(this.#spillRootOf(key, spill.path) + parts.length, applied);
-      if (part === null) return changes; // it has been applied
+      if (!part?.data.length) return changes; // it has been applied
       parts.push(part.data);
     }
     return merge(fromParts(parts), changes);
   }
 
-  /** Does not take a new leader's word for a missing message until it has caught up. */
+  /** Takes only the word of a server that has caught up for a missing message. */
   async #get(subject: string, applied: number): Promise<StoredMsg | null> {
-    const found = await this.#stream.last(subject);
-    if (found !== null || this.#stream.config.num_replicas <= 1) return found;
-    await this.#expectToReach(applied);
-    return await this.#stream.last(subject);
+    const stream = this.#stream;
+    for (let round = 0; round < MAX_ROUNDS; round++) {
+      const found = await stream.last(subject);
+      if (found !== null || stream.config.num_replicas <= 1) return found;
+      if (await stream.lacks(subject, applied)) return null;
+      await this.#expectToReach(applied);
+    }
+    throw notCurrent();
   }
 
   async #expectToReach(sequence: number): Promise<void> {
@@ -270,20 +283,14 @@ export class Items {
     after: number,
     revision: number,
   ): Promise<number | undefined> {
-    const stream = this.#stream;
-    const subject = this.#subjectOf(key, change.collection, change.key);
-    const sequence = await stream.write({
-      subject,
+    const sequence = await this.#stream.replace({
+      subject: this.#subjectOf(key, change.collection, change.key),
       bytes: bytesOf(change),
       headers: { [REVISION_HEADER]: `${revision}` },
       after,
       kind: change.kind === "put" ? "content" : "marker",
     });
-    if (typeof sequence !== "number") return undefined;
-    if (after > 0) await stream.run(() => stream.deleteMessage(after));
-    // A crash may have left older messages. They go first, or one would become the last.
-    if (change.kind === "delete") await stream.remove(subject, sequence + 1);
-    this.#reached = Math.max(this.#reached, sequence);
+    this.#reached = Math.max(this.#reached, sequence ?? 0);
     return sequence;
   }
 

@@ -27,6 +27,12 @@ export interface Head {
   /** 0 for a marker, or if there is no message. */
   readonly revision: number;
   readonly marker?: Marker;
+  /**
+   * The id of its write. Unlike the revision, that is the same on replicas that have drifted.
+   *
+   * A record without a backlog has none: nodes before 0.2.0 may race to replace it, by its revision.
+   */
+  readonly writeId?: string | undefined;
   readonly size: number;
   readonly backlog: Backlog;
 }
@@ -57,11 +63,14 @@ export class Records {
   async load(key: string, least: number = 0): Promise<{ head: Head; bytes?: Uint8Array }> {
     const last = await this.#last(key, least);
     if (last === null) return { head: NO_HEAD };
+    const { data } = last;
     const marker = markerOf(last.seq, last.header);
-    if (marker !== undefined) return { head: this.remember(key, { ...NO_HEAD, marker }) };
-    const { record, backlog } = unpack(last.data);
-    const head = this.remember(key, { revision: last.seq, size: last.data.length, backlog });
-    return { head, bytes: record };
+    const writeId = last.header.get(WRITE_HEADER);
+    if (marker !== undefined) return { head: this.remember(key, { ...NO_HEAD, marker, writeId }) };
+    const { record, backlog } = unpack(data);
+    const head = { revision: last.seq, size: data.length, backlog };
+    const named = record === data ? head : { ...head, writeId };
+    return { head: this.remember(key, named), bytes: record };
   }
 
   /** The current revision. A record that this node knows is not downloaded. */
@@ -88,18 +97,20 @@ export class Records {
   ): Promise<Head | undefined> {
     const bytes = backlog === undefined ? record : pack(record, backlog);
     const headers: Record<string, string> = dueAt === undefined ? {} : { [DUE_HEADER]: `${dueAt}` };
-    const revision = await this.#write(key, old, bytes, headers);
-    if (revision === undefined) return undefined;
-    return this.remember(key, { revision, size: bytes.length, backlog: backlog ?? NO_BACKLOG });
+    const written = await this.#write(key, old, bytes, headers);
+    if (written === undefined) return undefined;
+    const head = { revision: written.revision, size: bytes.length, backlog: backlog ?? NO_BACKLOG };
+    return this.remember(key, backlog ? { ...head, writeId: written.writeId } : head);
   }
 
   /** Replaces a message with a marker; `undefined` if the key has another one. */
   async mark(key: string, after: number, itemsBefore: number): Promise<Marker | undefined> {
     const headers = { [OPERATION_HEADER]: "DEL", [ITEMS_HEADER]: `${itemsBefore}` };
     const old = { ...NO_HEAD, revision: after, size: Infinity };
-    const sequence = await this.#write(key, old, MARKER_BYTES, headers);
-    if (sequence === undefined) return undefined;
-    return this.remember(key, { ...NO_HEAD, marker: { sequence, itemsBefore } }).marker;
+    const written = await this.#write(key, old, MARKER_BYTES, headers);
+    if (written === undefined) return undefined;
+    const marker = { sequence: written.revision, itemsBefore };
+    return this.remember(key, { ...NO_HEAD, marker, writeId: written.writeId }).marker;
   }
 
   /** The last head of a key that this node has seen. */
@@ -133,18 +144,26 @@ export class Records {
     old: Head,
     bytes: Uint8Array,
     headers: Readonly<Record<string, string>>,
-  ): Promise<number | undefined> {
+  ): Promise<{ revision: number; writeId: string } | undefined> {
     const [writeId, after] = [randomId(this.#random), sequenceOf(old)];
+    if (after > 0 && old.writeId === undefined && this.stream.client.mayBeOldCluster) {
+      const known = this.#known.get(key) ?? NO_HEAD;
+      const head = sequenceOf(known) === after ? known : (await this.load(key)).head;
+      if (sequenceOf(head) !== after) return undefined;
+      old = { ...old, writeId: head.writeId };
+    }
     const outcome = await this.stream.write({
       subject: this.subjectOf(key),
       bytes,
       headers: { ...headers, [WRITE_HEADER]: writeId },
       after,
+      afterName: old.writeId,
       kind: bytes.length <= old.size ? "marker" : "content",
     });
-    if (outcome !== "unsure") return outcome === "refused" ? undefined : outcome;
+    if (outcome === "refused") return undefined;
+    if (outcome !== "unsure") return { revision: outcome, writeId };
     const last = await this.#last(key, after + 1);
-    if (last?.header.get(WRITE_HEADER) === writeId) return last.seq;
+    if (last?.header.get(WRITE_HEADER) === writeId) return { revision: last.seq, writeId };
     throw this.stream.unusable("another write followed one whose answer was lost", {
       retryable: true,
     });

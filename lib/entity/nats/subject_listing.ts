@@ -21,7 +21,7 @@ export interface SubjectPage {
 
 /** Has every subject that matches the filter throughout the call. */
 export function listSubjects(stream: NatsStream, filter: string): Promise<string[]> {
-  return joinPages((offset) => stream.run(() => requestPage(stream, filter, offset)));
+  return joinPages((offset) => stream.run(() => requestSubjects(stream, filter, offset)));
 }
 
 /** Reads pages so that each begins at or before the end of those before it. */
@@ -41,11 +41,12 @@ export async function joinPages(read: (offset: number) => Promise<SubjectPage>):
   }
 }
 
-async function requestPage(
+/** One page, and the last sequence number of the server that has sent it. */
+export async function requestSubjects(
   { client: { connection, manager, options }, plan }: NatsStream,
   filter: string,
   offset: number,
-): Promise<SubjectPage> {
+): Promise<SubjectPage & { readonly lastSequence: number }> {
   const answer = await connection.request(
     `${manager.getOptions().apiPrefix}.STREAM.INFO.${plan.name}`,
     JSON.stringify({ subjects_filter: filter, offset }),
@@ -56,5 +57,5 @@ async function requestPage(
   >();
   if (error !== undefined) throw new JetStreamApiError(error);
   if (config.num_replicas > 1 && !cluster?.leader) throw notCurrent();
-  return { subjects: Object.keys(state.subjects ?? {}), total };
+  return { subjects: Object.keys(state.subjects ?? {}), total, lastSequence: state.last_seq };
 }

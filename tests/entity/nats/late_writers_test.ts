@@ -76,7 +76,7 @@ test(
     await using proxy = await StallingProxy.start(server.address);
     const [late, next] = [await open({ servers: proxy.address }), await open()];
     await late.stageItems("b", []);
-    const stalled = proxy.stallAfter(2); // the spill, and a look at its stream
+    const stalled = proxy.stallAfter(1); // the spill
     const written = committing(LARGE)(late, 0);
     await stalled;
     await next.delete("a", await commit(next, put("x", 1)));

@@ -4,7 +4,9 @@ import assert from "node:assert/strict";
 import { cpSync, rmSync } from "node:fs";
 import { headers } from "@nats-io/transport-node";
 import { RecordCodec } from "../../../lib/entity/record_codec.ts";
+import * as pul from "../../../mod.ts";
 import { eventually } from "../../harness.ts";
+import { SLOW_DIAL } from "../../nats/buckets.ts";
 import { NatsProcess } from "../../nats/nats_server.ts";
 import { refusal } from "../../nats/refusal.ts";
 import { temporaryFolder } from "../../temporary_folder.ts";
@@ -269,4 +271,24 @@ test("what was deleted came back when the server was killed", async ({ open }, _
   await server.restart();
   const next = await open();
   assert.deepEqual([await itemsOf(next), await next.load("b")], ["0:1 3:7 kept:1", undefined]);
+});
+
+test("a list that has lost an item cannot be read or exported", async (_, admin, server) => {
+  class Cart {
+    state = {};
+    lines = pul.storedList<string>();
+    fill() {
+      this.lines.push("a", "b".repeat(70_000), "c");
+    }
+    all() {
+      return this.lines.slice();
+    }
+  }
+  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  const backendOptions = { servers: server.address, ...SLOW_DIAL };
+  const carts = pul.entity(Cart, { system, backend: "nats", backendOptions });
+  await carts.at("a").fill();
+  await admin.manager.streams.purge(ITEMS, { filter: "pulsing_items.Cart.*.*.0.1" });
+  await assert.rejects(carts.at("a").all(), /"lines" of .* items are missing/);
+  await assert.rejects(Array.fromAsync(carts.export()), /"lines" of .* items are missing/);
 });
