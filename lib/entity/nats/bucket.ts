@@ -107,6 +107,7 @@ export function toToken(text: string): string {
 export function fromToken(token: string): string | undefined {
   if (!/^(?:[\w-]{4})*(?:[\w-]{2}==|[\w-]{3}=)?$/.test(token)) return undefined;
   const binary = atob(token.replaceAll("-", "+").replaceAll("_", "/"));
+  if (!/[\x80-\xff]/.test(binary)) return binary; // ASCII; a scan decodes millions of keys
   const bytes = Uint8Array.from(binary, (byte) => byte.charCodeAt(0));
   return new TextDecoder("utf-8", { ignoreBOM: true }).decode(bytes);
 }

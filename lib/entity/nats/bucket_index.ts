@@ -1,24 +1,24 @@
 /**
- * The keys of a bucket that have timers, and those that are marked as deleted.
+ * Which keys of a bucket have a record, and which have timers.
  *
  * NATS cannot change two keys at once, so a stored index could miss a timer after a crash. The time
  * is a header of the record instead, and each node follows the headers of the bucket.
  *
+ * The server counts and lists the markers of deleted keys like records, and they stay for good. So a
+ * node remembers the deleted keys and the living ones, each up to a bound. Either set is enough.
+ *
  * @module
  */
 
-import { AckPolicy, type Consumer, DeliverPolicy } from "@nats-io/jetstream";
-import { type MsgHdrs, nanos } from "@nats-io/transport-node";
+import type { MsgHdrs } from "@nats-io/transport-node";
 import { DUE_HEADER, fromToken, isMarker, ITEMS_HEADER } from "./bucket.ts";
 import type { EntityStream } from "./entity_stream.ts";
+import { HeaderReader } from "./header_reader.ts";
+import { KeySample } from "./key_sample.ts";
+import { listSubjects } from "./subject_listing.ts";
 
-const BATCH = 4_096;
-/** The shortest wait that the client allows. */
-const FETCH_MS = 1_000;
-/** The server removes a consumer that was not used for this long. */
-const INACTIVE_MS = 60_000;
-/** A consumer is given up after this many updates without news. There is one each second. */
-const MAX_IDLE_UPDATES = 30;
+/** The unfinished deletes that a node remembers. Others are found when it reads the bucket again. */
+const MAX_UNFINISHED = 4_096;
 
 /** The message that says that a key is deleted. */
 export interface Marker {
@@ -33,114 +33,110 @@ export function markerOf(sequence: number, headers: MsgHdrs | undefined): Marker
   return { sequence, itemsBefore: Number(headers?.get(ITEMS_HEADER)) };
 }
 
-/** Reads what was stored since the last look. */
+/** What one node knows of a bucket. */
 export class BucketIndex {
   readonly dueAt: Map<string, number> = new Map();
-  /** The keys that have a marker. */
-  readonly deleted: Set<string> = new Set();
   /** The markers of keys that may still have items. */
   readonly unfinished: Map<string, Marker> = new Map();
   readonly #stream: EntityStream;
-  #consumer: Consumer | undefined = undefined;
-  #delivered = 0;
-  #idleUpdates = 0;
-  /** The sequence number of the last message that was read. */
-  #seen = 0;
-  #updating: Promise<void> | undefined = undefined;
+  readonly #reader: HeaderReader;
+  readonly #maxKeys: number | undefined;
+  #living: KeySample;
+  #deleted: KeySample;
+  #reading: Promise<unknown> = Promise.resolve();
+  #nextUpdate: Promise<void> | undefined = undefined;
 
-  constructor(stream: EntityStream) {
+  /** @param maxKeys The bound of each of the two sets. */
+  constructor(stream: EntityStream, maxKeys?: number) {
     this.#stream = stream;
+    this.#maxKeys = maxKeys;
+    this.#living = new KeySample(maxKeys);
+    this.#deleted = new KeySample(maxKeys);
+    this.#reader = new HeaderReader(stream, {
+      onMessage: (key, sequence, headers) => this.#note(key, sequence, headers),
+      onStartOver: () => this.#clear(),
+    });
   }
 
-  /** Reads all that is stored at the time of the call. */
-  async update(): Promise<void> {
-    await this.#updating?.catch(() => {}); // it began too early, and its caller gets the error
-    await (this.#updating ??= this.#stream.run(() => this.#update())
-      .finally(() => this.#updating = undefined));
+  /** Reads what is stored at the time of the call. */
+  update(): Promise<void> {
+    return this.#nextUpdate ??= this.#inTurn(async () => {
+      this.#nextUpdate = undefined; // too early for later callers
+      await this.#reader.update();
+      if (!this.#living.isThin || this.#deleted.all) return;
+      this.#reader.startOver();
+      await this.#reader.update();
+    });
   }
 
-  /**
-   * Runs a read of a key, and forgets the key if there is no message. A purge leaves no trace.
-   */
+  /** The number of records after an update. With too many keys of both kinds, it is an estimate. */
+  async count(): Promise<number> {
+    const deleted = this.#deleted.all?.size;
+    if (deleted === undefined) return this.#living.size;
+    const { state } = await this.#stream.run(() => this.#stream.info());
+    return Math.max(0, (state.num_subjects ?? state.messages) - deleted);
+  }
+
+  /** The wanted keys that have a record, in no order. */
+  async keys(isWanted: (key: string) => boolean): Promise<string[]> {
+    const { deleted, living } = await this.#inTurn(async () => {
+      await this.#reader.catchUp();
+      const [deleted, living] = [this.#deleted.all, this.#living.all]; // copied, as they go on changing
+      return deleted ? { deleted: new Set(deleted) } : { living: living && [...living] };
+    });
+    if (deleted === undefined) return living?.filter(isWanted) ?? await this.#scan(isWanted);
+    const { subjects, root } = this.#stream.plan;
+    const keys: string[] = [];
+    for await (const page of listSubjects(this.#stream, subjects)) {
+      for (const subject of page) {
+        const key = fromToken(subject.slice(root.length));
+        if (key !== undefined && isWanted(key) && !deleted.has(key)) keys.push(key);
+      }
+    }
+    return keys;
+  }
+
+  /** Runs a read of a key, and forgets the key if there is no message. A purge leaves no trace. */
   async checking<T>(key: string, read: () => Promise<T | null>): Promise<T | null> {
-    const [seen, found] = [this.#seen, await read()];
-    if (found === null && seen === this.#seen) this.#note(key, undefined);
+    const [seen, found] = [this.#reader.seen, await read()];
+    if (found === null && seen === this.#reader.seen) this.#forget(key);
     return found;
   }
 
-  async #update(): Promise<void> {
-    const { state, config } = await this.#stream.info();
-    if (state.last_seq < this.#seen) {
-      const fields = { from: this.#seen, to: state.last_seq };
-      if (config.num_replicas <= 1) this.#stream.warn("a NATS stream has gone back", fields);
-      this.#startOver();
-    }
-    if (this.#seen < state.last_seq) this.#idleUpdates = 0;
-    else if (++this.#idleUpdates >= MAX_IDLE_UPDATES) this.#consumer = undefined;
-    while (this.#seen < state.last_seq) {
-      const kept = this.#consumer;
-      try {
-        if (!await this.#read(this.#consumer ??= await this.#newConsumer(), state.last_seq)) return;
-      } catch (error) {
-        this.#consumer = undefined;
-        if (kept === undefined) throw error;
-        // Whatever took the consumer may have been a restore, after which numbers are used again.
-        this.#startOver();
-      }
-    }
+  async #scan(isWanted: (key: string) => boolean): Promise<string[]> {
+    const keys = new Set<string>();
+    await new HeaderReader(this.#stream, {
+      onMessage: (key, _, headers) =>
+        isWanted(key) && !isMarker(headers) ? keys.add(key) : keys.delete(key),
+      onStartOver: () => keys.clear(),
+    }).catchUp();
+    return [...keys];
   }
 
-  /** @returns Whether it is worth going on. */
-  async #read(consumer: Consumer, end: number): Promise<boolean> {
-    const { num_pending } = await consumer.info();
-    const { subjects, root } = this.#stream.plan;
-    const before = this.#seen;
-    if (num_pending === 0 && await this.#stream.next(subjects, before + 1) === null) {
-      this.#seen = end; // the last messages were purged
-      return true;
-    }
-    const batch = { max_messages: Math.min(Math.max(num_pending, 1), BATCH), expires: FETCH_MS };
-    let hasGap = false;
-    for await (const { info, subject, headers } of await consumer.fetch(batch)) {
-      if ((hasGap = info.deliverySequence !== ++this.#delivered)) break;
-      this.#seen = info.streamSequence;
-      const key = fromToken(subject.slice(root.length));
-      if (key !== undefined) this.#note(key, headers);
-    }
-    if (hasGap || this.#seen === before) this.#consumer = undefined;
-    return this.#seen > before;
-  }
-
-  #note(key: string, headers: MsgHdrs | undefined): void {
-    const [dueAt, marker] = [headers?.get(DUE_HEADER), markerOf(this.#seen, headers)];
+  #note(key: string, sequence: number, headers: MsgHdrs | undefined): void {
+    const [dueAt, marker] = [headers?.get(DUE_HEADER), markerOf(sequence, headers)];
+    this.#forget(key);
+    (marker ? this.#deleted : this.#living).add(key);
     if (dueAt) this.dueAt.set(key, Number(dueAt));
-    else this.dueAt.delete(key);
-    if (marker) this.deleted.add(key);
-    else this.deleted.delete(key);
-    if (marker?.itemsBefore) this.unfinished.set(key, marker);
-    else this.unfinished.delete(key);
+    if (marker?.itemsBefore && this.unfinished.size < MAX_UNFINISHED) {
+      this.unfinished.set(key, marker);
+    }
   }
 
-  #startOver(): void {
-    this.#consumer = undefined;
-    this.#seen = 0;
+  #forget(key: string): void {
+    for (const keys of [this.dueAt, this.unfinished, this.#living, this.#deleted]) keys.delete(key);
+  }
+
+  #clear(): void {
     this.dueAt.clear();
-    this.deleted.clear();
     this.unfinished.clear();
+    this.#living = new KeySample(this.#maxKeys);
+    this.#deleted = new KeySample(this.#maxKeys);
   }
 
-  async #newConsumer(): Promise<Consumer> {
-    const { client: { manager, jetstream }, plan } = this.#stream;
-    this.#delivered = 0;
-    const info = await manager.consumers.add(plan.name, {
-      deliver_policy: DeliverPolicy.StartSequence,
-      opt_start_seq: this.#seen + 1,
-      ack_policy: AckPolicy.None,
-      headers_only: true,
-      mem_storage: true,
-      num_replicas: 1,
-      inactive_threshold: nanos(INACTIVE_MS),
-    });
-    return jetstream.consumers.getConsumerFromInfo(info);
+  #inTurn<T>(work: () => Promise<T>): Promise<T> {
+    const done = this.#reading.then(work);
+    this.#reading = done.catch(() => {}); // its caller gets the error
+    return done;
   }
 }

@@ -39,6 +39,8 @@ const PAGE = 32;
 const MAX_ROUNDS = 16;
 /** In the place of a collection: the message with the ids of those that were staged. */
 const STAGED = "staged";
+/** A scan of a map keeps this many more keys than were asked for. */
+const SPARE_KEYS = 256;
 const NO_BYTES = new Uint8Array();
 
 type KeyChange = Extract<ItemChange, { key: unknown }>;
@@ -89,8 +91,10 @@ export class Items {
       return { key: item, bytes: new Uint8Array(bytes) };
     };
     const pageSize = Math.max(1, Math.min(PAGE, query.kind === "map" ? query.limit : PAGE));
-    for (const page of pagesOf(await this.#keysOf(key, query, newer.keys()), pageSize)) {
-      yield* (await Promise.all(page.map(readOne))).filter(({ bytes }) => bytes.length > 0);
+    for await (const keys of this.#keysOf(key, query, [...newer.keys()])) {
+      for (const page of pagesOf(keys, pageSize)) {
+        yield* (await Promise.all(page.map(readOne))).filter(({ bytes }) => bytes.length > 0);
+      }
     }
   }
 
@@ -215,25 +219,44 @@ export class Items {
 
   async #expectToReach(sequence: number): Promise<void> {
     if (!await this.#stream.reaches(sequence)) {
+      const drift = await this.#stream.mayDrift() ? "let another server lead it, or " : "";
       throw this.#stream.unusable(
-        "it lacks items that were stored, restore it from the same backup as the records",
+        `it lacks items that were stored, ${drift}restore it from the same backup as the records`,
         { retryable: true },
       );
     }
     this.#reached = Math.max(this.#reached, sequence);
   }
 
-  async #keysOf(
+  /**
+   * The keys to read, in runs. A scan of a map keeps only as many as the caller will take.
+   *
+   * Some may turn out to have no item. Each further scan keeps more, so there are few of them.
+   */
+  async *#keysOf(
     key: string,
     query: ItemQuery,
-    newer: Iterable<number | string>,
-  ): Promise<Iterable<number | string>> {
-    if (query.kind === "entry") return [query.key];
-    if (query.kind === "list") return range(query.from, query.to);
+    newer: readonly (number | string)[],
+  ): AsyncGenerator<Iterable<number | string>> {
+    if (query.kind === "entry") return yield [query.key];
+    if (query.kind === "list") return yield range(query.from, query.to);
     const root = `${this.#rootOf(key)}${query.collection}.`;
-    const stored = (await listSubjects(this.#stream, `${root}*`))
-      .flatMap((subject) => fromToken(subject.slice(root.length + 1)) ?? []);
-    return within(new Set([...stored, ...Array.from(newer, String)]), query.prefix, query.after);
+    for (let [after, limit] = [query.after, query.limit + SPARE_KEYS];; limit *= 16) {
+      const isWanted = isWithin(query.prefix, after);
+      const inBacklog = new Set(newer.map(String));
+      let keys = [...inBacklog].filter(isWanted);
+      for await (const page of listSubjects(this.#stream, `${root}*`)) {
+        for (const subject of page) {
+          const name = fromToken(subject.slice(root.length + 1));
+          if (name !== undefined && isWanted(name) && !inBacklog.has(name)) keys.push(name);
+        }
+        if (keys.length > 2 * limit) keys = keys.sort(compareUtf8).slice(0, limit);
+      }
+      keys = keys.sort(compareUtf8).slice(0, limit);
+      yield keys;
+      if (keys.length < limit) return;
+      after = keys.at(-1);
+    }
   }
 
   /** @returns The highest sequence number that it wrote; `undefined` if the fence has given way. */
@@ -348,14 +371,9 @@ export class Items {
   }
 }
 
-/** The keys that begin with `prefix` and come after `after`, in order. */
-export function within(
-  keys: Iterable<string>,
-  prefix: string,
-  after: string | undefined,
-): string[] {
-  const isAfter = (key: string) => after === undefined || compareUtf8(key, after) > 0;
-  return [...keys].filter((key) => key.startsWith(prefix) && isAfter(key)).sort(compareUtf8);
+/** Tests whether a key begins with `prefix` and comes after `after`. */
+export function isWithin(prefix: string, after: string | undefined): (key: string) => boolean {
+  return (key) => key.startsWith(prefix) && (after === undefined || compareUtf8(key, after) > 0);
 }
 
 function idsIn(message: StoredMsg | null): string[] {

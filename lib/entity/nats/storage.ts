@@ -19,6 +19,7 @@ import { type NatsFailure, natsFailure, problemOf } from "../../nats/failure.ts"
 import { natsOptions } from "../../nats/options.ts";
 import { randomId } from "../../world/random.ts";
 import { dueAmong } from "../memory_storage.ts";
+import { compareUtf8 } from "../sorted_keys.ts";
 import type {
   DueEntity,
   EntityBackend,
@@ -31,12 +32,11 @@ import type {
   StoredItem,
 } from "../storage.ts";
 import { type Backlog, merge, sizeOf } from "./backlog.ts";
-import { fromToken, planStream } from "./bucket.ts";
+import { planStream } from "./bucket.ts";
 import type { Marker } from "./bucket_index.ts";
 import { EntityStream } from "./entity_stream.ts";
-import { Items, within } from "./items.ts";
+import { isWithin, Items } from "./items.ts";
 import { type Head, NO_HEAD, Records } from "./records.ts";
-import { listSubjects } from "./subject_listing.ts";
 
 /** A backlog is applied before it would pass this size. Each commit writes all of it again. */
 const BACKLOG_BYTES = 8_192;
@@ -156,13 +156,8 @@ class NatsStorage implements EntityStorage {
   }
 
   async *keys(prefix: string, after?: string): AsyncGenerator<string> {
-    const { stream, index } = this.#records;
-    yield* await this.#try("list", async () => {
-      await index.update();
-      const keys = (await listSubjects(stream, stream.plan.subjects))
-        .flatMap((subject) => fromToken(subject.slice(stream.plan.root.length)) ?? []);
-      return within(keys.filter((key) => !index.deleted.has(key)), prefix, after);
-    });
+    const keys = await this.#try("list", () => this.#records.index.keys(isWithin(prefix, after)));
+    yield* keys.sort(compareUtf8);
   }
 
   async *due(until: number): AsyncGenerator<DueEntity> {
@@ -171,11 +166,9 @@ class NatsStorage implements EntityStorage {
   }
 
   count(): Promise<number> {
-    const { stream, index } = this.#records;
     return this.#try("load", async () => {
       await this.#updateIndex();
-      const { state } = await stream.run(() => stream.info());
-      return Math.max(0, (state.num_subjects ?? state.messages) - index.deleted.size);
+      return await this.#records.index.count();
     });
   }
 

@@ -12,6 +12,8 @@ import { type NatsStream, notCurrent } from "../../nats/stream.ts";
 
 /** The share of a page that the next one repeats. */
 const OVERLAP = 1 / 100;
+/** A page may take this many request timeouts: the server sorts all subjects for each one. */
+const LISTING_PATIENCE = 5;
 
 /** Some subjects from a position on, and how many there are in all. */
 export interface SubjectPage {
@@ -19,23 +21,26 @@ export interface SubjectPage {
   readonly total: number;
 }
 
-/** Has every subject that matches the filter throughout the call. */
-export function listSubjects(stream: NatsStream, filter: string): Promise<string[]> {
+/** Pages with every subject that matches the filter throughout the listing, each of them once. */
+export function listSubjects(stream: NatsStream, filter: string): AsyncGenerator<string[]> {
   return joinPages((offset) => stream.run(() => requestSubjects(stream, filter, offset)));
 }
 
 /** Reads pages so that each begins at or before the end of those before it. */
-export async function joinPages(read: (offset: number) => Promise<SubjectPage>): Promise<string[]> {
-  const all: string[] = [];
-  for (let [offset, step] = [0, 1];;) {
+export async function* joinPages(
+  read: (offset: number) => Promise<SubjectPage>,
+): AsyncGenerator<string[]> {
+  for (let [offset, step, last] = [0, 1, ""];;) {
     const { subjects, total } = await read(offset);
-    const [sorted, last = ""] = [subjects.toSorted(), all.at(-1)];
+    const sorted = subjects.toSorted();
     if (offset > 0 && (sorted[0] === undefined || sorted[0] > last)) {
       offset = Math.max(0, offset - (step *= 2));
       continue;
     }
-    for (const subject of sorted) if (subject > last) all.push(subject);
-    if (sorted.length === 0 || offset + sorted.length >= total) return all;
+    const fresh = sorted.filter((subject) => subject > last);
+    last = fresh.at(-1) ?? last;
+    yield fresh;
+    if (sorted.length === 0 || offset + sorted.length >= total) return;
     step = Math.ceil(sorted.length * OVERLAP);
     offset += sorted.length - step;
   }
@@ -50,7 +55,7 @@ export async function requestSubjects(
   const answer = await connection.request(
     `${manager.getOptions().apiPrefix}.STREAM.INFO.${plan.name}`,
     JSON.stringify({ subjects_filter: filter, offset }),
-    { timeout: options.jetstream.timeout },
+    { timeout: options.jetstream.timeout * (/[*>]$/.test(filter) ? LISTING_PATIENCE : 1) },
   );
   const { error, config, cluster, state, total = 0 } = answer.json<
     StreamInfo & { total?: number; error?: ConstructorParameters<typeof JetStreamApiError>[0] }
