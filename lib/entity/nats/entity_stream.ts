@@ -4,7 +4,8 @@
  * A replica on NATS 2.9.10 forgets in a restart how many messages it has refused. It stores some
  * messages again, and from then on numbers all of them differently than the other replicas do. A
  * delete names a number, and so removes another message there. On such servers nothing is deleted by
- * number: a message rolls up its subject instead, and an empty one stays for what is removed.
+ * number. What is never used again is rolled up by an empty message, which stays. Replaced messages
+ * stay until then: without their ids, a restart would store them again, over their successors.
  *
  * @module
  */
@@ -182,13 +183,10 @@ export class EntityStream extends NatsStream<EntityStreamPlan> {
 
   /** Like {@link EntityStream.write}, and removes what it replaces. An empty message goes too. */
   async replace(write: Write): Promise<number | undefined> {
-    const { subject, bytes, after, headers } = write;
-    const rollsUp = await this.mayDrift();
-    const sequence = await this.write(
-      rollsUp && after > 0 ? { ...write, headers: { ...headers, ...ROLLUP } } : write,
-    );
+    const { subject, bytes, after } = write;
+    const sequence = await this.write(write);
     if (typeof sequence !== "number") return undefined;
-    if (rollsUp) return sequence;
+    if (await this.mayDrift()) return sequence;
     if (after > 0) await this.run(() => this.deleteMessage(after));
     // A crash may have left older messages. They go first, or one would become the last.
     if (bytes.length === 0) await this.remove(subject, sequence + 1);
@@ -204,9 +202,7 @@ export class EntityStream extends NatsStream<EntityStreamPlan> {
       if (found === null || found.seq >= (before ?? Infinity)) return;
       const { subject, seq, data } = found;
       if (!rollsUp) await this.run(() => this.deleteMessage(seq));
-      else if (data.length > 0) {
-        await this.replace({ subject, bytes: new Uint8Array(), after: seq, kind: "marker" });
-      }
+      else if (data.length > 0) await this.#rollUp(subject, before);
       from = seq + 1;
     }
   }
@@ -222,6 +218,12 @@ export class EntityStream extends NatsStream<EntityStreamPlan> {
       retryable,
       address: this.client.options.address,
     });
+  }
+
+  async #rollUp(subject: string, before: number = Infinity): Promise<void> {
+    const after = (await this.last(subject))?.seq ?? Infinity;
+    if (after >= before) return;
+    await this.write({ subject, bytes: new Uint8Array(), headers: ROLLUP, after, kind: "marker" });
   }
 
   get #needsTurns(): boolean {

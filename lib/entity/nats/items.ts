@@ -347,10 +347,7 @@ export class Items {
       if (ids.size === old.size) return;
       const bytes = new TextEncoder().encode([...ids].join(" "));
       const kind = ids.size < old.size ? "marker" : "content";
-      const sequence = await stream.write({ subject, bytes, after, kind });
-      if (typeof sequence !== "number") continue;
-      if (after > 0) await stream.remove(subject, ids.size > 0 ? sequence : sequence + 1);
-      return;
+      if (await stream.replace({ subject, bytes, after, kind }) !== undefined) return;
     }
     throw notCurrent();
   }
