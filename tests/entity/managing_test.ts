@@ -266,7 +266,7 @@ test("entity keys: a backend without them is refused by name, and a static metho
   await assert.rejects(rig.run(keys), { kind: "unsupported", message: /lacks "keys"/ });
   const own = pul.entity(
     class Own {
-      static keys = (): string => "mine";
+      static keys: () => string = () => "mine";
     },
     { system },
   );
