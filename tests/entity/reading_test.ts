@@ -2,9 +2,10 @@
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
+import { outsideCalls } from "../../lib/actor/current_call.ts";
 import { test } from "../harness.ts";
 import { Book, bookAt, contents, EMPTY, fill, FILLED, startBooks } from "./book.ts";
-import { KEYS, pause } from "./rig.ts";
+import { code, KEYS, pause } from "./rig.ts";
 
 const BACKENDS = [["shared storage", {}], ["memory", { backend: "memory" }]] as const;
 
@@ -176,6 +177,35 @@ for (const [name, options] of BACKENDS) {
     assert.deepEqual(seen[KEYS.indexOf(rig.keyOn(1))], [wanted, wanted]);
   });
 
+  test(`entity in ${name}: a call waited for ever for a read-only call after its key had moved`, async () => {
+    const at = (key: string) => pul.entity<typeof Book>("Box").at(key);
+    const look = (key: string) => at(key).look(code((self) => contents(self as Book)));
+    const keys = KEYS.slice(0, 6);
+    for (const change of ["join", "leave", "declare"]) {
+      await using rig = await startBooks(2, options);
+      const calls = keys.map((key) =>
+        bookAt(rig, key, 1).run(async (self) => {
+          fill(self), await pul.context().save(), await pause(1_500);
+          const stream = at(key).follow(0);
+          await stream.next().then(() => stream.return?.(undefined), () => {}); // fails after a move
+          return [await look(key), await at(`other ${key}`).run(code(() => look(key)))];
+        })
+      );
+      await rig.cluster.advance(100);
+      const stopped = change === "leave" && rig.cluster.at(0).system.shutdown();
+      if (change === "join") rig.host((await rig.cluster.add()).index);
+      if (change === "declare") rig.host(0);
+      await rig.cluster.advance(500);
+      const began = rig.cluster.now();
+      const seen = await rig.run(
+        Promise.all(keys.map((key) => bookAt(rig, key, 1).look(contents))),
+      );
+      assert.deepEqual([seen, rig.cluster.now() - began < 500], [keys.map(() => FILLED), true]);
+      assert.deepEqual(await rig.run(Promise.all(calls)), keys.map(() => [FILLED, FILLED]), change);
+      await rig.run(Promise.resolve(stopped));
+    }
+  });
+
   test(`entity in ${name}: a stream that was left behind ends when its key is deleted`, async () => {
     await using rig = await startBooks(1, options);
     await rig.run(Promise.all(KEYS.map((key) => rig.at(key).add(1))));
@@ -188,3 +218,40 @@ for (const [name, options] of BACKENDS) {
     await assert.rejects(rig.run(streams[KEYS.indexOf(key)]!.next()), { kind: "actor-stopped" });
   });
 }
+
+test("entity: a read after a move showed items of a later write than its state", async () => {
+  const keys = Array.from({ length: 300 }, (_, n) => `${n}`.padStart(3, "0"));
+  const write = (self: Book) => {
+    const version = self.add("write");
+    if (version === 1) self.pages.push(version, version);
+    self.pages.set(0, version), self.pages.set(1, version), self.notes.clear();
+    for (const key of keys) self.notes.set(key, version);
+  };
+  const reads: Record<string, (self: Book) => Promise<unknown[]>> = {
+    slice: ({ pages }) => pages.slice(),
+    get: async ({ notes }) => [await notes.get("000")],
+    entries: ({ notes }) => Array.fromAsync(notes.entries(), ([, version]) => version),
+  };
+  for (const [name, read] of Object.entries(reads)) {
+    for (const writes of [1, Infinity]) {
+      await using rig = await startBooks(1);
+      const { promise: hasMoved, resolve } = Promise.withResolvers<string>();
+      const readers = await rig.run(Promise.all(KEYS.map(async (key) => {
+        await bookAt(rig, key).run(write);
+        const seen = bookAt(rig, key).look(async (self) =>
+          await hasMoved === key && [await read(self), self.state.items.length]
+        );
+        return { seen: seen.catch(({ kind, retryable }) => [kind, retryable]) };
+      })));
+      rig.host((await rig.cluster.add()).index);
+      await rig.cluster.advance(1_000);
+      const key = rig.keyOn(1);
+      let left = writes;
+      rig.beforeItems = () => left-- > 0 && outsideCalls(() => bookAt(rig, key, 1).run(write));
+      resolve(key);
+      const length = { slice: 2, get: 1 }[name] ?? keys.length;
+      const wanted = writes === 1 ? [Array(length).fill(2), 2] : ["not-owner", true];
+      assert.deepEqual(await rig.run(readers[KEYS.indexOf(key)]!.seen), wanted, name);
+    }
+  }
+});

@@ -69,7 +69,8 @@ export function configOf(plan: EntityStreamPlan): NewStream {
     max_msgs_per_subject: plan.keepsHistory ? -1 : 1,
     max_bytes: plan.maxBytes ?? -1,
     discard: DiscardPolicy.New,
-    ...plan.holds === "records" && { allow_rollup_hdrs: true, deny_delete: true },
+    allow_rollup_hdrs: true,
+    deny_delete: plan.holds === "records",
   };
 }
 
@@ -106,6 +107,7 @@ export function toToken(text: string): string {
 export function fromToken(token: string): string | undefined {
   if (!/^(?:[\w-]{4})*(?:[\w-]{2}==|[\w-]{3}=)?$/.test(token)) return undefined;
   const binary = atob(token.replaceAll("-", "+").replaceAll("_", "/"));
+  if (!/[\x80-\xff]/.test(binary)) return binary; // ASCII; a scan decodes millions of keys
   const bytes = Uint8Array.from(binary, (byte) => byte.charCodeAt(0));
   return new TextDecoder("utf-8", { ignoreBOM: true }).decode(bytes);
 }

@@ -10,7 +10,8 @@
  *
  * A newer record can only come after step 2, and applying it changes the sequence number. "No
  * message" is no such number, since it comes again when a key of a map is deleted. So step 1 gives a
- * missing key an empty message first. An index of a list never comes again, and needs none.
+ * missing key an empty message first. An index of a list never comes again, and needs none. Most
+ * indexes are new, so the first try for one leaves out steps 1 and 2, and expects no message.
  *
  * Writers delete the messages that they replace. A limit of one message per subject would not do:
  * a current server does not record such removals, so after a crash a deleted item would be back.
@@ -38,6 +39,8 @@ const PAGE = 32;
 const MAX_ROUNDS = 16;
 /** In the place of a collection: the message with the ids of those that were staged. */
 const STAGED = "staged";
+/** A scan of a map keeps this many more keys than were asked for. */
+const SPARE_KEYS = 256;
 const NO_BYTES = new Uint8Array();
 
 type KeyChange = Extract<ItemChange, { key: unknown }>;
@@ -88,8 +91,10 @@ export class Items {
       return { key: item, bytes: new Uint8Array(bytes) };
     };
     const pageSize = Math.max(1, Math.min(PAGE, query.kind === "map" ? query.limit : PAGE));
-    for (const page of pagesOf(await this.#keysOf(key, query, newer.keys()), pageSize)) {
-      yield* (await Promise.all(page.map(readOne))).filter(({ bytes }) => bytes.length > 0);
+    for await (const keys of this.#keysOf(key, query, [...newer.keys()])) {
+      for (const page of pagesOf(keys, pageSize)) {
+        yield* (await Promise.all(page.map(readOne))).filter(({ bytes }) => bytes.length > 0);
+      }
     }
   }
 
@@ -151,11 +156,9 @@ export class Items {
     const parts = toParts(changes, this.#stream.roomIn(`${root}${Number.MAX_SAFE_INTEGER}`));
     const spill = { path, parts: parts.length };
     try {
-      for (const [n, bytes] of parts.entries()) {
-        // Only a repetition of this very message can be refused.
-        await this.#stream.write({ subject: root + n, bytes, after: 0, kind: "content" });
-      }
-      return { spill, changes: [], applied: await this.end() - 1 };
+      let applied = 0;
+      for (const [n, bytes] of parts.entries()) applied = await this.#writePart(root + n, bytes);
+      return { spill, changes: [], applied };
     } catch (error) {
       await this.removeSpill(key, spill).catch(() => {}); // the first error says why
       throw error;
@@ -176,6 +179,17 @@ export class Items {
     return this.#stream.remove(`${this.#rootOf(key)}>`, end);
   }
 
+  /** Returns the message's own number. A server that is behind would name an earlier end. */
+  async #writePart(subject: string, bytes: Uint8Array): Promise<number> {
+    const stream = this.#stream;
+    const written = await stream.write({ subject, bytes, after: 0, kind: "content" });
+    if (typeof written === "number") return written;
+    // Only a repetition of this very message can be refused.
+    return await stream.run(async () =>
+      (await stream.last(subject))?.seq ?? Promise.reject(notCurrent())
+    );
+  }
+
   async #changesOf(
     key: string,
     { spill, changes, applied }: Backlog,
@@ -185,41 +199,64 @@ export class Items {
     const parts: Uint8Array[] = [];
     while (parts.length < spill.parts) {
       const part = await this.#get(this.#spillRootOf(key, spill.path) + parts.length, applied);
-      if (part === null) return changes; // it has been applied
+      if (!part?.data.length) return changes; // it has been applied
       parts.push(part.data);
     }
     return merge(fromParts(parts), changes);
   }
 
-  /** Does not take a new leader's word for a missing message until it has caught up. */
+  /** Takes only the word of a server that has caught up for a missing message. */
   async #get(subject: string, applied: number): Promise<StoredMsg | null> {
-    const found = await this.#stream.last(subject);
-    if (found !== null || this.#stream.config.num_replicas <= 1) return found;
-    await this.#expectToReach(applied);
-    return await this.#stream.last(subject);
+    const stream = this.#stream;
+    for (let round = 0; round < MAX_ROUNDS; round++) {
+      const found = await stream.last(subject);
+      if (found !== null || stream.config.num_replicas <= 1) return found;
+      if (await stream.lacks(subject, applied)) return null;
+      await this.#expectToReach(applied);
+    }
+    throw notCurrent();
   }
 
   async #expectToReach(sequence: number): Promise<void> {
     if (!await this.#stream.reaches(sequence)) {
+      const drift = await this.#stream.mayDrift() ? "let another server lead it, or " : "";
       throw this.#stream.unusable(
-        "it lacks items that were stored, restore it from the same backup as the records",
+        `it lacks items that were stored, ${drift}restore it from the same backup as the records`,
         { retryable: true },
       );
     }
     this.#reached = Math.max(this.#reached, sequence);
   }
 
-  async #keysOf(
+  /**
+   * The keys to read, in runs. A scan of a map keeps only as many as the caller will take.
+   *
+   * Some may turn out to have no item. Each further scan keeps more, so there are few of them.
+   */
+  async *#keysOf(
     key: string,
     query: ItemQuery,
-    newer: Iterable<number | string>,
-  ): Promise<Iterable<number | string>> {
-    if (query.kind === "entry") return [query.key];
-    if (query.kind === "list") return range(query.from, query.to);
+    newer: readonly (number | string)[],
+  ): AsyncGenerator<Iterable<number | string>> {
+    if (query.kind === "entry") return yield [query.key];
+    if (query.kind === "list") return yield range(query.from, query.to);
     const root = `${this.#rootOf(key)}${query.collection}.`;
-    const stored = (await listSubjects(this.#stream, `${root}*`))
-      .flatMap((subject) => fromToken(subject.slice(root.length + 1)) ?? []);
-    return within(new Set([...stored, ...Array.from(newer, String)]), query.prefix, query.after);
+    for (let [after, limit] = [query.after, query.limit + SPARE_KEYS];; limit *= 16) {
+      const isWanted = isWithin(query.prefix, after);
+      const inBacklog = new Set(newer.map(String));
+      let keys = [...inBacklog].filter(isWanted);
+      for await (const page of listSubjects(this.#stream, `${root}*`)) {
+        for (const subject of page) {
+          const name = fromToken(subject.slice(root.length + 1));
+          if (name !== undefined && isWanted(name) && !inBacklog.has(name)) keys.push(name);
+        }
+        if (keys.length > 2 * limit) keys = keys.sort(compareUtf8).slice(0, limit);
+      }
+      keys = keys.sort(compareUtf8).slice(0, limit);
+      yield keys;
+      if (keys.length < limit) return;
+      after = keys.at(-1);
+    }
   }
 
   /** @returns The highest sequence number that it wrote; `undefined` if the fence has given way. */
@@ -231,7 +268,10 @@ export class Items {
     let last = 0;
     for (let [left, round] = [page, 0]; left.length > 0; round++) {
       if (round === MAX_ROUNDS) throw notCurrent();
-      const seen = await Promise.all(left.map((change) => this.#look(key, change)));
+      const seen = await Promise.all(left.map((change) => {
+        const mayBeNew = round === 0 && typeof change.key === "number";
+        return mayBeNew ? { change, after: 0, revision: 0 } : this.#look(key, change);
+      }));
       const isRisky = seen.some(({ after }) => after > 0);
       const least = Math.max(...seen.map(({ revision }) => revision));
       if (isRisky && !await fence.holds(least)) return undefined;
@@ -266,20 +306,14 @@ export class Items {
     after: number,
     revision: number,
   ): Promise<number | undefined> {
-    const stream = this.#stream;
-    const subject = this.#subjectOf(key, change.collection, change.key);
-    const sequence = await stream.write({
-      subject,
+    const sequence = await this.#stream.replace({
+      subject: this.#subjectOf(key, change.collection, change.key),
       bytes: bytesOf(change),
       headers: { [REVISION_HEADER]: `${revision}` },
       after,
       kind: change.kind === "put" ? "content" : "marker",
     });
-    if (typeof sequence !== "number") return undefined;
-    if (after > 0) await stream.run(() => stream.deleteMessage(after));
-    // A crash may have left older messages. They go first, or one would become the last.
-    if (change.kind === "delete") await stream.remove(subject, sequence + 1);
-    this.#reached = Math.max(this.#reached, sequence);
+    this.#reached = Math.max(this.#reached, sequence ?? 0);
     return sequence;
   }
 
@@ -313,10 +347,7 @@ export class Items {
       if (ids.size === old.size) return;
       const bytes = new TextEncoder().encode([...ids].join(" "));
       const kind = ids.size < old.size ? "marker" : "content";
-      const sequence = await stream.write({ subject, bytes, after, kind });
-      if (typeof sequence !== "number") continue;
-      if (after > 0) await stream.remove(subject, ids.size > 0 ? sequence : sequence + 1);
-      return;
+      if (await stream.replace({ subject, bytes, after, kind }) !== undefined) return;
     }
     throw notCurrent();
   }
@@ -337,14 +368,9 @@ export class Items {
   }
 }
 
-/** The keys that begin with `prefix` and come after `after`, in order. */
-export function within(
-  keys: Iterable<string>,
-  prefix: string,
-  after: string | undefined,
-): string[] {
-  const isAfter = (key: string) => after === undefined || compareUtf8(key, after) > 0;
-  return [...keys].filter((key) => key.startsWith(prefix) && isAfter(key)).sort(compareUtf8);
+/** Tests whether a key begins with `prefix` and comes after `after`. */
+export function isWithin(prefix: string, after: string | undefined): (key: string) => boolean {
+  return (key) => key.startsWith(prefix) && (after === undefined || compareUtf8(key, after) > 0);
 }
 
 function idsIn(message: StoredMsg | null): string[] {

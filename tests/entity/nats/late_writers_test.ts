@@ -76,7 +76,7 @@ test(
     await using proxy = await StallingProxy.start(server.address);
     const [late, next] = [await open({ servers: proxy.address }), await open()];
     await late.stageItems("b", []);
-    const stalled = proxy.stallAfter(2); // the spill, and a look at its stream
+    const stalled = proxy.stallAfter(1); // the spill
     const written = committing(LARGE)(late, 0);
     await stalled;
     await next.delete("a", await commit(next, put("x", 1)));
@@ -116,6 +116,11 @@ test(
       ) as number;
     }
     assert.equal(proxy.subjects.length, 10);
+    proxy.subjects.length = 0;
+    for (let n = 110; n < 210; n++) {
+      revision = await committing(put(n, 1, 400))(storage, revision) as number;
+    }
+    assert.ok(proxy.subjects.length <= 210, "a new item moves to its own message in one request");
 
     const large = await storage.store("b", recordOf(800_000), 0);
     const before = proxy.bytesDown;
