@@ -171,6 +171,7 @@ export type OutputEvent<T = unknown> =
  * @category Workflows
  */
 export interface RunStatus {
+  /** Where the run is. */
   readonly state: RunState;
   /** Its steps, sleeps and waits, in the order in which they began. */
   readonly steps: readonly StepStatus[];
@@ -180,7 +181,9 @@ export interface RunStatus {
   readonly waitingFor: readonly string[];
   /** The index that the next event of its output gets. */
   readonly outputLength: number;
+  /** Absent before its start. */
   readonly startedAt?: number;
+  /** Absent until it has ended, and again after `retry`. */
   readonly endedAt?: number;
   /** The message of the error with which it has ended. */
   readonly error?: string;
@@ -196,6 +199,7 @@ export interface StepStatus {
   readonly name: string;
   /** With its count, such as `"add#3"`, as in the output. */
   readonly step: string;
+  /** Whether `step`, `sleep` or `waitFor` has begun it. */
   readonly kind: "step" | "sleep" | "wait";
   /** A step is `"waiting"` between attempts. `"cancelled"`: it was aborted, or the run ended first. */
   readonly state: "running" | "waiting" | "done" | "failed" | "cancelled";
@@ -203,7 +207,9 @@ export interface StepStatus {
   readonly attempts: number;
   /** The message of its last error, unless it is done. */
   readonly error?: string;
+  /** When it first began. */
   readonly startedAt: number;
+  /** Absent until it or its run has ended. */
   readonly endedAt?: number;
   /** While it waits: when the sleep ends, the wait times out, or the next attempt begins. */
   readonly dueAt?: number;
@@ -219,10 +225,13 @@ export interface StepStatus {
 export interface AttemptStatus {
   /** `"lost"`: it died with its process. `"interrupted"`: by a shutdown, a move or a cancel. */
   readonly state: "running" | "done" | "failed" | "lost" | "interrupted";
+  /** The node on which it ran. */
   readonly nodeId: string;
+  /** When it began. */
   readonly startedAt: number;
   /** For a lost attempt, this is when the loss was noticed. */
   readonly endedAt?: number;
+  /** The message of the error with which it has failed. */
   readonly error?: string;
 }
 
@@ -287,6 +296,7 @@ export interface RunKeysOptions extends KeysOptions {
  */
 export interface Workflows<Args extends unknown[] = unknown[], Result = unknown>
   extends Omit<EntityManagement, "keys"> {
+  /** The name that `workflow` got. */
   readonly name: string;
   /**
    * Returns the run of a key. Nothing is sent before its first call.
