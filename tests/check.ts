@@ -42,6 +42,10 @@ const CHECKS: NamedCommands = {
   queue: script("tests/queue/check/run.ts", "a queue in real processes under faults"),
   leases: script("tests/queue/check/blocking.ts", "leases of jobs that block their event loop"),
   entities: script("tests/entity/check/run.ts", "entities in real processes under faults"),
+  workflows: {
+    about: "workflows in real processes under faults",
+    steps: [["run", "-A", "tests/entity/check/run.ts", "--workflows"]],
+  },
   nats: script("tests/nats/run.ts", "buckets on three NATS servers that fail in turn"),
   networks: script("tests/networks/run.ts", "NAT, cuts and proxies; needs Linux and root"),
   operations: script("tests/telemetry/run.ts", "OTLP, a real Prometheus, and a rolling update"),

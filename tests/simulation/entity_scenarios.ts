@@ -38,7 +38,8 @@ export const ENTITY_SCENARIOS: readonly Scenario[] = [
   },
 ];
 
-async function restartInTurn(trial: Trial, subject: Subject): Promise<void> {
+/** Runs one seed, in which no call may fail. */
+export async function restartInTurn(trial: Trial, subject: Subject): Promise<void> {
   const cluster = await trial.start(trial.int(2, 4));
   cluster.delay({ minMs: 1, maxMs: trial.int(2, 50) });
   const storage = new SimulatedStorage(trial, 10);

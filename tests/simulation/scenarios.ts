@@ -11,6 +11,7 @@ import { QUEUE_SCENARIOS } from "./queue_scenarios.ts";
 import type { Scenario } from "./scenario.ts";
 import { TOPIC_SCENARIOS } from "./topic_scenarios.ts";
 import { UPGRADE_SCENARIOS } from "./upgrade_scenarios.ts";
+import { WORKFLOW_SCENARIOS } from "./workflow_scenarios.ts";
 
 export const SCENARIOS: readonly Scenario[] = [
   ...NETWORK_SCENARIOS,
@@ -22,5 +23,6 @@ export const SCENARIOS: readonly Scenario[] = [
   ...QUEUE_SCENARIOS,
   ...TOPIC_SCENARIOS,
   ...ENTITY_SCENARIOS,
+  ...WORKFLOW_SCENARIOS,
   ...LARGE_SCENARIOS,
 ];

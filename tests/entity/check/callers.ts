@@ -49,6 +49,13 @@ export abstract class Callers<Method = string, Answer = unknown> {
     return this.calls.filter(({ error }) => error && !pul.isPulsingError(error, "business"));
   }
 
+  /** What else the summary of a check says about the load. */
+  get findings(): string {
+    return `${
+      this.calls.filter(({ method, answer }) => method === "remind" && answer).length
+    } timers`;
+  }
+
   /** Sends bursts of calls from a system, without waiting for their answers. */
   start(system: pul.ActorSystem, clock: Clock, maxPauseMs: number): void {
     const [caller, { draws }] = [this.#running.size, this];
@@ -80,12 +87,13 @@ export abstract class Callers<Method = string, Answer = unknown> {
     caller: number,
     key: string,
     method: Method,
+    send: (call: Call<Method, Answer>) => Promise<Answer> = (call) => this.send(call, system),
   ): Promise<Call<Method, Answer>> {
     const id = `c${this.calls.length}`;
     const call: Call<Method, Answer> = { id, caller, key, method, began: this.#position++ };
     this.calls.push(call);
     try {
-      call.answer = await this.send(call, system);
+      call.answer = await send(call);
     } catch (error) {
       call.error = error;
     }

@@ -5,13 +5,11 @@ import { ChangeSet } from "../../../lib/entity/instance/change_set.ts";
 import { ReadOnlyCalls } from "../../../lib/entity/instance/read_only_calls.ts";
 import { WorkingState } from "../../../lib/entity/instance/working_state.ts";
 import { simulatorTest, test } from "../../harness.ts";
-import { underFaults } from "../../simulation/entity_scenarios.ts";
-import { runScenario } from "../../simulation/scenario.ts";
-import type { Trial } from "../../simulation/trial.ts";
 import { type Method, violationsOf as journalViolationsOf } from "./journal_rules.ts";
 import { type Call, violationsOf } from "./ledger_rules.ts";
+import { find, replaced } from "./planting.ts";
 import type { Tamper } from "./simulated_storage.ts";
-import { JOURNALS, LEDGERS, type Subject } from "./subjects.ts";
+import { JOURNALS, LEDGERS } from "./subjects.ts";
 
 const PLANTED: Readonly<Record<string, readonly [promise: RegExp, Tamper]>> = {
   "a write that ignores the revision": [/^no two writers/, ({ store }, records) => ({
@@ -91,14 +89,17 @@ for (
   const [subject, planted] of [[LEDGERS, PLANTED], [JOURNALS, PLANTED_IN_COLLECTIONS]] as const
 ) {
   for (const [fault, [promise, tamper]] of Object.entries(planted)) {
-    simulatorTest(`the entity simulation finds ${fault}`, () => find(promise, subject, tamper));
+    simulatorTest(
+      `the entity simulation finds ${fault}`,
+      () => find(promise, () => subject, tamper),
+    );
   }
 }
 
 for (const [fault, [promise, plant]] of Object.entries(PLANTED_IN_RUNTIME)) {
   simulatorTest(`the entity simulation finds ${fault}`, async () => {
     using _ = plant();
-    await find(promise, JOURNALS);
+    await find(promise, () => JOURNALS);
   });
 }
 
@@ -136,18 +137,6 @@ test("the entity checker finds timers that outlive a delete, and a delete that c
   assert.match(found(["append", "a"], ["append", "a", "b"], ["follow", "a", "x"]), /^no two/);
 });
 
-/** Fails unless one of the first seeds breaks the promise. */
-async function find(promise: RegExp, subject: Subject, tamper?: Tamper): Promise<void> {
-  let isFound = false;
-  const run = async (trial: Trial) => {
-    isFound = (await underFaults(trial, subject, tamper)).some((broken) => promise.test(broken));
-  };
-  for (let first = 1; first <= 50 && !isFound; first++) {
-    await runScenario({ name: "planted fault", promise: "none", run }, { first, seeds: 1 });
-  }
-  assert.ok(isFound);
-}
-
 function undoKeeping<K extends "changes" | "isDeleting">(field: K): Disposable {
   const { undo } = WorkingState.prototype;
   return replaced(WorkingState.prototype, "undo", function (this: WorkingState) {
@@ -155,10 +144,4 @@ function undoKeeping<K extends "changes" | "isDeleting">(field: K): Disposable {
     undo.call(this);
     this[field] = kept;
   });
-}
-
-function replaced<T, K extends keyof T>(prototype: T, name: K, method: T[K]): Disposable {
-  const original = prototype[name];
-  prototype[name] = method;
-  return { [Symbol.dispose]: () => void (prototype[name] = original) };
 }

@@ -1,8 +1,9 @@
-/** A process that hosts ledgers and journals. Its argument is their options, as JSON. */
+/** A process that hosts the subjects. Its argument has their options, as JSON. */
 
 import process from "node:process";
 import { joinTestCluster } from "../../../lib/testing/mod.ts";
-import { JOURNALS, LEDGERS } from "./subjects.ts";
+import { subjectsOf } from "./subjects.ts";
 
-for (const subject of [LEDGERS, JOURNALS]) subject.declare(JSON.parse(process.argv.at(-1)!));
+const { tracePath, ...options } = JSON.parse(process.argv.at(-1)!);
+for (const subject of subjectsOf(tracePath)) subject.declare(options);
 await joinTestCluster();

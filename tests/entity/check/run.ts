@@ -1,5 +1,5 @@
 /**
- * Checks entities in real processes under faults.
+ * Checks entities or workflows in real processes under faults.
  *
  * @module
  */
@@ -15,24 +15,26 @@ import { whyNoNats } from "../../nats/nats_server.ts";
 import { Draws } from "../../simulation/draws.ts";
 import { temporaryFolder } from "../../temporary_folder.ts";
 import type { Callers } from "./callers.ts";
-import { JOURNALS, LEDGERS } from "./subjects.ts";
+import { subjectsOf } from "./subjects.ts";
 
 const HELP = `Calls entities in three processes on Deno and Bun while these are killed and frozen.
 
   --seconds N   how long there are faults; 60 when absent
   --seed S      decides the calls and the faults; 1 when absent
   --backend B   sqlite or nats; nats starts three servers, which fail in turn; sqlite when absent
+  --workflows   runs workflows instead, as "deno task check workflows" does
   --rolling     only restarts the processes in turn, with SIGTERM; then no call may fail
   --short       a rolling restart of two processes for two seconds, with deadlines for a busy machine
   --verbose     shows the logs of the processes
 
 At the end all processes are killed, and a new one runs the remaining timers. The promises are in
-tests/entity/check/*_rules.ts. Ends with code 1 when one is broken.`;
+tests/{entity,workflow}/check/*_rules.ts. Ends with code 1 when one is broken.`;
 
 const OPTIONS = {
   seconds: { type: "string", default: "60" },
   seed: { type: "string", default: "1" },
   backend: { type: "string", default: "sqlite" },
+  workflows: { type: "boolean" },
   rolling: { type: "boolean" },
   short: { type: "boolean" },
   verbose: { type: "boolean" },
@@ -60,22 +62,25 @@ await runTool(async (args) => {
   await using folder = await temporaryFolder();
   await using nats = backend === "nats" ? await NatsCluster.start() : undefined;
   const place = nats ? { backendOptions: nats.backendOptions } : { storagePath: folder.path };
+  const tracePath = values.workflows ? `${folder.path}/trace` : undefined;
   await using cluster = await ProcessCluster.start({
     script: new URL("./node_script.ts", import.meta.url),
     runtimes: short ? ["deno", "bun"] : ["deno", "bun", "bun"],
-    args: [JSON.stringify({ backend, ...place, idleMs: 500 })],
+    args: [JSON.stringify({ backend, ...place, idleMs: 500, tracePath })],
     system: { logger: pul.silentLogger },
     startTimeoutMs: PATIENT_MS,
     stopTimeoutMs: PATIENT_MS,
     output: (line, index) => verbose && console.log(`[node ${index}] ${line}`),
   });
-  const loads = await Promise.all([LEDGERS, JOURNALS].map(async ({ name, Callers }) => {
-    await cluster.system.resolve(`system/entities/${name}`, { timeoutMs: 60_000 });
-    return {
-      name,
-      callers: new Callers(new Draws(seed, name), 16, short ? PATIENT_MS : undefined),
-    };
-  }));
+  const loads = await Promise.all(
+    subjectsOf(tracePath).map(async ({ name, Callers }) => {
+      await cluster.system.resolve(`system/entities/${name}`, { timeoutMs: 60_000 });
+      return {
+        name,
+        callers: new Callers(new Draws(seed, name), 16, short ? PATIENT_MS : undefined),
+      };
+    }),
+  );
   const all = loads.map(({ callers }) => callers);
   const over = AbortSignal.timeout(1_000 * seconds);
   for (const callers of all) callers.start(cluster.system, clock, 40);
@@ -85,13 +90,13 @@ await runTool(async (args) => {
     nats?.rollFaults(over, ({ kind, server }) => console.log(`${kind} NATS server ${server}`)),
   ]);
   await Promise.all(all.map((callers) => callers.stop(cluster.system)));
-  for (const { name, callers } of loads) console.log(`${name}: ${summaryOf(callers)}`);
   const isAnswered = all.every(({ calls }) => calls.some(({ answer }) => answer));
   const failures = rolling ? all.flatMap(({ failures }) => failures) : [];
   const violations = [
     ...await checkAfterCrash(cluster, all),
     ...failures.map(({ id, method, error }) => `${id} (${method}) failed: ${error}`),
   ];
+  for (const { name, callers } of loads) console.log(`${name}: ${summaryOf(callers)}`);
   console.log([...violations.slice(0, 20), `${violations.length} violations`].join("\n"));
   return violations.length === 0 && isAnswered ? 0 : 1;
 });
@@ -130,13 +135,12 @@ async function checkAfterCrash(cluster: ProcessCluster, all: Callers[]): Promise
   }
 }
 
-function summaryOf({ calls, failures }: Callers): string {
-  const timers = calls.filter(({ method, answer }) => method === "remind" && answer).length;
+function summaryOf({ calls, failures, findings }: Callers): string {
   const answered = calls.filter(({ answer }) => answer).length;
   const byKind = Map.groupBy(
     failures,
     ({ error }) => pul.isPulsingError(error) ? error.kind : error,
   );
   const kinds = [...byKind].map(([kind, { length }]) => `, ${length} ${kind}`).join("");
-  return `${calls.length} calls, ${answered} answers, ${timers} timers; ${failures.length} calls failed${kinds}`;
+  return `${calls.length} calls, ${answered} answers, ${findings}; ${failures.length} calls failed${kinds}`;
 }

@@ -1,7 +1,9 @@
-/** The two classes of the checks. */
+/** What the checks put under load. */
 
 import * as pul from "../../../mod.ts";
 import type { Draws } from "../../simulation/draws.ts";
+import { traceInFile } from "../../workflow/check/trace.ts";
+import { trips } from "../../workflow/check/trips.ts";
 import type { Callers } from "./callers.ts";
 import { Journal, READ_ONLY } from "./journal.ts";
 import { JournalCallers } from "./journal_callers.ts";
@@ -28,3 +30,8 @@ export const JOURNALS: Subject = {
   Callers: JournalCallers,
   declare: (options) => void pul.entity(Journal, { ...options, readOnly: READ_ONLY }),
 };
+
+/** What real processes host: both classes, or workflows if there is a file for their trace. */
+export function subjectsOf(tracePath: string | undefined): Subject[] {
+  return tracePath === undefined ? [LEDGERS, JOURNALS] : [trips(traceInFile(tracePath))];
+}

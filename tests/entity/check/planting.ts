@@ -1,0 +1,31 @@
+/** Plants faults, and expects the simulation to find them. */
+
+import assert from "node:assert/strict";
+import { underFaults } from "../../simulation/entity_scenarios.ts";
+import { runScenario } from "../../simulation/scenario.ts";
+import type { Trial } from "../../simulation/trial.ts";
+import type { Tamper } from "./simulated_storage.ts";
+import type { Subject } from "./subjects.ts";
+
+/** Fails unless one of the first seeds breaks the promise. Each seed calls `subject` once. */
+export async function find(
+  promise: RegExp,
+  subject: () => Subject,
+  tamper?: Tamper,
+): Promise<void> {
+  let isFound = false;
+  const run = async (trial: Trial) => {
+    isFound = (await underFaults(trial, subject(), tamper)).some((broken) => promise.test(broken));
+  };
+  for (let first = 1; first <= 50 && !isFound; first++) {
+    await runScenario({ name: "planted fault", promise: "none", run }, { first, seeds: 1 });
+  }
+  assert.ok(isFound);
+}
+
+/** Replaces a method until the result is disposed. */
+export function replaced<T, K extends keyof T>(prototype: T, name: K, method: T[K]): Disposable {
+  const original = prototype[name];
+  prototype[name] = method;
+  return { [Symbol.dispose]: () => void (prototype[name] = original) };
+}

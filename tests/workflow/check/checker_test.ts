@@ -1,0 +1,125 @@
+/** The checker finds faults that are planted in the runtime of workflows, and in its storage. */
+
+import { Agenda } from "../../../lib/workflow/run/agenda.ts";
+import { Execution } from "../../../lib/workflow/run/execution.ts";
+import { History } from "../../../lib/workflow/run/history.ts";
+import { Journal } from "../../../lib/workflow/run/journal.ts";
+import type { JournalRecord } from "../../../lib/workflow/run/journal_records.ts";
+import { RunKeeper } from "../../../lib/workflow/run/run_keeper.ts";
+import { find, replaced } from "../../entity/check/planting.ts";
+import type { Tamper } from "../../entity/check/simulated_storage.ts";
+import { simulatorTest } from "../../harness.ts";
+import { traceInMemory } from "./trace.ts";
+import { trips } from "./trips.ts";
+
+/** Each changes a class of the runtime until its result is disposed. */
+const PLANTED_IN_RUNTIME: Readonly<Record<string, readonly [promise: RegExp, () => Disposable]>> = {
+  "a replay that runs a stored step again": [
+    /^a stored step never runs again/,
+    () =>
+      afterReplayed(({ entries }, { kind }) => {
+        const entry = entries.get("step#1");
+        if (entry !== undefined && kind === "done") entry.end = undefined;
+      }),
+  ],
+  "a step that begins before its attempt is stored": [
+    /^every attempt is stored|^every execution/,
+    () =>
+      replaced(Execution.prototype, "afterWrite", function (this: Execution, callback) {
+        queueMicrotask(callback);
+        this.wake();
+      }),
+  ],
+  "a replay that settles in the order of asking": [/^every execution|^a stored step has/, () => {
+    const { add } = Agenda.prototype;
+    return replaced(Agenda.prototype, "add", function (this: Agenda<object>, rank, item) {
+      add.call(this, "promise" in item ? 0 : rank, item);
+    });
+  }],
+  "a send that forgets its id": [
+    /^events are taken once/,
+    () => whenAdded((record) => record.kind === "event" ? { ...record, id: undefined } : record),
+  ],
+  "a wait that takes the newest event": [
+    /^events are taken in order/,
+    () =>
+      afterApplied(({ inbox }, record) => {
+        const events = record.kind === "event" ? inbox.get(record.name) : undefined;
+        events?.unshift(events.pop()!);
+      }),
+  ],
+  "a retry that leaves the items of the attempt before": [
+    /^the output of a step/,
+    () =>
+      afterApplied(({ entries }, record) => {
+        if (record.kind === "backoff") entries.get(record.step)!.hasOutput = false;
+      }),
+  ],
+  "a reader that continues one event too late": [/^all readers get the same output/, () => {
+    const { output } = RunKeeper.prototype;
+    return replaced(RunKeeper.prototype, "output", function (this: RunKeeper, from) {
+      return output.call(this, from && from + 1);
+    });
+  }],
+  "a result that differs between nodes": [/^all readers get the same result/, () => {
+    const { result } = RunKeeper.prototype;
+    return replaced(RunKeeper.prototype, "result", async function (this: RunKeeper) {
+      const outcome = await result.call(this);
+      return "value" in outcome
+        ? { value: [...outcome.value as string[], this.services.nodeId] }
+        : outcome;
+    });
+  }],
+  "a cancel that only says so": [
+    /^a run is cancelled/,
+    () => replaced(RunKeeper.prototype, "cancel", () => Promise.resolve()),
+  ],
+};
+
+const PLANTED_IN_STORAGE: Readonly<Record<string, readonly [promise: RegExp, Tamper]>> = {
+  "runs that nobody wakes": [/^every run ends/, () => ({ due: () => [] })],
+  "a replaced instance that is told it has written": [
+    /^every attempt is stored|^every execution/,
+    ({ commit }) => ({ commit: async (...write) => await commit(...write) ?? write[2] + 1 }),
+  ],
+};
+
+for (const [fault, [promise, plant]] of Object.entries(PLANTED_IN_RUNTIME)) {
+  simulatorTest(`the workflow simulation finds ${fault}`, async () => {
+    using _ = plant();
+    await find(promise, () => trips(traceInMemory()));
+  });
+}
+
+for (const [fault, [promise, tamper]] of Object.entries(PLANTED_IN_STORAGE)) {
+  simulatorTest(
+    `the workflow simulation finds ${fault}`,
+    () => find(promise, () => trips(traceInMemory()), tamper),
+  );
+}
+
+type NewRecord = Parameters<Journal["add"]>[0];
+
+function whenAdded(change: (record: NewRecord) => NewRecord): Disposable {
+  const { add } = Journal.prototype;
+  return replaced(Journal.prototype, "add", function (this: Journal, record) {
+    add.call(this, change(record));
+  });
+}
+
+function afterApplied(change: (history: History, record: JournalRecord) => void): Disposable {
+  const { apply } = History.prototype;
+  return replaced(History.prototype, "apply", function (this: History, record) {
+    apply.call(this, record);
+    change(this, record);
+  });
+}
+
+/** As `afterApplied`, but only for a record that was read from the storage. */
+function afterReplayed(change: (history: History, record: JournalRecord) => void): Disposable {
+  const mark = Symbol("not stored");
+  const planted = new DisposableStack();
+  planted.use(whenAdded((record) => ({ ...record, [mark]: true })));
+  planted.use(afterApplied((history, record) => mark in record || change(history, record)));
+  return planted;
+}
