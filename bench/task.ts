@@ -27,6 +27,7 @@ const BENCHES: NamedCommands = {
     steps: [["run", "-A", "--v8-flags=--expose-gc", "bench/jobs.ts"]],
   },
   growth: script("bench/entity_growth.ts", "appends, wakes and backups at a million messages"),
+  workflows: script("bench/workflows/run.ts", "steps, output and memory, beside Restate and DBOS"),
   telemetry: {
     ...script("bench/telemetry_costs.ts", "a scrape, a report, and the measuring of calls"),
     isPlain: true,

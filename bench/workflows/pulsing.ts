@@ -1,0 +1,112 @@
+/**
+ * A node with workflows on sqlite, with the default options.
+ *
+ * @module
+ */
+
+import process from "node:process";
+import * as pul from "../../mod.ts";
+import { sleep } from "../../lib/world/clock.ts";
+import { collect } from "../../tests/leak/collector.ts";
+import { expectCount, inFlight } from "../harness.ts";
+import { median, obey, stepsASecond } from "./commands.ts";
+
+/** The steps of one measurement of their cost. */
+const BATCH = 100;
+/** The runs that stay in memory, however many wait. */
+const AWAKE = 1_000;
+
+/** When `performance.now()` was 0. `Date.now()` drops its fraction, so the largest guess is right. */
+const ORIGIN = Array.from({ length: 200_000 }, () => Date.now() - performance.now())
+  .reduce((a, b) => Math.max(a, b));
+
+const system = await pul.actorSystem({ addr: "127.0.0.1:0" });
+const options = { system, storagePath: `${process.argv.at(-1)}` };
+let onBatch: (ms: number) => void;
+const onAsked = new Map<unknown, () => void>();
+
+async function count(run: pul.WorkflowContext, steps: number): Promise<number> {
+  let sum = 0;
+  while (sum < steps) sum = await run.step("add", () => sum + 1);
+  return sum;
+}
+
+const Counts = pul.workflow("count", count, options);
+
+const Batches = pul.workflow("batches", async (run, before: number) => {
+  await count(run, before);
+  while (await run.waitFor("go")) {
+    const began = await run.step("begin", () => performance.now());
+    await count(run, BATCH - 1);
+    await run.step("end", () => onBatch((performance.now() - began) / BATCH));
+  }
+}, options);
+
+const Approvals = pul.workflow("approval", async (run) => {
+  await run.step("ask", () => onAsked.get(run.id)?.());
+  return await run.waitFor("approval", { timeoutMs: 86_400_000 });
+}, { ...options, maxAwake: AWAKE, idleMs: Infinity });
+
+pul.workflow("tokens", async (run, tokens: number) => {
+  await run.waitFor("go");
+  await run.step("write", async ({ emit }) => {
+    for (let n = 0; n < tokens; n++) await sleep(pul.systemClock, 5).then(() => emit(now()));
+  });
+}, options);
+
+await obey({
+  address: () => system.addr,
+
+  steps: stepsASecond(async (id, steps) => {
+    await Counts.at(id).start(steps);
+    return await Counts.at(id).result();
+  }),
+
+  /** Milliseconds for each of the next steps of a run, which begins with `before` steps. */
+  async stepCost(id: string, before: number): Promise<number> {
+    const batch = new Promise<number>((resolve) => onBatch = resolve);
+    await Batches.at(id).start(before);
+    await Batches.at(id).send("go", true);
+    return await batch;
+  },
+
+  /** Megabytes of the heap and of the process, once `runs` runs wait. */
+  async memory(from: number, runs: number): Promise<number[]> {
+    await inFlight(runs - from, 256, async (index) => {
+      const id = `${from + index}`;
+      const asked = new Promise<void>((resolve) => onAsked.set(id, resolve));
+      await Promise.all([Approvals.at(id).start(), asked]);
+      onAsked.delete(id);
+      return index;
+    });
+    for (const id of [`${from}`, `${runs - 1}`]) {
+      while ((await Approvals.at(id).status()).state !== "waiting") {
+        await sleep(pul.systemClock, 10);
+      }
+    }
+    for (let rounds = 0; rounds < 3; rounds++) await sleep(pul.systemClock, 100).then(collect);
+    const { heapUsed, rss } = process.memoryUsage();
+    return [heapUsed / 1e6, rss / 1e6];
+  },
+
+  /** Reads a run of another process. Returns the median and the p99 of the delay, in milliseconds. */
+  async read(address: string, id: string, tokens: number): Promise<number[]> {
+    await using reader = await pul.actorSystem({ addr: "127.0.0.1:0", seeds: [address] });
+    const run = pul.workflow("tokens").at(id, { system: reader });
+    await run.start(tokens);
+    const delays: number[] = [];
+    const reading = (async () => {
+      for await (const event of run.output<number>()) {
+        if (event.kind === "item") delays.push(now() - event.value);
+      }
+    })();
+    await Promise.all([run.send("go"), reading]);
+    expectCount(delays.length, tokens);
+    return [median(delays), delays.toSorted((a, b) => a - b)[Math.ceil(0.99 * tokens) - 1] ?? NaN];
+  },
+});
+
+/** Milliseconds on a clock that all processes share. */
+function now(): number {
+  return ORIGIN + performance.now();
+}

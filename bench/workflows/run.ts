@@ -1,0 +1,185 @@
+/**
+ * What do the steps, the output and the waiting of workflows cost? With Restate and DBOS beside.
+ *
+ * @module
+ */
+
+// deno-lint-ignore-file no-console -- a command-line tool
+
+import { spawnSync } from "node:child_process";
+import { statfsSync } from "node:fs";
+import process from "node:process";
+import { fileURLToPath } from "node:url";
+import { temporaryFolder } from "../../tests/temporary_folder.ts";
+import { bunCommand } from "../../tests/tools/bun_command.ts";
+import { readArguments, runTool, UsageError } from "../../tests/tools/command_line.ts";
+import { requestedRounds } from "../harness.ts";
+import { requestedRuntimes } from "../runtimes.ts";
+import { median } from "./commands.ts";
+import { install, VERSIONS } from "./packages.ts";
+import { type Ask, isIsolated, postgresFolder, Stage } from "./stage.ts";
+
+const HELP = `deno task bench workflows [--only PART] [--runtime deno|bun] [--rounds N]
+
+  --only     steps: steps a second, beside Restate and DBOS; length: the cost of step 100 and of
+             step 10 000; tokens: the time from emit to a reader on another node; memory: 1 000 to
+             100 000 waiting runs. All when absent, in about three minutes
+  --runtime  only this runtime; both when absent
+  --rounds   rounds of each comparison, the warm-up not counted; 5 when absent
+
+The peers need Linux on x64, and are installed with npm into ~/.cache. DBOS needs PostgreSQL, and
+Restate a network namespace. All data is in TMPDIR, which must be on a disk.`;
+
+const OPTIONS = {
+  only: { type: "string" },
+  runtime: { type: "string" },
+  rounds: { type: "string" },
+  /** The path of Bun. The bench sets it for its second start, which cannot download. */
+  bun: { type: "string" },
+  help: { type: "boolean", short: "h" },
+} as const;
+
+const PARTS = { steps, length, tokens, memory };
+const LOADS = [{ runs: 1, each: 500 }, { runs: 64, each: 50 }];
+const WARM_ROUNDS = 2;
+const TMPFS = 0x0102_1994;
+const HAS_PEERS = process.platform === "linux" && process.arch === "x64";
+const DENO = [process.execPath, "run", "-A", "--v8-flags=--expose-gc"];
+
+interface Setting {
+  readonly stage: Stage;
+  /** The command of each runtime, by its name. */
+  readonly runtimes: readonly (readonly [string, readonly string[]])[];
+  readonly rounds: number;
+}
+
+await runTool(async (args) => {
+  const { help, only, runtime, rounds, ...given } = readArguments(args, OPTIONS);
+  if (help) return console.log(HELP), 0;
+  const parts = Object.entries(PARTS).filter(([name]) => name === (only ?? name));
+  if (parts.length === 0) throw new UsageError(`Cannot run "${only}": it is no part of the bench`);
+  const bun = given.bun ?? await bunCommand();
+  const runtimes = requestedRuntimes(runtime)
+    .map((name) => [name, name === "bun" ? [bun, "run"] : DENO] as const);
+  if (HAS_PEERS && given.bun === undefined && (only ?? "steps") === "steps") {
+    install();
+    const status = inNamespace([...DENO, fileURLToPath(import.meta.url), ...args, "--bun", bun]);
+    if (status !== undefined) return status;
+  }
+  for (const [, part] of parts) {
+    await using folder = await temporaryFolder();
+    if (statfsSync(folder.path).type === TMPFS) {
+      throw new UsageError("Cannot sync: TMPDIR is tmpfs");
+    }
+    await using stage = new Stage(folder.path);
+    await part({ stage, runtimes, rounds: requestedRounds(rounds) });
+  }
+  return 0;
+});
+
+/** Runs a command with only a loopback. Returns its code, or `undefined` if there is no such way. */
+function inNamespace(command: readonly string[]): number | undefined {
+  const user = process.getuid?.() === 0 ? [] : ["--map-current-user", "--keep-caps"];
+  const enter = [...user, "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "sh"];
+  if (spawnSync("unshare", [...enter, "true"]).status !== 0) return undefined;
+  return spawnSync("unshare", [...enter, ...command], { stdio: "inherit" }).status ?? 1;
+}
+
+async function steps({ stage, runtimes, rounds }: Setting): Promise<void> {
+  const peers = await startPeers(stage);
+  const all = [
+    ["control", stage.contestant(DENO, "control.ts")] as const,
+    ...runtimes.map(([name, run]) =>
+      [`Pulsing, ${name}`, stage.contestant(run, "pulsing.ts")] as const
+    ),
+    ...peers,
+  ];
+  for (const [, ask] of all) await ask("steps", 1, 1);
+  for (const { runs, each } of LOADS) {
+    const rates = await inTurns(all.map(([, ask]) => () => ask("steps", runs, each)), rounds);
+    const ofPeers = rates.slice(all.length - peers.length);
+    console.log(`\nSteps a second, ${runs} × ${each} steps at once; goal: twice the best peer`);
+    for (const [index, [name]] of all.entries()) {
+      const own = rates[index] ?? [];
+      const ratios = own.map((rate, at) => rate / Math.max(...ofPeers.map((one) => one[at] ?? 0)));
+      print(name, spread(own), peers.length > 0 ? `${spread(ratios)} × the best peer` : "");
+    }
+  }
+}
+
+async function startPeers(stage: Stage): Promise<(readonly [string, Ask])[]> {
+  if (!HAS_PEERS) return console.log("SKIP Restate and DBOS: they need Linux on x64"), [];
+  const [peers, postgres] = [new Map<string, Ask>(), postgresFolder()];
+  if (!isIsolated()) console.log("SKIP Restate: it needs unshare and ip, for a network namespace");
+  else peers.set(`Restate ${VERSIONS["@restatedev/restate-server-linux-x64"]}`, stage.restate());
+  if (postgres === undefined) console.log("SKIP DBOS: it needs PostgreSQL");
+  else {
+    console.log(`DBOS uses ${spawnSync(`${postgres}/postgres`, ["-V"]).stdout}`.trim());
+    peers.set(`DBOS ${VERSIONS["@dbos-inc/dbos-sdk"]}`, await stage.dbos(postgres));
+  }
+  return [...peers];
+}
+
+/** A new run takes steps 51 to 150, in turns with the next hundred of one that has over 10 000. */
+async function length({ stage, runtimes, rounds }: Setting): Promise<void> {
+  console.log("\nMilliseconds for step 100, for step 10 000, and their ratio");
+  for (const [name, runtime] of runtimes) {
+    const ask = stage.contestant(runtime, "pulsing.ts");
+    let runs = 0;
+    const [early = [], late = []] = await inTurns([
+      () => ask("stepCost", `short ${runs++}`, 50),
+      () => ask("stepCost", "long", 10_000),
+    ], 3 * rounds);
+    print(name, spread(early), spread(late), spread(late.map((ms, at) => ms / (early[at] ?? 0))));
+  }
+}
+
+async function tokens({ stage, runtimes, rounds }: Setting): Promise<void> {
+  console.log("\nMilliseconds from emit to a reader in another process, median and p99; goal: 5");
+  for (const [name, runtime] of runtimes) {
+    const address = await stage.contestant(runtime, "pulsing.ts")<string>("address");
+    const reader = stage.contestant(runtime, "pulsing.ts");
+    let runs = 0;
+    const read = () => reader<[number, number]>("read", address, `${runs++}`, 200);
+    const [delays = []] = await inTurns([read], rounds);
+    print(name, spread(delays.map(([p50]) => p50)), spread(delays.map(([, p99]) => p99)));
+  }
+}
+
+async function memory({ stage, runtimes }: Setting): Promise<void> {
+  console.log("\nMegabytes of the heap and of the process, with maxAwake: 1000");
+  for (const [name, runtime] of runtimes) {
+    const ask = stage.contestant(runtime, "pulsing.ts");
+    let from = 0;
+    for (const runs of [1_000, 10_000, 50_000, 100_000]) {
+      print(
+        `${name}, ${runs} runs wait`,
+        ...(await ask<number[]>("memory", from, runs)).map(shown),
+      );
+      from = runs;
+    }
+  }
+}
+
+/** Returns the figures of each by round. Every other round has the opposite order. */
+async function inTurns<T>(all: readonly (() => Promise<T>)[], rounds: number): Promise<T[][]> {
+  const turns = all.map((measure) => ({ measure, figures: [] as T[] }));
+  for (let round = 0; round < WARM_ROUNDS + rounds; round++) {
+    for (const { measure, figures } of round % 2 ? turns.toReversed() : turns) {
+      figures.push(await measure());
+    }
+  }
+  return turns.map(({ figures }) => figures.slice(WARM_ROUNDS));
+}
+
+function spread(values: readonly number[]): string {
+  return `${shown(median(values))} (${shown(Math.min(...values))}–${shown(Math.max(...values))})`;
+}
+
+function shown(value: number): string {
+  return `${Number(value.toPrecision(3))}`;
+}
+
+function print(...cells: string[]): void {
+  console.log(`  ${cells.map((cell) => cell.padEnd(26)).join("")}`.trimEnd());
+}
