@@ -150,6 +150,34 @@ test("retry continues at the failed steps, unless others have begun after the fa
   ]);
 });
 
+test("a sleep or wait that was aborted after a failure does not fail the retry", async () => {
+  let isBroken = true;
+  await using rig = await Rig.start(async (run) => {
+    const loser = new AbortController();
+    const { signal } = loser;
+    await run.waitFor("early", { signal: AbortSignal.abort() }).catch(() => {});
+    return await Promise.race([
+      run.step("work", () => isBroken ? fail("down")() : "worked", ONCE),
+      run.waitFor("stop", { signal }),
+      run.sleep("deadline", { afterMs: DAY, signal }),
+    ]).finally(() => loser.abort());
+  });
+  const run = await rig.started();
+  await assert.rejects(run.result(), { message: "down" });
+  isBroken = false;
+  await run.retry();
+  assert.equal(await run.result(), "worked");
+});
+
+test("an event whose name or id is too long is refused, and leaves no trace", async () => {
+  await using rig = await Rig.start((run) => run.waitFor("n"));
+  const [run, long] = [await rig.started(), "x".repeat(1_025)];
+  await assert.rejects(run.send(long), { kind: "limit-exceeded" });
+  await assert.rejects(run.send("n", 1, { id: long }), { kind: "limit-exceeded" });
+  await run.send("n", 2, { id: long.slice(1) });
+  assert.equal(await run.result(), 2);
+});
+
 test("the end of a run aborts its open steps, and keepMs deletes it", async () => {
   let signal: AbortSignal | undefined;
   await using rig = await Rig.start(

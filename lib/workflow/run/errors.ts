@@ -11,6 +11,8 @@ import type { Entry } from "./history.ts";
 export const MAX_STEPS = 100_000;
 /** Events of one run that no wait has taken. */
 export const MAX_EVENTS = 1_024;
+/** Characters of the name and of the id of an event. A run that is awake keeps every id. */
+export const MAX_EVENT_TEXT = 1_024;
 
 /** Refuses a call that the state of its run does not allow. */
 export function wrongState(verb: string, label: string, why: string): Error {
@@ -65,5 +67,13 @@ export function tooManyEvents(label: string): Error {
     `Cannot send to ${label}: it has ${MAX_EVENTS} events that no waitFor() has taken, check ` +
       "their names or send again later",
     { kind: "limit-exceeded", retryable: true },
+  );
+}
+
+export function tooLongEventText(label: string): Error {
+  return new PulsingRuntimeError(
+    `Cannot send to ${label}: the name or the id has more than ${MAX_EVENT_TEXT} characters, ` +
+      "put the data into the value",
+    { kind: "limit-exceeded" },
   );
 }

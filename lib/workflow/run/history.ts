@@ -192,12 +192,14 @@ export class History {
     for (const entry of this.entries.values()) endAttempt(entry, "interrupted", record.at);
   }
 
-  /** Opens the culprit again, with the steps that have failed beside it or were cut short. */
+  /** Opens the culprit again, with what has failed beside it or was cut short by its failure. */
   #retry(): void {
     const culprit = this.end?.culprit;
+    const failedIndex = this.entries.get(culprit ?? "")?.end?.index ?? Infinity;
     this.end = undefined;
     for (const entry of this.entries.values()) {
       const { step, kind, end } = entry;
+      if (end?.kind === "aborted" && end.index > failedIndex) entry.end = entry.error = undefined;
       const isBeside = culprit !== undefined && end?.kind === "failed" && !this.begunAfter(step);
       if (step !== culprit && (kind !== "step" || (end !== undefined && !isBeside))) continue;
       entry.attempts = entry.deaths = 0;

@@ -22,7 +22,15 @@ import { endsWithin, type Timer } from "../../world/clock.ts";
 import type { LogFields } from "../../world/logger.ts";
 import { randomId } from "../../world/random.ts";
 import type { OutputEvent, RunState, RunStatus, WorkflowDefinition } from "../workflow_types.ts";
-import { cancelled, leftNode, MAX_EVENTS, tooManyEvents, wrongState } from "./errors.ts";
+import {
+  cancelled,
+  leftNode,
+  MAX_EVENT_TEXT,
+  MAX_EVENTS,
+  tooLongEventText,
+  tooManyEvents,
+  wrongState,
+} from "./errors.ts";
 import { Execution } from "./execution.ts";
 import { History } from "./history.ts";
 import { Journal } from "./journal.ts";
@@ -117,6 +125,7 @@ export class RunKeeper implements RunHome, SideWork {
     const isAwaited = () => !inbox.has(name) && journal.history.waitingFor.includes(name);
     if (inboxSize >= MAX_EVENTS && !isAwaited()) throw tooManyEvents(this.label);
     checkArgument("name", name, nonEmptyText);
+    if (Math.max(name.length, id?.length ?? 0) > MAX_EVENT_TEXT) throw tooLongEventText(this.label);
     journal.add({ kind: "event", name, value: journal.encode(value, `event "${name}"`), id });
     this.#goOn(journal);
   }
