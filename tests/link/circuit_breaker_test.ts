@@ -365,7 +365,7 @@ for (const [name, transport] of Object.entries(TRANSPORTS)) {
     await server.listen();
     const seen: string[] = [];
     const note = (what: string) => {
-      const inside = currentEnvelope()?.cell?.path ?? "no actor";
+      const inside = currentEnvelope()?.cell?.label ?? "no actor";
       seen.push(`${what}: ${inside}`);
     };
     const { onUp, cellWithId } = client.host;
