@@ -184,7 +184,7 @@ export type { ClassOptions, Concurrency } from "./lib/actor/classes/remote_class
 export type { ClassSpawnOptions, SpawnArguments, SpawnOptions } from "./lib/actor/spawn_options.ts";
 export type { RestartPolicy, SupervisionOptions } from "./lib/actor/supervision.ts";
 export type { MailboxOverflow } from "./lib/actor/mailbox.ts";
-export type { ResolveOptions } from "./lib/system/resolving/resolve_options.ts";
+export type { ResolveOptions } from "./lib/system/resolving/resolve_arguments.ts";
 export type { TypedResolveOptions } from "./lib/system/global.ts";
 export { mount, refer, unmount } from "./lib/system/global.ts";
 export type { MountOptions } from "./lib/system/mounted_actors.ts";

@@ -268,3 +268,8 @@ export function hostPortOf(address: string | undefined): HostPort | undefined {
     return undefined;
   }
 }
+
+/** Whether a text is a `host:port` that can be dialled. */
+export function isHostPort(text: string): boolean {
+  return (hostPortOf(text)?.port ?? 0) > 0;
+}

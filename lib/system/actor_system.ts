@@ -35,7 +35,7 @@ import { lazyQueues, lazyTopics } from "./services/lazy_services.ts";
 import { addNode } from "./services/service_host.ts";
 import { Workers } from "./workers/workers.ts";
 import type { OtherThreads } from "./workers/other_threads.ts";
-import { checkResolveOptions, type ResolveOptions } from "./resolving/resolve_options.ts";
+import { checkResolveOptions, type ResolveOptions } from "./resolving/resolve_arguments.ts";
 import { type InstanceEvent, subscribe, type SubscribeOptions } from "./resolving/subscription.ts";
 import type { MakeNetwork, NodeCluster } from "./network.ts";
 import { chooseNetwork } from "./network/network_choice.ts";

@@ -13,7 +13,7 @@ import { defaultTransport } from "./options/named_transports.ts";
 import type { InitOptions } from "./options/init_options.ts";
 import { isSameOptions } from "./options/init_option_checks.ts";
 import type { SpawnOptions } from "../actor/spawn_options.ts";
-import type { ResolveOptions } from "./resolving/resolve_options.ts";
+import type { ResolveOptions } from "./resolving/resolve_arguments.ts";
 import { hostOf } from "./services/service_host.ts";
 import { withVariables } from "./options/environment_options.ts";
 

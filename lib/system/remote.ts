@@ -5,7 +5,7 @@ import { type ClassOptions, defineClass } from "../actor/classes/remote_class.ts
 import type { ClassSpawnOptions, SpawnArguments } from "../actor/spawn_options.ts";
 import type { ActorSystem } from "./actor_system.ts";
 import { getSystem } from "./global.ts";
-import type { ResolveOptions } from "./resolving/resolve_options.ts";
+import type { ResolveOptions } from "./resolving/resolve_arguments.ts";
 
 /**
  * Options of `Class.spawn`.

@@ -2,7 +2,7 @@
 
 import {
   formatHostPort,
-  hostPortOf,
+  isHostPort,
   isIdText,
   isWildcardHost,
   type NodeId,
@@ -41,9 +41,4 @@ export function reachableAt(host: string, newcomer: Newcomer): Newcomer {
       member.nodeId === nodeId && member.addr === listens ? { ...member, addr } : member
     );
   return { ...newcomer, addr, members };
-}
-
-/** Whether a text is a `host:port` that can be dialled. */
-export function isHostPort(text: string): boolean {
-  return (hostPortOf(text)?.port ?? 0) > 0;
 }

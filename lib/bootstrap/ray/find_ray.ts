@@ -1,9 +1,8 @@
 /** Finds the address of the Ray head, from environment variables and files of this machine. */
 
-import { parseHostPort } from "../../address.ts";
+import { isHostPort, parseHostPort } from "../../address.ts";
 import { type Environment, hintIfHidden } from "../../world/environment.ts";
 import { asError, PulsingRuntimeError } from "../../errors.ts";
-import { isHostPort } from "../election/dialable_node.ts";
 
 /** Reads a text file. Rejects if it does not exist or cannot be read. */
 export type ReadText = (path: string) => Promise<string>;

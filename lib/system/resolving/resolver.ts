@@ -14,7 +14,7 @@ import { InFlightCalls } from "./in_flight_calls.ts";
 import { chooseBy, NamedTarget, noInstance } from "./named_target.ts";
 import type { RefTable } from "../node/ref_table.ts";
 import { type InstanceEvent, type InstanceSource, subscribe } from "./subscription.ts";
-import { namedPlaceOf, placeOf } from "./name_argument.ts";
+import { namedPlaceOf, placeOf } from "./resolve_arguments.ts";
 import { WaitingCalls } from "./waiting_calls.ts";
 import type { NodeCluster } from "../network.ts";
 import type { CallObserver } from "../../actor/call_observer.ts";

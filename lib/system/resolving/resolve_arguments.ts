@@ -1,4 +1,4 @@
-/** Reads what a program resolves: a name, a path, or the `actor://` address of a reference. */
+/** Reads the arguments of `resolve`: a name, a path or an `actor://` address, and the options. */
 
 import {
   type ActorId,
@@ -8,7 +8,38 @@ import {
   type NodeId,
   parseAddress,
 } from "../../address.ts";
+import { anything, checkOptions, duration } from "../../options.ts";
 import type { ResolveSteps } from "../builders/resolve_builder.ts";
+
+/**
+ * Options to find an actor by name.
+ *
+ * @category Names
+ */
+export interface ResolveOptions {
+  /** The only node to look on. Absent: all nodes. */
+  readonly nodeId?: NodeId;
+  /**
+   * How long to wait until an actor has the name, in milliseconds. 0 does not wait.
+   *
+   * @default 0
+   */
+  readonly timeoutMs?: number | undefined;
+  /** Ends the wait, which then rejects with the signal's reason. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+const OPTIONS = { nodeId: anything, timeoutMs: duration, signal: anything, cls: anything };
+
+/**
+ * Checks the options.
+ *
+ * @throws {TypeError} An option is unknown.
+ * @throws {RangeError} The timeout is out of range.
+ */
+export function checkResolveOptions(options: ResolveOptions): void {
+  checkOptions("resolve", options, OPTIONS);
+}
 
 /** Where to look for an actor by its name. */
 export interface NamedPlace {
