@@ -79,6 +79,17 @@ export function readOptions<Given extends object, Table extends Readonly<Record<
   return read as ReadOptions<Given, Table>; // each value has passed its check
 }
 
+/** Like {@link readOptions}, where callers may pass a bare value, as in `waitFor("a", 100)`. */
+export function readOptionBag<Given extends object, Table extends Readonly<Record<string, Check>>>(
+  what: string,
+  given: Given | undefined,
+  table: Table,
+): ReadOptions<Given, Table> {
+  if (given === undefined || typeof given === "object") return readOptions(what, given, table);
+  const expected = `an object with any of ${Object.keys(table).join(", ")}`;
+  throw new TypeError(`Cannot set options${of(what)} to ${shown(given)}: expected ${expected}`);
+}
+
 /**
  * Like {@link readOptions}, for options that come with every call: it allocates nothing, and looks
  * only at the names that were given. So it does not notice that a required option is missing.

@@ -64,7 +64,8 @@ export class RecordCodec {
         const record = refs.detach(value);
         if (record?.actorId === ENTITY_ID) return { kind: "ref", record };
         // The wire would make it a plain object, whose methods are missed only after a sleep.
-        throw notStorable(`it holds an instance of ${value.constructor?.name}, use plain data`);
+        const name = value.constructor?.name || Object.prototype.toString.call(value).slice(8, -1);
+        throw notStorable(`it holds an instance of ${name}, use plain data`);
       },
       attachRef: (record) => refs.attach(record),
       attachStream: () => undefined, // `detach` lets no stream in

@@ -22,7 +22,7 @@ import {
   integer,
   nonEmptyText,
   type OptionTable,
-  readOptions,
+  readOptionBag,
   withDefault,
 } from "../options.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
@@ -105,7 +105,7 @@ export function workflow(name: string, body?: unknown, options?: WorkflowOptions
   const runs = entity(WORKFLOW_PREFIX + name);
   if (body === undefined && options === undefined) return workflowsOf(name, runs, undefined);
   checkArgument("body", body, callback);
-  const { keepMs, ...storage } = readOptions(`workflow "${name}"`, options, OPTIONS);
+  const { keepMs, ...storage } = readOptionBag(`workflow "${name}"`, options, OPTIONS);
   const cls = runClass({ name, body: body as WorkflowDefinition["body"], keepMs }); // checked above
   const hosted = entity(cls, { ...storage, name: cls.name, readOnly: ["status"] });
   return {
@@ -187,11 +187,11 @@ function handleOf(access: RunAccess): WorkflowRun {
   return {
     start: (...args) => proxy.start(args),
     async send(name, value, options) {
-      const { id } = readOptions("send", options, { id: nonEmptyText });
+      const { id } = readOptionBag("send", options, { id: nonEmptyText });
       await proxy.send(checkArgument("name", name, nonEmptyText), value, id);
     },
     output<T>(options?: { readonly from?: number }) {
-      const { from } = readOptions("output", options, { from: withDefault(integer(0), 0) });
+      const { from } = readOptionBag("output", options, { from: withDefault(integer(0), 0) });
       const cancelled = new AbortController();
       const events = (async function* () {
         yield* (await code.load()).followOutput(access, from, cancelled.signal);
@@ -206,9 +206,14 @@ function handleOf(access: RunAccess): WorkflowRun {
         },
       });
     },
-    result: () => perform("result", async () => await (await code.load()).awaitResult(access)),
+    async result(options?: unknown) {
+      if (typeof options === "object") { // not `start().then(run.result)`
+        throw new TypeError("Cannot pass options to result: use $with({ timeoutMs }).result()");
+      }
+      return await perform("result", async () => await (await code.load()).awaitResult(access));
+    },
     status: async (options) =>
-      await proxy.status(readOptions("status", options, { lastSteps: integer(0) }).lastSteps),
+      await proxy.status(readOptionBag("status", options, { lastSteps: integer(0) }).lastSteps),
     cancel: () => proxy.cancel(),
     retry: () => proxy.retry(),
     $delete: () => proxy.$delete(),

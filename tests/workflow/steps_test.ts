@@ -255,7 +255,7 @@ test("the mistakes of a workflow end it with an error that says what to do", asy
       /wait "b" inside step/,
       (run) => run.step("a", () => pause(1).then(() => run.waitFor("b")).catch(() => {})),
     ],
-    [/either \{ afterMs \} or \{ at \}/, (run) => run.sleep("a", 1_000 as never)],
+    [/expected .*afterMs.* at/, (run) => run.sleep("a", 1_000 as never)],
     [
       /"retries" of step "a": expected one of attempts/,
       (run) => run.step("a", () => 1, { retries: 1 } as never),

@@ -15,7 +15,7 @@ import {
   type OptionTable,
   positive,
   range,
-  readOptions,
+  readOptionBag,
   withDefault,
 } from "../../options.ts";
 import { backoffMs } from "../../world/backoff.ts";
@@ -56,7 +56,7 @@ export interface WaitTerms {
 /** @throws {TypeError | RangeError} An option is wrong. */
 export function stepTermsOf(name: string, options: StepOptions | undefined): StepTerms {
   const what = `step "${name}"`;
-  const { attempts, timeoutMs, retryAfter, ...read } = readOptions(what, options, STEP);
+  const { attempts, timeoutMs, retryAfter, ...read } = readOptionBag(what, options, STEP);
   const { minBackoffMs = Math.min(1_000, read.maxBackoffMs ?? Infinity) } = read;
   const { maxBackoffMs = Math.max(3_600_000, minBackoffMs) } = read;
   if (options) checkOption(what, "maxBackoffMs", maxBackoffMs, integer(minBackoffMs));
@@ -66,10 +66,11 @@ export function stepTermsOf(name: string, options: StepOptions | undefined): Ste
 /** @throws {TypeError | RangeError} The options name no time, two times, or an invalid one. */
 export function sleepTermsOf(name: string, options: SleepOptions, now: number): WaitTerms {
   const what = `sleep "${name}"`;
-  const { afterMs, at, signal } = readOptions(what, options, SLEEP);
+  const { afterMs, at, signal } = readOptionBag(what, options, SLEEP);
   if ((afterMs === undefined) === (at === undefined)) {
     throw new TypeError(`Cannot begin ${what}: expected either { afterMs } or { at }`);
   }
+  if (typeof at === "string") checkOption(what, "at", at, TIME); // shows the text, not NaN
   const time = afterMs === undefined ? Number(at) : now + Math.max(0, afterMs);
   return { dueAt: checkOption(what, "at", time, TIME), signal };
 }
@@ -80,7 +81,7 @@ export function waitTermsOf(
   options: WaitForOptions | undefined,
   now: number,
 ): WaitTerms {
-  const { timeoutMs, signal } = readOptions(`wait "${name}"`, options, WAIT);
+  const { timeoutMs, signal } = readOptionBag(`wait "${name}"`, options, WAIT);
   return { dueAt: timeoutMs > MAX_DELAY_MS ? Infinity : now + timeoutMs, signal };
 }
 

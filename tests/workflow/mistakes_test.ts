@@ -1,0 +1,39 @@
+/** What callers without a type checker get wrong, and a change of code before an open wait. */
+
+import assert from "node:assert/strict";
+import { test } from "../harness.ts";
+import { type Body, DAY, Rig } from "./rig.ts";
+
+test("a bare value in place of options was ignored, so a wait never timed out", async () => {
+  const bare = 100 as never;
+  const mistakes: [Body, RegExp][] = [
+    [(run) => run.waitFor("a", bare), /wait "a" to 100: expected an object with any of timeoutMs/],
+    [(run) => run.step("a", () => 1, bare), /step "a" to 100: expected an object/],
+    [(run) => run.sleep("a", "1s" as never), /sleep "a" to "1s": expected an object .* afterMs/],
+    [(run) => run.sleep("a", { at: "tomorrow" as never }), /to "tomorrow": expected a Date/],
+    [(run) => run.step("a", async function* () {}), /an instance of AsyncGenerator,/],
+  ];
+  await using rig = await Rig.start((run, index: number) => mistakes[index]![0](run));
+  for (const [index, [, message]] of mistakes.entries()) {
+    await rig.at(`${index}`).start(index);
+    await assert.rejects(rig.at(`${index}`).result(), { message });
+  }
+  const run = rig.at("0");
+  assert.throws(() => run.output(bare), /output to 100: expected an object with any of from/);
+  await assert.rejects(run.status(bare), /any of lastSteps/);
+  await assert.rejects(run.send("a", 1, "id" as never), /send to "id": expected an object/);
+  await assert.rejects(Reflect.apply(run.result, run, [{ timeoutMs: 1 }]), /use \$with/);
+});
+
+test("a step that is added before an open sleep leaves its time as it was", async () => {
+  const old: Body = (run) => run.sleep("trial", { afterMs: 30 * DAY });
+  await using rig = await Rig.start(old);
+  await rig.started();
+  await rig.cluster.skip(20 * DAY);
+  await rig.crash(async (run) => (await run.step("audit", () => 1), await old(run)));
+  await rig.at().send("wake", 1);
+  await rig.cluster.skip(9 * DAY);
+  assert.equal((await rig.at().status()).state, "waiting");
+  await rig.cluster.skip(2 * DAY);
+  assert.equal((await rig.at().status()).state, "done");
+});
