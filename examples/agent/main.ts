@@ -2,23 +2,19 @@
 
 import { readFileSync } from "node:fs";
 import * as pul from "@pulsing/core";
-import { build, stop } from "esbuild";
+import { bundlePage } from "./bundle.ts";
 import { serveMcp } from "./mcp.ts";
 import { app } from "./server.ts";
 import { flags } from "./settings.ts";
 import { embedDocuments } from "./tools.ts";
 
 const page = readFileSync(new URL("index.html", import.meta.url), "utf8");
-const { outputFiles: [script] } = await build({
-  entryPoints: [`${import.meta.dirname}/page.tsx`],
-  ...{ bundle: true, minify: true, format: "esm", target: "es2022", write: false },
-});
-await stop();
+const script = await bundlePage();
 
 app.get("/", (context) => context.html(page));
 app.get(
   "/page.js",
-  (context) => context.body(script.text, 200, { "content-type": "text/javascript" }),
+  (context) => context.body(script, 200, { "content-type": "text/javascript" }),
 );
 app.all("/mcp", (context) => serveMcp(context.req.raw));
 

@@ -41,7 +41,7 @@ export const Answer = pul.workflow("answer", async (run, question: ai.UIMessage)
   });
   try {
     for (let count = 0; count < MAX_MODEL_CALLS; count++) {
-      const parts = await run.step("model", (step) => callModel([...history, answer], step));
+      const parts = await run.step("model", (step) => askModel([...history, answer], step));
       answer.parts.push(...parts);
       if (!parts.some(ai.isToolUIPart)) break;
       const calls = parts.filter(ai.isToolUIPart).filter((c) => c.state === "input-available");
@@ -53,15 +53,41 @@ export const Answer = pul.workflow("answer", async (run, question: ai.UIMessage)
   return answer;
 }, { ...storage, keepMs: 7 * 24 * 3_600_000 });
 
+/** Forgets old turns until the model has room. Another refusal ends the run; the rest is retried. */
+async function askModel(
+  history: ai.UIMessage[],
+  step: pul.StepContext,
+): Promise<ai.UIMessage["parts"]> {
+  try {
+    return await callModel(history, step);
+  } catch (error) {
+    if (!ai.APICallError.isInstance(error) || error.isRetryable || !error.statusCode) throw error;
+    if (!/context.(size|length|window)/i.test(error.message)) {
+      console.error(`The model's server says: ${error.message}`); // not for the user's eyes
+      const message = `The model's server has refused the request with status ${error.statusCode}.`;
+      throw new pul.PulsingBusinessError("refused", message);
+    }
+    const questions = history.filter(({ role }) => role === "user");
+    if (questions.length < 2) {
+      throw new pul.PulsingBusinessError("too-long", "This message is too long for the model.");
+    }
+    return await askModel(history.slice(history.indexOf(questions[questions.length >> 1])), step);
+  }
+}
+
 /** The model gets the tools without `execute`, so that each call becomes a step of its own. */
 async function callModel(history: ai.UIMessage[], { emit, signal }: pul.StepContext) {
   const messages = await ai.convertToModelMessages(history, { ignoreIncompleteToolCalls: true });
-  const { stream } = ai.streamText({ model, messages, tools, abortSignal: signal, maxRetries: 0 });
+  let failure: unknown;
+  const { stream } = ai.streamText({
+    ...{ model, messages, tools, abortSignal: signal, maxRetries: 0 },
+    onError: ({ error }) => void (failure = error),
+  });
   let parts: ai.UIMessage["parts"] = [];
   const onEnd = (end: { responseMessage: ai.UIMessage }) =>
     void (parts = end.responseMessage.parts);
   for await (const chunk of ai.toUIMessageStream({ stream, onEnd, onError: String })) {
-    if (chunk.type === "error") throw new Error(chunk.errorText); // the step is repeated
+    if (chunk.type === "error") throw failure ?? new Error(chunk.errorText);
     await emit(chunk);
   }
   return parts;

@@ -54,6 +54,17 @@ export const CHECKS: Readonly<Record<string, Check>> = {
     assert.deepEqual(emails(stage, "eve"), []);
   },
 
+  async "a refusal of the model was retried, and its reason never reached the user"(stage) {
+    const { length } = stage.modelCalls;
+    await assert.rejects(ask(stage, "cy", "forbidden"), /refused the request with status 401\."/);
+    assert.equal(stage.modelCalls.length, length + 1);
+  },
+
+  async "one message that was too long for the model failed all later ones"(stage) {
+    await assert.rejects(ask(stage, "di", "overflow"), /too long for the model/);
+    assert.match((await ask(stage, "di", "hello")).stdout, /I am a scripted model/);
+  },
+
   async "an approval comes after a reload and a restart of all nodes"(stage, page) {
     await say(page, "email bob hello");
     await page.getByText("Approve").waitFor();
@@ -110,6 +121,11 @@ new MutationObserver(() => {
 
 function run(program: string, args: string[]) {
   return promisify(execFile)(program, args, { timeout: PATIENT.timeoutMs });
+}
+
+function ask(stage: Stage, user: string, question: string) {
+  const script = fileURLToPath(new URL("ask.py", EXAMPLE));
+  return run("python3", [script, question, "--url", stage.url, "--user", user]);
 }
 
 function lastAnswer(page: Page) {

@@ -2,6 +2,7 @@
 
 // deno-lint-ignore-file no-console -- a command-line tool
 
+import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -42,6 +43,7 @@ await runTool(async (args) => {
   if (failure !== undefined) return skip(failure);
   await check("the style of the example", () => deno("fmt", "--check").then(() => deno("lint")));
   if (!short) await check("the types of the example", () => deno("check"));
+  await check("the page could not be bundled with the package from JSR", bundleFromRegistry);
   await using browser = await chromium.launch({ executablePath, args: FLAGS });
   for (const name of ["deno", "bun"] as const) {
     if (name !== (runtime ?? (short ? "deno" : name))) continue;
@@ -75,6 +77,22 @@ async function runOn(
     if (screenshots) await page.screenshot({ path: join(screenshots, `${runtime}-${index}.png`) });
     if (!isOk) return console.log(stage.lines.slice(-40).join("\n"), await page.innerText("body"));
   }
+}
+
+/** As with JSR, the client's modules have URLs and are not in `node_modules`. */
+async function bundleFromRegistry(): Promise<void> {
+  const asked: string[] = [];
+  await using registry = Deno.serve(
+    { hostname: "127.0.0.1", port: 0, onListen() {} },
+    async (request) => {
+      const { pathname } = new URL(request.url);
+      asked.push(pathname);
+      return new Response(await Deno.readTextFile(new URL(`../..${pathname}`, EXAMPLE)));
+    },
+  );
+  const client = `http://127.0.0.1:${registry.addr.port}/lib/client/mod.ts`;
+  await deno("eval", `import { bundlePage } from "./bundle.ts"; await bundlePage("${client}");`);
+  assert.ok(asked.length > 1);
 }
 
 async function check(name: string, body: () => Promise<unknown>): Promise<boolean> {

@@ -115,7 +115,10 @@ export class Stage implements AsyncDisposable {
   async #answer(request: Request): Promise<Response> {
     const call = { node: parseInt(new URL(request.url).pathname.slice(1)), isAborted: false };
     this.modelCalls.push(call);
-    const copy = new Request(request.url, { method: "POST", body: await request.text() });
+    const text = await request.text();
+    if (text.includes("overflow")) return refusal(400, "it exceeds the available context size");
+    if (/"forbidden"}]/.test(text)) return refusal(401, "wrong key sk-secret");
+    const copy = new Request(request.url, { method: "POST", body: text });
     const reader = (await scriptedModel(copy)).body!.getReader();
     let words = 0;
     const body = new ReadableStream({
@@ -132,4 +135,8 @@ export class Stage implements AsyncDisposable {
     });
     return new Response(body, { headers: { "content-type": "text/event-stream" } });
   }
+}
+
+function refusal(status: number, message: string): Response {
+  return Response.json({ error: { message } }, { status });
 }
