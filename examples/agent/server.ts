@@ -97,19 +97,19 @@ async function callTool(run: pul.WorkflowContext, call: ai.ToolUIPart | ai.Dynam
   const [name, { toolCallId, input }] = [ai.getToolName(call), call];
   const tool: Tool = tools[name];
   if (tool.asksFirst) {
-    const approvalId = await run.step(`ask ${toolCallId}`, async ({ emit, stepId }) => {
+    const approvalId = await run.step("ask", async ({ emit, stepId }) => {
       await emit({ type: "tool-approval-request", toolCallId, approvalId: stepId });
       return stepId;
     });
     const { approved } = await run.waitFor<{ approved: boolean }>(`approval:${approvalId}`);
     Object.assign(call, { approval: { id: approvalId, approved } });
-    await run.step(`decide ${toolCallId}`, async ({ emit }) => {
+    await run.step("decide", async ({ emit }) => {
       await emit({ type: "tool-approval-response", approvalId, approved });
       if (!approved) await emit({ type: "tool-output-denied", toolCallId });
     });
     if (!approved) return { state: "output-denied" };
   }
-  return await run.step(`${name} ${toolCallId}`, async ({ emit, stepId }) => {
+  return await run.step(name, async ({ emit, stepId }) => {
     const output = await tool.run(input, { user: run.id[0], callId: stepId });
     await emit({ type: "tool-output-available", toolCallId, output });
     return { state: "output-available", output };
