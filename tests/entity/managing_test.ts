@@ -198,6 +198,9 @@ test("entity import: a cut or changed byte anywhere is noticed, and no entity is
   }
   assert.deepEqual([...stored], [0, 1, 2]);
   await assert.rejects(chats.import(Uint8Array.of(...bytes, ...bytes)), /damaged/);
+  // As `fs.writeFile` of Bun leaves it.
+  await chats.import(Uint8Array.of(...bytes, 0, 0, 0));
+  await assert.rejects(chats.import(Uint8Array.of(...bytes, 0, 0, 1)), /damaged/);
 });
 
 test("entity import: what a crashed import has staged goes with its repetition, or a delete", async () => {

@@ -73,7 +73,7 @@ export class ExportReader {
     const body = await this.#takeAll(length);
     if (head.getUint32(8) !== checksumOf([body])) throw this.damaged();
     const part = this.#codec.decode(body) as Part; // `ExportWriter` wrote it
-    if (part.kind === "end" && (await this.#take(1)).length > 0) throw this.damaged();
+    if (part.kind === "end") await this.#expectEnd();
     return part;
   }
 
@@ -83,6 +83,13 @@ export class ExportReader {
         "entities before that place are stored",
       { kind: "storage-corrupt" },
     );
+  }
+
+  /** Zeros may follow: `fs.writeFile` of Bun 1.4 adds some to a stream with large chunks. */
+  async #expectEnd(): Promise<void> {
+    for (let rest; (rest = await this.#take(1 + this.#rest.length)).length > 0;) {
+      if (rest.some((byte) => byte !== 0)) throw this.damaged();
+    }
   }
 
   async #takeAll(length: number): Promise<Uint8Array> {
