@@ -6,6 +6,7 @@
 
 import { AckPolicy, type Consumer, DeliverPolicy } from "@nats-io/jetstream";
 import { type MsgHdrs, nanos } from "@nats-io/transport-node";
+import { asError } from "../../errors.ts";
 import { notCurrent } from "../../nats/stream.ts";
 import { fromToken } from "./bucket.ts";
 import type { EntityStream } from "./entity_stream.ts";
@@ -17,7 +18,7 @@ const FETCH_MS = 1_000;
 const INACTIVE_MS = 60_000;
 /** A consumer is given up after this many updates without news. There is one each second. */
 const MAX_IDLE_UPDATES = 30;
-/** How often a reader tries to catch up with the writers. */
+/** How often a reader tries to catch up with the writers, or asks a silent server again. */
 const MAX_ROUNDS = 64;
 
 /** Learns what is read. */
@@ -81,13 +82,18 @@ export class HeaderReader {
     this.#isAtEnd = this.#seen === end;
     if (this.#seen < end) this.#idleUpdates = 0;
     else if (++this.#idleUpdates >= MAX_IDLE_UPDATES) this.#consumer = undefined;
-    while (this.#seen < end) {
+    for (let silences = 0; this.#seen < end;) {
       const kept = this.#consumer;
       try {
         this.#consumer ??= await this.#newConsumer();
         // A kept consumer may have sent messages to a fetch that had ended.
         if (!await this.#read(this.#consumer, end, minBatch) && kept === undefined) return;
       } catch (error) {
+        // The server may only be busy. The next request shows whether it still has the consumer.
+        if (asError(error).message === "heartbeats missed") {
+          if (++silences < MAX_ROUNDS) continue;
+          throw notCurrent();
+        }
         this.#consumer = undefined;
         if (kept === undefined) throw error;
         // Whatever took the consumer may have been a restore, after which numbers are used again.

@@ -6,7 +6,8 @@ import { BucketIndex } from "../../../lib/entity/nats/bucket_index.ts";
 import { EntityStream } from "../../../lib/entity/nats/entity_stream.ts";
 import { KeySample } from "../../../lib/entity/nats/key_sample.ts";
 import { silentLogger, systemClock, systemRandom } from "../../../mod.ts";
-import { test as plainTest } from "../../harness.ts";
+import { eventually, test as plainTest } from "../../harness.ts";
+import { StallingProxy } from "./stalling_proxy.ts";
 import { commit, MAP, put, recordOf, test } from "./storages.ts";
 
 const MAX_KEYS = 16;
@@ -69,5 +70,22 @@ test(
     } as const;
     const items = await Array.fromAsync(storage.readItems("a", query, revision));
     assert.deepEqual(items.map(({ key }) => key), ["x", "y"]);
+  },
+);
+
+test(
+  "a server that is too busy for heartbeats does not fail a count",
+  async ({ open }, _, server) => {
+    await using proxy = await StallingProxy.start(server.address);
+    const storage = await open({ servers: proxy.address, maxPingOut: 100 });
+    await storage.store("a", recordOf(1), 0);
+    const stalled = proxy.stallAfter(3); // the stream, a new consumer, and its state
+    const counted = storage.count();
+    await stalled;
+    const before = proxy.subjects.length;
+    assert.match(proxy.subjects.at(-1)!, /MSG\.NEXT/);
+    await eventually(() => proxy.subjects.length > before);
+    proxy.resume();
+    assert.equal(await counted, 1);
   },
 );
