@@ -187,7 +187,7 @@ for (const [name, options] of BACKENDS) {
         bookAt(rig, key, 1).run(async (self) => {
           fill(self), await pul.context().save(), await pause(1_500);
           const stream = at(key).follow(0);
-          await stream.next().then(() => stream.return?.(undefined), () => {}); // fails after a move
+          await stream.next().then(() => stream.return(), () => {}); // fails after a move
           return [await look(key), await at(`other ${key}`).run(code(() => look(key)))];
         })
       );
