@@ -29,6 +29,8 @@ export class KnownHosts {
   readonly path: string;
   /** Why this node cannot open the storage, for callers that find no host. */
   failure: Error | undefined = undefined;
+  /** Whether this node has declared the class, and has not opened its storage yet. */
+  isOpening = false;
   readonly services: ServiceHost;
   readonly storage: KnownStorage = new KnownStorage(this);
   #own: KnownHost | undefined = undefined;
@@ -86,7 +88,8 @@ export class KnownHosts {
     if (this.current.length > 0) return waitedMs >= NO_OWNER_MS ? refusal : undefined;
     if (this.storage.refusal !== undefined) return this.storage.refusal;
     const isLasting = isPulsingError(this.failure) && !this.failure.retryable;
-    return isLasting || waitedMs >= NO_HOST_MS ? this.noHost() : undefined;
+    const limitMs = this.isOpening && this.failure === undefined ? NO_OWNER_MS : NO_HOST_MS;
+    return isLasting || waitedMs >= limitMs ? this.noHost() : undefined;
   }
 
   /** The error for a call when no node hosts the class. */

@@ -5,9 +5,11 @@ import { copyFileSync, readFileSync, writeFileSync } from "node:fs";
 import { DatabaseSync } from "node:sqlite";
 import { headers } from "@nats-io/transport-node";
 import * as pul from "../../mod.ts";
+import { MemoryStorage } from "../../lib/entity/memory_storage.ts";
 import { hashOf, ownerAmong } from "../../lib/entity/placement.ts";
 import { NatsClient } from "../../lib/nats/client.ts";
 import { natsOptions } from "../../lib/nats/options.ts";
+import { ManualClock } from "../../lib/testing/mod.ts";
 import { fromHex } from "../../lib/world/hex.ts";
 import { skip, test } from "../harness.ts";
 import { NatsProcess, whyNoNats } from "../nats/nats_server.ts";
@@ -106,4 +108,19 @@ test("entity: keys are spread evenly, by a hash that all versions share", () => 
   );
   assert.equal(owners.slice(0, 24), "cbacbccbcbabbbcbbababbbc");
   for (const { nodeId } of hosts) assert.ok(owners.split(nodeId).length > 900);
+});
+
+test("entity: a storage that opens slowly is waited for, not called an undeclared class", async () => {
+  const clock = new ManualClock();
+  await using system = await pul.actorSystem({ clock, logger });
+  const [asked, opened] = [
+    Promise.withResolvers<void>(),
+    Promise.withResolvers<pul.EntityStorage>(),
+  ];
+  const boxes = pul.entity(Box, { system, backend: () => (asked.resolve(), opened.promise) });
+  const adding = boxes.at("a").add(1);
+  await asked.promise;
+  await clock.advance(30_000);
+  opened.resolve(new MemoryStorage());
+  assert.equal(await adding, 1);
 });

@@ -82,7 +82,9 @@ export class HostLifecycle {
 
   async #start(earlier: Promise<void> | undefined): Promise<void> {
     await earlier;
-    const storage = await this.#openStorage();
+    const { owners } = this.#router;
+    owners.isOpening = true;
+    const storage = await this.#openStorage().finally(() => owners.isOpening = false);
     if (storage === undefined || this.#leaving.signal.aborted) return await this.#end(storage);
     const { ended, logger } = this.#services;
     const host = this.#host = new EntityHost(
