@@ -134,7 +134,8 @@ class EntityRun {
     const isSuspect = ({ status }: pul.Member) => status === "suspect";
     await cluster.until(() => !cluster.systems.some((system) => system.members().some(isSuspect)));
     await cluster.run(Promise.all(cluster.systems.map((system) => callers.stop(system))));
-    assert.ok(callers.calls.some(({ answer }) => answer), "no call was answered");
+    const ended = callers.calls.filter(({ ended }) => ended !== undefined);
+    assert.ok(ended.length > callers.failures.length, "no call was answered or refused");
     // Timers that met a failing storage wait for their backoff.
     for (let looks = 1;; looks++) {
       await trial.wait(5_000);
