@@ -22,7 +22,7 @@ const ORIGIN = Array.from({ length: 200_000 }, () => Date.now() - performance.no
 
 const system = await pul.actorSystem({ addr: "127.0.0.1:0" });
 const options = { system, storagePath: `${process.argv.at(-1)}` };
-let onBatch: (ms: number) => void;
+let onBatch: (costs: number[]) => void;
 const onAsked = new Map<unknown, () => void>();
 
 async function count(run: pul.WorkflowContext, steps: number): Promise<number> {
@@ -36,9 +36,9 @@ const Counts = pul.workflow("count", count, options);
 const Batches = pul.workflow("batches", async (run, before: number) => {
   await count(run, before);
   while (await run.waitFor("go")) {
-    const began = await run.step("begin", () => performance.now());
+    const began = await run.step("begin", clocks);
     await count(run, BATCH - 1);
-    await run.step("end", () => onBatch((performance.now() - began) / BATCH));
+    await run.step("end", () => onBatch(clocks().map((ms, at) => (ms - (began[at] ?? 0)) / BATCH)));
   }
 }, options);
 
@@ -62,9 +62,9 @@ await obey({
     return await Counts.at(id).result();
   }),
 
-  /** Milliseconds for each of the next steps of a run, which begins with `before` steps. */
-  async stepCost(id: string, before: number): Promise<number> {
-    const batch = new Promise<number>((resolve) => onBatch = resolve);
+  /** The wall and CPU time for each of the next steps of a run, which begins with `before` steps. */
+  async stepCost(id: string, before: number): Promise<number[]> {
+    const batch = new Promise<number[]>((resolve) => onBatch = resolve);
     await Batches.at(id).start(before);
     await Batches.at(id).send("go", true);
     return await batch;
@@ -105,6 +105,12 @@ await obey({
     return [median(delays), delays.toSorted((a, b) => a - b)[Math.ceil(0.99 * tokens) - 1] ?? NaN];
   },
 });
+
+/** The wall time and the CPU time, in milliseconds. */
+function clocks(): number[] {
+  const { user, system } = process.cpuUsage();
+  return [performance.now(), (user + system) / 1_000];
+}
 
 /** Milliseconds on a clock that all processes share. */
 function now(): number {

@@ -126,11 +126,15 @@ async function length({ stage, runtimes, rounds }: Setting): Promise<void> {
   for (const [name, runtime] of runtimes) {
     const ask = stage.contestant(runtime, "pulsing.ts");
     let runs = 0;
-    const [early = [], late = []] = await inTurns([
-      () => ask("stepCost", `short ${runs++}`, 50),
-      () => ask("stepCost", "long", 10_000),
+    const [short = [], long = []] = await inTurns([
+      () => ask<number[]>("stepCost", `short ${runs++}`, 50),
+      () => ask<number[]>("stepCost", "long", 10_000),
     ], 3 * rounds);
-    print(name, spread(early), spread(late), spread(late.map((ms, at) => ms / (early[at] ?? 0))));
+    for (const [index, clock] of ["wall", "CPU"].entries()) {
+      const [early = [], late = []] = [short, long].map((all) => all.map((one) => one[index] ?? 0));
+      const ratios = late.map((ms, at) => ms / (early[at] ?? 0));
+      print(`${name}, ${clock} time`, spread(early), spread(late), spread(ratios));
+    }
   }
 }
 
