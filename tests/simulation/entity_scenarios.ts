@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import type * as pul from "../../mod.ts";
-import type { Callers } from "../entity/check/callers.ts";
+import { type Callers, IN_BACKOFF } from "../entity/check/callers.ts";
 import { LedgerCallers } from "../entity/check/ledger_callers.ts";
 import { SimulatedStorage, type Tamper } from "../entity/check/simulated_storage.ts";
 import { JOURNALS, LEDGERS, type Subject } from "../entity/check/subjects.ts";
@@ -140,7 +140,8 @@ class EntityRun {
     for (let looks = 1;; looks++) {
       await trial.wait(5_000);
       const violations = await cluster.run(callers.violations(trial.pick(cluster.systems)));
-      if (violations.length === 0 || looks === 8) return violations;
+      const isPaused = violations.every((violation) => violation.includes(IN_BACKOFF));
+      if (violations.length === 0 || looks >= (isPaused ? 120 : 8)) return violations;
     }
   }
 }

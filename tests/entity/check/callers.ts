@@ -10,6 +10,9 @@ const DEADLINE_MS = 10_000;
 /** A key with so many open calls of a caller gets no more, so a slow machine is not overloaded. */
 const MAX_OPEN = 4;
 
+/** In a violation: a timer has failed so often that the check must wait longer for it. */
+export const IN_BACKOFF = "waits for its backoff";
+
 /** One call. Its times are positions in one sequence of all begins and ends. */
 export interface Call<Method, Answer> {
   readonly id: string;

@@ -3,7 +3,7 @@
 import * as pul from "../../../mod.ts";
 import type { InspectedEntity } from "../../../lib/entity/protocol.ts";
 import { hostOf } from "../../../lib/system/services/service_host.ts";
-import { Callers } from "../../entity/check/callers.ts";
+import { Callers, IN_BACKOFF } from "../../entity/check/callers.ts";
 import type { Note, Trace } from "./trace.ts";
 import { EVENT, LAST, LEGS, LOST_GAMBLE, type Plan } from "./trip.ts";
 import { type Call, type Method, type Outcome, type Sight, violationsOf } from "./trip_rules.ts";
@@ -70,13 +70,15 @@ export abstract class TripCallers extends Callers<Method, Sight> {
     const found = await Promise.all(open.map(async (run) => {
       const stored: InspectedEntity | undefined = await host.inspect(run.id);
       const { state = "not-started" } = (stored?.state ?? {}) as { state?: pul.RunState };
-      return { run, state };
+      return { run, state, isPaused: stored?.timers.some(({ failures }) => failures > 0) };
     }));
     const notes = Map.groupBy(this.trace.read(), ({ run }) => run);
-    const broken = await Promise.all(found.map(async ({ run, state }) => {
+    const broken = await Promise.all(found.map(async ({ run, state, isPaused }) => {
       const all = await this.#judge(system, run, state, notes.get(run.id) ?? []);
       if (all.length === 0) this.#passed.set(run, state);
-      return all.map((violation) => `${violation} (run ${run.id})`);
+      return all.map((violation) =>
+        `${violation} (run ${run.id}${isPaused ? ` ${IN_BACKOFF}` : ""})`
+      );
     }));
     return broken.flat();
   }
