@@ -19,10 +19,19 @@ import { sleep } from "../world/clock.ts";
 import type { Outcome } from "./run/run_end.ts";
 import type { OutputEvent } from "./workflow_types.ts";
 
+/** The methods of a run's entity that a handle calls. */
+type RunMethod = "start" | "send" | "output" | "result" | "status" | "cancel" | "retry" | "$delete";
+
+/** The proxy of a run's entity. */
+export type RunProxy =
+  & { $with(options: CallOptions): RunProxy }
+  & AnyProxy
+  & Record<RunMethod, AnyProxy[string]>;
+
 /** How a handle reaches its run. */
 export interface RunAccess {
   /** The entity of the run. It has the options already. */
-  readonly proxy: AnyProxy;
+  readonly proxy: RunProxy;
   readonly options: CallOptions;
   services(): ServiceHost;
 }
@@ -64,7 +73,7 @@ export async function awaitResult(access: RunAccess): Promise<unknown> {
 /** Opens a stream again and again, until it ends or fails for good. */
 async function* follow<T>(
   { proxy, options, services }: RunAccess,
-  open: (run: AnyProxy) => Promise<AsyncIterable<T>>,
+  open: (run: RunProxy) => Promise<AsyncIterable<T>>,
   stop: AbortSignal,
 ): AsyncGenerator<T> {
   const { node, clock, ended, draining } = services();

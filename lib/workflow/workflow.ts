@@ -8,7 +8,6 @@
  */
 
 import { type CallOptions, checkCallOptions } from "../actor/calls/call_options.ts";
-import type { AnyProxy } from "../actor/classes/proxy.ts";
 import { ReplyStream } from "../actor/reply_stream.ts";
 import { entity, servicesOf } from "../entity/entity.ts";
 import type { Entities } from "../entity/entity_types.ts";
@@ -28,7 +27,7 @@ import {
 import type { ActorSystem } from "../system/actor_system.ts";
 import { machineOf } from "../world/clock.ts";
 import { LateModule } from "../world/late_module.ts";
-import type { RunAccess } from "./following.ts";
+import type { RunAccess, RunProxy } from "./following.ts";
 import type { JournalRecord, StoredOutput } from "./run/journal_records.ts";
 import type { RunKeeper, RunSummary } from "./run/run_keeper.ts";
 import type {
@@ -158,14 +157,15 @@ function runClass(definition: WorkflowDefinition) {
 
 function workflowsOf(
   name: string,
-  runs: Entities<{ $any(): AnyProxy }>,
+  runs: Entities<{ $any(): unknown }>,
   home: ActorSystem | undefined,
 ): Workflows {
   return {
     name,
     at(id, options) {
       const services = () => servicesOf(options?.system, home);
-      return handleOf({ proxy: runs.at(id, options).$any(), services, options: {} });
+      const proxy = runs.at(id, options).$any() as RunProxy; // an untyped proxy has every method
+      return handleOf({ proxy, services, options: {} });
     },
     async *keys(options = {}) {
       const services = servicesOf(options.system, home);

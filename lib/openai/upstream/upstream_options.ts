@@ -108,7 +108,7 @@ export function upstreamSettingsOf(options: UpstreamOptions): UpstreamSettings {
 }
 
 function isBaseUrl(value: unknown): boolean {
-  const url = isText(value) || value instanceof URL ? URL.parse(value) : null;
+  const url = isText(value) || value instanceof URL ? URL.parse(`${value}`) : null;
   return url !== null && /^https?:$/.test(url.protocol) &&
     url.username + url.password + url.search === "";
 }
