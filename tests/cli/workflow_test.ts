@@ -34,7 +34,7 @@ test("pulsing workflow lists, shows, sends, retries, cancels and deletes", async
   assert.deepEqual(await ids("--limit 2"), ["a", "c"]);
   assert.deepEqual(await ids('--prefix ["acme"]'), [["acme", "b"]]);
 
-  await run("a --send aproval").noted("is kept for later");
+  await run("a --send aproval --value null").noted("is kept for later");
   const send = "workflow refund a --send approval --value - --event-id once";
   await pulsing(send, { input: '{ "by":\n"ann" }' }).values();
   await assert.rejects(refunds.at("a").result(), /closed/);
@@ -55,7 +55,7 @@ test("pulsing workflow lists, shows, sends, retries, cancels and deletes", async
   const table = run("--text");
   await table.code;
   assert.match(table.stdout, /^RUN +STATE +STARTED +TIME\na +done .*\n\["acme","b"\] +cancelled /);
-  for (const words of ["c", "c --send x", "c --cancel", "c --retry", "c --delete"]) {
+  for (const words of ["c", "c --send x --value 1", "c --cancel", "c --retry", "c --delete"]) {
     assert.match((await run(words).error(4)).message, /has no such run/);
   }
   assert.match((await pulsing("workflow refnud").error(4)).message, /no node hosts it/);
@@ -66,7 +66,12 @@ test("pulsing workflow lists, shows, sends, retries, cancels and deletes", async
 test("pulsing workflow refuses flags that would be ignored", async () => {
   const wrong = [
     ...["--state failed", "refund --cancel", "refund a --cancel --retry", "refund a --value 1"],
-    ...["refund a --state failed", "refund a --send x --send y", "refund a --retry --limit 1"],
+    ...[
+      "refund a --state failed",
+      "refund a --send x --send y",
+      "refund a --send x",
+      "refund a --retry --limit 1",
+    ],
   ];
   for (const words of wrong) await inThisProcess()(`workflow ${words}`).error(2);
 });
