@@ -34,8 +34,13 @@ export function stepsOf(page: string): Step[] {
 export function isShown(printed: { stdout: string; stderr: string }, shown: string): boolean {
   const lines = shown.split("\n");
   const log = lines.filter((line) => line.startsWith("pulsing "));
+  // A busy machine can hold any process for seconds, and a node then says so.
+  const stderr = printed.stderr.replace(
+    /^pulsing warn: this node did nothing for so long.*\n?/gm,
+    "",
+  );
   return matches(printed.stdout, lines.filter((line) => !log.includes(line))) &&
-    (lines[0] === "…" || matches(printed.stderr, log));
+    (lines[0] === "…" || matches(stderr, log));
 }
 
 function matches(text: string, lines: readonly string[]): boolean {
