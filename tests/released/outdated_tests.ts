@@ -88,6 +88,11 @@ export const OUTDATED: readonly OutdatedTests[] = [
     tests: [
       "options that Pulsing takes without effect, or as another queue, are refused",
       "a reader with other options than its queue was not told what differs",
+      "misuse is refused at once: interceptors, policies, handlers, options and changes",
     ],
+  },
+  {
+    reason: 'a request target of "//" is a path and never a host, so it gets 404 instead of 400',
+    tests: ["an upgrade request with a path that is no URL is refused"],
   },
 ];

@@ -20,7 +20,7 @@ const PUBLIC: readonly string[] = [
 const PROBES: Readonly<Record<string, string>> = {
   "lib/actor/context.ts": "lib/actor/current_call.ts",
   "lib/actor/proxy.ts": "lib/actor/classes/proxy.ts",
-  "lib/system/key_owners.ts": "lib/service/key_owners.ts",
+  "lib/system/key_owners.ts": "tests/released/key_owners.ts",
   "lib/system/spawning.ts": "lib/system/spawning.ts",
   "lib/transport.ts": "lib/contracts/transport.ts",
   "lib/wire/message.ts": "lib/wire/typed_message.ts",
