@@ -86,13 +86,9 @@ export interface UsageReport<User = unknown> {
 }
 
 /** How one model is served. */
-export interface ModelOptions extends BalancingOptions {
+export interface ModelOptions {
   /** The name under which its instances are spawned. */
   readonly actor: string;
-}
-
-/** How the requests for a model are spread over its instances. */
-export interface BalancingOptions {
   /**
    * Open requests that this app sends to one instance. If all instances have that many, the answer
    * is 429.
@@ -108,6 +104,9 @@ export interface BalancingOptions {
    */
   readonly prefixAffinity?: boolean;
 }
+
+/** How the requests for a model are spread over its instances. */
+export type BalancingOptions = Omit<ModelOptions, "actor">;
 
 /** The bounds of the app. Each is a positive number, or `Infinity`. */
 export interface OpenaiLimits extends BodyLimits {
