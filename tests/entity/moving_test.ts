@@ -1,6 +1,8 @@
 /** Keys that change their node, and instances that are replaced. */
 
 import assert from "node:assert/strict";
+import { hostOf, runningNodes } from "../../lib/system/services/service_host.ts";
+import { TestCluster } from "../../lib/testing/mod.ts";
 import * as pul from "../../mod.ts";
 import { MemoryStorage } from "../../lib/entity/memory_storage.ts";
 import { test } from "../harness.ts";
@@ -127,6 +129,25 @@ test("entity: a class is hosted by systems that start later, also while their ac
   });
   await system.shutdown();
   assert.equal(count, 2);
+});
+
+test("entity: disposing a class does not wait for a killed node with a clock of its own", async () => {
+  await using cluster = await TestCluster.start(1, {
+    configure: ({ clock, ...options }) => ({
+      ...options,
+      clock: {
+        now: () => clock!.now(),
+        wallTime: () => clock!.wallTime() + 5_000,
+        setTimer: (callback, ms) => clock!.setTimer(callback, ms),
+        defer: (callback) => clock!.defer(callback),
+      },
+    }),
+  });
+  const host = hostOf(cluster.systems[0]!);
+  assert.ok(runningNodes().includes(host));
+  cluster.kill(0);
+  assert.ok(!runningNodes().includes(host));
+  await pul.entity(Box, { name: "Late" })[Symbol.asyncDispose]();
 });
 
 test("entity: $changes gives the current state first, and follows through sleep and a crash", async () => {

@@ -206,6 +206,11 @@ export function addNode(host: ServiceHost): void {
   for (const listener of nodeListeners) listener(host);
 }
 
+/** Forgets a system that ends without a shutdown, as one on a killed simulated machine does. */
+export function removeNode(host: ServiceHost): void {
+  for (const node of nodes) if (node.deref() === host) nodes.delete(node);
+}
+
 /** The hosts of {@link addNode} that have not begun to shut down. */
 export function runningNodes(): ServiceHost[] {
   return [...nodes].flatMap((node) => {

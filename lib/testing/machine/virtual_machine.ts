@@ -3,6 +3,7 @@
 import type { ActorTarget } from "../../actor/actor_ref.ts";
 import { ActorCell } from "../../actor/cell/actor_cell.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
+import { hostOf, removeNode } from "../../system/services/service_host.ts";
 import type { Logger } from "../../world/logger.ts";
 import type { SimulatedMachine, SimulatedStorage } from "../../world/simulated_machine.ts";
 import type { Random } from "../../world/random.ts";
@@ -106,6 +107,8 @@ export class VirtualMachine implements SimulatedMachine {
   /** Ends the process. Its actors handle nothing more, and the calls of the test fail. */
   kill(): void {
     this.#isKilled = true;
+    // A clock that `configure` has replaced does not lead to this machine.
+    if (this.#system !== undefined) removeNode(hostOf(this.#system));
     this.stage.calls.failOf(this);
   }
 }
