@@ -121,12 +121,32 @@ class SlotStorage<T> implements Storage<T> {
   }
 
   enterWith(value: T): void {
-    this.#slot.setAsyncContext({ ...this.#slot.getAsyncContext(), [this.#key]: value });
+    this.#slot.setAsyncContext({
+      ...quickToCopy(this.#slot.getAsyncContext()),
+      [this.#key]: value,
+    });
   }
 
   getStore(): T | undefined {
     return this.#slot.getAsyncContext()?.[this.#key] as T | undefined; // set by `enterWith`
   }
+}
+
+const quickCopies = new WeakMap<object, object>();
+
+/**
+ * Deno's own records have no prototype, and V8 takes 500 ns to copy such an object. All calls that
+ * arrive on a socket begin from one of them. A record never changes, so it is converted once.
+ */
+function quickToCopy(record: object | undefined): object | undefined {
+  if (!record || !isBare(record)) return record;
+  let copy = quickCopies.get(record);
+  if (copy === undefined) quickCopies.set(record, copy = { ...record });
+  return copy;
+}
+
+function isBare(record: object): boolean {
+  return !(record instanceof Object);
 }
 
 /**
