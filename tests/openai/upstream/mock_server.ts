@@ -54,7 +54,11 @@ export class MockServer implements AsyncDisposable {
   readonly #sockets = new Set<Socket>();
   readonly #server = createServer(async (request, response) => {
     let text = "";
-    for await (const part of request.setEncoding("utf8")) text += part;
+    try {
+      for await (const part of request.setEncoding("utf8")) text += part;
+    } catch {
+      return; // The client left before its request was read.
+    }
     const exchange: Exchange = {
       path: request.url!,
       headers: request.headers,
