@@ -83,6 +83,8 @@ class Thread implements WorkerThread {
   /** Sends the thread its end of a channel to another worker. */
   link(workerId: string, port: MessagePort, side: PeerSide): void {
     this.#worker.postMessage({ workerId, port, side }, [port]);
+    // Deno leaves the port open in this thread if the other one has just ended.
+    port.close();
   }
 }
 
