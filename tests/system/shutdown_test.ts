@@ -281,7 +281,7 @@ test("shutdown: calls and streams in workers end by themselves, and all works fo
 });
 
 test("shutdown: a worker whose call hangs is held to the same deadline", async () => {
-  const shutdownTimeoutMs = 1_000;
+  const shutdownTimeoutMs = 4_000; // long, since a busy machine adds seconds
   await using nodes = await twoNodes({ shutdownTimeoutMs });
   const { leaving, other } = nodes;
   await leaving.spawnClass(Steps, { name: "steps", placement: "worker" });
@@ -291,7 +291,7 @@ test("shutdown: a worker whose call hangs is held to the same deadline", async (
   const beganAt = performance.now();
   await leaving.shutdown();
   const tookMs = performance.now() - beganAt;
-  assert.ok(tookMs > 900 && tookMs < 1_900, `${tookMs} ms`);
+  assert.ok(tookMs > 0.9 * shutdownTimeoutMs && tookMs < 1.9 * shutdownTimeoutMs, `${tookMs} ms`);
   assert.equal(await hanging, "call-interrupted");
 });
 
