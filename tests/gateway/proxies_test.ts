@@ -11,7 +11,7 @@ import { printedBy } from "../../lib/testing/processes/child_process.ts";
 import { eventually, skip, test } from "../harness.ts";
 import { ROOT } from "../source_file.ts";
 import { temporaryFolder } from "../temporary_folder.ts";
-import { freePort } from "../transports/loopback.ts";
+import { freePort, quietPort } from "../transports/loopback.ts";
 import { head, RawHttp } from "../transports/raw_http.ts";
 import { statusOf, UPGRADE } from "./all_apps.ts";
 import { SERVERS } from "./servers.ts";
@@ -65,12 +65,25 @@ for (const proxy of PROXIES) {
         return "all";
       };
       await using site = await startSite({ clientKey }, server);
-      await using front = await startProxy(proxy, site);
+      await using front = await startProxy(proxy, site.addr);
       await checkAccess(front.addr);
       await checkTraffic(front.addr, site, addresses);
       assert.deepEqual([...new Set(addresses.values())], ["127.0.0.1"]);
     });
   }
+  if (!isInstalled) continue;
+  test(`the 502 of ${proxy.program} ended an EventSource while the gateway restarted`, async () => {
+    await using front = await startProxy(proxy, `127.0.0.1:${await quietPort()}`);
+    const answer = async (method: string, accept: string) => {
+      const url = `http://${front.addr}/topics/news.html`;
+      const response = await fetch(url, { method, headers: { accept } });
+      await response.text();
+      return response.ok ? response.headers.get("content-type") : response.status;
+    };
+    assert.equal(await answer("GET", "text/event-stream"), "text/event-stream");
+    assert.equal(await answer("POST", "text/event-stream"), 502);
+    assert.equal(await answer("GET", "*/*"), 502);
+  });
 }
 
 /** Browsers send no `Sec-Fetch-Site` here, so the host decides. */
@@ -122,14 +135,14 @@ async function checkTraffic(
   await eventually(() => site.counts.aborted === 1);
 }
 
-async function startProxy(proxy: Proxy, site: Site): Promise<AsyncDisposable & { addr: string }> {
+async function startProxy(proxy: Proxy, to: string): Promise<AsyncDisposable & { addr: string }> {
   const [, block = ""] = new RegExp(`^\`\`\`${proxy.language}\n([^]*?)^\`\`\``, "m").exec(page) ??
     [];
   assert.match(block, /127\.0\.0\.1:7800/);
   await using stack = new AsyncDisposableStack();
   const { path } = stack.use(await temporaryFolder());
   const port = await freePort();
-  const settings = proxy.complete(block.replace("127.0.0.1:7800", site.addr), port);
+  const settings = proxy.complete(block.replace("127.0.0.1:7800", to), port);
   writeFileSync(join(path, "settings"), settings);
   const env = { PATH: process.env.PATH, HOME: path };
   const child = spawn(proxy.program, proxy.args, {
