@@ -238,6 +238,8 @@ export type {
 } from "./lib/contracts/queues.ts";
 export type {
   DeadJob,
+  DeadJobListOptions,
+  DeadJobPlace,
   Job,
   JobFailure,
   JobHandler,

@@ -182,6 +182,35 @@ export interface DeadJob<T> extends RecordPlace {
 }
 
 /**
+ * Where a dead letter stands among the newest. A {@link DeadJob} is one.
+ *
+ * @category Jobs
+ */
+export type DeadJobPlace = Pick<DeadJob<unknown>, "failedAt" | "group" | "bucketId" | "offset">;
+
+/**
+ * Which dead letters to list.
+ *
+ * @category Jobs
+ */
+export interface DeadJobListOptions {
+  /**
+   * How many at most.
+   *
+   * @default 1000
+   */
+  readonly limit?: number;
+  /**
+   * `"id"` is by bucket, group and id. `"newest"` takes time in proportion to all dead letters.
+   *
+   * @default "id"
+   */
+  readonly order?: "id" | "newest";
+  /** For `"newest"`: the last letter of the page before. It need not exist any more. */
+  readonly after?: DeadJobPlace | undefined;
+}
+
+/**
  * Which dead letters to open. The storage options are needed if no node has the queue open.
  *
  * @category Jobs
@@ -205,8 +234,8 @@ export interface QueueDeadLetterOptions extends QueueStorageOptions {
  */
 export interface QueueDeadLetters<T extends object = QueueRecord>
   extends AsyncIterable<DeadJob<T>> {
-  /** Returns the first `limit` dead letters, 1 000 by default. */
-  list(options?: { readonly limit?: number }): Promise<DeadJob<T>[]>;
+  /** Returns the first dead letters, 1 000 by default. */
+  list(options?: DeadJobListOptions): Promise<DeadJob<T>[]>;
   /** Sends a job back to its group, to begin with attempt 1; `false` if it is no dead letter. */
   retry(jobId: string): Promise<boolean>;
   /** Deletes a dead letter and frees its id; `false` if there is none with this id. */

@@ -7,6 +7,7 @@
  */
 
 import type { JobFailure } from "../contracts/jobs.ts";
+import type { NewestQuery } from "./dead_letter_order.ts";
 
 /** What a `put` says about its records. */
 export interface PutLabel {
@@ -94,6 +95,8 @@ export interface DeadRequest {
   readonly jobId?: string | undefined;
   /** The `next` of the page before. */
   readonly from?: string | undefined;
+  /** Lists only the newest letters of the page. An older owner ignores it, and lists them all. */
+  readonly newest?: NewestQuery | undefined;
 }
 
 /** A dead letter without its record. */

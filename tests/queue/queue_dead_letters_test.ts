@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
 import { test } from "../harness.ts";
-import { jobCluster } from "./job_cluster.ts";
+import { jobCluster, numbered } from "./job_cluster.ts";
 
 test("retryAfter gives a job up, chooses its delay, or leaves it to the backoff", async () => {
   await using at = await jobCluster("memory");
@@ -55,4 +55,58 @@ test("a job that was interrupted in its last attempt died without a warning", as
   await cluster.until(() => worker.running === 1);
   await cluster.run(worker.close({ timeoutMs: 10 }));
   assert.match(warnings.join(), /interrupted in its last attempt/);
+});
+
+test("dead letters are listed newest first in pages, none twice and none left out", async () => {
+  await using at = await jobCluster("memory", { numBuckets: 2, bucketColumn: "id" });
+  for (const group of ["a", "b"]) {
+    await at.run(
+      at.queue.work("q", () => Promise.reject(new Error("no")), {
+        group,
+        attempts: 1,
+        concurrency: 32,
+      }),
+    );
+  }
+  for (const length of [30, 1, 12]) {
+    await at.run(at.writer.put(numbered(length))); // they fail in the same millisecond
+    await at.cluster.advance(500);
+  }
+  const dead = await at.run(at.queue.deadLetters("q"));
+  const all = await at.run(dead.list({ order: "newest" }));
+  assert.equal(new Set(all.map(({ group, jobId }) => group + jobId)).size, 86);
+  assert.ok(all.every(({ failedAt }, index) => failedAt <= (all[index - 1]?.failedAt ?? Infinity)));
+  for (const limit of [1, 7, 86]) {
+    const paged: typeof all = [];
+    for (
+      let page;
+      (page = await at.run(dead.list({ order: "newest", limit, after: paged.at(-1) }))).length;
+    ) {
+      paged.push(...page);
+    }
+    assert.deepEqual(paged, all);
+  }
+  await at.run(dead.remove(all[0]!.jobId));
+  const rest = await at.run(dead.list({ order: "newest", after: all[0] }));
+  assert.deepEqual(rest, all.filter(({ jobId }) => jobId !== all[0]!.jobId));
+  await assert.rejects(dead.list({ after: all[0] }), /needs the order "newest"/);
+  await assert.rejects(dead.list({ order: "newest", after: Object({}) }), /a dead letter/);
+});
+
+test("the newest dead letters are found when an answer cannot hold all of them", async () => {
+  await using cluster = await TestCluster.start(1, {
+    logger: pul.silentLogger,
+    limits: { maxMessageBytes: 65_536 },
+  });
+  const { queue } = cluster.at(0).system;
+  const writer = await cluster.run(queue.write("q", { numBuckets: 1 }));
+  await cluster.run(queue.work("q", () => Promise.reject(new Error("no")), { attempts: 1 }));
+  const ids = [..."kcaihbjdgfe"];
+  for (const jobId of ids) {
+    await cluster.run(writer.put({ text: "x".repeat(6_000) }, { jobId }));
+    await cluster.advance(100);
+  }
+  const dead = await cluster.run(queue.deadLetters("q"));
+  const newest = await cluster.run(dead.list({ order: "newest", limit: 6 }));
+  assert.deepEqual(newest.map(({ jobId }) => jobId), ids.reverse().slice(0, 6));
 });

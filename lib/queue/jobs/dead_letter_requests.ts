@@ -1,11 +1,15 @@
 /** Lists, sends back or removes the dead letters of a group, one page at a time. */
 
+import { newestOf } from "../dead_letter_order.ts";
 import { type DeadReply, type DeadRequest, messageBytesOf } from "../job_messages.ts";
 import { keyAfter, LAST_KEY, textKey } from "../state/typed_rows.ts";
 import type { GroupLedger } from "./group_ledger.ts";
 import type { JobStore } from "./job_store.ts";
 
 const PAGE_LETTERS = 256;
+
+/** The rows of which a page of the newest letters is picked. Only those are sent. */
+const SCANNED_LETTERS = 2_048;
 
 /** Handles one page. Runs within `BucketLog.use`. */
 export async function deadPage(
@@ -15,13 +19,19 @@ export async function deadPage(
 ): Promise<DeadReply> {
   const { rows } = ledger;
   const prefix = request.jobId === undefined ? "" : `${textKey(request.jobId)}/`;
-  const page = rows.dead.entries(PAGE_LETTERS, request.from ?? prefix, prefix + LAST_KEY);
-  const last = page[PAGE_LETTERS - 1];
+  const { group, newest } = request;
+  const length = newest === undefined ? PAGE_LETTERS : SCANNED_LETTERS;
+  const page = rows.dead.entries(length, request.from ?? prefix, prefix + LAST_KEY);
+  const last = page[length - 1];
   const next = last && keyAfter(last[0]);
   if (request.action === "list") {
     const letters = [];
     let size = 0;
+    const { bucketId } = store.name;
+    const places = page.map(([, { failedAt, offset }]) => ({ failedAt, offset, group, bucketId }));
+    const wanted = new Set((newest ? newestOf(places, newest) : places).map((one) => one.offset));
     for (const [key, row] of page) {
+      if (!wanted.has(row.offset)) continue;
       const letter = { ...row, bytes: rows.copyOf(row.offset) };
       size += messageBytesOf(letter, row.error);
       if (letters.length > 0 && size > store.replyBytes) {

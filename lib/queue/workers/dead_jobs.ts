@@ -1,13 +1,34 @@
 /** The dead letters of all buckets of a queue: the implementation of `queue.deadLetters`. */
 
-import type { DeadJob, QueueDeadLetters } from "../../contracts/jobs.ts";
-import { checkArgument, integer, readOptions, withDefault } from "../../options.ts";
+import type {
+  DeadJob,
+  DeadJobListOptions,
+  DeadJobPlace,
+  QueueDeadLetters,
+} from "../../contracts/jobs.ts";
+import {
+  check,
+  checkArgument,
+  integer,
+  isText,
+  oneOf,
+  readOptions,
+  withDefault,
+} from "../../options.ts";
 import type { QueueHandle } from "../clients/queue_handle.ts";
+import { newestOf, type NewestQuery } from "../dead_letter_order.ts";
 import type { DeadReply, DeadRequest, JobRecord } from "../job_messages.ts";
 import { JOB_ID } from "../job_options.ts";
 import { valueOf } from "./job_conversion.ts";
 
-const LIST_OPTIONS = { limit: withDefault(integer(1), 1_000) };
+const LIST_OPTIONS = {
+  limit: withDefault(integer(1), 1_000),
+  order: oneOf("id", "newest"),
+  after: check("a dead letter", (letter) => {
+    const { group, failedAt, bucketId, offset } = Object(letter);
+    return isText(group) && [failedAt, bucketId, offset].every(Number.isFinite);
+  }),
+};
 
 type Page = DeadReply & { readonly bucketId: number; readonly group: string };
 
@@ -22,25 +43,13 @@ export class DeadJobs<T extends object> implements QueueDeadLetters<T> {
   }
 
   async *[Symbol.asyncIterator](): AsyncGenerator<DeadJob<T>, void> {
-    for await (const { bucketId, group, letters } of this.#pages("list")) {
-      for (const letter of letters) {
-        const { jobId, error, attempts, offset, failedAt } = letter;
-        yield {
-          jobId,
-          value: valueIfReadable(letter),
-          error,
-          attempts,
-          group,
-          bucketId,
-          offset,
-          failedAt,
-        };
-      }
-    }
+    for await (const page of this.#pages("list")) yield* jobsOf<T>(page);
   }
 
-  async list(options: { readonly limit?: number } = {}): Promise<DeadJob<T>[]> {
-    const { limit } = readOptions("list", options, LIST_OPTIONS);
+  async list(options: DeadJobListOptions = {}): Promise<DeadJob<T>[]> {
+    const { limit, order, after } = readOptions("list", options, LIST_OPTIONS);
+    if (order === "newest") return await this.#newest({ limit, after: after && placeOf(after) });
+    if (after !== undefined) throw new TypeError('Cannot use "after": it needs the order "newest"');
     const letters: DeadJob<T>[] = [];
     for await (const letter of this) if (letters.push(letter) === limit) break;
     return letters;
@@ -62,13 +71,24 @@ export class DeadJobs<T extends object> implements QueueDeadLetters<T> {
     return this.#change("remove");
   }
 
+  async #newest(query: NewestQuery): Promise<DeadJob<T>[]> {
+    let found: DeadJob<T>[] = [];
+    for await (const page of this.#pages("list", { newest: query })) {
+      found = newestOf([...found, ...jobsOf<T>(page)], query);
+    }
+    return found;
+  }
+
   async #change(action: DeadRequest["action"], jobId?: string): Promise<number> {
     let total = 0;
-    for await (const { count } of this.#pages(action, jobId)) total += count;
+    for await (const { count } of this.#pages(action, { jobId })) total += count;
     return total;
   }
 
-  async *#pages(action: DeadRequest["action"], jobId?: string): AsyncGenerator<Page, void> {
+  async *#pages(
+    action: DeadRequest["action"],
+    choice?: Pick<DeadRequest, "jobId" | "newest">,
+  ): AsyncGenerator<Page, void> {
     const handle = this.#handle;
     const verb = `${action} the dead letters of`;
     const numBuckets = await handle.countBuckets();
@@ -80,7 +100,7 @@ export class DeadJobs<T extends object> implements QueueDeadLetters<T> {
         do {
           const page = await bucket.runNew(
             verb,
-            (actor) => actor.deadJobs({ action, group, jobId, from }),
+            (actor) => actor.deadJobs({ action, group, ...choice, from }),
           );
           yield { ...page, bucketId, group };
           from = page.next;
@@ -88,6 +108,19 @@ export class DeadJobs<T extends object> implements QueueDeadLetters<T> {
       }
     }
   }
+}
+
+function jobsOf<T>({ bucketId, group, letters }: Page): DeadJob<T>[] {
+  return letters.map((letter) => {
+    const { jobId, error, attempts, offset, failedAt } = letter;
+    const value = valueIfReadable<T>(letter);
+    return { jobId, value, error, attempts, group, bucketId, offset, failedAt };
+  });
+}
+
+/** Leaves out the record of a letter, which would travel with each request. */
+function placeOf({ failedAt, group, bucketId, offset }: DeadJobPlace): DeadJobPlace {
+  return { failedAt, group, bucketId, offset };
 }
 
 function valueIfReadable<T>(record: JobRecord): T | undefined {
