@@ -92,6 +92,15 @@ export interface ReportQuery {
   readonly runtime?: boolean;
   /** Whether to list the links. */
   readonly links?: boolean;
+  /**
+   * How many queues, groups of a queue, topics and classes of entities to list, as far as they fit
+   * into a message. Queues with failed jobs come first, then those that lag.
+   *
+   * @default 200
+   */
+  readonly names?: number;
+  /** Lists only queues, topics and classes of entities whose name contains this text. */
+  readonly service?: string;
   /** The `cursor` of an earlier report: leaves out the warnings, letters and calls that it had. */
   readonly after?: number;
   /**
@@ -311,6 +320,8 @@ export interface NodeReport extends ServiceFigures {
   readonly actors: readonly ActorReport[];
   /** How many actors match the query. */
   readonly matched: number;
+  /** How many names match the query but are not listed. Older nodes list 200, and do not say. */
+  readonly omitted?: Readonly<Record<keyof ServiceFigures | "groups", number>>;
   /** Empty unless the query asks for them. */
   readonly links: readonly LinkReport[];
   /** The last 50, the oldest first. */

@@ -2,7 +2,9 @@
 
 import type { QueueDeadLetters } from "../../contracts/jobs.ts";
 import type { QueueRecord, QueueStats } from "../../contracts/queues.ts";
-import { counted, sum } from "../../survey/number_formats.ts";
+import { compareText } from "../../survey/actor_rows.ts";
+import { age, counted } from "../../survey/number_formats.ts";
+import { allNames, mayHaveQueue, omittedIn } from "../../survey/queue_queries.ts";
 import { gapIn, type Snapshot } from "../../survey/snapshot.ts";
 import { Survey } from "../../survey/survey.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
@@ -42,7 +44,7 @@ export const queue: Command = {
     follow: { short: "f", help: "Print new records as they are put" },
     limit: { value: "n", help: "Stop after n records or failed jobs; of jobs, 1000 by default" },
     put: { value: "json", help: 'Put a record; "-" puts each input line' },
-    failed: { help: "List the jobs that have used up their attempts" },
+    failed: { help: "List the jobs that have used up their attempts, the newest first" },
     retry: { value: "job", help: "Run a failed job again" },
     group: { value: "name", help: "The group of workers, for --failed and --retry" },
   },
@@ -62,10 +64,12 @@ export const queue: Command = {
     }
     await using visitor = await visit();
     const { system } = visitor;
-    const snapshot = await new Survey(system, { timeoutMs, signal }).complete();
+    const snapshot = await new Survey(system, { query: allNames(name), timeoutMs, signal })
+      .complete();
     if (action === undefined) output.note(gapIn(snapshot));
     if (name === undefined) {
       const { queues } = snapshot;
+      output.note(omittedIn(snapshot, ["queues", "groups"]));
       return await output.result(
         queues,
         (width) => queues.length > 0 ? queueTable(queues, width) : [["No queues."]],
@@ -81,7 +85,7 @@ async function statsOf(
   { system, snapshot, timeoutMs, terminal: { signal } }: Omit<Found, "stats">,
 ): Promise<QueueStats> {
   // A reader of a mistyped name would leave an empty bucket behind.
-  if (snapshot.queues.some((queue) => queue.name === name) || gapIn(snapshot) !== undefined) {
+  if (mayHaveQueue(snapshot, name)) {
     await using reader = await system.queue.read(name, { signal });
     const stats = await reader.stats({ timeoutMs, signal });
     if (stats.numBuckets > 0) return stats;
@@ -89,13 +93,19 @@ async function statsOf(
   throw new CommandError("not-found", `Cannot find queue "${name}": no node has opened it`);
 }
 
-async function describe({ stats, snapshot: { nodes, queues }, output }: Found): Promise<void> {
-  const { queue: name, backend, bucketColumn } = stats;
+async function describe({ stats, snapshot: { nodes }, output }: Found): Promise<void> {
+  const { queue: name, backend, bucketColumn, records } = stats;
   const buckets = Object.values(stats.buckets).map(({ nodeId, end }, bucketId) => {
     return { bucketId, end, nodeId, addr: nodes.find((node) => node.nodeId === nodeId)?.addr };
   });
-  const { groups = [], records = sum(buckets, ({ end }) => end) } =
-    queues.find((one) => one.name === name) ?? {};
+  const groups = Object.entries(stats.groups).sort(([one], [other]) => compareText(one, other))
+    .map(([name, { lag, running, delayed, dead }]) => ({
+      name,
+      lag,
+      running,
+      delayed,
+      failed: dead,
+    }));
   const columns: Column<typeof buckets[number]>[] = [
     { title: "BUCKET", rank: 0, cell: ({ bucketId }) => String(bucketId) },
     figure("NEXT OFFSET", 0, ({ end }) => end, String),
@@ -150,17 +160,27 @@ async function put({ system, stats, args, output, terminal, timeoutMs }: Found):
 
 async function failed(found: Found): Promise<void> {
   const limit = found.args.integer("limit", 1_000);
-  const jobs = await withDeadLetters(found, (dead) => dead.list({ limit }));
+  const jobs = await withDeadLetters(
+    found,
+    (dead) => dead.list({ limit: limit + 1, order: "newest" }),
+  );
+  const [isCut, now] = [jobs.splice(limit).length > 0, found.terminal.clock.wallTime()];
   const columns: Column<typeof jobs[number]>[] = [
     { title: "JOB", rank: 0, cell: ({ jobId }) => jobId },
     { title: "GROUP", rank: 2, cell: ({ group }) => group },
     figure("ATTEMPTS", 1, ({ attempts }) => attempts),
+    { title: "FAILED", rank: 1, cell: ({ failedAt }) => `${age(Math.max(0, now - failedAt))} ago` },
     { title: "ERROR", rank: 0, cell: ({ error }) => error.message },
   ];
   await found.output.result(
     jobs,
     (width) => jobs.length > 0 ? table(columns, jobs, width) : [["No failed jobs."]],
   );
+  if (isCut) {
+    found.output.note(
+      `There are older failed jobs than these ${limit}. Raise --limit to see them.`,
+    );
+  }
 }
 
 async function retry(found: Found): Promise<void> {
@@ -173,13 +193,12 @@ async function retry(found: Found): Promise<void> {
 }
 
 function withDeadLetters<R>(
-  { system, stats, snapshot, args, timeoutMs, terminal: { clock, signal } }: Found,
+  { system, stats, args, timeoutMs, terminal: { clock, signal } }: Found,
   use: (dead: QueueDeadLetters) => Promise<R>,
 ): Promise<R> {
   const group = args.text("group");
-  const groups = snapshot.queues.find(({ name }) => name === stats.queue)?.groups ?? [];
-  if (group !== undefined && !gapIn(snapshot) && !groups.some(({ name }) => name === group)) {
-    const known = groups.map(({ name }) => name).join(", ") || "none";
+  if (group !== undefined && !Object.hasOwn(stats.groups, group)) {
+    const known = Object.keys(stats.groups).join(", ") || "none";
     throw new CommandError("not-found", `Cannot find group "${group}": the queue has ${known}`);
   }
   const work = system.queue.deadLetters(stats.queue, group === undefined ? {} : { group }).then(

@@ -1,6 +1,7 @@
 /** `pulsing topic` */
 
 import { counted } from "../../survey/number_formats.ts";
+import { allNames, omittedIn } from "../../survey/queue_queries.ts";
 import { gapIn, type Snapshot } from "../../survey/snapshot.ts";
 import { Survey } from "../../survey/survey.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
@@ -50,13 +51,14 @@ async function list(
   system: ActorSystem,
   { output, timeoutMs, terminal: { signal } }: Invocation,
 ): Promise<void> {
-  const snapshot = await new Survey(system, { timeoutMs, signal }).complete();
+  const snapshot = await new Survey(system, { query: allNames(), timeoutMs, signal }).complete();
   const { topics } = snapshot;
   await output.result(
     topics,
     (width) => topics.length > 0 ? table(COLUMNS, topics, width) : [["No topics."]],
   );
   output.note(gapIn(snapshot));
+  output.note(omittedIn(snapshot, ["topics"]));
 }
 
 async function publish(

@@ -19,16 +19,11 @@ import { systemClock } from "../../world/clock.ts";
 import { LoopDelay, processUsage } from "../../world/process_usage.ts";
 import type { LocalNode } from "../node/local_node.ts";
 import { type NodeLog, Recent } from "../node_log.ts";
-import type {
-  FollowedCall,
-  LinkReport,
-  NodeReport,
-  ReportQuery,
-  ServiceFigures,
-} from "../node_report.ts";
+import type { FollowedCall, LinkReport, NodeReport, ReportQuery } from "../node_report.ts";
 import type { ObservedNode } from "../system_actor.ts";
 import { ActorList } from "./actor_list.ts";
 import { FollowedActors } from "./followed_actors.ts";
+import { listServices } from "./listed_services.ts";
 import type { Measurement } from "./measurement.ts";
 import type { Instruments, Reading } from "./metric.ts";
 import { prometheusText } from "./prometheus.ts";
@@ -46,8 +41,6 @@ const REPORT_LEASE_MS = 60_000;
 /** How long a report shows a delay of the event loop, in milliseconds. */
 const DELAY_SHOWN_MS = 5_000;
 const FOLLOWED_CALLS = 200;
-/** Queues, groups of a queue, topics and classes of entities in a report. */
-const MAX_REPORTED_NAMES = 200;
 const NO_SDK = "telemetry is on, but nothing is exported: register an OpenTelemetry SDK before " +
   "the system starts, or run Deno with OTEL_DENO=true";
 
@@ -131,7 +124,7 @@ export class NodeMonitor implements MeasurementSink {
       followed: follow === undefined ? [] : this.#followed.after(after),
       cursor: log.cursor,
       ...this.#renewLease(now).read(query, now),
-      ...shortened(readFigures(host.figures)),
+      ...listServices(readFigures(host.figures), query, host.limits.maxMessageBytes / 8),
     };
   }
 
@@ -211,13 +204,4 @@ export class NodeMonitor implements MeasurementSink {
       ...readFigures(host.figures),
     });
   }
-}
-
-function shortened({ queues, topics, entities }: ServiceFigures): ServiceFigures {
-  const first = <T>(all: readonly T[]) => all.slice(0, MAX_REPORTED_NAMES);
-  return {
-    queues: first(queues).map((queue) => ({ ...queue, groups: first(queue.groups) })),
-    topics: first(topics),
-    entities: first(entities),
-  };
 }

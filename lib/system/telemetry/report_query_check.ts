@@ -18,6 +18,8 @@ const FIELDS: OptionTable<ReportQuery> = {
   match: TEXT,
   runtime: boolean,
   links: boolean,
+  names: COUNT,
+  service: TEXT,
   after: COUNT,
   follow: TEXT,
 };

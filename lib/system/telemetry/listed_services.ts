@@ -1,0 +1,55 @@
+/** Chooses the queues, topics and classes of entities that fit into a report, and counts the rest. */
+
+import type { NodeReport, QueueFigures, ReportQuery, ServiceFigures } from "../node_report.ts";
+
+const DEFAULT_NAMES = 200;
+
+/** At most what the figures of one name take in a message. */
+const FIGURE_BYTES = 96;
+
+interface Named {
+  readonly name: string;
+}
+
+/**
+ * The exact name of the query comes first, then what has failed jobs, then what lags.
+ *
+ * @param maxBytes The room for each of the three lists.
+ */
+export function listServices(
+  all: ServiceFigures,
+  { names = DEFAULT_NAMES, service = "" }: ReportQuery,
+  maxBytes: number,
+): ServiceFigures & Required<Pick<NodeReport, "omitted">> {
+  const matching = <T extends Named>(items: readonly T[]) =>
+    items.filter(({ name }) => name.includes(service))
+      .sort((one, other) => Number(other.name === service) - Number(one.name === service));
+  const first = <T extends Named>(items: readonly T[], room = { bytes: maxBytes }) =>
+    items.slice(0, names).filter(({ name }) => (room.bytes -= FIGURE_BYTES + 3 * name.length) >= 0);
+  const queues = matching(troubledFirst(all.queues, ({ groups }) => groups));
+  const [topics, entities] = [matching(all.topics), matching(all.entities)];
+  const groupRoom = { bytes: maxBytes };
+  const listed = {
+    queues: first(queues).map((queue) => (
+      { ...queue, groups: first(troubledFirst(queue.groups, (group) => [group]), groupRoom) }
+    )),
+    topics: first(topics),
+    entities: first(entities),
+  };
+  const groupsOf = (some: readonly QueueFigures[]) => some.flatMap(({ groups }) => groups).length;
+  const omitted = {
+    queues: queues.length - listed.queues.length,
+    groups: groupsOf(queues.slice(0, listed.queues.length)) - groupsOf(listed.queues),
+    topics: topics.length - listed.topics.length,
+    entities: entities.length - listed.entities.length,
+  };
+  return { ...listed, omitted };
+}
+
+function troubledFirst<T>(items: readonly T[], groupsOf: (item: T) => QueueFigures["groups"]): T[] {
+  const total = (item: T, figure: "failed" | "lag") =>
+    groupsOf(item).reduce((sum, group) => sum + (group[figure] ?? 0), 0);
+  return items.toSorted((one, other) =>
+    total(other, "failed") - total(one, "failed") || total(other, "lag") - total(one, "lag")
+  );
+}
