@@ -31,7 +31,7 @@ export function userOf({ headers }: Request, keys: readonly string[]): string | 
 }
 
 /** Takes the same time wherever the texts differ. */
-function isSame(key: string, given: string): boolean {
+export function isSame(key: string, given: string): boolean {
   let difference = key.length ^ given.length;
   for (let at = 0; at < key.length; at++) difference |= key.charCodeAt(at) ^ given.charCodeAt(at);
   return difference === 0;

@@ -36,12 +36,14 @@ export interface Content {
 interface Entry {
   readonly survey: Survey;
   usedAt: number;
+  isOutdated?: boolean;
   last?: Content & { readonly snapshot: Snapshot; readonly failure: string | undefined };
 }
 
 /** What all contents of a page depend on. */
 export interface ContentCacheOptions {
   readonly canCall: boolean;
+  readonly canSteer: boolean;
   readonly failure: (() => Error | undefined) | undefined;
 }
 
@@ -59,17 +61,28 @@ export class ContentCache {
   async of(place: Place, age: "fresh" | "paced"): Promise<Content> {
     const entry = this.#entryOf(place);
     const { survey } = entry;
-    const snapshot = await survey.latest(age === "fresh" ? FRESH_MS : undefined);
+    const maxAgeMs = entry.isOutdated ? 0 : age === "fresh" ? FRESH_MS : undefined;
+    entry.isOutdated = false;
+    const snapshot = await survey.latest(maxAgeMs);
     const failure = this.#options.failure?.()?.message;
     if (entry.last?.snapshot === snapshot && entry.last.failure === failure) return entry.last;
     const text = render(VIEWS[place.view], {
       ...{ place, snapshot, survey, failure },
       system: this.#system,
       canCall: this.#options.canCall,
+      canSteer: this.#options.canSteer,
       timeoutMs: TIMEOUT_MS,
     });
     entry.last = { snapshot, failure, text, version: randomId(systemRandom) };
     return entry.last;
+  }
+
+  /** Makes the next look at each place ask the nodes, since a viewer has changed something. */
+  outdate(): void {
+    for (const entry of this.#entries.values()) {
+      entry.isOutdated = true;
+      delete entry.last;
+    }
   }
 
   #entryOf(place: Place): Entry {

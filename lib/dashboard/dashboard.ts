@@ -2,26 +2,34 @@
  * The live page as a Hono app.
  *
  * It has one path, so it works wherever it is mounted. `GET` answers with an empty shell. Its script
- * asks for the content each second, with `?known=<version>`, and gets HTML or 204. `POST` calls.
+ * asks for the content each second, with `?known=<version>`, and gets HTML or 204. `POST` calls an
+ * actor, and `POST ?steer` does what a button says.
  *
  * @module
  */
 
 import { errorJson } from "../gateway/plain/json.ts";
 import { APP_OPTIONS, type Hono, HttpApp, type RouteHandler } from "../http/http_app.ts";
+import { HttpError } from "../http/http_error.ts";
 import { keepOpen } from "../http/long_response_settings.ts";
+import { BODY_LIMITS, readJson } from "../http/request_body.ts";
 import { callback, readOptions } from "../options.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
+import { hostOf } from "../system/services/service_host.ts";
 import { randomId, systemRandom } from "../world/random.ts";
 import { ContentCache } from "./content_cache.ts";
 import type { DashboardOptions } from "./dashboard_options.ts";
 import { answerCall } from "./manual_call.ts";
 import { shell } from "./page/shell.ts";
 import { placeOf } from "./place.ts";
+import { carryOut, readOrder } from "./steering.ts";
 
 const OPTIONS = { identify: callback, allow: callback, system: APP_OPTIONS.system };
 
 const HEADERS = { "cache-control": "no-store", "x-content-type-options": "nosniff" };
+
+const NO_TOKEN =
+  'Cannot change anything without the token: open the URL that "pulsing dashboard" has printed';
 
 /** @internal */
 type HonoApp = Hono;
@@ -57,20 +65,31 @@ export function dashboard<User>(options: DashboardOptions<User>): Dashboard {
   return pageApp(options as DashboardOptions); // `allow` only gets users of `identify`
 }
 
-/** @param failure Why the system has no contact with the cluster, if it is only a visitor. */
+/** What only the page of the command has. */
+export interface CommandPage {
+  /** Why the system, which is a visitor, has no contact with the cluster. */
+  readonly failure?: () => Error | undefined;
+  /** Switches the buttons on. They and calls then need a token for which this is `true`. */
+  readonly isToken?: (given: string) => boolean;
+}
+
 export function pageApp(
   options: Partial<DashboardOptions>,
-  failure?: () => Error | undefined,
+  { failure, isToken }: CommandPage = {},
 ): Hono {
   const { allow } = readOptions("the dashboard", options, OPTIONS);
   const app = new HttpApp(options, errorJson);
   const systems = new WeakMap<ActorSystem, ContentCache>();
   const show: RouteHandler = async ({ req }, system) => {
     const query = new URL(req.url).searchParams;
-    if (!query.has("known")) return shellResponse();
+    if (!query.has("known")) return shellResponse(isToken ? "in-url" : "none");
     await app.identify(req.raw);
     const contents = systems.get(system) ??
-      new ContentCache(system, { canCall: allow !== undefined, failure });
+      new ContentCache(system, {
+        canCall: allow !== undefined,
+        canSteer: isToken !== undefined,
+        failure,
+      });
     systems.set(system, contents);
     const { version, text } = await contents.of(
       placeOf(query),
@@ -83,17 +102,24 @@ export function pageApp(
   };
   const call: RouteHandler = async ({ req, env }, system) => {
     const identity = await app.identify(req.raw);
+    const query = new URL(req.url).searchParams;
+    if (isToken?.(query.get("token") ?? "") === false) {
+      throw new HttpError(403, "forbidden", NO_TOKEN);
+    }
     keepOpen(req.raw, env);
-    return await answerCall(req, { system, identity, allow });
+    if (!isToken || !query.has("steer")) return await answerCall(req, { system, identity, allow });
+    const order = readOrder(await readJson(req, BODY_LIMITS, hostOf(system).clock));
+    const done = await carryOut(system, order).finally(() => systems.get(system)?.outdate());
+    return Response.json({ done }, { headers: HEADERS });
   };
   app.route("/", { GET: show, HEAD: show, POST: call });
   return app.hono;
 }
 
-function shellResponse(): Response {
+function shellResponse(token: "in-url" | "none"): Response {
   const nonce = randomId(systemRandom);
   const policy = `default-src 'none'; script-src 'nonce-${nonce}'; style-src 'nonce-${nonce}'; ` +
     "connect-src 'self'; img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
   const headers = { "content-type": "text/html; charset=utf-8", "content-security-policy": policy };
-  return new Response(shell(nonce), { headers: { ...HEADERS, ...headers } });
+  return new Response(shell(nonce, token), { headers: { ...HEADERS, ...headers } });
 }

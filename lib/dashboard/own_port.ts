@@ -5,7 +5,7 @@ import { parseHostPort } from "../address.ts";
 import { checkOption, integer } from "../options.ts";
 import { getSystem } from "../system/global.ts";
 import { hostOf } from "../system/services/service_host.ts";
-import { pageApp } from "./dashboard.ts";
+import { type CommandPage, pageApp } from "./dashboard.ts";
 import type { ServeDashboardOptions } from "./dashboard_options.ts";
 
 /** The default of {@link ServeDashboardOptions.port}. */
@@ -44,12 +44,11 @@ export function serveDashboard<User = undefined>(
   return servePage(options as ServeDashboardOptions); // `allow` only gets users of `identify`
 }
 
-/** @param failure Why the system has no contact with the cluster, if it is only a visitor. */
 export async function servePage(
   { port = DEFAULT_PORT, system = getSystem(), ...options }: ServeDashboardOptions,
-  failure?: () => Error | undefined,
+  command?: CommandPage,
 ): Promise<DashboardServer> {
-  const app = pageApp({ ...options, system }, failure);
+  const app = pageApp({ ...options, system }, command);
   const { limits, logger, ended } = hostOf(system);
   const listener = await listenOnSharedPort({
     address: `127.0.0.1:${checkOption("", "port", port, integer(0, 65_535))}`,

@@ -18,6 +18,8 @@ export interface Place {
   readonly prefix: string;
   /** The state of the listed runs. */
   readonly state: string;
+  /** The last failed job of the page before. */
+  readonly after: string;
   /** The id of a node. */
   readonly node: string;
   readonly sort: ActorSort | undefined;
@@ -32,6 +34,7 @@ export function placeOf(query: URLSearchParams): Place {
     key: text("key"),
     prefix: text("prefix"),
     state: text("state"),
+    after: text("after"),
     node: text("node"),
     sort: ACTOR_SORTS.find((sort) => sort === text("sort")),
   };

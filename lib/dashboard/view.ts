@@ -15,6 +15,8 @@ export interface Scene {
   readonly failure: string | undefined;
   /** Whether the page has the option `allow`. */
   readonly canCall: boolean;
+  /** Whether it has buttons that change jobs and calls. */
+  readonly canSteer: boolean;
   /** For what reports do not contain, such as the state of an entity. */
   readonly system: ActorSystem;
   /** The deadline of such a question. */

@@ -2,6 +2,8 @@
 
 import { loadOutsideCalls } from "../../world/async_scope.ts";
 import { sleep } from "../../world/clock.ts";
+import { randomId, systemRandom } from "../../world/random.ts";
+import { isSame } from "../api_keys.ts";
 import type { Command } from "../command.ts";
 import { toned } from "../text/style.ts";
 
@@ -9,10 +11,13 @@ export const dashboard: Command = {
   name: "dashboard",
   usage: "",
   summary: "Serve the live page on 127.0.0.1",
-  details: "The page has no login: everybody on this machine can open it, and nobody else.",
+  details:
+    "Everybody on this machine can open the page, and nobody else. Only those who have the printed URL can change anything.",
   flags: {
     port: { value: "port", short: "p", help: "Default 7790; 0 takes a free one" },
-    "allow-calls": { help: "Let the page call actors" },
+    "allow-calls": {
+      help: "Let the page call actors, cancel calls, and retry or remove failed jobs",
+    },
   },
   examples: {
     "Watch a cluster in the browser": "dashboard --seed 10.0.0.1:7700",
@@ -24,12 +29,12 @@ export const dashboard: Command = {
     );
     const port = args.integer("port", DEFAULT_PORT, 0, 65_535);
     await using visitor = await visit();
-    const calls = args.has("allow-calls") && { allow: () => true };
+    const token = args.has("allow-calls") && randomId(systemRandom);
     await using server = await servePage(
-      { system: visitor.system, port, ...calls },
-      visitor.failure,
+      { system: visitor.system, port, ...token && { allow: () => true } },
+      { failure: visitor.failure, ...token && { isToken: (given) => isSame(token, given) } },
     );
-    const { url } = server;
+    const url = token ? `${server.url}?token=${token}` : server.url;
     await output.result(
       { url },
       () => [["The live page is at ", toned("accent", url)], [toned("dim", "Ctrl+C stops.")]],

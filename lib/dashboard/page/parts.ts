@@ -2,9 +2,11 @@
 
 import { count } from "../../survey/number_formats.ts";
 import { linkTo, type Place } from "../place.ts";
+import type { Order } from "../steering.ts";
 import { type Html, markup, type Part } from "./html.ts";
 
 const MAX_ROWS = 300;
+const MAX_TEXT_LENGTH = 20_000;
 
 /** One column of a table. */
 export interface Column<Row> {
@@ -27,7 +29,9 @@ export function table<Row>(
   return markup`<div class="scroll"><table>
     <thead><tr>${titles}</tr></thead>
     <tbody>${rows.slice(0, MAX_ROWS).map((row) => markup`<tr>${cells(row)}</tr>`)}</tbody>
-  </table>${rows.length > MAX_ROWS && empty(`and ${rows.length - MAX_ROWS} more`)}</div>`;
+  </table>${
+    rows.length > MAX_ROWS && note(`${count(rows.length - MAX_ROWS)} more are not shown.`)
+  }</div>`;
 }
 
 /** A column of numbers. Zeros step back, and other values get the tone. */
@@ -56,6 +60,25 @@ export function card(title: Part, body: Part, aside?: Part): Html {
 
 export function empty(text: Part): Html {
   return markup`<p class="empty">${text}</p>`;
+}
+
+/** Says below a list what it leaves out; nothing without a text. */
+export function note(text: Part): Part {
+  return text !== undefined && text !== false && markup`<p class="note">${text}</p>`;
+}
+
+/** A text with its line breaks, such as JSON or a stack. */
+export function verbatim(text: string, maxLength: number = MAX_TEXT_LENGTH): Html {
+  const rest = text.length - maxLength;
+  return markup`<pre class="state">${text.slice(0, maxLength)}${
+    rest > 0 && toned("dim", `\n… and ${count(rest)} more characters`)
+  }</pre>`;
+}
+
+/** @param question Has to be confirmed first. For what cannot be undone. */
+export function button(text: string, order: Order, question?: string): Html {
+  return markup`<button data-action="steer" data-order="${JSON.stringify(order)}"
+    data-question="${question}" class="${question !== undefined && "danger"}">${text}</button>`;
 }
 
 export function link(place: Partial<Place>, text: Part): Html {

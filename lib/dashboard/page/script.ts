@@ -9,16 +9,34 @@
 
 export const SCRIPT: string = String.raw`
 const POLL_MS = 1000, TYPING_MS = 250, TIMEOUT_MS = 15000, MAX_ITEMS = 500, MAX_ITEM_LENGTH = 100000;
-const [content, offline, login] = ["content", "offline", "login"]
+const OUTCOME_MS = 8000;
+const [content, offline, login, outcome] = ["content", "offline", "login", "outcome"]
   .map((id) => document.getElementById(id));
 const root = document.documentElement;
 const clock = new Intl.DateTimeFormat([], { timeStyle: "medium", hourCycle: "h23" });
 const calendar = new Intl.DateTimeFormat([], { dateStyle: "short", timeStyle: "short" });
-let version = "", isPaused = false, timer, loading, calling;
+let version = "", isPaused = false, timer, loading, calling, fading;
 
 function headers() {
   const token = sessionStorage.pulsingToken;
   return token ? { authorization: "Bearer " + token } : {};
+}
+
+/** Keeps the token for all tabs, and out of the address bar, from where links are copied. */
+function takeToken() {
+  const place = new URLSearchParams(location.search);
+  if (root.dataset.token !== "in-url" || !place.has("token")) return;
+  localStorage.pulsingChangeToken = place.get("token");
+  place.delete("token");
+  history.replaceState(null, "", "?" + place);
+}
+
+async function post(query, body, signal) {
+  const token = root.dataset.token === "in-url" && { token: localStorage.pulsingChangeToken ?? "" };
+  const url = "?" + new URLSearchParams({ ...query, ...token });
+  const response = await fetch(url, { method: "POST", body, headers: headers(), signal });
+  if (!response.ok) throw await failureOf(response);
+  return response;
 }
 
 async function failureOf(response) {
@@ -80,11 +98,19 @@ function keepChoice(select, { value, text }) {
   if (select.value !== value) select.value = value;
 }
 
-/** An element with an id is reused only for the same id. An output belongs to this script. */
+/**
+ * An element with an id is reused only for the same id, wherever it has moved. An output belongs to
+ * this script, and what is unfolded to the viewer.
+ */
 function morph(parent, wanted) {
   const children = [...wanted.childNodes];
   for (const [at, next] of children.entries()) {
-    const old = parent.childNodes[at];
+    let old = parent.childNodes[at];
+    if (old && next.id && old.id !== next.id) {
+      const same = [...parent.childNodes].slice(at).find(({ id }) => id === next.id);
+      old = parent.insertBefore(same ?? next, old);
+    }
+    if (old?.nodeName === "DETAILS" && old.id === next.id) next.open = old.open;
     if (!old) parent.append(next);
     else if (old.nodeName !== next.nodeName || old.id !== next.id) old.replaceWith(next);
     else if (old.nodeName === "OUTPUT" || old.isEqualNode(next)) continue;
@@ -117,7 +143,8 @@ async function* linesOf(response) {
 }
 
 function print(output, className, text) {
-  const textContent = text.length > MAX_ITEM_LENGTH ? text.slice(0, MAX_ITEM_LENGTH) + "..." : text;
+  const textContent = text.length > MAX_ITEM_LENGTH ?
+    text.slice(0, MAX_ITEM_LENGTH) + "\n... and " + (text.length - MAX_ITEM_LENGTH) + " more characters" : text;
   output.append(Object.assign(document.createElement("pre"), { className, textContent }));
 }
 
@@ -141,9 +168,7 @@ async function call(form) {
   const [fields, begunAt] = [Object.fromEntries(new FormData(form)), performance.now()];
   try {
     const body = JSON.stringify({ ...fields, args: argumentsIn(fields.args) });
-    const response = await fetch("?", { method: "POST", body, headers: headers(), signal: own.signal });
-    if (!response.ok) throw await failureOf(response);
-    for await (const { value, error } of linesOf(response)) {
+    for await (const { value, error } of linesOf(await post({}, body, own.signal))) {
       if (error) throw new Error(error.message + " (" + (error.code ?? error.kind) + ")");
       if (output.childElementCount === MAX_ITEMS) throw new Error("Stopped after " + MAX_ITEMS + " items");
       print(output, "", JSON.stringify(value, null, 2));
@@ -157,7 +182,23 @@ async function call(form) {
   output.ariaBusy = "false";
 }
 
+function tell(className, textContent) {
+  clearTimeout(fading);
+  Object.assign(outcome, { className, textContent });
+  if (className === "good") fading = setTimeout(tell, OUTCOME_MS, "", "");
+}
+
 const actions = {
+  async steer({ dataset: { order, question } }) {
+    if (outcome.className === "dim" || question && !confirm(question)) return; // one at a time
+    tell("dim", "Working...");
+    try {
+      tell("good", (await (await post({ steer: "" }, order)).json()).done);
+    } catch (error) {
+      tell("bad", error.message);
+    }
+    schedule(0);
+  },
   refresh: () => schedule(0, { fresh: "" }),
   cancel: () => calling?.abort(),
   pause(button) {
@@ -174,11 +215,13 @@ const actions = {
 };
 
 addEventListener("click", (event) => {
+  if (outcome.className === "bad") tell("", "");
   actions[event.target.dataset?.action]?.(event.target);
   const href = event.target.closest("a")?.getAttribute("href");
   if (!href || event.ctrlKey || event.metaKey || event.shiftKey) return;
   event.preventDefault();
-  const [from, to] = [location.search, href].map((query) => new URLSearchParams(query).get("view"));
+  const [from, to] = [location.search, href].map((query) => new URLSearchParams(query))
+    .map((place) => place.get("view") + place.get("after"));
   history.pushState(null, "", href);
   if (from !== to) scrollTo(0, 0);
   arrive();
@@ -199,5 +242,6 @@ addEventListener("submit", (event) => {
 addEventListener("popstate", arrive);
 addEventListener("visibilitychange", () => document.hidden || isPaused || schedule(0));
 root.dataset.theme = localStorage.pulsingTheme ?? "";
+takeToken();
 schedule(0);
 `;

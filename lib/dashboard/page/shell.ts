@@ -13,10 +13,13 @@ const LOGO = `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 28 28" aria-h
 <path d="M5 14h4.5l3-6.5 3.5 13 2.5-6.5H23" fill="none" stroke="#fff" stroke-width="2"
 stroke-linecap="round" stroke-linejoin="round"/></svg>`;
 
-/** @param nonce Lets the style and the script pass the content security policy. */
-export function shell(nonce: string): string {
+/**
+ * @param nonce Lets the style and the script pass the content security policy.
+ * @param token Whether `?token=` is the token for changes. In a program's app it is the program's.
+ */
+export function shell(nonce: string, token: "in-url" | "none"): string {
   return `<!doctype html>
-<html lang="en">
+<html lang="en" data-token="${token}">
 <meta charset="utf-8">
 <meta name="viewport" content="width=device-width, initial-scale=1">
 <title>Pulsing</title>
@@ -35,6 +38,7 @@ export function shell(nonce: string): string {
   <button class="primary">Open</button>
 </form>
 <div id="content"></div>
+<p id="outcome" aria-live="polite"></p>
 <noscript><p class="empty">This page needs JavaScript.</p></noscript>
 <script type="module" nonce="${nonce}">${SCRIPT}</script>
 </html>`;

@@ -13,13 +13,14 @@ export const STYLE = `
   scrollbar-gutter: stable both-edges;
 }
 body { max-width: 1360px; margin: auto; padding: 0 16px; background: var(--ground); }
-[hidden], .alert:empty, output:empty { display: none !important; }
+[hidden], .alert:empty, #outcome:empty, output:empty { display: none !important; }
 a { color: var(--accent); text-decoration: none; }
 a:hover { text-decoration: underline; }
 h2 { font-size: 14px; font-weight: 600; overflow-wrap: anywhere; }
 pre { white-space: pre-wrap; overflow-wrap: anywhere; }
 button { background: var(--card); }
 button.primary { background: var(--accent); border-color: var(--accent); color: var(--page); }
+button.danger:hover { border-color: var(--bad); color: var(--bad); }
 time, .number { font-variant-numeric: tabular-nums; white-space: nowrap; }
 time, .dim { color: var(--muted); }
 ::placeholder { color: var(--muted); }
@@ -50,6 +51,9 @@ nav a[aria-current=page] { border-color: var(--accent); color: var(--text); }
   background: var(--tint); overflow-wrap: anywhere; }
 #offline:not(:empty) ~ #content, .alert.bad + main { opacity: .55; filter: grayscale(1); }
 #login { display: grid; gap: 12px; max-width: 340px; margin: 14vh auto; padding: 24px; }
+#outcome { position: fixed; inset: auto 16px 20px; width: fit-content; max-width: min(640px, 100vw - 32px);
+  margin: auto; padding: 10px var(--pad); border: 1px solid; border-radius: var(--radius);
+  background: var(--card); box-shadow: 0 4px 24px #0003; overflow-wrap: anywhere; }
 footer { padding: 20px 0 28px; color: var(--muted); font-size: 12px; text-align: center; }
 footer button { border: 0; background: none; color: var(--accent); }
 
@@ -62,6 +66,11 @@ main, .split, .tiles { display: grid; grid-template-columns: minmax(0, 1fr); gap
 .aside { display: flex; flex-wrap: wrap; align-items: center; gap: 12px; color: var(--muted); font-size: 13px; }
 .aside input { width: 250px; color: var(--text); }
 .empty { padding: 22px var(--pad) 32px; color: var(--muted); text-align: center; overflow-wrap: anywhere; }
+.aside button { color: var(--text); }
+.note { display: flex; flex-wrap: wrap; gap: 4px 20px; padding: 10px var(--pad); border-top: 1px solid var(--line);
+  color: var(--muted); font-size: 13px; }
+.note span { margin-right: auto; }
+small { display: block; color: var(--muted); font-size: 12px; font-weight: 400; }
 
 .tiles { grid-template-columns: repeat(4, minmax(0, 1fr)); }
 .tile { padding-top: 14px; }
@@ -102,6 +111,21 @@ td.prose { white-space: normal; overflow-wrap: anywhere; }
   padding: 9px var(--pad); border-top: 1px solid var(--line); font-size: 13px; overflow-wrap: anywhere; }
 .entries { max-height: 60vh; }
 .entry code { display: block; color: var(--muted); }
+details { border-top: 1px solid var(--line); }
+.job { display: grid; grid-template-columns: 130px minmax(0, 1fr) minmax(0, 4fr) 150px; gap: 4px 16px;
+  padding: 9px var(--pad); font-size: 13px; overflow-wrap: anywhere; }
+.job.titles { color: var(--muted); font-size: 12px; font-weight: 500; }
+.job b { font-weight: 550; }
+summary { cursor: pointer; }
+summary:hover { background: color-mix(in srgb, var(--accent) 5%, transparent); }
+summary time::before { content: ""; display: inline-block; width: 6px; height: 6px; margin: 0 10px 1px 0;
+  border: solid; border-width: 1.5px 1.5px 0 0; rotate: 45deg; }
+[open] > summary time::before { rotate: 135deg; }
+summary .bad { display: -webkit-box; overflow: hidden; -webkit-box-orient: vertical; -webkit-line-clamp: 2; }
+.buttons { display: flex; align-items: start; justify-content: end; gap: 6px; white-space: nowrap; }
+.pair { display: grid; grid-template-columns: minmax(0, 1fr) minmax(0, 2fr); gap: 8px 16px; padding: 0 var(--pad) var(--pad); }
+.pair .state { margin: 0; }
+h3 { padding: 4px 0; color: var(--muted); font-size: 12px; font-weight: 500; }
 .tree { padding: 8px var(--pad); border-top: 1px solid var(--line); font-size: 13px; }
 .step { display: grid; grid-template-columns: 64px minmax(0, 5fr) 130px minmax(0, 6fr) 60px;
   align-items: center; gap: 0 14px; padding: 2px 0; }
@@ -146,6 +170,10 @@ output { flex-basis: 100%; }
   .aside:has(input), .aside input, .call input { flex: 100%; }
   .entry { grid-template-columns: auto minmax(0, 1fr); }
   .entry > :last-child { grid-column: 2; }
+  .job { grid-template-columns: auto minmax(0, 1fr) auto; gap: 4px 12px; }
+  .job.titles { display: none; }
+  .job .prose { grid-column: 1 / -1; order: 1; }
+  .pair { grid-template-columns: minmax(0, 1fr); }
   .step { grid-template-columns: minmax(0, 1fr) 20% 54px; gap: 8px; }
   .stage { grid-template-columns: minmax(0, 1fr) auto 54px; gap: 6px 8px; }
   .stage svg, .stage p { grid-column: 1 / -1; order: 1; }

@@ -8,7 +8,7 @@ import {
   entityClasses,
   storedEntity,
 } from "../../survey/entity_queries.ts";
-import { bytes } from "../../survey/number_formats.ts";
+import { bytes, count } from "../../survey/number_formats.ts";
 import { plainValue } from "../../survey/plain_value.ts";
 import { type Html, markup } from "../page/html.ts";
 import {
@@ -17,10 +17,12 @@ import {
   empty,
   figure,
   link,
+  note,
   search,
   table,
   time,
   toned,
+  verbatim,
 } from "../page/parts.ts";
 import type { Scene, View } from "../view.ts";
 
@@ -48,23 +50,30 @@ export const entities: View = {
     const { system, place, timeoutMs } = scene;
     const classes = await entityClasses(system, { timeoutMs });
     const list = card("Entities", table(CLASS_COLUMNS, classes, "No node hosts entities."));
-    const name = (place.name ? classes.find((one) => one.name === place.name) : classes[0])?.name;
-    if (name === undefined) return list;
+    const chosen = place.name ? classes.find((one) => one.name === place.name) : classes[0];
+    if (chosen === undefined) return list;
     const details = await Promise.all([
-      keyCard(scene, name),
+      keyCard(scene, chosen),
       place.key &&
-      stateCard(scene, name).catch((error) => card(place.key, empty(asError(error).message))),
+      stateCard(scene, chosen.name).catch((error) =>
+        card(place.key, empty(asError(error).message))
+      ),
     ]);
     return markup`${list}${details}`;
   },
 };
 
-async function keyCard({ system, place, timeoutMs }: Scene, name: string): Promise<Html> {
+async function keyCard(
+  { system, place, timeoutMs }: Scene,
+  { name, awake }: EntityClass,
+): Promise<Html> {
   const keys = (await awakeKeys(system, name, { timeoutMs })).map((key) =>
     link({ view: "entities", name, key }, key)
   );
   const body = keys.length > 0 ? markup`<p class="keys">${keys}</p>` : empty("All are asleep.");
-  return card(`Awake in ${name}`, body, search(place, "key", "Look up any key"));
+  const rest = awake > keys.length &&
+    `${keys.length} of ${count(awake)} are shown. The tab Actors searches all that are awake.`;
+  return card(`Awake in ${name}`, [body, note(rest)], search(place, "key", "Look up any key"));
 }
 
 async function stateCard(
@@ -75,9 +84,7 @@ async function stateCard(
   if (entity === undefined) return card(key, empty("Nothing is stored for this key."));
   const json = JSON.stringify(plainValue(entity.state), null, 2);
   const body = [
-    markup`<pre class="state">${json.slice(0, MAX_STATE_LENGTH)}${
-      json.length > MAX_STATE_LENGTH && "…"
-    }</pre>`,
+    verbatim(json, MAX_STATE_LENGTH),
     entity.timers.length > 0 && table(TIMER_COLUMNS, entity.timers, ""),
   ];
   return card(key, body, [

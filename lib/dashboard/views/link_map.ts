@@ -43,7 +43,10 @@ export function linkMap(nodes: readonly NodeRow[]): Html {
   });
   const map = markup`<svg class="map ${isCrowded && "crowded"}" aria-label="Members and their links"
     viewBox="${-WIDTH / 2} ${-HEIGHT / 2} ${WIDTH} ${HEIGHT}">${lines(spots)}${dots}</svg>`;
-  return card("Links", map, !isCrowded && "numbers are actor counts");
+  const isSample = nodes.some(({ findings }) =>
+    (findings?.links?.length ?? 0) * nodes.length > MAX_LINES
+  );
+  return card("Links", map, isSample ? "a sample" : !isCrowded && "numbers are actor counts");
 }
 
 function hostOf(addr: string): string {

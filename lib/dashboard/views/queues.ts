@@ -1,14 +1,15 @@
 /** Queues with the lag and the failed jobs of each group, and topics. */
 
 import { count } from "../../survey/number_formats.ts";
+import { allNames, omittedIn } from "../../survey/queue_queries.ts";
 import { type GroupRow, groupRows, type Snapshot } from "../../survey/snapshot.ts";
-import { hostOf } from "../../system/services/service_host.ts";
-import { within } from "../../system/services/waiting.ts";
-import { type Html, markup } from "../page/html.ts";
-import { card, type Column, figure, link, table, time, toned } from "../page/parts.ts";
-import type { Scene, View } from "../view.ts";
+import { markup } from "../page/html.ts";
+import { card, type Column, figure, link, note, search, table, toned } from "../page/parts.ts";
+import type { View } from "../view.ts";
+import { failedJobs } from "./failed_jobs.ts";
 
-const MAX_JOBS = 50;
+/** Asked of each node. It is more than a table shows, so that the sums of its rows are whole. */
+const MAX_NAMES = 1_000;
 
 const QUEUE_COLUMNS: readonly Column<GroupRow>[] = [
   { title: "Queue", cell: ({ queue }) => queue.name },
@@ -39,38 +40,36 @@ const TOPIC_COLUMNS: readonly Column<Snapshot["topics"][number]>[] = [
 ];
 
 export const queues: View = {
-  survey: () => ({}),
-  async render(scene) {
-    const { snapshot, place: { name, key } } = scene;
-    const rows = groupRows(snapshot.queues);
+  survey: ({ name, key }) =>
+    name && key
+      ? { query: allNames(name), minIntervalMs: 5_000 } // the list reads all dead letters
+      : { query: { ...allNames(name), names: MAX_NAMES } },
+  render(scene) {
+    const { snapshot, place } = scene;
+    if (place.name && place.key) return failedJobs(scene);
+    const isWanted = ({ name }: { readonly name: string }) => name.includes(place.name); // older nodes do not search
+    const rows = groupRows(snapshot.queues.filter(isWanted)).toSorted((
+      { group: one },
+      { group: other },
+    ) => Number(!one?.failed) - Number(!other?.failed) || Number(!one?.lag) - Number(!other?.lag));
+    const none = (noun: string) => place.name ? `No ${noun} matches.` : `No ${noun}s.`;
     const cards = [
       card(
         "Queues",
-        table(QUEUE_COLUMNS, rows, "No queues."),
-        "lag: records that a group has not finished",
+        [
+          table(QUEUE_COLUMNS, rows, none("queue")),
+          note(omittedIn(snapshot, ["queues", "groups"])),
+        ],
+        [
+          toned("minor", "lag: records that a group has not finished"),
+          search(place, "name", "Search queues and topics"),
+        ],
       ),
-      rows.some(({ queue, group }) => queue.name === name && group?.name === key) &&
-      await failedJobs(scene),
-      card("Topics", table(TOPIC_COLUMNS, snapshot.topics, "No topics.")),
+      card("Topics", [
+        table(TOPIC_COLUMNS, snapshot.topics.filter(isWanted), none("topic")),
+        note(omittedIn(snapshot, ["topics"])),
+      ]),
     ];
     return markup`${cards}`;
   },
 };
-
-async function failedJobs({ system, place: { name, key }, timeoutMs }: Scene): Promise<Html> {
-  const listing = system.queue.deadLetters(name, { group: key }).then((dead) =>
-    dead.list({ limit: MAX_JOBS })
-  );
-  const jobs = await within(hostOf(system).clock, listing, "list the failed jobs", { timeoutMs });
-  const columns: Column<typeof jobs[number]>[] = [
-    { title: "Job", cell: ({ jobId }) => jobId },
-    { title: "Last error", kind: "prose", cell: ({ error }) => error.message },
-    { title: "Failed at", kind: "minor number", cell: ({ failedAt }) => time(failedAt) },
-    figure("Attempts", ({ attempts }) => attempts),
-  ];
-  return card(
-    `Failed jobs of ${name}`,
-    table(columns, jobs, "No failed jobs."),
-    link({ view: "queues" }, "Close"),
-  );
-}

@@ -1,0 +1,66 @@
+/**
+ * What the buttons of the page do.
+ *
+ * Only the command's page has buttons. The `allow` of a program was written to decide about calls
+ * of actors, so it must not come to permit anything else.
+ *
+ * @module
+ */
+
+import { asError, isPulsingError } from "../errors.ts";
+import { badRequest, HttpError } from "../http/http_error.ts";
+import { isText } from "../options.ts";
+import { counted } from "../survey/number_formats.ts";
+import type { ActorSystem } from "../system/actor_system.ts";
+
+/** What a button asks for. */
+export type Order =
+  | { readonly kind: "retry" | "remove"; readonly jobId: string } & Group
+  | { readonly kind: "retryAll" | "removeAll" } & Group;
+
+interface Group {
+  readonly queue: string;
+  readonly group: string;
+}
+
+/** The texts that each kind of order must have. */
+const FIELDS: Readonly<Record<Order["kind"], readonly string[]>> = {
+  retry: ["queue", "group", "jobId"],
+  remove: ["queue", "group", "jobId"],
+  retryAll: ["queue", "group"],
+  removeAll: ["queue", "group"],
+};
+
+/** @throws {HttpError} 400. */
+export function readOrder(body: unknown): Order {
+  const order = Object(body);
+  const fields = Object.entries(FIELDS).find(([kind]) => kind === order.kind)?.[1];
+  if (fields === undefined) throw badRequest(`"kind" is none of ${Object.keys(FIELDS).join(", ")}`);
+  if (fields.every((name) => isText(order[name]) && order[name] !== "")) return order;
+  throw badRequest(`expected the texts ${fields.join(", ")}`);
+}
+
+/**
+ * Carries out an order, and says what has happened.
+ *
+ * @throws {HttpError} 409 with the cause, which the operator may see.
+ */
+export async function carryOut(system: ActorSystem, order: Order): Promise<string> {
+  try {
+    return await changeJobs(system, order);
+  } catch (error) {
+    throw new HttpError(409, isPulsingError(error) ? error.kind : "system", asError(error).message);
+  }
+}
+
+async function changeJobs({ queue }: ActorSystem, order: Order): Promise<string> {
+  const dead = await queue.deadLetters(order.queue, { group: order.group });
+  const verb = order.kind.startsWith("retry") ? "Retried" : "Removed";
+  if (order.kind === "retry" || order.kind === "remove") {
+    const { kind, jobId } = order;
+    return await dead[kind](jobId)
+      ? `${verb} job "${jobId}".`
+      : `No failed job has the id "${jobId}" any more.`;
+  }
+  return `${verb} ${counted(await dead[order.kind](), "job")}.`;
+}

@@ -1,0 +1,115 @@
+/** The failed jobs of one group, the newest first, each with its record and its stack. */
+
+import type { DeadJob, DeadJobPlace, JobFailure } from "../../contracts/jobs.ts";
+import { asError } from "../../errors.ts";
+import { count, counted } from "../../survey/number_formats.ts";
+import { plainValue } from "../../survey/plain_value.ts";
+import { mayHaveQueue } from "../../survey/queue_queries.ts";
+import { groupRows } from "../../survey/snapshot.ts";
+import { hostOf } from "../../system/services/service_host.ts";
+import { within } from "../../system/services/waiting.ts";
+import { type Html, markup, type Part } from "../page/html.ts";
+import { button, card, empty, link, note, time, toned, verbatim } from "../page/parts.ts";
+import type { Place } from "../place.ts";
+import type { Scene } from "../view.ts";
+
+const PAGE_JOBS = 20;
+
+/** Longer than other questions, since all dead letters are read. The script waits for 15 s. */
+const TIMEOUT_MS = 12_000;
+
+export async function failedJobs(scene: Scene): Promise<Html> {
+  const { snapshot, place, canSteer } = scene;
+  const { name: queue, key: group } = place;
+  const title = [
+    link({ view: "queues" }, "Queues"),
+    toned("dim", " / "),
+    `Failed jobs of ${queue}`,
+  ];
+  // Opening a mistyped name would leave an empty bucket behind.
+  if (!mayHaveQueue(snapshot, queue)) return card(title, empty("No node has this queue open."));
+  const jobs = await nextJobs(scene);
+  const total = groupRows(snapshot.queues)
+    .find((row) => row.queue.name === queue && row.group?.name === group)?.group?.failed;
+  const last = jobs.splice(PAGE_JOBS).length > 0 ? jobs.at(-1) : undefined;
+  const all = `failed jobs of "${queue}" for the group "${group}"`;
+  const body = [
+    jobs.length === 0 ? empty(place.after ? "No older failed jobs." : "No failed jobs.") : markup`
+      <div><div class="job titles"><span>Failed at</span><span>Job</span><span>Last error</span></div>
+      ${jobs.map((job) => jobRow(scene, job))}</div>`,
+    note([
+      markup`<span>${jobs.length} of ${count(total)}, the newest first</span>`,
+      place.after && link({ ...place, after: "" }, "← Newest"),
+      last &&
+      link({ ...place, after: `${last.failedAt}.${last.bucketId}.${last.offset}` }, "Older →"),
+    ]),
+  ];
+  return card(title, body, [
+    markup`<span>group ${group}</span>`,
+    jobs.length > 0 &&
+    (!canSteer
+      ? markup`<span>Retry or remove them with <code>pulsing dashboard --allow-calls</code></span>`
+      : [
+        button("Retry all", { kind: "retryAll", queue, group }, `Retry all ${all}?`),
+        button("Remove all", { kind: "removeAll", queue, group }, `Remove all ${all} for good?`),
+      ]),
+  ]);
+}
+
+/** One more than a page, which tells whether another page follows. */
+function nextJobs({ system, place }: Scene): Promise<DeadJob<unknown>[]> {
+  const listing = system.queue.deadLetters(place.name, { group: place.key })
+    .then((dead) => dead.list({ limit: PAGE_JOBS + 1, order: "newest", after: lastSeen(place) }));
+  return within(hostOf(system).clock, listing, "list the failed jobs", { timeoutMs: TIMEOUT_MS });
+}
+
+function lastSeen({ after, key: group }: Place): DeadJobPlace | undefined {
+  const [failedAt = NaN, bucketId = NaN, offset = NaN] = after.split(".").map(Number);
+  return Number.isFinite(failedAt + bucketId + offset)
+    ? { failedAt, bucketId, offset, group }
+    : undefined;
+}
+
+function jobRow({ place: { name: queue }, canSteer }: Scene, job: DeadJob<unknown>): Html {
+  const { jobId, group, error, attempts, failedAt, bucketId, offset } = job;
+  const buttons = canSteer && [
+    button("Retry", { kind: "retry", queue, group, jobId }),
+    button(
+      "Remove",
+      { kind: "remove", queue, group, jobId },
+      `Remove the job "${jobId}" for good?`,
+    ),
+  ];
+  return markup`<details id="job ${bucketId} ${offset}">
+    <summary class="job">${time(failedAt)}
+      <span><b>${jobId}</b><small>${counted(attempts, "attempt")}</small></span>
+      <span class="prose">${toned("bad", headline(error))}<small>${firstFrame(error)}</small></span>
+      <span class="buttons">${buttons}</span>
+    </summary>
+    <div class="pair">
+      <div><h3>Payload</h3>${payload(job)}</div>
+      <div><h3>Stack</h3>${verbatim(errorText(error))}</div>
+    </div>
+  </details>`;
+}
+
+function payload({ value }: DeadJob<unknown>): Part {
+  if (value === undefined) return verbatim("This program cannot decode the record.");
+  try {
+    return verbatim(JSON.stringify(plainValue(value), null, 2));
+  } catch (error) {
+    return verbatim(asError(error).message); // one such job must not hide the others
+  }
+}
+
+function headline({ name, message, code }: JobFailure): string {
+  return `${name}: ${message}${code === undefined ? "" : ` (${code})`}`;
+}
+
+function firstFrame(_: JobFailure): string | undefined {
+  return undefined;
+}
+
+function errorText(error: JobFailure): string {
+  return headline(error);
+}

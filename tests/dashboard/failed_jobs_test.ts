@@ -1,0 +1,102 @@
+/** The failed jobs on the live page, their buttons, and who may press them. */
+
+import assert from "node:assert/strict";
+import { dashboard } from "../../lib/dashboard/mod.ts";
+import * as pul from "../../mod.ts";
+import { Desk } from "../cli/desk.ts";
+import { inThisProcess } from "../cli/running_command.ts";
+import { eventually, test } from "../harness.ts";
+import { jobCluster } from "../queue/job_cluster.ts";
+import { unescaped, viewerOf } from "./viewer.ts";
+
+const FAILED = "view=queues&name=q&key=workers";
+
+function post(body: object): RequestInit {
+  return { method: "POST", body: JSON.stringify(body) };
+}
+
+test("the page hid the newest failed jobs, and did not say that its list was cut", async () => {
+  await using at = await jobCluster("memory", { numBuckets: 3, bucketColumn: "to" }, 2);
+  let isBroken = true;
+  await at.run(at.queue.work("q", ({ to }) => assert.ok(!isBroken, `<i>${to}`), { attempts: 1 }));
+  for (let n = 1; n <= 45; n++) {
+    await at.run(at.writer.put({ to: `user-${n}` }, { jobId: `mail-${n}` }));
+    await at.cluster.advance(50);
+  }
+  const page = viewerOf(at.cluster);
+  const pages: string[][] = [];
+  for (let query: string | undefined = FAILED; query !== undefined;) {
+    const html = await page.html(query);
+    pages.push(html.match(/(?<=<b>mail-)\d+/g)!);
+    assert.doesNotMatch(html, /<i>/);
+    query = /href="\?([^"]*)">Older/.exec(unescaped(html))?.[1];
+  }
+  assert.deepEqual(pages.map(({ length }) => length), [20, 20, 5]);
+  assert.deepEqual(pages.flat(), Array.from({ length: 45 }, (_, n) => String(45 - n)));
+  assert.match(
+    await page.text(FAILED),
+    /mail-45 1 attempt .*<i>user-45.* "to": "user-45" .* 20 of 45,/,
+  );
+  assert.match(await page.text(`${FAILED}&after=x.y`), /mail-45/);
+
+  isBroken = false;
+  assert.equal(await page.press(FAILED, "Retry"), 'Retried job "mail-45".');
+  assert.equal(await page.press(FAILED, "Remove"), 'Removed job "mail-44".');
+  assert.match(await page.text(FAILED), /Last error mail-43 .* 20 of 43,/);
+  isBroken = true;
+  await at.cluster.advance(1_000);
+  await at.run(at.queue.work("q", () => assert.fail(), { group: "other", attempts: 1 }));
+  await at.cluster.advance(1_000);
+  assert.equal(await page.press("view=queues&name=q&key=other", "Remove all"), "Removed 45 jobs.");
+  isBroken = false;
+  assert.equal(await page.press(FAILED, "Retry all"), "Retried 43 jobs.");
+  assert.match(await page.text(FAILED), /No failed jobs/);
+  assert.match(await page.text("view=queues&name=typo&key=workers"), /No node has this queue/);
+  assert.deepEqual(await at.run(at.queue.list()), ["q"]);
+});
+
+test("with --allow-calls, every local user could call actors", async () => {
+  await using system = await pul.actorSystem({ addr: "127.0.0.1:0", logger: pul.silentLogger });
+  await (await Desk.spawn({ name: "desk", system })).fill("q", "bounced");
+  const pulsing = inThisProcess({ PULSING_SEEDS: system.addr! });
+  await using open = pulsing("dashboard -p 0 --allow-calls");
+  await using closed = pulsing("dashboard -p 0");
+  const url = new URL((await open.value()).url);
+  const token = url.searchParams.get("token")!;
+  const call = post({ actor: "desk", method: "echo", args: [1] });
+  const remove = post({ kind: "removeAll", queue: "q", group: "workers" });
+  const answer = async (url: string, init?: RequestInit) => {
+    const response = await fetch(url, init);
+    return `${response.status} ${await response.text()}`;
+  };
+  for (const wrong of ["", "token=", `token=${token.slice(1)}`, `token=${token}0`]) {
+    assert.match(await answer(`${url.origin}/?${wrong}`, call), /^403 .*has printed/);
+    assert.match(await answer(`${url.origin}/?steer&${wrong}`, remove), /^403 .*has printed/);
+  }
+  assert.match(await answer(`${(await closed.value()).url}?steer&token=${token}`, remove), /^400/);
+  for (const query of ["", `?known&${FAILED}`]) {
+    const shown = await answer(`${url.origin}/${query}`);
+    assert.ok(shown.startsWith("200") && !shown.includes(token));
+  }
+  assert.equal(await answer(url.href, call), '200 {"value":[1]}\n');
+  const malformed = [
+    {},
+    { kind: "constructor" },
+    { kind: "remove", queue: "q", group: "workers" },
+    { kind: "removeAll", queue: "q" },
+  ];
+  for (const order of malformed) assert.match(await answer(`${url}&steer`, post(order)), /^400/);
+  assert.equal(await answer(`${url}&steer`, remove), '200 {"done":"Removed 1 job."}');
+});
+
+test("a page that a program mounts has no buttons, whatever its allow says", async () => {
+  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  await (await Desk.spawn({ name: "desk", system })).fill("q", "bounced");
+  const app = dashboard({ system, identify: () => "ann", allow: () => true });
+  const html = async () => await (await app.request(`/?known&${FAILED}`)).text();
+  await eventually(async () => /bounced/.test(await html()));
+  assert.doesNotMatch(await html(), /data-order/);
+  const remove = post({ kind: "removeAll", queue: "q", group: "workers" });
+  assert.equal((await app.request("/?steer", remove)).status, 400);
+  assert.equal((await system.queue.stats("q")).groups.workers?.dead, 1);
+});

@@ -1,0 +1,103 @@
+/** Lists that do not fit into a report: the page and the command find every name, or say why not. */
+
+import assert from "node:assert/strict";
+import { mayHaveQueue, omittedIn } from "../../lib/survey/queue_queries.ts";
+import { hostOf } from "../../lib/system/services/service_host.ts";
+import { listServices } from "../../lib/system/telemetry/listed_services.ts";
+import { TestCluster } from "../../lib/testing/mod.ts";
+import * as pul from "../../mod.ts";
+import { Desk } from "../cli/desk.ts";
+import { inThisProcess } from "../cli/running_command.ts";
+import { test } from "../harness.ts";
+import { viewerOf } from "./viewer.ts";
+
+/** Figures as buckets and brokers report them. Opening so many would only take time. */
+function tenants(length: number) {
+  const names = Array.from({ length }, (_, n) => `tenant-${n}`);
+  return {
+    queues: names.map((name) => ({
+      name,
+      buckets: 1,
+      records: 0,
+      groups: [{ name: "g", lag: 0 }],
+    })),
+    topics: names.map((name) => ({ name, readers: 1, published: 0 })),
+    entities: [],
+  };
+}
+
+test("a report lists the exact name, failed and lagging queues first, and counts the rest", () => {
+  const all = tenants(5);
+  const groups = [{ name: "idle", lag: 0 }, { name: "slow", lag: 9 }, {
+    name: "bad",
+    lag: 0,
+    failed: 1,
+  }];
+  all.queues.push({ ...all.queues[0]!, name: "tenant-12", groups });
+  all.queues[3]!.groups[0]!.lag = 50;
+  const listed = (query: pul.ReportQuery, maxBytes = Infinity) => {
+    const { queues, omitted } = listServices(all, query, maxBytes);
+    const names = queues.map(({ name, groups }) => `${name}:${groups.map(({ name }) => name)}`);
+    return [...names, omitted.queues, omitted.groups, omitted.topics].join(" ");
+  };
+  assert.equal(listed({ names: 2 }), "tenant-12:bad,slow tenant-3:g 4 1 3");
+  assert.equal(listed({ names: 1, service: "tenant-1" }), "tenant-1:g 1 0 0");
+  assert.equal(listed({ names: 0 }), "6 0 5");
+  assert.equal(listed({}, 150), "tenant-12:bad 5 2 4");
+});
+
+test("a list of an older node that is as long as it can be counts as cut", () => {
+  for (const [length, isCut] of [[199, false], [200, true]] as const) {
+    const snapshot = Object({ queues: [], nodes: [{ state: "alive", findings: tenants(length) }] });
+    assert.equal(omittedIn(snapshot) !== undefined, isCut);
+    assert.equal(mayHaveQueue(snapshot, "other"), isCut);
+  }
+});
+
+test("the command said that a queue beyond the 200th did not exist, and cut its lists", async () => {
+  for (const maxMessageBytes of [16_777_216, 65_536]) {
+    await using system = await pul.actorSystem({
+      addr: "127.0.0.1:0",
+      logger: pul.silentLogger,
+      limits: { maxMessageBytes },
+    });
+    hostOf(system).figures.add(() => tenants(250));
+    await (await system.queue.write("tenant", { numBuckets: 1 })).put({ id: "a" });
+    const pulsing = inThisProcess({ PULSING_SEEDS: system.addr! });
+    assert.equal((await pulsing("queue tenant").values())[0].records, 1);
+    assert.equal((await pulsing("queue typo").error(4)).kind, "not-found");
+    for (const kind of ["queue", "topic"]) {
+      const list = pulsing(kind);
+      const isWhole = (await list.values())[0].length >= 250;
+      assert.equal(isWhole, maxMessageBytes > 65_536);
+      assert.equal(list.stderr.includes(`Not all ${kind}s`), !isWhole);
+    }
+  }
+});
+
+test("the command cut the failed jobs without a word", async () => {
+  await using system = await pul.actorSystem({ addr: "127.0.0.1:0", logger: pul.silentLogger });
+  await (await Desk.spawn({ name: "desk", system })).fill("q", "bounced");
+  await using reader = await system.queue.read("q", { group: "workers" });
+  await (await reader.take({ wait: true, limit: 1 }))[0]!.fail("again");
+  for (const limit of [1, 2]) {
+    const list = inThisProcess({ PULSING_SEEDS: system.addr! })(
+      `queue q --failed --limit ${limit}`,
+    );
+    assert.equal((await list.values())[0].length, limit);
+    assert.equal(list.stderr.includes("There are older failed jobs"), limit === 1);
+  }
+});
+
+test("the page says which queues and topics it leaves out, and its search finds them", async () => {
+  await using cluster = await TestCluster.start(1);
+  hostOf(cluster.at(0).system).figures.add(() => tenants(1_100));
+  const page = viewerOf(cluster);
+  assert.match(
+    await page.text("view=queues"),
+    /700 more are not shown. Not all queues .* Not all topics/,
+  );
+  const found = await page.text("view=queues&name=tenant-1099");
+  assert.match(found, /tenant-1099 g .* Topics .* tenant-1099/);
+  assert.doesNotMatch(found, /Not all|not shown/);
+});
