@@ -28,6 +28,7 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
   "lib/actor": ["lib", "lib/world"],
   "lib/wire": ["lib", "lib/world"],
   "lib/nats": ["lib", "lib/world"],
+  "lib/postgres": ["lib", "lib/world"],
   "lib/sqlite": ["lib", "lib/world"],
   "lib/link": ["lib", "lib/world", "lib/actor", "lib/wire"],
   "lib/cluster": ["lib", "lib/world", "lib/actor", "lib/wire", "lib/link"],
@@ -36,11 +37,14 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
     ...["lib", "lib/world", "lib/actor", "lib/wire", "lib/link", "lib/cluster", "lib/worker"],
   ],
   "lib/service": ["lib", "lib/world", "lib/actor", "lib/wire", "lib/cluster", "lib/system"],
-  "lib/queue": ["lib", "lib/world", "lib/system", "lib/service", "lib/nats", "lib/sqlite"],
+  "lib/queue": [
+    ...["lib", "lib/world", "lib/system", "lib/service"],
+    ...["lib/nats", "lib/postgres", "lib/sqlite"],
+  ],
   "lib/topic": ["lib", "lib/world", "lib/system", "lib/service", "lib/actor/call_observer.ts"],
   "lib/entity": [
     ...["lib", "lib/world", "lib/actor", "lib/wire", "lib/system", "lib/service"],
-    ...["lib/nats", "lib/sqlite"],
+    ...["lib/nats", "lib/postgres", "lib/sqlite"],
   ],
   "lib/workflow": ["lib", "lib/world", "lib/actor", "lib/wire", "lib/system", "lib/entity"],
   "lib/bootstrap": ["lib", "lib/world", "lib/system"],
@@ -200,6 +204,7 @@ const PACKAGES: Readonly<Record<string, string | readonly string[]>> = {
   "eventsource-parser": "lib/openai/upstream",
   "croner": "lib/entity",
   "hono": "lib/http",
+  "pg": "lib/postgres",
   "pkijs": "transports/sockets",
   "ws": "transports/websockets",
 };
@@ -209,7 +214,7 @@ const PACKAGES: Readonly<Record<string, string | readonly string[]>> = {
  * the sockets, the files of queues and entities, and both ends of a process.
  */
 const WORLD_READERS =
-  /^(?:lib\/world\/|transports\/|lib\/(?:cli\/(?:arguments|machine\/\w+)|http\/body_stream|link\/handshake\/crypto_primitives|testing\/(?:processes\/(?:child|parent)_process|machine\/(?:globals|outside_world|global_patching|timers)|series\/(?:rejections|test_process)|time\/real_time)|bootstrap\/ray\/(?:http2_connection|read_text)|nats\/transport|(?:queue\/)?sqlite\/files|sqlite\/(?:file_locks|page_gaps|(?:guarded_)?connection)|entity\/sqlite\/(?:file|write_counter))\.ts$)/;
+  /^(?:lib\/world\/|transports\/|lib\/(?:cli\/(?:arguments|machine\/\w+)|http\/body_stream|link\/handshake\/crypto_primitives|testing\/(?:processes\/(?:child|parent)_process|machine\/(?:globals|outside_world|global_patching|timers)|series\/(?:rejections|test_process)|time\/real_time)|bootstrap\/ray\/(?:http2_connection|read_text)|nats\/transport|postgres\/driver|(?:queue\/)?sqlite\/files|sqlite\/(?:file_locks|page_gaps|(?:guarded_)?connection)|entity\/sqlite\/(?:file|write_counter))\.ts$)/;
 
 /**
  * What a room loads only when it is used: whoever simulates starts no process, who has no
@@ -218,12 +223,12 @@ const WORLD_READERS =
  */
 const LOADED_LATE: Readonly<Record<string, RegExp>> = {
   "mod.ts": /^lib\/(?:queue|topic)\/system_\w+\.ts$/,
-  "lib/entity": /^lib\/(?:entity\/)?(?:(?:sqlite|nats)\/\w+|node_entities)\.ts$/,
+  "lib/entity": /^lib\/(?:entity\/)?(?:(?:sqlite|nats|postgres)\/\w+|node_entities)\.ts$/,
   "lib/workflow": /^lib\/workflow\/(?!workflow(?:_types)?\.ts$)/,
   "lib/link": /^lib\/link\/handshake\/passphrase\.ts$/,
   "lib/openai":
     /^lib\/(?:openai\/upstream\/(?:server_(?:watch|events|dialect)|model_server|offer)|world\/direct_request)\.ts$/,
-  "lib/queue": /^lib\/(?:queue\/)?(?:sqlite|nats)\/\w+\.ts$/,
+  "lib/queue": /^lib\/(?:queue\/)?(?:sqlite|nats|postgres)\/\w+\.ts$/,
   "lib/system":
     /^lib\/(?:link\/handshake\/passphrase|world\/termination|system\/telemetry\/\w+)\.ts$/,
   "lib/bootstrap": /^lib\/bootstrap\/(?:ray\/ray|torchrun\/torchrun)\.ts$/,

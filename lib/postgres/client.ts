@@ -1,0 +1,173 @@
+/**
+ * What a storage uses to read and write. It outlasts restarts and failovers of the server.
+ *
+ * Every request is one transaction that brings its own settings. So it works through PgBouncer in
+ * transaction mode, and the defaults of the server cannot weaken it.
+ *
+ * @module
+ */
+
+import { Backoff } from "../world/backoff.ts";
+import { type Clock, sleep } from "../world/clock.ts";
+import type { Connection } from "./connection.ts";
+import { codeOf, isPassing, Problem, RequestFailure, STANDBY } from "./failure.ts";
+import type { PostgresOptions } from "./options.ts";
+import { closed, Pool, type PostgresNode } from "./pool.ts";
+import type { Result, Row, Statement } from "./statement.ts";
+
+/** The first and the longest wait between two tries. */
+const [FIRST_RETRY_MS, LAST_RETRY_MS] = [10, 500];
+
+const BEGIN: Statement = ["BEGIN ISOLATION LEVEL READ COMMITTED"];
+const COMMIT: Statement = ["COMMIT"];
+
+/** What a write has returned. */
+export interface Written {
+  /** One for each statement. */
+  readonly results: readonly Result[];
+  /** Whether an earlier try may have been committed too. */
+  readonly isRepeat: boolean;
+}
+
+/** Runs statements of an open transaction, in one round trip. */
+export type Send = (...statements: Statement[]) => Promise<Result[]>;
+
+/** What the tries of one request know. */
+interface Tries {
+  /** Whether one of them has sent a COMMIT, and has not learnt its fate. */
+  mayHaveCommitted: boolean;
+}
+
+/** A share in the pool of its node. All its requests throw a {@link RequestFailure}. */
+export class PostgresClient {
+  readonly options: PostgresOptions;
+  readonly #pool: Pool;
+  readonly #clock: Clock;
+  readonly #closed = new AbortController();
+  readonly #beforeRead: Statement;
+  readonly #beforeWrite: Statement;
+
+  /** It connects with its first request, and must be closed. */
+  constructor(options: PostgresOptions, node: PostgresNode) {
+    this.options = options;
+    this.#pool = Pool.join(options, node);
+    this.#clock = node.clock;
+    const { requestTimeoutMs } = options.pool;
+    const set = (name: string, value: string | number) => `set_config('${name}', '${value}', true)`;
+    // The server gives up on a lock before this side gives up on the server.
+    const settings = `SELECT pg_is_in_recovery() AS standby, ${set("bytea_output", "hex")}, ` +
+      set("lock_timeout", Math.ceil(requestTimeoutMs * 0.75));
+    this.#beforeRead = [settings];
+    // It also ends the transaction of a frozen node before others give up on its locks.
+    this.#beforeWrite = [
+      `${settings}, ${
+        set("idle_in_transaction_session_timeout", Math.ceil(requestTimeoutMs / 2))
+      }, ` +
+      `CASE current_setting('synchronous_commit') WHEN 'off' THEN ${
+        set("synchronous_commit", "on")
+      } END`,
+    ];
+  }
+
+  /**
+   * Runs one statement that changes nothing. It never reads from a standby, which may lag.
+   *
+   * @param since When the caller began to wait, on the node's clock. `retryForMs` counts from then.
+   */
+  read<R = Row>(statement: Statement, since?: number): Promise<readonly R[]> {
+    return this.#repeat(since, async (connection) => {
+      const [settings, result] = await connection.send([this.#beforeRead, statement]);
+      if (settings?.rows[0]?.["standby"]) throw new Problem("passing", STANDBY);
+      return result?.rows as readonly R[]; // the caller knows its columns
+    });
+  }
+
+  /**
+   * Runs statements as one transaction in one round trip. Resolves when it is durable.
+   *
+   * It is sent again if its outcome is unknown, and the first try may even arrive after the second.
+   * So the statements must do no harm when they run twice.
+   */
+  write(statements: readonly Statement[], since?: number): Promise<Written> {
+    return this.#repeat(since, async (connection, tries) => {
+      const isRepeat = tries.mayHaveCommitted;
+      const results = await commit(connection, tries, [BEGIN, this.#beforeWrite, ...statements]);
+      return { results: results.slice(2, -1), isRepeat };
+    });
+  }
+
+  /**
+   * Runs a transaction of several round trips. Prefer `write`: this one holds its locks longer.
+   *
+   * @param work May run several times; `isRepeat` says that an earlier run may have been committed.
+   *   It must not use the client, and must pass on the errors of `send`.
+   */
+  transaction<T>(work: (send: Send, isRepeat: boolean) => Promise<T>): Promise<T> {
+    return this.#repeat(undefined, async (connection, tries) => {
+      try {
+        await connection.send([BEGIN, this.#beforeWrite]);
+        const result = await work((...all) => connection.send(all), tries.mayHaveCommitted);
+        await commit(connection, tries, []);
+        return result;
+      } catch (error) {
+        await rollBack(connection);
+        throw error;
+      }
+    });
+  }
+
+  /** Repeats nothing from now on, and gives up its share. */
+  async close(): Promise<void> {
+    if (this.#closed.signal.aborted) return;
+    this.#closed.abort(closed());
+    await this.#pool.leave();
+  }
+
+  async #repeat<T>(
+    since: number | undefined,
+    request: (connection: Connection, tries: Tries) => Promise<T>,
+  ): Promise<T> {
+    const { signal } = this.#closed;
+    const deadline = (since ?? this.#clock.now()) + this.options.retryForMs;
+    const backoff = new Backoff(FIRST_RETRY_MS, LAST_RETRY_MS);
+    const tries = { mayHaveCommitted: false };
+    const once = (connection: Connection) =>
+      request(connection, tries).catch((error) => {
+        // After a failover, the same name may lead a new connection to the primary.
+        if (isPassing(error) && !codeOf(error).startsWith("40")) connection.destroy();
+        throw error;
+      });
+    while (true) {
+      try {
+        signal.throwIfAborted();
+        return await this.#pool.use(once);
+      } catch (error) {
+        const isWorthIt = isPassing(error) && this.#pool.hasConnected &&
+          this.#clock.now() < deadline;
+        if (!isWorthIt) {
+          throw new RequestFailure(error, tries.mayHaveCommitted ? "unknown" : "failed");
+        }
+      }
+      await sleep(this.#clock, backoff.next(), signal).catch(() => {});
+    }
+  }
+}
+
+/** An error proves that nothing was committed only if the session outlives it. */
+async function commit(
+  connection: Connection,
+  tries: Tries,
+  statements: readonly Statement[],
+): Promise<Result[]> {
+  try {
+    return await connection.send([...statements, COMMIT]);
+  } catch (error) {
+    await rollBack(connection);
+    tries.mayHaveCommitted ||= !connection.isOpen;
+    throw error;
+  }
+}
+
+async function rollBack(connection: Connection): Promise<void> {
+  if (connection.isOpen) await connection.send([["ROLLBACK"]]).catch(() => connection.destroy());
+}

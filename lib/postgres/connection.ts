@@ -1,0 +1,143 @@
+/** One connection. It sends several statements in one round trip, and never waits without bound. */
+
+import { type Clock, endsWithin, type Timer } from "../world/clock.ts";
+import { type Driver, loadDriver, logIn, type Wire } from "./driver.ts";
+import { Problem } from "./failure.ts";
+import type { PoolOptions, Server } from "./options.ts";
+import { decoderOf, encodeValue, type Result, type Row, type Statement } from "./statement.ts";
+
+/** A large request gets more time, as if it travelled at 1 MB/s. */
+const BYTES_PER_MS = 1_000;
+/** How long the server may take to close its side. */
+const GOODBYE_MS = 500;
+
+/** It runs one request at a time. It keeps no state on the server, which PgBouncer would mix up. */
+export class Connection {
+  readonly server: Server;
+  readonly #driver: Driver;
+  readonly #clock: Clock;
+  readonly #timeoutMs: number;
+  #isOpen = true;
+
+  /** Use {@link Connection.open}. */
+  constructor(server: Server, driver: Driver, clock: Clock, timeoutMs: number) {
+    this.server = server;
+    this.#driver = driver;
+    this.#clock = clock;
+    this.#timeoutMs = timeoutMs;
+    driver.on("error", () => this.destroy());
+    driver.on("end", () => this.#isOpen = false);
+  }
+
+  /** Logs in, within `requestTimeoutMs`. */
+  static async open(
+    server: Server,
+    options: PoolOptions,
+    clock: Clock,
+    signal: AbortSignal,
+  ): Promise<Connection> {
+    await loadDriver();
+    signal.throwIfAborted();
+    const ended = Promise.withResolvers<never>();
+    let [dialling, reason]: [Driver?, unknown?] = [];
+    const end = (why: unknown) => {
+      ended.reject(reason = why);
+      dialling?.connection.stream.destroy();
+    };
+    const onAbort = () => end(signal.reason);
+    const timer = clock.setTimer(
+      () => end(silence(options.requestTimeoutMs)),
+      options.requestTimeoutMs,
+    );
+    signal.addEventListener("abort", onAbort);
+    try {
+      const login = logIn(server, options, (driver) => {
+        if (reason !== undefined) throw reason;
+        dialling = driver;
+      });
+      const driver = await Promise.race([ended.promise, login]);
+      return new Connection(server, driver, clock, options.requestTimeoutMs);
+    } finally {
+      timer.cancel();
+      signal.removeEventListener("abort", onAbort);
+    }
+  }
+
+  get isOpen(): boolean {
+    return this.#isOpen;
+  }
+
+  /** Runs statements in order, up to the first that fails. Silence ends the connection. */
+  send(statements: readonly Statement[]): Promise<Result[]> {
+    const { promise, resolve, reject } = Promise.withResolvers<Result[]>();
+    const messages = statements.map(([text, ...values]) => ({
+      text,
+      values: values.map(encodeValue),
+    }));
+    const bytes = messages.flatMap(({ values }) => values).reduce(
+      (n, one) => n + (one?.length ?? 0),
+      0,
+    );
+    const results: Result[] = [];
+    let rows: Row[] = [];
+    let columns: { name: string; decode: (text: string) => Row[string] }[] = [];
+    let hasHeard = false;
+    const watch = (ms: number): Timer =>
+      this.#clock.setTimer(() => {
+        if (hasHeard) return void ([hasHeard, timer] = [false, watch(this.#timeoutMs)]);
+        reject(silence(this.#timeoutMs));
+        this.destroy();
+      }, ms);
+    let timer = watch(this.#timeoutMs + bytes / BYTES_PER_MS);
+    this.#driver.query({
+      submit: (wire) => write(wire, messages),
+      handleRowDescription({ fields }) {
+        columns = fields.map(({ name, dataTypeID }) => ({ name, decode: decoderOf(dataTypeID) }));
+      },
+      handleDataRow({ fields }) {
+        const row: Record<string, Row[string]> = {};
+        columns.forEach(({ name, decode }, index) => {
+          const text = fields[index];
+          row[name] = typeof text === "string" ? decode(text) : null;
+        });
+        hasHeard = rows.push(row) > 1;
+      },
+      handleCommandComplete({ text }) {
+        results.push({ rows, count: Number(text.slice(text.lastIndexOf(" "))) || 0 });
+        rows = [];
+      },
+      handleReadyForQuery: () => resolve(results),
+      handleError: reject,
+    });
+    return promise.finally(() => timer.cancel());
+  }
+
+  /** Ends it at once. The server undoes what was not committed. */
+  destroy(): void {
+    this.#isOpen = false;
+    this.#driver.connection.stream.destroy();
+  }
+
+  /** Says goodbye, so that the server logs no complaint. */
+  async close(): Promise<void> {
+    if (this.#isOpen) await endsWithin(this.#clock, this.#driver.end(), GOODBYE_MS);
+    this.destroy();
+  }
+}
+
+/** The statements have no names, and one Sync ends them all. */
+function write(wire: Wire, messages: readonly { text: string; values: unknown[] }[]): void {
+  wire.stream.cork();
+  for (const { text, values } of messages) {
+    wire.parse({ text });
+    wire.bind({ values });
+    wire.describe({ type: "P" });
+    wire.execute({});
+  }
+  wire.sync();
+  wire.stream.uncork();
+}
+
+function silence(ms: number): Problem {
+  return new Problem("passing", `has not answered for ${ms} ms, check the server and the network`);
+}

@@ -1,0 +1,153 @@
+/**
+ * The driver, node-postgres: it is loaded here, and logs in with the TLS modes of libpq.
+ *
+ * The driver's own reading of `sslmode` differs from libpq's, for which providers write their URLs.
+ *
+ * @module
+ */
+
+import { readFile } from "node:fs/promises";
+import { asError } from "../errors.ts";
+import { LateModule } from "../world/late_module.ts";
+import { codeOf, Problem } from "./failure.ts";
+import type { Pem, PoolOptions, Server, TlsSettings } from "./options.ts";
+
+/** What is used of the driver's socket and its messages. */
+export interface Wire {
+  readonly stream: { cork(): void; uncork(): void; destroy(): void };
+  parse(message: { text: string }): void;
+  bind(message: { values: unknown[] }): void;
+  describe(message: { type: "P" }): void;
+  execute(message: object): void;
+  sync(): void;
+  prependListener(event: string, listener: (message: { mechanisms?: string[] }) => void): void;
+}
+
+/** A request that writes its own messages, as the driver's cursors do. */
+export interface Submittable {
+  submit(wire: Wire): void;
+  handleRowDescription(message: { fields: { name: string; dataTypeID: number }[] }): void;
+  handleDataRow(message: { fields: (string | null)[] }): void;
+  handleCommandComplete(message: { text: string }): void;
+  handleReadyForQuery(): void;
+  handleError(error: Error): void;
+}
+
+/** What is used of the driver's `Client`. */
+export interface Driver {
+  readonly connection: Wire;
+  connect(): Promise<unknown>;
+  query(request: Submittable): void;
+  end(): Promise<void>;
+  on(event: "error" | "end", listener: (error?: Error) => void): void;
+}
+
+// @ts-ignore -- the package has no types
+const library: LateModule<unknown> = new LateModule(() => import("pg"));
+
+const KEEP_ALIVE_MS = 30_000;
+const BOUND_LOGIN = "SCRAM-SHA-256-PLUS";
+
+/** Loads the driver. A login that is timed should not include this. */
+export async function loadDriver(): Promise<new (config: object) => Driver> {
+  try {
+    return Object(await library.load()).Client;
+  } catch (error) {
+    const { message } = asError(error);
+    if (message.includes("--allow-")) throw error;
+    throw new Problem("final", `needs the package "pg", install it ("${message}")`);
+  }
+}
+
+/**
+ * Connects to one server and logs in.
+ *
+ * @param onDial Gets each client before it connects, so that the caller can end the wait.
+ */
+export async function logIn(
+  server: Server,
+  options: PoolOptions,
+  onDial: (driver: Driver) => void,
+): Promise<Driver> {
+  const { mode, negotiation } = options.tls;
+  const plain = () => dial(server, options, false, onDial);
+  if (mode === "disable" || server.host.startsWith("/")) return await plain();
+  const tls = await tlsOptionsOf(options.tls);
+  const secure = () => dial(server, options, tls, onDial);
+  if (mode !== "allow" && mode !== "prefer" || negotiation === "direct") return await secure();
+  const [first, second] = mode === "allow" ? [plain, secure] : [secure, plain];
+  try {
+    return await first();
+  } catch (error) {
+    // 28000: pg_hba.conf has no line for this kind of connection.
+    const isRefused = codeOf(error) === "28000" || /SSL required/.test(asError(error).message);
+    if (!isRefused && !lacksTls(error)) throw error;
+    return await second().catch((other) => Promise.reject(lacksTls(other) ? error : other));
+  }
+}
+
+function lacksTls(error: unknown): boolean {
+  return /does not support SSL/.test(asError(error).message);
+}
+
+async function dial(
+  server: Server,
+  options: PoolOptions,
+  ssl: object | false,
+  onDial: (driver: Driver) => void,
+): Promise<Driver> {
+  const { user, password, database, tls: { channelBinding, negotiation } } = options;
+  const mustBind = channelBinding === "require";
+  let [offersBinding, hasProvedItself] = [false, false];
+  const unbound = () =>
+    new Problem("final", 'offers no login with channel binding, change "channel_binding"');
+  const driver = new (await loadDriver())({
+    ...server,
+    user,
+    database,
+    password: mustBind ? () => offersBinding ? password : Promise.reject(unbound()) : password,
+    ssl,
+    sslnegotiation: ssl ? negotiation : "postgres",
+    enableChannelBinding: ssl !== false && channelBinding !== "disable",
+    application_name: options.applicationName,
+    options: options.serverOptions,
+    keepAlive: true,
+    keepAliveInitialDelayMillis: KEEP_ALIVE_MS,
+  });
+  driver.on("error", () => {}); // requests get it too
+  driver.connection.prependListener("authenticationSASL", ({ mechanisms }) => {
+    offersBinding = ssl !== false && mechanisms?.includes(BOUND_LOGIN) === true;
+  });
+  driver.connection.prependListener("authenticationSASLFinal", () => hasProvedItself = true);
+  onDial(driver);
+  try {
+    await driver.connect();
+    if (mustBind && !hasProvedItself) throw unbound();
+    return driver;
+  } catch (error) {
+    driver.connection.stream.destroy();
+    throw error;
+  }
+}
+
+/** The options of `tls.connect`. */
+async function tlsOptionsOf(settings: TlsSettings): Promise<object> {
+  const { mode, passphrase } = settings;
+  const [ca, cert, key] = await Promise.all([settings.ca, settings.cert, settings.key].map(textOf));
+  return {
+    ...(ca && { ca }),
+    ...(cert && { cert }),
+    ...(key && { key, passphrase }),
+    // With an authority, libpq checks the chain in every mode.
+    rejectUnauthorized: mode === "verify-full" || ca !== undefined,
+    ...(mode !== "verify-full" && { checkServerIdentity: () => undefined }),
+  };
+}
+
+/** Files are read for each connection, since certificates are renewed. */
+async function textOf(pem: Pem | undefined): Promise<string | undefined> {
+  if (pem === undefined || "text" in pem) return pem?.text;
+  return await readFile(pem.path, "utf8").catch((error) => {
+    throw new Problem("final", `needs a file that cannot be read ("${asError(error).message}")`);
+  });
+}

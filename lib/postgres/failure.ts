@@ -1,0 +1,146 @@
+/** Translates what goes wrong with PostgreSQL: what it is, what to do, and whether to try again. */
+
+import { asError, type ErrorKind, PulsingRuntimeError } from "../errors.ts";
+import { escapeControls } from "../world/text_escaping.ts";
+
+/** Why a request failed. */
+export interface PostgresFailure {
+  readonly kind: ErrorKind;
+  readonly retryable: boolean;
+  /** What is wrong and what to do about it, without a final period. */
+  readonly state: string;
+  readonly address: string;
+}
+
+/**
+ * - `"passing"`: it usually ends within seconds, so the request is repeated.
+ * - `"lasting"`: somebody has to act, and then the same request works.
+ * - `"final"`: the options or the database are wrong.
+ */
+type Course = "passing" | "lasting" | "final";
+
+/** A failure that is found on this side. Its message continues "PostgreSQL at … ". */
+export class Problem extends Error {
+  readonly course: Course;
+
+  constructor(course: Course, state: string) {
+    super(state);
+    this.course = course;
+  }
+}
+
+/** What a client throws. {@link postgresFailure} describes it. */
+export class RequestFailure extends Error {
+  /** Whether the transaction may have been committed, or may still be. */
+  readonly isOutcomeUnknown: boolean;
+
+  constructor(cause: unknown, outcome: "unknown" | "failed") {
+    super(asError(cause).message, { cause });
+    this.isOutcomeUnknown = outcome === "unknown";
+  }
+}
+
+export const STANDBY = "is a read-only standby, point the URL at the primary";
+const MANUAL = "see docs/postgres.md";
+
+/** Matched against the SQLSTATE or the code of the system, a blank, and the message. */
+const CAUSES: readonly (readonly [RegExp, Course, string])[] = [
+  [/--allow-/, "final", "is out of reach, give Deno --allow-net and --allow-env"],
+  [/^53100|No space left on device/, "lasting", "has a full disk, free some space"],
+  [
+    /^53300|^08P01 .*(?:no more connections|max_client_conn|too many|slots are reserved)/,
+    "passing",
+    'has too many connections, lower "maxConnections", raise its limit or use PgBouncer',
+  ],
+  [/^53/, "lasting", "is out of resources"],
+  [/^25006/, "passing", "is read-only, point the URL at a primary that takes writes"],
+  [/^57014/, "lasting", 'has cancelled a statement, check its "statement_timeout"'],
+  [
+    /^55P03/,
+    "lasting",
+    "has a session that holds a lock for too long, find it in pg_stat_activity",
+  ],
+  [/^40(?:001|P01)/, "passing", "has undone a transaction in favour of another one"],
+  [/^57P0[1235]|^25P0[34]/, "passing", "is restarting, or has ended the connection"],
+  [
+    /^28|^08P01 .*(?:authentication failed|no such user|SSL required)|SASL/,
+    "final",
+    'refuses the login, check the user, the password and "sslmode"',
+  ],
+  [/^3D000|^08P01 no such database/, "final", "has no such database, create it or correct the URL"],
+  [/^08P01 unsupported startup/, "final", 'refuses a setting, remove "options" from the URL'],
+  [/^42501/, "final", `denies the role a privilege, grant it (${MANUAL})`],
+  [/^42P07/, "final", 'has a table of another program in the schema, choose another "schema"'],
+  [
+    /^42P01|^3F000|^42703/,
+    "final",
+    "has lost a table while it was in use, restore it or restart the node",
+  ],
+  [/^XX00[12]/, "final", "has damaged data, restore it from a backup"],
+  [/does not support SSL/, "final", 'offers no TLS, switch it on there or change "sslmode"'],
+  [
+    /CERT|certificate|UNABLE_TO_VERIFY|UnknownIssuer/,
+    "final",
+    'has a certificate that is not trusted for this host, check "sslrootcert" and the host',
+  ],
+  [/^(?:ENOTFOUND|EAI_)/, "passing", "has a host name that cannot be resolved, check the URL"],
+  [
+    /^(?:ECONNREFUSED|ENOENT|E\w+UNREACH)/,
+    "passing",
+    "cannot be reached, start it or check the URL",
+  ],
+  [/^08|^E[A-Z]{3,} |^ERR_S|Connection terminated|socket/i, "passing", "has lost the connection"],
+];
+
+/** Whether the same request is worth repeating at once. */
+export function isPassing(thrown: unknown): boolean {
+  return diagnose(thrown).course === "passing";
+}
+
+/** The SQLSTATE of an error of the server, or the code of an error of the system; else `""`. */
+export function codeOf(thrown: unknown): string {
+  return String(Object(reasonOf(thrown)).code ?? "");
+}
+
+/** Describes what a client has thrown. */
+export function postgresFailure(address: string, thrown: unknown): PostgresFailure {
+  const { course, state } = diagnose(thrown);
+  const isUnknown = thrown instanceof RequestFailure && thrown.isOutcomeUnknown;
+  return {
+    kind: /^XX00[12]/.test(codeOf(thrown)) ? "storage-corrupt" : "storage-failed",
+    retryable: course !== "final",
+    state: `PostgreSQL at ${address} ${state}${
+      isUnknown ? "; the write may have been stored" : ""
+    }`,
+    address,
+  };
+}
+
+/**
+ * The error for a caller.
+ *
+ * @param action Continues "Cannot ".
+ */
+export function postgresError(action: string, address: string, thrown: unknown): Error {
+  const { state, ...failure } = postgresFailure(address, thrown);
+  return new PulsingRuntimeError(`Cannot ${action}: ${state}`, {
+    ...failure,
+    cause: reasonOf(thrown),
+  });
+}
+
+function reasonOf(thrown: unknown): unknown {
+  const reason = thrown instanceof RequestFailure ? thrown.cause : thrown;
+  // A host with several addresses fails once for each.
+  return reason instanceof AggregateError ? reason.errors[0] ?? reason : reason;
+}
+
+function diagnose(thrown: unknown): { course: Course; state: string } {
+  const reason = reasonOf(thrown);
+  if (reason instanceof Problem) return { course: reason.course, state: reason.message };
+  const { message } = asError(reason);
+  const said = `${codeOf(reason)} ${message}`;
+  const [, course = "final", state = "fails"] = CAUSES.find(([pattern]) => pattern.test(said)) ??
+    [];
+  return { course, state: `${state} ("${escapeControls(message)}")` };
+}

@@ -1,0 +1,199 @@
+/** The `backendOptions` of everything that is stored in PostgreSQL. */
+
+import {
+  check,
+  checkOption,
+  integer,
+  isText,
+  object,
+  oneOf,
+  readOptions,
+  secret,
+  text,
+  withDefault,
+} from "../options.ts";
+import { type Environment, systemEnvironment } from "../world/environment.ts";
+import { bytesOfName, quoted } from "./names.ts";
+import { settingsIn } from "./url.ts";
+
+const WHAT = 'the backend "postgres"';
+
+/** The server would cut a longer name without an error. */
+const SCHEMA = check<string>(
+  "a name of 1 to 63 bytes without NUL",
+  (one) =>
+    isText(one) && /^[^\0]+$/.test(one) && one.isWellFormed() && bytesOfName(one).length < 64,
+);
+
+const OPTIONS = {
+  url: secret(text),
+  schema: withDefault(SCHEMA, "pulsing"),
+  tls: secret(object),
+  maxConnections: withDefault(integer(1), 4),
+  requestTimeoutMs: withDefault(integer(2, 2 ** 31 - 1), 10_000),
+  // Longer than a restart, and shorter than the default timeout of a call.
+  retryForMs: withDefault(integer(0), 20_000),
+};
+
+const TLS_OPTIONS = { ca: secret(text), cert: secret(text), key: secret(text) };
+
+const SSL_MODE = oneOf("disable", "allow", "prefer", "require", "verify-ca", "verify-full");
+
+/** The keywords of libpq that are understood, and the variable that stands in for each. */
+const VARIABLES = {
+  host: "PGHOST",
+  port: "PGPORT",
+  user: "PGUSER",
+  password: "PGPASSWORD",
+  dbname: "PGDATABASE",
+  options: "PGOPTIONS",
+  application_name: "PGAPPNAME",
+  sslmode: "PGSSLMODE",
+  sslrootcert: "PGSSLROOTCERT",
+  sslcert: "PGSSLCERT",
+  sslkey: "PGSSLKEY",
+  sslpassword: "PGSSLPASSWORD",
+  sslnegotiation: "PGSSLNEGOTIATION",
+  channel_binding: "PGCHANNELBINDING",
+};
+
+/** Providers add parameters for other clients, which are ignored. These would weaken security. */
+const PROTECTING = /^(?:ssl.|tls|require)/i;
+
+/** A server. A `host` that begins with "/" is the folder of a Unix socket. */
+export interface Server {
+  readonly host: string;
+  readonly port: number;
+}
+
+/** A certificate or key: its text, or the file that has it. */
+export type Pem = { readonly text: string } | { readonly path: string };
+
+/** How a connection is protected. The modes mean what they mean to libpq. */
+export interface TlsSettings {
+  readonly mode: "disable" | "allow" | "prefer" | "require" | "verify-ca" | "verify-full";
+  /** `undefined` for the authorities that the runtime trusts. */
+  readonly ca: Pem | undefined;
+  readonly cert: Pem | undefined;
+  readonly key: Pem | undefined;
+  readonly passphrase: string | undefined;
+  readonly negotiation: "postgres" | "direct";
+  readonly channelBinding: "disable" | "prefer" | "require";
+}
+
+/** All that decides about connections. Storages of a node that agree on it share a pool. */
+export interface PoolOptions {
+  /** They are tried in turn, until one is the primary. */
+  readonly servers: readonly Server[];
+  readonly user: string;
+  readonly password: string | undefined;
+  readonly database: string;
+  readonly applicationName: string;
+  /** Command-line options for the server's process. */
+  readonly serverOptions: string | undefined;
+  readonly tls: TlsSettings;
+  readonly maxConnections: number;
+  /** How long the server may be silent. */
+  readonly requestTimeoutMs: number;
+}
+
+/** The checked options, with their defaults. */
+export interface PostgresOptions {
+  /** It has the password: keep it out of logs and errors. */
+  readonly pool: PoolOptions;
+  /** `host:port/database`, for logs and errors. */
+  readonly address: string;
+  /** The name of the schema in quotes, ready for SQL. */
+  readonly schema: string;
+  readonly schemaName: string;
+  /** How long to repeat a request while the server is unavailable. */
+  readonly retryForMs: number;
+}
+
+type Setting = (keyword: keyof typeof VARIABLES) => string | undefined;
+
+/**
+ * Checks the options. What the URL leaves out comes from the `PG…` variables.
+ *
+ * @throws {TypeError} A name is unknown, or a value has the wrong type or form.
+ * @throws {RangeError} A number is not an integer in its range.
+ */
+export function postgresOptions(
+  options: Readonly<Record<string, unknown>>,
+  environment: Environment = systemEnvironment,
+): PostgresOptions {
+  const { url, schema, tls, retryForMs, ...limits } = readOptions(WHAT, options, OPTIONS);
+  const given = url === undefined ? new Map<string, string>() : knownSettingsIn(url);
+  const setting: Setting = (name) =>
+    given.get(name) ?? (environment.get(VARIABLES[name]) || undefined);
+  const user = setting("user") ?? environment.get("USER") ?? environment.get("USERNAME") ??
+    "postgres";
+  const pool = {
+    servers: serversOf(setting),
+    user,
+    password: setting("password"),
+    database: setting("dbname") ?? user,
+    applicationName: setting("application_name") ?? "pulsing",
+    serverOptions: setting("options"),
+    tls: tlsOf(setting, readOptions(`"tls" of ${WHAT}`, tls as object | undefined, TLS_OPTIONS)),
+    ...limits,
+  };
+  const hosts = pool.servers.map(({ host, port }) =>
+    `${host.includes(":") ? `[${host}]` : host}:${port}`
+  );
+  const address = `${hosts.join()}/${pool.database}`;
+  return { pool, address, schema: quoted(schema), schemaName: schema, retryForMs };
+}
+
+function knownSettingsIn(url: string): Map<string, string> {
+  const settings = settingsIn(url);
+  // What JDBC and node-postgres call it.
+  if (/^(?:true|1)$/.test(settings.get("ssl") ?? "") && !settings.has("sslmode")) {
+    settings.set("sslmode", "require");
+  }
+  if (settings.get("sslmode") === "no-verify") settings.set("sslmode", "require");
+  if ([...settings.keys()].some((name) => PROTECTING.test(name) && !(name in VARIABLES))) {
+    const known = Object.keys(VARIABLES).filter((name) => PROTECTING.test(name)).join(", ");
+    throw new TypeError(
+      `Cannot set option "url" of ${WHAT}: it has a parameter about security other than ${known}`,
+    );
+  }
+  return settings;
+}
+
+function serversOf(setting: Setting): Server[] {
+  const [hosts, ports] = [(setting("host") ?? "").split(","), (setting("port") ?? "").split(",")];
+  return hosts.map((host, index) => {
+    const port = Number(ports[ports.length === 1 ? 0 : index] || 5432);
+    return {
+      host: host || "localhost",
+      port: checkOption(WHAT, "port", port, secret(integer(1, 65_535))),
+    };
+  });
+}
+
+function tlsOf(setting: Setting, own: { ca?: string; cert?: string; key?: string }): TlsSettings {
+  const pem = (text?: string, path?: string) => text ? { text } : path ? { path } : undefined;
+  const isSystem = setting("sslrootcert") === "system";
+  const ca = pem(own.ca, isSystem ? undefined : setting("sslrootcert"));
+  const usual = isSystem || own.ca ? "verify-full" : "prefer";
+  const mode = checkOption(WHAT, "sslmode", setting("sslmode") ?? usual, secret(SSL_MODE));
+  if (ca === undefined && (mode === "verify-ca" || isSystem && mode !== "verify-full")) {
+    // Anybody can get a certificate from a public authority.
+    throw new TypeError(
+      `Cannot set option "sslmode" of ${WHAT} to "${mode}": name your own authority with ` +
+        '"sslrootcert", or use "verify-full"',
+    );
+  }
+  const choice = <T extends string>(name: keyof typeof VARIABLES, usual: T, ...others: T[]) =>
+    checkOption(WHAT, name, setting(name) ?? usual, secret(oneOf(usual, ...others)));
+  return {
+    mode,
+    ca,
+    cert: pem(own.cert, setting("sslcert")),
+    key: pem(own.key, setting("sslkey")),
+    passphrase: setting("sslpassword"),
+    negotiation: choice("sslnegotiation", "postgres", "direct"),
+    channelBinding: choice("channel_binding", "prefer", "disable", "require"),
+  };
+}

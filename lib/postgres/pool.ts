@@ -1,0 +1,171 @@
+/** The connections of one node to one database, shared by all its entities and queues. */
+
+import type { NodeId } from "../address.ts";
+import type { Clock } from "../world/clock.ts";
+import type { Logger } from "../world/logger.ts";
+import { Connection } from "./connection.ts";
+import { codeOf, isPassing, postgresFailure, Problem } from "./failure.ts";
+import type { PoolOptions, PostgresOptions } from "./options.ts";
+
+/** The node that owns connections. */
+export interface PostgresNode {
+  readonly nodeId: NodeId;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+/** After the server has refused a connection as one too many, the pool does not grow for so long. */
+const CROWDED_MS = 5_000;
+
+const pools = new Map<string, Pool>();
+
+/** It connects on demand, up to `maxConnections`. Further requests wait in order. */
+export class Pool {
+  /** Whether a server has ever let it in. Until then, the options may simply be wrong. */
+  hasConnected = false;
+  readonly #key: string;
+  readonly #options: PoolOptions;
+  readonly #address: string;
+  readonly #node: PostgresNode;
+  readonly #closed = new AbortController();
+  readonly #connections = new Set<Connection>();
+  readonly #idle: Connection[] = [];
+  readonly #waiting = new Set<() => void>();
+  /** The requests that have a connection, or are making one. */
+  #busy = 0;
+  #crowded = { limit: 0, until: -Infinity };
+  #users = 0;
+  #serverIndex = 0;
+  #isOut = false;
+
+  /** Use {@link Pool.join}. */
+  constructor(key: string, { pool, address }: PostgresOptions, node: PostgresNode) {
+    this.#key = key;
+    this.#options = pool;
+    this.#address = address;
+    this.#node = node;
+  }
+
+  /** The pool of a node for these options. Each call needs one `leave`. */
+  static join(options: PostgresOptions, node: PostgresNode): Pool {
+    const key = JSON.stringify([node.nodeId, options.pool]);
+    const pool = pools.get(key) ?? new Pool(key, options, node);
+    pools.set(key, pool);
+    pool.#users++;
+    return pool;
+  }
+
+  /** Lends a connection. Unless it is destroyed, `work` must leave it outside of a transaction. */
+  async use<T>(work: (connection: Connection) => Promise<T>): Promise<T> {
+    if (this.#waiting.size > 0 || this.#busy >= this.#limit()) await this.#turn();
+    else this.#busy++;
+    let connection: Connection | undefined;
+    try {
+      connection = this.#takeIdle() ?? await this.#connect();
+      const result = await work(connection);
+      if (this.#isOut) {
+        this.#node.logger.info("connected to PostgreSQL again", { address: this.#address });
+      }
+      this.#isOut = false;
+      return result;
+    } catch (error) {
+      if (connection?.isOpen !== true) this.#noteLoss(error, connection);
+      throw error;
+    } finally {
+      if (connection !== undefined) this.#idle.push(connection);
+      this.#busy--;
+      for (const admit of this.#waiting) {
+        if (this.#busy >= this.#limit()) break;
+        admit();
+      }
+    }
+  }
+
+  /** The last user closes the connections. Requests that still run then fail. */
+  async leave(): Promise<void> {
+    if (--this.#users > 0) return;
+    pools.delete(this.#key);
+    this.#closed.abort(closed());
+    await Promise.all([...this.#connections].map((connection) => connection.close()));
+  }
+
+  #limit(): number {
+    const { limit, until } = this.#crowded;
+    return this.#node.clock.now() < until ? limit : this.#options.maxConnections;
+  }
+
+  #turn(): Promise<void> {
+    const { requestTimeoutMs } = this.#options;
+    return new Promise((resolve, reject) => {
+      const timer = this.#node.clock.setTimer(() => {
+        this.#waiting.delete(admit);
+        const state = `has not answered earlier requests for ${requestTimeoutMs} ms, ` +
+          'check the server or raise "maxConnections"';
+        reject(new Problem("passing", state));
+      }, requestTimeoutMs);
+      const admit = () => {
+        timer.cancel();
+        this.#waiting.delete(admit);
+        this.#busy++;
+        resolve();
+      };
+      this.#waiting.add(admit);
+    });
+  }
+
+  #takeIdle(): Connection | undefined {
+    this.#closed.signal.throwIfAborted();
+    for (let one = this.#idle.pop(); one !== undefined; one = this.#idle.pop()) {
+      if (one.isOpen) return one;
+      this.#connections.delete(one);
+    }
+    return undefined;
+  }
+
+  /** Tries each server once, beginning with the one that worked last. */
+  async #connect(): Promise<Connection> {
+    const { servers } = this.#options;
+    const { signal } = this.#closed;
+    let failure: unknown;
+    for (
+      const server of [...servers.slice(this.#serverIndex), ...servers.slice(0, this.#serverIndex)]
+    ) {
+      try {
+        const connection = await Connection.open(server, this.#options, this.#node.clock, signal);
+        if (signal.aborted) connection.destroy();
+        this.#connections.add(connection);
+        this.#serverIndex = servers.indexOf(server);
+        this.hasConnected = true;
+        return connection;
+      } catch (error) {
+        if (!isPassing(error)) throw error;
+        failure ??= error;
+      }
+    }
+    throw failure;
+  }
+
+  #noteLoss(error: unknown, lost: Connection | undefined): void {
+    if (!isPassing(error) || this.#closed.signal.aborted) return;
+    const open = [...this.#connections].filter(({ isOpen }) => isOpen).length;
+    if (codeOf(error) === "53300" && open > 0) {
+      this.#crowded = { limit: open, until: this.#node.clock.now() + CROWDED_MS };
+      return;
+    }
+    if (lost !== undefined) {
+      // The others have probably met the same fate, and each would take its time to show it.
+      for (const connection of this.#idle) connection.destroy();
+      const { servers } = this.#options;
+      this.#serverIndex = (servers.indexOf(lost.server) + 1) % servers.length;
+    }
+    if (this.#isOut) return;
+    this.#isOut = true;
+    const { address, state: reason } = postgresFailure(this.#address, error);
+    this.#node.logger.warn("no connection to PostgreSQL", { address, reason });
+  }
+}
+
+/** Ends the requests of a storage that is closed. */
+export function closed(): Problem {
+  return new Problem("lasting", "is no longer used here, the storage was closed");
+}

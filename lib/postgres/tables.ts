@@ -1,0 +1,80 @@
+/** Makes the tables of a part of the library, and records their version. */
+
+import type { PostgresClient, Send } from "./client.ts";
+import { codeOf, Problem } from "./failure.ts";
+import { bytesOfName } from "./names.ts";
+import type { PostgresOptions } from "./options.ts";
+import type { Row, Statement } from "./statement.ts";
+
+/** The tables of one part. */
+export interface Tables {
+  /** Its row in the table of versions, such as `"entities"`. */
+  readonly part: string;
+  /** For each version from 1 on, the statements that lead to it. `schema` is in quotes. */
+  versions(schema: string): readonly (readonly string[])[];
+}
+
+/** The advisory lock under which tables are made. It is "puls" in ASCII. */
+const LOCK = 0x70756c73;
+
+/** The catalogue is read as a table: its caches may not yet show what another node has just made. */
+const FIND = `SELECT c.oid IS NOT NULL AS "hasVersions" FROM pg_namespace n
+  LEFT JOIN pg_class c ON c.relnamespace = n.oid AND c.relname = 'table_versions'
+  WHERE n.nspname = convert_from($1, 'UTF8')::name`;
+
+/**
+ * Brings the tables to their newest version. Several nodes may do that at once.
+ *
+ * If they have it already, it only reads, so the role needs no right to create anything.
+ */
+export async function ensureTables(client: PostgresClient, tables: Tables): Promise<void> {
+  const { options } = client;
+  if ((await missing(options, tables, (one) => client.read(one))).length === 0) return;
+  await client.transaction(async (send: Send) => {
+    await send([`SELECT pg_advisory_xact_lock(${LOCK})`]);
+    const statements = await missing(
+      options,
+      tables,
+      async (one) => (await send(one))[0]?.rows ?? [],
+    );
+    await send(...statements).catch((error) => {
+      if (codeOf(error) !== "42501") throw error;
+      throw new Problem(
+        "final",
+        `does not let the role "${options.pool.user}" create the tables of ${tables.part} in the ` +
+          `schema ${options.schema}, have an administrator run the SQL in docs/postgres.md`,
+      );
+    });
+  });
+}
+
+/** The statements that are still to be run. */
+async function missing(
+  { schema, schemaName }: PostgresOptions,
+  tables: Tables,
+  read: (statement: Statement) => Promise<readonly Row[]>,
+): Promise<Statement[]> {
+  const [versions, table] = [tables.versions(schema), `${schema}.table_versions`];
+  const [found] = await read([FIND, bytesOfName(schemaName)]);
+  const [row] = found?.["hasVersions"]
+    ? await read([`SELECT version FROM ${table} WHERE part = $1`, tables.part])
+    : [];
+  const version = Number(row?.["version"] ?? 0);
+  if (version === versions.length) return [];
+  if (version > versions.length) {
+    const state = `has version ${version} of the tables of ${tables.part}, and this node knows ` +
+      `only ${versions.length}, upgrade it`;
+    throw new Problem("final", state);
+  }
+  // "IF NOT EXISTS" would need the right to create, also for what exists.
+  const sql = [
+    ...(found ? [] : [`CREATE SCHEMA ${schema}`]),
+    ...(found?.["hasVersions"]
+      ? []
+      : [`CREATE TABLE ${table} (part text PRIMARY KEY, version integer NOT NULL)`]),
+    ...versions.slice(version).flat(),
+  ];
+  const record =
+    `INSERT INTO ${table} VALUES ($1, $2) ON CONFLICT (part) DO UPDATE SET version = $2`;
+  return [...sql.map((one): Statement => [one]), [record, tables.part, versions.length]];
+}

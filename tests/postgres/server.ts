@@ -1,0 +1,314 @@
+/**
+ * A real PostgreSQL server and a real PgBouncer, where they are installed.
+ *
+ * The variable `PULSING_TEST_POSTGRES` names another folder with `initdb` and `postgres`.
+ */
+
+import { type ChildProcess, execFile, execFileSync, spawn } from "node:child_process";
+import { existsSync, readdirSync, realpathSync } from "node:fs";
+import { mkdtemp, rename, rm, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { delimiter, dirname, join } from "node:path";
+import process from "node:process";
+import { promisify } from "node:util";
+import type { NodeId } from "../../lib/address.ts";
+import { PostgresClient } from "../../lib/postgres/client.ts";
+import { postgresOptions } from "../../lib/postgres/options.ts";
+import type { Row, Statement } from "../../lib/postgres/statement.ts";
+import { systemClock } from "../../lib/world/clock.ts";
+import { silentLogger } from "../../lib/world/logger.ts";
+import { type TemporaryFolder, temporaryFolder } from "../temporary_folder.ts";
+import { freePort } from "../transports/loopback.ts";
+
+/** The password of the superuser "postgres". It has what a URL must encode. */
+export const PASSWORD = "s3cret/@:?#% word";
+
+const DEBIAN = "/usr/lib/postgresql";
+const MAX_LOG_LENGTH = 100_000;
+
+const programs = process.env["PULSING_TEST_POSTGRES"] || folderOf(
+  "initdb",
+  existsSync(DEBIAN) ? readdirSync(DEBIAN).sort().map((one) => join(DEBIAN, one, "bin")) : [],
+);
+const bouncers = folderOf("pgbouncer", ["/usr/sbin"]);
+
+/** Why there is none; `undefined` where one can be started. */
+export const whyNoPostgres: string | undefined = programs === undefined
+  ? "no PostgreSQL server is installed, apt-get install postgresql"
+  : undefined;
+
+/** Why there is none; `undefined` where one can be started. */
+export const whyNoPgBouncer: string | undefined = whyNoPostgres ??
+  (bouncers === undefined ? "no PgBouncer is installed, apt-get install pgbouncer" : undefined);
+
+/** Neither program runs as root. */
+const NOBODY = 65_534;
+const isRoot = process.getuid?.() === 0;
+const UNPRIVILEGED = isRoot
+  ? ["setpriv", `--reuid=${NOBODY}`, `--regid=${NOBODY}`, "--clear-groups"]
+  : [];
+
+/** Settings of `postgresql.conf`, or of the section `[pgbouncer]`. */
+export type Settings = Readonly<Record<string, string | number>>;
+
+/** A killed process loses nothing without `fsync`, only a machine does. */
+const SETTINGS: Settings = {
+  listen_addresses: "127.0.0.1",
+  unix_socket_directories: "",
+  fsync: "off",
+  shared_buffers: "16MB",
+  max_connections: 50,
+  // These are files in the server's folder, so a kill leaves none behind.
+  dynamic_shared_memory_type: "mmap",
+};
+
+/** A program that listens on a port of the loopback, the same after a restart. */
+abstract class Listener implements AsyncDisposable {
+  readonly port: number;
+  readonly #folder: TemporaryFolder;
+  #child: ChildProcess | undefined;
+  #ended: Promise<unknown> = Promise.resolve();
+  #log = "";
+
+  constructor(folder: TemporaryFolder, port: number) {
+    this.#folder = folder;
+    this.port = port;
+  }
+
+  /** `host:port`. */
+  get address(): string {
+    return `127.0.0.1:${this.port}`;
+  }
+
+  /** The URL of the superuser. */
+  get url(): string {
+    return urlOf(this.address);
+  }
+
+  /** The folder with its files. */
+  get path(): string {
+    return this.#folder.path;
+  }
+
+  /** The end of what it has logged since its last start. */
+  get log(): string {
+    return this.#log;
+  }
+
+  /** Runs statements in one transaction as the superuser, and returns the rows of the last. */
+  async sql(...statements: (string | Statement)[]): Promise<readonly Row[]> {
+    const node = { nodeId: "test" as NodeId, clock: systemClock, logger: silentLogger };
+    const client = new PostgresClient(postgresOptions({ url: this.url }, new Map()), node);
+    try {
+      const all = statements.map((one): Statement => typeof one === "string" ? [one] : one);
+      return (await client.write(all)).results.at(-1)?.rows ?? [];
+    } finally {
+      await client.close();
+    }
+  }
+
+  /** Stops all its processes where they are. Connections stay open and silent. */
+  freeze(): void {
+    this.#signalAll("SIGSTOP");
+  }
+
+  thaw(): void {
+    this.#signalAll("SIGCONT");
+  }
+
+  /** Ends all its processes with `kill -9`. */
+  async kill(): Promise<void> {
+    this.#signalAll("SIGKILL");
+    await this.#ended;
+  }
+
+  /** Shuts it down in order, without waiting for its clients. */
+  async stop(): Promise<void> {
+    this.thaw();
+    if (this.#pid !== undefined) process.kill(this.#pid, "SIGINT");
+    await this.#ended;
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    // Unlike SIGKILL, this lets PostgreSQL give its shared memory back.
+    this.thaw();
+    if (this.#pid !== undefined) process.kill(this.#pid, "SIGQUIT");
+    await this.#ended;
+    await this.#folder[Symbol.asyncDispose]();
+  }
+
+  /** Starts the program, and waits for a line of its log. */
+  async launch(command: readonly string[], ready: RegExp): Promise<void> {
+    const [program = "", ...args] = [...UNPRIVILEGED, ...command];
+    const child = this.#child = spawn(program, args, {
+      cwd: this.path,
+      stdio: ["ignore", "ignore", "pipe"],
+    });
+    // The pipe closes when the last of its processes has ended.
+    this.#ended = new Promise((resolve) => child.once("close", resolve));
+    this.#log = "";
+    await new Promise<void>((resolve, reject) => {
+      child.stderr.on("data", (piece) => {
+        this.#log = (this.#log + piece).slice(-MAX_LOG_LENGTH);
+        if (ready.test(this.#log)) resolve();
+      });
+      child.once("error", reject);
+      child.once("close", () => reject(new Error(`Cannot start ${command[0]}: ${this.#log}`)));
+    });
+  }
+
+  get #pid(): number | undefined {
+    const child = this.#child;
+    return child?.exitCode === null && child.signalCode === null ? child.pid : undefined;
+  }
+
+  /** Each process of PostgreSQL has a group of its own, so they are found by their parent. */
+  #signalAll(name: "SIGKILL" | "SIGSTOP" | "SIGCONT"): void {
+    const parent = this.#pid;
+    if (parent === undefined) return;
+    signal(parent, "SIGSTOP"); // so that it starts no more
+    const table = execFileSync("ps", ["-A", "-o", "pid=,ppid="], { encoding: "utf8" });
+    for (
+      const [pid, ppid] of table.split("\n").map((line) => line.trim().split(/\s+/).map(Number))
+    ) {
+      if (ppid === parent && pid !== undefined) signal(pid, name);
+    }
+    signal(parent, name);
+  }
+}
+
+/** A server of its own, with the database "postgres". Its data ends with it. */
+export class PostgresProcess extends Listener {
+  #settings: Settings = {};
+
+  /** Starts one. With `folder`, which it then owns, its files are there. */
+  static async start(settings?: Settings, folder?: TemporaryFolder): Promise<PostgresProcess> {
+    const server = new PostgresProcess(folder ?? await temporaryFolder(), await freePort());
+    try {
+      await giveAway(server.path);
+      await run("cp", "-Rp", await template(), server.data);
+      await server.restart(settings);
+      return server;
+    } catch (error) {
+      await server[Symbol.asyncDispose]();
+      throw error;
+    }
+  }
+
+  /** Its data directory. */
+  get data(): string {
+    return join(this.path, "data");
+  }
+
+  /** Kills it if it runs, and starts it again with its data. Call `stop` first for a clean restart. */
+  async restart(settings: Settings = this.#settings): Promise<void> {
+    await this.kill();
+    await rm(join(this.data, "postmaster.pid"), { force: true });
+    const all = Object.entries({ ...SETTINGS, port: this.port, ...this.#settings = settings });
+    const args = all.flatMap(([name, value]) => ["-c", `${name}=${value}`]);
+    await this.launch(
+      [`${programs}/postgres`, "-D", this.data, ...args],
+      /ready to accept.* connections/,
+    );
+  }
+
+  /** Writes a file that only the server may read, such as a key, and returns its path. */
+  async file(name: string, text: string): Promise<string> {
+    const path = join(this.data, name);
+    await writeFile(path, text, { mode: 0o600 });
+    await giveAway(path);
+    return path;
+  }
+}
+
+/** A PgBouncer in transaction mode. It hands each transaction to another connection if it can. */
+export class PgBouncerProcess extends Listener {
+  static async start(server: PostgresProcess, settings: Settings = {}): Promise<PgBouncerProcess> {
+    const bouncer = new PgBouncerProcess(await temporaryFolder(), await freePort());
+    const all = {
+      listen_addr: "127.0.0.1",
+      listen_port: bouncer.port,
+      unix_socket_dir: "",
+      auth_type: "scram-sha-256",
+      auth_file: "users.txt",
+      pool_mode: "transaction",
+      default_pool_size: 5,
+      server_round_robin: 1,
+      server_login_retry: 1,
+      log_connections: 0,
+      log_disconnections: 0,
+      ...settings,
+    };
+    const lines = Object.entries(all).map(([name, value]) => `${name} = ${value}`);
+    const config = [
+      "[databases]",
+      `* = host=127.0.0.1 port=${server.port}`,
+      "[pgbouncer]",
+      ...lines,
+    ];
+    try {
+      await writeFile(join(bouncer.path, "pgbouncer.ini"), `${config.join("\n")}\n`);
+      await writeFile(join(bouncer.path, "users.txt"), `"postgres" "${PASSWORD}"\n`);
+      await giveAway(bouncer.path);
+      await bouncer.restart();
+      return bouncer;
+    } catch (error) {
+      await bouncer[Symbol.asyncDispose]();
+      throw error;
+    }
+  }
+
+  /** Kills it if it runs, and starts it again. */
+  async restart(): Promise<void> {
+    await this.kill();
+    await this.launch([`${bouncers}/pgbouncer`, "pgbouncer.ini"], /process up/);
+  }
+}
+
+/** The URL of the database "postgres" at a `host:port`. */
+export function urlOf(address: string, user = "postgres", password: string = PASSWORD): string {
+  return `postgresql://${encodeURIComponent(user)}:${
+    encodeURIComponent(password)
+  }@${address}/postgres`;
+}
+
+/** A data directory that servers copy. It is made once for each machine, since that takes seconds. */
+async function template(): Promise<string> {
+  const name = `pulsing-initdb-${process.getuid?.()}${programs?.replace(/\W/g, "-")}`;
+  const path = join(tmpdir(), name);
+  if (existsSync(join(path, "data", "global", "pg_control"))) return join(path, "data");
+  const draft = await mkdtemp(`${path}-`);
+  await writeFile(join(draft, "password"), PASSWORD);
+  await giveAway(draft);
+  await run(
+    ...UNPRIVILEGED,
+    ...[`${programs}/initdb`, "-D", join(draft, "data"), "-U", "postgres", "-A", "scram-sha-256"],
+    ...[`--pwfile=${draft}/password`, "--no-sync", "--no-locale", "-E", "UTF8", "--wal-segsize=1"],
+  );
+  // Another process may have been faster.
+  await rename(draft, path).catch(() => rm(draft, { recursive: true, force: true }));
+  return join(path, "data");
+}
+
+async function giveAway(path: string): Promise<void> {
+  if (isRoot) await run("chown", "-R", `${NOBODY}:${NOBODY}`, path);
+}
+
+async function run(...[program = "", ...args]: string[]): Promise<void> {
+  await promisify(execFile)(program, args, { cwd: tmpdir() });
+}
+
+function signal(pid: number, name: string): void {
+  try {
+    process.kill(pid, name);
+  } catch {
+    // It has just ended.
+  }
+}
+
+/** The folder of a program: on the path, or else the last of some others that has it. */
+function folderOf(program: string, others: readonly string[]): string | undefined {
+  const found = [...(process.env["PATH"] ?? "").split(delimiter), ...others.toReversed()]
+    .map((folder) => join(folder, program)).find((path) => existsSync(path));
+  return found && dirname(realpathSync(found));
+}
