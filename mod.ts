@@ -320,6 +320,12 @@ export type {
   TopicFigures,
   WarningReport,
 } from "./lib/system/node_report.ts";
+export type {
+  BlockReport,
+  DeathReport,
+  ErrorReport,
+  RunningReport,
+} from "./lib/system/trouble_reports.ts";
 export type { ByteCounters } from "./lib/link/sent_byte_counters.ts";
 export type { CellState } from "./lib/actor/cell/actor_lifecycle.ts";
 export type { Interceptor, NextCall } from "./lib/actor/calls/interceptors.ts";

@@ -53,7 +53,7 @@
  * | `"storage-failed"`       | the storage of a queue or entity cannot be opened or written |
  * | `"storage-corrupt"`      | durable records are damaged or missing                       |
  * | `"wrong-state"`          | the run of a workflow is not in a state that allows the call |
- * | `"cancelled"`            | the run of a workflow was cancelled                          |
+ * | `"cancelled"`            | a run was cancelled, or an operator has cancelled a call     |
  * | `"not-deterministic"`    | the code of a workflow no longer fits what its run recorded  |
  * | `"unauthenticated"`      | a gateway does not know the user of a client                 |
  * | `"forbidden"`            | a gateway does not allow the user this call                  |

@@ -88,13 +88,19 @@ export class Mailbox {
     return envelope;
   }
 
-  /** Removes and returns all envelopes. Waiting senders are not notified. */
-  drain(): readonly Envelope[] {
+  /** Returns all envelopes, and leaves them where they are. */
+  peek(): readonly Envelope[] {
     const all: Envelope[] = [];
     const mask = this.#slots.length - 1;
     for (let index = 0; index < this.#length; index++) {
       all.push(this.#slots[(this.#head + index) & mask] as Envelope); // filled: below the length
     }
+    return all;
+  }
+
+  /** Removes and returns all envelopes. Waiting senders are not notified. */
+  drain(): readonly Envelope[] {
+    const all = this.peek();
     this.#slots = NO_SLOTS;
     this.#head = 0;
     this.#length = 0;

@@ -49,6 +49,8 @@ import type { ClusterView } from "./views/cluster_view.ts";
 import { FollowerView } from "./views/follower_view.ts";
 import { GossipView } from "./views/gossip_view.ts";
 import { HeadView } from "./views/head_view.ts";
+import type { InMemory } from "./gossip/loads.ts";
+import type { Deaths } from "./views/member_log.ts";
 import { ReachWarnings } from "./views/reach_warnings.ts";
 import { ViewDriver } from "./views/view_driver.ts";
 
@@ -67,6 +69,9 @@ export interface ClusterOptions {
   readonly view?: () => ClusterView;
   /** The number of actors on this node. */
   actors(): number;
+  /** What only the memory of this node has. */
+  inMemory(): InMemory;
+  readonly deaths: Deaths;
   /** A member has died or left. */
   onGone(nodeId: NodeId): void;
 }
@@ -93,7 +98,7 @@ export class Cluster {
   #localChanges = 0;
 
   constructor(
-    { node, links, random, settings, role, view, actors, onGone }: ClusterOptions,
+    { node, links, random, settings, role, view, actors, inMemory, deaths, onGone }: ClusterOptions,
   ) {
     this.role = role;
     this.#createView = view;
@@ -130,6 +135,8 @@ export class Cluster {
       links,
       reach,
       actors,
+      inMemory,
+      deaths,
       onGone,
       onChange: () => changes.notify(this.#view.takeChangedPaths()),
       onTick: () => names.cleanUp(),

@@ -157,6 +157,11 @@ export class Link implements StreamLink, KeptLink {
     return this.#calls.size + this.#receiver.callCount + this.#streams.size;
   }
 
+  /** The asks that wait for an answer of the peer. */
+  pendingAsks(): ReturnType<CallSender["pendingAsks"]> {
+    return this.#calls.pendingAsks();
+  }
+
   /** Bytes that were written since the link opened. */
   get sentBytes(): number {
     return this.#outbox.sentBytes;

@@ -22,11 +22,15 @@ export const ACTOR_SORTS: readonly ActorSort[] = [
   "calls",
   "errors",
   "restarts",
+  "busy",
+  "streams",
 ];
 
 const FIGURES: Readonly<Record<ActorSort, (actor: ActorRow) => number | undefined>> = {
   load: ({ inFlight = 0, callsPerSecond = 0 }) => inFlight + callsPerSecond,
   name: ({ path, entity }) => path !== undefined ? 2 : Number(entity !== undefined),
+  busy: (actor) => actor.busy,
+  streams: (actor) => actor.streams,
   mailbox: (actor) => actor.mailboxDepth,
   inFlight: (actor) => actor.inFlight,
   calls: (actor) => actor.callsPerSecond,

@@ -5,6 +5,7 @@ import type { ActorProxy } from "../actor/classes/proxy.ts";
 import type { Member } from "../cluster/membership/member.ts";
 import { asError, isPulsingError } from "../errors.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
+import { shorten } from "../system/node_log.ts";
 import type { NodeReport, ReportQuery } from "../system/node_report.ts";
 import type { SystemActor } from "../system/system_actor.ts";
 import { type ActorRow, isMatch, sortActors } from "./actor_rows.ts";
@@ -79,7 +80,7 @@ function continued(
     actors: report.actors.map((actor) => ({ ...actor, nodeId, addr })),
     cpu: cpuMs !== undefined && report.at > at ? cpuMs / (report.at - at) : undefined,
     links: query.links ? report.links : links,
-    warnings: [...warnings, ...report.warnings].slice(-MAX_LOGGED),
+    warnings: shorten([...warnings, ...report.warnings], MAX_LOGGED, (one) => one.message),
     deadLetters: [...deadLetters, ...report.deadLetters].slice(-MAX_LOGGED),
     followed: [...followed, ...report.followed].slice(-MAX_FOLLOWED),
   };

@@ -9,11 +9,15 @@ import type {
   TopicFigures,
   WarningReport,
 } from "../system/node_report.ts";
+import { shorten } from "../system/node_log.ts";
+import type { BlockReport, DeathReport, RunningReport } from "../system/trouble_reports.ts";
 import { type ActorRow, compareText, sortActors } from "./actor_rows.ts";
 import { sum } from "./number_formats.ts";
 import type { Findings, NodePoller } from "./node_poller.ts";
 
 const MAX_LOGGED = 100;
+/** What nodes log when a member dies. */
+const DEATH = "member is dead";
 
 /** A `"silent"` node is alive for the members, but does not answer whoever makes the survey. */
 export type NodeState = MemberStatus | "draining" | "silent";
@@ -59,8 +63,18 @@ export interface Snapshot {
   readonly actors: readonly ActorRow[];
   readonly queues: readonly QueueFigures[];
   readonly topics: readonly Located<TopicFigures>[];
+  /** The first of those that match the query, the oldest first. */
+  readonly running: readonly Located<RunningReport>[];
+  /** How many that list would have without its limit. */
+  readonly runningCount: number;
+  /** The nodes that died within a day, each once, the newest first. */
+  readonly deaths: readonly DeathReport[];
   /** The newest first. */
+  readonly blocks: readonly Located<BlockReport>[];
+  /** The newest first. A death is one of them, at the address of the dead node. */
   readonly warnings: readonly Located<WarningReport>[];
+  /** How many others the nodes have logged since they started. */
+  readonly hiddenWarnings: number;
   /** The newest first. */
   readonly deadLetters: readonly Located<DeadLetterReport>[];
   readonly followed: readonly Located<FollowedCall>[];
@@ -84,6 +98,7 @@ export function snapshotOf(
   const current = nodes.flatMap(({ findings }) => findings ?? []);
   const ever = all.map((node) => ({ ...node, findings: pollers.get(node.nodeId)?.findings }));
   const queues = addQueues(current.flatMap(({ queues = [] }) => queues));
+  const deaths = deathsOf(current, members);
   return {
     nodes,
     totals: totalsOf(current, queues.flatMap(({ groups }) => groups)),
@@ -92,7 +107,12 @@ export function snapshotOf(
     topics: located(nodes, ({ topics }) => topics).sort((one, other) =>
       compareText(one.name, other.name)
     ),
-    warnings: newest(located(ever, ({ warnings }) => warnings)),
+    running: located(nodes, ({ running }) => running)
+      .sort((one, other) => other.ageMs - one.ageMs).slice(0, query.running),
+    runningCount: sum(current, ({ runningCount }) => runningCount),
+    deaths,
+    blocks: located(nodes, ({ blocks }) => blocks).sort(newestFirst),
+    ...warningsOf(ever, deaths),
     deadLetters: newest(located(ever, ({ deadLetters }) => deadLetters)),
     followed: located(ever, ({ followed }) => followed),
   };
@@ -146,6 +166,36 @@ function byAddress(one: NodeRow, other: NodeRow): number {
   return one.addr.length - other.addr.length || compareText(one.addr, other.addr);
 }
 
+/** Of the reports of one death, the first is the best: a node that joins later knows no details. */
+function deathsOf(all: readonly Findings[], members: readonly MemberRecord[]): DeathReport[] {
+  const living = new Set(members.filter(isReachable).map(({ nodeId }) => nodeId));
+  const reports = all.flatMap(({ deaths = [] }) => deaths).filter((one) => !living.has(one.nodeId));
+  const first = new Map(reports.sort(newestFirst).map((death) => [death.nodeId, death]));
+  return [...first.values()].sort(newestFirst);
+}
+
+/** Every node logs a death, and may soon forget the line. Here each death stands once. */
+function warningsOf(
+  nodes: readonly NodeRow[],
+  deaths: readonly DeathReport[],
+): Pick<Snapshot, "warnings" | "hiddenWarnings"> {
+  const dead = new Set(deaths.map(({ nodeId }) => nodeId));
+  const reported = located(nodes, ({ warnings }) => warnings);
+  const kept = reported.filter((one) =>
+    one.message !== DEATH || !dead.has(`${one.fields["nodeId"]}`)
+  )
+    .sort((one, other) => one.at - other.at);
+  const forgotten =
+    sum(nodes, ({ findings }) => findings?.warningCount ?? findings?.warnings?.length) -
+    reported.length;
+  const hiddenWarnings = forgotten + Math.max(0, kept.length - MAX_LOGGED);
+  const shown = shorten(kept, MAX_LOGGED, ({ message }) => message);
+  const lines = deaths.map(({ at, ...fields }) => (
+    { at, level: "warn" as const, message: DEATH, fields, addr: fields.addr }
+  ));
+  return { warnings: [...shown, ...lines].sort(newestFirst), hiddenWarnings };
+}
+
 function totalsOf(all: readonly Findings[], groups: QueueFigures["groups"]): Totals {
   return {
     actors: sum(all, ({ matched }) => matched),
@@ -187,5 +237,9 @@ function located<T>(
 }
 
 function newest<T extends { readonly at: number }>(items: T[]): T[] {
-  return items.sort((one, other) => other.at - one.at).slice(0, MAX_LOGGED);
+  return items.sort(newestFirst).slice(0, MAX_LOGGED);
+}
+
+function newestFirst(one: { readonly at: number }, other: { readonly at: number }): number {
+  return other.at - one.at;
 }

@@ -160,7 +160,11 @@ export class Survey {
     const poller = this.#pollers.get(member.nodeId) ?? new NodePoller(this.#system);
     this.#pollers.set(member.nodeId, poller);
     if (poller.isAsking) return;
-    const own = { ...query, ...changes, ...(nodeId !== member.nodeId && { actors: 0 }) };
+    const own = {
+      ...query,
+      ...changes,
+      ...(nodeId !== member.nodeId && { actors: 0, running: 0 }),
+    };
     await poller.ask(member, own, { timeoutMs, signal });
     this.#snapshot = undefined;
   }

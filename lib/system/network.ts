@@ -14,6 +14,7 @@ import type { Transport } from "../contracts/transport.ts";
 import type { Authentication } from "./node/authentication.ts";
 import type { Readiness } from "./node/http_endpoints.ts";
 import type { LocalNode } from "./node/local_node.ts";
+import type { NodeLog } from "./node_log.ts";
 import type { RefTable } from "./node/ref_table.ts";
 import type { SystemOptions } from "./options/system_options.ts";
 import type { OtherThreads } from "./workers/other_threads.ts";
@@ -31,6 +32,7 @@ export interface NetworkParts {
   readonly refs: RefTable;
   readonly watches: RemoteWatches;
   readonly threads: OtherThreads;
+  readonly log: NodeLog;
   /** Makes the body of `GET /metrics`. */
   scrape(): Promise<string>;
 }

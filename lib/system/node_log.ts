@@ -21,11 +21,19 @@ import {
   writeEntry,
 } from "../world/logger.ts";
 import type { DeadLetterReport, WarningReport } from "./node_report.ts";
+import type { BlockReport, DeathReport } from "./trouble_reports.ts";
 
 /** How many warnings a node remembers, and how many dead letters. */
 const REMEMBERED = 50;
 const MAX_TEXT_LENGTH = 300;
 const MAX_CAUSES = 4;
+const DEATHS = { most: 100, keptMs: 86_400_000 };
+const BLOCKS = { most: 20, keptMs: 3_600_000 };
+/**
+ * When a block is worth a warning. A short one that comes once may be the machine's doing, and so
+ * may a longer one whose cause is a guess. One cause is logged once in `everyMs`.
+ */
+const LONG_BLOCK = { certainMs: 500, guessedMs: 2_000, repeats: 3, everyMs: 60_000 };
 
 let activeSpan: (() => TracePoint | undefined) | undefined;
 
@@ -85,16 +93,24 @@ export function logActiveSpan(read: () => TracePoint | undefined): void {
 export class Recent<T> {
   readonly #capacity: number;
   readonly #counter: { cursor: number };
-  readonly #items: (readonly [number, T])[] = [];
+  readonly #kindOf: ((item: T) => string) | undefined;
+  #items: (readonly [number, T])[] = [];
 
-  /** @param counter Shared by several series, so that a reader needs one cursor for all. */
-  constructor(capacity: number, counter: { cursor: number }) {
+  /**
+   * @param counter Shared by several series, so that a reader needs one cursor for all.
+   * @param kindOf See {@link shorten}.
+   */
+  constructor(capacity: number, counter: { cursor: number }, kindOf?: (item: T) => string) {
+    this.#kindOf = kindOf;
     this.#capacity = capacity;
     this.#counter = counter;
   }
 
   add(item: T): void {
-    if (this.#items.push([++this.#counter.cursor, item]) > this.#capacity) this.#items.shift();
+    const kindOf = this.#kindOf;
+    if (this.#items.push([++this.#counter.cursor, item]) <= this.#capacity) return;
+    if (kindOf === undefined) this.#items.shift();
+    else this.#items = shorten(this.#items, this.#capacity, ([, one]) => kindOf(one));
   }
 
   after(cursor: number): T[] {
@@ -102,16 +118,35 @@ export class Recent<T> {
   }
 }
 
-/** Passes the entries of a node to its logger, and remembers warnings and dead letters. */
+/**
+ * Shortens a series, the oldest first, to `most` items.
+ *
+ * It drops the oldest items of the most frequent kinds, so that a flood cannot hide a rare one.
+ */
+export function shorten<T>(items: readonly T[], most: number, kindOf: (item: T) => string): T[] {
+  const counts = new Map<string, number>();
+  const ranked = items.map((item, at) => ({ item, at, later: 0 })).reverse();
+  for (const one of ranked) {
+    const kind = kindOf(one.item);
+    counts.set(kind, one.later = (counts.get(kind) ?? 0) + 1);
+  }
+  return ranked.sort((one, other) => one.later - other.later).slice(0, most)
+    .sort((one, other) => one.at - other.at).map(({ item }) => item);
+}
+
+/** Passes the entries of a node to its logger, and remembers the latest trouble. */
 export class NodeLog {
   /** Set once the node has an id. */
   nodeId: NodeId | undefined = undefined;
   cursor = 0;
   readonly logger: Logger;
-  readonly warnings: Recent<WarningReport> = new Recent(REMEMBERED, this);
+  readonly warnings: Recent<WarningReport> = new Recent(REMEMBERED, this, (one) => one.message);
   readonly deadLetters: Recent<DeadLetterReport> = new Recent(REMEMBERED, this);
-  readonly counts = { warn: 0, error: 0 };
+  readonly counts = { warn: 0, error: 0, deaths: 0 };
   readonly #clock: Clock;
+  #deaths: DeathReport[] = [];
+  #blocks: BlockReport[] = [];
+  #loggedBlocks: BlockReport[] = [];
 
   constructor(output: Logger, clock: Clock) {
     this.#clock = clock;
@@ -132,6 +167,47 @@ export class NodeLog {
     });
   }
 
+  /** The members that have died within a day and have not come back, the oldest first. */
+  deaths(): readonly DeathReport[] {
+    return this.#since(this.#deaths, DEATHS.keptMs);
+  }
+
+  addDeath(death: Omit<DeathReport, "at">): void {
+    this.counts.deaths++;
+    this.#deaths = [...this.deaths(), { at: this.#clock.wallTime(), ...death }].slice(-DEATHS.most);
+  }
+
+  forgetDeaths(isBack: (nodeId: NodeId) => boolean): void {
+    if (this.#deaths.length > 0) this.#deaths = this.#deaths.filter((one) => !isBack(one.nodeId));
+  }
+
+  /** The blocks of the last hour, the oldest first. */
+  blocks(): readonly BlockReport[] {
+    return this.#since(this.#blocks, BLOCKS.keptMs);
+  }
+
+  /** Remembers a block, and warns if the user's code has made a long one. */
+  addBlock(found: Omit<BlockReport, "at">, whose: "user" | "runtime"): void {
+    const block = { at: this.#clock.wallTime(), ...found };
+    const { ms, actor, method = "receive", isCertain } = block;
+    this.#blocks = shorten([...this.blocks(), block], BLOCKS.most, causeOf);
+    if (actor === undefined || whose === "runtime") return;
+    const { certainMs, guessedMs, repeats, everyMs } = LONG_BLOCK;
+    const isAlike = (one: BlockReport) => causeOf(one) === causeOf(block);
+    const isRepeated = this.#since(this.#blocks, everyMs).filter(isAlike).length >= repeats;
+    const logged = this.#loggedBlocks = this.#since(this.#loggedBlocks, everyMs);
+    if (ms < (isCertain ? certainMs : guessedMs) && !isRepeated) return;
+    if (logged.some(isAlike) || logged.length >= BLOCKS.most) return;
+    logged.push(block);
+    const text = `the event loop was blocked${isCertain ? "" : ", probably"} by this code`;
+    this.logger.warn(`${text}: give long computing to a worker`, { actor, method, ms });
+  }
+
+  #since<T extends { readonly at: number }>(items: readonly T[], ms: number): T[] {
+    const now = this.#clock.wallTime();
+    return items.filter(({ at }) => now - at < ms);
+  }
+
   /** Keeps texts only: an error could keep any amount of memory alive. */
   #remember({ level, message, fields = {} }: LogEntry): void {
     if (level !== "warn" && level !== "error") return;
@@ -142,7 +218,12 @@ export class NodeLog {
   }
 }
 
-function shortText(value: unknown): string {
+function causeOf({ actor, method }: BlockReport): string {
+  return `${method} ${actor}`;
+}
+
+/** Any value as a text of at most 300 characters. */
+export function shortText(value: unknown): string {
   if (typeof value === "string" && value.length <= MAX_TEXT_LENGTH) return value;
   const text = formatValue(value, (value) => {
     const isPlain = typeof value !== "object" || value instanceof Error;

@@ -2,6 +2,8 @@
 
 import { withDefaultTimeout } from "../actor/calls/call_options.ts";
 import { ClassBody } from "../actor/cell/actor_body.ts";
+import { ActorCell } from "../actor/cell/actor_cell.ts";
+import type { Block } from "../actor/cell/loop_watch.ts";
 import type { WithTimeout } from "../actor/cell/cell_node.ts";
 import { methodsOf } from "../actor/classes/methods.ts";
 import { currentEnvelope } from "../actor/current_call.ts";
@@ -13,7 +15,7 @@ import { LocalNode } from "./node/local_node.ts";
 import type { SystemOptions } from "./options/system_options.ts";
 import { RefTable } from "./node/ref_table.ts";
 import { RemoteTargetHost } from "./node/remote_target_host.ts";
-import { isRuntimeClass } from "./services/runtime_actor_marks.ts";
+import { isRuntimeActor, isRuntimeClass } from "./services/runtime_actor_marks.ts";
 import { type HostedSystem, ServiceHost } from "./services/service_host.ts";
 import { Resolver } from "./resolving/resolver.ts";
 import { Spawning } from "./spawning.ts";
@@ -74,7 +76,7 @@ export class NodeParts<N extends Network = Network> {
       (actor) => threads.targetOf(actor),
     );
     const scrape = async () => (await monitor()).scrape();
-    this.network = network({ options, node, refs, watches, threads, scrape });
+    this.network = network({ options, node, refs, watches, threads, scrape, log: plan.log });
     const { links, cluster } = this.network;
     this.links = links;
     this.cluster = cluster;
@@ -114,6 +116,7 @@ export class NodeParts<N extends Network = Network> {
       clock,
       logger: inRoom(logger, "actor"),
       onDeadLetter: (letter) => log.addDeadLetter(letter),
+      ...(threads.nodeId === undefined && { onBlock: (block) => noteBlock(log, block) }),
       limits,
       random,
       system,
@@ -143,4 +146,12 @@ function defaultTimeout(timeoutMs: number): WithTimeout {
       (className !== undefined && isRuntimeClass(className));
     return isOfRuntime ? options : withDefaultTimeout(options, timeoutMs, currentEnvelope());
   };
+}
+
+/** The actors of the runtime are always at work, so a guess would often name them. */
+function noteBlock(log: NodeLog, { ms, by, isCertain }: Block): void {
+  const isOfRuntime = by?.cell instanceof ActorCell && isRuntimeActor(by.cell);
+  const named = isOfRuntime && !isCertain ? undefined : by;
+  const block = { ms: Math.round(ms), actor: named?.cell?.label, method: named?.method, isCertain };
+  log.addBlock(block, isOfRuntime ? "runtime" : "user");
 }

@@ -10,6 +10,7 @@
 import type { CellState } from "../actor/cell/actor_lifecycle.ts";
 import type { ActorId, ActorPath, NodeId } from "../address.ts";
 import type { ByteCounters } from "../link/sent_byte_counters.ts";
+import type { BlockReport, DeathReport, ErrorReport, RunningReport } from "./trouble_reports.ts";
 
 /**
  * The state of one actor, as its node reports it.
@@ -38,6 +39,8 @@ export interface ActorStatus {
   readonly restarts: number;
   /** Milliseconds since it was spawned. */
   readonly ageMs: number;
+  /** The latest failure of one of its calls or streams. It outlasts restarts. */
+  readonly lastError?: ErrorReport;
 }
 
 /**
@@ -85,8 +88,25 @@ export interface ReportQuery {
    *
    * @default "load", which is calls in flight plus calls a second
    */
-  readonly sort?: "load" | "mailbox" | "inFlight" | "calls" | "errors" | "restarts" | "name";
-  /** Lists only actors whose path, class or id contains this text. */
+  readonly sort?:
+    | "load"
+    | "busy"
+    | "mailbox"
+    | "inFlight"
+    | "streams"
+    | "calls"
+    | "errors"
+    | "restarts"
+    | "name";
+  /**
+   * How many running calls, streams, jobs and steps to list, 1000 at most.
+   *
+   * @default 0
+   */
+  readonly running?: number;
+  /** Whether to list only the oldest of those that have the same kind, actor and method. */
+  readonly folded?: boolean;
+  /** Lists only actors whose path, class or id contains this text, and only their running calls. */
   readonly match?: string;
   /** Whether to list the actors of the runtime too, such as the buckets of queues. */
   readonly runtime?: boolean;
@@ -138,6 +158,14 @@ export interface CallFigures {
 export interface ActorReport extends ActorStatus, CallFigures {
   /** Streams that it produces. */
   readonly streams: number;
+  /**
+   * The share of the time between reports, from 0 to 1, for which it kept the node's thread busy.
+   *
+   * Code after an `await` counts only where it delays the event loop.
+   */
+  readonly busy: number;
+  /** The method with the largest part of `busy`; absent if none has run between the reports. */
+  readonly busiestMethod?: string | undefined;
   /** Whether it runs in a worker thread. */
   readonly isInWorker: boolean;
 }
@@ -324,8 +352,18 @@ export interface NodeReport extends ServiceFigures {
   readonly omitted?: Readonly<Record<keyof ServiceFigures | "groups", number>>;
   /** Empty unless the query asks for them. */
   readonly links: readonly LinkReport[];
-  /** The last 50, the oldest first. */
+  /** The oldest of those that match the query, the oldest first. */
+  readonly running: readonly RunningReport[];
+  /** How many the list would have without its limit; 0 unless the query asks for some. */
+  readonly runningCount: number;
+  /** Up to 20 of the last hour, the oldest first. */
+  readonly blocks: readonly BlockReport[];
+  /** The last 100 members that died within a day and have not come back, the oldest first. */
+  readonly deaths: readonly DeathReport[];
+  /** Up to 50, the oldest first. The most frequent message makes room for a new one. */
   readonly warnings: readonly WarningReport[];
+  /** The warnings and errors since the start of the node. */
+  readonly warningCount: number;
   /** The last 50, the oldest first. */
   readonly deadLetters: readonly DeadLetterReport[];
   /** The last 200, in the order of their ends; empty unless the query follows an actor. */

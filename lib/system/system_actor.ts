@@ -1,6 +1,7 @@
 /** The system actor, `system/core`: every node has one, to answer questions and spawn actors. */
 
 import type { ActorCell } from "../actor/cell/actor_cell.ts";
+import { lastErrorOf } from "../actor/cell/call_failure.ts";
 import type { ActorRef } from "../actor/actor_ref.ts";
 import { Refusal } from "../actor/calls/refusal.ts";
 import type { ClassSpawnOptions } from "../actor/spawn_options.ts";
@@ -53,6 +54,8 @@ export interface ObservedNode {
   members(): readonly Member[];
   /** Describes the node for tools. */
   report(query: ReportQuery): Promise<NodeReport>;
+  /** Cancels something that a report has listed as running. */
+  cancel(id: string): Promise<boolean>;
   /** Spawns an actor on the node. */
   spawn(request: SpawnRequest): Promise<ActorRef>;
 }
@@ -138,6 +141,19 @@ export class SystemActor {
   }
 
   /**
+   * Cancels a call, stream, job or step that a report has listed as running.
+   *
+   * Its signal aborts, and a caller or reader gets an error of the kind `"cancelled"`. Code that
+   * ignores the signal goes on. The attempt of a step fails; that of a job fails if it throws.
+   *
+   * @param id The `id` in the report.
+   * @returns `false` if it is not running any more.
+   */
+  async cancel(id: string): Promise<boolean> {
+    return await this.#node.cancel(id);
+  }
+
+  /**
    * Finds an actor of the node by name.
    *
    * It also finds actors with `public: false`, and new ones that other nodes do not know yet.
@@ -173,7 +189,7 @@ export interface ObservedParts {
   readonly node: LocalNode;
   readonly spawning: Spawning;
   readonly threads: OtherThreads;
-  monitor(): Promise<{ report(query: ReportQuery): NodeReport }>;
+  monitor(): Promise<{ report(query: ReportQuery): NodeReport; cancel(id: string): boolean }>;
   members(): readonly Member[];
 }
 
@@ -207,6 +223,7 @@ export function observe(
     find: (name) => node.cellAt(lookupPath(name))?.ref,
     members,
     report: async (query) => (await monitor()).report(query),
+    cancel: async (id) => (await monitor()).cancel(id),
     async spawn(request) {
       const { className, options = {} } = request ?? {}; // another node may send anything
       if (typeof className !== "string" || typeof options !== "object" || options === null) {
@@ -228,6 +245,7 @@ export function observe(
 export function statusOf(cell: ActorCell, now: number): ActorStatus {
   const { actorId, path, className, state, mailboxLength, inFlight, totalRestarts, spawnedAt } =
     cell;
+  const lastError = lastErrorOf(cell);
   return {
     actorId,
     state,
@@ -238,6 +256,7 @@ export function statusOf(cell: ActorCell, now: number): ActorStatus {
     ...(path !== undefined && { path }),
     ...(cell.entity !== undefined && { entity: cell.label }),
     ...(className !== undefined && { className }),
+    ...(lastError !== undefined && { lastError }),
   };
 }
 

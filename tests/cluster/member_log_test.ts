@@ -31,14 +31,14 @@ test("a member that dies and comes back is one line each on every other node", a
   town.divide(["a", "b"], ["c"]);
   await town.clock.advance(60_000);
   for (const { lines } of logs) {
-    assert.deepEqual(about(lines, "member is"), ["info: member is dead c:1 0"]);
+    assert.deepEqual(about(lines, "member is"), ["warn: member is dead c:1 0"]);
     assert.equal(about(lines, "cannot be linked").length, 1, "once in an outage");
   }
   town.divide();
   await town.clock.advance(30_000);
   for (const { lines } of logs) {
     const [dead, back, ...others] = about(lines, "member is");
-    assert.equal(dead, "info: member is dead c:1 0");
+    assert.equal(dead, "warn: member is dead c:1 0");
     assert.match(back!, /^info: member is back c:1 [1-9]/);
     assert.deepEqual(others, []);
   }

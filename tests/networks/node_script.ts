@@ -36,8 +36,10 @@ export class Commands {
   async start(name: string, options: pul.InitOptions, idStart: number): Promise<void> {
     const logger: pul.Logger = {
       ...pul.silentLogger,
-      info: (message, fields) => message === "member is dead" && this.#noteDeath(fields?.nodeId),
-      warn: (message) => message.startsWith("listening ") || this.#warnings.push(message),
+      warn: (message, fields) => {
+        if (message === "member is dead") this.#noteDeath(fields?.nodeId);
+        else if (!message.startsWith("listening ")) this.#warnings.push(message);
+      },
     };
     const first = [idStart];
     const random = { next: () => first.pop() ?? pul.systemRandom.next() };

@@ -80,9 +80,10 @@ export class Topology implements AsyncDisposable {
     );
   }
 
-  /** The warnings of a node, each up to its advice. */
+  /** The warnings of a node other than deaths, each up to its advice. */
   warnings(of: number): readonly string[] {
     return this.#log.filter(({ index, level }) => index === of && level === "warn")
+      .filter(({ message }) => message !== "member is dead")
       .map(({ message }) => message.split(/[,:]/)[0]!)
       .filter((text) => !text.startsWith("listening "));
   }

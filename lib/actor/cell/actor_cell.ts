@@ -36,7 +36,7 @@ import {
   tellIntercepted,
   tellLocally,
 } from "./local_call.ts";
-import { refuse, refuseAll } from "./refused_messages.ts";
+import { refuse, refuseAll } from "./call_failure.ts";
 import { actorStopped } from "./stopped_target.ts";
 import { GatedTarget } from "../current_call.ts";
 import type { EntityScope } from "../entity_context.ts";
@@ -135,6 +135,11 @@ export class ActorCell extends GatedTarget implements ActorTarget, Inbox, Runnab
   /** Messages that wait, including those whose senders wait for a place in the mailbox. */
   get mailboxLength(): number {
     return this.#mailbox.length;
+  }
+
+  /** The messages in the mailbox, in their order. */
+  get queued(): readonly Envelope[] {
+    return this.#mailbox.peek();
   }
 
   /** Messages that are not finished: waiting ones, running ones, and calls with an open stream. */
@@ -287,6 +292,16 @@ export class ActorCell extends GatedTarget implements ActorTarget, Inbox, Runnab
 
   /** Runs a message whose turn has come. */
   handle(envelope: Envelope): void {
+    if (this.node.loop.isResting) this.#handle(envelope);
+    else this.#handleTimed(envelope);
+  }
+
+  /** A method of its own, so that other calls do not pay for its closure. */
+  #handleTimed(envelope: Envelope): void {
+    this.node.loop.time(envelope, () => this.#handle(envelope), envelope.from);
+  }
+
+  #handle(envelope: Envelope): void {
     if (envelope.isCancelled) skip(envelope);
     else if (envelope.observed === undefined) this.#runner.handle(envelope);
     else envelope.observed.handle(this);
@@ -439,7 +454,8 @@ export class ActorCell extends GatedTarget implements ActorTarget, Inbox, Runnab
 
   /** A turn runs in the trace of whichever message has woken the dispatcher. */
   #handleSignal(signal: Envelope): void {
-    this.#apart(() => this.#runner.handleSignal(signal));
+    const hook = { cell: this, method: "onTerminated" };
+    this.node.loop.run(hook, () => this.#apart(() => this.#runner.handleSignal(signal)));
   }
 
   #apart(body: () => void, name?: string): void {

@@ -23,7 +23,7 @@ import type { ActorBody } from "./actor_body.ts";
 import type { ActorCell } from "./actor_cell.ts";
 import { closeLateStream, failCall, isCallersError, logLateFailure } from "./call_failure.ts";
 import { LocalStream } from "./local_stream.ts";
-import { RunningCalls } from "./running_calls.ts";
+import { type RunningCall, RunningCalls } from "./running_calls.ts";
 import { callInterrupted, type Interruption } from "./stopped_target.ts";
 
 /** Runs one object of the user, from its constructor to its end. */
@@ -84,6 +84,11 @@ export class ActorRunner {
   /** Calls and streams that have not ended. */
   get runningCalls(): number {
     return this.#running?.size ?? 0;
+  }
+
+  /** The same as a list. */
+  get running(): readonly RunningCall[] {
+    return this.#running?.list() ?? [];
   }
 
   /** The part of {@link ActorRunner.runningCalls} that are streams. */
@@ -188,7 +193,7 @@ export class ActorRunner {
     const body = this.#body as ActorBody; // a running actor has one
     const notice = signal.payload as Terminated; // set by `addSignal`
     const running = this.#running ??= new RunningCalls();
-    running.add(signal);
+    running.add(signal, this.cell.node.loop.now);
     const hook = runAcrossTurns(signal, async () => {
       if (typeof body.hooks.onTerminated === "function") await body.hooks.onTerminated(notice);
     });
@@ -318,7 +323,7 @@ export class ActorRunner {
         const running = this.#running;
         running?.exclude(envelope);
         this.failed(envelope, error); // at once, so that the next message is for the new object
-        if (this.cell.state === "running") running?.include(envelope);
+        if (this.cell.state === "running") running?.include(envelope, this.cell.node.loop.now);
       },
     };
     return runAcrossTurns(envelope, () => interceptors.runIncoming(call, run, gate));
@@ -356,7 +361,7 @@ export class ActorRunner {
     const running = this.#running ??= new RunningCalls();
     const stream = new LocalStream(this, envelope, iterator);
     if (!envelope.wantsReply) return void stream.cancel();
-    running.addStream(envelope, stream);
+    running.addStream(envelope, stream, this.cell.node.loop.now);
     envelope.succeed(new ReplyStream(stream));
   }
 
@@ -366,7 +371,7 @@ export class ActorRunner {
   #addRunning(envelope: Envelope): RunningCalls | undefined {
     if (this.#body === undefined) return undefined;
     const running = this.#running ??= new RunningCalls();
-    running.add(envelope);
+    running.add(envelope, this.cell.node.loop.now);
     return running;
   }
 
@@ -381,6 +386,7 @@ export class ActorRunner {
     failed?: (error: unknown) => void,
   ): void {
     void Promise.resolve(result).then((value) => {
+      this.#resumed(envelope);
       if (!running?.has(envelope)) return void closeLateStream(this.cell, envelope, value);
       try {
         this.#succeed(envelope, value);
@@ -389,12 +395,18 @@ export class ActorRunner {
       }
       if (!running.isStream(envelope)) this.endCall(envelope);
     }, (error) => {
+      this.#resumed(envelope);
       if (!running?.has(envelope)) return logLateFailure(this.cell, envelope, error);
       failCall(this.cell, envelope, error);
       this.endCall(envelope);
       failed?.(error);
     });
     if (running === undefined) throw this.#interrupted("was killed");
+  }
+
+  #resumed(envelope: Envelope): void {
+    const { loop } = this.cell.node;
+    if (!loop.isResting) loop.resumed(envelope);
   }
 
   #interrupted(why: Interruption, cause?: Error): Error {

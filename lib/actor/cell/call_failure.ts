@@ -1,11 +1,44 @@
-/** Failed calls: answers the caller with the error and writes it to the log. */
+/** Failed and refused calls: answers the caller with the error, and keeps a record of it. */
 
-import { asActorError, asError } from "../../errors.ts";
+import { asActorError, asError, type PulsingRuntimeError } from "../../errors.ts";
 import type { Envelope } from "../calls/envelope.ts";
 import { Refusal } from "../calls/refusal.ts";
+import { deadLetterOf } from "../dead_letters.ts";
 import { iteratorOf } from "../reply_stream.ts";
 import type { ActorCell } from "./actor_cell.ts";
 import { enterTurn, leaveTurn, runAcrossTurns } from "../current_call.ts";
+
+const MAX_ERROR_LENGTH = 300;
+
+/** The latest failure of an actor. It holds texts only: an error could keep much memory alive. */
+interface LastError {
+  readonly at: number;
+  readonly method: string | undefined;
+  readonly text: string;
+}
+
+const lastErrors = new WeakMap<ActorCell, LastError>();
+
+/** The latest failure of a call or a stream of an actor, if it has had one. */
+export function lastErrorOf(cell: ActorCell): LastError | undefined {
+  return lastErrors.get(cell);
+}
+
+/** Remembers the failure of a call or a stream, unless its caller has caused it. */
+export function noteError(
+  cell: ActorCell,
+  envelope: Envelope,
+  error: unknown,
+  failure: Error,
+): void {
+  if (isCallersError(envelope, error)) return;
+  const { name, errorName = name, message }: Error & { errorName?: string | undefined } = failure;
+  const [at, { method }] = [cell.node.clock.wallTime(), envelope];
+  const whole = `${errorName}: ${message}`;
+  const isShort = whole.length <= MAX_ERROR_LENGTH;
+  const text = isShort ? whole : [...whole.slice(0, MAX_ERROR_LENGTH - 1), "…"].join("");
+  lastErrors.set(cell, { at, method, text });
+}
 
 /** Answers a message with an error and logs the error. */
 export function failCall(cell: ActorCell, envelope: Envelope, error: unknown): void {
@@ -18,6 +51,7 @@ export function failCall(cell: ActorCell, envelope: Envelope, error: unknown): v
   const { label: actor, node: { logger } } = cell;
   const { method } = envelope;
   const failure = asActorError(error, actor);
+  noteError(cell, envelope, error, failure);
   const previous = enterTurn(envelope); // so that the entry has the trace of the call
   if (!envelope.wantsReply) {
     logger.error("a told message failed", { actor, method, error: failure });
@@ -62,4 +96,36 @@ export function isCallersError(envelope: Envelope, error: unknown): boolean {
   if (envelope.isStreamError(error)) return true;
   if (!envelope.isCancelled) return false;
   return error === envelope.reason || asError(error).name === "AbortError";
+}
+
+/** Refuses one message, and returns the error. */
+export function refuse(
+  cell: ActorCell,
+  envelope: Envelope,
+  error: PulsingRuntimeError,
+): PulsingRuntimeError {
+  if (!envelope.hasFallback) cell.node.deadLetters.add(() => deadLetterOf(envelope, cell, error));
+  notify(cell, envelope, error);
+  return error;
+}
+
+/**
+ * Refuses the messages of a mailbox, in their order.
+ *
+ * @param cause The failure that has ended the actor.
+ */
+export function refuseAll(cell: ActorCell, envelopes: readonly Envelope[], cause?: Error): void {
+  const error = cell.stoppedError(cause); // one for all: its stack is most of the cost
+  const dead = envelopes.filter(({ hasFallback }) => !hasFallback);
+  cell.node.deadLetters.addAll(dead, (envelope) => deadLetterOf(envelope, cell, error));
+  for (const envelope of envelopes) notify(cell, envelope, error);
+}
+
+function notify(cell: ActorCell, envelope: Envelope, error: Error): void {
+  const { method, wantsReply, observed } = envelope;
+  if (!wantsReply) cell.node.logger.debug("dead letter", { actor: cell.label, method, error });
+  observed?.failed(error);
+  observed?.end();
+  envelope.accepted(error);
+  envelope.refuse(error);
 }

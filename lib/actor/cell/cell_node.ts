@@ -11,6 +11,7 @@ import type { ActorCell } from "./actor_cell.ts";
 import type { DeadLetters } from "../dead_letters.ts";
 import type { Terminated } from "../termination_notice.ts";
 import type { Dispatcher } from "./dispatcher.ts";
+import type { LoopWatch } from "./loop_watch.ts";
 import type { Interceptors } from "../calls/interceptors.ts";
 import type { MailboxOverflow } from "../mailbox.ts";
 import type { Supervision } from "../supervision.ts";
@@ -57,6 +58,7 @@ export interface CellNode {
   readonly limits: Limits;
   readonly random: Random;
   readonly dispatcher: Dispatcher;
+  readonly loop: LoopWatch;
   readonly counters: NodeCounters;
   readonly deadLetters: DeadLetters;
   /** The interceptors; `undefined` when there are none. */

@@ -3,7 +3,7 @@
 import { asActorError } from "../../errors.ts";
 import type { ActorCell } from "./actor_cell.ts";
 import type { ActorRunner } from "./actor_runner.ts";
-import { logLateFailure } from "./call_failure.ts";
+import { logLateFailure, noteError } from "./call_failure.ts";
 import { isRunningCall, runAcrossTurns } from "../current_call.ts";
 import type { Envelope } from "../calls/envelope.ts";
 import { LocalAsk } from "../calls/local_ask.ts";
@@ -20,8 +20,13 @@ export class LocalStream implements StreamSource<unknown> {
   readonly #isAsync: boolean;
   readonly #isAsyncGenerator: boolean;
   readonly #isReadHere: boolean;
-  readonly #next = () => this.#iterator.next();
+  readonly #step = () => this.#iterator.next();
+  readonly #next = () => {
+    this.#requests++;
+    return this.#cell.node.loop.run(this.#envelope, this.#step);
+  };
   readonly #end = new StreamEnd();
+  #requests = 0;
   #isOver = false;
   /** Whether the producer runs right now, before its request has become `#lastStep`. */
   #isRequesting = false;
@@ -53,6 +58,16 @@ export class LocalStream implements StreamSource<unknown> {
     return !this.#isReadHere || isRunningCall(this.#envelope.from);
   }
 
+  /** Whether the producer works on an item. Otherwise it waits for its reader. */
+  get isProducing(): boolean {
+    return this.#lastStep !== undefined;
+  }
+
+  /** How many items it has produced. */
+  get items(): number {
+    return Math.max(0, this.#requests - Number(this.isProducing));
+  }
+
   pull(): Promise<Step> {
     // A link pauses its producers by itself.
     const pause = this.#isReadHere ? this.#cell.node.dispatcher.countStep() : undefined;
@@ -82,7 +97,7 @@ export class LocalStream implements StreamSource<unknown> {
     if (this.#isOver) return Promise.resolve(this.#last());
     return this.#unlessClosed(this.#request(async () => {
       for (;;) {
-        const step = await this.#iterator.next();
+        const step = await this.#next();
         if (this.#isOver || step.done || !take(step.value) || this.#isOver) return step;
       }
     }));
@@ -166,9 +181,11 @@ export class LocalStream implements StreamSource<unknown> {
   #failed(thrown: unknown): Error {
     const error = this.#cell.entity?.explain(thrown) ?? thrown;
     this.#envelope.observed?.failed(error);
+    const failure = asActorError(error, this.#cell.label);
+    noteError(this.#cell, this.#envelope, error, failure);
     this.#finish();
     this.#runner.failed(this.#envelope, error);
-    return asActorError(error, this.#cell.label);
+    return failure;
   }
 
   #isolated(result: IteratorResult<unknown>): Step | Promise<Step> {

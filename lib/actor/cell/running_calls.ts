@@ -8,12 +8,21 @@ import { type Clock, endsWithin } from "../../world/clock.ts";
 import type { Envelope } from "../calls/envelope.ts";
 import type { LocalStream } from "./local_stream.ts";
 
-/** The least number of calls that end before the set of calls is replaced. */
+/** The least number of calls that end before the map of calls is replaced. */
 const RENEW_AFTER = 512;
+
+/** A call or a stream that has not ended. */
+export interface RunningCall {
+  readonly envelope: Envelope;
+  /** On the clock of the node; see `LoopWatch.now`. */
+  readonly beganAt: number;
+  readonly stream: LocalStream | undefined;
+}
 
 /** The async calls and streams of one actor that have not ended. */
 export class RunningCalls {
-  #envelopes = new Set<Envelope>();
+  /** With the time at which each has begun. */
+  #envelopes = new Map<Envelope, number>();
   #removals = 0;
   readonly #streams = new Map<Envelope, LocalStream>();
   readonly #excluded = new Set<Envelope>();
@@ -28,12 +37,12 @@ export class RunningCalls {
     return this.#streams.size;
   }
 
-  add(envelope: Envelope): void {
-    this.#envelopes.add(envelope);
+  add(envelope: Envelope, now: number): void {
+    this.#envelopes.set(envelope, now);
   }
 
-  addStream(envelope: Envelope, stream: LocalStream): void {
-    this.#envelopes.add(envelope);
+  addStream(envelope: Envelope, stream: LocalStream, now: number): void {
+    if (!this.#envelopes.has(envelope)) this.add(envelope, now);
     this.#streams.set(envelope, stream);
     if (this.#failure !== undefined) stream.fail(this.#failure());
   }
@@ -52,13 +61,19 @@ export class RunningCalls {
   }
 
   /** Undoes {@link RunningCalls.exclude}, when the failure did not end the actor's object. */
-  include(envelope: Envelope): void {
-    if (this.#excluded.delete(envelope)) this.#envelopes.add(envelope);
+  include(envelope: Envelope, now: number): void {
+    if (this.#excluded.delete(envelope)) this.add(envelope, now);
   }
 
   /** Iterates over the messages of the calls. */
   [Symbol.iterator](): IterableIterator<Envelope> {
-    return this.#envelopes.values();
+    return this.#envelopes.keys();
+  }
+
+  list(): readonly RunningCall[] {
+    return [...this.#envelopes].map(([envelope, beganAt]) => (
+      { envelope, beganAt, stream: this.#streams.get(envelope) }
+    ));
   }
 
   /** Whether the call has returned a stream, which ends by itself. */
@@ -112,7 +127,7 @@ export class RunningCalls {
   /** Fails all calls at once. Their signals abort, and later results are dropped. */
   abandon(error: () => Error): void {
     const streams = new Map(this.#streams);
-    const abandoned = [...this.#envelopes];
+    const abandoned = [...this];
     this.#streams.clear();
     this.#envelopes.clear();
     for (const envelope of abandoned) {
@@ -126,11 +141,11 @@ export class RunningCalls {
   }
 
   /**
-   * In V8 the discarded storage of an old, busy set keeps finished calls alive until a full
-   * collection. That took a quarter of the time of async calls. A new set has no such past.
+   * In V8 the discarded storage of an old, busy map keeps finished calls alive until a full
+   * collection. That took a quarter of the time of async calls. A new map has no such past.
    */
   #renew(): void {
-    this.#envelopes = new Set(this.#envelopes);
+    this.#envelopes = new Map(this.#envelopes);
     this.#removals = 0;
   }
 

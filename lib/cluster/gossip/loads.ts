@@ -1,5 +1,5 @@
 /**
- * How many actors each node has, as far as gossip has told.
+ * How many actors each node has, and how much in memory only, as far as gossip has told.
  *
  * A node announces its load only when it has changed by a quarter. So a cluster without changes
  * sends nothing, and a growing one a few updates for each doubling.
@@ -10,8 +10,16 @@
 import { isIdText, type NodeId } from "../../address.ts";
 import { isCount, isObject } from "../../options.ts";
 
+/** What a node would take with it if it died. A count is absent if it is 0, or not known. */
+export interface InMemory {
+  /** Records of queues. */
+  readonly records?: number;
+  /** Entities, the runs of workflows included. */
+  readonly entities?: number;
+}
+
 /** The load that a node has announced. */
-export interface Load {
+export interface Load extends InMemory {
   readonly nodeId: NodeId;
   /** Number of the announcement, from 1; the highest one counts. */
   readonly seq: number;
@@ -19,7 +27,7 @@ export interface Load {
   readonly actors: number;
 }
 
-/** A load is announced when it has changed by this part of the last one, and by 4 at least. */
+/** A load is announced when it has changed by this part of the last one, and by 4 actors at least. */
 const ANNOUNCED_CHANGE = 0.25;
 
 /** The loads that one node knows, its own included. */
@@ -40,11 +48,13 @@ export class Loads {
    *
    * @returns The load to announce; `undefined` if the change is too small.
    */
-  updateOwn(actors: number): Load | undefined {
+  updateOwn(actors: number, inMemory: InMemory = {}): Load | undefined {
     const last = this.#loads.get(this.#self);
-    const before = last?.actors ?? 0;
-    if (Math.abs(actors - before) < Math.max(4, before * ANNOUNCED_CHANGE)) return undefined;
-    const load = { nodeId: this.#self, seq: (last?.seq ?? 0) + 1, actors };
+    const isNews = hasChanged(last?.actors, actors, 4) ||
+      hasChanged(last?.records, inMemory.records, 1) ||
+      hasChanged(last?.entities, inMemory.entities, 1);
+    if (!isNews) return undefined;
+    const load = { nodeId: this.#self, seq: (last?.seq ?? 0) + 1, actors, ...inMemory };
     this.#loads.set(this.#self, load);
     return load;
   }
@@ -69,5 +79,23 @@ export function readLoad(value: unknown): Load | undefined {
   if (!isObject(value)) return undefined;
   const { nodeId, seq, actors } = value;
   if (!isIdText(nodeId) || !isCount(seq) || seq < 1 || !isCount(actors)) return undefined;
-  return { nodeId, seq, actors };
+  return { nodeId, seq, actors, ...countsIn(value) };
+}
+
+/** Adds up the counts of several parts of a node. */
+export function addInMemory(parts: readonly InMemory[]): InMemory {
+  const sum = (name: keyof InMemory) => parts.reduce((sum, part) => sum + (part[name] ?? 0), 0);
+  return countsIn({ records: sum("records"), entities: sum("entities") });
+}
+
+function countsIn({ records, entities }: Readonly<Record<string, unknown>>): InMemory {
+  return {
+    ...(isCount(records) && records > 0 && { records }),
+    ...(isCount(entities) && entities > 0 && { entities }),
+  };
+}
+
+function hasChanged(before: number | undefined, now: number | undefined, least: number): boolean {
+  const [from, to] = [before ?? 0, now ?? 0];
+  return Math.abs(to - from) >= Math.max(least, from * ANNOUNCED_CHANGE);
 }

@@ -16,6 +16,7 @@ import type { NodeRecordChanges } from "../../link/handshake/node_record.ts";
 import type { ClusterMessage, OutgoingMessage } from "../messages.ts";
 import type { MemberRecord } from "../membership/member.ts";
 import type { DialFailure } from "../membership/prober.ts";
+import type { InMemory } from "../gossip/loads.ts";
 import type { RegistryEntry } from "../gossip/owned_names.ts";
 import type { Registration } from "../gossip/registry.ts";
 
@@ -57,8 +58,8 @@ export interface ClusterView {
    * @returns Whether some are left for another call.
    */
   withdrawNames(most: number): boolean;
-  /** Updates the number of actors on this node. */
-  updateLoad(actors: number): void;
+  /** Updates the number of actors on this node, and what only its memory has. */
+  updateLoad(actors: number, inMemory?: InMemory): void;
   /** Changes what this node tells about itself. */
   updateSelf(changes: NodeRecordChanges): void;
 
@@ -92,6 +93,8 @@ export interface ClusterView {
   takeOutgoing(): readonly OutgoingMessage[];
   /** The members that have died or left since the last call. */
   takeGone(): readonly MemberRecord[];
+  /** What a dead member that was just taken has had. */
+  lostWith?(member: MemberRecord): string | undefined;
   /** The addresses at which several living members were found since the last call. */
   takeSharedAddresses?(): readonly string[];
   /** What was ignored since the last call; reported at most once per comparison. */

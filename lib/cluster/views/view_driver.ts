@@ -16,13 +16,16 @@ import { isRejected } from "../../link/handshake/handshake_messages.ts";
 import type { Link } from "../../link/link.ts";
 import type { Links } from "../../link/links.ts";
 import type { ClusterMessage, OutgoingMessage } from "../messages.ts";
-import { MemberLog } from "./member_log.ts";
+import type { InMemory } from "../gossip/loads.ts";
+import { type Deaths, MemberLog } from "./member_log.ts";
 import { MessageSender } from "./message_sender.ts";
 import type { ReachWarnings } from "./reach_warnings.ts";
 import type { ClusterView } from "./cluster_view.ts";
 
 /** A timer that is later than this is logged as a warning, in milliseconds. */
 const LONG_PAUSE_MS = 2_000;
+/** How often a node counts what it has in memory, in milliseconds. */
+const COUNT_EVERY_MS = 2_000;
 
 /** What a view is connected with. */
 export interface ViewDriverOptions {
@@ -31,6 +34,9 @@ export interface ViewDriverOptions {
   readonly reach: ReachWarnings;
   /** The number of actors on this node. */
   actors(): number;
+  /** What only the memory of this node has. */
+  inMemory(): InMemory;
+  readonly deaths: Deaths;
   /** A member has died or left. */
   onGone(nodeId: NodeId): void;
   /** Members or names have changed. */
@@ -49,13 +55,15 @@ export class ViewDriver<V extends ClusterView> {
   #timer: Timer | undefined = undefined;
   #timerAt = Infinity;
   #revision = -1;
+  #inMemory: InMemory = {};
+  #countAt = -Infinity;
   #isStopped = false;
 
   constructor(view: V, options: ViewDriverOptions) {
     this.#view = view;
     this.#options = options;
     const { clock, logger } = options.node;
-    this.#log = new MemberLog(logger);
+    this.#log = new MemberLog(logger, options.deaths);
     this.#warnings = new RateLimitedWarnings(clock, logger);
     this.#sender = new MessageSender(options.node, this.#warnings);
   }
@@ -94,7 +102,7 @@ export class ViewDriver<V extends ClusterView> {
     for (const member of this.#view.takeGone()) {
       const { nodeId, status } = member;
       if (nodeId === node.nodeId) continue;
-      this.#log.gone(member);
+      this.#log.gone(member, this.#view.lostWith?.(member));
       onGone(nodeId);
       if (status === "dead") links.cut(nodeId, declaredDead(nodeId));
     }
@@ -132,7 +140,11 @@ export class ViewDriver<V extends ClusterView> {
   }
 
   #tick(view: V, now: number): void {
-    view.updateLoad(this.#options.actors());
+    if (now >= this.#countAt) {
+      this.#countAt = now + COUNT_EVERY_MS;
+      this.#inMemory = this.#options.inMemory();
+    }
+    view.updateLoad(this.#options.actors(), this.#inMemory);
     view.tick(now);
     this.#options.onTick();
     for (const addr of view.takeSharedAddresses?.() ?? []) this.#options.reach.shared(view, addr);

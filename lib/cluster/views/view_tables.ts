@@ -8,7 +8,7 @@ import { AntiEntropy } from "../gossip/anti_entropy.ts";
 import { FullComparisons } from "../gossip/full_comparisons.ts";
 import type { ClusterMessage, OutgoingMessage, Updates } from "../messages.ts";
 import { NO_UPDATES, type Update } from "../gossip/updates.ts";
-import { Loads } from "../gossip/loads.ts";
+import { type InMemory, Loads } from "../gossip/loads.ts";
 import { isGone, isReachable, type MemberRecord } from "../membership/member.ts";
 import { Membership } from "../membership/membership.ts";
 import { Reachability, type SilenceOf } from "../membership/reachability.ts";
@@ -17,6 +17,7 @@ import type { Ignored } from "./cluster_view.ts";
 import type { RegistryEntry } from "../gossip/owned_names.ts";
 import { type Registration, Registry } from "../gossip/registry.ts";
 import type { ClusterSettings } from "../settings.ts";
+import { lossText } from "./member_log.ts";
 import { RunningTime } from "./running_time.ts";
 import { WithdrawnNames } from "./withdrawn_names.ts";
 
@@ -50,6 +51,7 @@ export abstract class ViewTables {
   #takenMembers = -1;
   #outgoing: OutgoingMessage[] = [];
   #gone: MemberRecord[] = [];
+  readonly #losses = new WeakMap<MemberRecord, string>();
   #ignored: Ignored | undefined = undefined;
   /** The names that only this node knows; `undefined` until its names are withdrawn. */
   #withdrawn: WithdrawnNames | undefined = undefined;
@@ -154,8 +156,8 @@ export abstract class ViewTables {
     return (own?.size ?? 0) > 0;
   }
 
-  updateLoad(actors: number): void {
-    const load = this.loads.updateOwn(actors);
+  updateLoad(actors: number, inMemory?: InMemory): void {
+    const load = this.loads.updateOwn(actors, inMemory);
     if (load !== undefined) this.broadcast({ kind: "load", load });
   }
 
@@ -176,6 +178,10 @@ export abstract class ViewTables {
 
   takeGone(): readonly MemberRecord[] {
     return this.#gone.length === 0 ? NONE : this.#gone.splice(0);
+  }
+
+  lostWith(member: MemberRecord): string | undefined {
+    return this.#losses.get(member);
   }
 
   takeSharedAddresses(): readonly string[] {
@@ -227,6 +233,10 @@ export abstract class ViewTables {
 
   /** Notes that a member has died or left. */
   memberGone(member: MemberRecord): void {
+    if (member.status === "dead") {
+      const names = this.registry.of(member.nodeId)?.entries() ?? [];
+      this.#losses.set(member, lossText(this.loads.get(member.nodeId), names));
+    }
     this.loads.forget(member.nodeId);
     this.registry.ownerGone(member.nodeId);
     this.#gone.push(member);

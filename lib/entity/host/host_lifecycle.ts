@@ -95,6 +95,10 @@ export class HostLifecycle {
     );
     ended.addEventListener("abort", () => void host.close(), { signal: host.closed });
     this.#registrations.push(this.#services.addFigures(() => ({ entities: [figuresOf(host)] })));
+    if (this.definition.backend === "memory") {
+      const count = () => ({ entities: Number(host.storage.count()) });
+      this.#registrations.push(this.#services.addInMemory(count));
+    }
     try {
       this.#actor = await spawnHostActor(host, () => this.#end(storage));
       if (!host.closed.aborted) host.open();

@@ -27,7 +27,7 @@ import {
   relayedCall,
   type RemoteMessage,
 } from "./outbound_call_data.ts";
-import { PendingCalls, refuse, tooManyCalls } from "./pending_calls.ts";
+import { type PendingCall, PendingCalls, refuse, tooManyCalls } from "./pending_calls.ts";
 import { askWaiting, isWaiting } from "./ask_cycle_retries.ts";
 
 /** The link on which calls are sent. */
@@ -68,6 +68,10 @@ export class CallSender {
   /** The number of asks that wait for an answer of the peer. */
   get size(): number {
     return this.#pending.size;
+  }
+
+  pendingAsks(): readonly PendingCall[] {
+    return this.#pending.values();
   }
 
   /** Sends an ask; resolves with the answer. */

@@ -55,6 +55,10 @@ export class CallTable<T> {
     return call;
   }
 
+  values(): readonly T[] {
+    return [...this.#slots.filter((call) => call !== undefined), ...this.#others.values()];
+  }
+
   /** Removes and returns all calls, in the order of their ids. */
   takeAll(): readonly T[] {
     this.#size = 0;

@@ -31,6 +31,10 @@ export class PendingCalls {
     return this.#calls.size;
   }
 
+  values(): readonly PendingCall[] {
+    return this.#calls.values();
+  }
+
   add(callId: number, call: PendingCall): void {
     this.#calls.add(callId, call);
   }

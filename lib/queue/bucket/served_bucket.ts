@@ -48,7 +48,11 @@ export class ServedBucket {
     this.jobs = new BucketJobs(name, log, host);
     this.idleness = new BucketIdleness(log);
     const figures = host.addFigures(() => ({ queues: log.isOpen ? [figuresOf(this)] : [] }));
+    const inMemory = host.addInMemory(() => (
+      { records: log.isOpen && log.volatile !== undefined ? log.end - log.start : 0 }
+    ));
     log.ended.addEventListener("abort", () => {
+      inMemory[Symbol.dispose]();
       figures[Symbol.dispose]();
       this.jobs[Symbol.dispose]();
       this.#sweeper.abort();

@@ -13,6 +13,7 @@ import { Notifier } from "../notifier.ts";
 import { checkOptions } from "../../options.ts";
 import type { HeldJob } from "./held_leases.ts";
 import type { JobSource } from "./job_source.ts";
+import { RunningJob } from "./running_job.ts";
 import { failureOf, jobOf, valueOf } from "./job_conversion.ts";
 
 /** What a worker needs. It closes the source. */
@@ -107,7 +108,10 @@ export class JobWorker<T> implements QueueWorker {
 
   async #attempt(job: HeldJob, work: ObservedWork | undefined): Promise<JobOutcome> {
     const { handler } = this.#options;
-    const handle = () => handler(valueOf(job), jobOf(job));
+    const { running, node: { loop } } = this.#host;
+    const listed = new RunningJob(this.#options, job);
+    const handle = () => loop.run(listed, () => handler(valueOf(job), jobOf(job)));
+    running.add(listed);
     try {
       await (work === undefined ? handle() : work.run(handle));
       work?.end();
@@ -117,6 +121,9 @@ export class JobWorker<T> implements QueueWorker {
       const delayMs = this.#delayAfter(error, job);
       if (delayMs === "never") return { kind: "fail", error: failureOf(error) };
       return { kind: "retry", delayMs, error: failureOf(error) };
+    } finally {
+      running.delete(listed);
+      if (!loop.isResting) loop.resumed(listed);
     }
   }
 

@@ -3,6 +3,7 @@
 import { isLoopbackHost, parseHostPort } from "../../address.ts";
 import { isNodeUrl } from "../../node_url.ts";
 import { Cluster, type ClusterOptions } from "../../cluster/cluster.ts";
+import { addInMemory } from "../../cluster/gossip/loads.ts";
 import { Links, type LinksHost } from "../../link/links.ts";
 import type { Listener } from "../../contracts/transport.ts";
 import type { MeetingPoint } from "../meeting_point.ts";
@@ -58,6 +59,8 @@ export class ClusterNetwork implements Network {
       random: options.random,
       settings: options.gossip,
       actors: () => node.size,
+      inMemory: () => addInMemory([...node.inMemory].map((count) => count())),
+      deaths: parts.log,
       onGone: (nodeId) => watches.nodeGone(nodeId),
       ...(options.role !== undefined && { role: options.role }),
       ...(view !== undefined && { view }),

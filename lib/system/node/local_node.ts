@@ -19,7 +19,7 @@ import type { Metadata } from "../../actor/metadata.ts";
 import type { SpawnCellOptions } from "../../actor/spawn_options.ts";
 import { actorStopped } from "../../actor/cell/stopped_target.ts";
 import { type ActorId, type ActorPath, type NodeId, SYSTEM_ACTOR_PATH } from "../../address.ts";
-import type { Clock } from "../../world/clock.ts";
+import { backgroundClock, type Clock, systemClock } from "../../world/clock.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import type { Limits } from "../../limits.ts";
 import type { Logger } from "../../world/logger.ts";
@@ -29,6 +29,8 @@ import type { ByteCounters } from "../../link/sent_byte_counters.ts";
 import type { ZeroCopyMode } from "../../wire/zero_copy.ts";
 import { ActorTable } from "./actor_table.ts";
 import { usualStopTime } from "./shutdown_deadline.ts";
+import { type Block, LoopWatch } from "../../actor/cell/loop_watch.ts";
+import type { InMemory } from "../../cluster/gossip/loads.ts";
 import type { CallObserver } from "../../actor/call_observer.ts";
 
 /** Stops that a shutdown begins together. Each takes memory until it ends. */
@@ -69,6 +71,8 @@ export interface LocalNodeOptions {
   onLocalChange(path?: ActorPath): void;
   /** Called for messages that reached no actor; of a large burst, only for the last ones. */
   readonly onDeadLetter?: (letter: DeadLetter) => void;
+  /** Called when the thread was blocked; absent in workers, which are there to compute. */
+  readonly onBlock?: (block: Block) => void;
   /** Starts an actor as the child of another one. */
   spawnChild: CellNode["spawnChild"];
   /** Makes the system actor; absent in workers, which have none. */
@@ -83,6 +87,9 @@ export class LocalNode implements CellNode {
   readonly limits: Limits;
   readonly random: Random;
   readonly dispatcher: Dispatcher;
+  readonly loop: LoopWatch;
+  /** Count what only the memory of this node has, so that others can say what its death has lost. */
+  readonly inMemory: Set<() => InMemory> = new Set();
   readonly system: unknown;
   readonly deadLetters: DeadLetters;
   readonly counters: NodeCounters = { messages: 0, spawned: 0, ended: 0, restarts: 0 };
@@ -125,6 +132,9 @@ export class LocalNode implements CellNode {
     if (options.clone !== undefined) this.clone = options.clone;
     this.withTimeout = options.withTimeout;
     this.dispatcher = new Dispatcher(options.clock, options.limits, options.logger);
+    const timers = options.clock === systemClock ? backgroundClock : undefined;
+    this.loop = new LoopWatch(options.clock, timers, (block) => options.onBlock?.(block));
+    if (options.onBlock === undefined) this.loop.stop();
   }
 
   /** Cached for one turn: on Deno, reading the clock takes a tenth of the time of a spawn. */
@@ -362,6 +372,7 @@ export class LocalNode implements CellNode {
   /** Stops all actors that are left, and refuses new ones. */
   async close(): Promise<void> {
     this.#isClosed = true;
+    this.loop.stop();
     this.#options.onLocalChange();
     await this.stopActors(() => true);
     this.deadLetters.close();

@@ -10,8 +10,10 @@
 import type { Receiver } from "../../actor/actor_interfaces.ts";
 import type { ActorRef } from "../../actor/actor_ref.ts";
 import type { CallObserver } from "../../actor/call_observer.ts";
+import type { Envelope } from "../../actor/calls/envelope.ts";
 import type { NodeId } from "../../address.ts";
 import type { Cluster } from "../../cluster/cluster.ts";
+import type { InMemory } from "../../cluster/gossip/loads.ts";
 import type { Member } from "../../cluster/membership/member.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import type { Limits } from "../../limits.ts";
@@ -56,6 +58,20 @@ export type ShutdownTask = (timeoutMs: number) => Promise<unknown> | undefined;
 /** Reads figures from memory, for each report and each scrape. */
 export type ReadFigures = () => Partial<ServiceFigures>;
 
+/** A job or a step at one moment, for the list of what is running. */
+export interface RunningWork {
+  readonly kind: "job" | "step";
+  readonly actor: string;
+  readonly method: string;
+  /** On the clock of the node. */
+  readonly beganAt: number;
+  /** The context of its code, if it has one. */
+  readonly envelope?: Envelope | undefined;
+  readonly detail: string | undefined;
+  readonly isCancelled: boolean;
+  cancel(error: Error): void;
+}
+
 /** What a host is made from. */
 type HostParts = Pick<
   ServiceHost,
@@ -68,6 +84,7 @@ class Registry {
   readonly ended = new AbortController();
   readonly tasks = new Set<{ readonly phase: ShutdownPhase; readonly run: ShutdownTask }>();
   readonly figures = new Set<ReadFigures>();
+  readonly running = new Set<{ describe(): RunningWork }>();
   readonly services = new Map<unknown, unknown>();
   readonly views = new Map<LogRoom, ServiceHost>();
 }
@@ -171,6 +188,16 @@ export class ServiceHost {
   /** The sources of figures, for reports and metrics. */
   get figures(): Iterable<ReadFigures> {
     return this.#registry.figures;
+  }
+
+  /** Work that is no call of an actor. It adds itself for as long as it runs. */
+  get running(): Set<{ describe(): RunningWork }> {
+    return this.#registry.running;
+  }
+
+  /** Counts something that the death of the node would lose, until the result is disposed. */
+  addInMemory(count: () => InMemory): Disposable {
+    return added(this.node.inMemory, count);
   }
 
   /** For the shutdown: aborts one of the two signals. */

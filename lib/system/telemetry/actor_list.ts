@@ -1,17 +1,19 @@
 /** The calls of each actor of a node, and the list of actors in a report. */
 
-import type { ActorCell } from "../../actor/cell/actor_cell.ts";
+import { ActorCell } from "../../actor/cell/actor_cell.ts";
+import type { Activity } from "../../actor/cell/loop_watch.ts";
 import type { LocalNode } from "../node/local_node.ts";
-import type { ActorReport, CallFigures, NodeReport, ReportQuery } from "../node_report.ts";
+import type { ActorReport, NodeReport, ReportQuery } from "../node_report.ts";
 import { isRuntimeActor } from "../services/runtime_actor_marks.ts";
 import { statusOf } from "../system_actor.ts";
-import { CallTally } from "./call_tally.ts";
+import { ActorTally, CallTally } from "./call_tally.ts";
 import type { HandledCall } from "./measurement.ts";
 
 /** Reports that follow each other more closely, such as those of several viewers, share rates. */
 const MIN_PERIOD_MS = 500;
-const MAX_LISTED = 1_000;
-const UNUSED: CallFigures = new CallTally();
+/** The longest list of actors, or of running calls. */
+export const MAX_LISTED = 1_000;
+const UNUSED = new ActorTally();
 
 type Sort = NonNullable<ReportQuery["sort"]>;
 
@@ -19,8 +21,10 @@ type Sort = NonNullable<ReportQuery["sort"]>;
 type Rank = number | string;
 
 /** How each order ranks an actor. */
-export const RANKS: Readonly<Record<Sort, (cell: ActorCell, figures: CallFigures) => Rank>> = {
+export const RANKS: Readonly<Record<Sort, (cell: ActorCell, figures: ActorTally) => Rank>> = {
   load: (cell, figures) => -cell.inFlight - figures.callsPerSecond,
+  busy: (_cell, figures) => -figures.busy,
+  streams: (cell) => -cell.runner.openStreams,
   mailbox: (cell) => -cell.mailboxLength,
   inFlight: (cell) => -cell.inFlight,
   calls: (_cell, figures) => -figures.callsPerSecond,
@@ -33,7 +37,7 @@ export const RANKS: Readonly<Record<Sort, (cell: ActorCell, figures: CallFigures
 export class ActorList {
   readonly #node: LocalNode;
   readonly #total = new CallTally();
-  readonly #tallies = new WeakMap<ActorCell, CallTally>();
+  readonly #tallies = new WeakMap<ActorCell, ActorTally>();
   #periodBeganAt: number;
 
   constructor(node: LocalNode) {
@@ -44,10 +48,11 @@ export class ActorList {
   /** @param cell `undefined` if the actor has ended, or if only its worker knows it. */
   add(call: HandledCall, cell: ActorCell | undefined): void {
     this.#total.add(call);
-    if (cell === undefined) return;
-    let tally = this.#tallies.get(cell);
-    if (tally === undefined) this.#tallies.set(cell, tally = new CallTally());
-    tally.add(call);
+    if (cell !== undefined) this.#tallyOf(cell).add(call);
+  }
+
+  addBusy({ cell, method = "receive" }: Activity, ms: number): void {
+    if (cell instanceof ActorCell) this.#tallyOf(cell).addBusy(method, ms);
   }
 
   /** Walks over the actors once, and describes only those that are listed. */
@@ -69,6 +74,12 @@ export class ActorList {
     return { total: { ...this.#total }, actors, matched: first.offered };
   }
 
+  #tallyOf(cell: ActorCell): ActorTally {
+    let tally = this.#tallies.get(cell);
+    if (tally === undefined) this.#tallies.set(cell, tally = new ActorTally());
+    return tally;
+  }
+
   #describe(cell: ActorCell, now: number): ActorReport {
     const { openStreams: streams, isInWorker } = cell.runner;
     const figures = this.#tallies.get(cell) ?? UNUSED;
@@ -76,7 +87,8 @@ export class ActorList {
   }
 }
 
-function isMatch(cell: ActorCell, { match, runtime }: ReportQuery): boolean {
+/** Whether a query asks for an actor. */
+export function isMatch(cell: ActorCell, { match, runtime }: ReportQuery): boolean {
   if (runtime !== true && isRuntimeActor(cell)) return false;
   return !match || [cell.label, cell.className, cell.actorId].some((text) => text?.includes(match));
 }

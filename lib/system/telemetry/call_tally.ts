@@ -1,7 +1,7 @@
 /** Counts the calls of one actor or one node, and turns the counts into rates. */
 
 import type { CallFigures } from "../node_report.ts";
-import type { HandledCall } from "./measurement.ts";
+import { type HandledCall, OTHER } from "./measurement.ts";
 
 /** Totals, and rates of the last period that was closed. */
 export class CallTally implements CallFigures {
@@ -43,5 +43,29 @@ export class CallTally implements CallFigures {
       this.#waitMs =
       this.#handleMs =
         0;
+  }
+}
+
+/** Callers choose the names of methods, so their number needs a bound. */
+const MAX_METHODS = 64;
+
+/** The calls of one actor, and the time for which they have kept the thread busy. */
+export class ActorTally extends CallTally {
+  busy = 0;
+  busiestMethod: string | undefined = undefined;
+  /** The times of the open period, by method. */
+  readonly #busyMs = new Map<string, number>();
+
+  addBusy(method: string, ms: number): void {
+    const name = this.#busyMs.size < MAX_METHODS || this.#busyMs.has(method) ? method : OTHER;
+    this.#busyMs.set(name, (this.#busyMs.get(name) ?? 0) + ms);
+  }
+
+  override close(periodMs: number): void {
+    super.close(periodMs);
+    const times = [...this.#busyMs].sort(([, one], [, other]) => other - one);
+    this.busy = Math.min(1, times.reduce((sum, [, ms]) => sum + ms, 0) / periodMs);
+    this.busiestMethod = times[0]?.[0];
+    this.#busyMs.clear();
   }
 }

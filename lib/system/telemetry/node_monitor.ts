@@ -14,9 +14,10 @@
 
 import type { Callee } from "../../actor/call_observer.ts";
 import type { ActorCell } from "../../actor/cell/actor_cell.ts";
+import type { Activity, LoopWatch } from "../../actor/cell/loop_watch.ts";
 import type { Link } from "../../link/link.ts";
 import { systemClock } from "../../world/clock.ts";
-import { LoopDelay, processUsage } from "../../world/process_usage.ts";
+import { processUsage } from "../../world/process_usage.ts";
 import type { LocalNode } from "../node/local_node.ts";
 import { type NodeLog, Recent } from "../node_log.ts";
 import type { FollowedCall, LinkReport, NodeReport, ReportQuery } from "../node_report.ts";
@@ -28,6 +29,7 @@ import type { Measurement } from "./measurement.ts";
 import type { Instruments, Reading } from "./metric.ts";
 import { prometheusText } from "./prometheus.ts";
 import { checkQuery } from "./report_query_check.ts";
+import { RunningList } from "./running_list.ts";
 import type { MeasurementSink } from "./served_call.ts";
 import { readFigures } from "./service_totals.ts";
 import { classStates, readState, STATE_METRICS } from "./state_metrics.ts";
@@ -74,7 +76,8 @@ export class NodeMonitor implements MeasurementSink {
   readonly #followed: Recent<FollowedCall>;
   readonly #exported: Disposable | undefined;
   /** Absent on a simulated clock, where the real process must not show. */
-  readonly #loop: LoopDelay | undefined;
+  readonly #loop: LoopWatch | undefined;
+  readonly #running: RunningList;
   /** Kept only while reports are asked for. */
   #actors: ActorList | undefined = undefined;
   #reportedAt = -Infinity;
@@ -87,7 +90,9 @@ export class NodeMonitor implements MeasurementSink {
     this.#observer = new ThreadObserver(clock, this, tracing);
     this.#work = new WorkMetrics(instruments);
     this.#followed = new Recent(FOLLOWED_CALLS, parts.log);
-    this.#loop = clock === systemClock ? new LoopDelay((ms) => this.#delayed(ms)) : undefined;
+    this.#loop = clock === systemClock ? parts.node.loop : undefined;
+    parts.node.loop.onDelay = (ms) => this.#delayed(ms);
+    this.#running = new RunningList(parts.host, () => parts.links());
     this.#exported = instruments?.observe(STATE_METRICS, () => this.#readState());
   }
 
@@ -96,7 +101,6 @@ export class NodeMonitor implements MeasurementSink {
     if (this.#parts.node.isClosed) return;
     this.#hasMetrics = true;
     this.#update();
-    this.#loop?.sample();
   }
 
   /** The body of `GET /metrics`. */
@@ -120,6 +124,10 @@ export class NodeMonitor implements MeasurementSink {
       metrics: { ...observed.metrics() },
       links: query.links ? this.#links() : [],
       warnings: log.warnings.after(after),
+      warningCount: log.counts.warn + log.counts.error,
+      deaths: log.deaths(),
+      blocks: log.blocks(),
+      ...this.#running.read(query, now),
       deadLetters: log.deadLetters.after(after),
       followed: follow === undefined ? [] : this.#followed.after(after),
       cursor: log.cursor,
@@ -128,8 +136,12 @@ export class NodeMonitor implements MeasurementSink {
     };
   }
 
+  /** Returns `false` if nothing with this id is running. */
+  cancel(id: string): boolean {
+    return typeof id === "string" && this.#running.cancel(id);
+  }
+
   onArrival(callee: Callee): boolean {
-    this.#loop?.sample(); // for reports alone, an idle node sets no timer
     return !this.#following.isEmpty && this.#following.takes(callee, callee.node.clock.now());
   }
 
@@ -143,7 +155,6 @@ export class NodeMonitor implements MeasurementSink {
 
   close(): void {
     this.#parts.node.observer = undefined;
-    this.#loop?.stop();
     this.#exported?.[Symbol.dispose]();
   }
 
@@ -165,10 +176,14 @@ export class NodeMonitor implements MeasurementSink {
   #update(): void {
     const { node, measureWorkers } = this.#parts;
     const isNeeded = (this.#hasMetrics || this.#actors !== undefined) && !node.isClosed;
+    node.loop.onBusy = this.#actors && this.#busy;
+    if (isNeeded) node.loop.keepAwake();
     if (isNeeded === (node.observer === this.#observer)) return;
     node.observer = isNeeded ? this.#observer : undefined;
     measureWorkers(isNeeded ? (one) => this.record(one, node.clock.now()) : undefined);
   }
+
+  readonly #busy = (by: Activity, ms: number): void => this.#actors?.addBusy(by, ms);
 
   #delayed(delayMs: number): void {
     const at = this.#parts.node.clock.now();
@@ -176,13 +191,18 @@ export class NodeMonitor implements MeasurementSink {
       one.delayMs > delayMs && at - one.at < DELAY_SHOWN_MS
     );
     this.#delays = [...longer, { at, delayMs }];
+    this.#checkLease(at);
+    if (this.#hasMetrics || this.#actors !== undefined) this.#loop?.keepAwake();
     if (!this.#hasMetrics) return;
     this.#work.loopDelay.series().add(delayMs / 1_000);
-    this.#loop?.sample();
   }
 
+  /** Blocks count too, since the node has them from before the first report. */
   #longestDelay(now: number): number {
-    return this.#delays.find(({ at }) => now - at < DELAY_SHOWN_MS)?.delayMs ?? 0;
+    const { log, node: { clock, loop } } = this.#parts;
+    const blocks = log.blocks().filter(({ at }) => clock.wallTime() - at < DELAY_SHOWN_MS);
+    const measured = this.#delays.find(({ at }) => now - at < DELAY_SHOWN_MS)?.delayMs ?? 0;
+    return Math.max(measured, loop.delayMs, ...blocks.map(({ ms }) => ms));
   }
 
   #links(): LinkReport[] {

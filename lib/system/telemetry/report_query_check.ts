@@ -15,6 +15,8 @@ const TEXT = check(
 const FIELDS: OptionTable<ReportQuery> = {
   actors: COUNT,
   sort: oneOf(...Object.keys(RANKS)),
+  running: COUNT,
+  folded: boolean,
   match: TEXT,
   runtime: boolean,
   links: boolean,

@@ -7,7 +7,7 @@
 import type { Envelope } from "../../actor/calls/envelope.ts";
 import { runAcrossTurns } from "../../actor/current_call.ts";
 import { PulsingRuntimeError, PulsingTimeoutError } from "../../errors.ts";
-import type { ObservedWork, ServiceHost } from "../../system/services/service_host.ts";
+import type { ObservedWork, RunningWork, ServiceHost } from "../../system/services/service_host.ts";
 import type { Timer } from "../../world/clock.ts";
 import { inMicrotask } from "../../world/microtask.ts";
 import { randomFraction } from "../../world/random.ts";
@@ -39,6 +39,8 @@ interface Attempt {
   readonly context: StepContext;
   timer: Timer | undefined;
   work: ObservedWork | undefined;
+  /** Its entry in the list of what runs on the node. */
+  listed?: { describe(): RunningWork };
 }
 
 /** Only its current attempt can emit or end it. Code of an earlier one may go on, without effect. */
@@ -143,18 +145,26 @@ export class Step {
 
   async #call(attempt: Attempt): Promise<void> {
     if (attempt !== this.#attempt) return;
-    const [{ services: { clock }, journal }, { timeoutMs }] = [this.#owner, this.#terms];
+    const [{ services: { clock, running, node: { loop } }, journal }, { timeoutMs }] = [
+      this.#owner,
+      this.#terms,
+    ];
     if (timeoutMs < Infinity) {
       const late = () => this.#fail(attempt, new PulsingTimeoutError(this.id, timeoutMs));
       attempt.timer = clock.setTimer(late, timeoutMs);
     }
     const work = attempt.work = this.#observe(attempt.context.attempt);
-    const body = () => runAcrossTurns(attempt.envelope, this.#body, attempt.context);
+    const { envelope, context } = attempt;
+    const body = () => loop.run(envelope, () => runAcrossTurns(envelope, this.#body, context));
+    const beganAt = clock.now();
+    running.add(attempt.listed = { describe: () => this.#describe(attempt, beganAt) });
     let result: unknown;
     try {
       result = await (work === undefined ? body() : work.run(body));
     } catch (error) {
       return this.#fail(attempt, error);
+    } finally {
+      if (!loop.isResting) loop.resumed(envelope);
     }
     if (attempt !== this.#attempt) return;
     try {
@@ -202,6 +212,20 @@ export class Step {
     }
   }
 
+  #describe(attempt: Attempt, beganAt: number): RunningWork {
+    const { envelope, context } = attempt;
+    return {
+      kind: "step",
+      actor: envelope.cell?.label ?? this.#run.label,
+      method: nameOf(this.id),
+      beganAt,
+      envelope,
+      detail: `attempt ${context.attempt}`,
+      isCancelled: false,
+      cancel: (error) => this.#fail(attempt, error),
+    };
+  }
+
   /** Begins the span of an attempt; `undefined` while nothing is measured. */
   #observe(attempt: number): ObservedWork | undefined {
     const { definition: { name: workflow }, id, services } = this.#run;
@@ -224,6 +248,7 @@ export class Step {
     const [attempt, leave] = [this.#attempt, this.#leaveSuspects];
     this.#attempt = this.#leaveSuspects = undefined;
     this.#owner.active.delete(this);
+    if (attempt?.listed) this.#owner.services.running.delete(attempt.listed);
     attempt?.timer?.cancel();
     attempt?.envelope.done();
     attempt?.work?.end();

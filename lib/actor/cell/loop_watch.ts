@@ -1,0 +1,138 @@
+/**
+ * Finds out when the event loop is held up, and by whom.
+ *
+ * The user's code is timed from its start to its first `await`. A timer shows all other delays. No
+ * runtime tells who has run after an `await`, so such a delay is put down to the first code that is
+ * seen after it, as a guess.
+ *
+ * @module
+ */
+
+import { outsideScopes } from "../../world/async_scope.ts";
+import type { Clock, Timer } from "../../world/clock.ts";
+
+/** The delay of the timer whose lateness is measured, in milliseconds. */
+const PERIOD_MS = 100;
+/** How long the timer goes on after the last work, which may continue after an `await`. */
+const LINGER_MS = 10_000;
+/** Readings of the clock in one period while nobody looks. Together they take about 0.1 ms. */
+const READINGS = 1_000;
+/** The shortest time that counts as a block, in milliseconds. */
+const BLOCK_MS = 200;
+
+/** Names code that runs. A message to an actor is one. */
+export interface Activity {
+  readonly cell: { readonly label: string } | undefined;
+  readonly method: string | undefined;
+}
+
+/** A long time in which the thread could do nothing else. */
+export interface Block {
+  readonly ms: number;
+  readonly by: Activity | undefined;
+  /** Whether `by` was timed, and is no guess. */
+  readonly isCertain: boolean;
+}
+
+/** Times the work of one thread, at a cost that does not grow with the rate of calls. */
+export class LoopWatch {
+  /** While this holds, callers skip {@link LoopWatch.time} and {@link LoopWatch.resumed}. */
+  isResting = false;
+  /** The last reading of the clock, in whole milliseconds. It is about a period old at most. */
+  now = 0;
+  /** While this is set, all work is timed. */
+  onBusy: ((by: Activity, ms: number) => void) | undefined = undefined;
+  /** Called with the lateness of each timer. */
+  onDelay: ((delayMs: number) => void) | undefined = undefined;
+  readonly #clock: Clock;
+  readonly #timers: Clock | undefined;
+  readonly #onBlock: (block: Block) => void;
+  #timer: Timer | undefined = undefined;
+  #dueAt = Infinity;
+  #readAt = 0;
+  #awakeUntil = 0;
+  #readings = 0;
+  #current: Activity | undefined = undefined;
+  #isStopped = false;
+
+  /** @param timers Sets timers that keep no process alive; absent where time is simulated. */
+  constructor(clock: Clock, timers: Clock | undefined, onBlock: (block: Block) => void) {
+    this.#clock = clock;
+    this.#timers = timers;
+    this.#onBlock = onBlock;
+  }
+
+  /** How long the timer is overdue. */
+  get delayMs(): number {
+    return Math.max(0, this.#clock.now() - this.#dueAt);
+  }
+
+  /** Runs code, and times it unless the watch rests. */
+  run<R>(by: Activity, body: () => R): R {
+    return this.isResting ? body() : this.time(by, body);
+  }
+
+  /**
+   * Runs code, and credits its time to an activity.
+   *
+   * @param cause What has led to it, and so has run just before.
+   */
+  time<R>(by: Activity, body: () => R, cause?: Activity): R {
+    const outer = this.#current;
+    this.#read(cause);
+    this.#current = by;
+    this.keepAwake();
+    try {
+      return body();
+    } finally {
+      this.#read(undefined);
+      this.#current = outer;
+    }
+  }
+
+  /** Notes that an activity has just run after an `await`. */
+  resumed(by: Activity): void {
+    this.#read(by);
+    this.keepAwake();
+  }
+
+  /** Measures delays for the next seconds, even if no work comes. */
+  keepAwake(): void {
+    if (this.#timers === undefined || this.#isStopped) return;
+    if (this.#timer === undefined) this.#setTimer(this.#timers);
+    this.#awakeUntil = this.#readAt + LINGER_MS;
+  }
+
+  stop(): void {
+    this.#isStopped = this.isResting = true;
+    this.#timer?.cancel();
+    this.#dueAt = Infinity;
+  }
+
+  /** Accounts for the time since the last reading. */
+  #read(suspect: Activity | undefined): void {
+    const [now, isCertain] = [this.#clock.now(), this.#current !== undefined];
+    // Until the timer was due, the thread may have been idle.
+    const ms = now - (isCertain ? this.#readAt : Math.max(this.#readAt, this.#dueAt));
+    const by = this.#current ?? suspect;
+    this.now = Math.floor(this.#readAt = now);
+    if (++this.#readings >= READINGS && this.#timer && !this.onBusy) this.isResting = true;
+    if (by !== undefined && (isCertain || ms > 0)) this.onBusy?.(by, ms);
+    if (ms >= BLOCK_MS) this.#onBlock({ ms, by, isCertain });
+  }
+
+  #setTimer(timers: Clock): void {
+    this.#dueAt = (this.#readAt = this.#clock.now()) + PERIOD_MS;
+    this.#timer = outsideScopes(() => timers.setTimer(() => this.#tick(timers), PERIOD_MS));
+  }
+
+  #tick(timers: Clock): void {
+    this.#read(undefined);
+    this.onDelay?.(this.delayMs);
+    this.#timer = undefined;
+    this.#dueAt = Infinity;
+    this.#readings = 0;
+    this.isResting = this.#isStopped;
+    if (this.#readAt < this.#awakeUntil) this.#setTimer(timers);
+  }
+}

@@ -1,0 +1,169 @@
+/**
+ * Lists and cancels what is running on a node.
+ *
+ * All of it is read from what the node holds anyway, so calls pay nothing until somebody asks.
+ *
+ * @module
+ */
+
+import type { Envelope } from "../../actor/calls/envelope.ts";
+import type { ActorCell } from "../../actor/cell/actor_cell.ts";
+import { PulsingRuntimeError } from "../../errors.ts";
+import type { Link } from "../../link/link.ts";
+import { shortText } from "../node_log.ts";
+import type { NodeReport, ReportQuery } from "../node_report.ts";
+import { isRuntimeActor } from "../services/runtime_actor_marks.ts";
+import type { RunningWork, ServiceHost } from "../services/service_host.ts";
+import type { RunningReport } from "../trouble_reports.ts";
+import { isMatch, MAX_LISTED } from "./actor_list.ts";
+
+/** How many of the actors that one call waits for are named. */
+const MAX_AWAITED = 3;
+
+/** Something that runs. `key` is the same object for as long as it does. */
+interface Found extends Omit<RunningWork, "kind"> {
+  readonly kind: RunningReport["kind"];
+  readonly key: object;
+  readonly waitsFor?: string | undefined;
+}
+
+/** The running calls, streams, jobs and steps of one node. */
+export class RunningList {
+  readonly #host: ServiceHost;
+  readonly #links: () => Iterable<Link>;
+  /** Only what has been listed has an id. */
+  readonly #ids = new WeakMap<object, string>();
+  #lastId = 0;
+
+  constructor(host: ServiceHost, links: () => Iterable<Link>) {
+    this.#host = host;
+    this.#links = links;
+  }
+
+  read(query: ReportQuery, now: number): Pick<NodeReport, "running" | "runningCount"> {
+    if (!query.running) return { running: [], runningCount: 0 };
+    const all = [...this.#find(query)].sort((one, other) => one.beganAt - other.beganAt);
+    const rows = [...Map.groupBy(all, (one) => `${one.kind} ${one.method} ${one.actor}`).values()]
+      .flatMap((alike) =>
+        (query.folded ? alike.slice(0, 1) : alike).map((found) => ({ found, alike: alike.length }))
+      )
+      .sort((one, other) => one.found.beganAt - other.found.beganAt);
+    const listed = rows.slice(0, Math.min(query.running, MAX_LISTED));
+    const awaited = this.#awaitedBy(listed.flatMap(({ found }) => found.envelope ?? []));
+    return {
+      running: listed.map(({ found, alike }) => this.#describe(found, alike, now, awaited)),
+      runningCount: rows.length,
+    };
+  }
+
+  /** Returns `false` if nothing with this id is running. */
+  cancel(id: string): boolean {
+    const found = this.#find({ runtime: true }).find(({ key }) => this.#ids.get(key) === id);
+    found?.cancel(
+      new PulsingRuntimeError(
+        `Cannot finish ${found.kind} "${found.method}" of ${found.actor}: an operator has cancelled it`,
+        { kind: "cancelled", nodeId: this.#host.nodeId },
+      ),
+    );
+    return found !== undefined;
+  }
+
+  *#find(query: ReportQuery): Generator<Found> {
+    const { node, running } = this.#host;
+    for (const cell of node.cells()) {
+      const isWorking = cell.runner.runningCalls > 0 || cell.state === "starting";
+      if (isWorking && isMatch(cell, query)) yield* callsOf(cell);
+    }
+    for (const key of running) {
+      const work = key.describe();
+      if (work.actor.includes(query.match ?? "")) yield { ...work, key };
+    }
+  }
+
+  #describe(
+    found: Found,
+    alike: number,
+    now: number,
+    awaited: ReadonlyMap<Envelope, ReadonlySet<string>>,
+  ): RunningReport {
+    const { kind, key, actor, method, beganAt, envelope, detail, isCancelled } = found;
+    const id = this.#ids.get(key) ?? `${this.#host.nodeId.slice(0, 8)}-${++this.#lastId}`;
+    this.#ids.set(key, id);
+    const [caller, user] = [envelope?.callerRef, envelope?.userJson];
+    const actors = [...envelope && awaited.get(envelope) || []];
+    const more = actors.length > MAX_AWAITED ? ` and ${actors.length - MAX_AWAITED} more` : "";
+    return {
+      id,
+      kind,
+      actor,
+      method: shortText(method),
+      ageMs: Math.max(0, now - beganAt),
+      caller: envelope?.from?.cell?.label ?? caller?.path ?? caller?.actorId,
+      user: user && shortText(user),
+      waitsFor: found.waitsFor ?? (actors.slice(0, MAX_AWAITED).join(", ") + more || undefined),
+      detail,
+      alike,
+      isCancelled,
+    };
+  }
+
+  /** The actors that have not answered what the handlers of some messages have asked them. */
+  #awaitedBy(envelopes: readonly Envelope[]): ReadonlyMap<Envelope, ReadonlySet<string>> {
+    const awaited = new Map(envelopes.map((envelope) => [envelope, new Set<string>()]));
+    if (awaited.size === 0) return awaited;
+    const { node, cluster } = this.#host;
+    for (const cell of node.cells()) {
+      if (cell.inFlight === 0) continue;
+      const note = ({ from, wantsReply, method = "receive" }: Envelope, where = "") => {
+        if (!wantsReply || from === undefined) return;
+        awaited.get(from)?.add(shortText(`${cell.label}.${method}${where}`));
+      };
+      for (const { envelope } of cell.runner.running) note(envelope);
+      for (const envelope of cell.queued) note(envelope, " (in its mailbox)");
+    }
+    const addresses = new Map(cluster.members().map(({ nodeId, addr }) => [nodeId, addr]));
+    for (const link of this.#links()) {
+      for (const { from, path, className = "an actor" } of link.pendingAsks()) {
+        const node = addresses.get(link.nodeId) ?? link.nodeId;
+        if (from !== undefined) awaited.get(from)?.add(`${path ?? className} on ${node}`);
+      }
+    }
+    return awaited;
+  }
+}
+
+function* callsOf(cell: ActorCell): Generator<Found> {
+  const { label: actor, mailboxLength, runner } = cell;
+  const isHolding = mailboxLength > 0 && (cell.isSequential || runner.isBusy);
+  const held = isHolding ? `${mailboxLength} in the mailbox` : undefined;
+  if (cell.state === "starting" && !isRuntimeActor(cell)) {
+    const start = { key: cell, actor, method: "onStart", envelope: runner.hookEnvelope };
+    const cancel = () => cell.abandonStart();
+    yield {
+      ...start,
+      kind: "call",
+      beganAt: cell.spawnedAt,
+      detail: held,
+      isCancelled: false,
+      cancel,
+    };
+  }
+  for (const { envelope, beganAt, stream } of runner.running) {
+    yield {
+      kind: stream === undefined ? "call" : "stream",
+      key: envelope,
+      actor,
+      method: envelope.method ?? "receive",
+      beganAt,
+      envelope,
+      waitsFor: stream?.isProducing === false ? "its reader" : undefined,
+      detail: stream === undefined ? held : `${stream.items} sent`,
+      isCancelled: envelope.isCancelled,
+      cancel: (error) => {
+        if (stream !== undefined) return stream.fail(error);
+        envelope.fail(error);
+        envelope.cancel(error);
+      },
+    };
+  }
+}
