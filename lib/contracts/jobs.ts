@@ -158,6 +158,10 @@ export interface JobFailure {
   readonly message: string;
   /** Its `code`, if that is a string or a number. */
   readonly code?: string | number;
+  /** Its stack, if it has one. Stacks and causes together are cut off after 8 000 characters. */
+  readonly stack?: string;
+  /** Its `cause`, or the first error of an `AggregateError`. At most four causes are kept. */
+  readonly cause?: JobFailure;
 }
 
 /**

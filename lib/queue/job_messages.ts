@@ -132,9 +132,10 @@ const FIELD_BYTES = 256;
 /** An upper bound for the size of a job, a dead letter or an outcome in a message. */
 export function messageBytesOf(
   { bytes, jobId = "" }: Partial<JobRecord>,
-  { name = "", message = "", code = "" }: Partial<JobFailure> = {},
+  { name = "", message = "", code = "", stack = "", cause }: Partial<JobFailure> = {},
 ): number {
-  return FIELD_BYTES + (bytes?.length ?? 0) + 3 * (jobId + name + message + code).length;
+  const own = (bytes?.length ?? 0) + 3 * (jobId + name + message + code + stack).length;
+  return FIELD_BYTES + own + (cause === undefined ? 0 : messageBytesOf({}, cause));
 }
 
 /** The id of a job, which is its place if it was put without one. */

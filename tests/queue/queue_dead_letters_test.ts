@@ -110,3 +110,38 @@ test("the newest dead letters are found when an answer cannot hold all of them",
   const newest = await cluster.run(dead.list({ order: "newest", limit: 6 }));
   assert.deepEqual(newest.map(({ jobId }) => jobId), ids.reverse().slice(0, 6));
 });
+
+test("a dead letter had lost the stack and the causes of its error", async () => {
+  await using at = await jobCluster("sqlite");
+  const refused = Object.assign(new Error("refused"), { code: "ECONNREFUSED" });
+  const circle = new Error("circle");
+  circle.cause = circle;
+  const long = (cause?: Error) => new Error("語".repeat(50_000), { cause });
+  const thrown: Record<string, [error: unknown, messages: string[]]> = {
+    aggregate: [new TypeError("fetch", { cause: new AggregateError([refused]) }), [
+      "fetch",
+      "",
+      "refused",
+    ]],
+    circle: [circle, ["circle"]],
+    getter: [Object.defineProperty(new Error("getter"), "cause", { get: assert.fail }), ["getter"]],
+    long: [long(long(long(long(long(long(long())))))), Array(5).fill("語".repeat(7))],
+    text: [new Error("outer", { cause: "inner" }), ["outer", "inner"]],
+  };
+  for (const jobId of Object.keys(thrown)) await at.run(at.writer.put({}, { jobId }));
+  const fail = (_: unknown, { jobId }: pul.Job) => Promise.reject(thrown[jobId]![0]);
+  await at.run(at.queue.work("q", fail, { attempts: 1 }));
+  await at.cluster.advance(100);
+  const letters = await at.run((await at.run(at.queue.deadLetters("q"))).list());
+  const chainOf = (one?: pul.JobFailure): pul.JobFailure[] =>
+    one ? [one, ...chainOf(one.cause)] : [];
+  assert.deepEqual(
+    letters.map(({ error }) => chainOf(error).map(({ message }) => message.slice(0, 7))),
+    Object.values(thrown).map(([, messages]) => messages),
+  );
+  assert.equal(letters[0]?.error.cause?.cause?.code, "ECONNREFUSED");
+  for (const { error } of letters) {
+    assert.match(error.stack ?? "", /queue_dead_letters_test/);
+    assert.ok(JSON.stringify(error).length < 11_000);
+  }
+});

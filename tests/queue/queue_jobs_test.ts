@@ -27,8 +27,8 @@ for (const backend of JOB_BACKENDS) {
     const dead = await run(queue.deadLetters("q"));
     const letters = (await run(dead.list())).map((
       { jobId, value, error, attempts },
-    ) => [jobId, value, error, attempts]);
-    assert.deepEqual(letters, [["a/ü", value, { name: "RangeError", message: "attempt 3" }, 3]]);
+    ) => [jobId, value, error.name, error.message, attempts]);
+    assert.deepEqual(letters, [["a/ü", value, "RangeError", "attempt 3", 3]]);
     assert.deepEqual([await run(dead.retry("a")), await run(dead.retry("a/ü"))], [false, true]);
     await cluster.advance(3_000);
     assert.deepEqual([times.length, await run(dead.list()), (await at.workers()).lag], [4, [], 0]);

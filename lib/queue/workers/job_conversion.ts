@@ -6,6 +6,9 @@ import type { JobRecord } from "../job_messages.ts";
 import type { HeldJob } from "./held_leases.ts";
 
 const MAX_TEXT_LENGTH = 2_000;
+const MAX_CAUSES = 4;
+/** What the stacks and causes of one error share. It must fit into the smallest message. */
+const MAX_DETAIL_LENGTH = 8_000;
 
 /** @throws {PulsingRuntimeError} kind `"not-decodable"`. */
 export function valueOf<T>({ bytes }: JobRecord): T {
@@ -17,9 +20,26 @@ export function jobOf({ jobId, attempt, bucketId, offset, putAt, lost: { signal 
   return { jobId, attempt, bucketId, offset, putAt, signal };
 }
 
-/** Describes anything that can be thrown. */
+/** Describes anything that can be thrown, with its stack and its causes. */
 export function failureOf(thrown: unknown): JobFailure {
-  const textOf = (value: unknown) => String(value).slice(0, MAX_TEXT_LENGTH).toWellFormed();
+  const chain = [thrown];
+  while (chain.length <= MAX_CAUSES) {
+    const cause = causeOf(chain.at(-1));
+    if (cause === undefined || chain.includes(cause)) break;
+    chain.push(cause);
+  }
+  const share = Math.floor(MAX_DETAIL_LENGTH / chain.length);
+  return chain.map((one, depth) => {
+    // A cause has three texts, and they leave at least a quarter of its share to its stack.
+    const failure = summaryOf(one, depth === 0 ? MAX_TEXT_LENGTH : share / 4);
+    const { name, message, code = "" } = failure;
+    const stack = stackOf(one, share - (depth === 0 ? 0 : (name + message + code).length));
+    return stack === undefined ? failure : { ...failure, stack };
+  }).reduceRight((cause, failure) => ({ ...failure, cause }));
+}
+
+function summaryOf(thrown: unknown, maxLength: number): JobFailure {
+  const textOf = (value: unknown) => String(value).slice(0, maxLength).toWellFormed();
   try {
     const {
       name = "Error",
@@ -31,5 +51,27 @@ export function failureOf(thrown: unknown): JobFailure {
     return Number.isFinite(code) ? { ...failure, code } : failure;
   } catch {
     return { name: "Error", message: "a value that has no text" };
+  }
+}
+
+/** A stack begins with the message. A long one is shortened, so that the frames are kept. */
+function stackOf(thrown: unknown, maxLength: number): string | undefined {
+  const stack = fieldOf(thrown, "stack");
+  if (typeof stack !== "string") return undefined;
+  const frames = stack.length <= maxLength ? 0 : Math.max(0, stack.indexOf("\n    at "));
+  const heading = stack.slice(0, Math.min(frames, maxLength / 4));
+  return (heading + stack.slice(frames)).slice(0, maxLength).toWellFormed();
+}
+
+function causeOf(thrown: unknown): unknown {
+  const errors = fieldOf(thrown, "name") === "AggregateError" && fieldOf(thrown, "errors");
+  return fieldOf(thrown, "cause") ?? fieldOf(errors, 0);
+}
+
+function fieldOf(value: unknown, key: PropertyKey): unknown {
+  try {
+    return Object(value)[key];
+  } catch {
+    return undefined; // a getter has thrown
   }
 }
