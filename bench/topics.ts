@@ -19,4 +19,5 @@ export const TOPICS: Readonly<Record<string, string>> = {
   topic: "a topic and its readers",
   gateway: "the gateway and its client",
   entity: "calls to an entity in another process",
+  entity_postgres: "entities on PostgreSQL, beside an UPDATE for each call",
 };

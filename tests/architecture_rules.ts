@@ -160,6 +160,7 @@ const INNER_ROOMS: Readonly<Record<string, readonly string[]>> = {
   "lib/entity/managing": [],
   "lib/entity/sqlite": [],
   "lib/entity/nats": [],
+  "lib/entity/postgres": [],
   "lib/workflow/run": [],
   "lib/topic/broker": [],
   "lib/topic/session": ["lib/topic/broker"],

@@ -47,6 +47,10 @@ const CHECKS: NamedCommands = {
     steps: [["run", "-A", "tests/entity/check/run.ts", "--workflows"]],
   },
   nats: script("tests/nats/run.ts", "buckets on three NATS servers that fail in turn"),
+  postgres: script(
+    "tests/postgres/run.ts",
+    "PostgreSQL and PgBouncer: outages, roles, TLS, faults",
+  ),
   networks: script("tests/networks/run.ts", "NAT, cuts and proxies; needs Linux and root"),
   operations: script("tests/telemetry/run.ts", "OTLP, a real Prometheus, and a rolling update"),
   python: script("tests/openai/python_requests.ts", "Python's openai package on every runtime"),

@@ -15,7 +15,8 @@ const HELP = `deno task agent [--port N] [--join HOST:PORT] [--model-url URL --m
   --embedding-model NAME  its model for documents; without it, documents are found by their words
 
   MODEL_API_KEY           the key for that server
-  AGENT_STORAGE           a folder for SQLite (default agent_storage), or a nats:// URL`;
+  AGENT_STORAGE           a folder for SQLite (default agent_storage), or a postgresql:// or
+                          nats:// URL`;
 
 function readFlags() {
   try {
@@ -57,4 +58,6 @@ export const embeddingModel = flags["embedding-model"]
 const place = process.env.AGENT_STORAGE || "agent_storage";
 export const storage = place.startsWith("nats://")
   ? { backend: "nats", backendOptions: { servers: place } } as const
+  : /^postgres(ql)?:\/\//.test(place)
+  ? { backend: "postgres", backendOptions: { url: place } } as const
   : { backend: "sqlite", storagePath: place } as const;

@@ -10,6 +10,7 @@ import type { EntityBackend } from "./storage.ts";
 
 const sqlite = new LateModule(() => import("./sqlite/storage.ts"));
 const nats = new LateModule(() => import("./nats/storage.ts"));
+const postgres = new LateModule(() => import("./postgres/storage.ts"));
 
 /** The backend that the option of this name means. */
 export async function backendOf(
@@ -17,5 +18,6 @@ export async function backendOf(
 ): Promise<EntityBackend> {
   if (option === "sqlite") return (await sqlite.load()).openSqliteStorage;
   if (option === "nats") return (await nats.load()).openNatsStorage;
+  if (option === "postgres") return (await postgres.load()).openPostgresStorage;
   return option;
 }

@@ -49,9 +49,9 @@ import { type CallRouter, type EntityCall, EntityTarget } from "./entity_target.
 import { checkClassName, HOST_PREFIX, keyText } from "./key.ts";
 import { type EntityManagement, managementOf } from "./management.ts";
 
-const BACKENDS: readonly unknown[] = ["memory", "sqlite", "nats"];
+const BACKENDS: readonly unknown[] = ["memory", "sqlite", "nats", "postgres"];
 const BACKEND = check(
-  '"memory", "sqlite", "nats" or a function',
+  '"memory", "sqlite", "nats", "postgres" or a function',
   (one) => typeof one === "function" || BACKENDS.includes(one),
 );
 const OPTIONS = {
@@ -220,12 +220,12 @@ function define(cls: EntityClass, options: EntityOptions): EntityDefinition {
 
 /** Ignoring these options would leave the state in memory although the user has named a place. */
 function checkPlace({ name, backend, storagePath, backendOptions }: EntityDefinition): void {
-  const expect = (option: string, needed: string) => {
-    if (backend === needed || typeof backend === "function") return;
+  const expect = (option: string, ...needed: string[]) => {
+    if (typeof backend === "function" || needed.includes(backend)) return;
     throw new TypeError(
-      `Cannot set option "${option}" of "${name}": expected the backend "${needed}"`,
+      `Cannot set option "${option}" of "${name}": expected the backend "${needed.join('" or "')}"`,
     );
   };
-  if (Object.keys(backendOptions).length > 0) expect("backendOptions", "nats");
+  if (Object.keys(backendOptions).length > 0) expect("backendOptions", "nats", "postgres");
   if (storagePath !== undefined) expect("storagePath", "sqlite");
 }

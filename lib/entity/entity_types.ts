@@ -40,11 +40,12 @@ export interface EntityOptions<State = unknown, Method extends string = any> {
    */
   readonly name?: string;
   /**
-   * Where the state is kept: `"sqlite"` for one machine, `"nats"` for several, or your own.
+   * Where the state is kept: `"sqlite"` for one machine, `"postgres"` or `"nats"` for several, or
+   * your own.
    *
    * @default "memory": the state moves with its key, and is lost when its node crashes
    */
-  readonly backend?: "memory" | "sqlite" | "nats" | EntityBackend;
+  readonly backend?: "memory" | "sqlite" | "nats" | "postgres" | EntityBackend;
   /**
    * The folder of `"sqlite"`.
    *
@@ -58,7 +59,7 @@ export interface EntityOptions<State = unknown, Method extends string = any> {
    * @default false: the node gets no keys, so that no entity sees an empty or outdated state
    */
   readonly adoptStorage?: boolean;
-  /** Options of the backend. `"nats"` takes the same ones as for queues, such as `servers`. */
+  /** Options of the backend. They are the same as for queues, such as `url` or `servers`. */
   readonly backendOptions?: Readonly<Record<string, unknown>>;
   /**
    * Milliseconds without a call or an open stream after which an entity sleeps.
@@ -90,7 +91,7 @@ export interface EntityOptions<State = unknown, Method extends string = any> {
   /**
    * Milliseconds for which an instance trusts that it was not replaced, without asking the storage.
    *
-   * This saves a round trip for each call on `"nats"`. In return, a call that changes nothing may
+   * This saves a round trip for each call to a server. In return, a call that changes nothing may
    * miss what the other side of a partition has stored within this time. Writes are always checked.
    *
    * @default 0

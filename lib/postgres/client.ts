@@ -44,29 +44,35 @@ export class PostgresClient {
   readonly #pool: Pool;
   readonly #clock: Clock;
   readonly #closed = new AbortController();
+  readonly #impatient: AbortSignal | undefined;
   readonly #beforeRead: Statement;
   readonly #beforeWrite: Statement;
 
-  /** It connects with its first request, and must be closed. */
-  constructor(options: PostgresOptions, node: PostgresNode) {
+  /**
+   * It connects with its first request, and must be closed.
+   *
+   * @param own Settings of the server for all its requests. They go into the SQL as they are.
+   */
+  constructor(
+    options: PostgresOptions,
+    node: PostgresNode,
+    own: Readonly<Record<string, string>> = {},
+  ) {
     this.options = options;
     this.#pool = Pool.join(options, node);
     this.#clock = node.clock;
+    this.#impatient = node.signal;
     const { requestTimeoutMs } = options.pool;
     const set = (name: string, value: string | number) => `set_config('${name}', '${value}', true)`;
     // The server gives up on a lock before this side gives up on the server.
-    const settings = `SELECT pg_is_in_recovery() AS standby, ${set("bytea_output", "hex")}, ` +
-      set("lock_timeout", Math.ceil(requestTimeoutMs * 0.75));
-    this.#beforeRead = [settings];
+    const all = { bytea_output: "hex", lock_timeout: Math.ceil(requestTimeoutMs / 2), ...own };
+    const settings = Object.entries(all).map(([name, value]) => set(name, value)).join(" || ");
     // It also ends the transaction of a frozen node before others give up on its locks.
-    this.#beforeWrite = [
-      `${settings}, ${
-        set("idle_in_transaction_session_timeout", Math.ceil(requestTimeoutMs / 2))
-      }, ` +
-      `CASE current_setting('synchronous_commit') WHEN 'off' THEN ${
-        set("synchronous_commit", "on")
-      } END`,
-    ];
+    const idle = set("idle_in_transaction_session_timeout", Math.ceil(requestTimeoutMs / 3));
+    const durable = `CASE current_setting('synchronous_commit')
+      WHEN 'off' THEN ${set("synchronous_commit", "on")} END`;
+    this.#beforeRead = [`SELECT pg_is_in_recovery() AS standby, ${settings}`];
+    this.#beforeWrite = [`SELECT ${settings} || ${idle}, ${durable}`];
   }
 
   /**
@@ -86,12 +92,17 @@ export class PostgresClient {
    * Runs statements as one transaction in one round trip. Resolves when it is durable.
    *
    * It is sent again if its outcome is unknown, and the first try may even arrive after the second.
-   * So the statements must do no harm when they run twice.
+   * So the statements must do no harm when they run twice. A function can leave out those that
+   * would, when it is told that an earlier try may have been committed.
    */
-  write(statements: readonly Statement[], since?: number): Promise<Written> {
+  write(
+    statements: readonly Statement[] | ((isRepeat: boolean) => readonly Statement[]),
+    since?: number,
+  ): Promise<Written> {
     return this.#repeat(since, async (connection, tries) => {
       const isRepeat = tries.mayHaveCommitted;
-      const results = await commit(connection, tries, [BEGIN, this.#beforeWrite, ...statements]);
+      const all = typeof statements === "function" ? statements(isRepeat) : statements;
+      const results = await commit(connection, tries, [BEGIN, this.#beforeWrite], all);
       return { results: results.slice(2, -1), isRepeat };
     });
   }
@@ -107,7 +118,7 @@ export class PostgresClient {
       try {
         await connection.send([BEGIN, this.#beforeWrite]);
         const result = await work((...all) => connection.send(all), tries.mayHaveCommitted);
-        await commit(connection, tries, []);
+        await commit(connection, tries, [], []);
         return result;
       } catch (error) {
         await rollBack(connection);
@@ -143,7 +154,7 @@ export class PostgresClient {
         return await this.#pool.use(once);
       } catch (error) {
         const isWorthIt = isPassing(error) && this.#pool.hasConnected &&
-          this.#clock.now() < deadline;
+          !this.#impatient?.aborted && this.#clock.now() < deadline;
         if (!isWorthIt) {
           throw new RequestFailure(error, tries.mayHaveCommitted ? "unknown" : "failed");
         }
@@ -157,10 +168,11 @@ export class PostgresClient {
 async function commit(
   connection: Connection,
   tries: Tries,
+  opening: readonly Statement[],
   statements: readonly Statement[],
 ): Promise<Result[]> {
   try {
-    return await connection.send([...statements, COMMIT]);
+    return await connection.send([...opening, ...statements, COMMIT], opening.length);
   } catch (error) {
     await rollBack(connection);
     tries.mayHaveCommitted ||= !connection.isOpen;

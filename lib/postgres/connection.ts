@@ -10,6 +10,8 @@ import { decoderOf, encodeValue, type Result, type Row, type Statement } from ".
 const BYTES_PER_MS = 1_000;
 /** How long the server may take to close its side. */
 const GOODBYE_MS = 500;
+/** These take their snapshot when they run. A query takes it when it gets its values. */
+const CHANGE = /^\s*(?:WITH\s+\w+\s+AS\s*\(\s*)?(?:INSERT|UPDATE|DELETE)\b/;
 
 /** It runs one request at a time. It keeps no state on the server, which PgBouncer would mix up. */
 export class Connection {
@@ -67,8 +69,12 @@ export class Connection {
     return this.#isOpen;
   }
 
-  /** Runs statements in order, up to the first that fails. Silence ends the connection. */
-  send(statements: readonly Statement[]): Promise<Result[]> {
+  /**
+   * Runs statements in order, up to the first that fails. Silence ends the connection.
+   *
+   * @param bindAt The index of the statement before which the values of all later changes are sent.
+   */
+  send(statements: readonly Statement[], bindAt: number = Infinity): Promise<Result[]> {
     const { promise, resolve, reject } = Promise.withResolvers<Result[]>();
     const messages = statements.map(([text, ...values]) => ({
       text,
@@ -90,7 +96,7 @@ export class Connection {
       }, ms);
     let timer = watch(this.#timeoutMs + bytes / BYTES_PER_MS);
     this.#driver.query({
-      submit: (wire) => write(wire, messages),
+      submit: (wire) => write(wire, messages, bindAt),
       handleRowDescription({ fields }) {
         columns = fields.map(({ name, dataTypeID }) => ({ name, decode: decoderOf(dataTypeID) }));
       },
@@ -125,14 +131,29 @@ export class Connection {
   }
 }
 
-/** The statements have no names, and one Sync ends them all. */
-function write(wire: Wire, messages: readonly { text: string; values: unknown[] }[]): void {
+/**
+ * The statements have no names, and one Sync ends them all.
+ *
+ * No timeout of the server runs while it reads a request. So the large part, the values, comes before
+ * the first row is locked: a node that freezes or vanishes while it sends must not block others.
+ */
+function write(
+  wire: Wire,
+  messages: readonly { text: string; values: unknown[] }[],
+  bindAt: number,
+): void {
+  const all = messages.map(({ text, values }, index) => {
+    const isEarly = index >= bindAt && values.length > 0 && CHANGE.test(text);
+    return { text, values, portal: isEarly ? `p${index}` : "" };
+  });
+  const bind = (message: typeof all[number]) => (wire.parse(message), wire.bind(message));
   wire.stream.cork();
-  for (const { text, values } of messages) {
-    wire.parse({ text });
-    wire.bind({ values });
-    wire.describe({ type: "P" });
-    wire.execute({});
+  for (const [index, message] of all.entries()) {
+    const { portal } = message;
+    if (index === bindAt) all.filter((one) => one.portal !== "").forEach(bind);
+    if (portal === "") bind(message);
+    wire.describe({ type: "P", name: portal });
+    wire.execute({ portal });
   }
   wire.sync();
   wire.stream.uncork();

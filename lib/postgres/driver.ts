@@ -16,9 +16,9 @@ import type { Pem, PoolOptions, Server, TlsSettings } from "./options.ts";
 export interface Wire {
   readonly stream: { cork(): void; uncork(): void; destroy(): void };
   parse(message: { text: string }): void;
-  bind(message: { values: unknown[] }): void;
-  describe(message: { type: "P" }): void;
-  execute(message: object): void;
+  bind(message: { portal: string; values: unknown[] }): void;
+  describe(message: { type: "P"; name: string }): void;
+  execute(message: { portal: string }): void;
   sync(): void;
   prependListener(event: string, listener: (message: { mechanisms?: string[] }) => void): void;
 }

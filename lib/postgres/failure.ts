@@ -41,6 +41,8 @@ export class RequestFailure extends Error {
 }
 
 export const STANDBY = "is a read-only standby, point the URL at the primary";
+const CROWDED =
+  /^53300|^08P01 .*(?:no more connections|max_client_conn|too many|slots are reserved)/;
 const MANUAL = "see docs/postgres.md";
 
 /** Matched against the SQLSTATE or the code of the system, a blank, and the message. */
@@ -48,7 +50,7 @@ const CAUSES: readonly (readonly [RegExp, Course, string])[] = [
   [/--allow-/, "final", "is out of reach, give Deno --allow-net and --allow-env"],
   [/^53100|No space left on device/, "lasting", "has a full disk, free some space"],
   [
-    /^53300|^08P01 .*(?:no more connections|max_client_conn|too many|slots are reserved)/,
+    CROWDED,
     "passing",
     'has too many connections, lower "maxConnections", raise its limit or use PgBouncer',
   ],
@@ -67,7 +69,11 @@ const CAUSES: readonly (readonly [RegExp, Course, string])[] = [
     "final",
     'refuses the login, check the user, the password and "sslmode"',
   ],
-  [/^3D000|^08P01 no such database/, "final", "has no such database, create it or correct the URL"],
+  [
+    /^3D000|^08P01 (?:no such database|database .* does not exist)/,
+    "final",
+    "has no such database, create it or correct the URL",
+  ],
   [/^08P01 unsupported startup/, "final", 'refuses a setting, remove "options" from the URL'],
   [/^42501/, "final", `denies the role a privilege, grant it (${MANUAL})`],
   [/^42P07/, "final", 'has a table of another program in the schema, choose another "schema"'],
@@ -95,6 +101,11 @@ const CAUSES: readonly (readonly [RegExp, Course, string])[] = [
 /** Whether the same request is worth repeating at once. */
 export function isPassing(thrown: unknown): boolean {
   return diagnose(thrown).course === "passing";
+}
+
+/** Whether the server, or PgBouncer, has refused a connection as one too many. */
+export function isCrowded(thrown: unknown): boolean {
+  return CROWDED.test(saidBy(reasonOf(thrown)));
 }
 
 /** The SQLSTATE of an error of the server, or the code of an error of the system; else `""`. */
@@ -135,11 +146,15 @@ function reasonOf(thrown: unknown): unknown {
   return reason instanceof AggregateError ? reason.errors[0] ?? reason : reason;
 }
 
+function saidBy(reason: unknown): string {
+  return `${codeOf(reason)} ${asError(reason).message}`;
+}
+
 function diagnose(thrown: unknown): { course: Course; state: string } {
   const reason = reasonOf(thrown);
   if (reason instanceof Problem) return { course: reason.course, state: reason.message };
   const { message } = asError(reason);
-  const said = `${codeOf(reason)} ${message}`;
+  const said = saidBy(reason);
   const [, course = "final", state = "fails"] = CAUSES.find(([pattern]) => pattern.test(said)) ??
     [];
   return { course, state: `${state} ("${escapeControls(message)}")` };

@@ -4,7 +4,7 @@ import type { NodeId } from "../address.ts";
 import type { Clock } from "../world/clock.ts";
 import type { Logger } from "../world/logger.ts";
 import { Connection } from "./connection.ts";
-import { codeOf, isPassing, postgresFailure, Problem } from "./failure.ts";
+import { isCrowded, isPassing, postgresFailure, Problem } from "./failure.ts";
 import type { PoolOptions, PostgresOptions } from "./options.ts";
 
 /** The node that owns connections. */
@@ -12,6 +12,8 @@ export interface PostgresNode {
   readonly nodeId: NodeId;
   readonly clock: Clock;
   readonly logger: Logger;
+  /** Once it has aborted, a client tries each request only once. */
+  readonly signal?: AbortSignal | undefined;
 }
 
 /** After the server has refused a connection as one too many, the pool does not grow for so long. */
@@ -148,7 +150,7 @@ export class Pool {
   #noteLoss(error: unknown, lost: Connection | undefined): void {
     if (!isPassing(error) || this.#closed.signal.aborted) return;
     const open = [...this.#connections].filter(({ isOpen }) => isOpen).length;
-    if (codeOf(error) === "53300" && open > 0) {
+    if (isCrowded(error) && open > 0) {
       this.#crowded = { limit: open, until: this.#node.clock.now() + CROWDED_MS };
       return;
     }

@@ -11,6 +11,7 @@ import { promisify } from "node:util";
 import { type Browser, chromium } from "playwright-core";
 import type { Runtime } from "../../lib/testing/processes/child_process.ts";
 import { findChromium, FLAGS } from "../browser/chromium.ts";
+import { PostgresProcess, whyNoPostgres } from "../postgres/server.ts";
 import { readArguments, runTool } from "../tools/command_line.ts";
 import { CHECKS, COUNT_COPIES } from "./checks.ts";
 import { EXAMPLE, Stage } from "./stage.ts";
@@ -23,7 +24,8 @@ its nodes are killed: on Deno and on Bun. It also needs python3.
 
 --short        only on Deno, and without the types
 --runtime      only on deno or only on bun
---storage      AGENT_STORAGE, which must be empty; by default a temporary folder
+--storage      AGENT_STORAGE, which must be empty; by default a temporary folder.
+               "postgres" starts a server for it
 --screenshots  saves a picture of the page after each check`;
 
 const counts = { passed: 0, failed: 0 };
@@ -39,6 +41,7 @@ await runTool(async (args) => {
   if (help) return (console.log(HELP), 0);
   const executablePath = findChromium();
   if (executablePath === undefined) return skip("install Chromium, or set PULSING_TEST_CHROMIUM");
+  if (storage === "postgres" && whyNoPostgres) return skip(whyNoPostgres);
   const failure = await deno("install").then(() => undefined, String);
   if (failure !== undefined) return skip(failure);
   await check("the style of the example", () => deno("fmt", "--check").then(() => deno("lint")));
@@ -48,7 +51,8 @@ await runTool(async (args) => {
   for (const name of ["deno", "bun"] as const) {
     if (name !== (runtime ?? (short ? "deno" : name))) continue;
     const folder = await mkdtemp(join(tmpdir(), "pulsing-agent-"));
-    await runOn(name, browser, { storage: storage ?? folder, screenshots })
+    await using postgres = storage === "postgres" ? await PostgresProcess.start() : undefined;
+    await runOn(name, browser, { storage: postgres?.url ?? storage ?? folder, screenshots })
       .finally(() => rm(folder, { recursive: true }));
   }
   console.log(`${counts.passed} passed, ${counts.failed} failed`);

@@ -10,6 +10,7 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import process from "node:process";
 import { whyNoNats } from "../nats/nats_server.ts";
+import { whyNoPostgres } from "../postgres/server.ts";
 import type { Command, Project } from "./project.ts";
 
 /** How a check has ended. */
@@ -39,8 +40,12 @@ export class Checks {
   /** Runs the probe. A part that it does not report as working has failed. */
   async probe(project: Project, command: Command, except: readonly string[] = []): Promise<void> {
     const wanted = this.#parts.filter((part) => !except.includes(part));
-    const parts = wanted.filter((part) => !part.endsWith(" nats") || whyNoNats === undefined);
-    if (parts.length < wanted.length) this.note("SKIP", `parts on nats: ${whyNoNats}`);
+    let parts = wanted;
+    for (const [backend, whyNot] of Object.entries({ nats: whyNoNats, postgres: whyNoPostgres })) {
+      if (whyNot === undefined || !parts.some((part) => part.endsWith(backend))) continue;
+      parts = parts.filter((part) => !part.endsWith(backend));
+      this.note("SKIP", `parts on ${backend}: ${whyNot}`);
+    }
     const { isOk, stdout, stderr } = await project.attempt(...command, ...parts);
     const lines = stdout.split("\n");
     for (const part of parts) this.note(lines.includes(`OK    ${part}`) ? "OK" : "FAIL", part);

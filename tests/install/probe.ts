@@ -154,6 +154,8 @@ export const parts: Readonly<Record<string, () => Promise<void>>> = {
   "entity sqlite": () => inFolder((storagePath) => entity({ backend: "sqlite", storagePath })),
   "entity nats": () =>
     entity({ backend: "nats", backendOptions: { servers: process.env.PROBE_NATS } }),
+  "entity postgres": () =>
+    entity({ backend: "postgres", backendOptions: { url: process.env.PROBE_POSTGRES } }),
   async topic() {
     await using system = await pul.actorSystem({ addr });
     const logins = await system.topic.read("logins");

@@ -12,6 +12,7 @@
 
 import { readCommandLine, runTool, UsageError } from "../tools/command_line.ts";
 import { NatsProcess, whyNoNats } from "../nats/nats_server.ts";
+import { PostgresProcess, whyNoPostgres } from "../postgres/server.ts";
 import { temporaryFolder } from "../temporary_folder.ts";
 import { Checks } from "./checks.ts";
 import { parts } from "./probe.ts";
@@ -47,7 +48,11 @@ await runTool(async (args) => {
 
   await using folder = await temporaryFolder();
   await using nats = whyNoNats === undefined ? await NatsProcess.start() : undefined;
-  await using sources = new Sources(folder.path, nats && { PROBE_NATS: nats.address });
+  await using postgres = whyNoPostgres === undefined ? await PostgresProcess.start() : undefined;
+  await using sources = new Sources(folder.path, {
+    ...nats && { PROBE_NATS: nats.address },
+    ...postgres && { PROBE_POSTGRES: postgres.url },
+  });
   const checks = new Checks();
   for (const way of ways) {
     checks.begin(way.name, short && way.short === "few" ? FEW_PARTS : Object.keys(parts));

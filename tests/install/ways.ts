@@ -11,7 +11,7 @@ import { delimiter, dirname, join } from "node:path";
 import process from "node:process";
 import config from "../../deno.json" with { type: "json" };
 import type { Checks } from "./checks.ts";
-import type { Command } from "./project.ts";
+import type { Command, Project } from "./project.ts";
 import { BUN, DENO, NODE, type Source, type Sources } from "./sources.ts";
 
 /** One way to install the package, on one runtime. */
@@ -29,7 +29,7 @@ const RUN = { Deno: [DENO, "run", "-q", "-A"], Bun: [BUN], Node: [NODE] } as con
 const ESBUILD: Command = [
   "npx",
   ...["-y", "esbuild@0.28.2", "--bundle", "--format=esm", "--platform=node"],
-  // Every ES module of esbuild needs this if it contains CommonJS packages, here ws and NATS.
+  // Every ES module of esbuild needs this if it contains CommonJS packages, here ws and pg.
   '--banner:js=const require = process.getBuiltinModule("module").createRequire(import.meta.url);',
 ];
 
@@ -135,8 +135,22 @@ function installed(source: Source, runtime: keyof typeof RUN, short: Way["short"
         : [...RUN[runtime], module];
       const PATH = `${dirname(NODE)}${delimiter}${process.env.PATH}`;
       await checks.commandLine(project.with({ PATH }), pulsing, config.name);
+      if (source === "jsr" && runtime === "Node") await withoutDriver(project, checks);
     },
   };
+}
+
+/** Only the backend "postgres" loads its driver. */
+async function withoutDriver(project: Project, checks: Checks): Promise<void> {
+  const [driver, probe] = [join(project.path, "node_modules/pg"), [NODE, "probe.ts"] as const];
+  renameSync(driver, `${driver} gone`);
+  try {
+    const others: Command = [...probe, "local", "queue sqlite", "entity sqlite"];
+    await checks.succeeds("other backends need no driver of PostgreSQL", project, others);
+    await checks.advises('needs the package "pg"', project, [...probe, "entity postgres"]);
+  } finally {
+    renameSync(`${driver} gone`, driver);
+  }
 }
 
 /** In a bundle everything works but threads. The error of a worker says what makes them work. */

@@ -98,7 +98,10 @@ abstract class Listener implements AsyncDisposable {
   /** Runs statements in one transaction as the superuser, and returns the rows of the last. */
   async sql(...statements: (string | Statement)[]): Promise<readonly Row[]> {
     const node = { nodeId: "test" as NodeId, clock: systemClock, logger: silentLogger };
-    const client = new PostgresClient(postgresOptions({ url: this.url }, new Map()), node);
+    const client = new PostgresClient(
+      postgresOptions({ url: this.url, requestTimeoutMs: 120_000 }, new Map()),
+      node,
+    );
     try {
       const all = statements.map((one): Statement => typeof one === "string" ? [one] : one);
       return (await client.write(all)).results.at(-1)?.rows ?? [];
@@ -181,18 +184,9 @@ abstract class Listener implements AsyncDisposable {
 export class PostgresProcess extends Listener {
   #settings: Settings = {};
 
-  /** Starts one. With `folder`, which it then owns, its files are there. */
-  static async start(settings?: Settings, folder?: TemporaryFolder): Promise<PostgresProcess> {
-    const server = new PostgresProcess(folder ?? await temporaryFolder(), await freePort());
-    try {
-      await giveAway(server.path);
-      await run("cp", "-Rp", await template(), server.data);
-      await server.restart(settings);
-      return server;
-    } catch (error) {
-      await server[Symbol.asyncDispose]();
-      throw error;
-    }
+  static async start(settings?: Settings): Promise<PostgresProcess> {
+    const server = new PostgresProcess(await temporaryFolder(), await freePort());
+    return await server.#begin(settings, ["cp", "-Rp", await template()]);
   }
 
   /** Its data directory. */
@@ -212,12 +206,50 @@ export class PostgresProcess extends Listener {
     );
   }
 
+  /** Runs a script with `psql` as the superuser, outside of a transaction. */
+  async psql(script: string): Promise<void> {
+    const file = await this.file("script.sql", script);
+    await run(`${programs}/psql`, "-Xq", "-v", "ON_ERROR_STOP=1", "-f", file, this.url);
+  }
+
+  /** Ends the connections of all clients, as an administrator would. */
+  async endSessions(): Promise<void> {
+    await this.sql(`SELECT pg_terminate_backend(pid) FROM pg_stat_activity
+      WHERE backend_type = 'client backend' AND pid <> pg_backend_pid()`);
+  }
+
+  /** Starts a standby that follows it. */
+  async standby(): Promise<PostgresProcess> {
+    const standby = new PostgresProcess(await temporaryFolder(), await freePort());
+    return await standby.#begin({}, [
+      `${programs}/pg_basebackup`,
+      "-RN",
+      "-cfast",
+      "-d",
+      this.url,
+      "-D",
+    ]);
+  }
+
   /** Writes a file that only the server may read, such as a key, and returns its path. */
   async file(name: string, text: string): Promise<string> {
     const path = join(this.data, name);
     await writeFile(path, text, { mode: 0o600 });
     await giveAway(path);
     return path;
+  }
+
+  /** @param copy A command that makes the data directory, whose path is added to it. */
+  async #begin(settings: Settings | undefined, copy: readonly string[]): Promise<this> {
+    try {
+      await run(...copy, this.data);
+      await giveAway(this.path);
+      await this.restart(settings);
+      return this;
+    } catch (error) {
+      await this[Symbol.asyncDispose]();
+      throw error;
+    }
   }
 }
 

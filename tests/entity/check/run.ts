@@ -12,6 +12,8 @@ import { sleep, systemClock as clock } from "../../../lib/world/clock.ts";
 import { readArguments, runTool, UsageError } from "../../tools/command_line.ts";
 import { NatsCluster } from "../../nats/nats_cluster.ts";
 import { whyNoNats } from "../../nats/nats_server.ts";
+import { whyNoPgBouncer, whyNoPostgres } from "../../postgres/server.ts";
+import { PostgresSetup } from "../../postgres/setup.ts";
 import { Draws } from "../../simulation/draws.ts";
 import { temporaryFolder } from "../../temporary_folder.ts";
 import type { Callers } from "./callers.ts";
@@ -21,7 +23,8 @@ const HELP = `Calls entities in three processes on Deno and Bun while these are 
 
   --seconds N   how long there are faults; 60 when absent
   --seed S      decides the calls and the faults; 1 when absent
-  --backend B   sqlite or nats; nats starts three servers, which fail in turn; sqlite when absent
+  --backend B   sqlite, postgres or nats; their servers fail too; sqlite when absent
+  --pgbouncer   reaches PostgreSQL through PgBouncer
   --workflows   runs workflows instead, as "deno task check workflows" does
   --rolling     only restarts the processes in turn, with SIGTERM; then no call may fail
   --short       a rolling restart of two processes for two seconds, with deadlines for a busy machine
@@ -34,6 +37,7 @@ const OPTIONS = {
   seconds: { type: "string", default: "60" },
   seed: { type: "string", default: "1" },
   backend: { type: "string", default: "sqlite" },
+  pgbouncer: { type: "boolean" },
   workflows: { type: "boolean" },
   rolling: { type: "boolean" },
   short: { type: "boolean" },
@@ -55,13 +59,19 @@ await runTool(async (args) => {
   );
   const [seconds, seed] = [short ? 2 : Number(values.seconds), Number(values.seed)];
   if (help) return console.log(HELP), 0;
-  if (!(seconds > 0) || !Number.isInteger(seed) || !["sqlite", "nats"].includes(backend)) {
+  if (
+    !(seconds > 0) || !Number.isInteger(seed) || !["sqlite", "postgres", "nats"].includes(backend)
+  ) {
     throw new UsageError("Cannot use --seconds, --seed or --backend: see --help for their values");
   }
-  if (backend === "nats" && whyNoNats) return console.log(`SKIP entities on NATS: ${whyNoNats}`), 0;
+  const whyNot =
+    { nats: whyNoNats, postgres: values.pgbouncer ? whyNoPgBouncer : whyNoPostgres }[backend];
+  if (whyNot) return console.log(`SKIP entities on ${backend}: ${whyNot}`), 0;
   await using folder = await temporaryFolder();
   await using nats = backend === "nats" ? await NatsCluster.start() : undefined;
-  const place = nats ? { backendOptions: nats.backendOptions } : { storagePath: folder.path };
+  await using postgres = backend === "postgres" ? await PostgresSetup.start(values) : undefined;
+  const { backendOptions } = nats ?? postgres ?? {};
+  const place = backendOptions ? { backendOptions } : { storagePath: folder.path };
   const tracePath = values.workflows ? `${folder.path}/trace` : undefined;
   await using cluster = await ProcessCluster.start({
     script: new URL("./node_script.ts", import.meta.url),
@@ -88,6 +98,7 @@ await runTool(async (args) => {
     rolling ? restartInTurn(cluster, over) : strike(cluster, new Draws(seed, "faults"), over),
     rolling ||
     nats?.rollFaults(over, ({ kind, server }) => console.log(`${kind} NATS server ${server}`)),
+    rolling || postgres?.rollFaults(over, console.log),
   ]);
   await Promise.all(all.map((callers) => callers.stop(cluster.system)));
   const isAnswered = all.every(({ calls }) => calls.some(({ answer }) => answer));

@@ -11,11 +11,15 @@ import {
 } from "../../../mod.ts";
 import { skip, test } from "../../harness.ts";
 import { NatsProcess, whyNoNats } from "../../nats/nats_server.ts";
+import { PostgresProcess, whyNoPostgres } from "../../postgres/server.ts";
 import { temporaryFolder } from "../../temporary_folder.ts";
 
 const NODE = { nodeId: "", clock: systemClock, random: systemRandom, logger: silentLogger };
 
-async function checkAll(name: "sqlite" | "nats", place: Partial<EntityOpening>): Promise<void> {
+async function checkAll(
+  name: "sqlite" | "nats" | "postgres",
+  place: Partial<EntityOpening>,
+): Promise<void> {
   const backend = await backendOf(name);
   for (const [index, [title, check]] of Object.entries(entityStorageChecks).entries()) {
     const opening = {
@@ -71,5 +75,13 @@ else {
   test("entity storage on NATS keeps the contract", async () => {
     await using server = await NatsProcess.start();
     await checkAll("nats", { backendOptions: { servers: server.address } });
+  });
+}
+
+if (whyNoPostgres !== undefined) skip("entity storage on PostgreSQL", whyNoPostgres);
+else {
+  test("entity storage on PostgreSQL keeps the contract", async () => {
+    await using server = await PostgresProcess.start();
+    await checkAll("postgres", { backendOptions: { url: server.url } });
   });
 }
