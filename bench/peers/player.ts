@@ -1,8 +1,9 @@
 /**
  * A process of one contestant.
  *
- * `player.ts <contestant> serve|remote|worker|local <address>`. A server sends its address. The
- * others get messages of the form "<row> <milliseconds>", and answer with the number of operations.
+ * `player.ts <URL of the contestant> serve|<row> <address>`. A server sends its address. A client
+ * answers "<phase> <milliseconds>" with the number of operations that it has done in that time, and
+ * "<phase>" with the {@link Percentiles} of all turns of that phase.
  *
  * @module
  */
@@ -11,21 +12,39 @@ import process from "node:process";
 import type { Contestant, Session } from "./contestant.ts";
 import { ROWS } from "./rows.ts";
 
-const [, , name, role, address = ""] = process.argv;
-const contestant: Contestant = await import(
-  new URL(`contestants/${name}.ts`, import.meta.url).href
-);
-const opened = await contestant[role as keyof Contestant](address); // given by `rounds.ts`
+/** The latency of single operations; absent if the row does not time them. */
+export interface Percentiles {
+  readonly p50Ms?: number | undefined;
+  readonly p99Ms?: number | undefined;
+}
+
+const [, , url = "", role, address = ""] = process.argv;
+const contestant: Contestant = await import(url);
+const row = ROWS.find(({ name }) => name === role);
 
 process.on("disconnect", () => process.exit());
-process.on("message", async (message) => {
-  const [rowName, ms] = String(message).split(" ");
-  const row = ROWS.find((row) => row.name === rowName);
-  if (row === undefined) throw new Error(`Cannot run row "${rowName}": it is unknown`);
-  const endsAt = performance.now() + Number(ms);
-  let count = 0;
+if (row === undefined) {
+  process.send?.(await contestant.serve(address));
+} else {
   // A row lists only contestants that have its part.
-  while (performance.now() < endsAt) count += await row.run(opened as Session);
-  process.send?.(count);
-});
-process.send?.(role === "serve" ? opened : "ready");
+  const session = await contestant[row.distance](address) as Session;
+  const phases = new Map<string, number[]>();
+  process.on("message", async (message) => {
+    const [phase = "", ms] = String(message).split(" ");
+    const latencies = phases.get(phase) ?? [];
+    if (ms === undefined) return void process.send?.(percentilesOf(latencies));
+    phases.set(phase, latencies);
+    const record = (latencyMs: number) => void latencies.push(latencyMs);
+    const endsAt = performance.now() + Number(ms);
+    let count = 0;
+    while (performance.now() < endsAt) count += await row.run(session, record);
+    process.send?.(count);
+  });
+  process.send?.("ready");
+}
+
+function percentilesOf(latencies: readonly number[]): Percentiles {
+  const sorted = Float64Array.from(latencies).sort();
+  const at = (share: number) => sorted[Math.ceil(share * sorted.length) - 1];
+  return { p50Ms: at(0.5), p99Ms: at(0.99) };
+}

@@ -1,9 +1,9 @@
 /**
- * Runs the comparison on the runtime of this process, and prints the rates as JSON.
+ * Runs one row on the runtime of this process, and prints its {@link Results} as JSON.
  *
- * `rounds.ts <rounds> <milliseconds> <row>...`. In each round every contestant gets new processes.
- * They all stay alive and take short turns, because a shared machine changes its speed within
- * seconds.
+ * `rounds.ts <plan as JSON>`. In each round every contestant gets new processes, and runs its first
+ * second as soon as they have started. Then all stay alive and take short turns, because a shared
+ * machine changes its speed within seconds.
  *
  * @module
  */
@@ -13,105 +13,126 @@
 import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import process from "node:process";
-import { NatsProcess, whyNoNats } from "../../tests/nats/nats_server.ts";
+import { NatsProcess } from "../../tests/nats/nats_server.ts";
 import { Peer } from "../processes.ts";
-import { type Distance, type PeerRow, ROWS } from "./rows.ts";
+import type { Percentiles } from "./player.ts";
+import { type PeerRow, ROWS } from "./rows.ts";
 
-/** Operations per second in each round, by row and contestant. */
-export type Rates = Record<string, Record<string, number[]>>;
-
-/** The processes of one contestant in one round. */
-interface Team {
-  readonly name: string;
-  readonly pids: readonly (number | undefined)[];
-  /** Returns that many clients, and starts those that are missing. */
-  clients(count: number): Promise<readonly Peer[]>;
+/** What to run. */
+export interface Plan {
+  readonly row: string;
+  readonly rounds: number;
+  /** The factor for the warm-up and the turns. */
+  readonly stretch: number;
+  /** The name of each contestant, and the URL of its module. */
+  readonly contestants: readonly (readonly [name: string, url: string])[];
 }
 
+/** What one contestant has done in one phase of a round. */
+export interface Sample extends Percentiles {
+  /** Operations per second. */
+  readonly rate: number;
+  /** The CPU time of all its processes for one operation; 0 where it cannot be read. */
+  readonly cpuMs: number;
+}
+
+/** The first second of new processes, or the turns after the warm-up. */
+export type Phase = "first" | "settled";
+
+/** The samples of each round, by contestant. */
+export type Results = Record<string, Record<Phase, Sample>[]>;
+
+const FIRST_MS = 1_000;
 /** The measured turns of each contestant in one round. */
 const TURNS = 4;
+const TURN_MS = 150;
+const PACED_TURN_MS = 400;
+/** The unit of CPU time in `/proc`. */
+const TICK_MS = 10;
 
-/** The cores that this process may use; `undefined` where processes cannot be pinned. */
-const CORES = process.platform === "linux"
-  ? /Cpus_allowed_list:\s*(\S+)/.exec(readFileSync("/proc/self/status", "utf8"))?.[1]
+/** The first core that this process may use; `undefined` where processes cannot be pinned. */
+const CORE = process.platform === "linux"
+  ? /Cpus_allowed_list:\s*(\d+)/.exec(readFileSync("/proc/self/status", "utf8"))?.[1]
   : undefined;
 
-const [, , rounds, sampleMs, ...rowNames] = process.argv;
-const chosen = ROWS.filter(({ name }) => rowNames.includes(name));
-const rates: Rates = {};
+/** The processes of one contestant in one round. */
+class Team {
+  readonly #pids: (number | undefined)[] = [];
+  readonly #clients: Peer[] = [];
+  readonly #sums = new Map<string, { count: number; ms: number; cpuMs: number }>();
 
-if (whyNoNats !== undefined) console.error(`SKIP nats: ${whyNoNats}`);
-if (CORES === undefined) console.error("SKIP pinning to one core: it needs Linux");
-for (let round = 0; round < Number(rounds); round++) {
-  for (const [distance, rows] of Map.groupBy(chosen, (row) => row.distance)) {
-    await using stack = new AsyncDisposableStack();
-    const teams: Team[] = [];
-    for (const name of new Set(rows.flatMap(contestantsOf))) {
-      teams.push(await startTeam(name, distance, stack));
-    }
-    if (round % 2 === 1) teams.reverse();
-    for (const row of rows) {
-      await play(row, teams.filter(({ name }) => contestantsOf(row).includes(name)));
-    }
+  async start(row: PeerRow, name: string, url: string, stack: AsyncDisposableStack): Promise<void> {
+    const broker = name === "nats" ? stack.use(await NatsProcess.start([])) : undefined;
+    if (broker !== undefined) this.#pids.push(broker.pid);
+    const start = async (role: string, address = "") => {
+      const started = await Peer.start<string>("peers/player.ts", [url, role, address]);
+      this.#pids.push(stack.use(started.peer).pid);
+      return started;
+    };
+    const hasServer = row.distance === "remote" || row.distance === "topic";
+    const server = hasServer ? await start("serve", broker?.address) : undefined;
+    const clients = Array.from({ length: row.clients ?? 1 }, () => start(row.name, server?.ready));
+    for (const { peer } of await Promise.all(clients)) this.#clients.push(peer);
+    if (!row.isOnOneCore || CORE === undefined) return;
+    for (const pid of this.#pids) execFileSync("taskset", ["-a", "-c", "-p", CORE, `${pid}`]);
+  }
+
+  async turn(phase: Phase | "warm-up", ms: number): Promise<void> {
+    const sum = this.#sums.get(phase) ?? { count: 0, ms: 0, cpuMs: 0 };
+    this.#sums.set(phase, sum);
+    const cpuBefore = this.#cpuMs();
+    const startedAt = performance.now();
+    const counts = await Promise.all(this.#clients.map((one) => one.ask<number>(`${phase} ${ms}`)));
+    sum.ms += performance.now() - startedAt;
+    sum.cpuMs += this.#cpuMs() - cpuBefore;
+    for (const count of counts) sum.count += count;
+  }
+
+  async sample(phase: Phase): Promise<Sample> {
+    const { count = 0, ms = 0, cpuMs = 0 } = this.#sums.get(phase) ?? {};
+    const percentiles = await this.#clients[0]?.ask<Percentiles>(phase);
+    return { rate: count / ms * 1_000, cpuMs: cpuMs / count, ...percentiles };
+  }
+
+  #cpuMs(): number {
+    if (process.platform !== "linux") return 0;
+    return this.#pids.reduce((sum: number, pid) => {
+      const fields = readFileSync(`/proc/${pid}/stat`, "utf8").replace(/^.*\) /, "").split(" ");
+      return sum + (Number(fields[11]) + Number(fields[12])) * TICK_MS; // user and system
+    }, 0);
   }
 }
-console.log(JSON.stringify(rates));
 
-function contestantsOf({ peers }: PeerRow): readonly string[] {
-  return ["control", "pulsing", ...peers.filter((name) => name !== "nats" || !whyNoNats)];
+const plan: Plan = JSON.parse(process.argv[2] ?? "");
+const results: Results = Object.fromEntries(plan.contestants.map(([name]) => [name, []]));
+const row = ROWS.find(({ name }) => name === plan.row);
+
+if (row === undefined) throw new Error(`Cannot run row "${plan.row}": it is unknown`);
+if (row.isOnOneCore && CORE === undefined) console.error("SKIP pinning to a core: it needs Linux");
+for (let round = 0; round < plan.rounds; round++) {
+  await play(row, round % 2 === 0 ? plan.contestants : plan.contestants.toReversed());
 }
+console.log(JSON.stringify(results));
 
-async function startTeam(
-  name: string,
-  distance: Distance,
-  stack: AsyncDisposableStack,
-): Promise<Team> {
-  const broker = name === "nats" ? stack.use(await NatsProcess.start([])) : undefined;
-  const pids = broker === undefined ? [] : [broker.pid];
-  const start = async (role: string, address = "") => {
-    const started = await Peer.start<string>("peers/player.ts", [name, role, address]);
-    pids.push(stack.use(started.peer).pid);
-    return started;
-  };
-  const server = distance === "remote" ? await start("serve", broker?.address) : undefined;
-  const started: Peer[] = [];
-  const clients = async (count: number) => {
-    const length = count - started.length;
-    const added = await Promise.all(Array.from({ length }, () => start(distance, server?.ready)));
-    started.push(...added.map(({ peer }) => peer));
-    return started.slice(0, count);
-  };
-  return { name, pids, clients };
-}
-
-/** Warms each team up, lets them take turns, and notes the mean rate of each. */
-async function play(row: PeerRow, teams: readonly Team[]): Promise<void> {
-  const clients = new Map<Team, readonly Peer[]>();
-  for (const team of teams) clients.set(team, await team.clients(row.clients ?? 1));
-  const run = (team: Team, samples: number) =>
-    rateOf(row, clients.get(team) ?? [], samples * Number(sampleMs));
-  using _pinned = row.isOnOneCore && pinToOneCore(teams.flatMap(({ pids }) => pids));
-  for (const team of teams) await run(team, row.warmUp);
-  const sums = new Map<Team, number>();
+async function play(row: PeerRow, contestants: Plan["contestants"]): Promise<void> {
+  await using stack = new AsyncDisposableStack();
+  const teams: (readonly [string, Team])[] = [];
+  for (const [name, url] of contestants) {
+    const team = new Team();
+    teams.push([name, team]);
+    await team.start(row, name, url, stack);
+    await team.turn("first", FIRST_MS);
+    await team.turn("warm-up", (FIRST_MS + row.warmUpMs) * plan.stretch - FIRST_MS);
+  }
   for (let turn = 0; turn < TURNS; turn++) {
-    for (const team of turn % 2 === 0 ? teams : teams.toReversed()) {
-      sums.set(team, (sums.get(team) ?? 0) + await run(team, 1));
+    for (const [, team] of turn % 2 === 0 ? teams : teams.toReversed()) {
+      await team.turn("settled", (row.isPaced ? PACED_TURN_MS : TURN_MS) * plan.stretch);
     }
   }
-  for (const [{ name }, sum] of sums) ((rates[row.name] ??= {})[name] ??= []).push(sum / TURNS);
-}
-
-async function rateOf({ name }: PeerRow, clients: readonly Peer[], ms: number): Promise<number> {
-  const startedAt = performance.now();
-  const counts = await Promise.all(clients.map((client) => client.ask<number>(`${name} ${ms}`)));
-  return counts.reduce((sum, count) => sum + count) / (performance.now() - startedAt) * 1_000;
-}
-
-function pinToOneCore(pids: readonly (number | undefined)[]): Disposable | undefined {
-  if (CORES === undefined) return undefined;
-  const pin = (cores: string) => {
-    for (const pid of pids) execFileSync("taskset", ["-a", "-c", "-p", cores, `${pid}`]);
-  };
-  pin(`${parseInt(CORES)}`);
-  return { [Symbol.dispose]: () => pin(CORES) };
+  for (const [name, team] of teams) {
+    results[name]?.push({
+      first: await team.sample("first"),
+      settled: await team.sample("settled"),
+    });
+  }
 }

@@ -7,27 +7,37 @@
 // deno-lint-ignore-file no-console -- a command-line tool
 
 import { loadavg } from "node:os";
+import { whyNoNats } from "../../tests/nats/nats_server.ts";
 import { readCommandLine, runTool, UsageError } from "../../tests/tools/command_line.ts";
 import { requestedRounds } from "../harness.ts";
 import { outputOn, requestedRuntimes } from "../runtimes.ts";
+import { contestantAt } from "./checkout.ts";
 import { install } from "./packages.ts";
-import type { Rates } from "./rounds.ts";
-import { ROWS } from "./rows.ts";
+import type { Plan, Results } from "./rounds.ts";
+import { type PeerRow, ROWS } from "./rows.ts";
+import { rowTable, summaryTable } from "./tables.ts";
 
 const NAMES = ROWS.map(({ name }) => name);
-const HELP = `deno task bench peers [--runtime deno|bun] [--rounds N] [--long] [--help] [row ...]
+const OTHERS = [...new Set(ROWS.flatMap(({ others }) => others))];
+const HELP = `deno task bench peers [options] [row ...]
 
-  --runtime  only this runtime; both when absent
-  --rounds   rounds of each row; 5 when absent
-  --long     each turn measures for 0.5 s instead of 0.15 s; the warm-up grows by as much,
-             which a row needs when it runs alone
-  row        ${NAMES.join(", ")}; all when absent
+  --runtime deno|bun  only this runtime; both when absent
+  --rounds N          rounds of each row; 5 when absent
+  --with A,B          only these beside Pulsing: ${OTHERS.join(", ")}, or none
+  --against COMMIT    the library of this commit takes part too; may be repeated
+  --long              the warm-up and the turns are three times as long
+  row                 all when absent:
+${ROWS.map(({ name, title }) => `    ${name.padEnd(18)}${title}`).join("\n")}
 
-Each line has the median rate, the median ratio to the control of the same round, and the lowest and
-highest ratio. Pulsing's line ends with the ratio that it aims at, and "ok" or "MISS".`;
+Each row runs in new processes. "first" is their first second, and "settled" follows a warm-up.
+Figures are medians of the rounds. "CPU" is the time of all processes for one operation. "Pulsing /
+it" is the ratio of the speeds, with its range: above 1, Pulsing is faster. Rows that wait between
+their operations compare the p50.`;
 const OPTIONS = {
   runtime: { type: "string" },
   rounds: { type: "string" },
+  with: { type: "string" },
+  against: { type: "string", multiple: true },
   long: { type: "boolean" },
   help: { type: "boolean", short: "h" },
 } as const;
@@ -38,37 +48,42 @@ await runTool(async (args) => {
     console.log(HELP);
     return 0;
   }
-  const rows = requestedRows(positionals);
-  const plan = [`${requestedRounds(values.rounds)}`, values.long ? "500" : "150", ...rows];
-  for (const runtime of requestedRuntimes(values.runtime)) {
-    install();
-    const rates: Rates = JSON.parse(await outputOn(runtime, "peers/rounds.ts", plan));
-    for (const { name, target } of ROWS) {
-      if (rates[name] !== undefined) print(`${runtime}: ${name}`, rates[name], target[runtime]);
+  const rows = chosen("row", positionals, NAMES);
+  const others = requestedOthers(values.with);
+  const runtimes = requestedRuntimes(values.runtime);
+  const lengths = { rounds: requestedRounds(values.rounds), stretch: values.long ? 3 : 1 };
+  const commits = (values.against ?? []).map((name) => [`@${name}`, contestantAt(name)] as const);
+  install();
+  for (const runtime of runtimes) {
+    const all = new Map<PeerRow, Results>();
+    for (const row of ROWS.filter(({ name }) => rows.includes(name))) {
+      const present = row.others.filter((name) => others.includes(name));
+      const contestants = [contestant("pulsing"), ...commits, ...present.map(contestant)];
+      const plan: Plan = { row: row.name, contestants, ...lengths };
+      const output = await outputOn(runtime, "peers/rounds.ts", [JSON.stringify(plan)]);
+      const results: Results = JSON.parse(output);
+      all.set(row, results);
+      console.log(`${rowTable(`${runtime}: ${row.name}`, row, results)}\n`);
     }
-    console.log(`load average: ${loadavg().map((load) => load.toFixed(1)).join(" ")}\n`);
+    console.log(summaryTable(`${runtime}, thousands a second`, all));
+    console.log(`\nload average: ${loadavg().map((load) => load.toFixed(1)).join(" ")}\n`);
   }
   return 0;
 });
 
-function requestedRows(asked: readonly string[]): readonly string[] {
-  const unknown = asked.find((name) => !NAMES.includes(name));
-  if (unknown === undefined) return asked.length > 0 ? asked : NAMES;
-  throw new UsageError(`Cannot run row "${unknown}": expected one of ${NAMES.join(", ")}`);
+function requestedOthers(list: string | undefined): readonly string[] {
+  const others = list === "none" ? [] : chosen("contestant", list?.split(",") ?? [], OTHERS);
+  if (whyNoNats === undefined || !others.includes("nats")) return others;
+  console.log(`SKIP nats: ${whyNoNats}`);
+  return others.filter((name) => name !== "nats");
 }
 
-function print(title: string, row: Rates[string], target: number): void {
-  console.log(title);
-  for (const [name, rates] of Object.entries(row)) {
-    const ratios = rates.map((rate, round) => rate / (row.control?.[round] ?? NaN));
-    const ratio = median(ratios);
-    const rate = Math.round(median(rates)).toLocaleString("en").padStart(11);
-    const spread = `${Math.min(...ratios).toFixed(2)}-${Math.max(...ratios).toFixed(2)}`;
-    const verdict = name === "pulsing" ? `  >=${target}x ${ratio >= target ? "ok" : "MISS"}` : "";
-    console.log(`  ${name.padEnd(10)}${rate}/s  ${ratio.toFixed(2)}x  ${spread}${verdict}`);
-  }
+function chosen(what: string, asked: readonly string[], all: readonly string[]): readonly string[] {
+  const unknown = asked.find((name) => !all.includes(name));
+  if (unknown === undefined) return asked.length > 0 ? asked : all;
+  throw new UsageError(`Cannot run ${what} "${unknown}": expected one of ${all.join(", ")}`);
 }
 
-function median(values: readonly number[]): number {
-  return values.toSorted((one, other) => one - other)[(values.length - 1) >> 1] ?? NaN;
+function contestant(name: string): readonly [string, string] {
+  return [name, new URL(`contestants/${name}.ts`, import.meta.url).href];
 }

@@ -1,11 +1,13 @@
 /**
- * NATS with a real server in between: requests for calls, a message for each token.
+ * NATS with a real server in between: requests for calls, a message for each token, and
+ * subjects for topics.
  *
  * @module
  */
 
 import { connect, createInbox, type Msg } from "@nats-io/transport-node";
-import { type Remote, tokens } from "../contestant.ts";
+import { type Publisher, type Remote, tokens } from "../contestant.ts";
+import { Subscriber } from "../subscriber.ts";
 
 const BATCH = 512;
 
@@ -13,6 +15,11 @@ export async function serve(broker: string): Promise<string> {
   const nats = await connect({ servers: broker });
   nats.subscribe("echo", { callback: (_, call) => void call.respond(JSON.stringify(call.json())) });
   nats.subscribe("stream", { callback: (_, call) => void stream(call) });
+  const subscriber = new Subscriber();
+  const delays = async (call: Msg) =>
+    call.respond(JSON.stringify(await subscriber.delays(call.json())));
+  nats.subscribe("news", { callback: (_, message) => subscriber.take(message.json()) });
+  nats.subscribe("delays", { callback: (_, call) => void delays(call) });
   await nats.flush();
   return broker;
 }
@@ -30,6 +37,17 @@ export async function remote(broker: string): Promise<Remote> {
       nats.publish("stream", `${count}`, { reply });
       await closed;
     },
+  };
+}
+
+export async function topic(broker: string): Promise<Publisher> {
+  const nats = await connect({ servers: broker, noAsyncTraces: true });
+  return {
+    publish(messages) {
+      for (const message of messages) nats.publish("news", JSON.stringify(message));
+      return nats.flush();
+    },
+    delays: async (total) => (await nats.request("delays", `${total}`, { timeout: 30_000 })).json(),
   };
 }
 

@@ -6,7 +6,8 @@
 
 import * as pul from "../../../mod.ts";
 import { Echo } from "../../worker_actor.ts";
-import { type Remote, type Session, tokens } from "../contestant.ts";
+import { type Publisher, type Remote, type Session, tokens } from "../contestant.ts";
+import { type News, Subscriber, TOPIC_MESSAGES } from "../subscriber.ts";
 
 let hooks = 0;
 
@@ -20,6 +21,19 @@ class Hooked {
 }
 
 class Service {
+  readonly #subscriber = new Subscriber();
+  async subscribe() {
+    const { system } = pul.context();
+    const reader = await system.topic.read<News>("news", { outboxCapacity: TOPIC_MESSAGES });
+    reader.onMessage((message) => this.#subscriber.take(message));
+    await reader.start();
+  }
+  delays(total: number) {
+    return this.#subscriber.delays(total);
+  }
+  echoBytes(bytes: Uint8Array) {
+    return bytes;
+  }
   echo(value: number) {
     return value;
   }
@@ -34,15 +48,31 @@ export async function serve(): Promise<string> {
   return `${system.addr}`;
 }
 
-export async function remote(address: string): Promise<Remote> {
+async function join(address: string) {
   const system = await pul.actorSystem({
     addr: "127.0.0.1:0",
     seeds: [address],
     logger: pul.silentLogger,
   });
   const service = (await system.resolve("service", { timeoutMs: 10_000 })).asType(Service);
+  return { system, service };
+}
+
+export async function topic(address: string): Promise<Publisher> {
+  const { system, service } = await join(address);
+  const writer = await system.topic.write<News>("news");
+  await service.subscribe();
+  return {
+    publish: (messages) => Promise.all(messages.map((message) => writer.publish(message))),
+    delays: (total) => service.delays(total),
+  };
+}
+
+export async function remote(address: string): Promise<Remote> {
+  const { service } = await join(address);
   return {
     echo: (value) => service.echo(value),
+    echoBytes: (bytes) => service.echoBytes(bytes),
     async stream(count, onToken) {
       for await (const token of service.tokens(count)) onToken(token);
     },

@@ -13,7 +13,8 @@ import { load } from "../packages.ts";
 export function serve(): Promise<string> {
   const { Server } = load("socket.io");
   const server = createServer();
-  new Server(server, { transports: ["websocket"] }).on("connection", (socket: EventEmitter) => {
+  const options = { transports: ["websocket"], maxHttpBufferSize: 2 ** 21 };
+  new Server(server, options).on("connection", (socket: EventEmitter) => {
     socket.on("echo", (value, answer) => answer(value));
     socket.on("stream", async (count, end) => {
       for await (const token of tokens(count)) socket.emit("token", token);
@@ -28,6 +29,7 @@ export async function remote(address: string): Promise<Remote> {
   await new Promise((resolve, reject) => socket.on("connect", resolve).on("connect_error", reject));
   return {
     echo: (value) => socket.emitWithAck("echo", value),
+    echoBytes: (bytes) => socket.emitWithAck("echo", bytes),
     async stream(count, onToken) {
       await socket.on("token", onToken).emitWithAck("stream", count);
       socket.off("token");
