@@ -147,6 +147,7 @@ const INNER_ROOMS: Readonly<Record<string, readonly string[]>> = {
   "lib/openai/responses": [],
   "lib/queue/sqlite": [],
   "lib/queue/nats": [],
+  "lib/queue/postgres": [],
   "lib/queue/groups": [],
   "lib/queue/state": [],
   "lib/queue/upkeep": [],

@@ -47,18 +47,19 @@ export interface RecordPlace {
  */
 export interface QueueStorageOptions {
   /**
-   * `"memory"`, `"sqlite"`, `"nats"`, or a name given to `registerBackend`.
+   * `"memory"`, `"sqlite"`, `"nats"`, `"postgres"`, or a name given to `registerBackend`.
    *
-   * | backend    | records survive                               | who can use it              |
-   * | ---------- | --------------------------------------------- | --------------------------- |
-   * | `"memory"` | nodes that join or leave, but not a lost node | all nodes                   |
-   * | `"sqlite"` | the end of all processes; see `durability`    | nodes of one machine        |
-   * | `"nats"`   | the end of all processes                      | nodes that reach the server |
+   * | backend      | records survive                               | who can use it              |
+   * | ------------ | --------------------------------------------- | --------------------------- |
+   * | `"memory"`   | nodes that join or leave, but not a lost node | all nodes                   |
+   * | `"sqlite"`   | the end of all processes; see `durability`    | nodes of one machine        |
+   * | `"nats"`     | the end of all processes                      | nodes that reach the server |
+   * | `"postgres"` | the end of all processes, and a power failure | nodes that reach the server |
    *
    * A full bucket drops the oldest records that all its groups have committed; if that is not
    * enough, `put` waits. Without a group nothing is dropped. A group counts from its first reader
    * on, until it is removed. In memory a bucket is full at `maxBytes`, 256 MiB by default.
-   * Files drop records only if `maxBytes` is set, and a NATS server drops none.
+   * Files and PostgreSQL drop records only if `maxBytes` is set, and a NATS server drops none.
    *
    * @default what the queue has already, else "sqlite" with a `storagePath` and "memory" without
    */
@@ -83,10 +84,11 @@ export interface QueueStorageOptions {
    * Further options for the backend.
    *
    * All built-in backends know `maxBytes`: the bytes that one bucket holds, for `"nats"` the whole
-   * queue. The default is 256 MiB in memory and no bound in files.
+   * queue. The default is 256 MiB in memory and no bound in files and PostgreSQL.
    *
    * `"nats"` also knows `servers`, `user` and `pass` or `token`, `tls`, `prefix`, `replicas`,
-   * and the timeouts and client options that `docs/nats.md` lists.
+   * and the timeouts and client options that `docs/nats.md` lists. `"postgres"` knows `url`,
+   * `schema`, and the others of `docs/postgres.md`.
    *
    * They are not compared with those of others that use the queue.
    */

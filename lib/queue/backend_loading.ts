@@ -20,6 +20,8 @@ const builtIn: Readonly<Record<typeof BUILT_IN[number], () => Backend | Promise<
   memory: () => openMemoryBucket,
   sqlite: async () => (await loadSqlite()).openSqliteBucket,
   nats: async () => (await loadOutsideCalls(() => import("./nats/storage.ts"))).openNatsBucket,
+  postgres: async () =>
+    (await loadOutsideCalls(() => import("./postgres/storage.ts"))).openPostgresBucket,
 };
 
 /**

@@ -9,7 +9,7 @@
 import type { Backend } from "./storage.ts";
 
 /** The backends of this library. */
-export const BUILT_IN = ["memory", "sqlite", "nats"] as const;
+export const BUILT_IN = ["memory", "sqlite", "nats", "postgres"] as const;
 
 const registered = new Map<string, Backend>();
 

@@ -8,6 +8,7 @@ import { systemClock } from "../../lib/world/clock.ts";
 import * as pul from "../../mod.ts";
 import { eventually, skip, test } from "../harness.ts";
 import { NatsProcess, whyNoNats } from "../nats/nats_server.ts";
+import { PostgresProcess, whyNoPostgres } from "../postgres/server.ts";
 import { temporaryFolder } from "../temporary_folder.ts";
 import { NamedNodes } from "../cluster/named_nodes.ts";
 
@@ -45,6 +46,14 @@ test("a queue in sqlite files outlives each of its nodes", async () => {
   await using folder = await temporaryFolder();
   await outlivesNodes({ backend: "sqlite", storagePath: folder.path });
 });
+
+if (whyNoPostgres !== undefined) skip("a queue in PostgreSQL outlives its nodes", whyNoPostgres);
+else {
+  test("a queue in PostgreSQL outlives its nodes", async () => {
+    await using server = await PostgresProcess.start();
+    await outlivesNodes({ backend: "postgres", backendOptions: { url: server.url } });
+  });
+}
 
 if (whyNoNats !== undefined) skip("a queue on a NATS server outlives each of its nodes", whyNoNats);
 else {

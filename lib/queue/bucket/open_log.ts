@@ -96,6 +96,6 @@ export function checkDurability(
   if (durability !== "always") return;
   throw new TypeError(
     `Cannot open queue "${queue}" with "durability" "always": the records of "${backend}" end ` +
-      'with their node, pass "backend" "sqlite" or "nats"',
+      'with their node, pass "backend" "sqlite", "nats" or "postgres"',
   );
 }

@@ -18,8 +18,9 @@
  *
  * A node that cannot be reached may still have the bucket. If both nodes reach the same storage,
  * that refuses the writes of the former owner: a file by its epoch, see `sqlite/claim.ts`, a NATS
- * server by sequence numbers, see `nats/claim.ts`. In memory both nodes go on with a log of their
- * own. The logs are merged when the nodes reach each other again.
+ * server by sequence numbers, see `nats/claim.ts`, PostgreSQL by the claim in the bucket's row, see
+ * `postgres/claim.ts`. In memory both nodes go on with a log of their own. The logs are merged when
+ * the nodes reach each other again.
  *
  * @module
  */

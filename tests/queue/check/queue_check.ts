@@ -4,8 +4,6 @@
  * @module
  */
 
-import { mkdir } from "node:fs/promises";
-import { join } from "node:path";
 import { type Clock, sleep, systemClock } from "../../../lib/world/clock.ts";
 import { systemRandom } from "../../../lib/world/random.ts";
 import { ProcessCluster, type Runtime } from "../../../lib/testing/mod.ts";
@@ -14,10 +12,9 @@ import { Faulting } from "../../soak/faulting.ts";
 import type { FaultChoice } from "../../soak/faults.ts";
 import { soakOptions } from "../../soak/soak_options.ts";
 import { SoakTransport } from "../../soak/soak_transport.ts";
-import { NatsCluster } from "../../nats/nats_cluster.ts";
-import { NatsProcess } from "../../nats/nats_server.ts";
 import { temporaryFolder } from "../../temporary_folder.ts";
 import { checkQueue, type QueuePromise, unreadBy, type Violation } from "./checker.ts";
+import { type CheckedStorage, startStorage, type StorageChoice } from "./checked_storage.ts";
 import { finishJobs } from "./job_users.ts";
 import { Journals } from "./journal.ts";
 import type { NodeSettings } from "./node_settings.ts";
@@ -27,16 +24,12 @@ import { type CheckedQueue, readRest, takeLogs, type UserParts } from "./queue_u
 import { runStages, type Stage } from "./stages.ts";
 
 /** The settings of a run. */
-export interface QueueCheckOptions {
+export interface QueueCheckOptions extends StorageChoice {
   readonly durationMs: number;
   /** Decides on the faults. */
   readonly seed: number;
   /** How many processes there are, alternating between Deno and Bun. */
   readonly nodes: number;
-  readonly backend: "sqlite" | "nats" | "memory";
-  /** How many NATS servers there are. Three get faults of their own, one after the other. */
-  readonly servers?: "1" | "3";
-  readonly durability: "flush" | "always";
   /** Called with the history so far, every few seconds. */
   readonly onProgress?: (history: readonly QueueEntry[]) => void;
   /** Called when a stage of the run begins. */
@@ -56,6 +49,7 @@ export interface QueueCheckResult {
 const FAULTS: Readonly<Record<QueueCheckOptions["backend"], FaultChoice>> = {
   sqlite: { kinds: ["kill", "kill", "goodbye", "freeze", "cut", "partition"], spared: 0 },
   nats: { kinds: ["kill", "kill", "goodbye", "freeze", "cut", "partition"], spared: 0 },
+  postgres: { kinds: ["kill", "kill", "goodbye", "freeze", "cut", "partition"], spared: 0 },
   memory: { kinds: ["freeze", "cut", "partition"], spared: 0 },
 };
 
@@ -63,6 +57,7 @@ const FAULTS: Readonly<Record<QueueCheckOptions["backend"], FaultChoice>> = {
 const PROMISES: Readonly<Record<QueueCheckOptions["backend"], QueuePromise>> = {
   sqlite: { keeps: "put", isOneLog: true },
   nats: { keeps: "put", isOneLog: true },
+  postgres: { keeps: "put", isOneLog: true },
   memory: { keeps: "put", isOneLog: false },
 };
 
@@ -75,7 +70,7 @@ const PAUSE_MS = 20;
 const LEASE_MS = 3_000;
 const PROGRESS_MS = 5_000;
 const START_TIMEOUT_MS = 60_000;
-/** A shutdown takes its full 5 s while NATS is away, and a busy machine adds to that. */
+/** A shutdown takes its full 5 s while a server is away, and a busy machine adds to that. */
 const STOP_TIMEOUT_MS = 20_000;
 /** Longer than any timeout of a writer or reader. */
 const FINISH_TIMEOUT_MS = 90_000;
@@ -87,26 +82,10 @@ const FINISH_TIMEOUT_MS = 90_000;
  */
 export async function checkProcesses(options: QueueCheckOptions): Promise<QueueCheckResult> {
   await using folder = await temporaryFolder();
-  const nats = options.servers === "3" ? NatsCluster : NatsProcess;
-  await using server = options.backend === "nats" ? await nats.start() : undefined;
+  await using storage = await startStorage(options, folder.path);
   using journals = new Journals(folder.path);
-  const stored = await storageOf(options, folder.path, server);
-  await using run = await CheckRun.start(options, stored, folder.path, journals);
-  return await run.run(server instanceof NatsCluster ? server : undefined);
-}
-
-/** The storage of the queue, which all processes must reach. */
-async function storageOf(
-  { backend, durability }: QueueCheckOptions,
-  folder: string,
-  server: NatsProcess | NatsCluster | undefined,
-): Promise<pul.QueueStorageOptions> {
-  if (server instanceof NatsCluster) return { backend, backendOptions: server.backendOptions };
-  if (server !== undefined) return { backend, backendOptions: { servers: server.address } };
-  if (backend !== "sqlite") return { backend };
-  const storagePath = join(folder, "queue");
-  await mkdir(storagePath);
-  return { backend, storagePath, durability };
+  await using run = await CheckRun.start(options, storage.options, folder.path, journals);
+  return await run.run(storage);
 }
 
 class CheckRun implements AsyncDisposable {
@@ -154,7 +133,7 @@ class CheckRun implements AsyncDisposable {
     return new CheckRun(options, cluster, journals, settings);
   }
 
-  async run(servers: NatsCluster | undefined): Promise<QueueCheckResult> {
+  async run(storage: CheckedStorage): Promise<QueueCheckResult> {
     const { durationMs, backend, onStage } = this.#options;
     const faulting = new Faulting({
       ...{ cluster: this.#cluster, clock: this.#clock, seed: this.#options.seed },
@@ -166,7 +145,7 @@ class CheckRun implements AsyncDisposable {
       },
     });
     const unfinished = await runStages(this.#clock, [
-      { name: "running faults", lastsMs: durationMs, run: () => this.#strike(faulting, servers) },
+      { name: "running faults", lastsMs: durationMs, run: () => this.#strike(faulting, storage) },
       ...this.#lastStages(),
     ], (name) => onStage?.(name, this.#atMs));
     this.#journals.read();
@@ -180,13 +159,15 @@ class CheckRun implements AsyncDisposable {
   }
 
   /** Runs all faults. If one cannot be undone, the others end too. */
-  async #strike(faulting: Faulting, servers: NatsCluster | undefined): Promise<void> {
+  async #strike(faulting: Faulting, storage: CheckedStorage): Promise<void> {
     const over = new AbortController();
     const { signal } = over;
     const results = await Promise.allSettled([
       this.#watch(signal),
       faulting.run(signal),
-      ...servers ? [this.#rollFaults(servers, signal)] : [],
+      ...storage.rollFaults
+        ? [storage.rollFaults(signal, (kind, text) => this.#noteServerFault(kind, text))]
+        : [],
       sleep(this.#clock, this.#options.durationMs, signal),
     ].map((work) => work.finally(() => over.abort())));
     for (const result of results) if (result.status === "rejected") throw result.reason;
@@ -247,13 +228,10 @@ class CheckRun implements AsyncDisposable {
     }));
   }
 
-  /** Runs the faults of NATS servers, and counts them. */
-  async #rollFaults(servers: NatsCluster, signal: AbortSignal): Promise<void> {
-    const counts = this.#serverFaults;
-    await servers.rollFaults(signal, ({ kind, server, lastsMs }) => {
-      counts.set(`NATS ${kind}`, (counts.get(`NATS ${kind}`) ?? 0) + 1);
-      this.#note({ kind: "fault", text: `${kind} of NATS server ${server}, ${lastsMs} ms` });
-    });
+  /** Counts a fault of a server. */
+  #noteServerFault(kind: string, text: string): void {
+    this.#serverFaults.set(kind, (this.#serverFaults.get(kind) ?? 0) + 1);
+    this.#note({ kind: "fault", text });
   }
 
   async #watch(signal: AbortSignal): Promise<void> {

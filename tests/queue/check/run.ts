@@ -10,6 +10,7 @@
 
 // deno-lint-ignore-file no-console -- a command-line tool
 
+import { whyNoPgBouncer, whyNoPostgres } from "../../postgres/server.ts";
 import { readArguments, runTool, UsageError } from "../../tools/command_line.ts";
 import { checkProcesses, type QueueCheckOptions } from "./queue_check.ts";
 import { progressLine, summary, timeText, violationsText } from "./summary.ts";
@@ -19,13 +20,15 @@ const HELP = `Checks a queue whose writers, readers and owners are real processe
   --seconds N      how long there are faults; 60 when absent
   --seed S         decides the faults; 1 when absent
   --nodes N        processes, Deno and Bun in turn, 2 at least; 4 when absent
-  --backend B      sqlite, nats or memory; sqlite when absent
+  --backend B      sqlite, nats, postgres or memory; sqlite when absent
   --servers N      1 or 3, of nats; three are killed, frozen and restarted in turn; 1 when absent
+  --pgbouncer      reaches postgres through PgBouncer in transaction mode
   --durability D   flush or always, of sqlite; flush when absent
   -h, --help       this text
 
 Processes are killed, asked to end, started again, frozen, and parted from the others; with
---backend memory none of them ends, as its records would with it. --backend nats starts its servers.
+--backend memory none of them ends, as its records would with it. --backend nats and postgres start
+their servers. PostgreSQL is killed, restarted and frozen in turn, and PgBouncer is killed.
 
 What must hold: a record whose put has resolved is there, once, at its offset; each writer's records
 stand in their order; readers get each bucket without a gap; a group commits no record twice, and
@@ -48,6 +51,7 @@ const OPTIONS = {
   nodes: { type: "string", default: "4" },
   backend: { type: "string", default: "sqlite" },
   servers: { type: "string", default: "1" },
+  pgbouncer: { type: "boolean", default: false },
   durability: { type: "string", default: "flush" },
   help: { type: "boolean", short: "h" },
 } as const;
@@ -62,12 +66,21 @@ await runTool(async (args) => {
     durationMs: 1_000 * integer("seconds", values.seconds, 1),
     seed: integer("seed", values.seed, 0),
     nodes: integer("nodes", values.nodes, 2),
-    backend: oneOf("backend", values.backend, ["sqlite", "nats", "memory"]),
+    backend: oneOf("backend", values.backend, ["sqlite", "nats", "postgres", "memory"]),
     servers: oneOf("servers", values.servers, values.backend === "nats" ? ["1", "3"] : ["1"]),
+    hasPgBouncer: values.pgbouncer,
     durability: oneOf("durability", values.durability, ["flush", "always"]),
     onProgress: (history) => console.log(progressLine(history)),
     onStage: (name, atMs) => console.log(`${timeText(atMs)}, ${name}`),
   };
+  if (values.pgbouncer && options.backend !== "postgres") {
+    throw new UsageError("Cannot use --pgbouncer: it needs --backend postgres");
+  }
+  const whyNot = values.pgbouncer ? whyNoPgBouncer : whyNoPostgres;
+  if (options.backend === "postgres" && whyNot !== undefined) {
+    console.log(`SKIP queues in PostgreSQL: ${whyNot}`);
+    return 0;
+  }
   const result = await checkProcesses(options);
   console.log(`\n${summary(result)}`);
   if (result.violations.length === 0) return 0;

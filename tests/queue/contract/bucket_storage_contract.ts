@@ -157,11 +157,13 @@ export function bucketStorageContract(
     await storage.close();
   });
 
-  if (keeps === "records") keepsRecords(name, opener);
+  if (keeps === "records") keepsRecords(name, make);
 }
 
 /** The tests for backends that keep records outside of the process. */
-function keepsRecords(name: string, opener: () => Promise<Opener>): void {
+function keepsRecords(name: string, make: () => StoragePlace | Promise<StoragePlace>): void {
+  const opener = async () => new Opener(await make());
+
   test(`${name}: a reopened bucket has its records and groups`, async () => {
     await using place = await opener();
     const first = await place.open();
@@ -221,9 +223,15 @@ function keepsRecords(name: string, opener: () => Promise<Opener>): void {
       fc.record({ kind: fc.constant("read"), size: fc.integer({ min: 0, max: 200 }) }),
       fc.record({ kind: fc.constantFrom("open", "reopen", "flush"), size: fc.constant(0) }),
     );
+    await using shared = await make();
+    let runs = 0;
     await fc.assert(
       fc.asyncProperty(fc.array(step, { maxLength: 20 }), async (steps) => {
-        await using place = await opener();
+        await using place = new Opener({
+          backend: shared.backend,
+          opening: { ...shared.opening, queue: `run ${runs++}` },
+          async [Symbol.asyncDispose]() {},
+        });
         let storage = await place.open();
         const model: { offset: number; count: number; bytes: Uint8Array }[] = [];
         let end = 0;

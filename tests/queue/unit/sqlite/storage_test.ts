@@ -15,7 +15,6 @@ import {
   writeFileSync,
   writeSync,
 } from "node:fs";
-import process from "node:process";
 import { DatabaseSync } from "node:sqlite";
 import { checksumOf } from "../../../../lib/world/checksum.ts";
 import { systemClock } from "../../../../lib/world/clock.ts";
@@ -26,6 +25,7 @@ import { openSqliteBucket } from "../../../../lib/queue/sqlite/storage.ts";
 import type { BucketOpening, BucketStorage } from "../../../../lib/queue/storage.ts";
 import { ManualClock } from "../../../../lib/testing/time/manual_clock.ts";
 import { skip, test } from "../../../harness.ts";
+import { whyNoMount } from "../../../small_disk.ts";
 import { temporaryFolder } from "../../../temporary_folder.ts";
 import { refusal } from "../../../nats/refusal.ts";
 
@@ -319,7 +319,8 @@ test("an append waits for another writer, but not for ever", async () => {
 
 /** Runs a test on a small disk of its own, if the machine allows to create one. */
 function onSmallDisk(name: string, body: (folder: string, disk: Disk) => Promise<void>): void {
-  if (!canMount()) return skip(name, "this process may not mount a disk");
+  const whyNot = whyNoMount();
+  if (whyNot !== undefined) return skip(name, whyNot);
   test(name, async () => {
     await using folder = await temporaryFolder();
     execFileSync("mount", ["-t", "tmpfs", "-o", "size=1m", "tmpfs", folder.path]);
@@ -336,16 +337,6 @@ function onSmallDisk(name: string, body: (folder: string, disk: Disk) => Promise
 interface Disk {
   /** Remounts the disk with other options while it is in use. */
   mount(options: string): void;
-}
-
-function canMount(): boolean {
-  if (process.platform !== "linux" || process.getuid?.() !== 0) return false;
-  try {
-    execFileSync("unshare", ["--mount", "true"], { stdio: "ignore" });
-    return true;
-  } catch {
-    return false;
-  }
 }
 
 onSmallDisk(

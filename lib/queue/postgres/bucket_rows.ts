@@ -1,0 +1,138 @@
+/** The rows of a bucket that this node has claimed, and the requests that read and change them. */
+
+import type { Statement } from "../../postgres/statement.ts";
+import type { RecordBatch } from "../storage.ts";
+import type { BucketRow } from "./claim.ts";
+import type { Holder } from "./holder.ts";
+import type { BucketWrite, Outcome } from "./shared_commits.ts";
+
+/** The most batches that one request reads or deletes. */
+const MAX_BATCHES = 1_024;
+
+/** A batch as it is listed. */
+export interface BatchRow {
+  /** The offset behind its last record. */
+  readonly end: number;
+  readonly count: number;
+  /** Its bytes, and those of the batches before it in the list. */
+  readonly total: number;
+}
+
+/** Which batches to list. The one that contains `from` is listed in any case. */
+export interface Span {
+  readonly from: number;
+  readonly to: number;
+  readonly bytes: number;
+}
+
+/** Counts the writes, and makes each request depend on the claim; see `claim.ts`. */
+export class BucketRows {
+  readonly #holder: Holder;
+  readonly #buckets: string;
+  readonly #batches: string;
+  readonly #id: number;
+  readonly #claim: number;
+  #writes: number;
+
+  constructor(holder: Holder, { id, claim, writes }: BucketRow) {
+    const { schema } = holder.client.options;
+    this.#holder = holder;
+    this.#buckets = `${schema}.queue_buckets`;
+    this.#batches = `${schema}.queue_batches`;
+    this.#id = id;
+    this.#claim = claim;
+    this.#writes = writes;
+  }
+
+  /** Lists batches with their bytes; `undefined` if the claim has ended. */
+  read(span: Span): Promise<readonly (BatchRow & RecordBatch)[] | undefined> {
+    return this.#list(span, ", bytes");
+  }
+
+  /** Lists batches without their bytes; `undefined` if the claim has ended. */
+  measure(span: Span): Promise<readonly BatchRow[] | undefined> {
+    return this.#list(span, "");
+  }
+
+  /** Adds a batch, or replaces the commits. */
+  async write(change: Omit<BucketWrite, "id" | "claim" | "writes">): Promise<Outcome> {
+    const write = { id: this.#id, claim: this.#claim, writes: this.#writes + 1, ...change };
+    const outcome = await this.#holder.commits.add(write);
+    if (outcome === "stored") this.#writes++;
+    return outcome;
+  }
+
+  /**
+   * Deletes the batches between two offsets; `false` if the claim has ended.
+   *
+   * It has a commit of its own, so that other buckets need not wait for it.
+   */
+  async trim(from: number, to: number, size: number): Promise<boolean> {
+    const { results: [result] } = await this.#holder.client.write([this.#statement(
+      `WITH owned AS (
+        UPDATE ${this.#buckets} SET writes = $4 + 1, start_offset = $6, size = $7
+        WHERE id = $1 AND holder = $2 AND claim = $3 AND writes - $4 IN (0, 1) RETURNING id
+      ), deleted AS (
+        DELETE FROM ${this.#batches}
+        WHERE bucket_id = (SELECT id FROM owned) AND end_offset > $5 AND end_offset <= $6
+      ) SELECT id FROM owned`,
+      ...[from, to, size],
+    )]);
+    if (result?.count !== 1) return false;
+    this.#writes++;
+    return true;
+  }
+
+  /** Deletes a bucket that has no batches; `false` if the claim has ended. */
+  async destroy(): Promise<boolean> {
+    const { results: [, left] } = await this.#holder.client.write([
+      this.#statement(
+        `DELETE FROM ${this.#buckets} WHERE id = $1 AND holder = $2 AND claim = $3 AND writes = $4`,
+      ),
+      [`SELECT id FROM ${this.#buckets} WHERE id = $1`, this.#id],
+    ]);
+    return left?.count === 0;
+  }
+
+  /** Whether a batch ends at an offset; `undefined` if that place has been deleted. */
+  async has(end: number, { bytes }: RecordBatch): Promise<boolean | undefined> {
+    const [row] = await this.#holder.client.read<{ readonly found: boolean }>([
+      `SELECT EXISTS (
+        SELECT FROM ${this.#batches} WHERE bucket_id = $1 AND end_offset = $2 AND bytes = $3
+      ) AS found FROM ${this.#buckets} WHERE id = $1 AND start_offset < $2`,
+      ...[this.#id, end, bytes],
+    ]);
+    return row?.found;
+  }
+
+  /** How many confirmed writes the server lacks, although it still has the claim. */
+  async lostWrites(): Promise<number> {
+    const [row] = await this.#holder.client.read<{ readonly lost: number }>(this.#statement(
+      `SELECT $4 - writes AS lost FROM ${this.#buckets}
+        WHERE id = $1 AND holder = $2 AND claim = $3`,
+    ));
+    return row?.lost ?? 0;
+  }
+
+  /** The range of offsets is closed on both sides, so that no plan of the server reads far beyond it. */
+  async #list<R extends BatchRow>(span: Span, columns: string): Promise<readonly R[] | undefined> {
+    const later = `${this.#batches} WHERE bucket_id = $1 AND end_offset > $5`;
+    const rows = await this.#holder.client.read<R>(this.#statement(
+      `SELECT l.* FROM ${this.#buckets} b LEFT JOIN (
+        SELECT end_offset AS "end", count${columns},
+          sum(octet_length(bytes)) OVER w AS total, row_number() OVER w AS place
+        FROM ${later} AND end_offset <= greatest($6, (SELECT min(end_offset) FROM ${later}))
+        WINDOW w AS (ORDER BY end_offset ROWS UNBOUNDED PRECEDING)
+        ORDER BY end_offset LIMIT ${MAX_BATCHES}
+      ) l ON place = 1 OR total <= $7
+      WHERE id = $1 AND holder = $2 AND claim = $3 AND writes = $4 ORDER BY "end"`,
+      ...[span.from, span.to, Math.floor(Math.min(span.bytes, Number.MAX_SAFE_INTEGER))],
+    ));
+    return rows.length === 0 ? undefined : rows.filter(({ end }) => end !== null);
+  }
+
+  /** The first four parameters are the bucket, the holder, the claim and the number of writes. */
+  #statement(sql: string, ...values: number[]): Statement {
+    return [sql, this.#id, this.#holder.id, this.#claim, this.#writes, ...values];
+  }
+}
