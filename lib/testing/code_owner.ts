@@ -7,8 +7,8 @@ import { AsyncScope } from "../world/async_scope.ts";
 import type { Clock } from "../world/clock.ts";
 import type { Random } from "../world/random.ts";
 import type { Stage } from "./stage.ts";
-import type { ShownActor } from "./trace/recorder.ts";
-import type { Place, TracedCall } from "./trace/trace.ts";
+import type { ShownActor } from "./trace/change_tracker.ts";
+import type { Place } from "./trace/trace.ts";
 
 /** What simulated code needs of the run that it is part of. */
 export interface RunHooks {
@@ -36,8 +36,6 @@ export interface Owner extends Place {
   /** The actor that the code belongs to. */
   readonly cell?: ActorCell | undefined;
   readonly actor?: ShownActor | undefined;
-  /** The recorded call that the code handles. */
-  readonly call?: TracedCall | undefined;
 }
 
 /** An owner, or a function for one that changes over time. */

@@ -4,7 +4,7 @@ import { systemEnvironment } from "../world/environment.ts";
 import { escapeInLines } from "../world/text_escaping.ts";
 import { callback, checkArgument } from "../options.ts";
 import { simulateGlobals } from "./machine/globals.ts";
-import { abridged, counted, section } from "./report/text_formatting.ts";
+import { abridged, COLUMNS, counted, section, wrapped } from "./report/text_formatting.ts";
 import { divergenceOf } from "./series/divergence.ts";
 import { explain, type Explanation, type FailedSeed } from "./series/explanation.ts";
 import { parseReplay, type Replay, REPLAY_VARIABLE } from "./series/replay_schedule.ts";
@@ -116,7 +116,7 @@ class Series {
     const alike = this.#failures.get(signature) ?? { message, seeds: [] };
     this.#failures.set(signature, alike);
     alike.seeds.push(plan.seed);
-    const second = await this.#play(new SeedRun({ ...plan, purpose: "recording" }));
+    const second = await this.#play(new SeedRun({ ...plan, purpose: "recording", twin: first }));
     const divergence = divergenceOf(first, second);
     if (divergence !== undefined) this.#divergences.push(divergence);
     const [options, scenario] = [this.#options, this.#scenario];
@@ -183,14 +183,26 @@ class Series {
       .map(({ message, seeds }) => `${seeds.join(", ")}: ${message.split("\n")[0]}`);
     const heading = `Failed seeds (${failedSeeds.length} of ${seeds}), with the first message`;
     const text = [
-      `Cannot simulate ${this.#options.name}: seed ${failedSeeds[0]} failed: ${message}`,
-      ...abridged(this.#divergences, MAX_DIVERGENCES),
+      headline(`Cannot simulate ${this.#options.name}: seed ${failedSeeds[0]} failed:`, message),
+      ...abridged(this.#divergences, MAX_DIVERGENCES).map(fitted),
       ...details,
       ...section(heading, failedSeeds.length > 1 ? groups : []),
-      ...summary,
-      ...(this.#isCutShort ? [`The series was cut short: ${BUN_ADVICE}`] : []),
+      ...summary.map(fitted),
+      ...(this.#isCutShort ? [fitted(`The series was cut short: ${BUN_ADVICE}`)] : []),
       ...commands,
     ];
     return new Error(escapeInLines(text.join("\n")), { cause });
   }
+}
+
+/** Breaks a wide line before the failure's own message, which tests may look for. */
+function headline(intro: string, message: string): string {
+  const text = escapeInLines(`${intro} ${message}`);
+  if (text.search(/\n|$/) <= COLUMNS) return fitted(text);
+  const [check = ""] = /^".*?" does not hold:/.exec(message) ?? [];
+  return fitted(`${`${intro} ${check}`.trimEnd()}\n  ${message.slice(check.length).trimStart()}`);
+}
+
+function fitted(text: string): string {
+  return escapeInLines(text).split("\n").map((line) => wrapped(line, 2)).join("\n");
 }

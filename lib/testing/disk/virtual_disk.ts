@@ -142,7 +142,8 @@ export class VirtualDisk implements NodeDisk {
 
   async #store(verb: "write" | "append", path: string, data: string | Uint8Array): Promise<void> {
     const bytes = bytesOf(path, data);
-    const place = { lane: this.#lane, who: currentOwner()?.who ?? "test" };
+    const { who = "test", call } = currentOwner() ?? {};
+    const place = { lane: this.#lane, who, call };
     await this.#wait();
     const usedBytes = this.#files.values().reduce((sum, { length }) => sum + length, bytes.length);
     if (this.#isFull || usedBytes > CAPACITY_BYTES) {

@@ -10,7 +10,8 @@ import { SYSTEM_ACTOR_PATH } from "../../address.ts";
 import { InboundCall } from "../../link/calls/inbound_call.ts";
 import { isRuntimeActor } from "../../system/services/runtime_actor_marks.ts";
 import { describe, describeCall, describeError, shortPath } from "../trace/describe.ts";
-import type { Departure, Outcome, Recorder, ShownActor } from "../trace/recorder.ts";
+import type { ShownActor } from "../trace/change_tracker.ts";
+import type { Departure, Outcome, Recorder } from "../trace/recorder.ts";
 import type { Place, TracedCall } from "../trace/trace.ts";
 import { currentOwner, type Owner, runAs, setOwner } from "../code_owner.ts";
 import type { VirtualMachine } from "./virtual_machine.ts";
@@ -63,6 +64,7 @@ export function wrapCell(machine: VirtualMachine, cell: ActorCell): void {
     actor.key = isEntity ? owner.who : `${owner.lane} ${owner.who}`;
     wrap(cell.runner, "begin", (begin) => (body) => {
       actor.object = body.shown ?? body.hooks;
+      actor.fields = undefined;
       begin(body);
     });
     runAs(owner, instantiate);
@@ -75,7 +77,7 @@ export function wrapCell(machine: VirtualMachine, cell: ActorCell): void {
     return post(envelope);
   });
   wrap(cell, "run", (run) => () => {
-    if (!isRuntimeActor(cell)) recorder.started(owner, actor);
+    if (!isRuntimeActor(cell)) recorder.changes.started(owner, actor);
     run();
   });
 }
@@ -90,6 +92,7 @@ function send<T>(machine: VirtualMachine, message: Message, begin: () => Promise
   const owner = currentOwner();
   const what = () => `${nameOf(target)}.${describeCall(method, payload)}`;
   const call = isPassedOn ? undefined : recorder?.sent(machine.caller, {
+    kind,
     target: nameOf(target),
     message: describeCall(method, payload),
     parent: owner?.call,
@@ -138,20 +141,21 @@ function handle(
   stage.count(`${owner.who} on ${owner.lane} handles ${message}`);
   const { recorder } = stage;
   if (recorder === undefined) return runAs(owner, () => inner(envelope));
-  const { actor } = owner;
-  // With other calls under way, a change is theirs, and is recorded when they finish.
-  if (owner.cell?.runner.runningCalls === 0) recorder.inspect(owner, actor);
+  recorder.changes.running(owner);
   const call = recorder.begun(owner, message, departures.get(envelope));
+  const author = { ...owner, call };
+  recorder.changes.resuming(author);
   wrap(envelope, "succeed", (succeed) => (value) => {
-    recorder.finished(call, actor, { value });
+    recorder.finished(call, author, { value });
     recordItems(recorder, call, owner, "yields", { value });
     succeed(value);
   });
   wrap(envelope, "fail", (fail) => (error) => {
-    recorder.finished(call, actor, { error });
+    recorder.finished(call, author, { error });
     fail(error);
   });
-  runAs({ ...owner, call }, () => inner(envelope));
+  runAs(author, () => inner(envelope));
+  recorder.changes.running(author);
 }
 
 /** Records the items at one end of a stream, if the answer to a call is one. */

@@ -1,5 +1,6 @@
 /** Wraps the system of a simulated node, and the writers and readers of its queues and topics. */
 
+import { SYSTEM_ACTOR_PATH } from "../../address.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
 import { describe, describeError } from "../trace/describe.ts";
 import type { Channel } from "../trace/recorder.ts";
@@ -25,7 +26,7 @@ export function wrapSystem(machine: VirtualMachine, system: ActorSystem): void {
   wrapEach(system, SYSTEM_METHODS, (name, inner, args) => {
     const what = () => `${name}(${typeof args[0] === "string" ? describe(args[0]) : "…"})`;
     const result = machine.perform(what, () => inner(...args));
-    recordFailure(machine, "call", what, result);
+    if (args[0] !== SYSTEM_ACTOR_PATH) recordFailure(machine, "call", what, result);
     return result;
   });
   wrapEnds(machine, system, ["shutdown"]);
@@ -42,7 +43,9 @@ export function wrapService<S extends object>(
   wrapEach(service, ["write", "read", "work", "deadLetters"], (method, open, [name, ...rest]) => {
     const channel = { kind, name: String(name) };
     const args = rest.map((one) => asReceiver(machine, channel, one));
-    if (method === "read") machine.stage.recorder?.subscribed(machine.caller, channel);
+    if (method === "read" || method === "work") {
+      machine.stage.recorder?.subscribed(machine.caller, channel);
+    }
     return machine.perform(() => `${kind}.${method}(${describe(name)})`, async () => {
       const handle = facadeOf(Object(await open(name, ...args)));
       wrapHandle(machine, channel, handle);
@@ -133,12 +136,11 @@ function asReceiver(machine: VirtualMachine, channel: Channel, callback: unknown
   if (typeof callback !== "function") return callback;
   const { recorder } = machine.stage;
   const { cell, actor } = currentOwner() ?? {};
-  const owner: Owner = { ...machine.owner, ...machine.caller, cell, actor };
+  const owner: Owner = { ...machine.owner, ...machine.caller, cell, actor, call: undefined };
   return (...args: unknown[]) => {
     recorder?.received(owner, channel, args[0]);
-    const result: unknown = runAs(owner, () => callback(...args));
-    recorder?.inspect(owner, actor);
-    return result;
+    recorder?.changes.resuming(owner);
+    return runAs(owner, () => callback(...args));
   };
 }
 

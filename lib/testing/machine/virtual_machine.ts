@@ -10,11 +10,13 @@ import type { Random } from "../../world/random.ts";
 import type { VirtualDisk } from "../disk/virtual_disk.ts";
 import type { Stage } from "../stage.ts";
 import type { NodeClock } from "../time/node_clock.ts";
+import type { ChangeTracker } from "../trace/change_tracker.ts";
 import { describe } from "../trace/describe.ts";
 import type { Place } from "../trace/trace.ts";
 import { wrapCell, wrapTarget } from "./actor_wrappers.ts";
 import { currentOwner, type Owner, runAs } from "../code_owner.ts";
 import { wrapService, wrapSystem } from "./service_wrappers.ts";
+import { observe, wrap } from "./wrap.ts";
 
 /** What a {@link VirtualMachine} is made of. */
 export interface MachineParts {
@@ -47,6 +49,7 @@ export class VirtualMachine implements SimulatedMachine {
     const place = { side: "node", lane, who: "", isIsolated: true } as const;
     this.owner = { ...place, stage, clock, random, system, run: stage.run };
     clock.machine = this;
+    if (stage.recorder !== undefined) watchTimers(clock, stage.recorder.changes);
   }
 
   get isKilled(): boolean {
@@ -55,7 +58,8 @@ export class VirtualMachine implements SimulatedMachine {
 
   /** Who uses this node at the moment. */
   get caller(): Place {
-    return { lane: this.lane, who: currentOwner()?.who ?? "test" };
+    const { who = "test", call } = currentOwner() ?? {};
+    return { lane: this.lane, who, call };
   }
 
   adoptTarget(target: object): void {
@@ -84,7 +88,8 @@ export class VirtualMachine implements SimulatedMachine {
    * @param what Describes the operation, for error messages.
    */
   perform<R>(what: () => string, begin: () => R): R {
-    if (currentOwner()?.side === "node") return begin();
+    const owner = currentOwner();
+    if (owner?.side === "node") return awaitedBy(owner, this.stage.recorder?.changes, begin);
     const result = runAs({ ...this.owner, ...this.caller }, begin);
     // A promise is replaced with a promise of the same value.
     return result instanceof Promise ? this.stage.calls.guard(this, what(), result) as R : result;
@@ -111,4 +116,26 @@ export class VirtualMachine implements SimulatedMachine {
     if (this.#system !== undefined) removeNode(hostOf(this.#system));
     this.stage.calls.failOf(this);
   }
+}
+
+/** Tells the tracker when code begins to wait for a timer or the disk, and when it goes on. */
+function watchTimers(clock: NodeClock, changes: ChangeTracker): void {
+  wrap(clock, "setTimer", (setTimer) => (callback, delayMs) => {
+    const owner = currentOwner();
+    changes.running(owner);
+    return setTimer(() => {
+      changes.resuming(owner);
+      callback();
+    }, delayMs);
+  });
+}
+
+/** The same for a call, or an operation of the system, a queue or a topic. */
+function awaitedBy<R>(owner: Owner, changes: ChangeTracker | undefined, begin: () => R): R {
+  changes?.running(owner);
+  const result = begin();
+  if (changes !== undefined && owner.actor !== undefined && result instanceof Promise) {
+    observe(result, () => changes.resuming(owner));
+  }
+  return result;
 }

@@ -9,6 +9,7 @@
 
 import { effectOf } from "../trace/recorder.ts";
 import type { TracedCall, TraceEvent } from "../trace/trace.ts";
+import type { Relevance } from "./relevance.ts";
 import { counted, seconds } from "./text_formatting.ts";
 
 const MAX_LINES = 60;
@@ -18,6 +19,8 @@ const MAX_NAMED = 3;
 const LAST_LINES = 6;
 /** A stage of a call that follows within this time needs no line of its own. */
 const PROMPT_MS = 50;
+/** The width of the time and the node at the start of a line. */
+export const STORY_MARGIN = 21;
 
 interface Line {
   readonly event: TraceEvent;
@@ -26,16 +29,42 @@ interface Line {
   readonly repeats: TraceEvent[];
 }
 
-/** @param evidence Events that must not be left out. */
-export function storyOf(events: readonly TraceEvent[], evidence: ReadonlySet<unknown>): string[] {
+/**
+ * @param evidence Events that must not be left out.
+ * @param relevance Chooses among the others.
+ */
+export function storyOf(
+  events: readonly TraceEvent[],
+  evidence: ReadonlySet<unknown>,
+  relevance: Relevance,
+): string[] {
   const parents = new Set(events.map(({ call }) => call?.parent));
-  const lines = folded(
-    events.flatMap((event) => {
-      const text = event.call ? callText(event, event.call, parents) : event.text;
-      return text === undefined || event.isDetail ? [] : [{ event, text, repeats: [] }];
-    }),
-    evidence,
+  const all = events.flatMap((event): Line[] => {
+    const text = event.call ? callText(event, event.call, parents) : event.text;
+    return text === undefined || event.isDetail || isInFinish(event)
+      ? []
+      : [{ event, text, repeats: [] }];
+  });
+  // What nodes believe of each other matters only as long as nothing else explains the failure.
+  const matters = ({ event }: Line) =>
+    evidence.has(event) || (event.kind === "member" ? evidence.size === 0 : relevance.keeps(event));
+  const relevant = all.filter(matters);
+  const others = all.length - relevant.length;
+  const note = `(left out: ${counted(others, "line")} of start-up, timers and other actors)`;
+  return [...shortened(folded(relevant, evidence), evidence), ...(others > 0 ? [note] : [])];
+}
+
+/** Whether the line in which a call finishes shows a change at about the right time. */
+function isInFinish(event: TraceEvent): boolean {
+  const { changes, cause } = event;
+  const isListed = changes?.every(({ field }) =>
+    cause?.changes?.some((one) => one.field === field)
   );
+  return isListed === true && event.atMs <= (cause?.finished?.atMs ?? 0) &&
+    isPrompt(event, cause?.finished);
+}
+
+function shortened(lines: readonly Line[], evidence: ReadonlySet<unknown>): string[] {
   const kept = mostTelling(lines, evidence);
   let skipped = 0;
   return lines.flatMap((line) => {
@@ -59,7 +88,8 @@ function callText(
   const isBrief = isPrompt(sent, finished) && !parents.has(call) &&
     (settled === undefined || (settled.source !== undefined && isPrompt(sent, settled)));
   if (event === sent) {
-    if (begun !== undefined) return `${sent.text} on ${begun.lane}${isBrief ? effectOf(call) : ""}`;
+    const where = begun?.lane === sent.lane ? "" : ` on ${begun?.lane}`;
+    if (begun !== undefined) return `${sent.text}${where}${isBrief ? effectOf(call) : ""}`;
     if (settled?.isBad === false) return sent.text; // an interceptor has answered, for example
     const failure = settled?.text.replace(/^sees \S+ fail/, "; it fails") ?? "";
     return `${sent.text}, which reaches no actor${failure}`;
@@ -79,7 +109,7 @@ function folded(lines: readonly Line[], evidence: ReadonlySet<unknown>): Line[] 
   return lines.filter((line, index) => {
     const { event, text } = line;
     if (event.kind === "fault") firsts.clear();
-    const isPlain = ["call", "log", "member"].includes(event.kind) && !event.call?.changes;
+    const isPlain = ["call", "log", "member"].includes(event.kind) && !event.call?.changes?.length;
     if (!isPlain || evidence.has(event) || index >= lines.length - LAST_LINES) return true;
     const gist = text.replaceAll(/#\d+|; it fails.*/g, "");
     const key = event.kind === "member" ? gist : `${event.lane} ${event.who} ${gist}`;
@@ -102,7 +132,7 @@ function mostTelling(lines: readonly Line[], evidence: ReadonlySet<unknown>): Se
   }
   const ranked = lines.map((line, index) => {
     const { call, isBad, kind, who } = line.event;
-    const isWeighty = isBad || call?.changes || kind === "state" || who.startsWith("step ");
+    const isWeighty = isBad || call?.changes?.length || kind === "state" || who.startsWith("step ");
     const isLast = index >= lines.length - LAST_LINES;
     return { line, rank: isLast ? -1 : (distances[index] ?? 0) / (isWeighty ? 8 : 1) };
   });

@@ -2,6 +2,11 @@
 
 import { escapeControls } from "../../world/text_escaping.ts";
 
+/** The width of a report. Only its paths and commands are wider, so that they can be copied. */
+export const COLUMNS = 100;
+/** A line is broken so much earlier, if that keeps a pair of brackets together. */
+const BRACKET_COLUMNS = 30;
+
 /** A time of the cluster: `1.250 s`. */
 export function seconds(ms: number): string {
   return `${(ms / 1_000).toFixed(3)} s`;
@@ -19,9 +24,36 @@ export function abridged(lines: readonly string[], most: number): readonly strin
     : lines;
 }
 
-/** Indented lines below a heading; nothing if there are no lines. */
-export function section(heading: string, lines: readonly string[]): readonly string[] {
-  return lines.length === 0
-    ? []
-    : [`\n${heading}:`, ...lines.map((line) => `  ${escapeControls(line)}`)];
+/**
+ * Indented lines below a heading; nothing if there are no lines.
+ *
+ * @param margin How much further a line is indented where it goes on after a break.
+ */
+export function section(heading: string, lines: readonly string[], margin = 2): readonly string[] {
+  const body = lines.map((line) => wrapped(`  ${escapeControls(line)}`, 2 + margin));
+  return lines.length === 0 ? [] : [`\n${wrapped(`${heading}:`, 0)}`, ...body];
+}
+
+/** Breaks a line that is too wide, at blanks if it has any, and indents what follows. */
+export function wrapped(line: string, indent: number): string {
+  const lines: string[] = [];
+  let rest = line;
+  while (rest.length > COLUMNS) {
+    const blank = bestBlank(rest);
+    const end = blank > indent ? blank : COLUMNS - Number(!rest.slice(0, COLUMNS).isWellFormed());
+    lines.push(rest.slice(0, end).trimEnd());
+    rest = " ".repeat(indent) + rest.slice(end).trimStart();
+  }
+  return [...lines, rest].join("\n");
+}
+
+/** The last blank that fits, or a slightly earlier one that is within fewer brackets. */
+function bestBlank(line: string): number {
+  let [best, leastCost, depth] = [-1, Infinity, 0];
+  for (const { 0: mark, index } of line.slice(0, COLUMNS + 1).matchAll(/[ ()[\]{}]/g)) {
+    if (mark !== " ") depth += "([{".includes(mark) ? 1 : -1;
+    const cost = Math.max(0, depth) * BRACKET_COLUMNS - index;
+    if (mark === " " && cost < leastCost) [best, leastCost] = [index, cost];
+  }
+  return best;
 }

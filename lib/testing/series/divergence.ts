@@ -1,9 +1,9 @@
 /** Compares two runs of one seed. */
 
+import { DISPOSED } from "../cluster_parts.ts";
 import { lineOf } from "../history/history.ts";
 import { seconds } from "../report/text_formatting.ts";
 import type { TrailEntry } from "../stage.ts";
-import { UnhandledRejection } from "./rejections.ts";
 import type { SeedRun } from "./seed_run.ts";
 
 /** Says where two runs begin to differ; `undefined` if they are equal. */
@@ -11,10 +11,11 @@ export function divergenceOf(one: SeedRun, other: SeedRun): string | undefined {
   const [first, second] = [linesOf(one), linesOf(other)];
   const index = first.findIndex((line, at) => line !== second[at]);
   if (index === -1) return undefined; // both end with their outcome, so neither is a mere beginning
-  // Bun reports a rejection a few events late, so one of the runs may have gone on for longer.
-  const isRejected = one.verdict.failure?.error instanceof UnhandledRejection;
-  const isAtEnd = index === Math.min(first.length, second.length) - 1;
-  if (isRejected && isAtEnd && first.at(-1) === second.at(-1)) return undefined;
+  // A rejection may be reported a few events late, so one of the runs may have gone on for longer.
+  const isAtEnd = [first, second].some((lines) =>
+    index === lines.length - 1 || lines[index]?.endsWith(DISPOSED)
+  );
+  if (one.hasUnhandledRejection && isAtEnd && first.at(-1) === second.at(-1)) return undefined;
   return [
     `Seed ${one.plan.seed} is not repeatable: two runs differ at event ${index + 1}.`,
     `  first run:  ${first[index]}`,

@@ -2,9 +2,11 @@
 
 import { DISPOSED } from "../cluster_parts.ts";
 import { type History, lineOf } from "../history/history.ts";
+import { CallIndex } from "../report/call_index.ts";
 import { cluesOf } from "../report/clues.ts";
 import { eventsOf, nodeNames } from "../report/merged_events.ts";
-import { storyOf } from "../report/story.ts";
+import { Relevance } from "../report/relevance.ts";
+import { STORY_MARGIN, storyOf } from "../report/story.ts";
 import { type Timeline, timelinePage } from "../report/timeline_page.ts";
 import { abridged, counted, seconds, section } from "../report/text_formatting.ts";
 import { messageOf } from "../trace/describe.ts";
@@ -55,9 +57,12 @@ export async function explain(failed: FailedSeed): Promise<Explanation> {
   const trace = parts?.stage.trace;
   const named = nodeNames(parts?.history);
   const message = named(run.verdict.failure?.message ?? "");
-  const events = parts && trace ? eventsOf(trace, parts.history) : [];
+  const index = indexOf(run);
+  const { events } = index;
+  const whole = run === failed.second ? index : indexOf(failed.second);
+  const relevance = new Relevance(index, whole);
   const schedule = scheduleLines(run, events);
-  const found = cluesOf(events, trace?.endMs ?? 0);
+  const found = cluesOf(index, whole, relevance, trace?.endMs ?? 0);
   const clues = found.map(({ text }) => named(text));
   const stages = [failed.second, first].flatMap(({ clusters }) =>
     clusters.map(({ stage }) => stage)
@@ -67,23 +72,32 @@ export async function explain(failed: FailedSeed): Promise<Explanation> {
   const evidence = new Set(found.flatMap((clue) => clue.events));
   const isTold = schedule.length > 0 || events.some(({ call, post }) => call ?? post);
   const history = run.shown ?? (isTold ? undefined : parts?.history);
-  const story = isTold ? storyOf(events, evidence).map(named) : [];
+  const story = isTold ? storyOf(events, evidence, relevance).map(named) : [];
   const title = `${options.name}, seed ${run.plan.seed}`;
   const nodes = parts?.nodes.all.length ?? 0;
   const details = [
-    ...section(scheduleHeading(first, run, shrunk), schedule),
     ...section("Worth a look", clues.map((clue) => `- ${clue}`)),
-    ...section(`What happened up to the failure at ${seconds(trace?.endMs ?? 0)}`, story),
+    ...section(scheduleHeading(first, run, shrunk), schedule),
+    ...section(
+      `What happened up to the failure at ${seconds(trace?.endMs ?? 0)}`,
+      story,
+      STORY_MARGIN,
+    ),
     ...(history === undefined ? [] : [`the last of what happened:\n${endOf(history)}`]),
     ...(trace ? saved(options, { title, nodes, events, failure: message, clues, schedule }) : []),
   ];
   return { cause: run.verdict.failure?.error, message, details, commands: commands(failed, run) };
 }
 
+function indexOf({ clusters }: SeedRun): CallIndex {
+  const parts = clusters.at(-1);
+  return new CallIndex(parts?.stage.trace ? eventsOf(parts.stage.trace, parts.history) : []);
+}
+
 async function smallestRun(failed: FailedSeed): Promise<{ run: SeedRun; shrunk?: Shrunk }> {
   const { scenario, first, second, hasTime } = failed;
-  const play = (only: Schedule, purpose: "shrinking" | "recording") =>
-    new SeedRun({ seed: first.plan.seed, only, purpose }).play(scenario);
+  const play = (only: Schedule, purpose: "shrinking" | "recording", twin?: SeedRun) =>
+    new SeedRun({ seed: first.plan.seed, only, purpose, twin }).play(scenario);
   const failsAlike = ({ verdict }: SeedRun) =>
     verdict.failure?.signature === first.verdict.failure?.signature;
   if (!failsAlike(second)) return { run: first };
@@ -92,7 +106,8 @@ async function smallestRun(failed: FailedSeed): Promise<{ run: SeedRun; shrunk?:
   const fails = async (only: Schedule) => failsAlike(await play(only, "shrinking"));
   const shrunk = await shrink({ faults, steps }, fails, hasTime);
   if (shrunk.runs === 0) return { run: second };
-  const run = await play(shrunk.schedule, "recording");
+  const twin = first.hasUnhandledRejection ? await play(shrunk.schedule, "shrinking") : undefined;
+  const run = await play(shrunk.schedule, "recording", twin);
   return failsAlike(run) ? { run, shrunk } : { run: second };
 }
 
@@ -100,9 +115,7 @@ function scheduleHeading(first: SeedRun, run: SeedRun, shrunk: Shrunk | undefine
   if (shrunk === undefined) return "Schedule, not shrunk";
   const faults = `${run.faults.length} of ${counted(first.faults.length, "fault")}`;
   const steps = `${run.steps.length} of ${counted(first.steps.length, "step")}`;
-  const needed = shrunk.keepsSteps
-    ? "not shrunk further because the scenario also fails without any step"
-    : "each of them needed";
+  const needed = shrunk.keepsSteps ? "as it also fails without any step" : "each of them needed";
   const how = shrunk.isMinimal ? needed : "when the time for shrinking ran out";
   return `Smallest failing schedule (${faults} and ${steps}, ${how})`;
 }

@@ -22,7 +22,7 @@ import { NodeClock } from "../time/node_clock.ts";
 import { realClock } from "../time/real_time.ts";
 import { causeFault, type FaultScene } from "./fault_effects.ts";
 import { FOR_MS, planFaults, type PlannedFault } from "./fault_plan.ts";
-import { watchRejections } from "./rejections.ts";
+import { UnhandledRejection, watchRejections } from "./rejections.ts";
 import type { Replay } from "./replay_schedule.ts";
 import type { ChaosOptions, SimulationRun, StepsOptions } from "./scenario_api.ts";
 import { Verdict } from "./verdict.ts";
@@ -37,6 +37,8 @@ export type Scenario = (seed: number, run: SimulationRun) => void | Promise<void
 /** Which run it is. All but the first run of a seed print nothing. */
 export interface RunPlan extends Replay {
   readonly purpose: "first" | "shrinking" | "recording";
+  /** For a recording: the same run without one. */
+  readonly twin?: SeedRun | undefined;
 }
 
 /** A step or a fault that has begun. */
@@ -61,6 +63,8 @@ export class SeedRun {
   readonly #hooks: RunHooks;
   #grace: Timer | undefined = undefined;
   #isOver = false;
+  /** How many steps of simulated time the run has taken before its failure. */
+  #turns = 0;
 
   constructor(plan: RunPlan) {
     this.plan = plan;
@@ -76,6 +80,10 @@ export class SeedRun {
     return this.#scenes.map(({ parts }) => parts);
   }
 
+  get hasUnhandledRejection(): boolean {
+    return this.verdict.failure?.error instanceof UnhandledRejection;
+  }
+
   /** Runs a scenario to its end or its first failure, and disposes its clusters. Never rejects. */
   async play(scenario: Scenario): Promise<this> {
     await using _rejections = watchRejections(this.#hooks);
@@ -86,6 +94,7 @@ export class SeedRun {
       if (this.verdict.stage?.isDisposed !== true) this.verdict.inspect();
     });
     await Promise.race([played.catch(this.#hooks.fail), this.verdict.failed]);
+    this.#repeatRejection(Infinity);
     this.#isOver = true;
     this.#grace?.cancel();
     for (const { parts, clock } of this.#scenes) {
@@ -94,6 +103,14 @@ export class SeedRun {
       await parts.dispose().catch(this.#hooks.fail);
     }
     return this;
+  }
+
+  /** A recording watches the promises of calls, and so handles their rejections. */
+  #repeatRejection(turn: number): void {
+    const { twin } = this.plan;
+    if (twin?.hasUnhandledRejection && turn > twin.#turns) {
+      this.verdict.fail(twin.verdict.failure?.error);
+    }
   }
 
   #api(): SimulationRun {
@@ -122,6 +139,7 @@ export class SeedRun {
     this.verdict.stage = stage;
     stage.run = this.#hooks;
     time.onStep = () => {
+      if (this.verdict.failure === undefined) this.#repeatRejection(++this.#turns);
       if (purpose === "recording") lookForFileWork(stage);
       this.verdict.inspect();
     };

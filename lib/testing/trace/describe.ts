@@ -8,9 +8,6 @@ const MAX_FIELDS = 32;
 const MAX_DEPTH = 3;
 const MAX_LENGTH = 160;
 
-/** The public fields of an object, each as a text. */
-export type Fields = ReadonlyMap<string, string>;
-
 /** Describes a value in one line. What is left out becomes `…`. */
 export function describe(value: unknown, depth = 0): string {
   if (typeof value === "string") return JSON.stringify(shorten(value));
@@ -43,18 +40,6 @@ export function describeError(thrown: unknown): string {
   return `${"kind" in thrown ? thrown.kind : thrown.name} (${text})`;
 }
 
-/** The public fields of an actor, without its functions. */
-export function fieldsOf(actor: object): Fields {
-  const fields = entriesOf(actor).filter(([, value]) => typeof value !== "function");
-  return new Map(fields.map(([name, value]) => [name, describe(value)]));
-}
-
-/** Lists the fields that differ: `balance 10 → 7`. Empty if none does. */
-export function changesOf(before: Fields, after: Fields): string {
-  return [...after].filter(([name, text]) => before.get(name) !== text)
-    .map(([name, text]) => `${name} ${before.get(name)} → ${text}`).join(", ");
-}
-
 /** The name of an actor as its author wrote it. */
 export function shortPath(path: string): string {
   return path.replace(/^actors\//, "");
@@ -77,8 +62,12 @@ function describeObject(value: object, depth: number): string {
   return `{${listOf(entriesOf(value), ([key, one]) => `${key}: ${inner(one)}`)}}`;
 }
 
-function entriesOf(object: object): (readonly [string, unknown])[] {
-  return Object.keys(object).slice(0, MAX_FIELDS)
+/** The first own fields of an object. A getter counts as `undefined`. */
+export function entriesOf(
+  object: object,
+  most: number = MAX_FIELDS,
+): (readonly [string, unknown])[] {
+  return Object.keys(object).slice(0, most)
     .map((name) => [name, Object.getOwnPropertyDescriptor(object, name)?.value]);
 }
 

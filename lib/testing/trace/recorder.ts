@@ -7,11 +7,10 @@
  * @module
  */
 
-import { changesOf, describe, describeError, type Fields, fieldsOf } from "./describe.ts";
-import type { Place, Trace, TracedCall, TraceEvent } from "./trace.ts";
-
-/** How many different messages are remembered for pairing. With more, the oldest is forgotten. */
-const MAX_REMEMBERED = 50_000;
+import { type Author, ChangeTracker } from "./change_tracker.ts";
+import { describe, describeError } from "./describe.ts";
+import { changesText } from "./fields.ts";
+import { type Place, remember, type Trace, type TracedCall, type TraceEvent } from "./trace.ts";
 
 /** How a call has ended. */
 export type Outcome = { readonly value: unknown } | { readonly error: unknown };
@@ -20,14 +19,6 @@ export type Outcome = { readonly value: unknown } | { readonly error: unknown };
 export interface Departure {
   readonly sender: object;
   readonly atMs: number;
-}
-
-/** An actor whose fields are recorded. */
-export interface ShownActor {
-  /** Equal for an actor and its successors: its node and name, or only the name of an entity. */
-  key: string;
-  /** The user's object, once there is one. */
-  object: object | undefined;
 }
 
 /** A topic or a queue. */
@@ -39,20 +30,20 @@ export interface Channel {
 /** Records what the actors, topics and queues of one cluster do. */
 export class Recorder {
   readonly trace: Trace;
+  readonly changes: ChangeTracker;
   readonly #underWay = new Map<string, TracedCall[]>();
   readonly #posted = new Map<string, TraceEvent | undefined>();
-  /** The fields that each actor was last seen with, by its key. */
-  readonly #fields = new Map<string, Fields>();
   #calls = 0;
 
   constructor(trace: Trace) {
     this.trace = trace;
+    this.changes = new ChangeTracker(trace);
   }
 
   /** Records that a call is sent. */
   sent(
     place: Place,
-    what: Pick<TracedCall, "target" | "message" | "parent" | "sender">,
+    what: Pick<TracedCall, "kind" | "target" | "message" | "parent" | "sender">,
   ): TracedCall {
     const call: TracedCall = { number: ++this.#calls, ...what };
     const key = `${what.target}.${what.message}`;
@@ -71,12 +62,12 @@ export class Recorder {
   }
 
   /** Records that an actor has handled a call. */
-  finished(call: TracedCall, actor: ShownActor | undefined, outcome: Outcome): void {
+  finished(call: TracedCall, author: Author, outcome: Outcome): void {
     if (call.begun === undefined || call.finished !== undefined) return;
     const isBad = "error" in outcome;
     if (isBad) call.result = `throws ${describeError(outcome.error)}`;
     else call.result = outcome.value === undefined ? "" : `returns ${describe(outcome.value)}`;
-    call.changes = this.#changes(actor);
+    this.changes.finishing(author);
     const text = `finishes #${call.number} ${call.message}${effectOf(call)}`;
     call.finished = this.trace.add(call.begun, { kind: "call", call, text, isBad });
   }
@@ -90,21 +81,6 @@ export class Recorder {
       : `gets the answer to #${call.number}`;
     const source = call.finished?.isBad === isBad ? call.finished : undefined;
     call.settled = this.trace.add(call.sent, { kind: "call", call, text, isBad, source });
-  }
-
-  /** Records that an actor is ready for messages, after a spawn or a restart. */
-  started(place: Place, actor: ShownActor): void {
-    const start = { fields: fieldsOf(actor.object ?? {}), before: this.#fields.get(actor.key) };
-    remember(this.#fields, actor.key, start.fields);
-    const fields = [...start.fields].map((field) => field.join(" ")).join(", ");
-    const text = `starts${start.before ? " again" : ""}${fields && ` with ${fields}`}`;
-    this.trace.add(place, { kind: "state", text, start, isDetail: fields === "" });
-  }
-
-  /** Records how an actor has changed outside of calls, if it has. */
-  inspect(place: Place, actor: ShownActor | undefined): void {
-    const changes = this.#changes(actor);
-    if (changes !== "") this.trace.add(place, { kind: "state", text: `has changed ${changes}` });
   }
 
   /** Records that a message is published, or a record is put. */
@@ -147,22 +123,10 @@ export class Recorder {
     if (calls.length === 0) this.#underWay.delete(key);
     return call;
   }
-
-  #changes(actor: ShownActor | undefined): string {
-    const before = actor && this.#fields.get(actor.key);
-    if (actor === undefined || before === undefined) return "";
-    const after = fieldsOf(actor.object ?? {});
-    this.#fields.set(actor.key, after);
-    return changesOf(before, after);
-  }
 }
 
 /** What a call has changed and returned, after a colon; empty if there is nothing to say. */
 export function effectOf({ changes, result }: TracedCall): string {
-  const effect = [changes, result].filter(Boolean).join(", ");
+  const effect = [changesText(changes), result].filter(Boolean).join(", ");
   return effect && `: ${effect}`;
-}
-
-function remember<V>(map: Map<string, V>, key: string, value: V): void {
-  if (map.set(key, value).size > MAX_REMEMBERED) map.delete(map.keys().next().value ?? key);
 }

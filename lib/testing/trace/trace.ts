@@ -7,10 +7,12 @@
  * @module
  */
 
-import type { Fields } from "./describe.ts";
+import type { Change } from "./fields.ts";
 
 /** With more events, the older half is dropped. */
 const MAX_EVENTS = 200_000;
+/** How many different messages or actors are remembered. With more, the oldest is forgotten. */
+const MAX_REMEMBERED = 50_000;
 
 /** Who does something, and where. */
 export interface Place {
@@ -18,6 +20,8 @@ export interface Place {
   readonly lane: string;
   /** An actor or a step of the workload; empty for the node itself. */
   readonly who: string;
+  /** The call that the code handles. For an event, the call that it is a stage of. */
+  readonly call?: TracedCall | undefined;
 }
 
 /** One thing that has happened. */
@@ -41,12 +45,20 @@ export interface TraceEvent extends Place {
   readonly isDetail?: boolean;
   /** Where the message was sent that arrives here. */
   readonly source?: TraceEvent | undefined;
-  /** The call that this is a stage of. */
-  readonly call?: TracedCall;
+  /** The call whose code does this. */
+  readonly cause?: TracedCall | undefined;
+  /** For a change of an actor's fields. */
+  readonly changes?: readonly Change[];
   /** The state of the node from here on. */
   readonly state?: "running" | "frozen" | "killed" | "stopped";
-  /** For the start of an actor: its fields, and the last ones of its predecessor. */
-  readonly start?: { readonly fields: Fields; readonly before: Fields | undefined };
+  /** For the start of an actor. */
+  readonly start?: {
+    readonly isFirst: boolean;
+    /** How its fields differ from the last ones of its predecessor. */
+    readonly undone: readonly Change[];
+    /** The same, without the work of calls that never finished. */
+    readonly lost: readonly Change[];
+  };
   /** For checks, invariants and `sometimes`: which one, and its state from here on. */
   readonly check?: { readonly name: string; readonly state: string };
   /** For topics and queues: which one, what is done, and with which message. */
@@ -66,6 +78,8 @@ export interface TracedCall {
   readonly message: string;
   /** The call whose handler has made this one. */
   readonly parent: TracedCall | undefined;
+  /** Unknown if it was not seen being sent. */
+  readonly kind?: "ask" | "tell";
   /** Stands for the process of the caller. */
   readonly sender?: object;
   sent?: TraceEvent | undefined;
@@ -75,8 +89,8 @@ export interface TracedCall {
   settled?: TraceEvent | undefined;
   /** What the actor has returned or thrown; empty for `undefined`. */
   result?: string;
-  /** How the fields of the actor have changed; empty if they have not. */
-  changes?: string;
+  /** How its own code has changed the fields of the actor until it finished. */
+  changes?: readonly Change[];
 }
 
 /** The events of one cluster, in order. */
@@ -99,9 +113,12 @@ export class Trace {
   }
 
   /** Records an event; `undefined` once the trace is closed. */
-  add({ lane, who }: Place, what: Omit<TraceEvent, keyof Place | "atMs">): TraceEvent | undefined {
+  add(
+    { lane, who, call: cause }: Place,
+    what: Omit<TraceEvent, "lane" | "who" | "atMs">,
+  ): TraceEvent | undefined {
     if (this.#closedAtMs !== undefined) return undefined;
-    const event = { atMs: this.#now(), lane, who, ...what };
+    const event = { atMs: this.#now(), lane, who, cause, ...what };
     if (this.#events.push(event) > MAX_EVENTS) this.#events = this.#events.slice(MAX_EVENTS / 2);
     return event;
   }
@@ -110,4 +127,9 @@ export class Trace {
   close(): void {
     this.#closedAtMs ??= this.#now();
   }
+}
+
+/** Sets an entry of a map that must not grow with the length of a run. */
+export function remember<V>(map: Map<string, V>, key: string, value: V): void {
+  if (map.set(key, value).size > MAX_REMEMBERED) map.delete(map.keys().next().value ?? key);
 }

@@ -54,3 +54,9 @@ export function reportOf(
   return simulate({ ...PATIENT, ...options }, (_, run) => scenario(run))
     .then(() => assert.fail("the scenario has passed"), (error) => error.message);
 }
+
+/** The clues of a report, each in one line. */
+export function cluesIn(report: string): string[] {
+  const [, clues = ""] = /Worth a look:\n([^]*?)\n\n/.exec(report) ?? [];
+  return clues.replaceAll("\n    ", " ").split("\n").map((clue) => clue.slice("  - ".length));
+}

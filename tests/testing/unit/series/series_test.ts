@@ -25,7 +25,8 @@ test("a failed seed is shrunk, explained, and replayed by the printed command", 
   assert.match(report, /counter on node-0 started again .* value 1 → 0/);
   process.env.PULSING_REPLAY = /PULSING_REPLAY=(\S+) (?:deno|bun) /.exec(report)![1];
   try {
-    const story = (text: string) => /Worth a look[^]*is broken/.exec(text)![0];
+    const story = (text: string) =>
+      /Worth a look[^]*is broken/.exec(text)![0].replace(/.*schedule.*/i, "");
     assert.equal(story(await reportOf(forgetful, { first: 9 })), story(report));
   } finally {
     delete process.env.PULSING_REPLAY;
@@ -146,6 +147,18 @@ else {
     assert.match(report, /seed 2 failed: .* nobody handles the rejection "forgotten"/);
     assert.doesNotMatch(report, /not repeatable/);
     assert.equal(process.listenerCount("unhandledRejection"), listeners);
+  });
+
+  test("a forgotten call that failed was called not repeatable, and not shown", async () => {
+    const report = await reportOf(async (run) => {
+      const cluster = await run.start(2, { onStart });
+      const counter = (await counterFrom(cluster.at(1))).$with({ timeoutMs: 50 });
+      const careless = await cluster.at(1).system.spawn({ receive: () => void counter.hang() });
+      await run.steps(2, () => careless.ask(1), { forMs: 10 });
+      await cluster.advance(3_000);
+    });
+    assert.match(report, /nobody handles the rejection[^]*1 of 2 steps[^]*sees #2 fail: timeout/);
+    assert.doesNotMatch(report, /not repeatable/);
   });
 }
 

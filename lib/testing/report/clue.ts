@@ -1,0 +1,22 @@
+/** `Clue`: a pattern behind a common mistake of distributed programs, found in a run. */
+
+import type { TracedCall, TraceEvent } from "../trace/trace.ts";
+import { type Effect, textOf } from "./call_index.ts";
+
+const MAX_EFFECTS = 3;
+
+/** It states facts. It is no verdict, since a correct program may show the same pattern. */
+export interface Clue {
+  readonly text: string;
+  /** The actors, topics and queues that it has affected. */
+  readonly names: readonly string[];
+  /** The events that show it. */
+  readonly events: readonly (TraceEvent | undefined)[];
+}
+
+/** Lists the effects of a call. Those of the calls that it has made come with these calls. */
+export function effectsText(of: TracedCall, effects: readonly Effect[]): string {
+  const texts = effects.slice(0, MAX_EFFECTS)
+    .map(({ call, text }) => call === of ? text : `${textOf(call)}: ${text}`);
+  return [...texts, ...(effects.length > MAX_EFFECTS ? ["…"] : [])].join("; ");
+}

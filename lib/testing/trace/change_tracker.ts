@@ -1,0 +1,107 @@
+/**
+ * `ChangeTracker`: credits each change of an actor's fields to the call that has made it.
+ *
+ * The calls of an actor take turns at their awaits, and no runtime reports those. So the fields are
+ * compared whenever a call begins to wait for something simulated, and whenever such a wait ends.
+ *
+ * @module
+ */
+
+import { changesOf, changesText, type Fields, fieldsOf, mergedChanges } from "./fields.ts";
+import { type Place, remember, type Trace } from "./trace.ts";
+
+/** For so many microtasks after a wait, its end is expected to reach the code that awaits it. */
+const FOLLOWED_MICROTASKS = 24;
+
+/** An actor whose fields are recorded. */
+export interface ShownActor {
+  /** Equal for an actor and its successors: its node and name, or only the name of an entity. */
+  key: string;
+  /** The user's object, once there is one. */
+  object: object | undefined;
+  /** Its fields at the last look. Unset while it starts. */
+  fields?: Fields | undefined;
+  /** Whose code has run since then. */
+  author?: Author;
+}
+
+/** Code of an actor: that of a call, or of a hook or callback. */
+export interface Author extends Place {
+  readonly actor?: ShownActor | undefined;
+}
+
+/** Records how the actors of one cluster start and change. */
+export class ChangeTracker {
+  readonly #trace: Trace;
+  /** By the key of an actor, its last fields, and the last that were no work in progress. */
+  readonly #latest = new Map<string, Fields>();
+  readonly #settled = new Map<string, Fields>();
+
+  constructor(trace: Trace) {
+    this.#trace = trace;
+  }
+
+  /** Records that an actor is ready for messages, after a spawn or a restart. */
+  started(place: Place, actor: ShownActor): void {
+    const fields = fieldsOf(actor.object ?? {});
+    const [latest, settled] = [this.#latest.get(actor.key), this.#settled.get(actor.key)];
+    const undone = latest ? changesOf(latest, fields) : [];
+    const lost = settled && undone.length > 0 ? changesOf(settled, fields) : [];
+    Object.assign(actor, { fields, author: place });
+    for (const known of [this.#latest, this.#settled]) remember(known, actor.key, fields);
+    const values = [...fields].map(([name, { text }]) => `${name} ${text}`).join(", ");
+    const text = `starts${latest ? " again" : ""}${values && ` with ${values}`}`;
+    const start = { isFirst: latest === undefined, undone, lost };
+    this.#trace.add(place, { kind: "state", text, start, isDetail: values === "" });
+  }
+
+  /** Some code is running, or has just run. What has changed since the last look is its work. */
+  running(author: Author | undefined): void {
+    if (author?.actor === undefined) return;
+    if (author.call !== undefined) author.actor.author = author;
+    this.#look(author.actor);
+  }
+
+  /** A call has run to its end. */
+  finishing(author: Author): void {
+    this.running(author);
+    const { key = "", fields } = author.actor ?? {};
+    if (fields !== undefined) remember(this.#settled, key, fields);
+  }
+
+  /**
+   * Some code is about to run, at once or through a chain of promises.
+   *
+   * Microtasks run in the order in which they were queued. So each step here comes right before the
+   * next step of that chain, also if the chains of several calls advance side by side.
+   */
+  resuming(author: Author | undefined): void {
+    const actor = author?.actor;
+    if (author === undefined || actor === undefined) return;
+    const step = (left: number) => {
+      if (actor.author !== author || left === 0) this.#look(actor);
+      if (left === 0) return;
+      actor.author = author;
+      void Promise.resolve(left - 1).then(step);
+    };
+    step(FOLLOWED_MICROTASKS);
+  }
+
+  #look(actor: ShownActor): void {
+    const { fields: before, author } = actor;
+    if (before === undefined || author === undefined) return;
+    const fields = actor.fields = fieldsOf(actor.object ?? {});
+    const changes = changesOf(before, fields);
+    if (changes.length === 0) return;
+    const call = author.call?.finished === undefined ? author.call : undefined;
+    remember(this.#latest, actor.key, fields);
+    if (call === undefined) remember(this.#settled, actor.key, fields);
+    else call.changes = mergedChanges(call.changes ?? [], changes);
+    const during = call === undefined ? "" : ` in #${call.number} ${call.message}`;
+    this.#trace.add(author, {
+      kind: "state",
+      text: `changes ${changesText(changes)}${during}`,
+      changes,
+    });
+  }
+}
