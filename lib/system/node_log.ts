@@ -16,6 +16,7 @@ import {
   loggerOf,
   type LogLevels,
   type LogOrigin,
+  logOriginFrom,
   variableLevels,
   withPlace,
   writeEntry,
@@ -36,6 +37,8 @@ const BLOCKS = { most: 20, keptMs: 3_600_000 };
 const LONG_BLOCK = { certainMs: 500, guessedMs: 2_000, repeats: 3, everyMs: 60_000 };
 
 let activeSpan: (() => TracePoint | undefined) | undefined;
+
+logOriginFrom(currentOrigin);
 
 /**
  * Creates a logger that writes one JSON object per line to the standard error stream.

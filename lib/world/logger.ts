@@ -1,7 +1,9 @@
 /** Loggers: their levels, their text format, and how errors appear in them. */
 
 import { errorClassName } from "../errors.ts";
+import { systemClock } from "./clock.ts";
 import { escapeControls } from "./text_escaping.ts";
+import { isErrorStreamTerminal } from "./runtime.ts";
 import { placeOf } from "./thrown_place.ts";
 import { type Environment, settingOf, systemEnvironment } from "./environment.ts";
 
@@ -81,6 +83,9 @@ const selfSufficient = new WeakSet<Logger>();
 /** The loggers of this package take entries with their origin. */
 const writers = new WeakMap<Logger, (entry: LogEntry) => void>();
 
+/** Where the running code belongs. Calls are known only to higher rooms. */
+let originOfCode = (): LogOrigin => ({});
+
 const LEVELS: readonly LogLevel[] = ["debug", "info", "warn", "error", "silent"];
 
 /**
@@ -99,7 +104,9 @@ showsErrors(silentLogger);
 /**
  * Creates a logger that writes one line per entry to the standard error stream.
  *
- * Line breaks and other control characters are written as escapes, such as `\u000a`.
+ * Within a call a line has `actor`, `trace_id` and `span_id`. Unless it goes to a terminal, it also
+ * has the time, `room` and `node`. Line breaks and other control characters are written as escapes,
+ * such as `\u000a`.
  *
  * @param levels The lowest level that is written, with exceptions by room.
  * @default levels the variable `PULSING_LOG`, else "warn"
@@ -116,7 +123,15 @@ showsErrors(silentLogger);
  * ```
  */
 export function consoleLogger(levels: LogLevels = variableLevels()): Logger {
-  return lineLogger(levels, formatLine);
+  return lineLogger(levels, (entry) => {
+    const time = isErrorStreamTerminal() ? undefined : systemClock.wallTime();
+    return formatLine({ ...originOfCode(), ...entry }, time);
+  });
+}
+
+/** Sets how text lines find the call that they are logged in. */
+export function logOriginFrom(read: () => LogOrigin): void {
+  originOfCode = read;
 }
 
 /** Reads `PULSING_LOG`. */
@@ -251,13 +266,20 @@ function writeAsText(
   }
 }
 
-function formatLine({ level, message, fields = {} }: LogEntry): string {
+/** @param time `undefined` for a terminal, whose reader knows the time and the node. */
+export function formatLine(entry: LogEntry, time: number | undefined): string {
+  const { level, message, fields = {}, room, nodeId: node, actor, traceId, spanId } = entry;
   const { error } = fields;
   const place = error instanceof Error ? placeOf(error) : undefined;
   const shown = Object.entries(fields)
     .filter(([key, value]) => key !== "at" || value !== place) // the error is shown with its place
     .map(([key, value]) => ` ${key}=${formatValue(value)}`);
-  return `pulsing ${level}: ${message}${shown.join("")}`;
+  const where = time === undefined ? {} : { room, node };
+  const origin = Object.entries({ ...where, actor, trace_id: traceId, span_id: spanId })
+    .filter(([key, value]) => value !== undefined && !Object.hasOwn(fields, key))
+    .map(([key, value]) => ` ${key}=${formatValue(value)}`);
+  const when = time === undefined ? "" : `${new Date(time).toISOString()} `;
+  return `${when}pulsing ${level}: ${message}${shown.join("")}${origin.join("")}`;
 }
 
 /** Never throws, since a field may contain any value that was thrown. */

@@ -98,3 +98,10 @@ export function isOutOfFiles(thrown: unknown, folder: string = "."): boolean {
 export function reasonOf(error: Error): string {
   return isOutOfFiles(error) ? `${error.message}; ${OUT_OF_FILES}` : error.message;
 }
+
+/** Whether the standard error stream goes to a terminal. */
+export function isErrorStreamTerminal(): boolean {
+  const globals = Object(globalThis);
+  // On Deno, just reading `process` loads its code, which takes many milliseconds.
+  return (globals.Deno?.stderr?.isTerminal?.() ?? globals.process?.stderr?.isTTY) === true;
+}

@@ -35,7 +35,7 @@ export function isShown(printed: { stdout: string; stderr: string }, shown: stri
   const lines = shown.split("\n");
   const log = lines.filter((line) => line.startsWith("pulsing "));
   // A busy machine can hold any process for seconds, and a node then says so.
-  const stderr = printed.stderr.replace(
+  const stderr = printed.stderr.replace(/^\S+Z (?=pulsing )/gm, "").replace(
     /^pulsing warn: this node did nothing for so long.*\n?/gm,
     "",
   );

@@ -4,14 +4,18 @@ import { jsonLogger } from "../../../lib/system/node_log.ts";
 import {
   completeLogger,
   consoleLogger,
+  formatLine,
   type LogFields,
   type Logger,
   type LogLevel,
   silentLogger,
 } from "../../../lib/world/logger.ts";
+import { actorSystem, context } from "../../../mod.ts";
 import { test } from "../../harness.ts";
 
 const ALL = ["debug", "info", "warn", "error"] as const;
+
+const withoutTime = (line: unknown) => String(line).replace(/^\S+Z /, "");
 
 test("consoleLogger writes its level and above, one line each, to the error stream", () => {
   const expected: readonly (readonly [LogLevel | undefined, readonly string[]])[] = [
@@ -24,7 +28,7 @@ test("consoleLogger writes its level and above, one line each, to the error stre
   ];
   for (const [level, written] of expected) {
     const lines = linesOf(consoleLogger(level), (logger) => ALL.map((name) => logger[name]("hi")));
-    assert.deepEqual(lines, written.map((name) => `pulsing ${name}: hi`), level);
+    assert.deepEqual(lines.map(withoutTime), written.map((name) => `pulsing ${name}: hi`), level);
   }
 });
 
@@ -45,7 +49,7 @@ test("consoleLogger shows fields as JSON, and values that JSON cannot show as te
   ];
   for (const [value, shown] of cases) {
     const lines = linesOf(consoleLogger(), (logger) => logger.warn("hi", { value, n: 1 }));
-    assert.deepEqual(lines, [`pulsing warn: hi value=${shown} n=1`]);
+    assert.deepEqual(lines.map(withoutTime), [`pulsing warn: hi value=${shown} n=1`]);
   }
 });
 
@@ -86,6 +90,28 @@ test("a logger that cannot print a value gets it as a text, one that throws harm
   logger.error("failed", { size: 2 });
   assert.equal(lines.length, 1);
   assert.match(`${lines[0]}`, /PulsingBusinessError: no, at .*"size":"2"/);
+});
+
+test("a text line has the time, room and node unless it goes to a terminal", () => {
+  const origin = { room: "actor", nodeId: "n", actor: "a", traceId: "t", spanId: "s" } as const;
+  const entry = { level: "warn", message: "hi", fields: { actor: "own" }, ...origin } as const;
+  const ids = 'trace_id="t" span_id="s"';
+  assert.equal(formatLine(entry, undefined), `pulsing warn: hi actor="own" ${ids}`);
+  assert.equal(
+    formatLine(entry, 1),
+    `1970-01-01T00:00:00.001Z pulsing warn: hi actor="own" room="actor" node="n" ${ids}`,
+  );
+});
+
+test("a text line that was logged in a call lacked its actor and trace", async () => {
+  const logger = consoleLogger("info");
+  await using system = await actorSystem({ logger: silentLogger });
+  const receive = () => {
+    const [, trace, span] = context().traceparent.split("-");
+    const [line] = linesOf(logger, () => logger.info("sold"));
+    assert.ok(`${line}`.endsWith(` actor="actors/shop" trace_id="${trace}" span_id="${span}"`));
+  };
+  await (await system.spawn({ receive }, { name: "shop" })).ask("tea");
 });
 
 test("no part of an entry can forge a line of the log or control the terminal", () => {
