@@ -61,6 +61,8 @@ export interface CellContext<System = unknown> extends EntityContext {
   delayed<T = any>(delayMs: number): DelayedCalls<T>;
   /** The W3C `traceparent` of the message, to pass on to other systems. */
   readonly traceparent: string;
+  /** The W3C `tracestate` that belongs to `traceparent`, if the trace has one. */
+  readonly tracestate?: string | undefined;
   /** The headers that the caller sent. */
   readonly headers: CallHeaders;
   /**
@@ -188,6 +190,10 @@ class MessageContext implements CellContext {
   delayed<T>(delayMs: number): DelayedCalls<T> {
     this.#checkNotEnded();
     return delayedCalls<T>((method, args) => this.#cell.tellLater(delayMs, method, args));
+  }
+
+  get tracestate(): string | undefined {
+    return this.#envelope.chain.origin?.state;
   }
 
   get traceparent(): string {

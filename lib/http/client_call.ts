@@ -17,7 +17,7 @@ const HEADERS = Object.freeze({ [GATEWAY_HEADER]: "1" });
  */
 export class ClientCall extends Envelope {
   /** @param userJson The user that `identify` returned. */
-  constructor(userJson: string | undefined, traceparent?: string | null) {
+  constructor(userJson: string | undefined, traceparent?: string) {
     super(undefined, undefined);
     this.chain = new TraceChain(traceparent ? parseTraceparent(traceparent) : undefined, userJson);
     this.allowCancel();

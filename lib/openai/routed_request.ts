@@ -4,6 +4,7 @@
  * @module
  */
 
+import { traceContextOf } from "../actor/calls/trace_chain.ts";
 import type { ActorId } from "../address.ts";
 import { ClientCall } from "../http/client_call.ts";
 import { HttpError } from "../http/http_error.ts";
@@ -115,7 +116,7 @@ export class RoutedRequest {
   async #try<T>(slot: Slot, job: Job<T>): Promise<T> {
     const { system, request, userJson } = this.#visit;
     const { firstTokenTimeoutMs, idleTimeoutMs } = this.#model.limits;
-    const call = new ClientCall(userJson, request.headers.get("traceparent"));
+    const call = new ClientCall(userJson, traceContextOf(request.headers));
     const attempt = this.#attempt = new Attempt(slot, call, hostOf(system).clock);
     this.#ended.signal.throwIfAborted();
     attempt.limit("first token", firstTokenTimeoutMs, (error) => attempt.end(error));

@@ -27,10 +27,15 @@ export function withUser(
 ): CallHeaders | undefined {
   if (user === undefined) return withoutUser(headers);
   const all = { ...headers, [USER_HEADER]: user };
-  const entries = Object.entries(all);
-  const length = entries.reduce((sum, [name, text]) => sum + name.length + text.length, 0);
-  if (entries.length <= MAX_HEADERS && length <= MAX_HEADER_LENGTH) return all;
+  if (fitsIntoCall(all)) return all;
   throw new RangeError("Cannot send the user of the call: its other headers leave no room");
+}
+
+/** Whether headers are within the limits of the protocol. */
+export function fitsIntoCall(headers: CallHeaders): boolean {
+  const entries = Object.entries(headers);
+  const length = entries.reduce((sum, [name, text]) => sum + name.length + text.length, 0);
+  return entries.length <= MAX_HEADERS && length <= MAX_HEADER_LENGTH;
 }
 
 /** The headers that the caller has set. */

@@ -4,7 +4,12 @@ import type { ActorId, NodeId } from "../../address.ts";
 import { anything, checkOptions, type OptionTable } from "../../options.ts";
 import type { Random } from "../../world/random.ts";
 import type { ActorRef, ActorTarget } from "../actor_ref.ts";
-import { formatTraceparent, parseTraceparent, TraceChain } from "./trace_chain.ts";
+import {
+  formatTraceContext,
+  formatTraceparent,
+  parseTraceparent,
+  TraceChain,
+} from "./trace_chain.ts";
 import type { CallOptions } from "./call_options.ts";
 import { currentEnvelope } from "../current_call.ts";
 import type { CallHeaders, Envelope } from "./envelope.ts";
@@ -74,7 +79,7 @@ export function outgoingCall(
   const from = currentEnvelope();
   const trace = new LazyTrace(() =>
     wellFormed(options?.traceparent) ??
-      formatTraceparent(from?.tracePoint(random) ?? new TraceChain().point(random))
+      formatTraceContext(from?.tracePoint(random) ?? new TraceChain().point(random))
   );
   const about = {
     direction: "outgoing",
@@ -180,10 +185,12 @@ export class Call implements InterceptedCall {
   }
 
   get traceparent(): string {
-    return this.#trace.read();
+    const text = this.#trace.read();
+    const point = text.startsWith("00") ? undefined : parseTraceparent(text);
+    return point?.state === undefined ? text : formatTraceparent(point);
   }
 
-  /** The `traceparent`, if an interceptor has read it. */
+  /** The `traceparent` with its state, if an interceptor has read it. */
   get seenTraceparent(): string | undefined {
     return this.#trace.text;
   }

@@ -17,10 +17,18 @@ export interface TracePoint {
   readonly span: readonly [number, number];
   /** The flags of W3C Trace Context. */
   readonly flags: number;
+  /** The `tracestate` of W3C Trace Context; never empty. */
+  readonly state?: string;
 }
 
 const SAMPLED = 1;
-const FORM = /^[0-9a-f]{2}-([0-9a-f]{32})-([0-9a-f]{16})-([0-9a-f]{2})(-|$)/;
+const FORM = /^[0-9a-f]{2}-([0-9a-f]{32})-([0-9a-f]{16})-([0-9a-f]{2})(?:-(.*)|$)/s;
+/** The version of a `traceparent` that has the `tracestate` as a fifth part. */
+const WITH_STATE = "fe";
+
+const STATE_MEMBER = /^[a-z0-9][a-z0-9_*/@-]{0,255}=[\x20-\x2b\x2d-\x3c\x3e-\x7e]{1,256}$/;
+/** The limits that W3C Trace Context gives for `tracestate`. */
+const STATE = { members: 32, length: 512, longMember: 128 } as const;
 
 /** The chain that a message belongs to. */
 export class TraceChain {
@@ -41,7 +49,9 @@ export class TraceChain {
   point(source: Random): TracePoint {
     const random = source.traces ?? source;
     const trace = this.#trace ??= [random.next(), random.next(), random.next(), nonZero(random)];
-    return { trace, span: [random.next(), nonZero(random)], flags: this.origin?.flags ?? SAMPLED };
+    const span = [random.next(), nonZero(random)] as const;
+    const { flags = SAMPLED, state } = this.origin ?? {};
+    return state === undefined ? { trace, span, flags } : { trace, span, flags, state };
   }
 }
 
@@ -53,22 +63,53 @@ export function formatTraceparent({ trace, span, flags }: TracePoint): string {
 }
 
 /**
+ * Formats a position with its state, for the options and records that carry it within a cluster.
+ *
+ * The text is a `traceparent` of a later version. The standard has parsers skip the further parts of
+ * those, so older nodes continue the trace without its state. Never show it to other systems.
+ */
+export function formatTraceContext(point: TracePoint): string {
+  const text = formatTraceparent(point);
+  return point.state === undefined ? text : `${WITH_STATE}${text.slice(2)}-${point.state}`;
+}
+
+/** The trace that an HTTP request continues, as by {@link formatTraceContext}. */
+export function traceContextOf(headers: Headers): string | undefined {
+  const point = parseTraceparent(headers.get("traceparent") ?? "");
+  return point && formatTraceContext(withTracestate(point, headers.get("tracestate")));
+}
+
+/** Adds a `tracestate` header, unless it is malformed. A long one loses whole members. */
+export function withTracestate(point: TracePoint, text: string | null | undefined): TracePoint {
+  if (!text) return point;
+  const members = text.split(",").map((member) => member.trim()).filter(Boolean);
+  if (members.length > STATE.members || !members.every((one) => STATE_MEMBER.test(one))) {
+    return point;
+  }
+  while (members.join().length > STATE.length) {
+    members.splice(members.findLastIndex(({ length }) => length > STATE.longMember), 1); // or -1
+  }
+  return members.length === 0 ? point : { ...point, state: members.join() };
+}
+
+/**
  * Parses a `traceparent` header; returns `undefined` when it is malformed, as the standard
  * requires.
  */
 export function parseTraceparent(text: string): TracePoint | undefined {
   const match = FORM.exec(text);
   if (match === null || text.startsWith("ff")) return undefined;
-  const [, trace = "", span = "", flags = ""] = match;
+  const [, trace = "", span = "", flags = "", more] = match;
   if (text.startsWith("00") && text.length !== 55) return undefined;
   if (/^0+$/.test(trace) || /^0+$/.test(span)) return undefined;
   const at = (digits: string, index: number) =>
     parseInt(digits.slice(index * 8, index * 8 + 8), 16);
-  return {
+  const point: TracePoint = {
     trace: [at(trace, 0), at(trace, 1), at(trace, 2), at(trace, 3)],
     span: [at(span, 0), at(span, 1)],
     flags: parseInt(flags, 16),
   };
+  return text.startsWith(WITH_STATE) ? withTracestate(point, more) : point;
 }
 
 function word(value: number): string {

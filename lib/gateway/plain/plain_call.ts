@@ -1,5 +1,6 @@
 /** A call as one HTTP request with JSON. */
 
+import { traceContextOf } from "../../actor/calls/trace_chain.ts";
 import { type HonoRequest, wantsWebSocket } from "../../http/http_app.ts";
 import { badRequest } from "../../http/http_error.ts";
 import { parseJson, readJson } from "../../http/request_body.ts";
@@ -32,7 +33,7 @@ export async function answerCall(
     caller,
     target,
     timeoutMs: timeoutOf(headers.get("pulsing-timeout-ms")),
-    traceparent: headers.get("traceparent") ?? undefined,
+    traceparent: traceContextOf(headers),
     lastItemId: target.kind !== "workflow" && headers.get("last-event-id") || undefined,
     encode: toJson,
     readArgs: () => readArgs(req, target, gatewayState, operation),

@@ -2,14 +2,14 @@
 
 import type { ActorRef } from "../../actor/actor_ref.ts";
 import type { WaitingActor } from "../../actor/calls/ask_cycle.ts";
-import { TraceChain } from "../../actor/calls/trace_chain.ts";
+import { TraceChain, withTracestate } from "../../actor/calls/trace_chain.ts";
 import { USER_HEADER, withoutUser } from "../../actor/calls/call_user.ts";
 import { Envelope } from "../../actor/calls/envelope.ts";
 import { PulsingTimeoutError } from "../../errors.ts";
 import type { Clock, Timer } from "../../world/clock.ts";
 import type { InboundLoad } from "../inbound_load.ts";
 import { cancelUnread, type InboundStream } from "../streams/inbound_stream.ts";
-import type { CallHead } from "./call_head.ts";
+import { type CallHead, TRACESTATE_HEADER } from "./call_head.ts";
 
 /** Where a call came from, and where its answer goes. */
 export interface ReplyLink {
@@ -53,10 +53,16 @@ export class InboundCall extends Envelope {
     this.#callId = callId;
     this.#head = head;
     this.#streams = streams;
+    let { headers } = head;
+    const state = headers?.[TRACESTATE_HEADER];
     if (head.trace !== undefined) {
-      this.chain = new TraceChain(head.trace, head.headers?.[USER_HEADER]);
+      this.chain = new TraceChain(withTracestate(head.trace, state), headers?.[USER_HEADER]);
     }
-    this.headers = withoutUser(head.headers);
+    if (state !== undefined) {
+      const { [TRACESTATE_HEADER]: _, ...others } = { ...headers };
+      headers = others;
+    }
+    this.headers = withoutUser(headers);
   }
 
   override get callerRef(): ActorRef | undefined {

@@ -1,16 +1,16 @@
 /** Builds the calls that are sent: a message with its caller, trace, deadline and headers. */
 
 import { type WaitingActor, waitingActors } from "../../actor/calls/ask_cycle.ts";
-import { parseTraceparent } from "../../actor/calls/trace_chain.ts";
+import { parseTraceparent, type TracePoint } from "../../actor/calls/trace_chain.ts";
 import { type CallOptions, NO_CALL_OPTIONS } from "../../actor/calls/call_options.ts";
-import { withUser } from "../../actor/calls/call_user.ts";
-import type { Envelope } from "../../actor/calls/envelope.ts";
+import { fitsIntoCall, withUser } from "../../actor/calls/call_user.ts";
+import type { CallHeaders, Envelope } from "../../actor/calls/envelope.ts";
 import { isAwaited } from "../../actor/calls/await_detection.ts";
 import type { ActorId, ActorPath } from "../../address.ts";
 import { MAX_WAITING_ACTORS } from "../../fixed_limits.ts";
 import type { Clock } from "../../world/clock.ts";
 import type { Random } from "../../world/random.ts";
-import type { CallHead } from "./call_head.ts";
+import { type CallHead, TRACESTATE_HEADER } from "./call_head.ts";
 import { writeCaller } from "./caller_address.ts";
 
 /** A message to an actor of the peer. */
@@ -74,15 +74,16 @@ export function relayedCall(
   const waiting = from === undefined
     ? call.remoteWaitingActors
     : [...waitingActors(from, isAwaited)];
+  const trace = call.hasChain ? call.tracePoint(random) : undefined;
   return {
     target,
     method,
     payload: bodyOf(method, payload),
     remainingMs: deadline === 0 ? 0 : Math.max(1, deadline - clock.now()),
     caller: callerRef && writeCaller(callerRef),
-    trace: call.hasChain ? call.tracePoint(random) : undefined,
+    trace,
     waiting: call.wantsReply && waiting.length > 0 ? waiting.slice(0, MAX_WAITING_ACTORS) : NOBODY,
-    headers: withUser(headers, call.userJson),
+    headers: withStateOf(trace, withUser(headers, call.userJson)),
   };
 }
 
@@ -96,6 +97,7 @@ function outbound(
 ): OutboundCall {
   const { traceparent, headers } = options;
   const given = traceparent === undefined ? undefined : parseTraceparent(traceparent);
+  const trace = given ?? from?.tracePoint(random); // without one, the receiver begins the chain
   return {
     target,
     path,
@@ -103,10 +105,20 @@ function outbound(
     payload: bodyOf(method, payload),
     remainingMs,
     caller: from?.cell === undefined ? undefined : writeCaller(from.cell.ref),
-    trace: given ?? from?.tracePoint(random), // without one, the receiver begins the chain
+    trace,
     waiting,
-    headers: withUser(headers, from?.userJson),
+    headers: withStateOf(trace, withUser(headers, from?.userJson)),
   };
+}
+
+/** Adds the `tracestate`, unless the other headers leave no room for it. */
+function withStateOf(
+  trace: TracePoint | undefined,
+  headers: CallHeaders | undefined,
+): CallHeaders | undefined {
+  if (trace?.state === undefined) return headers;
+  const all = { ...headers, [TRACESTATE_HEADER]: trace.state };
+  return fitsIntoCall(all) ? all : headers;
 }
 
 /** The payload to encode: none for a method that is called without arguments. */
