@@ -2,6 +2,35 @@
 groups:
   - name: pulsing
     rules:
+      # Fires for an hour. A node that shuts down has left, and is not dead.
+      - alert: PulsingNodeDied
+        expr: >-
+          max by (job) (max_over_time(pulsing_members{status="dead"}[1h])) > 0
+          or max by (job) (increase(pulsing_member_deaths_total[1h])) > 0
+        annotations: { summary: "A node has died; `pulsing log` says what was lost" }
+      # Needs no survivor, but a target that stays listed when its node is gone.
+      - alert: PulsingNodeDown
+        expr: up == 0 and on (job, instance) max_over_time(pulsing_members{status="alive"}[1d])
+        for: 2m
+        annotations: { summary: A node does not answer scrapes }
+      - alert: PulsingClusterGone
+        expr: >-
+          count by (job) (max_over_time(pulsing_members{status="alive"}[1h]))
+          unless count by (job) (pulsing_members{status="alive"})
+        for: 2m
+        annotations: { summary: No node of the cluster is scraped any more }
+      # In these two rules, the part after `or` is for nodes before 0.2.0.
+      - alert: PulsingCallsReachNoNode
+        expr: >-
+          sum by (job) (rate(pulsing_errors_total{source="unreached"}[2m])) > 0
+          or sum by (job) (rate(rpc_client_call_duration_seconds_count{error_type=~"node-unreachable|node-lost|handshake-failed"}[2m])) > 0
+        for: 3m
+        annotations: { summary: Calls keep failing before they reach an actor }
+      - alert: PulsingWorkflowsFailed
+        expr: >-
+          sum by (job) (increase(pulsing_errors_total{source="run"}[1h])) > 0
+          or sum by (job) (increase(pulsing_workflow_run_duration_seconds_count{state="failed"}[1h])) > 0
+        annotations: { summary: A run of a workflow has failed in the last hour }
       - alert: PulsingMemberSuspect
         expr: avg_over_time(pulsing_members{status="suspect"}[5m]) > 0.2
         annotations: { summary: Members keep missing their probes }

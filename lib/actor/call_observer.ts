@@ -46,7 +46,9 @@ export interface CallObserver {
   begin(work: MessagingWork | RequestWork | StepWork): ObservedWork;
   /** Counts a run of a workflow that has started, or has ended after some time. */
   countRun(run: RunChange): void;
-  /** The span that the running code belongs to, if it is traced. */
+  /** Counts a call that was not sent, because no node had an actor for it. */
+  countUnreached(): void;
+  /** The span that the running code belongs to, with its `tracestate`, if it is traced. */
   readonly traceparent: string | undefined;
 }
 
@@ -77,7 +79,7 @@ export interface RequestWork {
   readonly kind: "request";
   /** The name of the span; it must not contain ids. */
   readonly name: string;
-  /** As the client has sent it. */
+  /** As the client has sent it, with its `tracestate`. */
   readonly traceparent?: string | undefined;
 }
 

@@ -124,6 +124,49 @@ test("metrics: a token is required once it is set, and a passphrase without one 
   await assert.rejects(pul.actorSystem({ telemetry: "yes" as never }), TypeError);
 });
 
+test("metrics: errors are counted from zero, also those of calls that were never sent", async () => {
+  await using system = await pul.actorSystem(NODE);
+  const errors = async () =>
+    Object.fromEntries(
+      [...(await scrape(system)).matchAll(/^pulsing_errors_total.source="(\w+)". (\d+)/gm)]
+        .map(([, source, count]) => [source, Number(count)]),
+    );
+  const none = { server: 0, client: 0, unreached: 0, send: 0, process: 0, step: 0, run: 0 };
+  assert.deepEqual(await errors(), none);
+  assert.deepEqual((await scrape(system)).match(/^pulsing_(log_entries|member_deaths)[^ ]*/gm), [
+    'pulsing_log_entries_total{level="warn"}',
+    'pulsing_log_entries_total{level="error"}',
+    "pulsing_member_deaths_total",
+  ]);
+  await assert.rejects((await Cruncher.spawn({ system })).fail());
+  const strict = await system.spawn({
+    receive: () => Promise.reject(new pul.PulsingBusinessError(1, "no")),
+  });
+  await assert.rejects(strict.ask(1));
+  const nobody = system.resolving().lazy("nobody");
+  await assert.rejects(nobody.ask(1), { kind: "no-instance" });
+  await assert.rejects(nobody.tell(1), { kind: "no-instance" });
+  assert.deepEqual(await errors(), { ...none, server: 1, unreached: 2 });
+  const Pay = pul.workflow("pay", () => assert.fail("no"), { backend: "memory", system });
+  await Pay.at("1").start();
+  await assert.rejects(Pay.at("1").result());
+  assert.equal((await errors()).run, 1);
+  assert.match(await scrape(system), /run_duration_seconds_count.*state="cancelled"\} 0$/m);
+});
+
+test("metrics: an ask and a tell to a node that is gone count as unreached", async () => {
+  await using other = await pul.actorSystem(NODE);
+  await using system = await pul.actorSystem({ ...NODE, seeds: [other.addr!] });
+  await Cruncher.spawn({ system: other, name: "far" });
+  const far = (await system.resolve("far", { timeoutMs: 20_000 })).target.instance!;
+  await scrape(system);
+  await other.shutdown();
+  await eventually(async () => sum(await scrape(system), "pulsing_links") === 0);
+  await assert.rejects(far.ask("block", [0]));
+  await assert.rejects(far.tell("block", [0]));
+  assert.equal(sum(await scrape(system), "pulsing_errors_total", "unreached"), 2);
+});
+
 test("metrics: runs of workflows count by their end, and steps by their attempts", async () => {
   await using system = await pul.actorSystem(NODE);
   await scrape(system);

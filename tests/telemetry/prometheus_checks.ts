@@ -10,9 +10,9 @@ import { eventually } from "../harness.ts";
 import { ROOT } from "../source_file.ts";
 import { temporaryFolder } from "../temporary_folder.ts";
 import { freeAddress } from "../transports/loopback.ts";
+import { ALERTS } from "./alert_checks.ts";
 import { METRICS_TOKEN, order, type ShopCluster } from "./shop_cluster.ts";
 
-const ALERTS = `${ROOT}examples/production/alerts.yaml`;
 const DASHBOARD = `${ROOT}examples/production/grafana.json`;
 
 /** Also checks that the nodes have every metric that the examples name. */
@@ -27,7 +27,9 @@ export async function checkPromtool({ addresses }: ShopCluster): Promise<string>
   execFileSync("promtool", ["check", "rules", ALERTS]);
   const examples = readFileSync(ALERTS, "utf8") + readFileSync(DASHBOARD, "utf8");
   const named = examples.match(/\bpulsing_\w+|\w+_(?:total|count|bucket|bytes)\b/g)!;
-  assert.deepEqual(named.filter((name) => !served.has(name)), []);
+  // The shop has no workflow; metrics_test.ts covers their metrics.
+  const missing = named.filter((name) => !served.has(name) && !name.startsWith("pulsing_workflow"));
+  assert.deepEqual(missing, []);
   return `${served.size} names`;
 }
 

@@ -8,6 +8,7 @@
 
 import { printedBy, type Runtime } from "../../lib/testing/processes/child_process.ts";
 import { readArguments, runTool } from "../tools/command_line.ts";
+import { checkAlerts } from "./alert_checks.ts";
 import { checkPrometheus, checkPromtool } from "./prometheus_checks.ts";
 import { checkRollingUpdate } from "./rolling_update.ts";
 import { checkTrace, startShop } from "./shop_cluster.ts";
@@ -15,8 +16,8 @@ import { checkTrace, startShop } from "./shop_cluster.ts";
 const HELP = `deno task check operations [--short]
 
 Sends one request through a gateway, three nodes, a worker and a queue, and compares the spans that
-arrive over OTLP. Has promtool check the metrics and a Prometheus scrape them; both programs are
-taken from the PATH. Replaces all pods of the Kubernetes example under load.
+arrive over OTLP. Has promtool test the alerts and check the metrics, and a Prometheus scrape them;
+both are taken from the PATH. Replaces all pods of the Kubernetes example under load.
 
 --short  one cluster of Deno and Bun, without the Prometheus server and the rolling update`;
 
@@ -38,6 +39,7 @@ await runTool(async (args) => {
     console.log(HELP);
     return 0;
   }
+  await check("each trouble fires its alerts and no others", checkAlerts, "promtool");
   for (const runtimes of short ? [["deno", "bun", "deno"] as const] : CLUSTERS) {
     await using shop = await startShop(runtimes);
     await check(`one trace over ${runtimes.join(", ")}`, () => checkTrace(shop));

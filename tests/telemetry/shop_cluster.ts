@@ -110,7 +110,8 @@ export async function order(
 
 /** Each span is the child of the one before, and there are no others. */
 export async function checkTrace(shop: ShopCluster): Promise<string> {
-  assert.ok(await order(shop, "tea", { traceparent: `00-${TRACE}-${PARENT}-01` }) < 300);
+  const headers = { traceparent: `00-${TRACE}-${PARENT}-01`, tracestate: "shop=1,ot=th:8" };
+  assert.ok(await order(shop, "tea", headers) < 300);
   const expected = [
     "SERVER gateway order",
     "SERVER Shop/order",

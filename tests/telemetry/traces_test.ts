@@ -9,6 +9,7 @@ import {
   SimpleSpanProcessor,
 } from "@opentelemetry/sdk-trace-node";
 import * as pul from "../../mod.ts";
+import { gateway } from "../../lib/gateway/mod.ts";
 import { currentOrigin } from "../../lib/system/node_log.ts";
 import { eventually, test } from "../harness.ts";
 import { spanTree } from "./span_tree.ts";
@@ -26,6 +27,9 @@ function inSpan<R>(name: string, body: () => Promise<R>): Promise<R> {
 class Step {
   here(): string {
     return pul.context().traceparent;
+  }
+  state(): unknown[] {
+    return [pul.context().tracestate, pul.context().headers];
   }
   async on(next: pul.ActorRef): Promise<string> {
     await null;
@@ -51,6 +55,8 @@ async function start() {
   const spans = () =>
     exporter.getFinishedSpans().map((span) => ({
       ...span.spanContext(),
+      attributes: span.attributes,
+      links: span.links.map(({ context }) => context.spanId),
       parentId: span.parentSpanContext?.spanId,
       label: [span.kind && api.SpanKind[span.kind], span.name, span.attributes["error.type"]]
         .filter(Boolean).join(" "),
@@ -199,8 +205,62 @@ test("traces: onTerminated does not join the trace of an unrelated call", async 
 test("traces: the name of a method that does not exist is not the name of a span", async () => {
   await using stage = await start();
   await assert.rejects(stage.far.target.ask("typo", []));
-  await stage.expect("CLIENT _OTHER method-not-found", " SERVER _OTHER method-not-found");
+  const spans = await stage.expect(
+    "CLIENT _OTHER method-not-found",
+    " SERVER _OTHER method-not-found",
+  );
+  for (const { attributes } of spans) assert.match(`${attributes["rpc.method_original"]}`, /typo$/);
 });
+
+test("traces: a client span has its server's address, and only a list is a batch", async () => {
+  await using stage = await start();
+  await stage.far.asType(Step).here();
+  const [, { attributes } = assert.fail()] = await stage.expect(
+    "CLIENT Step/here",
+    " SERVER Step/here",
+  );
+  assert.equal(`${attributes["server.address"]}:${attributes["server.port"]}`, stage.two.addr);
+  await using writer = await stage.one.queue.write("parcels");
+  await writer.put({ id: "a" });
+  await writer.put([{ id: "b" }, { id: "c" }]);
+  const sizes = stage.spans().filter(({ label }) => label === "PRODUCER send parcels")
+    .map(({ attributes }) => attributes["messaging.batch.message_count"]);
+  assert.deepEqual(sizes, [undefined, 2]);
+});
+
+for (const how of ["", ", also if an interceptor reads the trace"]) {
+  test(`traces: tracestate was lost at a gateway, a link, a queue and a step${how}`, async () => {
+    await using stage = await start();
+    const { one: system, two, far } = stage;
+    const read = new Set<number>();
+    if (how) system.use((call, next) => (read.add(call.traceparent.length), next()));
+    const seen: unknown[] = [];
+    const look = async () => void seen.push(await far.asType(Step).state());
+    await using _worker = await two.queue.work("parcels", look);
+    await using parcels = await system.queue.write("parcels");
+    const Ship = pul.workflow("ship", (run) => run.step("look", look), {
+      backend: "memory",
+      system,
+    });
+    class Desk {
+      async order(): Promise<void> {
+        await Promise.all([look(), parcels.put({ id: "a" }), Ship.at("a").start()]);
+      }
+    }
+    await system.spawnClass(Desk, { name: "desk" });
+    const door = gateway({ system, actors: { desk: ["order"] } });
+    const headers = { traceparent: `${GIVEN}-01`, tracestate: "a=1 ,ot=th:8" };
+    const request = { method: "POST", body: "[]", headers };
+    await (await door.fetch(new Request("http://127.0.0.1/actors/desk/order", request))).text();
+    const jobs = () => stage.spans().filter(({ label }) => label === "CONSUMER process parcels");
+    await eventually(() => seen.length === 3 && jobs().length === 1);
+    assert.deepEqual(seen, Array(3).fill(["a=1,ot=th:8", {}]));
+    const spans = stage.spans().filter(({ traceId }) => GIVEN.includes(traceId));
+    const states = new Set(spans.map(({ traceState }) => traceState?.serialize()));
+    assert.deepEqual([[...states], [...read]], [["a=1,ot=th:8"], how ? [55] : []]);
+    assert.deepEqual(jobs()[0]?.links, [jobs()[0]?.parentId]);
+  });
+}
 
 test("traces: a log entry outside of actors has the active span", async () => {
   await using stage = await start();
@@ -272,6 +332,29 @@ test("telemetry: the meter provider gets the metrics, unless the option is off",
   assert.deepEqual(attributes, { "rpc.system.name": "pulsing", "rpc.method": "Step/here" });
   assert.match(JSON.stringify(value), /"boundaries":\[0.005,.*"count":1\b/);
   assert.equal(point("pulsing.actors").value, 1);
+  assert.equal(point("pulsing.errors").value, 0);
+});
+
+test("telemetry: gauges add up over the nodes of a process, and forget what has ended", async () => {
+  const reader = new class extends MetricReader {
+    override async onShutdown() {}
+    override async onForceFlush() {}
+  }();
+  api.metrics.setGlobalMeterProvider(new MeterProvider({ readers: [reader] }));
+  using _ = { [Symbol.dispose]: () => api.metrics.disable() };
+  const values = async (name: string) =>
+    (await reader.collect()).resourceMetrics.scopeMetrics[0]!.metrics
+      .find(({ descriptor }) => descriptor.name === name)!.dataPoints.map(({ value }) => value);
+  await using one = await pul.actorSystem({ telemetry: true });
+  await using two = await pul.actorSystem({ telemetry: true });
+  await one.spawnClass(Step, { name: "step" });
+  for (const system of [two, two]) await system.spawnClass(Step);
+  assert.deepEqual(await values("pulsing.actors"), [1, 2]);
+  assert.equal((await values("process.memory.usage")).length, 1);
+  await one.stop("step");
+  assert.deepEqual(await values("pulsing.actors"), [0, 2]);
+  await two.shutdown();
+  assert.deepEqual(await values("pulsing.actors"), [0, 0]);
 });
 
 test("traces: each attempt of a step is a span below the start of its run", async () => {

@@ -309,7 +309,10 @@ export class NamedTarget extends GatedTarget implements ActorTarget {
 
   /** The error of the last actor that was tried, which says more than `"no-instance"`. */
   #noInstance({ refusal }: Attempt): Error {
-    return refusal ?? noInstance(this.#query.path, this.#query.steps);
+    if (refusal !== undefined) return refusal;
+    const { path, steps } = this.#query;
+    if (!path.startsWith("system/")) this.#resolver.observer?.countUnreached();
+    return noInstance(path, steps);
   }
 }
 

@@ -47,8 +47,24 @@ export interface FinishedStep extends Pick<StepWork, "kind" | "workflow" | "name
   readonly error: string | undefined;
 }
 
+/** A tell that has reached no node, or a call to a name that no node has. */
+export interface UnreachedCall {
+  readonly kind: "unreached";
+}
+
 /** One piece of finished work. */
-export type Measurement = HandledCall | AnsweredCall | FinishedWork | FinishedStep | RunChange;
+export type Measurement =
+  | HandledCall
+  | AnsweredCall
+  | UnreachedCall
+  | FinishedWork
+  | FinishedStep
+  | RunChange;
+
+/** Whether an `error.type` says that a call has found no way to its node, or has lost it. */
+export function isUnreached(type: string | undefined): boolean {
+  return type === "node-unreachable" || type === "node-lost" || type === "handshake-failed";
+}
 
 /** The value of `rpc.method`. */
 export function fullName({ className = "Actor", method = "receive" }: MethodName): string {

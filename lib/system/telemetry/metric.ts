@@ -14,7 +14,10 @@ export interface Metric {
   readonly name: string;
   readonly type: "counter" | "gauge" | "histogram";
   readonly help: string;
-  readonly unit?: "s" | "By";
+  /** One in braces only says what is counted, and is no part of the name in Prometheus. */
+  readonly unit?: "s" | "By" | "{message}";
+  /** Set for a gauge that OpenTelemetry's conventions define as an up-down counter. */
+  readonly isAdditive?: boolean;
   /** The upper bounds of the buckets of a histogram. */
   readonly bounds?: readonly number[];
   /** Set where Prometheus has a usual name of its own. */
@@ -33,8 +36,12 @@ export type Recorder = (value: number, labels: Labels) => void;
 /** Makes the instruments of OpenTelemetry. */
 export interface Instruments {
   recorder(metric: Metric): Recorder;
-  /** Has `read` called at each export, until the result is disposed. */
-  observe(metrics: readonly Metric[], read: () => readonly Reading[]): Disposable;
+  /**
+   * Has `read` called at each export, until the result is disposed.
+   *
+   * @param nodeId Tells the series of this node from those of others in the process.
+   */
+  observe(metrics: readonly Metric[], read: () => readonly Reading[], nodeId: string): Disposable;
 }
 
 /** The values of a metric with one set of labels. */

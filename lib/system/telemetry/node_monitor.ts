@@ -93,7 +93,11 @@ export class NodeMonitor implements MeasurementSink {
     this.#loop = clock === systemClock ? parts.node.loop : undefined;
     parts.node.loop.onDelay = (ms) => this.#delayed(ms);
     this.#running = new RunningList(parts.host, () => parts.links());
-    this.#exported = instruments?.observe(STATE_METRICS, () => this.#readState());
+    this.#exported = instruments?.observe(
+      STATE_METRICS,
+      () => this.#readState(),
+      parts.node.nodeId,
+    );
   }
 
   /** Measures from now until the node ends, so that counters have no gaps. */

@@ -12,10 +12,11 @@ import {
   formatTraceparent,
   parseTraceparent,
   type TracePoint,
+  withTracestate,
 } from "../../actor/calls/trace_chain.ts";
 import { asError } from "../../errors.ts";
-import type { Instruments, Metric, Reading, Recorder } from "./metric.ts";
-import { errorType } from "./measurement.ts";
+import type { Instruments, Labels, Metric, Reading, Recorder } from "./metric.ts";
+import { errorType, OTHER } from "./measurement.ts";
 import type { OpenSpan, SpanStart, Tracing } from "./tracer_contract.ts";
 import type { TraceScope } from "../../actor/current_call.ts";
 import { logActiveSpan } from "../node_log.ts";
@@ -48,11 +49,12 @@ export class ApiTracing implements Tracing {
     return (body) => api.context.with(context, body);
   }
 
-  start({ name, kind, parent, attributes }: SpanStart): OpenSpan {
+  start({ name, kind, parent, attributes, link }: SpanStart): OpenSpan {
     const tracer = this.#tracer ??= api.trace.getTracer(SCOPE);
     const outer = contextOf(parent);
     const given = Object.entries(attributes).filter(([, value]) => value !== undefined);
-    const options = { kind: api.SpanKind[kind], attributes: Object.fromEntries(given) };
+    const links = link === undefined ? [] : [{ context: spanContextOf(link) }];
+    const options = { kind: api.SpanKind[kind], attributes: Object.fromEntries(given), links };
     const span = tracer.startSpan(name, options, outer);
     const inner = api.trace.setSpan(outer, span);
     const point = pointOf(span);
@@ -65,7 +67,10 @@ export class ApiTracing implements Tracing {
       point,
       run: (body) => api.context.with(inner, body),
       set: (attribute, value) => void span.setAttribute(attribute, value),
-      rename: (method) => void span.updateName(method).setAttribute("rpc.method", method),
+      rename(method, original) {
+        span.updateName(method).setAttribute("rpc.method", method);
+        if (method === OTHER) span.setAttribute("rpc.method_original", original);
+      },
       end: (error) => endSpan(span, error),
     };
   }
@@ -97,23 +102,65 @@ export class ApiInstruments implements Instruments {
     return (value, labels) => histogram.record(value, labels);
   }
 
-  observe(metrics: readonly Metric[], read: () => readonly Reading[]): Disposable {
+  observe(metrics: readonly Metric[], read: () => readonly Reading[], nodeId: string): Disposable {
     const meter = this.#meter;
-    const observables = new Map(metrics.map(({ name, type, help: description, unit = "" }) => {
-      const create = type === "counter" ? "createObservableCounter" : "createObservableGauge";
-      return [name, meter[create](name, { description, unit })];
-    }));
-    const collect: api.BatchObservableCallback = (result) => {
-      for (const { metric, samples } of read()) {
-        const observable = observables.get(metric.name);
-        if (observable === undefined) continue;
-        for (const { value, labels } of samples) result.observe(observable, value, labels);
-      }
-    };
+    const observables = new Map(metrics.map((metric) => [metric, observableOf(meter, metric)]));
     const all = [...observables.values()];
+    let source: typeof read | undefined = read;
+    let gauges = new Map<string, Point>();
+    const collect: api.BatchObservableCallback = (result) => {
+      const points = pointsOf(source?.() ?? [], nodeId);
+      // An SDK repeats the last value of a series for ever, also that of a node which has ended.
+      const ended = [...gauges].filter(([key]) => !points.has(key))
+        .map(([, point]) => ({ ...point, value: 0 }));
+      for (const { metric, value, labels } of [...points.values(), ...ended]) {
+        const observable = observables.get(metric);
+        if (observable !== undefined) result.observe(observable, value, labels);
+      }
+      gauges = new Map(
+        [...points].filter(([, { metric }]) => metric.type === "gauge" && isOfNode(metric)),
+      );
+      if (source === undefined) meter.removeBatchObservableCallback(collect, all);
+    };
     meter.addBatchObservableCallback(collect, all);
-    return { [Symbol.dispose]: () => meter.removeBatchObservableCallback(collect, all) };
+    return {
+      [Symbol.dispose]() {
+        source = undefined;
+        if (gauges.size === 0) meter.removeBatchObservableCallback(collect, all);
+      },
+    };
   }
+}
+
+/** The value of one series. */
+interface Point {
+  readonly metric: Metric;
+  readonly labels: Labels;
+  readonly value: number;
+}
+
+function observableOf(meter: api.Meter, metric: Metric): api.Observable {
+  const { name, type, isAdditive, help: description, unit = "" } = metric;
+  if (type === "counter") return meter.createObservableCounter(name, { description, unit });
+  const create = isAdditive ? "createObservableUpDownCounter" : "createObservableGauge";
+  return meter[create](name, { description, unit });
+}
+
+/** The values of readings, by a key of their series. */
+function pointsOf(readings: readonly Reading[], nodeId: string): Map<string, Point> {
+  return new Map(
+    readings.flatMap(({ metric, samples }) =>
+      [...samples].map(({ labels: own, value }) => {
+        const labels = isOfNode(metric) ? { ...own, "pulsing.node.id": nodeId } : own;
+        return [metric.name + JSON.stringify(own), { metric, labels, value }] as const;
+      })
+    ),
+  );
+}
+
+/** The nodes of a process share one series of its memory and CPU time, or sums would be wrong. */
+function isOfNode({ name }: Metric): boolean {
+  return !name.startsWith("process.");
 }
 
 function endSpan(span: api.Span, error: unknown): void {
@@ -126,15 +173,25 @@ function endSpan(span: api.Span, error: unknown): void {
 
 function pointOf(span: api.Span | undefined): TracePoint | undefined {
   if (span === undefined) return undefined;
-  const { traceId, spanId, traceFlags } = span.spanContext();
-  return parseTraceparent(`00-${traceId}-${spanId}-${traceFlags.toString(16).padStart(2, "0")}`);
+  const { traceId, spanId, traceFlags, traceState } = span.spanContext();
+  const flags = traceFlags.toString(16).padStart(2, "0");
+  const point = parseTraceparent(`00-${traceId}-${spanId}-${flags}`);
+  return point && withTracestate(point, traceState?.serialize());
 }
 
 /** The active context is kept, with its baggage, only if it is that of the parent. */
 function contextOf(parent: TracePoint | undefined): api.Context {
   if (parent === undefined) return api.ROOT_CONTEXT;
-  const [, traceId = "", spanId = ""] = formatTraceparent(parent).split("-");
-  if (api.trace.getActiveSpan()?.spanContext().spanId === spanId) return api.context.active();
-  const remote = { traceId, spanId, traceFlags: parent.flags, isRemote: true };
-  return api.trace.setSpanContext(api.ROOT_CONTEXT, remote);
+  const remote = spanContextOf(parent);
+  const active = api.trace.getActiveSpan()?.spanContext();
+  if (active?.spanId !== remote.spanId) return api.trace.setSpanContext(api.ROOT_CONTEXT, remote);
+  const context = api.context.active();
+  if (remote.traceState === undefined || active.traceState?.serialize()) return context;
+  return api.trace.setSpanContext(context, { ...active, traceState: remote.traceState });
+}
+
+function spanContextOf(point: TracePoint): api.SpanContext {
+  const [, traceId = "", spanId = ""] = formatTraceparent(point).split("-");
+  const state = point.state === undefined ? {} : { traceState: api.createTraceState(point.state) };
+  return { traceId, spanId, traceFlags: point.flags, isRemote: true, ...state };
 }

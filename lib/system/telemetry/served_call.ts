@@ -103,7 +103,10 @@ export class ServedCall implements ObservedCall {
   #endSpan(span: OpenSpan): void {
     const method = knownMethod(this.#envelope.method, this.#error);
     const { className } = this.#callee;
-    if (method !== this.#firstMethod) span.rename(fullName({ className, method }));
+    if (method !== this.#firstMethod) {
+      const original = fullName({ className, method: this.#envelope.method });
+      span.rename(fullName({ className, method }), original);
+    }
     span.end(this.#error);
   }
 

@@ -16,7 +16,7 @@ export interface NodeState extends ServiceFigures {
   readonly classes: ReadonlyMap<string, ClassState>;
   readonly members: readonly Member[];
   readonly links: readonly LinkReport[];
-  readonly logged: Readonly<Record<string, number>>;
+  readonly logged: Readonly<Record<"warn" | "error" | "deaths", number>>;
   readonly usage: ProcessUsage | undefined;
 }
 
@@ -47,6 +47,11 @@ export const STATE_METRICS: readonly StateMetric[] = [
   gauge("workers", "Worker threads.", ofNode("workers")),
   gauge("workers.silent", "Workers that are too busy to answer.", ofNode("silentWorkers")),
   gauge("members", "Members of the cluster, as this node sees them.", byStatus),
+  counter(
+    "member.deaths",
+    "Deaths of members that this node has seen.",
+    ({ logged }) => logged.deaths,
+  ),
   gauge("links", "Links to other nodes.", ofLinks(() => 1)),
   gauge(
     "links.congested",
@@ -67,6 +72,7 @@ export const STATE_METRICS: readonly StateMetric[] = [
     name: "process.memory.usage",
     prometheusName: "process_resident_memory_bytes",
     type: "gauge",
+    isAdditive: true,
     unit: "By",
     help: "Resident memory of the process.",
     read: ({ usage }) => usage?.residentBytes,
@@ -141,7 +147,7 @@ function byClass(field: keyof ClassState): Read {
 }
 
 function byLevel({ logged }: NodeState): ReturnType<Read> {
-  return Object.entries(logged).map(([level, count]) => [{ level }, count]);
+  return [[{ level: "warn" }, logged.warn], [{ level: "error" }, logged.error]];
 }
 
 function byStatus({ members }: NodeState): ReturnType<Read> {

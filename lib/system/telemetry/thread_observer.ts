@@ -20,7 +20,7 @@ import type {
 } from "../../actor/call_observer.ts";
 import type { TraceScope } from "../../actor/current_call.ts";
 import {
-  formatTraceparent,
+  formatTraceContext,
   parseTraceparent,
   type TracePoint,
 } from "../../actor/calls/trace_chain.ts";
@@ -30,6 +30,7 @@ import type { OnRefused } from "../../actor/calls/refusal.ts";
 import type { ActorCell } from "../../actor/cell/actor_cell.ts";
 import { currentEnvelope } from "../../actor/current_call.ts";
 import { ReplyStream, whenStreamEnds } from "../../actor/reply_stream.ts";
+import { hostPortOf } from "../../address.ts";
 import { InboundCall } from "../../link/calls/inbound_call.ts";
 import type { Clock } from "../../world/clock.ts";
 import { LateModule } from "../../world/late_module.ts";
@@ -38,6 +39,7 @@ import { type FollowMark, takeNotes, withNotes } from "./call_notes.ts";
 import {
   errorType,
   fullName,
+  isUnreached,
   knownMethod,
   type Measurement,
   messagingAttributes,
@@ -71,7 +73,7 @@ export class ThreadObserver implements CallObserver {
 
   get traceparent(): string | undefined {
     const point = this.#tracing?.active();
-    return point && formatTraceparent(point);
+    return point && formatTraceContext(point);
   }
 
   scope(): TraceScope | undefined {
@@ -99,17 +101,15 @@ export class ThreadObserver implements CallObserver {
   }
 
   send<R>(call: SentCall, send: Send<R>): Promise<R> {
-    const { kind, target, onRefused } = call;
+    const { kind, target: { className }, onRefused } = call;
     const span = this.#tracing && clientSpan(this.#tracing, call);
     const options = observedOptions(call.options, span?.point);
-    if (!isOfUser(call) || (kind === "tell" && span === undefined)) {
-      return send(options, onRefused);
-    }
+    if (!isOfUser(call)) return send(options, onRefused);
     const end = this.#timed(span, (durationMs, thrown, error) => {
-      if (kind === "tell") return undefined;
+      if (kind === "tell") return isUnreached(error) ? { kind: "unreached" } : undefined;
       const method = knownMethod(call.method, thrown);
-      if (method !== call.method) span?.rename(OTHER);
-      return { kind: "answered", className: target.className, method, durationMs, error };
+      if (method !== call.method) span?.rename(OTHER, fullName({ ...call, className }));
+      return { kind: "answered", className, method, durationMs, error };
     });
     try {
       const sent = send(options, onRefused && ((error) => (end(error), onRefused(error))));
@@ -126,6 +126,10 @@ export class ThreadObserver implements CallObserver {
     this.#sink.record(run, this.#clock.now());
   }
 
+  countUnreached(): void {
+    this.#sink.record({ kind: "unreached" }, this.#clock.now());
+  }
+
   begin(work: MessagingWork | RequestWork | StepWork): ObservedWork {
     const span = this.#tracing && workSpan(this.#tracing, work);
     const end = this.#timed(span, (durationMs, _thrown, error) => {
@@ -137,7 +141,7 @@ export class ThreadObserver implements CallObserver {
       return { kind, service, name, group, count, durationMs, error };
     });
     return {
-      traceparent: span?.point && formatTraceparent(span.point),
+      traceparent: span?.point && formatTraceContext(span.point),
       run: (body) => span === undefined ? body() : span.run(body),
       end,
       endWith: (result) => endAtAnswer(result, end),
@@ -212,7 +216,7 @@ function observedOptions(
   if (point === undefined && mark === undefined) return options;
   return {
     ...options,
-    ...(point && { traceparent: formatTraceparent(point) }),
+    ...(point && { traceparent: formatTraceContext(point) }),
     ...(mark && { headers: withNotes(options?.headers, { mark }, from?.userJson) }),
   };
 }
@@ -246,12 +250,16 @@ function clientSpan(tracing: Tracing, call: SentCall): OpenSpan {
 function callSpan(
   tracing: Tracing,
   kind: "SERVER" | "CLIENT",
-  { className, path, actorId, nodeId }: ActorTarget | Callee,
+  callee: ActorTarget | Callee,
   method: string | undefined,
   parent: TracePoint | undefined,
 ): OpenSpan {
+  const { className, path, actorId, nodeId } = callee;
+  const server = "address" in callee ? hostPortOf(callee.address) : undefined;
   const attributes = {
     ...rpcAttributes({ className, method }),
+    "server.address": server?.host,
+    "server.port": server?.port,
     "pulsing.actor.path": path,
     "pulsing.actor.id": actorId || undefined,
     "pulsing.node.id": nodeId,
@@ -266,7 +274,8 @@ function workSpan(
   const given = parseTraceparent(work.traceparent ?? "");
   if (work.kind === "request") {
     const parent = requestParent(given, tracing.recording());
-    return tracing.start({ name: work.name, kind: "SERVER", parent, attributes: {} });
+    const attributes = { "rpc.system.name": "pulsing", "rpc.method": work.name };
+    return tracing.start({ name: work.name, kind: "SERVER", parent, attributes });
   }
   if (work.kind === "step") {
     const [name, { attributes }] = [`step ${work.workflow}/${work.name}`, work];
@@ -274,11 +283,13 @@ function workSpan(
   }
   if (work.kind === "receive") return undefined;
   const isSend = work.kind === "send";
+  const batchSize = work.count === 1 ? undefined : work.count;
   return tracing.start({
     name: `${work.kind} ${work.name}`,
     kind: isSend ? "PRODUCER" : "CONSUMER",
     parent: isSend ? currentParent(tracing) : given,
-    attributes: { ...messagingAttributes(work), "messaging.batch.message_count": work.count },
+    attributes: { ...messagingAttributes(work), "messaging.batch.message_count": batchSize },
+    link: given,
   });
 }
 
@@ -287,7 +298,9 @@ function requestParent(
   given: TracePoint | undefined,
   server: TracePoint | undefined,
 ): TracePoint | undefined {
-  return given === undefined || given.trace.join() === server?.trace.join() ? server : given;
+  if (given === undefined) return server;
+  // The server may have dropped the state.
+  return given.trace.join() === server?.trace.join() ? { ...given, ...server } : given;
 }
 
 /** A thread without an SDK has no active span, but its messages still carry their trace. */

@@ -10,6 +10,8 @@ export interface SpanStart {
   /** `undefined` begins a new trace. */
   readonly parent: TracePoint | undefined;
   readonly attributes: Readonly<Record<string, string | number | undefined>>;
+  /** The span that has sent the message which this one works on. */
+  readonly link?: TracePoint | undefined;
 }
 
 /** A span that has begun. */
@@ -19,8 +21,12 @@ export interface OpenSpan {
   /** Runs code with the span as the active one. */
   run<R>(body: () => R): R;
   set(attribute: string, value: string | number): void;
-  /** Replaces the name of a call's span, and its `rpc.method`. */
-  rename(method: string): void;
+  /**
+   * Replaces the name of a call's span, and its `rpc.method`.
+   *
+   * @param original The name that the caller has used, which is kept if `method` is `_OTHER`.
+   */
+  rename(method: string, original: string): void;
   end(error?: unknown): void;
 }
 

@@ -6,6 +6,7 @@ import {
   type FinishedStep,
   type FinishedWork,
   type HandledCall,
+  isUnreached,
   type Measurement,
   messagingAttributes,
   rpcAttributes,
@@ -27,6 +28,10 @@ const FINE = [0.00001, 0.0001, 0.0005, 0.001, 0.005, 0.01, 0.05, 0.1, 0.5, 1, 5,
 /** Steps call models and people wait for runs, from milliseconds to a month. */
 const LONG = [0.01, 0.1, 0.5, 1, 5, 15, 60, 300, 3_600, 86_400, 604_800, 2_592_000];
 
+/** The labels of `pulsing.errors`. The list is closed, so that each series can begin at zero. */
+const SOURCES = ["server", "client", "unreached", "send", "process", "step", "run"] as const;
+const RUN_ENDS = ["done", "failed", "cancelled"] as const;
+
 /** The series of a method, or of one kind of work on a queue. Each begins with its first value. */
 interface SeriesSet {
   readonly labels: Labels;
@@ -44,6 +49,7 @@ export class WorkMetrics {
   readonly #rpc: Readonly<Record<"served" | "answered" | "waited" | "handled", Family>>;
   readonly #messaging: Readonly<Record<"sending" | "processing" | "sent" | "consumed", Family>>;
   readonly #workflow: Readonly<Record<"started" | "runs" | "steps", Family>>;
+  readonly #errors: Family;
   readonly #methods = new SeriesCache();
   readonly #work = {
     queue: { send: new SeriesCache(), receive: new SeriesCache(), process: new SeriesCache() },
@@ -57,6 +63,8 @@ export class WorkMetrics {
       return family;
     };
     const count = (name: string, help: string) => add({ name, help, type: "counter" });
+    const messages = (name: string, help: string) =>
+      add({ name, help, type: "counter", unit: "{message}" });
     const time = (name: string, help: string, bounds = STANDARD) =>
       add({ name, help, type: "histogram", unit: "s", bounds });
     this.#rpc = {
@@ -68,8 +76,8 @@ export class WorkMetrics {
     this.#messaging = {
       sending: time("messaging.client.operation.duration", "Time of puts and publications."),
       processing: time("messaging.process.duration", "Time in handlers of jobs and topics."),
-      sent: count("messaging.client.sent.messages", "Messages sent to queues and topics."),
-      consumed: count("messaging.client.consumed.messages", "Messages given to readers."),
+      sent: messages("messaging.client.sent.messages", "Messages sent to queues and topics."),
+      consumed: messages("messaging.client.consumed.messages", "Messages given to readers."),
     };
     this.#workflow = {
       started: count("pulsing.workflow.starts", "Runs of workflows that have started."),
@@ -77,6 +85,8 @@ export class WorkMetrics {
       steps: time("pulsing.workflow.step.duration", "Time of each attempt of a step.", LONG),
     };
     this.loopDelay = time("pulsing.event_loop.delay", "How late the event loop ran a timer.", FINE);
+    this.#errors = count("pulsing.errors", "Calls, messages, steps and runs that have failed.");
+    for (const source of SOURCES) this.#errors.series({ source }).add(0);
   }
 
   record(measurement: Measurement): void {
@@ -84,7 +94,9 @@ export class WorkMetrics {
     else if (measurement.kind === "answered") this.#answered(measurement);
     else if (measurement.kind === "step") this.#step(measurement);
     else if (measurement.kind === "run") this.#run(measurement);
-    else this.#finished(measurement);
+    else if (measurement.kind !== "unreached") this.#finished(measurement);
+    const source = sourceOfError(measurement);
+    if (source !== undefined) this.#errors.series({ source }).add(1);
   }
 
   #step({ workflow, name: step, durationMs, error }: FinishedStep): void {
@@ -93,8 +105,10 @@ export class WorkMetrics {
   }
 
   #run({ workflow, state, durationMs }: RunChange): void {
-    if (state === "started") this.#workflow.started.series({ workflow }).add(1);
-    else this.#workflow.runs.series({ workflow, state }).add(durationMs / 1_000);
+    const { started, runs } = this.#workflow;
+    for (const state of RUN_ENDS) runs.series({ workflow, state }); // so that they begin at zero
+    if (state === "started") started.series({ workflow }).add(1);
+    else runs.series({ workflow, state }).add(durationMs / 1_000);
   }
 
   #handled(call: HandledCall): void {
@@ -121,6 +135,17 @@ export class WorkMetrics {
     (failed(counter, set, error) ?? (set.messages ??= counter.series(set.labels))).add(count);
     if (kind !== "receive") addDuration(kind === "send" ? sending : processing, set, work);
   }
+}
+
+/** A business error is an answer of the program, not a failure. */
+function sourceOfError(work: Measurement): typeof SOURCES[number] | undefined {
+  if (work.kind === "unreached") return work.kind;
+  if (work.kind === "run") return work.state === "failed" ? work.kind : undefined;
+  if (work.error === undefined || work.kind === "receive") return undefined;
+  if (work.kind !== "handled" && work.kind !== "answered") return work.kind;
+  if (work.error === "business") return undefined;
+  if (work.kind === "handled") return "server";
+  return isUnreached(work.error) ? "unreached" : "client";
 }
 
 function addDuration(family: Family, set: SeriesSet, work: AnsweredCall | FinishedWork): void {
