@@ -212,6 +212,8 @@ export interface DeadJobListOptions {
   readonly order?: "id" | "newest";
   /** For `"newest"`: the last letter of the page before. It need not exist any more. */
   readonly after?: DeadJobPlace | undefined;
+  /** Ends the reading; `list` then rejects with its reason. */
+  readonly signal?: AbortSignal | undefined;
 }
 
 /**

@@ -89,6 +89,8 @@ test("dead letters are listed newest first in pages, none twice and none left ou
   await at.run(dead.remove(all[0]!.jobId));
   const rest = await at.run(dead.list({ order: "newest", after: all[0] }));
   assert.deepEqual(rest, all.filter(({ jobId }) => jobId !== all[0]!.jobId));
+  const signal = AbortSignal.abort(new Error("enough"));
+  await assert.rejects(at.run(dead.list({ order: "newest", signal })), /enough/);
   await assert.rejects(dead.list({ after: all[0] }), /needs the order "newest"/);
   await assert.rejects(dead.list({ order: "newest", after: Object({}) }), /a dead letter/);
 });

@@ -7,6 +7,7 @@ import type {
   QueueDeadLetters,
 } from "../../contracts/jobs.ts";
 import {
+  abortSignal,
   check,
   checkArgument,
   integer,
@@ -16,7 +17,7 @@ import {
   withDefault,
 } from "../../options.ts";
 import type { QueueHandle } from "../clients/queue_handle.ts";
-import { newestOf, type NewestQuery } from "../dead_letter_order.ts";
+import { newestOf } from "../dead_letter_order.ts";
 import type { DeadReply, DeadRequest, JobRecord } from "../job_messages.ts";
 import { JOB_ID } from "../job_options.ts";
 import { valueOf } from "./job_conversion.ts";
@@ -28,6 +29,7 @@ const LIST_OPTIONS = {
     const { group, failedAt, bucketId, offset } = Object(letter);
     return isText(group) && [failedAt, bucketId, offset].every(Number.isFinite);
   }),
+  signal: abortSignal,
 };
 
 type Page = DeadReply & { readonly bucketId: number; readonly group: string };
@@ -47,12 +49,16 @@ export class DeadJobs<T extends object> implements QueueDeadLetters<T> {
   }
 
   async list(options: DeadJobListOptions = {}): Promise<DeadJob<T>[]> {
-    const { limit, order, after } = readOptions("list", options, LIST_OPTIONS);
-    if (order === "newest") return await this.#newest({ limit, after: after && placeOf(after) });
-    if (after !== undefined) throw new TypeError('Cannot use "after": it needs the order "newest"');
-    const letters: DeadJob<T>[] = [];
-    for await (const letter of this) if (letters.push(letter) === limit) break;
-    return letters;
+    const { limit, order, after, signal } = readOptions("list", options, LIST_OPTIONS);
+    const newest = order === "newest" ? { limit, after: after && placeOf(after) } : undefined;
+    if (after && !newest) throw new TypeError('Cannot use "after": it needs the order "newest"');
+    let letters: DeadJob<T>[] = [];
+    for await (const page of this.#pages("list", newest && { newest }, signal)) {
+      letters.push(...jobsOf<T>(page));
+      if (newest) letters = newestOf(letters, newest);
+      else if (letters.length >= limit) break;
+    }
+    return letters.slice(0, limit);
   }
 
   async retry(jobId: string): Promise<boolean> {
@@ -71,14 +77,6 @@ export class DeadJobs<T extends object> implements QueueDeadLetters<T> {
     return this.#change("remove");
   }
 
-  async #newest(query: NewestQuery): Promise<DeadJob<T>[]> {
-    let found: DeadJob<T>[] = [];
-    for await (const page of this.#pages("list", { newest: query })) {
-      found = newestOf([...found, ...jobsOf<T>(page)], query);
-    }
-    return found;
-  }
-
   async #change(action: DeadRequest["action"], jobId?: string): Promise<number> {
     let total = 0;
     for await (const { count } of this.#pages(action, { jobId })) total += count;
@@ -88,19 +86,21 @@ export class DeadJobs<T extends object> implements QueueDeadLetters<T> {
   async *#pages(
     action: DeadRequest["action"],
     choice?: Pick<DeadRequest, "jobId" | "newest">,
+    signal?: AbortSignal,
   ): AsyncGenerator<Page, void> {
     const handle = this.#handle;
     const verb = `${action} the dead letters of`;
     const numBuckets = await handle.countBuckets();
     for (let bucketId = 0; bucketId < numBuckets; bucketId++) {
       const bucket = handle.bucket(bucketId);
-      for (const group of await bucket.runNew(verb, (actor) => actor.groupsWithDead())) {
+      for (const group of await bucket.runNew(verb, (actor) => actor.groupsWithDead(), signal)) {
         if (this.#group !== undefined && group !== this.#group) continue;
         let from: string | undefined;
         do {
           const page = await bucket.runNew(
             verb,
             (actor) => actor.deadJobs({ action, group, ...choice, from }),
+            signal,
           );
           yield { ...page, bucketId, group };
           from = page.next;
