@@ -79,7 +79,7 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
   ],
   "lib/dashboard": [
     ...["lib", "lib/world", "lib/actor", "lib/system", "lib/http", "lib/survey"],
-    ...["lib/gateway/plain/json.ts", "lib/entity/protocol.ts"],
+    ...["lib/gateway/plain/json.ts", "lib/entity/protocol.ts", "lib/entity/key.ts"],
     ...["lib/workflow/workflow.ts", "lib/workflow/workflow_types.ts"],
     "transports/port/listener.ts",
   ],

@@ -5,7 +5,15 @@ import { ACTOR_SORTS, type ActorSort } from "../survey/actor_rows.ts";
 const MAX_TEXT = 1_024;
 
 /** The views that have a tab. */
-export const TABS = ["overview", "actors", "queues", "entities", "workflows", "log"] as const;
+export const TABS = [
+  "overview",
+  "actors",
+  "calls",
+  "queues",
+  "entities",
+  "workflows",
+  "log",
+] as const;
 
 /** A view and what is chosen in it. A text is empty if nothing is. */
 export interface Place {
@@ -16,7 +24,7 @@ export interface Place {
   readonly key: string;
   /** What the ids of the listed runs begin with. */
   readonly prefix: string;
-  /** The state of the listed runs. */
+  /** The state of the listed runs, or `"all"` for a list that is not folded. */
   readonly state: string;
   /** The last failed job of the page before. */
   readonly after: string;

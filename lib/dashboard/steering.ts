@@ -10,13 +10,17 @@
 import { asError, isPulsingError } from "../errors.ts";
 import { badRequest, HttpError } from "../http/http_error.ts";
 import { isText } from "../options.ts";
+import { cancelRunning } from "../survey/causes.ts";
 import { counted } from "../survey/number_formats.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
+
+const CANCEL_TIMEOUT_MS = 10_000;
 
 /** What a button asks for. */
 export type Order =
   | { readonly kind: "retry" | "remove"; readonly jobId: string } & Group
-  | { readonly kind: "retryAll" | "removeAll" } & Group;
+  | { readonly kind: "retryAll" | "removeAll" } & Group
+  | { readonly kind: "cancel"; readonly id: string };
 
 interface Group {
   readonly queue: string;
@@ -29,6 +33,7 @@ const FIELDS: Readonly<Record<Order["kind"], readonly string[]>> = {
   remove: ["queue", "group", "jobId"],
   retryAll: ["queue", "group"],
   removeAll: ["queue", "group"],
+  cancel: ["id"],
 };
 
 /** @throws {HttpError} 400. */
@@ -47,13 +52,15 @@ export function readOrder(body: unknown): Order {
  */
 export async function carryOut(system: ActorSystem, order: Order): Promise<string> {
   try {
-    return await changeJobs(system, order);
+    if (order.kind !== "cancel") return await changeJobs(system, order);
+    const wasRunning = await cancelRunning(system, order.id, { timeoutMs: CANCEL_TIMEOUT_MS });
+    return wasRunning ? "Cancelled." : "It has ended already.";
   } catch (error) {
     throw new HttpError(409, isPulsingError(error) ? error.kind : "system", asError(error).message);
   }
 }
 
-async function changeJobs({ queue }: ActorSystem, order: Order): Promise<string> {
+async function changeJobs({ queue }: ActorSystem, order: Extract<Order, Group>): Promise<string> {
   const dead = await queue.deadLetters(order.queue, { group: order.group });
   const verb = order.kind.startsWith("retry") ? "Retried" : "Removed";
   if (order.kind === "retry" || order.kind === "remove") {

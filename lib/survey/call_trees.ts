@@ -4,7 +4,7 @@ import type { FollowedCall } from "../system/node_report.ts";
 import type { Located } from "./snapshot.ts";
 
 const MAX_TREES = 12;
-const MAX_CALLS = 40;
+const MAX_DEPTH = 40;
 
 /** A call in a tree. */
 export interface TreeCall extends Located<FollowedCall> {
@@ -22,7 +22,7 @@ export function callTrees(
   const children = Map.groupBy(ordered, ({ parentId }) => parentId);
   const used = new Set<Located<FollowedCall>>();
   const treeOf = (call: Located<FollowedCall>, depth: number, startMs: number): TreeCall[] => {
-    if (used.has(call) || depth === MAX_CALLS) return [];
+    if (used.has(call) || depth === MAX_DEPTH) return [];
     used.add(call);
     // The clocks of two nodes differ, but no call can arrive before its caller has started.
     const below = (children.get(call.spanId) ?? [])
@@ -33,7 +33,7 @@ export function callTrees(
   };
   return ordered
     .filter((call) => call.actor === actor || call.actorId === actor)
-    .map((root) => treeOf(root, 0, 0).slice(0, MAX_CALLS))
+    .map((root) => treeOf(root, 0, 0))
     .filter((tree) => tree.length > 0)
     .slice(-MAX_TREES).reverse();
 }

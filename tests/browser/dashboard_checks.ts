@@ -7,7 +7,7 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import type { Browser, Page } from "playwright-core";
+import type { Browser, Page, ViewportSize } from "playwright-core";
 import { serveDashboard } from "../../lib/dashboard/mod.ts";
 import { TABS } from "../../lib/dashboard/place.ts";
 import { hostOf } from "../../lib/system/services/service_host.ts";
@@ -17,9 +17,12 @@ import { Desk } from "../cli/desk.ts";
 import { asProcess, type RunningCommand } from "../cli/running_command.ts";
 import { eventually } from "../harness.ts";
 
-const PATIENCE_MS = 90_000;
+export const PATIENCE_MS = 90_000;
 const MARKUP = '"><img src=x>';
-const SCREENS = { desktop: { width: 1280, height: 860 }, phone: { width: 375, height: 760 } };
+export const SCREENS: Readonly<Record<"desktop" | "phone", ViewportSize>> = {
+  desktop: { width: 1280, height: 860 },
+  phone: { width: 375, height: 760 },
+};
 const PLACES = [...TABS, "actor&name=actors/checkout", "workflows&name=refund&key=order-200"];
 const NODES: readonly (readonly [Runtime, string])[] = [
   ["bun", "--spawn stock=Stock --spawn mailer=Mailer"],
@@ -66,10 +69,13 @@ export async function openShop(
   );
   const page = stack.use(await browser.newPage({ viewport: SCREENS.desktop }));
   page.setDefaultTimeout(PATIENCE_MS);
-  const [{ url }, owned] = [await command.value(), stack.move()];
+  const { url } = await command.value();
+  await page.goto(url); // the browser keeps its token
+  await page.waitForSelector("main");
+  const owned = stack.move();
   return {
     page,
-    url,
+    url: new URL("/", url).href,
     system,
     spare,
     command,
@@ -87,18 +93,17 @@ export async function saveScreenshots({ page, url }: Shop, folder: string): Prom
   for (const place of PLACES) {
     await page.goto(`${url}?view=${place}${details[place] ?? ""}`);
     await sleep(place === "overview" ? 50_000 : 4_000); // the charts fill
-    for (const [screen, size] of Object.entries(SCREENS).reverse()) {
-      await page.setViewportSize(size);
-      for (const colorScheme of ["dark", "light"] as const) {
-        await page.emulateMedia({ colorScheme });
-        await page.screenshot({
-          path: join(
-            folder,
-            `${place.includes("&key") ? "run" : place.split("&")[0]}-${screen}-${colorScheme}.png`,
-          ),
-          fullPage: true,
-        });
-      }
+    await saveThemes(page, join(folder, `${place.includes("&key") ? "run" : place.split("&")[0]}`));
+  }
+}
+
+/** Saves what the page shows, in four files whose names begin with a path. */
+export async function saveThemes(page: Page, path: string): Promise<void> {
+  for (const [screen, size] of Object.entries(SCREENS).reverse()) {
+    await page.setViewportSize(size);
+    for (const colorScheme of ["dark", "light"] as const) {
+      await page.emulateMedia({ colorScheme });
+      await page.screenshot({ path: `${path}-${screen}-${colorScheme}.png`, fullPage: true });
     }
   }
 }
@@ -107,7 +112,7 @@ function shows(page: Page, selector: string, hasText: string | RegExp): Promise<
   return page.locator(selector, { hasText }).first().waitFor();
 }
 
-/** In this order: the last one ends processes. */
+/** In this order: the last one ends processes. The last two work in an empty shop. */
 export const DASHBOARD_CHECKS: Readonly<Record<string, (shop: Shop) => Promise<string | void>>> = {
   async "searching keeps the focus, and an actor's calls are followed over the nodes"(
     { page, url },
@@ -221,6 +226,51 @@ export const DASHBOARD_CHECKS: Readonly<Record<string, (shop: Shop) => Promise<s
       await page.keyboard.press("Enter");
       await shows(page, "[role=status]", answer);
     }
+  },
+
+  async "buttons retry, remove and cancel, but only with the token"({ page, url, system }) {
+    await using writer = await system.queue.write("letters");
+    await using reader = await system.queue.read("letters", { group: "clerks" });
+    const fail = async (jobId: string) => {
+      await writer.put({ to: MARKUP }, { jobId });
+      await (await reader.take({ wait: true }))[0]!.fail(
+        new Error("bounced", { cause: new Error("no such box") }),
+      );
+    };
+    const job = (on: Page, id: string) => on.locator(`details:has(b:text-is("${id}"))`);
+    const place = `${url}?view=queues&name=letters&key=clerks`;
+    await fail("first");
+    await page.goto(place);
+    await job(page, "first").locator("time").click();
+    await fail("second");
+    await page.click("text=Refresh");
+    await job(page, "second").waitFor();
+    await shows(page, "details[open]", /first.*"to".*Caused by: Error: no such box/s); // it has moved down
+
+    await using stranger = await page.context().browser()!.newPage();
+    stranger.setDefaultTimeout(PATIENCE_MS);
+    await stranger.goto(place);
+    await job(stranger, "first").getByRole("button", { name: "Retry" }).click();
+    await shows(stranger, "#outcome.bad", "without the token");
+
+    page.once("dialog", (dialog) => dialog.dismiss());
+    await page.click("text=Remove all");
+    await job(page, "second").getByRole("button", { name: "Retry" }).click();
+    await shows(page, "#outcome", 'Retried job "second"');
+    await job(page, "second").waitFor({ state: "detached" });
+    page.once("dialog", (dialog) => dialog.accept());
+    await page.click("text=Remove all");
+    await shows(page, "#outcome", "Removed 1 job.");
+
+    const desk = await Desk.spawn({ name: "leaky", system });
+    const ticks = (await desk.ticks())[Symbol.asyncIterator]();
+    await ticks.next();
+    const ending = assert.rejects(ticks.next());
+    await page.click("nav >> text=calls");
+    page.once("dialog", (dialog) => dialog.accept());
+    await page.locator("tr", { hasText: "leaky.ticks" }).getByRole("button", { name: "Cancel" })
+      .click();
+    await ending;
   },
 
   async "a killed node is shown within the detection time"(

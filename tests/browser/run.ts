@@ -19,16 +19,19 @@ import { CHECKS, type OpenTab } from "./checks.ts";
 import { DASHBOARD_CHECKS, openShop, saveScreenshots } from "./dashboard_checks.ts";
 import type { Tab, TabOptions } from "./tab.ts";
 import { checkTimeline } from "./timeline.ts";
+import { checkTroubles } from "./troubles.ts";
 
-const HELP = `deno task check browser [--short] [--dashboard] [--timeline] [--screenshots FOLDER]
+const HELP =
+  `deno task check browser [--short] [--dashboard] [--troubles] [--timeline] [--screenshots FOLDER]
 
 Runs each check with gateways on Deno, Bun and Node, over a WebSocket and over plain HTTP. Chromium
 is taken from the PATH, or from the variable PULSING_TEST_CHROMIUM.
 
---short        only a gateway on Deno; with --dashboard, only a killed node, without the time limit
+--short        only a gateway on Deno; with --dashboard, only the buttons and a killed node
 --dashboard    only the live page, served by the command on Deno and on Bun
+--troubles     only the live page of a cluster with six troubles, which it has to point at
 --timeline     only the timeline of a simulation, with 3 and 50 nodes; with --short, 3
---screenshots  saves pictures of the live page instead of testing, or those of --timeline`;
+--screenshots  saves pictures of the live page instead of testing, or those of --troubles or --timeline`;
 
 const CHECK_TIMEOUT_MS = 180_000;
 const SERVER = new URL("./server_script.ts", import.meta.url);
@@ -39,6 +42,7 @@ await runTool(async (args) => {
   const { values } = readCommandLine(args, {
     short: { type: "boolean" },
     dashboard: { type: "boolean" },
+    troubles: { type: "boolean" },
     timeline: { type: "boolean" },
     screenshots: { type: "string" },
     help: { type: "boolean" },
@@ -57,6 +61,9 @@ await runTool(async (args) => {
     const results = await runTimelines(browser, values.short ? [3] : [3, 50], values.screenshots);
     return results.every(Boolean) ? 0 : 1;
   }
+  const findTroubles = () =>
+    check("the first screen points at six troubles", checkTroubles(browser, values.screenshots));
+  if (values.troubles) return await findTroubles() ? 0 : 1;
   if (values.screenshots !== undefined) {
     await using shop = await openShop(browser, "deno");
     await saveScreenshots(shop, values.screenshots);
@@ -71,6 +78,7 @@ await runTool(async (args) => {
     if (runtime === "node" || values.short && !values.dashboard) continue;
     results.push(...await runDashboard(runtime, browser, values.short ? "empty" : "full"));
   }
+  if (!values.short) results.push(await findTroubles());
   if (!values.short && !values.dashboard) results.push(...await runTimelines(browser, [3, 50]));
   const failed = results.filter((isOk) => !isOk).length;
   console.log(`${results.length - failed} passed, ${failed} failed`);
@@ -132,7 +140,7 @@ async function runDashboard(
 ): Promise<boolean[]> {
   console.log(`== Chromium ${browser.version()} with the live page of the command on ${runtime}`);
   await using shop = await openShop(browser, runtime, size);
-  const names = Object.keys(DASHBOARD_CHECKS).slice(size === "full" ? 0 : -1);
+  const names = Object.keys(DASHBOARD_CHECKS).slice(size === "full" ? 0 : -2);
   const results: boolean[] = [];
   shop.page.on("pageerror", (error) => results.push(fail("an uncaught error in the page", error)));
   for (const name of names) results.push(await check(name, DASHBOARD_CHECKS[name]!(shop)));

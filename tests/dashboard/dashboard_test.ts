@@ -120,6 +120,7 @@ test("dashboard keeps the text of a URL as text in every view", async () => {
       sort: text,
       state: text,
       prefix: text,
+      after: text,
     });
     const { html } = await (await app.request(`/?known&${query}`, { headers })).json();
     assert.ok(html.includes("<main>") && !html.includes("<img"), view);

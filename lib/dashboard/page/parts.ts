@@ -16,11 +16,15 @@ export interface Column<Row> {
   cell(row: Row): Part;
 }
 
-/** @param none Shown instead of a table without rows. */
+/**
+ * @param none Shown instead of a table without rows.
+ * @param idOf For rows with buttons: a focused button must not come to mean another row.
+ */
 export function table<Row>(
   columns: readonly Column<Row>[],
   rows: readonly Row[],
   none: string,
+  idOf?: (row: Row) => string,
 ): Html {
   if (rows.length === 0) return empty(none);
   const titles = columns.map(({ title, kind }) => markup`<th class="${kind}">${title}</th>`);
@@ -28,7 +32,9 @@ export function table<Row>(
     columns.map(({ cell, kind }) => markup`<td class="${kind}">${cell(row)}</td>`);
   return markup`<div class="scroll"><table>
     <thead><tr>${titles}</tr></thead>
-    <tbody>${rows.slice(0, MAX_ROWS).map((row) => markup`<tr>${cells(row)}</tr>`)}</tbody>
+    <tbody>${
+    rows.slice(0, MAX_ROWS).map((row) => markup`<tr id="${idOf?.(row)}">${cells(row)}</tr>`)
+  }</tbody>
   </table>${
     rows.length > MAX_ROWS && note(`${count(rows.length - MAX_ROWS)} more are not shown.`)
   }</div>`;

@@ -41,7 +41,7 @@ nav a { margin-bottom: -1px; padding: 10px 0; border-bottom: 2px solid transpare
   color: var(--muted); font-weight: 500; text-transform: capitalize; white-space: nowrap; }
 nav a:hover, h1 a:hover { color: var(--text); text-decoration: none; }
 nav a[aria-current=page] { border-color: var(--accent); color: var(--text); }
-.states { display: flex; flex-wrap: wrap; gap: 6px; }
+.states, .states a { display: flex; flex-wrap: wrap; gap: 6px; }
 .pill, .badge { padding: 2px 9px; border-radius: 99px; background: var(--tint); font-size: 12px;
   font-weight: 550; white-space: nowrap; }
 .pill::before { content: ""; display: inline-block; width: 6px; height: 6px; margin: 0 6px 1px 0;
@@ -81,6 +81,12 @@ small { display: block; color: var(--muted); font-size: 12px; font-weight: 400; 
 .tile path { fill: var(--tint); stroke: currentColor; stroke-width: 1.5; stroke-linejoin: round;
   vector-effect: non-scaling-stroke; }
 
+.trouble { display: grid; grid-template-columns: 124px minmax(0, 2fr) minmax(0, 5fr) 124px; gap: 2px 16px;
+  padding: 8px var(--pad); border-top: 1px solid var(--line); color: inherit; font-size: 13px; overflow-wrap: anywhere; }
+.trouble:hover { text-decoration: none; }
+.trouble b { color: var(--accent); font-weight: 550; }
+.trouble > :last-child { text-align: right; }
+
 .scroll { overflow: auto; }
 table { width: 100%; border-spacing: 0; font-size: 13px; }
 th, td { padding: 8px 10px; text-align: left; white-space: nowrap; }
@@ -90,9 +96,11 @@ td { max-width: 320px; overflow: hidden; border-top: 1px solid var(--line); text
 td:first-child, td .bad, td .warn { font-weight: 550; }
 tr > :first-child { padding-left: var(--pad); }
 tr > :last-child { padding-right: var(--pad); }
-tbody tr:hover { background: color-mix(in srgb, var(--accent) 5%, transparent); }
+td small { overflow: hidden; text-overflow: ellipsis; }
+.narrow { display: none; }
+tbody tr:hover, summary:hover, .trouble:hover { background: color-mix(in srgb, var(--accent) 5%, transparent); }
 .number { text-align: right; }
-th.number { width: 9%; } /* so that columns stay in place when their figures change */
+th.number { width: 7.5%; } /* so that columns stay in place when their figures change */
 td.prose { white-space: normal; overflow-wrap: anywhere; }
 
 .map { display: block; width: 100%; max-height: 290px; }
@@ -117,7 +125,6 @@ details { border-top: 1px solid var(--line); }
 .job.titles { color: var(--muted); font-size: 12px; font-weight: 500; }
 .job b { font-weight: 550; }
 summary { cursor: pointer; }
-summary:hover { background: color-mix(in srgb, var(--accent) 5%, transparent); }
 summary time::before { content: ""; display: inline-block; width: 6px; height: 6px; margin: 0 10px 1px 0;
   border: solid; border-width: 1.5px 1.5px 0 0; rotate: 45deg; }
 [open] > summary time::before { rotate: 135deg; }
@@ -160,9 +167,14 @@ output { flex-basis: 100%; }
   main, .split, .tiles { gap: 10px; }
   input, select { max-width: 100%; font-size: 16px; }
   .minor { display: none; }
+  .narrow { display: block; }
+  .trouble { grid-template-columns: auto minmax(0, 1fr); gap: 2px 8px; }
+  .trouble .prose, .trouble > :last-child { grid-column: 1 / -1; text-align: left; }
+  td:first-child { max-width: 44vw; }
   .bar { gap: 12px; margin-bottom: 12px; border: 0; }
-  nav { flex: 100%; justify-content: space-between; gap: 0 6px; flex-wrap: wrap; border-bottom: 1px solid var(--line);
-    font-size: 13px; }
+  nav { flex: 100%; display: grid; grid-template-columns: repeat(4, 1fr); gap: 0; font-size: 13px;
+    border-bottom: 1px solid var(--line); }
+  nav a { padding: 8px 0; text-align: center; }
   td { max-width: 38vw; }
   th, td { padding: 10px 12px 10px 0; }
   .tile p { flex-direction: column; min-height: 54px; }

@@ -5,7 +5,7 @@ import { gapIn, STATE_TONES, stateCounts } from "../../survey/snapshot.ts";
 import { linkTo, TABS } from "../place.ts";
 import type { Scene } from "../view.ts";
 import { type Html, markup } from "./html.ts";
-import { toned } from "./parts.ts";
+import { link, toned } from "./parts.ts";
 
 export function frame({ place, snapshot, survey, failure }: Scene, content: Html): Html {
   const current = place.view === "actor" ? "actors" : place.view;
@@ -22,8 +22,13 @@ export function frame({ place, snapshot, survey, failure }: Scene, content: Html
     : stateCounts(snapshot.nodes).map(([state, nodes]) =>
       toned(`pill ${STATE_TONES[state]}`, `${nodes} ${state}`)
     );
+  const gone = snapshot.deaths.filter((death) =>
+    !snapshot.nodes.some(({ nodeId }) => nodeId === death.nodeId)
+  );
+  const deaths = gone.length > 0 &&
+    link({ view: "log" }, toned("pill warn", `${gone.length} died within a day`));
   return markup`
-    <div class="bar"><nav>${tabs}</nav><div class="states" role="status">${states}</div></div>
+    <div class="bar"><nav>${tabs}</nav><div class="states" role="status">${states}${deaths}</div></div>
     <p class="alert ${failure === undefined ? "warn" : "bad"}">${failure ?? gapIn(snapshot)}</p>
     <main>${content}</main>
     <footer>Figures are updated every ${Math.ceil(survey.intervalMs / 1_000)} s.

@@ -4,14 +4,28 @@ import { SYSTEM_NAMESPACE } from "../../address.ts";
 import { actorName, type ActorRow, formOf, labelOf } from "../../survey/actor_rows.ts";
 import { callTrees, type TreeCall } from "../../survey/call_trees.ts";
 import { counted, duration } from "../../survey/number_formats.ts";
+import type { Located } from "../../survey/snapshot.ts";
+import type { ErrorReport } from "../../system/trouble_reports.ts";
 import { type Html, markup } from "../page/html.ts";
-import { card, empty, link, table, time, toned } from "../page/parts.ts";
+import { card, empty, link, note, table, time, toned } from "../page/parts.ts";
 import type { Scene, View } from "../view.ts";
 import { actorColumns } from "./actors.ts";
+import { runningTable } from "./calls.ts";
+
+/** The calls that are drawn of one tree. */
+const MAX_STEPS = 40;
 
 export const actor: View = {
   survey: ({ name }) => ({
-    query: { actors: 100, match: name, sort: "name", follow: name, runtime: true },
+    query: {
+      actors: 100,
+      match: name,
+      sort: "name",
+      follow: name,
+      runtime: true,
+      running: 50,
+      folded: true,
+    },
   }),
   render(scene) {
     const { place: { name }, snapshot } = scene;
@@ -23,14 +37,38 @@ export const actor: View = {
       ? trees.map(waterfall)
       : empty("Calls are recorded while this page is open. None has ended yet.");
     const isCallable = formOf(name) === "path" && !name.startsWith(`${SYSTEM_NAMESPACE}/`);
+    const isCut = snapshot.totals.actors > snapshot.actors.length;
+    const running = snapshot.running.filter((one) => one.actor === name);
+    const errors = instances.flatMap(({ lastError, addr }) =>
+      lastError ? [{ ...lastError, addr }] : []
+    )
+      .sort((one, other) => other.at - one.at);
     const cards = [
       card(
         actorName(name),
-        table(actorColumns(), instances, "No node has this actor."),
+        [
+          table(
+            actorColumns(),
+            instances.map(({ lastError: _, ...row }) => row),
+            isCut ? "It is not listed." : "No node has this actor.",
+          ),
+          note(
+            isCut &&
+              `Only the first ${snapshot.actors.length} actors whose name contains this one were read.`,
+          ),
+        ],
         counted(instances.length, "instance"),
+      ),
+      errors.length > 0 && card("Last error", errors.map(lastError)),
+      running.length > 0 &&
+      card(
+        "Running now",
+        runningTable(scene, running, ""),
+        link({ view: "calls", name, state: "all" }, "Show each one"),
       ),
       isCallable && card("Call a method", callForm(scene, instances)),
       card("Latest calls", calls, [
+        toned("minor", "a sample"),
         toned("pill warn", "waiting"),
         toned("pill accent", "handling"),
       ]),
@@ -38,6 +76,12 @@ export const actor: View = {
     return markup`${cards}`;
   },
 };
+
+function lastError({ at, method = "receive", text, addr }: Located<ErrorReport>): Html {
+  return markup`<div class="entry">${time(at)}
+    <p>${toned("bad", text)}<code>in ${method}</code></p><span class="dim">${addr}</span>
+  </div>`;
+}
 
 function callForm(
   { place: { name }, snapshot, canCall }: Scene,
@@ -71,8 +115,10 @@ function waterfall(tree: readonly TreeCall[]): Html {
   const endMs = Math.max(
     ...tree.map(({ startMs, waitMs, handleMs }) => startMs + waitMs + handleMs),
   );
-  const steps = tree.map((call) => step(call, endMs || 1));
-  return markup`<div class="tree" title="Trace ${tree[0]?.traceId}">${steps}</div>`;
+  const steps = tree.slice(0, MAX_STEPS).map((call) => step(call, endMs || 1));
+  const rest = tree.length > MAX_STEPS &&
+    toned("dim", `and ${counted(tree.length - MAX_STEPS, "more call")}`);
+  return markup`<div class="tree" title="Trace ${tree[0]?.traceId}">${steps}${rest}</div>`;
 }
 
 function step(call: TreeCall, endMs: number): Html {

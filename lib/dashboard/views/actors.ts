@@ -1,8 +1,10 @@
 /** The list of actors. The nodes search and sort, so its cost hardly depends on their number. */
 
 import { actorName, type ActorRow, type ActorSort, labelOf } from "../../survey/actor_rows.ts";
-import { count, duration, shortId } from "../../survey/number_formats.ts";
-import { card, type Column, figure, link, search, table, toned } from "../page/parts.ts";
+import { count, duration, percent, shortId } from "../../survey/number_formats.ts";
+import { HOT } from "../../survey/troubles.ts";
+import { markup } from "../page/html.ts";
+import { card, type Column, figure, link, search, table, time, toned } from "../page/parts.ts";
 import type { Place } from "../place.ts";
 import type { View } from "../view.ts";
 
@@ -41,7 +43,7 @@ export function actorColumns(place?: Place): readonly Column<ActorRow>[] {
     {
       title: title("Actor", "name"),
       cell: (actor) => {
-        const { actorId, className, state, isInWorker } = actor;
+        const { actorId, className, state, isInWorker, lastError } = actor;
         const label = labelOf(actor);
         return [
           link({ view: "actor", name: label }, [
@@ -51,20 +53,32 @@ export function actorColumns(place?: Place): readonly Column<ActorRow>[] {
           ]),
           state !== "running" && toned("badge warn", state),
           isInWorker && toned("badge dim", "worker"),
+          lastError &&
+          markup`<small title="${lastError.text}">${time(lastError.at)} ${lastError.text}</small>`,
         ];
       },
     },
     { title: "Class", kind: "extra", cell: ({ className }) => className },
     { title: "Node", kind: "minor", cell: ({ addr }) => toned("dim", addr) },
+    {
+      title: title("Busy", "busy"),
+      kind: "number",
+      cell: ({ busy }) =>
+        toned((busy ?? 0) >= HOT.busy ? "warn" : (busy ?? 0) < 0.005 ? "dim" : "", percent(busy)),
+    },
     figure(title("Mailbox", "mailbox"), (actor) => actor.mailboxDepth, { tone: "warn" }),
     figure(title("In flight", "inFlight"), (actor) => actor.inFlight, { kind: "minor" }),
+    figure(title("Streams", "streams"), (actor) => actor.streams, { kind: "minor" }),
     figure(title("Calls/s", "calls"), (actor) => actor.callsPerSecond),
-    figure(title("Errors/s", "errors"), (actor) => actor.errorsPerSecond, { tone: "bad" }),
+    figure(title("Errors/s", "errors"), (actor) => actor.errorsPerSecond, {
+      tone: "bad",
+      kind: "minor",
+    }),
     figure(title("Restarts", "restarts"), (actor) => actor.restarts, {
       tone: "warn",
       kind: "minor",
     }),
     figure("Wait time", (actor) => actor.waitMs || undefined, { format: duration, kind: "extra" }),
-    figure("Run time", (actor) => actor.handleMs || undefined, { format: duration, kind: "minor" }),
+    figure("Run time", (actor) => actor.handleMs || undefined, { format: duration, kind: "extra" }),
   ];
 }

@@ -4,6 +4,7 @@ import type { Place } from "../place.ts";
 import type { View } from "../view.ts";
 import { actor } from "./actor.ts";
 import { actors } from "./actors.ts";
+import { calls } from "./calls.ts";
 import { entities } from "./entities.ts";
 import { log } from "./log.ts";
 import { overview } from "./overview.ts";
@@ -14,6 +15,7 @@ export const VIEWS: Readonly<Record<Place["view"], View>> = {
   overview,
   actors,
   actor,
+  calls,
   queues,
   entities,
   workflows,

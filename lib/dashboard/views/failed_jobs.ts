@@ -6,8 +6,9 @@ import { count, counted } from "../../survey/number_formats.ts";
 import { plainValue } from "../../survey/plain_value.ts";
 import { mayHaveQueue } from "../../survey/queue_queries.ts";
 import { groupRows } from "../../survey/snapshot.ts";
+import { timeLimit } from "../../survey/timeout_signal.ts";
 import { hostOf } from "../../system/services/service_host.ts";
-import { within } from "../../system/services/waiting.ts";
+import { untilAborted } from "../../system/services/waiting.ts";
 import { type Html, markup, type Part } from "../page/html.ts";
 import { button, card, empty, link, note, time, toned, verbatim } from "../page/parts.ts";
 import type { Place } from "../place.ts";
@@ -28,39 +29,53 @@ export async function failedJobs(scene: Scene): Promise<Html> {
   ];
   // Opening a mistyped name would leave an empty bucket behind.
   if (!mayHaveQueue(snapshot, queue)) return card(title, empty("No node has this queue open."));
-  const jobs = await nextJobs(scene);
   const total = groupRows(snapshot.queues)
     .find((row) => row.queue.name === queue && row.group?.name === group)?.group?.failed;
+  // "Remove all" has to stay when there are too many to list in time.
+  const body = await jobList(scene, total).catch((error) => empty(asError(error).message));
+  const all = `all failed jobs of "${queue}" for the group "${group}"`;
+  const buttons = canSteer
+    ? [
+      button("Retry all", { kind: "retryAll", queue, group }, `Retry ${all}?`),
+      button("Remove all", { kind: "removeAll", queue, group }, `Remove ${all} for good?`),
+    ]
+    : markup`<span>Retry or remove them with <code>pulsing dashboard --allow-calls</code></span>`;
+  return card(title, body, [markup`<span>group ${group}</span>`, total !== 0 && buttons]);
+}
+
+async function jobList(scene: Scene, total: number | undefined): Promise<Part> {
+  const { place } = scene;
+  const jobs = await nextJobs(scene);
   const last = jobs.splice(PAGE_JOBS).length > 0 ? jobs.at(-1) : undefined;
-  const all = `failed jobs of "${queue}" for the group "${group}"`;
-  const body = [
-    jobs.length === 0 ? empty(place.after ? "No older failed jobs." : "No failed jobs.") : markup`
-      <div><div class="job titles"><span>Failed at</span><span>Job</span><span>Last error</span></div>
+  const after = last && `${last.failedAt}.${last.bucketId}.${last.offset}`;
+  const newest = place.after && link({ ...place, after: "" }, "← Newest");
+  if (jobs.length === 0) {
+    return empty(newest ? ["No older failed jobs. ", newest] : "No failed jobs.");
+  }
+  return [
+    markup`<div>
+      <div class="job titles"><span>Failed at</span><span>Job</span><span>Last error</span></div>
       ${jobs.map((job) => jobRow(scene, job))}</div>`,
     note([
-      markup`<span>${jobs.length} of ${count(total)}, the newest first</span>`,
-      place.after && link({ ...place, after: "" }, "← Newest"),
-      last &&
-      link({ ...place, after: `${last.failedAt}.${last.bucketId}.${last.offset}` }, "Older →"),
+      markup`<span>${jobs.length} of ${
+        count(total === undefined ? total : Math.max(total, jobs.length))
+      }, the newest first</span>`,
+      newest,
+      after && link({ ...place, after }, "Older →"),
     ]),
   ];
-  return card(title, body, [
-    markup`<span>group ${group}</span>`,
-    jobs.length > 0 &&
-    (!canSteer
-      ? markup`<span>Retry or remove them with <code>pulsing dashboard --allow-calls</code></span>`
-      : [
-        button("Retry all", { kind: "retryAll", queue, group }, `Retry all ${all}?`),
-        button("Remove all", { kind: "removeAll", queue, group }, `Remove all ${all} for good?`),
-      ]),
-  ]);
 }
 
 /** One more than a page, which tells whether another page follows. */
-function nextJobs({ system, place }: Scene): Promise<DeadJob<unknown>[]> {
-  const listing = system.queue.deadLetters(place.name, { group: place.key })
-    .then((dead) => dead.list({ limit: PAGE_JOBS + 1, order: "newest", after: lastSeen(place) }));
-  return within(hostOf(system).clock, listing, "list the failed jobs", { timeoutMs: TIMEOUT_MS });
+async function nextJobs({ system, place }: Scene): Promise<DeadJob<unknown>[]> {
+  const { clock, ended } = hostOf(system);
+  using limit = timeLimit(clock, "list the failed jobs", { timeoutMs: TIMEOUT_MS, signal: ended });
+  const { signal } = limit;
+  const dead = await untilAborted(
+    system.queue.deadLetters(place.name, { group: place.key }),
+    signal,
+  );
+  return await dead.list({ limit: PAGE_JOBS + 1, order: "newest", after: lastSeen(place), signal });
 }
 
 function lastSeen({ after, key: group }: Place): DeadJobPlace | undefined {
@@ -106,10 +121,14 @@ function headline({ name, message, code }: JobFailure): string {
   return `${name}: ${message}${code === undefined ? "" : ` (${code})`}`;
 }
 
-function firstFrame(_: JobFailure): string | undefined {
-  return undefined;
+/** Where it was thrown, without the folders of the file. */
+function firstFrame({ stack = "" }: JobFailure): string | undefined {
+  return /^ +(at .*)/m.exec(stack)?.[1]?.replace(/[^ (]*\//, "");
 }
 
+/** Not every runtime begins a stack with the message. */
 function errorText(error: JobFailure): string {
-  return headline(error);
+  const { stack = "", cause } = error;
+  const frames = stack.slice(Math.max(0, stack.search(/^ +at /m)));
+  return `${headline(error)}\n${frames}`.trim() + (cause ? `\nCaused by: ${errorText(cause)}` : "");
 }

@@ -1,10 +1,20 @@
-/** The last warnings and dead letters of all nodes. */
+/** What has happened on all nodes: deaths, blocked loops, warnings and dead letters. */
 
 import { actorName } from "../../survey/actor_rows.ts";
+import { blockCause, delayTone, recentBlocks, type RepeatedBlock } from "../../survey/causes.ts";
+import { count, duration, shortId, sum } from "../../survey/number_formats.ts";
 import type { Snapshot } from "../../survey/snapshot.ts";
 import { markup, type Part } from "../page/html.ts";
-import { card, type Column, empty, table, time, toned } from "../page/parts.ts";
+import { card, type Column, empty, figure, note, table, time, toned } from "../page/parts.ts";
 import type { View } from "../view.ts";
+
+const BLOCK_COLUMNS: readonly Column<RepeatedBlock>[] = [
+  { title: "Blocked by", kind: "prose", cell: blockCause },
+  { title: "Longest", kind: "number", cell: ({ ms }) => toned(delayTone(ms) ?? "", duration(ms)) },
+  figure("Times", ({ times }) => times, { kind: "minor" }),
+  { title: "Last at", kind: "number minor", cell: ({ at }) => time(at) },
+  { title: "Node", kind: "number", cell: ({ addr }) => toned("dim", addr) },
+];
 
 const LETTER_COLUMNS: readonly Column<Snapshot["deadLetters"][number]>[] = [
   { title: "Time", cell: ({ at }) => time(at) },
@@ -16,18 +26,46 @@ const LETTER_COLUMNS: readonly Column<Snapshot["deadLetters"][number]>[] = [
 
 export const log: View = {
   survey: () => ({}),
-  render({ snapshot: { warnings, deadLetters } }) {
+  render({ snapshot: { nodes, deaths, blocks, warnings, hiddenWarnings, deadLetters } }) {
+    const hiddenLetters = sum(nodes, ({ findings }) => findings?.metrics?.deadLetters) -
+      deadLetters.length;
     const cards = [
-      card("Warnings", warningList(warnings), "of all nodes, the newest first"),
+      deaths.length > 0 && card("Dead nodes", deaths.map(deathEntry), "of the last day"),
+      blocks.length > 0 &&
+      card(
+        "Blocked loops",
+        table(BLOCK_COLUMNS, recentBlocks(blocks), ""),
+        "among the latest blocks of each node",
+      ),
+      card("Warnings", [
+        warningList(warnings),
+        note(
+          hiddenWarnings > 0 && `${count(hiddenWarnings)} more are only in the logs of the nodes.`,
+        ),
+      ], "of all nodes, the newest first"),
       card(
         "Dead letters",
-        table(LETTER_COLUMNS, deadLetters, "No unhandled messages. Failed jobs are under Queues."),
+        [
+          table(
+            LETTER_COLUMNS,
+            deadLetters,
+            "No unhandled messages. Failed jobs are under Queues.",
+          ),
+          note(hiddenLetters > 0 && `${count(hiddenLetters)} older ones are not kept.`),
+        ],
         "messages that no actor handled",
       ),
     ];
     return markup`${cards}`;
   },
 };
+
+function deathEntry({ at, addr, nodeId, lost }: Snapshot["deaths"][number]): Part {
+  return markup`<div class="entry">${time(at)}
+    <p>${toned("bad", `${addr} died`)}<small>Lost: ${lost}</small></p>
+    <span class="dim" title="${nodeId}">id ${shortId(nodeId)}</span>
+  </div>`;
+}
 
 export function warningList(warnings: Snapshot["warnings"]): Part {
   if (warnings.length === 0) return empty("No warnings.");

@@ -1,13 +1,19 @@
-/** The first screen: totals, members, the busiest actors and the last warnings. */
+/** The first screen: what needs attention, totals, members, the busiest actors and the last warnings. */
 
+import { delayTone } from "../../survey/causes.ts";
 import { age, bytes, count, counted, duration, percent, sum } from "../../survey/number_formats.ts";
 import { type NodeRow, STATE_TONES, type Totals, troubledFirst } from "../../survey/snapshot.ts";
+import { TROUBLE_QUERY, troublesIn } from "../../survey/troubles.ts";
+import { hostOf } from "../../system/services/service_host.ts";
 import { type Html, markup } from "../page/html.ts";
 import { card, type Column, figure, link, table, toned } from "../page/parts.ts";
 import type { Scene, View } from "../view.ts";
 import { actorColumns } from "./actors.ts";
+import { attention } from "./attention.ts";
 import { linkMap } from "./link_map.ts";
 import { warningList } from "./log.ts";
+
+const BUSIEST = 6;
 
 const NODE_COLUMNS: readonly Column<NodeRow>[] = [
   { title: "Node", cell: ({ nodeId, addr }) => link({ view: "actors", node: nodeId }, addr) },
@@ -22,23 +28,30 @@ const NODE_COLUMNS: readonly Column<NodeRow>[] = [
     cell: ({ findings }) => toned("dim", findings?.process?.runtime),
   },
   figure("Actors", ({ findings }) => findings?.matched, { kind: "minor" }),
-  figure("Calls/s", ({ findings }) => findings?.total?.callsPerSecond),
+  figure("Calls/s", ({ findings }) => findings?.total?.callsPerSecond, { kind: "minor" }),
   figure("CPU", ({ findings }) => findings?.cpu, { format: percent }),
   figure("Memory", ({ findings }) => findings?.process?.residentBytes, {
     format: bytes,
     kind: "minor",
   }),
-  figure("Loop delay", ({ findings }) => findings?.process?.loopDelayMs, {
-    format: duration,
-    kind: "extra",
-  }),
+  {
+    title: "Loop delay",
+    kind: "number",
+    cell: ({ findings }) => {
+      const delayMs = findings?.process?.loopDelayMs;
+      return toned(delayTone(delayMs) ?? (delayMs ? "" : "dim"), duration(delayMs));
+    },
+  },
   figure("Up", ({ findings }) => findings?.metrics?.uptimeMs, { format: age, kind: "minor" }),
 ];
 
 export const overview: View = {
-  survey: () => ({ query: { actors: 6, links: true } }),
+  survey: () => ({ query: { ...TROUBLE_QUERY, links: true } }),
   render(scene) {
     const { nodes, actors, warnings } = scene.snapshot;
+    const different = [...Map.groupBy(warnings, ({ message }) => message).values()].flatMap((
+      alike,
+    ) => alike.slice(0, 1));
     const members = [
       linkMap(nodes),
       card(
@@ -50,12 +63,13 @@ export const overview: View = {
     const lists = [
       card(
         "Busiest actors",
-        table(actorColumns(), actors, "No actors yet."),
+        table(actorColumns(), actors.slice(0, BUSIEST), "No actors yet."),
         link({ view: "actors" }, "All actors"),
       ),
-      card("Last warnings", warningList(warnings.slice(0, 3)), link({ view: "log" }, "Log")),
+      card("Last warnings", warningList(different.slice(0, 3)), link({ view: "log" }, "Log")),
     ];
-    return markup`<div class="tiles">${
+    const troubles = troublesIn(scene.snapshot, hostOf(scene.system).clock.wallTime());
+    return markup`${attention(troubles, scene.place)}<div class="tiles">${
       tiles(scene)
     }</div><div class="split">${members}</div>${lists}`;
   },

@@ -1,0 +1,33 @@
+/** The top of the first screen: what is wrong, with a link to where it can be seen. */
+
+import { count } from "../../survey/number_formats.ts";
+import type { Trouble } from "../../survey/troubles.ts";
+import { markup, type Part } from "../page/html.ts";
+import { card, link, note, toned } from "../page/parts.ts";
+import { linkTo, type Place } from "../place.ts";
+
+/** So that many troubles of one kind do not push the others off the screen. */
+const SHOWN_OF_A_KIND = 2;
+
+/** Nothing, if there are no troubles. */
+export function attention(troubles: readonly Trouble[], place: Place): Part {
+  if (troubles.length === 0) return false;
+  const shown = [...Map.groupBy(troubles, ({ title }) => title).values()]
+    .flatMap((all) => place.state === "all" ? all : all.slice(0, SHOWN_OF_A_KIND));
+  const rows = shown.map(({ title, tone, subject, text, addr, lead }) =>
+    markup`<a class="trouble" href="${linkTo(placeOf(lead))}">
+      <span>${toned(`pill ${tone}`, title)}</span><b>${subject}</b>
+      <span class="prose">${text}</span><span class="dim">${addr}</span></a>`
+  );
+  const rest = troubles.length - shown.length;
+  return card("Needs attention", [
+    rows,
+    note(rest > 0 && link({ view: "overview", state: "all" }, `Show ${count(rest)} more`)),
+  ]);
+}
+
+function placeOf(lead: Trouble["lead"]): Partial<Place> {
+  if (lead.kind === "log") return { view: "log" };
+  if (lead.kind === "jobs") return { view: "queues", name: lead.queue, key: lead.group };
+  return { view: lead.kind === "actor" ? "actor" : "calls", name: lead.actor };
+}

@@ -1,0 +1,103 @@
+/** The calls, streams, jobs and steps that are running, the oldest first. */
+
+import { WORKFLOW_PREFIX } from "../../entity/key.ts";
+import { actorName } from "../../survey/actor_rows.ts";
+import { runnerName, runningGap } from "../../survey/causes.ts";
+import { age, count, duration } from "../../survey/number_formats.ts";
+import type { Snapshot } from "../../survey/snapshot.ts";
+import { LONG_MS } from "../../survey/troubles.ts";
+import { markup, type Part } from "../page/html.ts";
+import { button, card, type Column, link, note, search, table, toned } from "../page/parts.ts";
+import type { Place } from "../place.ts";
+import type { Scene, View } from "../view.ts";
+
+/** The label of a run, unless its id was shortened. */
+const RUN_LABEL = new RegExp(`^${WORKFLOW_PREFIX}([^(]+)\\(([^…]+)\\)$`);
+
+type Running = Snapshot["running"][number];
+
+export const calls: View = {
+  survey: ({ name, state }) => ({ query: { running: 100, match: name, folded: state !== "all" } }),
+  render(scene) {
+    const { place, snapshot: { running, runningCount } } = scene;
+    const isFolded = place.state !== "all";
+    const rest = runningCount > running.length &&
+      `These are the oldest ${running.length} of ${count(runningCount)}. Search for the others.`;
+    const list = runningTable(
+      scene,
+      running,
+      place.name ? "Nothing that runs matches." : "Nothing is running.",
+    );
+    return card("Running now, the oldest first", [
+      list,
+      note(rest),
+      note(runningGap(scene.snapshot)),
+    ], [
+      link(
+        { ...place, state: isFolded ? "all" : "" },
+        isFolded ? "Show each one" : "Group by method",
+      ),
+      search(place, "name", "Search by actor, run or queue"),
+    ]);
+  },
+};
+
+export function runningTable(
+  { place, canSteer }: Scene,
+  rows: readonly Running[],
+  none: string,
+): Part {
+  const columns: Column<Running>[] = [
+    { title: "Actor and method", kind: "prose", cell: (one) => subject(one, place) },
+    { title: "Kind", kind: "minor", cell: ({ kind }) => kind },
+    {
+      title: "Age",
+      kind: "number",
+      cell: ({ ageMs }) =>
+        ageMs < LONG_MS ? duration(Math.round(ageMs)) : toned("warn", age(ageMs)),
+    },
+    { title: "Waits for", kind: "prose minor", cell: ({ waitsFor }) => waitsFor },
+    {
+      title: "Caller",
+      kind: "minor",
+      cell: ({ caller }) => caller && link({ view: "actor", name: caller }, actorName(caller)),
+    },
+    { title: "User", kind: "prose minor", cell: ({ user }) => user },
+    { title: "Node", kind: "minor", cell: ({ addr }) => toned("dim", addr) },
+    ...canSteer ? [{ title: "", kind: "number", cell: cancelButton }] : [],
+  ];
+  return table(columns, rows, none, ({ id }) => `running ${id}`);
+}
+
+function subject(one: Running, place: Place): Part {
+  const { kind, actor, method, alike, detail, isCancelled, waitsFor, caller, user, addr } = one;
+  const hidden = [
+    `${kind} on ${addr}`,
+    waitsFor && `waits for ${waitsFor}`,
+    caller && `called by ${actorName(caller)}`,
+    user && `user ${user}`,
+  ];
+  return [
+    link(homeOf(one), runnerName(actor)),
+    `.${method}`,
+    alike > 1 && place.state !== "all" &&
+    link({ view: "calls", name: actor, state: "all" }, toned("badge", `oldest of ${count(alike)}`)),
+    isCancelled &&
+    toned(`badge ${one.ageMs < LONG_MS ? "dim" : "bad"}`, "cancelled, still running"),
+    markup`<small>${detail}</small><small class="narrow">${
+      hidden.filter(Boolean).join(", ")
+    }</small>`,
+  ];
+}
+
+/** The place of its actor, its queue or its run. */
+function homeOf({ kind, actor }: Running): Partial<Place> {
+  if (kind === "job") return { view: "queues", name: actor.slice("queue ".length) };
+  const [, name, key] = RUN_LABEL.exec(actor) ?? [];
+  return name && key ? { view: "workflows", name, key } : { view: "actor", name: actor };
+}
+
+function cancelButton({ id, kind, actor, method, isCancelled }: Running): Part {
+  const question = `Cancel this ${kind} of ${runnerName(actor)}.${method}?`;
+  return !isCancelled && button("Cancel", { kind: "cancel", id }, question);
+}

@@ -1,0 +1,208 @@
+/** What needs attention in a cluster, each with the actor and method, the queue or the node. */
+
+import type { ReportQuery } from "../system/node_report.ts";
+import type { RunningReport } from "../system/trouble_reports.ts";
+import { actorName, type ActorRow, labelOf } from "./actor_rows.ts";
+import { blockCause, delayTone, recentBlocks, runnerName } from "./causes.ts";
+import { age, count, counted, duration, percent, sum } from "./number_formats.ts";
+import { groupRows, type Located, type Snapshot } from "./snapshot.ts";
+
+/** What the nodes have to be asked for {@link troublesIn}. */
+export const TROUBLE_QUERY: ReportQuery = { actors: 30, running: 200, folded: true };
+
+/** An actor is hot from this many waiting messages on, or from this share of its thread's time. */
+export const HOT: { readonly mailbox: number; readonly busy: number } = { mailbox: 20, busy: 0.25 };
+
+/** It is also hot with half of all calls, this rate, and this many times the rate of the next one. */
+const OUTLIER = { callsPerSecond: 25, times: 5 };
+
+/** An actor is failing from this share of its calls on. */
+const FAILING_SHARE = 0.25;
+
+/** What runs for longer is worth a look. */
+export const LONG_MS = 30_000;
+
+/** A few old streams are usual, as long as they are read. */
+const MANY_STREAMS = 10;
+
+/** A shorter delay of the event loop is only coloured in the list of members. */
+const LATE_MS = 200;
+
+/** Older blocks are only in the log. */
+const BLOCK_SHOWN_MS = 300_000;
+
+/** One thing that is wrong, or looks wrong. */
+export interface Trouble {
+  /** What kind of trouble it is, such as `"Hot actor"`. */
+  readonly title: string;
+  readonly tone: "bad" | "warn";
+  /** Who has it: `actor.method`, a queue, or the address of a node. */
+  readonly subject: string;
+  /** The figures that show it. */
+  readonly text: string;
+  /** The node, unless that is the subject. */
+  readonly addr?: string;
+  /** Where to find out more. */
+  readonly lead:
+    | { readonly kind: "log" }
+    | { readonly kind: "actor" | "running"; readonly actor: string }
+    | { readonly kind: "jobs"; readonly queue: string; readonly group: string };
+}
+
+/**
+ * Nodes come first, since their troubles cause others. Within a kind, the worst comes first.
+ *
+ * @param now Milliseconds since 1970.
+ */
+export function troublesIn(snapshot: Snapshot, now: number): Trouble[] {
+  const blocked = blockedLoops(snapshot, now);
+  return [
+    ...lostNodes(snapshot, now),
+    ...blocked,
+    ...hotActors(snapshot).filter((hot) =>
+      !blocked.some(({ subject, addr }) => subject === hot.subject && addr === hot.addr)
+    ),
+    ...snapshot.actors.flatMap(failingActor),
+    ...failedJobs(snapshot),
+    ...longRunning(snapshot),
+  ];
+}
+
+/** `10m ago`. The clocks of nodes differ, so a time may lie ahead. */
+export function ago(at: number, now: number): string {
+  return `${age(Math.max(0, now - at))} ago`;
+}
+
+function lostNodes({ nodes, deaths }: Snapshot, now: number): Trouble[] {
+  const lead = { kind: "log" } as const;
+  const unwell = nodes.filter(({ state, nodeId }) =>
+    state === "silent" || state === "suspect" ||
+    state === "dead" && !deaths.some((death) => death.nodeId === nodeId)
+  );
+  return [
+    ...unwell.map(({ addr, state, problem }): Trouble => ({
+      ...{
+        title: state === "dead" ? "Dead node" : "Silent node",
+        tone: "bad",
+        subject: addr,
+        lead,
+      },
+      text: problem ?? "does not answer the other members",
+    })),
+    ...deaths.map(({ addr, at, lost }): Trouble => ({
+      ...{ title: "Dead node", tone: "bad", subject: addr, lead },
+      text: `died ${ago(at, now)}. Lost: ${lost}`,
+    })),
+  ];
+}
+
+function blockedLoops({ nodes, blocks }: Snapshot, now: number): Trouble[] {
+  const [title, lead] = ["Blocked loop", { kind: "log" } as const];
+  // A busy machine causes short blocks in no actor. They count only while the delay shows.
+  const recent = recentBlocks(
+    blocks.filter(({ at, actor, ms }) =>
+      now - at < BLOCK_SHOWN_MS && (actor !== undefined || delayTone(ms) === "bad")
+    ),
+  );
+  const named = recent.map((block): Trouble => {
+    const { ms, times, at, addr } = block;
+    const length = times > 1 ? `up to ${duration(ms)}, the last time` : `${duration(ms)},`;
+    const text = `held the thread for ${length} ${ago(at, now)}`;
+    return { title, tone: delayTone(ms) ?? "warn", subject: blockCause(block), text, addr, lead };
+  });
+  const others = nodes.flatMap(({ addr, findings }): Trouble[] => {
+    const delayMs = findings?.process?.loopDelayMs ?? 0;
+    const tone = delayTone(delayMs) ?? "warn";
+    if (delayMs < LATE_MS || recent.some((block) => block.addr === addr)) return [];
+    return [{ title, tone, subject: addr, text: `was ${duration(delayMs)} late`, lead }];
+  });
+  return [...named, ...others];
+}
+
+function hotActors({ actors, totals }: Snapshot): Trouble[] {
+  const [, nextRate = Infinity] = actors.map((one) => one.callsPerSecond ?? 0).sort((a, b) =>
+    b - a
+  );
+  const hotRate = Math.max(
+    OUTLIER.callsPerSecond,
+    OUTLIER.times * nextRate,
+    totals.callsPerSecond / 2,
+  );
+  return actors.filter(({ mailboxDepth, busy = 0, callsPerSecond = 0 }) =>
+    mailboxDepth >= HOT.mailbox || busy >= HOT.busy || callsPerSecond >= hotRate
+  ).map((actor) => hotActor(actor, totals.callsPerSecond));
+}
+
+function hotActor(actor: ActorRow, allCallsPerSecond: number): Trouble {
+  const { mailboxDepth, busy = 0, callsPerSecond = 0, busiestMethod } = actor;
+  const share = callsPerSecond / allCallsPerSecond;
+  const facts = [
+    `${count(callsPerSecond)} calls a second`,
+    share >= 0.5 && `${percent(share)} of all calls`,
+    mailboxDepth > 0 && `${count(mailboxDepth)} in its mailbox`,
+    busy >= 0.01 && `${percent(busy)} of the thread's time`,
+  ];
+  const text = facts.filter(Boolean).join(", ");
+  return { title: "Hot actor", tone: "warn", text, ...about(actor, busiestMethod) };
+}
+
+function failingActor(actor: ActorRow): Trouble[] {
+  const { errorsPerSecond = 0, callsPerSecond = 0, lastError } = actor;
+  const share = errorsPerSecond / callsPerSecond;
+  if (errorsPerSecond < 1 || share < FAILING_SHARE) return [];
+  const text = `${percent(share)} of its calls fail. ${lastError?.text ?? ""}`.trim();
+  return [{ title: "Failing calls", tone: "bad", text, ...about(actor, lastError?.method) }];
+}
+
+function about(row: ActorRow, method?: string): Pick<Trouble, "subject" | "addr" | "lead"> {
+  const actor = labelOf(row);
+  const subject = method === undefined ? actorName(actor) : `${actorName(actor)}.${method}`;
+  return { subject, addr: row.addr, lead: { kind: "actor", actor } };
+}
+
+function failedJobs({ queues, warnings }: Snapshot): Trouble[] {
+  const rows = groupRows(queues)
+    .flatMap(({ queue, group }) =>
+      group?.failed ? [[queue.name, group.name, group.failed] as const] : []
+    );
+  return rows.sort((one, other) => other[2] - one[2]).map(([queue, group, failed]) => {
+    const error = warnings.find(({ fields }) =>
+      fields["queue"] === queue && fields["group"] === group && fields["error"]
+    )?.fields["error"];
+    const text = `${counted(failed, "job")} of the group ${group}${error ? `. ${error}` : ""}`;
+    const lead = { kind: "jobs", queue, group } as const;
+    return { title: "Failed jobs", tone: "bad", subject: `queue ${queue}`, text, lead };
+  });
+}
+
+/** What runs on several nodes is one trouble, named after the oldest. */
+function longRunning({ running }: Snapshot): Trouble[] {
+  const kinds = Map.groupBy(
+    running,
+    ({ kind, actor, method }) => JSON.stringify([kind, actor, method]),
+  );
+  return [...kinds.values()].flatMap((all) =>
+    all.slice(0, 1).flatMap((oldest) => longOne(oldest, sum(all, ({ alike }) => alike)))
+  );
+}
+
+function longOne(oldest: Located<RunningReport>, alike: number): Trouble[] {
+  const { kind, actor, method, ageMs, waitsFor, caller, addr } = oldest;
+  const isUsual = kind === "stream" && alike < MANY_STREAMS && !waitsFor?.includes("reader");
+  if (ageMs < LONG_MS || isUsual) return [];
+  const facts = [
+    alike > 1
+      ? `${count(alike)} are open, the oldest for ${age(ageMs)}`
+      : `has run for ${age(ageMs)}`,
+    caller !== undefined && `called by ${actorName(caller)}`,
+    waitsFor !== undefined && `waits for ${waitsFor}`,
+  ];
+  return [{
+    title: { call: "Long call", stream: "Open streams", job: "Long job", step: "Long step" }[kind],
+    tone: "warn",
+    subject: `${runnerName(actor)}.${method}`,
+    text: facts.filter(Boolean).join(", "),
+    addr,
+    lead: { kind: "running", actor },
+  }];
+}
