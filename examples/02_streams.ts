@@ -50,6 +50,6 @@ async function* lines() {
 }
 console.log("longest:", await library.longest(lines()));
 
-const reader = library.pages(3).toReadableStream().getReader();
+const reader = library.pages(3).getReader();
 console.log("web stream:", (await reader.read()).value);
 await reader.cancel();

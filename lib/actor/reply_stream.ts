@@ -43,6 +43,8 @@ export interface StreamSource<T> {
  * `for await` loop early, calls `cancel()` or disposes the stream. A stream has one consumer: a
  * second loop continues where the first one stopped.
  *
+ * It can also be read as a web stream, with `getReader`, `pipeTo`, `pipeThrough` and `tee`.
+ *
  * @typeParam T The type of an item.
  * @category Streams
  *
@@ -58,7 +60,7 @@ export interface StreamSource<T> {
  * ```
  */
 export class ReplyStream<T> implements AsyncIterable<T>, AsyncDisposable {
-  readonly #source: StreamSource<T>;
+  #source: StreamSource<T>;
 
   /**
    * Makes a stream. You get streams from calls instead.
@@ -121,13 +123,113 @@ export class ReplyStream<T> implements AsyncIterable<T>, AsyncDisposable {
     return toWebStream(this.#source);
   }
 
+  /** Locks the stream to a reader, as `ReadableStream` does. */
+  getReader(options?: { readonly mode?: undefined }): ReadableStreamDefaultReader<T> {
+    return this.#web.getReader(options as never) as never; // the overload without a mode
+  }
+
+  /** Writes the items to a web stream, at its pace, as `ReadableStream` does. */
+  pipeTo(destination: WritableStream<T>, options?: PipeOptions): Promise<void> {
+    return this.#web.pipeTo(destination, options);
+  }
+
+  /** Sends the items through a transform, as `ReadableStream` does. */
+  pipeThrough<U>(
+    transform: { readonly writable: WritableStream<T>; readonly readable: ReadableStream<U> },
+    options?: PipeOptions,
+  ): ReadableStream<U> {
+    return this.#web.pipeThrough(transform, options);
+  }
+
+  /** Returns two web streams with the same items. The producer ends when both are cancelled. */
+  tee(): [ReadableStream<T>, ReadableStream<T>] {
+    return this.#web.tee();
+  }
+
   /** Cancels the stream. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.cancel();
   }
+
+  /** Made on first use. From then on every read goes through it, so its lock holds for all. */
+  get #web(): ReadableStream<T> {
+    const source = this.#source instanceof WebSource ? this.#source : new WebSource(this.#source);
+    this.#source = source;
+    return source.stream;
+  }
 }
 
 showAs(ReplyStream.prototype, "ReplyStream");
+
+/** `StreamPipeOptions`, which is not a global type on every runtime. */
+type PipeOptions = Parameters<ReadableStream["pipeTo"]>[1];
+
+const STREAM_METHODS = [
+  "next",
+  "return",
+  "throw",
+  "cancel",
+  "toReadableStream",
+  "getReader",
+  "pipeTo",
+  "pipeThrough",
+  "tee",
+  Symbol.asyncIterator,
+  Symbol.asyncDispose,
+] as const;
+
+/**
+ * Makes the methods of a stream for the promise of a call that may be answered with one.
+ *
+ * @param streamOf Returns the stream of such a promise, the same one each time.
+ */
+export function streamMethods<P>(streamOf: (promise: P) => ReplyStream<unknown>): object {
+  return Object.fromEntries(STREAM_METHODS.map((name) => [
+    name,
+    function (this: P, ...args: unknown[]) {
+      const stream = streamOf(this);
+      return Reflect.apply(stream[name], stream, args);
+    },
+  ]));
+}
+
+/** Reads a source through a web stream, which may hold an item that a released reader asked for. */
+class WebSource<T> implements StreamSource<T> {
+  readonly stream: ReadableStream<T>;
+  readonly #source: StreamSource<T>;
+  #reader: ReadableStreamDefaultReader<T> | undefined = undefined;
+  #reads = 0;
+
+  constructor(source: StreamSource<T>) {
+    source.claim?.();
+    this.#source = source;
+    this.stream = toWebStream(source);
+  }
+
+  /** @throws {TypeError} Another reader has the lock. */
+  claim(): void {
+    if (this.#reader === undefined) this.stream.getReader().releaseLock();
+  }
+
+  async pull(): Promise<IteratorResult<T, undefined>> {
+    const reader = this.#reader ??= this.stream.getReader();
+    this.#reads++;
+    try {
+      return await reader.read() as IteratorResult<T, undefined>; // no value comes with `done`
+    } finally {
+      if (--this.#reads === 0) this.#reader = void reader.releaseLock();
+    }
+  }
+
+  /** A locked web stream refuses to be cancelled, but the producer must end all the same. */
+  cancel(reason?: unknown): Promise<void> {
+    return this.#source.cancel(reason);
+  }
+
+  whenEnded(callback: (error?: Error) => void): void {
+    whenStreamEnds({ source: this.#source }, callback);
+  }
+}
 
 /** Makes a web stream that reads a source at the pace of its reader. */
 export function toWebStream<T>(source: StreamSource<T>): ReadableStream<T> {
@@ -171,7 +273,7 @@ function isGenerator(value: object): value is Iterator<unknown> {
 
 /** Calls back when a stream has ended; see {@link StreamSource.whenEnded}. */
 export function whenStreamEnds(
-  { source }: ReplyStream<unknown>,
+  { source }: Pick<ReplyStream<unknown>, "source">,
   callback: (error?: Error) => void,
 ): void {
   if (source.whenEnded === undefined) callback();

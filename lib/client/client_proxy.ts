@@ -1,7 +1,7 @@
 /** The proxy through which a client calls an actor. */
 
 import type { MethodName, ProxyMethod } from "../actor/classes/proxy.ts";
-import type { ReplyStream } from "../actor/reply_stream.ts";
+import { type ReplyStream, streamMethods } from "../actor/reply_stream.ts";
 import { Call, type CallHost, streamOf } from "./call.ts";
 import { checkCallOptions, type ClientCallOptions } from "./client_options.ts";
 import { subscription } from "./subscription.ts";
@@ -56,23 +56,7 @@ const STREAM = Symbol("stream");
 type Reply = Promise<unknown> & { [CALL]: Call; [STREAM]?: ReplyStream<unknown> };
 
 /** The client does not know which methods return streams, so each promise also acts as a stream. */
-const STREAM_METHODS = Object.fromEntries(
-  ([
-    "next",
-    "return",
-    "throw",
-    "cancel",
-    "toReadableStream",
-    Symbol.asyncIterator,
-    Symbol.asyncDispose,
-  ] as const).map((name) => [
-    name,
-    function (this: Reply, argument: unknown) {
-      const stream = this[STREAM] ??= streamOf(this[CALL]);
-      return Reflect.apply(Reflect.get(stream, name), stream, [argument]);
-    },
-  ]),
-);
+const STREAM_METHODS = streamMethods((reply: Reply) => reply[STREAM] ??= streamOf(reply[CALL]));
 
 /** Makes the proxy of a name. */
 export function clientProxy(

@@ -4,7 +4,7 @@ import { isCollectionIterator } from "../../world/is_collection_iterator.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import type { ActorTarget } from "../actor_ref.ts";
 import type { CallOptions } from "../calls/call_options.ts";
-import { IteratorSource, ReplyStream, type StreamSource } from "../reply_stream.ts";
+import { IteratorSource, ReplyStream, streamMethods, type StreamSource } from "../reply_stream.ts";
 
 /**
  * A call that returns a stream. It is sent once, when it is first iterated or awaited.
@@ -78,21 +78,13 @@ export function makeIterable(reply: Promise<unknown>): AnyCall {
  * The proxy of an entity can have the types of a class that is not loaded, so any call may be one.
  */
 export function makeStreamLike(reply: Promise<unknown>): AnyCall {
-  return Object.assign(makeIterable(reply), STREAM_METHODS);
+  return Object.assign(reply, STREAM_METHODS) as AnyCall; // these make it iterable too
 }
 
 const streams = new WeakMap<Promise<unknown>, ReplyStream<unknown>>();
 
-const STREAM_METHODS = Object.fromEntries(
-  (["next", "return", "throw", "cancel", "toReadableStream", Symbol.asyncDispose] as const).map((
-    name,
-  ) => [
-    name,
-    function (this: Promise<unknown>, argument: unknown) {
-      const stream = streams.get(this) ?? streamOf(this);
-      return Reflect.apply(stream[name], stream, [argument]);
-    },
-  ]),
+const STREAM_METHODS = streamMethods((reply: Promise<unknown>) =>
+  streams.get(reply) ?? streamOf(reply)
 );
 
 function streamOf(reply: Promise<unknown>): ReplyStream<unknown> {
