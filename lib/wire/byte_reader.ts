@@ -73,7 +73,7 @@ export class ByteReader {
   }
 
   /** Reads a number whose first byte, which says its type, was read before. */
-  number(head: number): number {
+  number(head: number): number | bigint {
     switch (head) {
       case 0xca:
         return this.#view.getFloat32(this.#skip(4));
@@ -86,7 +86,7 @@ export class ByteReader {
       case 0xce:
         return this.uint32();
       case 0xcf:
-        return Number(this.#view.getBigUint64(this.#skip(8)));
+        return exactly(this.#view.getBigUint64(this.#skip(8)));
       case 0xd0:
         return this.byte() << 24 >> 24;
       case 0xd1:
@@ -94,7 +94,7 @@ export class ByteReader {
       case 0xd2:
         return this.uint32() | 0;
       case 0xd3:
-        return Number(this.#view.getBigInt64(this.#skip(8)));
+        return exactly(this.#view.getBigInt64(this.#skip(8)));
       default:
         throw malformed(`byte ${head} begins no value`);
     }
@@ -163,6 +163,12 @@ export class ByteReader {
     this.position = position + length;
     return position;
   }
+}
+
+/** Other writers send integers of 64 bits. One that a number could round stays a bigint. */
+function exactly(integer: bigint): number | bigint {
+  const number = Number(integer);
+  return Number.isSafeInteger(number) ? number : integer;
 }
 
 /** For strings as short as tokens, a plain call takes 60 % of the time of `apply`. */

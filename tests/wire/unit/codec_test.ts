@@ -51,6 +51,21 @@ for (const [name, value] of KEPT) {
   });
 }
 
+test("an integer of 64 bits from another writer was rounded", () => {
+  const edges = [0n, 2n ** 32n, 2n ** 53n - 1n, 2n ** 53n, 2n ** 53n + 1n, 2n ** 63n - 1n];
+  const examples = [...edges, ...edges.map((n) => -n), -(2n ** 63n), 2n ** 64n - 1n];
+  fc.assert(
+    fc.property(fc.bigInt(-(2n ** 63n), 2n ** 64n - 1n), (integer) => {
+      const [read] = decodeValue(libraryEncode([integer], { useBigInt64: true })) as unknown[];
+      const isSafe = integer > -(2n ** 53n) && integer < 2n ** 53n;
+      assert.equal(read, isSafe ? Number(integer) : integer);
+    }),
+    { examples: examples.map((integer) => [integer]) },
+  );
+  const asKey = Uint8Array.of(0x81, 0xcf, ...Array(8).fill(0xff), 1);
+  assert.throws(() => decodeValue(asKey), { kind: "not-decodable" });
+});
+
 test("encodeValue keeps cycles and shared references", () => {
   const shared = { n: 1 };
   const value: Record<string, unknown> = {
