@@ -15,6 +15,10 @@ export interface OutdatedTests {
 /** Any other failure means that a released program may break. */
 export const OUTDATED: readonly OutdatedTests[] = [
   {
+    reason: "Deno's watcher can miss a change right after a restart; today's test writes it again",
+    tests: ["a server under --watch listens again on its port after each change"],
+  },
+  {
     reason: "readers of a group keep their buckets where they can, and have 30 s to commit",
     tests: [
       "readers of a group share the buckets as if their places were ranks",
