@@ -10,6 +10,7 @@ export const TOPICS: Readonly<Record<string, string>> = {
   costs: "supervision, watching, deadlines and interceptors",
   codec: "encoding and decoding",
   wire: "calls to another process over TCP",
+  dial: "the own sockets of Deno and Bun, beside node:net",
   bulk: "large buffers, and small calls beside them",
   websocket: "calls over WebSocket",
   tls: "TLS between nodes",

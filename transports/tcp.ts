@@ -1,8 +1,7 @@
 /**
  * The TCP transport, with TLS when the nodes have a passphrase.
  *
- * It uses `node:net` on all runtimes. This is one code path, and for many small frames it is
- * faster than the APIs of Deno and Bun.
+ * It uses `node:net` on all runtimes; "Sockets" in docs/architecture.md says why.
  *
  * @module
  */
