@@ -97,6 +97,15 @@ export class NatsClient {
     return major === 2 && (minor < 10 || (minor === 10 && micro < 3));
   }
 
+  /** Whether another server has the streams, as behind a leaf node. */
+  get isJetStreamRemote(): boolean {
+    const { info } = this.connection;
+    const { domain, apiPrefix } = this.options.jetstream;
+    const isOwn = info?.jetstream &&
+      (domain === undefined || domain === Reflect.get(info, "domain"));
+    return !isOwn || apiPrefix !== undefined;
+  }
+
   /** The largest message that the most recent server takes, in bytes, headers included. */
   get maxPayload(): number {
     return this.#maxPayload = this.connection.info?.max_payload ?? this.#maxPayload;

@@ -54,6 +54,13 @@ const FAILURES: Readonly<Record<Exclude<Outcome, "stored">, StorageFailure>> = {
   },
 };
 
+const UNREADABLE: StorageFailure = {
+  kind: "limit-exceeded",
+  retryable: false,
+  state:
+    'the message is too large to be read through a leaf node, store less at once or raise "max_payload"',
+};
+
 /**
  * Opens a bucket on a NATS server, and creates the streams of its queue if there are none.
  *
@@ -118,6 +125,7 @@ class NatsStorage implements BucketStorage {
   append({ count, bytes }: RecordBatch): Promise<void> {
     const { log } = this.#claim;
     return this.#try("append to", async () => {
+      if (log.isUnreadable(bytes)) throw storageError("append to", this.#opening, UNREADABLE);
       if (!log.isClaimed) await this.#expectOwned("append to");
       const outcome = await log.publish(this.end, count, bytes);
       if (outcome !== "stored") throw storageError("append to", this.#opening, FAILURES[outcome]);

@@ -22,7 +22,14 @@ export interface Message {
 /** Who may answer a read. Any replica is faster, but may be behind the leader. */
 export type Source = "leader" | "any";
 
-/** Each request is made once. Callers repeat them with {@link StreamClient.run}. */
+type Query = { seq: number; next_by_subj: string } | { last_by_subj: string };
+
+/**
+ * Each request is made once. Callers repeat them with {@link StreamClient.run}.
+ *
+ * The leader answers in Base64, which can exceed `max_payload`. Clients take that, but a leaf node
+ * cuts its link. So there a message is read directly, and the leader only says that there is none.
+ */
 export class StreamClient extends NatsStream<StreamPlan> {
   readonly #opening: BucketOpening;
   #noDirectUntil = -Infinity;
@@ -67,17 +74,31 @@ export class StreamClient extends NatsStream<StreamPlan> {
    */
   async indexedLast(): Promise<Message | undefined> {
     const { name, subject } = this.plan;
-    return messageOf(await this.client.manager.streams.getMessage(name, { last_by_subj: subject }));
+    const query = { last_by_subj: subject };
+    let last = this.client.isJetStreamRemote ? messageOf(await this.#direct(query)) : undefined;
+    if (last === undefined) {
+      return messageOf(await this.client.manager.streams.getMessage(name, query));
+    }
+    // The replica that has answered may be behind. What is written meanwhile does not matter.
+    for (let end = Infinity; last.entry.sequence < end;) {
+      const next = await this.next(last.entry.sequence + 1, "leader");
+      if (next === undefined) break;
+      if (end === Infinity) end = (await this.info()).state.last_seq;
+      last = next;
+    }
+    return last;
   }
 
   /** The first message of the bucket at a sequence number or after it. */
   async next(sequence: number, source: Source): Promise<Message | undefined> {
     const query = { seq: sequence, next_by_subj: this.plan.subject };
-    const found = source === "any" ? await this.#direct(query) : null;
+    const found = source === "any" || this.client.isJetStreamRemote
+      ? await this.#direct(query)
+      : null;
     return messageOf(found ?? await this.client.manager.streams.getMessage(this.plan.name, query));
   }
 
-  async #direct(query: { seq: number; next_by_subj: string }): Promise<StoredMsg | null> {
+  async #direct(query: Query): Promise<StoredMsg | null> {
     const { clock } = this.#opening;
     if (!this.config.allow_direct || clock.now() < this.#noDirectUntil) return null;
     try {

@@ -11,6 +11,9 @@ import type { Message, StreamClient } from "./stream_client.ts";
 /** More than the headers and the server's framing add to a message, apart from names. */
 const OVERHEAD_BYTES = 280;
 
+/** More than a direct read adds to a message, apart from names. */
+const READ_OVERHEAD_BYTES = 160;
+
 /** The size limit of a batch stays positive, however small the limits of the server are. */
 const MIN_BATCH_BYTES = 64;
 
@@ -64,10 +67,22 @@ export class SubjectWriter {
 
   /** The most bytes that surely fit into a message, and fill at most a quarter of the stream. */
   get maxBytes(): number {
-    const { client, config } = this.stream;
-    const limits = [client.maxPayload, config.max_msg_size, Math.floor(config.max_bytes / 4)];
+    const { config } = this.stream;
+    const limits = [this.#maxPayload, config.max_msg_size, Math.floor(config.max_bytes / 4)];
     const smallest = Math.min(...limits.filter((limit) => limit > 0));
     return Math.max(MIN_BATCH_BYTES, smallest - this.#overheadBytes);
+  }
+
+  /** Whether a batch could be stored, but its read would cut the link of a leaf node. */
+  isUnreadable(bytes: Uint8Array): boolean {
+    return this.stream.client.isJetStreamRemote &&
+      bytes.length + this.#overheadBytes > this.#maxPayload;
+  }
+
+  get #maxPayload(): number {
+    const { client: { maxPayload, isJetStreamRemote }, plan: { name, subject } } = this.stream;
+    return maxPayload -
+      (isJetStreamRemote ? READ_OVERHEAD_BYTES + name.length + subject.length : 0);
   }
 
   /** Asks the server for the last message. The next one is added after it. */
