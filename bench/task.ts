@@ -26,6 +26,7 @@ const BENCHES: NamedCommands = {
     about: "jobs a second, and memory at a backlog of a million",
     steps: [["run", "-A", "--v8-flags=--expose-gc", "bench/jobs.ts"]],
   },
+  drain: script("bench/drain/run.ts", "putting and draining jobs, beside graphile-worker"),
   growth: script("bench/entity_growth.ts", "appends, wakes and backups at a million messages"),
   workflows: script("bench/workflows/run.ts", "steps, output and memory, beside Restate and DBOS"),
   telemetry: {
