@@ -248,6 +248,7 @@ export type {
   QueueDeadLetters,
   QueueWorker,
   QueueWorkOptions,
+  RateLimit,
   TakenRecord,
 } from "./lib/contracts/jobs.ts";
 export type {

@@ -30,8 +30,18 @@ export interface Job extends RecordPlace {
    * of a version without jobs.
    */
   readonly putAt: number | undefined;
-  /** Aborts when the lease is lost. Stop then: another worker may get the job. */
+  /** Aborts when the lease is lost, or at `timeoutMs`. Stop then: the job may run again. */
   readonly signal: AbortSignal;
+  /**
+   * Lets the job run again later, without counting this attempt.
+   *
+   * It takes effect when the attempt ends, whether the handler returns, throws or times out.
+   * `retryAfter` may call it too. A later call has no effect.
+   *
+   * @param delayMs From the end of the attempt. A negative delay counts as 0.
+   * @throws {RangeError} The delay is endless or not a number.
+   */
+  postpone(delayMs: number): void;
 }
 
 /**
@@ -43,7 +53,7 @@ export interface Job extends RecordPlace {
 export type JobHandler<T> = (value: T, job: Job) => unknown;
 
 /**
- * A record that a reader has taken. Call one of its three methods, once.
+ * A record that a reader has taken. Call one of its four methods, once.
  *
  * They resolve when the outcome is stored. They reject with kind `"not-owner"` if the lease has
  * ended, and with a `PulsingTimeoutError` after 30 s; the outcome may still be stored then.
@@ -58,6 +68,8 @@ export interface TakenRecord<T> extends Job {
   ack(): Promise<void>;
   /** Gives the job back, by default without a delay. After its last attempt it is a dead letter. */
   retry(options?: { readonly delayMs?: number }): Promise<void>;
+  /** Gives the job back for some time, without counting this attempt. */
+  postpone(delayMs: number): Promise<void>;
   /** Makes the job a dead letter, even if it has attempts left. */
   fail(error: unknown): Promise<void>;
 }
@@ -85,6 +97,18 @@ export interface LeaseOptions {
    * @default 30 000
    */
   readonly leaseMs?: number;
+}
+
+/**
+ * How many jobs may start in any window of time.
+ *
+ * @category Jobs
+ */
+export interface RateLimit {
+  /** The number of starts, at least 1. */
+  readonly count: number;
+  /** The length of the window, in milliseconds. */
+  readonly perMs: number;
 }
 
 /**
@@ -125,6 +149,24 @@ export interface QueueWorkOptions extends QueueWriteOptions, LeaseOptions {
    * usual backoff. If it throws or returns anything else, that is logged and the backoff applies.
    */
   readonly retryAfter?: (error: unknown, job: Job) => number | "never" | undefined;
+  /**
+   * How long an attempt may run, in milliseconds.
+   *
+   * After that time `job.signal` aborts, and the attempt fails with a `PulsingTimeoutError`. Its
+   * place in `concurrency` is free, even if the handler never returns.
+   *
+   * @default Infinity
+   */
+  readonly timeoutMs?: number | undefined;
+  /**
+   * Bounds the starts of the whole group, on all nodes together. Each attempt is a start.
+   *
+   * Give all workers of the group the same limit: the starts of a worker without one are not
+   * counted. With the backend `"memory"`, each side of a partition has a limit of its own.
+   *
+   * @default no limit
+   */
+  readonly rateLimit?: RateLimit | undefined;
 }
 
 /**

@@ -6,7 +6,7 @@
  * @module
  */
 
-import type { JobFailure } from "../contracts/jobs.ts";
+import type { JobFailure, RateLimit } from "../contracts/jobs.ts";
 import type { NewestQuery } from "./dead_letter_order.ts";
 
 /** What a `put` says about its records. */
@@ -35,6 +35,10 @@ export interface TakeRequest extends HolderRequest {
   readonly limit: number;
   readonly attempts: number;
   readonly leaseMs: number;
+  /** Whether the holder can run a job alone; see {@link LeasedJob.isReserved}. */
+  readonly canReserve?: boolean;
+  /** Is stored in the same write. Owners before 0.2.0 ignore it. */
+  readonly report?: ReportRequest | undefined;
 }
 
 /** A record with its label. */
@@ -50,6 +54,11 @@ export interface JobRecord {
 /** A job for which the holder has got a lease. */
 export interface LeasedJob extends JobRecord {
   readonly attempt: number;
+  /**
+   * The job must run alone: it may have killed its last worker, and this is its last attempt. The
+   * attempt counts only after a report with `isBeginning`.
+   */
+  readonly isReserved?: true | undefined;
 }
 
 /** The answer to a {@link TakeRequest}. */
@@ -57,6 +66,10 @@ export interface TakeReply {
   readonly jobs: readonly LeasedJob[];
   /** Whether to ask again. If not, the bucket tells the holder when it has jobs. */
   readonly hasMore: boolean;
+  /** The answer to the report of the request. */
+  readonly report?: ReportReply | undefined;
+  /** Absent if the owner is older than 0.2.0, and ignores the delay of an unused lease. */
+  readonly canPostpone?: true;
 }
 
 /** Names a lease of a holder: the job, and the request that took it. */
@@ -73,19 +86,42 @@ export type JobOutcome =
     readonly isInterrupted?: true;
   }
   | { readonly kind: "fail"; readonly error: JobFailure }
-  /** The job has not begun, so the attempt does not count. */
-  | { readonly kind: "unused" };
+  /** The attempt does not count: the job has not begun, or is postponed. */
+  | { readonly kind: "unused"; readonly delayMs?: number };
 
 /** Ends some leases, and renews others. */
 export interface ReportRequest extends HolderRequest {
   readonly outcomes: readonly (readonly [LeaseName, JobOutcome])[];
   readonly renewals: readonly LeaseName[];
+  /** Counts the attempts of the reserved jobs among the renewals. */
+  readonly isBeginning?: true;
 }
 
 /** The leases that had ended before, as indexes into `outcomes` and into `renewals`. */
 export interface ReportReply {
   readonly refused: readonly number[];
   readonly lost: readonly number[];
+}
+
+/** Asks bucket 0 for the permission to start jobs, and ends the holder's last permit. */
+export interface PermitRequest extends HolderRequest, RateLimit {
+  /** How many jobs were started with the permit of the request before. */
+  readonly used: number;
+  readonly wanted: number;
+  /** How long after its time the holder may use a permit. */
+  readonly validMs: number;
+  /** The `book` of the last answer that the holder has got. */
+  readonly book: string | undefined;
+}
+
+/** The answer to a {@link PermitRequest}. */
+export interface PermitReply {
+  /** How many jobs may start. */
+  readonly count: number;
+  /** When they may start, or else when to ask again. */
+  readonly afterMs: number;
+  /** Changes when the list of starts was lost. */
+  readonly book: string;
 }
 
 /** Asks for one page of dead letters. */

@@ -1,7 +1,7 @@
 /** Checks the options of workers and jobs, and fills in their defaults. */
 
 import { MAX_JOB_ID_LENGTH } from "../fixed_limits.ts";
-import type { LeaseOptions, QueueWorkOptions } from "../contracts/jobs.ts";
+import type { LeaseOptions, QueueWorkOptions, RateLimit } from "../contracts/jobs.ts";
 import {
   callback,
   type Check,
@@ -10,11 +10,16 @@ import {
   checkOption,
   integer,
   isText,
+  number,
+  object,
   type OptionTable,
+  positive,
   range,
   readOptions,
+  required,
   withDefault,
 } from "../options.ts";
+import { backoffMs } from "../world/backoff.ts";
 import { GROUP, WRITE_OPTIONS } from "./queue_option_checks.ts";
 
 /** The share of a shutdown's time that running jobs get. The rest is for giving them back. */
@@ -48,7 +53,14 @@ const WORK_OPTIONS = {
   minBackoffMs: integer(0, MAX_DELAY_MS),
   maxBackoffMs: integer(0, MAX_DELAY_MS),
   retryAfter: callback,
+  timeoutMs: withDefault(positive, Infinity),
+  rateLimit: object,
 } satisfies OptionTable<QueueWorkOptions>;
+
+const RATE_LIMIT_OPTIONS = {
+  count: required(integer(1)),
+  perMs: required(number(1, MAX_DELAY_MS)),
+} satisfies OptionTable<RateLimit>;
 
 /** The terms on which a holder takes jobs. */
 export interface LeaseTerms extends Required<LeaseOptions> {
@@ -61,6 +73,8 @@ export interface WorkTerms extends LeaseTerms {
   readonly minBackoffMs: number;
   readonly maxBackoffMs: number;
   readonly retryAfter: QueueWorkOptions["retryAfter"];
+  readonly timeoutMs: number;
+  readonly rateLimit: RateLimit | undefined;
 }
 
 /** @throws {TypeError | RangeError} An option is wrong. */
@@ -73,11 +87,14 @@ export function leaseTermsOf(queue: string, options: Partial<LeaseTerms>): Lease
 export function workTermsOf(queue: string, options: QueueWorkOptions): WorkTerms {
   const what = `queue "${queue}"`;
   const read = readOptions(what, options, WORK_OPTIONS);
-  const { group, attempts, leaseMs, concurrency, retryAfter } = read;
+  const { group, attempts, leaseMs, concurrency, retryAfter, timeoutMs } = read;
   const { minBackoffMs = Math.min(1_000, read.maxBackoffMs ?? Infinity) } = read;
   const { maxBackoffMs = Math.max(3_600_000, minBackoffMs) } = read;
   checkOption(what, "maxBackoffMs", maxBackoffMs, integer(minBackoffMs));
-  return { group, attempts, leaseMs, concurrency, minBackoffMs, maxBackoffMs, retryAfter };
+  const rateLimit = read.rateLimit &&
+    readOptions(`"rateLimit" of ${what}`, read.rateLimit, RATE_LIMIT_OPTIONS);
+  const retries = { attempts, minBackoffMs, maxBackoffMs, retryAfter };
+  return { ...retries, group, leaseMs, concurrency, timeoutMs, rateLimit };
 }
 
 /**
@@ -85,12 +102,12 @@ export function workTermsOf(queue: string, options: QueueWorkOptions): WorkTerms
  *
  * @param chance A random number from 0 to 1: jobs that failed together should not return together.
  */
-export function backoffMs(
+export function retryDelayMs(
   { minBackoffMs, maxBackoffMs }: WorkTerms,
   attempt: number,
   chance: number,
 ): number {
-  return Math.min(maxBackoffMs, minBackoffMs * 2 ** Math.min(attempt - 1, 64) * (1 + chance / 4));
+  return backoffMs(minBackoffMs * (1 + chance / 4), maxBackoffMs, attempt - 1);
 }
 
 /**

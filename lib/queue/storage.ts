@@ -169,6 +169,8 @@ export interface StateTable {
    * the bucket in the meantime.
    */
   write(changes: TableChanges): void | Promise<void>;
+  /** Called after rows with a user's record were deleted. Erase what they have left behind, soon. */
+  eraseDeleted?(): void;
 }
 
 /**

@@ -262,6 +262,8 @@ export interface QueueFigures {
   readonly buckets: number;
   /** Stored records. */
   readonly records: number;
+  /** Unfinished jobs that retention has deleted on the node, once for each group. */
+  readonly dropped?: number;
   /** The groups that read it. */
   readonly groups: readonly {
     readonly name: string;

@@ -18,6 +18,8 @@ export interface JobCluster extends AsyncDisposable {
   readonly queue: pul.Queues;
   readonly writer: pul.QueueWriter;
   readonly storage: pul.QueueStorageOptions;
+  /** What the nodes have warned of, each message with its fields. */
+  readonly warnings: readonly (readonly [string, pul.LogFields | undefined])[];
   run<T>(promise: PromiseLike<T>): Promise<T>;
   /** Waits on the clock of a node. */
   sleep(ms: number, node?: number): Promise<void>;
@@ -37,15 +39,19 @@ export async function jobCluster(
     backend,
     ...(backend === "sqlite" && { storagePath: stack.use(await temporaryFolder()).path }),
   };
-  const cluster = stack.use(
-    await TestCluster.start(size, { logger: pul.silentLogger, record: false }),
-  );
+  const warnings: [string, pul.LogFields | undefined][] = [];
+  const logger: pul.Logger = {
+    ...pul.silentLogger,
+    warn: (text, fields) => void warnings.push([text, fields]),
+  };
+  const cluster = stack.use(await TestCluster.start(size, { logger, record: false }));
   const run = <T>(promise: PromiseLike<T>) => cluster.run(promise);
   const { queue } = cluster.at(0).system;
   const writer = await run(queue.write("q", { numBuckets: 1, ...storage, ...options }));
+  warnings.length = 0; // those of the start
   const owned = stack.move();
   return {
-    ...{ cluster, queue, writer, storage, run },
+    ...{ cluster, queue, writer, storage, warnings, run },
     sleep: (ms, node = 0) => sleep(hostOf(cluster.at(node).system).clock, ms),
     workers: async () => (await run(cluster.systems[0]!.queue.stats("q", storage))).groups.workers!,
     reader: (options, node = 0) =>

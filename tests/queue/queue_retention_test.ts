@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { bucketActor } from "../../lib/queue/bucket/bucket.ts";
 import { actorOn } from "../../lib/service/key_owners.ts";
+import { readFigures } from "../../lib/system/telemetry/service_totals.ts";
 import { test } from "../harness.ts";
 import { jobCluster, numbered } from "./job_cluster.ts";
 import { hostOf } from "../../lib/system/services/service_host.ts";
@@ -106,3 +107,29 @@ test("a put whose answer was lost was stored again after retention had deleted i
   assert.equal(await run(bucket.put({ ...batch!, patienceMs: 100, from: 0 })), 0);
   assert.equal((await run(first.stats())).records, 0);
 });
+
+for (const backend of ["memory", "sqlite"] as const) {
+  test(`${backend}: retention deleted unfinished jobs without a word`, async () => {
+    await using at = await jobCluster(backend, { retention: { maxAgeMs: 4_000 } });
+    const { cluster, writer, run } = at;
+    const dropped = async () => {
+      await cluster.advance(6_000);
+      const { queues } = readFigures(hostOf(cluster.at(0).system).figures);
+      return queues.map(({ dropped }) => dropped).join();
+    };
+    await run(writer.put(numbered(2)));
+    assert.equal(await dropped(), "0", "plain records without a group may expire");
+    await run(writer.put(numbered(2), { delayMs: 60_000 }));
+    assert.equal(await dropped(), "2");
+    const reader = await at.reader();
+    await run(writer.put(numbered(6)));
+    const [done, dead, retried, slow, failing] = await run(reader.take({ limit: 5 }));
+    await run(Promise.all([done!.ack(), dead!.fail("no"), retried!.retry({ delayMs: 60_000 })]));
+    assert.equal(await dropped(), "4", "the retried job, and the one that waits");
+    await run(Promise.all([slow!.ack(), failing!.retry()]));
+    assert.equal(await dropped(), "5");
+    assert.deepEqual(at.warnings.map(([text, fields]) => [text.split(":")[0], fields?.count]), [
+      ["retention has deleted unfinished jobs", 2],
+    ]);
+  });
+}

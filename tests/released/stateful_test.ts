@@ -46,6 +46,34 @@ test("a cron timer asks for upgraded hosts, and the second release then leaves i
   await assert.rejects(after.useEntities(1), /format 2, update this package/);
 });
 
+test("at an owner of the second release a job is postponed, and a rate limit asks for an upgrade", async () => {
+  await using stack = new AsyncDisposableStack();
+  const { host: release, addr } = await startRelease({ backend: "memory" }, stack);
+  const warnings: string[] = [];
+  const logger = { ...pul.silentLogger, warn: (message: string) => void warnings.push(message) };
+  const { system } = stack.use(
+    await StatefulHost.start({ backend: "memory" }, { seeds: [addr], logger }),
+  );
+  let writer: pul.QueueWriter;
+  for (let index = 0;; index++) {
+    writer = await system.queue.write(`q${index}`, { numBuckets: 1 });
+    if ((await writer.stats()).buckets[0]?.nodeId !== system.nodeId) break;
+  }
+  await writer.put({ id: 1 });
+  const [times, limited] = [[] as number[], [] as unknown[]];
+  await system.queue.work(writer.queue, (_, job) => {
+    if (times.push(performance.now()) === 1) job.postpone(300);
+  }, { attempts: 1 });
+  const rateLimit = { count: 1, perMs: 1_000 };
+  await system.queue.work(writer.queue, ({ id }) => limited.push(id), { group: "g", rateLimit });
+  const isRefused = () => /too old for rateLimit: upgrade/.test(warnings.join());
+  await eventually(() => times.length === 2 && isRefused(), PATIENT);
+  assert.ok(times[1]! - times[0]! > 290);
+  assert.equal(limited.length, 0);
+  await release.leave();
+  await eventually(() => limited.length === 1, PATIENT);
+});
+
 /** The release stores and ends, today's code goes on, and the release opens the files again. */
 async function takeTurns(storage: Storage, stack: AsyncDisposableStack): Promise<void> {
   const { host: before } = await startRelease(storage, stack);

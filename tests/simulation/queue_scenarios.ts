@@ -92,7 +92,7 @@ function scenariosOf(
 }
 
 /** All nodes that were not killed are there again, and see each other. */
-async function mend(trial: Trial): Promise<void> {
+export async function mend(trial: Trial): Promise<void> {
   for (const { index, state } of trial.cluster.nodes) {
     if (state === "frozen") trial.cluster.thaw(index);
   }
@@ -115,7 +115,8 @@ function deafen(trial: Trial): void {
   for (const other of trial.running) if (other !== deaf) trial.cluster.cut(deaf, other);
 }
 
-async function strike(trial: Trial, crowd: QueueCrowd): Promise<void> {
+/** Causes one fault of any kind, or adds a node to the crowd. */
+export async function strike(trial: Trial, crowd: Pick<QueueCrowd, "start">): Promise<void> {
   const { cluster } = trial;
   if (trial.running.length === 0) return; // all stand still
   switch (trial.int(0, 6)) {

@@ -8,6 +8,7 @@ import { NAME_SCENARIOS } from "./name_scenarios.ts";
 import { NETWORK_SCENARIOS } from "./network_scenarios.ts";
 import { PAUSE_SCENARIOS } from "./pause_scenarios.ts";
 import { QUEUE_SCENARIOS } from "./queue_scenarios.ts";
+import { RATE_LIMIT_SCENARIOS } from "./rate_limit_scenarios.ts";
 import type { Scenario } from "./scenario.ts";
 import { TOPIC_SCENARIOS } from "./topic_scenarios.ts";
 import { UPGRADE_SCENARIOS } from "./upgrade_scenarios.ts";
@@ -21,6 +22,7 @@ export const SCENARIOS: readonly Scenario[] = [
   ...NAME_SCENARIOS,
   ...CALL_SCENARIOS,
   ...QUEUE_SCENARIOS,
+  ...RATE_LIMIT_SCENARIOS,
   ...TOPIC_SCENARIOS,
   ...ENTITY_SCENARIOS,
   ...WORKFLOW_SCENARIOS,

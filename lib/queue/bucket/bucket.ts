@@ -218,6 +218,11 @@ class Bucket {
     return this.#served.jobs.withGroup(request.group, (group) => group.report(request));
   }
 
+  /** Permits starts within the rate limit of a group. Only bucket 0 is asked. */
+  permitStarts(request: jobs.PermitRequest): Promise<jobs.PermitReply> {
+    return this.#served.jobs.withGroup(request.group, (group) => group.limiter.permit(request));
+  }
+
   /** The groups that have dead letters here. */
   groupsWithDead(): string[] {
     return this.#served.jobs.groupsWithDead;

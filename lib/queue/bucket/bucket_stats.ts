@@ -38,7 +38,7 @@ export function figuresOf({ name, log, jobs }: ServedBucket): QueueFigures {
     const { lag, running, delayed, dead } = jobs.backlog(name, committed);
     return { name, lag, running, delayed, failed: dead };
   });
-  return { name: name.queue, buckets: 1, records: log.end - log.start, groups };
+  return { name: name.queue, buckets: 1, records: log.end - log.start, dropped: 0, groups };
 }
 
 /** The stats of all groups, by their names. */

@@ -23,10 +23,14 @@ export interface Attachment {
   readonly generation?: number | undefined;
   /** Absent if the owner is of a version without jobs, shares and retention. */
   readonly hasJobs?: true;
+  /** Absent if the owner is older than 0.2.0. */
+  readonly hasRateLimits?: true;
 }
 
+const FEATURES = { hasJobs: true, hasRateLimits: true } as const;
+
 /** The answer for a queue that no node has opened. */
-export const UNKNOWN_QUEUE: Attachment = { definition: {}, logId: "", end: 0, hasJobs: true };
+export const UNKNOWN_QUEUE: Attachment = { definition: {}, logId: "", end: 0, ...FEATURES };
 
 /** The answer of an open bucket. */
 export function attachmentOf({ definition, log, served }: OwnedBucket): Attachment {
@@ -38,6 +42,6 @@ export function attachmentOf({ definition, log, served }: OwnedBucket): Attachme
     end,
     maxBatchBytes,
     generation,
-    hasJobs: true,
+    ...FEATURES,
   };
 }

@@ -90,7 +90,11 @@ export class ServedBucket {
   /** Deletes the records before an offset. */
   async trim(offset: number): Promise<void> {
     await this.jobs.beforeTrim(offset);
-    await this.log.use(() => this.log.upkeep("trim").trim(offset));
+    await this.log.use(async () => {
+      const { start } = this.log;
+      await this.log.upkeep("trim").trim(offset);
+      this.jobs.afterTrim(start, this.log.start);
+    });
     this.log.newCommits.notify();
     this.jobs.tidySoon();
   }

@@ -25,6 +25,9 @@ export interface FoundBucket extends Attachment {
   readonly actor: BucketProxy;
 }
 
+/** What an owner of an earlier version may lack. */
+export type BucketFeature = "jobs" | "rateLimit";
+
 /** What a handle knows of its queue. */
 export interface KnownQueue {
   /** What is known of the queue, or requested for it. */
@@ -140,7 +143,7 @@ export class BucketClient {
   }
 
   /**
-   * Calls a method that versions without jobs do not have.
+   * Calls a method that versions without a feature do not have.
    *
    * @throws {PulsingRuntimeError} kind `"unsupported"`, retryable: the owner is of such a version.
    */
@@ -148,9 +151,10 @@ export class BucketClient {
     verb: string,
     call: (actor: BucketProxy) => Promise<R>,
     signal?: AbortSignal,
+    feature?: BucketFeature,
   ): Promise<R> {
     return this.run({
-      call: (bucket) => call(this.withJobs(verb, bucket)),
+      call: (bucket) => call(this.withJobs(verb, bucket, feature)),
       operation: `${verb} bucket ${this.name.bucketId} of queue "${this.name.queue}"`,
       timeoutMs: DEFAULT_TIMEOUT_MS,
       signal,
@@ -158,10 +162,10 @@ export class BucketClient {
   }
 
   /** The actor of a bucket; throws as {@link BucketClient.runNew} does. */
-  withJobs(verb: string, bucket: FoundBucket): BucketProxy {
-    if (bucket.hasJobs) return bucket.actor;
+  withJobs(verb: string, bucket: FoundBucket, feature: BucketFeature = "jobs"): BucketProxy {
+    if (feature === "jobs" ? bucket.hasJobs : bucket.hasRateLimits) return bucket.actor;
     this.forget(bucket); // it may have a newer owner next time
-    const state = "its owner is too old for jobs, upgrade all nodes";
+    const state = `its owner is too old for ${feature}, upgrade all nodes`;
     throw storageError(verb, this.name, { kind: "unsupported", retryable: true, state });
   }
 

@@ -6,7 +6,7 @@ import type { ServiceHost } from "../../system/services/service_host.ts";
 import type { Timer } from "../../world/clock.ts";
 import type { BucketLog } from "../bucket_log.ts";
 import type { BucketName } from "../bucket_name.ts";
-import { committedByAll } from "../group_offsets.ts";
+import { committedByAll, groupsIn } from "../group_offsets.ts";
 import type { BatchLabel, DeadReply, DeadRequest } from "../job_messages.ts";
 import { HAS_STATE } from "../state/bucket_state.ts";
 import { type Changes, textKey } from "../state/typed_rows.ts";
@@ -14,6 +14,7 @@ import type { BucketStorage, RecordBatch } from "../storage.ts";
 import { storageError, type StorageFailure } from "../storage_error.ts";
 import { deadPage } from "./dead_letter_requests.ts";
 import { deletedOffsetOf, notesBefore, withNotes } from "./deleted_batch_headers.ts";
+import { type DropCount, DroppedJobs } from "./dropped_jobs.ts";
 import { backlogOf, type GroupJobCounts } from "./group_job_counts.ts";
 import { GroupJobs } from "./group_jobs.ts";
 import { GroupRows, progressRows } from "./group_rows.ts";
@@ -41,6 +42,7 @@ export class BucketJobs implements Disposable {
   readonly #log: BucketLog;
   readonly #host: ServiceHost;
   readonly #groups = new Map<string, GroupJobs>();
+  readonly #dropped: DropCount;
   #store: JobStore | undefined = undefined;
   #tidying: Timer | undefined = undefined;
   #isEnded = false;
@@ -49,6 +51,7 @@ export class BucketJobs implements Disposable {
     this.#name = name;
     this.#log = log;
     this.#host = host;
+    this.#dropped = host.service(DroppedJobs).of(name.queue);
   }
 
   /** Continues with the stored state, if there is any. Call it before anything is appended. */
@@ -91,6 +94,22 @@ export class BucketJobs implements Disposable {
     if (notes.size > 0) {
       await this.#use((store) => writeState(store, withNotes(store.table, notes, now)));
     }
+  }
+
+  /** Reports the unfinished jobs among records that were deleted. Runs within `BucketLog.use`. */
+  afterTrim(from: number, to: number): void {
+    const groups = groupsIn(this.#log.commits);
+    for (const [group, committed] of groups) {
+      const first = Math.max(from, committed);
+      if (first >= to) continue;
+      const ledger = this.#groups.get(group)?.ledger;
+      this.#dropped.add(group, ledger?.unfinishedIn(first, to) ?? to - first);
+    }
+    if (groups.size > 0) return;
+    // Before the first worker, only an id or a delay tells a job from a record that may expire.
+    const labels = this.#store?.labels.between(from, to, Infinity) ?? [];
+    const jobs = labels.filter(({ jobId, dueAt }) => jobId ?? dueAt);
+    this.#dropped.add(undefined, jobs.reduce((sum, { count }) => sum + count, 0));
   }
 
   /** Runs a step of a group, which counts as a group of the bucket from then on. */
@@ -137,6 +156,7 @@ export class BucketJobs implements Disposable {
     for (const [key] of all.entries(Infinity)) all.delete(changes, key);
     progressRows(store.table).delete(changes, textKey(group));
     await writeState(store, changes);
+    store.table.eraseDeleted?.();
     this.#groups.get(group)?.[Symbol.dispose]();
     this.#groups.delete(group);
   }
@@ -150,6 +170,7 @@ export class BucketJobs implements Disposable {
 
   [Symbol.dispose](): void {
     this.#isEnded = true;
+    this.#dropped[Symbol.dispose]();
     this.#tidying?.cancel();
     for (const jobs of this.#groups.values()) jobs[Symbol.dispose]();
   }
@@ -169,6 +190,7 @@ export class BucketJobs implements Disposable {
       ...{ name: this.#name, log: this.#log, storage, table, labels: new Labels(table) },
       replyBytes: Math.min(MAX_FETCHED_BYTES, limits.maxMessageBytes / 4),
       now: () => Math.floor(clock.wallTime()),
+      onDropped: (group, count) => this.#dropped.add(group, count),
     };
     await undoUnfinishedPut(store).catch((error) => {
       // A damaged batch was stored, and must not keep the rest of the bucket from opening.

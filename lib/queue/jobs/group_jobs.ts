@@ -12,7 +12,6 @@ import type { Timer } from "../../world/clock.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
 import {
   jobIdOf,
-  LEASE_LOST,
   type LeaseName,
   type ReportReply,
   type ReportRequest,
@@ -20,8 +19,9 @@ import {
   type TakeRequest,
 } from "../job_messages.ts";
 import { GroupLedger } from "./group_ledger.ts";
-import type { Lease } from "./group_rows.ts";
+import type { Lease, Step } from "./group_rows.ts";
 import type { JobStore } from "./job_store.ts";
+import { StartLimiter } from "./start_limiter.ts";
 
 const TICK_MS = 250;
 
@@ -38,6 +38,7 @@ const RECEIPT_DIGITS = 3;
 /** The jobs of a group. `take` and `report` run within `BucketLog.use`. */
 export class GroupJobs implements Disposable {
   readonly ledger: GroupLedger;
+  readonly limiter: StartLimiter;
   readonly #store: JobStore;
   readonly #host: ServiceHost;
   /** For how many ticks a lease was not renewed; absent for none. */
@@ -50,6 +51,7 @@ export class GroupJobs implements Disposable {
 
   constructor(store: JobStore, group: string, host: ServiceHost) {
     this.ledger = new GroupLedger(store, group);
+    this.limiter = new StartLimiter(store, this.ledger.rows, host);
     this.#store = store;
     this.#host = host;
   }
@@ -73,40 +75,26 @@ export class GroupJobs implements Disposable {
   }
 
   async take(request: TakeRequest): Promise<TakeReply> {
-    const { holder, serial } = request;
-    const jobs = await this.ledger.take(request);
+    const { ledger } = this;
+    const { holder, serial, report } = request;
+    const step = await ledger.begin();
+    const stored = report && await this.#addReport(step, report);
+    const jobs = await ledger.take(step, request);
+    if (report !== undefined || jobs.length > 0 || ledger.hasMore) await ledger.finish(step);
     for (const { offset } of jobs) this.#renew(holder, [offset, serial]); // it may be a repetition
-    const { hasMore } = this.ledger;
+    const { hasMore } = ledger;
     const watcher = this.#watchers.get(holder);
     if (watcher !== undefined) watcher.isTold = hasMore;
     this.changed();
-    return { jobs, hasMore };
+    return { jobs, hasMore, report: stored?.(), canPostpone: true };
   }
 
-  async report({ holder, serial, outcomes, renewals }: ReportRequest): Promise<ReportReply> {
-    const { ledger } = this;
-    const slot = holder.slice(0, RECEIPT_DIGITS);
-    const receipt = ledger.rows.receipts.get(slot);
-    const isRepeated = receipt?.holder === holder && receipt.serial === serial;
-    const refused = isRepeated ? [...receipt.refused] : [];
-    const step = await ledger.begin();
-    const ended: Lease[] = [];
-    const interrupted: Lease[] = [];
-    for (const [index, [name, outcome]] of isRepeated ? [] : outcomes.entries()) {
-      const lease = this.#leaseOf(holder, name);
-      if (lease === undefined) refused.push(index);
-      else {
-        await ledger.settle(step, lease, outcome);
-        ended.push(lease);
-        if (outcome.kind === "retry" && outcome.isInterrupted) interrupted.push(lease);
-      }
-    }
-    if (ended.length > 0) ledger.rows.receipts.set(step.changes, slot, { holder, serial, refused });
-    await ledger.finish(step, [], ended);
-    this.#warnOfDead(interrupted);
-    const lost = renewals.flatMap((name, index) => this.#renew(holder, name) ? [] : [index]);
+  async report(request: ReportRequest): Promise<ReportReply> {
+    const step = await this.ledger.begin();
+    const stored = await this.#addReport(step, request);
+    await this.ledger.finish(step);
     this.changed();
-    return { refused, lost };
+    return stored();
   }
 
   /** Renews all leases of a holder whose thread is blocked; `false` if it has none. */
@@ -135,6 +123,37 @@ export class GroupJobs implements Disposable {
     this.#isEnded = true;
     this.#ticker?.cancel();
     this.#alarm?.cancel();
+  }
+
+  /** @returns A function that makes the answer, once the step is stored. */
+  async #addReport(step: Step, request: ReportRequest): Promise<() => ReportReply> {
+    const { holder, serial, outcomes, renewals, isBeginning } = request;
+    const { ledger } = this;
+    const slot = holder.slice(0, RECEIPT_DIGITS);
+    const receipt = ledger.rows.receipts.get(slot);
+    const isRepeated = receipt?.holder === holder && receipt.serial === serial;
+    const refused = isRepeated ? [...receipt.refused] : [];
+    const interrupted: Lease[] = [];
+    for (const [index, [name, outcome]] of isRepeated ? [] : outcomes.entries()) {
+      const lease = this.#leaseOf(holder, name);
+      if (lease === undefined) refused.push(index);
+      else {
+        await ledger.settle(step, lease, outcome);
+        if (outcome.kind === "retry" && outcome.isInterrupted) interrupted.push(lease);
+      }
+    }
+    if (step.ended.length > 0) {
+      ledger.rows.receipts.set(step.changes, slot, { holder, serial, refused });
+    }
+    for (const lease of isBeginning ? renewals.map((name) => this.#leaseOf(holder, name)) : []) {
+      if (!lease?.isReserved) continue;
+      step.begun.push({ ...lease, attempt: lease.attempt + 1, isReserved: undefined });
+    }
+    return () => {
+      this.#warnOfDead(interrupted);
+      const lost = renewals.flatMap((name, index) => this.#renew(holder, name) ? [] : [index]);
+      return { refused, lost };
+    };
   }
 
   #leaseOf(holder: string, [offset, serial]: LeaseName): Lease | undefined {
@@ -169,17 +188,19 @@ export class GroupJobs implements Disposable {
       this.#silences.set(lease, ticks + 1);
       if (ticks * TICK_MS > lease.leaseMs) expired.push(lease);
     }
-    if (expired.length === 0 || this.#isEnded) return;
+    if (this.#isEnded) return;
+    if (expired.length === 0) return await this.ledger.commit();
     const step = await this.ledger.begin();
-    for (const lease of expired) await this.ledger.settle(step, lease, LEASE_LOST);
-    await this.ledger.finish(step, [], expired);
+    for (const lease of expired) await this.ledger.settle(step, lease, undefined);
+    await this.ledger.finish(step);
     this.#warnOfDead(expired);
   }
 
   /** Workers log the dead letters of handlers that have thrown, but cannot log these. */
   #warnOfDead(interrupted: readonly Lease[]): void {
     const { name } = this.#store;
-    for (const lease of interrupted.filter(({ attempt, attempts }) => attempt >= attempts)) {
+    for (const lease of interrupted) {
+      if (lease.attempt < lease.attempts || lease.isReserved) continue;
       this.#host.logger.warn(
         "a job was interrupted in its last attempt, and is a dead letter",
         {

@@ -12,6 +12,7 @@ import {
   jobIdOf,
   type JobOutcome,
   type JobRecord,
+  LEASE_LOST,
   type LeasedJob,
   messageBytesOf,
   type TakeRequest,
@@ -82,34 +83,27 @@ export class GroupLedger {
     return this.#progress.next < log.end || this.#dueAt <= now();
   }
 
-  /** Gives out leases. A repeated request gets those that it got before. */
-  async take(request: TakeRequest): Promise<LeasedJob[]> {
-    const { holder, serial, attempts, leaseMs } = request;
+  /** Adds leases to a step. A repeated request gets those that it got before. */
+  async take(step: Step, request: TakeRequest): Promise<LeasedJob[]> {
+    const { holder, serial, attempts, leaseMs, canReserve } = request;
     const jobs = await this.#takenBy(request);
-    if (jobs.length === 0 && !this.hasMore) return jobs;
-    const step = await this.begin();
-    const limit = jobs.length > 0
-      ? 0
-      : Math.min(request.limit, MAX_BUCKET_LEASES - this.#leases.size);
-    const leases: Lease[] = [];
+    const room = MAX_BUCKET_LEASES - this.#leases.size + step.ended.length;
+    if (jobs.length > 0 || room <= 0) return jobs;
     let bytes = 0;
-    for await (const [{ offset, copy, attempt: used }, record] of this.#candidates(step, limit)) {
+    await this.#offer(step, Math.min(request.limit, room), (job, record) => {
       bytes += messageBytesOf(record);
-      if (jobs.length > 0 && bytes > this.#store.replyBytes) break;
-      const attempt = used + 1;
-      leases.push({
-        offset,
-        copy,
-        attempt,
-        jobId: record.jobId,
-        holder,
-        serial,
-        attempts,
-        leaseMs,
-      });
-      jobs.push({ ...record, attempt });
-    }
-    await this.finish(step, leases);
+      if (jobs.at(-1)?.isReserved || (jobs.length > 0 && bytes > this.#store.replyBytes)) {
+        return false;
+      }
+      const { offset, copy, isSuspect } = job;
+      const isReserved = isSuspect && canReserve && job.attempt + 1 >= attempts || undefined;
+      const attempt = isReserved ? job.attempt : job.attempt + 1;
+      const { jobId } = record;
+      const lease = { offset, copy, attempt, jobId, holder, serial, attempts, leaseMs };
+      step.begun.push(isSuspect ? { ...lease, isSuspect, isReserved } : lease);
+      jobs.push(leasedJob(record, attempt, isReserved));
+      return true;
+    });
     return jobs;
   }
 
@@ -118,41 +112,60 @@ export class GroupLedger {
     const { storage, log } = this.#store;
     const committed = Math.min(await storage.committed(this.#progress.group), log.end);
     const next = Math.max(this.#progress.next, committed, log.start);
-    return { changes: new Map(), progress: { ...this.#progress, next } };
+    return { changes: new Map(), progress: { ...this.#progress, next }, begun: [], ended: [] };
   }
 
-  /** Adds to a step what follows from the end of a lease. */
-  async settle(step: Step, lease: Lease, outcome: JobOutcome): Promise<void> {
+  /**
+   * Adds to a step what follows from the end of a lease.
+   *
+   * @param reported `undefined` if the holder has fallen silent.
+   */
+  async settle(step: Step, lease: Lease, reported: JobOutcome | undefined): Promise<void> {
     const { offset, copy, jobId, attempt: attempts } = lease;
-    const { labels, name } = this.#store;
+    const { labels, name, log } = this.#store;
     const now = this.#store.now();
-    const fate = decideFate(lease, outcome, now);
-    if (fate.kind === "pending") {
-      return this.rows.addPending(step, { offset, copy, attempt: fate.attempt, dueAt: fate.dueAt });
+    const fate = decideFate(lease, reported ?? LEASE_LOST, now);
+    step.ended.push(lease);
+    const isDropped = fate.kind !== "finished" && copy === undefined && offset < log.start;
+    if (isDropped) this.#store.onDropped(step.progress.group, 1);
+    else if (fate.kind === "pending") {
+      const { attempt, dueAt } = fate;
+      const hasRun = !lease.isReserved && (reported?.kind !== "unused" || "delayMs" in reported);
+      const isSuspect = reported === undefined ? true : hasRun ? undefined : lease.isSuspect;
+      return this.rows.addPending(step, { offset, copy, attempt, dueAt, isSuspect });
     }
     if (jobId !== undefined) labels.release(step.changes, jobId, offset, now);
-    if (fate.kind === "finished") return copy && this.rows.removeCopy(step, offset);
+    if (fate.kind !== "dead") return copy && this.rows.removeCopy(step, offset);
     const record = await this.#recordOf(lease);
     if (record === undefined) return;
     const row = { offset, jobId: jobIdOf(name.bucketId, record), putAt: record.putAt };
     this.rows.addDead(step, { ...row, error: fate.error, attempts, failedAt: now }, record.bytes);
   }
 
-  /** Stores a step. It writes even if nothing has changed, which a former owner cannot do. */
-  async finish(
-    { changes, progress }: Step,
-    begun: readonly Lease[] = [],
-    ended: readonly Lease[] = [],
-  ): Promise<void> {
+  /**
+   * Stores a step. It writes even if nothing has changed, which a former owner cannot do.
+   *
+   * The offset is a second write. A step that gives out leases leaves it to the next
+   * {@link GroupLedger.commit}, which follows while they run.
+   */
+  async finish({ changes, progress, begun, ended, isErasing }: Step): Promise<void> {
     for (const lease of begun) this.rows.leases.set(changes, numberKey(lease.offset), lease);
     for (const { offset } of ended) this.rows.leases.delete(changes, numberKey(offset));
     progressRows(this.#store.table).set(changes, textKey(progress.group), progress);
     await writeState(this.#store, changes);
+    if (isErasing) this.#store.table.eraseDeleted?.();
     for (const lease of begun) this.#leases.set(lease.offset, lease);
     for (const { offset } of ended) this.#leases.delete(offset);
     this.#progress = progress;
     this.#dueAt = this.#firstDueAt();
-    await this.commit();
+    if (begun.length === 0 || this.#store.log.newCommits.waiting > 0) await this.commit();
+  }
+
+  /** How many jobs in a range of the log are unfinished, apart from running ones and copies. */
+  unfinishedIn(from: number, to: number): number {
+    const pending = this.rows.pending.values(Infinity, numberKey(from), numberKey(to));
+    const unread = Math.max(0, to - Math.max(from, this.#progress.next));
+    return unread + pending.filter((offset) => !this.rows.hasCopy(offset)).length;
   }
 
   /** Commits the offset of the oldest unfinished job. That is all that readers know of jobs. */
@@ -174,35 +187,38 @@ export class GroupLedger {
     for (const lease of this.#leases.values()) {
       if (lease.serial !== serial || lease.holder !== holder) continue;
       const record = await this.#recordOf(lease);
-      if (record !== undefined) jobs.push({ ...record, attempt: lease.attempt });
+      const { attempt, isReserved } = lease;
+      if (record !== undefined) jobs.push(leasedJob(record, attempt, isReserved));
     }
     return jobs;
   }
 
-  /** Yields due jobs, then new ones. A job counts as taken when the loop goes on after it. */
-  async *#candidates(step: Step, limit: number): AsyncGenerator<[OpenJob, JobRecord], void> {
+  /** Offers due jobs, then new ones, until one is refused. */
+  async #offer(
+    step: Step,
+    limit: number,
+    accept: (job: OpenJob, record: JobRecord) => boolean,
+  ): Promise<void> {
     const { log, labels } = this.#store;
     const { progress } = step;
     const now = this.#store.now();
     const due = this.#dueAt > now ? [] : this.rows.due(now, limit);
     for (const job of due) {
       const record = await this.#recordOf(job);
-      if (record !== undefined) yield [job, record];
+      if (record !== undefined && !accept(job, record)) return;
       this.rows.removePending(step, job);
     }
     const end = Math.min(log.end, progress.next + MAX_SCANNED);
-    for (let left = limit - due.length; left > 0 && progress.next < end;) {
-      const record = await this.#ahead.from(progress.next);
+    const labelOf = labels.scan(limit);
+    for (let left = limit - due.length; left > 0 && progress.next < end; progress.next++) {
+      const record = this.#ahead.at(progress.next) ?? await this.#ahead.from(progress.next);
       progress.next = record?.offset ?? log.end;
       if (record === undefined) return;
-      const { offset } = record;
-      const { dueAt = 0, jobId, traceparent } = labels.of(offset) ?? {};
+      const { offset, bytes, putAt } = record;
+      const { dueAt = 0, jobId, traceparent } = labelOf(offset) ?? {};
       if (dueAt > now) this.rows.addPending(step, { offset, attempt: 0, dueAt });
-      else {
-        yield [{ offset, attempt: 0 }, { ...record, jobId, traceparent }];
-        left--;
-      }
-      progress.next++;
+      else if (accept({ offset, attempt: 0 }, { offset, bytes, putAt, jobId, traceparent })) left--;
+      else return;
     }
   }
 
@@ -219,4 +235,11 @@ export class GroupLedger {
     if (this.#progress.pending === 0) return Infinity;
     return this.rows.byTime.values(1)[0]?.dueAt ?? Infinity;
   }
+}
+
+/** Leaves out absent fields, since each job crosses the network. */
+function leasedJob(record: JobRecord, stored: number, isReserved: true | undefined): LeasedJob {
+  const { offset, bytes, putAt, jobId, traceparent } = record;
+  const job = { offset, bytes, putAt, attempt: isReserved ? stored + 1 : stored };
+  return jobId ?? traceparent ?? isReserved ? { ...job, jobId, traceparent, isReserved } : job;
 }

@@ -12,6 +12,7 @@
  * j/<group>/d/<id>/<offset>      a dead letter
  * j/<group>/v/<offset>/<part>    the copy of its record, which outlives the one in the log
  * j/<group>/r/<slot>             the answer to the last report of a holder
+ * j/<group>/s                    the recent starts under a rate limit, in bucket 0
  * ```
  *
  * @module
@@ -19,6 +20,7 @@
 
 import { fromHex, toHex } from "../../world/hex.ts";
 import type { DeadRow } from "../job_messages.ts";
+import type { StartBook } from "./start_book.ts";
 import { type Changes, LAST_KEY, numberKey, textKey, TypedRows } from "../state/typed_rows.ts";
 import type { StateTable } from "../storage.ts";
 
@@ -41,6 +43,8 @@ export interface OpenJob {
   readonly attempt: number;
   /** Set if it was a dead letter: its record is then read from the copy. */
   readonly copy?: Pick<DeadRow, "jobId" | "putAt"> | undefined;
+  /** Set if the worker of its last attempt fell silent. The job may have killed it. */
+  readonly isSuspect?: true | undefined;
 }
 
 /** A job that can be taken from a time on. */
@@ -55,6 +59,8 @@ export interface Lease extends OpenJob {
   readonly serial: number;
   readonly attempts: number;
   readonly leaseMs: number;
+  /** Set while the job waits to run alone. `attempt` does not include the coming one. */
+  readonly isReserved?: true | undefined;
 }
 
 /** Lets a report be answered again, although its leases have ended. */
@@ -68,6 +74,10 @@ export interface Receipt {
 export interface Step {
   readonly changes: Changes;
   readonly progress: Progress;
+  readonly begun: Lease[];
+  readonly ended: Lease[];
+  /** Whether it deletes the copy of a record. */
+  isErasing?: true;
 }
 
 /** The progress of all groups, by the keys of their names. */
@@ -84,6 +94,7 @@ export class GroupRows {
   readonly byTime: TypedRows<PendingJob>;
   readonly dead: TypedRows<DeadRow>;
   readonly receipts: TypedRows<Receipt>;
+  readonly starts: TypedRows<StartBook>;
   readonly #copies: TypedRows<string>;
 
   constructor(table: StateTable, group: string) {
@@ -94,6 +105,7 @@ export class GroupRows {
     this.byTime = new TypedRows(table, `${prefix}t/`);
     this.dead = new TypedRows(table, `${prefix}d/`);
     this.receipts = new TypedRows(table, `${prefix}r/`);
+    this.starts = new TypedRows(table, `${prefix}s`);
     this.#copies = new TypedRows(table, `${prefix}v/`);
   }
 
@@ -128,8 +140,13 @@ export class GroupRows {
     return fromHex(this.#partsOf(offset).map(([, part]) => part).join(""));
   }
 
-  removeCopy({ changes }: Step, offset: number): void {
-    for (const [key] of this.#partsOf(offset)) this.#copies.delete(changes, key);
+  hasCopy(offset: number): boolean {
+    return this.#copies.get(`${numberKey(offset)}/${numberKey(0)}`) !== undefined;
+  }
+
+  removeCopy(step: Step, offset: number): void {
+    for (const [key] of this.#partsOf(offset)) this.#copies.delete(step.changes, key);
+    step.isErasing = true;
   }
 
   #partsOf(offset: number): (readonly [string, string])[] {

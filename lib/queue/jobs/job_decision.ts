@@ -13,6 +13,7 @@
 
 import type { JobFailure } from "../../contracts/jobs.ts";
 import type { JobOutcome } from "../job_messages.ts";
+import type { Lease } from "./group_rows.ts";
 
 /** The state of a job after a lease. */
 export type JobFate =
@@ -23,19 +24,21 @@ export type JobFate =
 
 /** @param now Milliseconds since 1970. */
 export function decideFate(
-  { attempt, attempts }: { readonly attempt: number; readonly attempts: number },
+  { attempt, attempts, isReserved }: Pick<Lease, "attempt" | "attempts" | "isReserved">,
   outcome: JobOutcome,
   now: number,
 ): JobFate {
+  const dueAt = now + Math.ceil("delayMs" in outcome ? outcome.delayMs ?? 0 : 0);
+  if (isReserved) return { kind: "pending", attempt, dueAt };
   switch (outcome.kind) {
     case "done":
       return { kind: "finished" };
     case "unused":
-      return { kind: "pending", attempt: attempt - 1, dueAt: now };
+      return { kind: "pending", attempt: attempt - 1, dueAt };
     case "fail":
       return { kind: "dead", error: outcome.error };
     case "retry":
       if (attempt >= attempts) return { kind: "dead", error: outcome.error };
-      return { kind: "pending", attempt, dueAt: now + Math.ceil(outcome.delayMs) };
+      return { kind: "pending", attempt, dueAt };
   }
 }

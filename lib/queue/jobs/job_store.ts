@@ -16,6 +16,8 @@ export interface JobStore {
   readonly replyBytes: number;
   /** Whole milliseconds since 1970. */
   now(): number;
+  /** Reports unfinished jobs whose records retention has deleted. */
+  onDropped(group: string | undefined, count: number): void;
 }
 
 /** Writes to the table. A failed write may still arrive, so the bucket is then opened again. */

@@ -49,6 +49,22 @@ export class Labels {
     return label !== undefined && label.offset <= offset ? label : undefined;
   }
 
+  /** Like {@link Labels.of} for rising offsets, with one query for up to `pageSize` labels. */
+  scan(pageSize: number): (offset: number) => Label | undefined {
+    let [page, index, isLast]: [Label[], number, boolean] = [[], 0, false];
+    return (offset) => {
+      for (;; index++) {
+        if (index === page.length && !isLast) {
+          [page, index] = [this.#labels.values(pageSize, numberKey(offset)), 0];
+          isLast = page.length < pageSize;
+        }
+        const label = page[index];
+        if (label === undefined || label.offset > offset) return undefined;
+        if (offset < label.offset + label.count) return label;
+      }
+    };
+  }
+
   /** The first labels whose last record is at `from` or behind it, and before `to`. */
   between(from: number, to: number, limit: number): Label[] {
     return this.#labels.values(limit, numberKey(from), numberKey(to));

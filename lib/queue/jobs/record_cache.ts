@@ -17,10 +17,16 @@ export class RecordCache {
     this.#limits = limits;
   }
 
+  /** The record at an offset, if the last read had it. */
+  at(offset: number): JobRecord | undefined {
+    const kept = this.#records[offset - (this.#records[0]?.offset ?? 0)];
+    return kept?.offset === offset ? kept : undefined;
+  }
+
   /** The record at an offset, or the next one if that is deleted. */
   async from(offset: number): Promise<JobRecord | undefined> {
-    const kept = this.#records[offset - (this.#records[0]?.offset ?? 0)];
-    if (kept?.offset === offset) return kept;
+    const kept = this.at(offset);
+    if (kept !== undefined) return kept;
     this.#records = (await this.#source.read(offset, this.#limits)).flatMap((batch) => {
       const putAt = putTimeOf(batch.bytes);
       return splitRecords(batch.bytes.subarray(HEADER_BYTES))

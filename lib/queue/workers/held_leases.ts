@@ -9,7 +9,7 @@
 
 import { PulsingRuntimeError } from "../../errors.ts";
 import { runInBackground } from "../../service/run_outside_call.ts";
-import type { Timer } from "../../world/clock.ts";
+import { sleep, type Timer } from "../../world/clock.ts";
 import {
   jobIdOf,
   type JobOutcome,
@@ -17,6 +17,9 @@ import {
   type LeasedJob,
   type LeaseName,
   messageBytesOf,
+  type ReportReply,
+  type ReportRequest,
+  type TakeReply,
 } from "../job_messages.ts";
 import type { HolderCalls } from "./holder_calls.ts";
 
@@ -30,19 +33,55 @@ const GRACE_MS = 1_000;
 const MAX_OUTCOMES = 256;
 
 /** A job with its lease. */
-export interface HeldJob extends LeasedJob {
+export class HeldJob {
+  readonly leased: LeasedJob;
   readonly bucketId: number;
-  readonly jobId: string;
   readonly name: LeaseName;
-  /** Aborts when the lease is lost. */
-  readonly lost: AbortController;
   /** On the holder's monotonic clock. */
   validUntil: number;
   /** Whether the user has got it. If not, giving it back costs no attempt. */
-  hasBegun: boolean;
+  hasBegun = false;
+  readonly #leases: HeldLeases;
+  /** Made on demand: it costs more than all else of a job, and most handlers never look at it. */
+  #controller: AbortController | undefined = undefined;
+
+  constructor(leases: HeldLeases, leased: LeasedJob, serial: number, validUntil: number) {
+    this.#leases = leases;
+    this.leased = leased;
+    this.bucketId = leases.bucketId;
+    this.name = [leased.offset, serial];
+    this.validUntil = validUntil;
+  }
+
+  get jobId(): string {
+    return jobIdOf(this.bucketId, this.leased);
+  }
+
+  /** Aborts when the lease is lost, or the attempt has timed out. */
+  get lost(): AbortController {
+    return this.#controller ??= new AbortController();
+  }
+
+  /** Gives it to the user; `false` if its lease has run out, and it was given back instead. */
+  begin(now: number): boolean {
+    this.hasBegun = this.#controller?.signal.aborted !== true && this.validUntil > now;
+    if (!this.hasBegun) void this.settle({ kind: "unused" });
+    return this.hasBegun;
+  }
+
+  /** Lets the bucket count the attempt of a reserved job. Resolves with whether it may begin. */
+  confirm(): Promise<boolean> {
+    return this.#leases.confirm(this);
+  }
+
   /** Ends the lease. Resolves with whether the bucket has accepted the outcome. */
-  settle(outcome: JobOutcome): Promise<boolean>;
+  settle(outcome: JobOutcome): Promise<boolean> {
+    return this.#leases.settle(this, outcome);
+  }
 }
+
+/** Sends a report, and returns the answer with the time at which the last try was sent. */
+type Send = (request: ReportRequest) => Promise<readonly [ReportReply | undefined, sentAt: number]>;
 
 type Report = readonly [job: HeldJob, outcome: JobOutcome, answer: (isAccepted: boolean) => void];
 
@@ -50,17 +89,29 @@ type Report = readonly [job: HeldJob, outcome: JobOutcome, answer: (isAccepted: 
 export class HeldLeases {
   readonly #channel: HolderCalls;
   readonly #onEmpty: () => void;
+  readonly #isNext: () => boolean;
   readonly #held = new Set<HeldJob>();
   readonly #reports: Report[] = [];
   #serial = 0;
   #isRenewalDue = false;
+  #canPostpone = false;
+  /** Set while outcomes wait for the next request for jobs. */
+  #carry: ((send?: Send) => void) | undefined = undefined;
   #sending: Promise<void> | undefined = undefined;
   #timer: Timer | undefined = undefined;
 
-  /** @param onEmpty Called whenever the last lease has ended. */
-  constructor(channel: HolderCalls, onEmpty: () => void) {
+  /**
+   * @param onEmpty Called whenever the last lease has ended.
+   * @param isNext Whether the holder is about to ask this bucket for more jobs.
+   */
+  constructor(channel: HolderCalls, onEmpty: () => void, isNext: () => boolean) {
+    this.#isNext = isNext;
     this.#channel = channel;
     this.#onEmpty = onEmpty;
+  }
+
+  get bucketId(): number {
+    return this.#channel.client.name.bucketId;
   }
 
   get size(): number {
@@ -73,22 +124,11 @@ export class HeldLeases {
   }
 
   /** Adds the jobs that the request with this number, sent at this time, has taken. */
-  add(leased: readonly LeasedJob[], serial: number, sentAt: number): HeldJob[] {
-    const { client: { name: { bucketId } }, holder: { leaseMs } } = this.#channel;
-    const jobs = leased.map((one) => {
-      const job: HeldJob = {
-        ...one,
-        bucketId,
-        jobId: jobIdOf(bucketId, one),
-        name: [one.offset, serial],
-        lost: new AbortController(),
-        validUntil: sentAt + leaseMs,
-        hasBegun: false,
-        settle: (outcome) => this.#settle(job, outcome),
-      };
-      this.#held.add(job);
-      return job;
-    });
+  add({ jobs: leased, canPostpone }: TakeReply, serial: number, sentAt: number): HeldJob[] {
+    const { leaseMs } = this.#channel.holder;
+    const jobs = leased.map((one) => new HeldJob(this, one, serial, sentAt + leaseMs));
+    for (const job of jobs) this.#held.add(job);
+    this.#canPostpone = canPostpone === true;
     const isSlow = this.#now() - sentAt > leaseMs / RENEWALS;
     if (isSlow && jobs.length > 0) this.#renew();
     if (isSlow || this.#timer === undefined) this.#setTimer();
@@ -100,9 +140,21 @@ export class HeldLeases {
     for (const job of [...this.#held]) this.#lose(job, outcome);
   }
 
-  #settle(job: HeldJob, outcome: JobOutcome): Promise<boolean> {
-    if (!this.#held.delete(job)) return Promise.resolve(false);
-    this.#sending ??= runInBackground(() => this.#send());
+  /** Lets a request for jobs send the waiting outcomes; `false` if there are none. */
+  carryWith(send: Send): boolean {
+    const carry = this.#carry;
+    carry?.(send);
+    return carry !== undefined;
+  }
+
+  /** See {@link HeldJob.settle}. */
+  settle(job: HeldJob, outcome: JobOutcome): Promise<boolean> {
+    if (!this.#held.has(job)) return Promise.resolve(false);
+    if (outcome.kind === "unused" && outcome.delayMs && !this.#canPostpone) {
+      return Promise.resolve(this.#holdBack(job, outcome.delayMs));
+    }
+    this.#held.delete(job);
+    this.#sending ??= this.#startSending();
     if (this.#held.size === 0) {
       this.#setTimer();
       this.#onEmpty();
@@ -110,9 +162,25 @@ export class HeldLeases {
     return new Promise((answer) => this.#reports.push([job, outcome, answer]));
   }
 
+  /** See {@link HeldJob.confirm}. */
+  async confirm({ name }: HeldJob): Promise<boolean> {
+    const { id: holder, group } = this.#channel.holder;
+    const request = { group, holder, serial: -1, outcomes: [], renewals: [name] };
+    const [reply] = await this.#sendAlone({ ...request, isBeginning: true });
+    return reply?.lost.length === 0;
+  }
+
+  /** An owner before 0.2.0 cannot postpone a job. So the job keeps its lease until it is due. */
+  #holdBack(job: HeldJob, delayMs: number): true {
+    job.hasBegun = false;
+    sleep(this.#channel.holder.host.clock, delayMs, job.lost.signal).catch(() => {}) // it is lost
+      .then(() => this.settle(job, { kind: "unused" }));
+    return true;
+  }
+
   #lose(job: HeldJob, outcome: JobOutcome): void {
     if (!this.#held.has(job)) return;
-    void this.#settle(job, job.hasBegun ? outcome : { kind: "unused" });
+    void this.settle(job, job.hasBegun ? outcome : { kind: "unused" });
     job.lost.abort(leaseEnded(this.#channel.client.name.queue, job));
   }
 
@@ -121,11 +189,34 @@ export class HeldLeases {
     this.#sending ??= runInBackground(() => this.#send());
   }
 
-  async #send(): Promise<void> {
-    while (this.#reports.length > 0 || this.#isRenewalDue) {
-      await this.#report(this.#nextReports());
+  /** Outcomes that travel with a request for jobs share its write, and its wait for the disk. */
+  #startSending(): Promise<void> {
+    if (!this.#isNext()) return runInBackground(() => this.#send());
+    const { clock } = this.#channel.holder.host;
+    return new Promise((resolve) => {
+      const carry = this.#carry = (send?: Send) => {
+        if (this.#carry !== carry) return;
+        this.#carry = undefined;
+        resolve(runInBackground(() => this.#send(send)));
+      };
+      clock.defer(() => clock.defer(() => carry())); // a worker asks in the turn after a job's end
+    });
+  }
+
+  async #send(first?: Send): Promise<void> {
+    for (let send = first; this.#reports.length > 0 || this.#isRenewalDue; send = undefined) {
+      await this.#report(this.#nextReports(), send);
     }
     this.#sending = undefined;
+  }
+
+  async #sendAlone(request: ReportRequest): ReturnType<Send> {
+    let sentAt = 0;
+    const reply = await this.#channel.call((actor) => {
+      sentAt = this.#now();
+      return actor.reportJobs(request);
+    });
+    return [reply, sentAt];
   }
 
   /** Removes as many outcomes as fit into one message. */
@@ -138,7 +229,7 @@ export class HeldLeases {
     return this.#reports.splice(0, over < 0 ? Infinity : over);
   }
 
-  async #report(reports: readonly Report[]): Promise<void> {
+  async #report(reports: readonly Report[], send?: Send): Promise<void> {
     const { client, holder: { id: holder, group, leaseMs } } = this.#channel;
     const outcomes = reports.map(([{ name }, outcome]) => [name, outcome] as const);
     const renewed = this.#isRenewalDue ? [...this.#held] : [];
@@ -150,11 +241,8 @@ export class HeldLeases {
       renewals: renewed.map(({ name }) => name),
     };
     this.#isRenewalDue = false;
-    let sentAt = 0;
-    const reply = await this.#channel.call((actor) => {
-      sentAt = this.#now();
-      return actor.reportJobs(request);
-    });
+    const carried = await send?.(request);
+    const [reply, sentAt] = carried?.[0] === undefined ? await this.#sendAlone(request) : carried;
     for (const [index, job] of renewed.entries()) {
       if (reply?.lost.includes(index) === false) {
         job.validUntil = Math.max(job.validUntil, sentAt + leaseMs);
@@ -199,7 +287,10 @@ export class HeldLeases {
 }
 
 /** The reason of a job's signal, and the error of an outcome that is refused. */
-export function leaseEnded(queue: string, { jobId, attempt }: HeldJob): PulsingRuntimeError {
+export function leaseEnded(
+  queue: string,
+  { jobId, leased: { attempt } }: HeldJob,
+): PulsingRuntimeError {
   return new PulsingRuntimeError(
     `Cannot finish job "${jobId}" of queue "${queue}": the lease of attempt ${attempt} has ended`,
     { kind: "not-owner" },

@@ -2,7 +2,7 @@
 
 import type { ServiceHost } from "../../system/services/service_host.ts";
 import { sleep } from "../../world/clock.ts";
-import type { BucketClient, BucketProxy } from "../clients/bucket_client.ts";
+import type { BucketClient, BucketFeature, BucketProxy } from "../clients/bucket_client.ts";
 import { isPulsingError } from "../../errors.ts";
 
 /** The wait after a bucket has failed and not only moved. */
@@ -14,13 +14,15 @@ export interface Holder {
   readonly group: string;
   readonly attempts: number;
   readonly leaseMs: number;
+  /** Whether it is a worker: it can run a job alone, and takes the next jobs by itself. */
+  readonly isWorker: boolean;
   readonly host: ServiceHost;
   /** Ends all its calls. */
   readonly ended: AbortSignal;
   /** How long ago another thread last renewed its leases at a bucket; see `lease_keeper.ts`. */
   keptMsAgo(bucketId: number): number;
   /** Called when a bucket begins to fail. */
-  onFailure(bucketId: number, error: unknown): void;
+  onFailure(bucketId: number, error: unknown, feature?: BucketFeature): void;
 }
 
 /** Calls a bucket for a holder. */
@@ -36,15 +38,18 @@ export class HolderCalls {
   }
 
   /**
-   * Makes a call that is safe to repeat. Waits while the owner is of a version without jobs.
+   * Makes a call that is safe to repeat. Waits while the owner is of a version without the feature.
    *
    * @returns `undefined` when the holder has ended.
    */
-  async call<R>(call: (actor: BucketProxy) => Promise<R>): Promise<R | undefined> {
+  async call<R>(
+    call: (actor: BucketProxy) => Promise<R>,
+    feature?: BucketFeature,
+  ): Promise<R | undefined> {
     const { client, holder: { ended, host: { clock } } } = this;
     while (!ended.aborted) {
       try {
-        const reply = await client.runNew("take jobs from", call, ended);
+        const reply = await client.runNew("take jobs from", call, ended, feature);
         this.failure = undefined;
         return reply;
       } catch (error) {
@@ -52,7 +57,7 @@ export class HolderCalls {
         if (isPulsingError(error, "timeout")) continue; // the bucket is still moving
         const isNew = this.failure === undefined;
         this.failure = error;
-        if (isNew) this.holder.onFailure(client.name.bucketId, error);
+        if (isNew) this.holder.onFailure(client.name.bucketId, error, feature);
         await sleep(clock, RETRY_MS, ended).catch(() => {}); // the holder has ended
       }
     }

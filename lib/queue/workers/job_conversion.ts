@@ -1,8 +1,10 @@
 /** Converts between what users see of a job and what its bucket stores. */
 
 import type { Job, JobFailure } from "../../contracts/jobs.ts";
+import { checkArgument } from "../../options.ts";
 import { readRecords } from "../../service/encoded_records.ts";
-import type { JobRecord } from "../job_messages.ts";
+import type { JobOutcome, JobRecord } from "../job_messages.ts";
+import { DELAY } from "../job_options.ts";
 import type { HeldJob } from "./held_leases.ts";
 
 const MAX_TEXT_LENGTH = 2_000;
@@ -16,8 +18,24 @@ export function valueOf<T>({ bytes }: JobRecord): T {
 }
 
 /** The public part of a job. */
-export function jobOf({ jobId, attempt, bucketId, offset, putAt, lost: { signal } }: HeldJob): Job {
-  return { jobId, attempt, bucketId, offset, putAt, signal };
+export function jobOf<P extends Job["postpone"]>(job: HeldJob, postpone: P): Job & { postpone: P } {
+  const { jobId, bucketId, leased: { attempt, offset, putAt } } = job;
+  return {
+    jobId,
+    attempt,
+    bucketId,
+    offset,
+    putAt,
+    postpone,
+    get signal() {
+      return job.lost.signal;
+    },
+  };
+}
+
+/** @throws {RangeError} The delay is endless or not a number. */
+export function postponement(delayMs: number): JobOutcome {
+  return { kind: "unused", delayMs: Math.max(0, checkArgument("delayMs", delayMs, DELAY)) };
 }
 
 /** Describes anything that can be thrown, with its stack and its causes. */

@@ -6,7 +6,8 @@
  * @module
  */
 
-import { runInBackground, startInBackground } from "../../service/run_outside_call.ts";
+import { startInBackground } from "../../service/run_outside_call.ts";
+import type { ReportRequest } from "../job_messages.ts";
 import { type HeldJob, HeldLeases } from "./held_leases.ts";
 import type { HolderCalls } from "./holder_calls.ts";
 
@@ -20,10 +21,13 @@ export class JobFetcher {
   #serial = 0;
   #asking: Promise<void> | undefined = undefined;
 
-  /** @param onChange Called when anything changes that the holder may wait for. */
-  constructor(channel: HolderCalls, onChange: () => void) {
+  /**
+   * @param onChange Called when anything changes that the holder may wait for.
+   * @param isNext Whether the holder asks this bucket first, if it is ready.
+   */
+  constructor(channel: HolderCalls, onChange: () => void, isNext: () => boolean) {
     this.channel = channel;
-    this.leases = new HeldLeases(channel, onChange);
+    this.leases = new HeldLeases(channel, onChange, () => this.isReady && isNext());
     this.#onChange = onChange;
     startInBackground(() => this.#watch());
   }
@@ -50,20 +54,26 @@ export class JobFetcher {
 
   /** Asks for up to `limit` jobs, and passes them on whenever they arrive. */
   ask(limit: number, accept: (jobs: HeldJob[]) => void): Promise<void> {
-    const { id: holder, group, attempts, leaseMs, host: { clock } } = this.channel.holder;
-    const request = { group, holder, serial: this.#serial++, limit, attempts, leaseMs };
-    this.#mayHaveJobs = false;
-    return this.#asking = runInBackground(async () => {
+    const { id: holder, group, attempts, leaseMs, isWorker, host: { clock } } = this.channel.holder;
+    const serial = this.#serial++;
+    const request = { group, holder, serial, limit, attempts, leaseMs, canReserve: isWorker };
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const send = async (report?: ReportRequest) => {
       let sentAt = 0;
-      const { jobs = [], hasMore = false } = await this.channel.call((actor) => {
+      const reply = await this.channel.call((actor) => {
         sentAt = clock.now();
-        return actor.takeJobs(request);
-      }) ?? {};
-      this.#mayHaveJobs ||= hasMore;
+        return actor.takeJobs({ ...request, report });
+      }) ?? { jobs: [], hasMore: false };
+      this.#mayHaveJobs ||= reply.hasMore;
       this.#asking = undefined;
-      accept(this.leases.add(jobs, request.serial, sentAt));
+      accept(this.leases.add(reply, serial, sentAt));
       this.#onChange();
-    });
+      resolve();
+      return [reply.report, sentAt] as const;
+    };
+    this.#mayHaveJobs = false;
+    if (!this.leases.carryWith(send)) startInBackground(send);
+    return this.#asking = promise;
   }
 
   async #watch(): Promise<void> {

@@ -5,9 +5,10 @@ import { runInBackground } from "../../service/run_outside_call.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
 import { endsWithin, sleep } from "../../world/clock.ts";
 import { randomId } from "../../world/random.ts";
+import type { BucketFeature } from "../clients/bucket_client.ts";
 import type { QueueHandle } from "../clients/queue_handle.ts";
 import type { JobOutcome } from "../job_messages.ts";
-import type { LeaseTerms } from "../job_options.ts";
+import type { LeaseTerms, WorkTerms } from "../job_options.ts";
 import { Notifier } from "../notifier.ts";
 import type { HeldJob } from "./held_leases.ts";
 import { JobFetcher } from "./job_fetcher.ts";
@@ -17,6 +18,9 @@ import { keepLeases, type KeptLeases } from "./lease_keeper.ts";
 /** How long to wait for a bucket before the next one is asked. */
 const SLOW_BUCKET_MS = 250;
 const RETRY_MS = 1_000;
+
+/** How often and how long a worker asks one bucket again, so that its outcomes travel along. */
+const [STAY_REQUESTS, STAY_MS] = [16, 50];
 
 const GIVEN_BACK: JobOutcome = {
   kind: "retry",
@@ -38,15 +42,17 @@ export class JobSource {
   #kept: KeptLeases | undefined = undefined;
   #callers = 0;
   #turn = 0;
+  /** The bucket whose turn it is, with what is left of its turn. */
+  #stay: { readonly bucket: JobFetcher; readonly until: number; left: number } | undefined;
   #hasWarnedOfVersion = false;
 
-  constructor(host: ServiceHost, handle: QueueHandle, terms: LeaseTerms) {
+  constructor(host: ServiceHost, handle: QueueHandle, terms: LeaseTerms | WorkTerms) {
     this.#handle = handle;
     this.#holder = {
-      ...{ ...terms, host, id: randomId(host.random) },
+      ...{ ...terms, host, id: randomId(host.random), isWorker: "concurrency" in terms },
       ended: AbortSignal.any([this.#closed.signal, host.ended]),
       keptMsAgo: (bucketId) => this.#kept?.msAgo(bucketId) ?? Infinity,
-      onFailure: (bucketId, error) => this.#warn(bucketId, error),
+      onFailure: (...failure) => this.#warn(...failure),
     };
     this.#starting = runInBackground(() => this.#start(host));
   }
@@ -63,15 +69,25 @@ export class JobSource {
     return this.#buckets.some(({ isAwaited }) => isAwaited);
   }
 
+  /** Whether a bucket is worth asking. */
+  get isReady(): boolean {
+    return this.#buckets.some(({ isReady }) => isReady);
+  }
+
   /** Whether it has jobs without an outcome. */
   get hasLeases(): boolean {
     return this.#buckets.some(({ leases }) => leases.size > 0);
   }
 
-  /** Waits until a condition on the properties above holds, or the holder ends. */
-  async until(condition: () => boolean): Promise<void> {
-    const { ended } = this.#holder;
-    while (!condition() && !ended.aborted) await this.#changes.wait(ended);
+  /** Waits until a condition on the properties above holds, or the signal aborts. */
+  async until(condition: () => boolean, signal: AbortSignal = this.#holder.ended): Promise<void> {
+    while (!condition() && !signal.aborted) await this.#changes.wait(signal);
+  }
+
+  /** A new channel to bucket 0, which keeps the rate limit. It ends with the holder. */
+  limiterCalls(): HolderCalls {
+    const holder = { ...this.#holder, id: randomId(this.#holder.host.random) };
+    return new HolderCalls(this.#handle.bucket(0), holder);
   }
 
   /** Makes the next `take` ask even the buckets that are not known to have jobs. */
@@ -80,7 +96,7 @@ export class JobSource {
   }
 
   /**
-   * Waits for at least one job. The caller must settle each of them.
+   * Waits for at least one job. The caller must settle each, and begin a reserved one itself.
    *
    * @param signal Ends the wait without jobs.
    * @param givesUp Asked whenever no bucket has jobs.
@@ -91,9 +107,11 @@ export class JobSource {
       for (;;) {
         await this.#askRound(limit, signal);
         if (signal.aborted) return [];
-        const jobs = this.#arrived.splice(0, limit).filter((job) => this.#begin(job));
+        const now = this.#holder.host.clock.now();
+        const jobs = this.#arrived.splice(0, limit)
+          .filter((job) => job.leased.isReserved || job.begin(now));
         if (jobs.length > 0) return jobs;
-        if (this.#arrived.length > 0 || this.#buckets.some(({ isReady }) => isReady)) continue;
+        if (this.#arrived.length > 0 || this.isReady) continue;
         if (givesUp?.()) return [];
         await this.#changes.wait(signal);
       }
@@ -109,14 +127,14 @@ export class JobSource {
   }
 
   /** Gives all jobs back, and waits for up to `limits.shutdownTimeoutMs` until that is stored. */
-  async close(): Promise<void> {
+  async close(alsoReported?: Promise<unknown>): Promise<void> {
     const { clock, limits } = this.#holder.host;
     this.giveBack();
     const reported = this.#buckets.map(async (bucket) => {
       if (bucket.channel.failure === undefined) await bucket.asking;
       await bucket.leases.reported;
     });
-    await endsWithin(clock, Promise.all(reported), limits.shutdownTimeoutMs);
+    await endsWithin(clock, Promise.all([...reported, alsoReported]), limits.shutdownTimeoutMs);
     this.#closed.abort();
     await this.#starting;
     await this.#kept?.[Symbol.asyncDispose]();
@@ -138,6 +156,7 @@ export class JobSource {
       return new JobFetcher(
         new HolderCalls(handle.bucket(bucketId), holder),
         () => this.#changes.notify(),
+        () => this.#staying()?.leases.bucketId === bucketId,
       );
     });
   }
@@ -145,12 +164,27 @@ export class JobSource {
   /** Asks each bucket at most once, until there are enough jobs. */
   async #askRound(limit: number, signal: AbortSignal): Promise<void> {
     const { length } = this.#buckets;
+    const { clock } = this.#holder.host;
+    if (this.#arrived.length >= limit || signal.aborted) return;
+    if (this.#staying()?.isReady) this.#turn--;
+    else this.#stay = undefined;
     for (let step = 0; step < length && this.#arrived.length < limit && !signal.aborted; step++) {
       const bucket = this.#buckets[this.#turn++ % length];
-      if (!bucket?.isReady) continue;
+      if (!bucket?.isReady) {
+        this.#stay = undefined;
+        continue;
+      }
+      if (this.#stay?.bucket === bucket) this.#stay.left--;
+      else this.#stay = { bucket, until: clock.now() + STAY_MS, left: STAY_REQUESTS };
       const asked = bucket.ask(limit - this.#arrived.length, (jobs) => this.#accept(jobs));
-      await endsWithin(this.#holder.host.clock, asked, SLOW_BUCKET_MS);
+      await endsWithin(clock, asked, SLOW_BUCKET_MS);
     }
+  }
+
+  #staying(): JobFetcher | undefined {
+    const { isWorker, host: { clock } } = this.#holder;
+    const stay = this.#stay;
+    return isWorker && stay && stay.left > 0 && clock.now() < stay.until ? stay.bucket : undefined;
   }
 
   #accept(jobs: readonly HeldJob[]): void {
@@ -159,14 +193,7 @@ export class JobSource {
     for (const job of this.#arrived.splice(0)) void job.settle({ kind: "unused" });
   }
 
-  /** A job whose lease has run out on its way here must not begin. */
-  #begin(job: HeldJob): boolean {
-    job.hasBegun = !job.lost.signal.aborted && job.validUntil > this.#holder.host.clock.now();
-    if (!job.hasBegun) void job.settle({ kind: "unused" });
-    return job.hasBegun;
-  }
-
-  #warn(bucketId: number, error: unknown): void {
+  #warn(bucketId: number, error: unknown, feature: BucketFeature = "jobs"): void {
     const { group, host: { logger } } = this.#holder;
     const fields = { queue: this.#handle.queue, group, bucketId };
     this.#changes.notify();
@@ -175,6 +202,7 @@ export class JobSource {
     }
     if (this.#hasWarnedOfVersion) return;
     this.#hasWarnedOfVersion = true;
-    logger.warn("jobs wait in buckets whose owner is too old for jobs: upgrade all nodes", fields);
+    const message = `jobs wait in buckets whose owner is too old for ${feature}: upgrade all nodes`;
+    logger.warn(message, fields);
   }
 }

@@ -1,28 +1,27 @@
 /** Runs a handler for the jobs of a queue: the implementation of `queue.work`. */
 
-import type { JobHandler, QueueWorker } from "../../contracts/jobs.ts";
+import type { QueueWorker } from "../../contracts/jobs.ts";
 import type { QueueWaitOptions } from "../../contracts/queues.ts";
 import { runInBackground } from "../../service/run_outside_call.ts";
 import type { ObservedWork, ServiceHost } from "../../system/services/service_host.ts";
-import { WAIT_OPTIONS, within } from "../../system/services/waiting.ts";
+import { untilAborted, WAIT_OPTIONS, within } from "../../system/services/waiting.ts";
 import { isWithinWork, runWithinWork } from "../../service/within_work.ts";
-import { randomFraction } from "../../world/random.ts";
-import type { JobOutcome } from "../job_messages.ts";
-import { backoffMs, checkDelay, SHUTDOWN_SHARE, type WorkTerms } from "../job_options.ts";
+import { abortAfter } from "../../world/clock.ts";
+import { SHUTDOWN_SHARE } from "../job_options.ts";
 import { Notifier } from "../notifier.ts";
 import { checkOptions } from "../../options.ts";
 import type { HeldJob } from "./held_leases.ts";
+import { attempt, type AttemptOptions, logOutcome } from "./job_attempt.ts";
 import type { JobSource } from "./job_source.ts";
-import { RunningJob } from "./running_job.ts";
-import { failureOf, jobOf, valueOf } from "./job_conversion.ts";
+import { SoloTurns } from "./solo_turns.ts";
+import { type Permit, StartPermits } from "./start_permits.ts";
+
+/** A worker keeps one job that must run alone. It gives further ones back for this time. */
+const NEXT_SOLO_MS = 1_000;
 
 /** What a worker needs. It closes the source. */
-export interface JobWorkerOptions<T> {
-  readonly host: ServiceHost;
-  readonly queue: string;
+export interface JobWorkerOptions<T> extends AttemptOptions<T> {
   readonly source: JobSource;
-  readonly handler: JobHandler<T>;
-  readonly terms: WorkTerms;
 }
 
 /** Keeps up to `concurrency` jobs running. */
@@ -36,6 +35,11 @@ export class JobWorker<T> implements QueueWorker {
   readonly #closing = new AbortController();
   readonly #late = new AbortController();
   readonly #ended: Promise<void>;
+  readonly #solos: SoloTurns;
+  /** A job that must run alone has permits of its own, since it waits beside the loop. */
+  readonly #permits: Readonly<Record<"loop" | "solo", StartPermits>> | undefined;
+  /** Whether a job waits to run alone. It has a place in `concurrency`. */
+  #isSoloWaiting = false;
 
   constructor(options: JobWorkerOptions<T>) {
     this.queue = options.queue;
@@ -45,6 +49,12 @@ export class JobWorker<T> implements QueueWorker {
       "finish",
       () => this.#end({ timeoutMs: limits.shutdownTimeoutMs * SHUTDOWN_SHARE }),
     );
+    const { source, terms: { rateLimit } } = options;
+    this.#solos = options.host.service(SoloTurns);
+    this.#permits = rateLimit && {
+      loop: new StartPermits(source.limiterCalls(), rateLimit),
+      solo: new StartPermits(source.limiterCalls(), rateLimit),
+    };
     if (draining.aborted) this.#closing.abort();
     this.#ended = runInBackground(() => this.#work()).finally(() => work[Symbol.dispose]());
   }
@@ -73,87 +83,91 @@ export class JobWorker<T> implements QueueWorker {
     const { source, terms: { concurrency } } = this.#options;
     const [closing, late] = [this.#closing.signal, this.#late.signal];
     while (!closing.aborted) {
-      // Jobs that never wait would otherwise keep timers and sockets from their turn.
-      await new Promise<void>((resolve) => this.#host.clock.defer(resolve));
-      if (this.running >= concurrency) await this.#jobEnded.wait(closing);
-      else {
-        const jobs = await source.take(concurrency - this.running, closing);
-        for (const job of jobs) void this.#run(job);
+      await this.#solos.opened(closing);
+      for (const stop = AbortSignal.any([closing, this.#solos.closed]); !stop.aborted;) {
+        // Jobs that never wait would otherwise keep timers and sockets from their turn.
+        await new Promise<void>((resolve) => this.#host.clock.defer(resolve));
+        const room = concurrency - this.running - Number(this.#isSoloWaiting);
+        if (room <= 0) await this.#jobEnded.wait(stop);
+        else if (this.#permits === undefined) this.#start(await source.take(room, stop), stop);
+        else await this.#startPermitted(this.#permits.loop, stop);
       }
     }
     while (this.running > 0 && !late.aborted) await this.#jobEnded.wait(late);
-    await source.close();
+    await source.close(this.#permits?.loop.reported);
+  }
+
+  async #startPermitted(permits: StartPermits, stop: AbortSignal): Promise<void> {
+    const { source, terms: { concurrency } } = this.#options;
+    await source.until(() => source.isReady, stop);
+    if (stop.aborted) return;
+    const room = concurrency - this.running - Number(this.#isSoloWaiting);
+    using permit = await permits.acquire(room, stop);
+    if (permit === undefined) return;
+    using valid = abortAfter(this.#host.clock, permit.validMs, [stop]);
+    const jobs = await source.take(permit.count, valid.signal, () => !source.isAwaited);
+    this.#start(jobs, stop, permit);
+  }
+
+  #start(jobs: readonly HeldJob[], stop: AbortSignal, permit?: Permit): void {
+    const reserved: HeldJob[] = [];
+    for (const job of jobs) {
+      if (job.leased.isReserved) reserved.push(job);
+      else if (stop.aborted || permit?.use() === false) void job.settle({ kind: "unused" });
+      else void this.#run(job);
+    }
+    reserved.sort((one, other) => (one.leased.putAt ?? 0) - (other.leased.putAt ?? 0));
+    for (const job of reserved) {
+      if (this.#isSoloWaiting) void job.settle({ kind: "unused", delayMs: NEXT_SOLO_MS });
+      else void this.#runAlone(job);
+    }
+  }
+
+  async #runAlone(job: HeldJob): Promise<void> {
+    const stop = AbortSignal.any([this.#closing.signal, job.lost.signal]);
+    const endWait = () => {
+      this.#isSoloWaiting = false;
+      this.#jobEnded.notify();
+    };
+    this.#isSoloWaiting = true;
+    await this.#solos.run(async () => {
+      let ended: Promise<void>;
+      {
+        using permit = await this.#permits?.solo.acquire(1, stop);
+        if (stop.aborted || !await job.confirm() || stop.aborted) return;
+        if (permit?.use() === false || !job.begin(this.#host.clock.now())) return;
+        endWait();
+        ended = this.#run(job);
+      }
+      // A job that hangs has its signal aborted when the worker gives it up.
+      await untilAborted(ended, job.lost.signal).catch(() => {});
+    }, stop);
+    if (job.hasBegun) return;
+    void job.settle({ kind: "unused" });
+    endWait();
   }
 
   async #run(job: HeldJob): Promise<void> {
-    if (this.#closing.signal.aborted) return void job.settle({ kind: "unused" });
     const scope = { isRunning: true };
     this.#running.add(scope);
+    this.#solos.add(job);
     const work = this.#observe(job);
-    const outcome = await runWithinWork(scope, () => this.#attempt(job, work));
+    const outcome = await runWithinWork(scope, () => attempt(this.#options, job, work));
     const settled = job.settle(outcome);
     scope.isRunning = false;
     this.#running.delete(scope);
     this.#jobEnded.notify();
     const isAccepted = await settled;
-    if (work === undefined) this.#log(job, outcome, isAccepted);
-    else work.run(() => this.#log(job, outcome, isAccepted));
+    this.#solos.delete(job); // only now would a crash cost it no attempt
+    if (isAccepted && outcome.kind === "done") return;
+    const log = () => logOutcome(this.#options, job, outcome, isAccepted);
+    if (work === undefined) log();
+    else work.run(log);
   }
 
-  #observe({ traceparent }: HeldJob): ObservedWork | undefined {
+  #observe({ leased: { traceparent } }: HeldJob): ObservedWork | undefined {
     const { terms: { group }, queue: name } = this.#options;
     const observer = this.#host.observer();
     return observer?.begin({ kind: "process", service: "queue", name, group, traceparent });
-  }
-
-  async #attempt(job: HeldJob, work: ObservedWork | undefined): Promise<JobOutcome> {
-    const { handler } = this.#options;
-    const { running, node: { loop } } = this.#host;
-    const listed = new RunningJob(this.#options, job);
-    const handle = () => loop.run(listed, () => handler(valueOf(job), jobOf(job)));
-    running.add(listed);
-    try {
-      await (work === undefined ? handle() : work.run(handle));
-      work?.end();
-      return { kind: "done" };
-    } catch (error) {
-      work?.end(error);
-      const delayMs = this.#delayAfter(error, job);
-      if (delayMs === "never") return { kind: "fail", error: failureOf(error) };
-      return { kind: "retry", delayMs, error: failureOf(error) };
-    } finally {
-      running.delete(listed);
-      if (!loop.isResting) loop.resumed(listed);
-    }
-  }
-
-  #delayAfter(thrown: unknown, job: HeldJob): number | "never" {
-    const { terms, queue } = this.#options;
-    const { random, logger } = this.#host;
-    try {
-      const chosen = terms.retryAfter?.(thrown, jobOf(job));
-      if (chosen !== undefined) return chosen === "never" ? chosen : checkDelay(chosen);
-    } catch (error) {
-      logger.warn("retryAfter has failed, so the backoff applies", {
-        queue,
-        jobId: job.jobId,
-        error,
-      });
-    }
-    return backoffMs(terms, job.attempt, randomFraction(random));
-  }
-
-  #log({ jobId, attempt }: HeldJob, outcome: JobOutcome, isAccepted: boolean): void {
-    const { logger } = this.#host;
-    const { queue, terms: { group, attempts } } = this.#options;
-    const fields = { queue, group, jobId, attempt };
-    if (!isAccepted) return logger.warn("a job has lost its lease, and may run again", fields);
-    if (!("error" in outcome)) return;
-    const error = `${outcome.error.name}: ${outcome.error.message}`;
-    if (outcome.kind === "retry" && attempt < attempts) {
-      logger.info("a job has failed, and will be retried", { ...fields, error });
-    } else {
-      logger.warn("a job has failed its last attempt, and is a dead letter", { ...fields, error });
-    }
   }
 }

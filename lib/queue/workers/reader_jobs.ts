@@ -13,7 +13,7 @@ import type { JobOutcome } from "../job_messages.ts";
 import { checkDelay, DELAY, type LeaseTerms, SHUTDOWN_SHARE } from "../job_options.ts";
 import { type HeldJob, leaseEnded } from "./held_leases.ts";
 import { JobSource } from "./job_source.ts";
-import { failureOf, jobOf, valueOf } from "./job_conversion.ts";
+import { failureOf, jobOf, postponement, valueOf } from "./job_conversion.ts";
 
 const RETRIED = { name: "Retried", message: "the job was given back in its last attempt" };
 
@@ -75,8 +75,10 @@ export class ReaderJobs<T> implements JobTaker<T> {
   #recordOf(job: HeldJob): TakenRecord<T> | undefined {
     try {
       return {
-        ...jobOf(job),
-        value: valueOf(job),
+        ...jobOf(job, async (delayMs: number) => {
+          await this.#settle(job, postponement(delayMs));
+        }),
+        value: valueOf(job.leased),
         ack: () => this.#settle(job, { kind: "done" }),
         fail: (error) => this.#settle(job, { kind: "fail", error: failureOf(error) }),
         retry: async (options = {}) => {

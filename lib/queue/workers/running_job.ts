@@ -31,7 +31,7 @@ export class RunningJob {
   }
 
   describe(): RunningWork {
-    const { jobId, attempt, lost } = this.#job;
+    const { jobId, leased: { attempt }, lost } = this.#job;
     return {
       kind: "job",
       actor: this.cell.label,

@@ -66,6 +66,7 @@ export const STATE_METRICS: readonly StateMetric[] = [
   gauge("jobs.running", "Jobs that a worker has taken.", byGroup("running")),
   gauge("jobs.delayed", "Jobs that wait for their time or next attempt.", byGroup("delayed")),
   gauge("jobs.failed", "Jobs that have used up their attempts.", byGroup("failed")),
+  counter("jobs.dropped", "Unfinished jobs that retention has deleted.", byQueue("dropped")),
   gauge("topic.readers", "Readers of the topics whose broker is on this node.", byTopic),
   gauge("entities.awake", "Entities in memory.", byEntity),
   {
@@ -156,7 +157,7 @@ function byStatus({ members }: NodeState): ReturnType<Read> {
   ) => [{ status }, members.filter((one) => one.status === status).length]);
 }
 
-function byQueue(field: "buckets" | "records"): Read {
+function byQueue(field: "buckets" | "records" | "dropped"): Read {
   return ({ queues }) => queues.map((queue) => [{ [DESTINATION]: queue.name }, queue[field]]);
 }
 

@@ -1,0 +1,90 @@
+/**
+ * Decides how many jobs of a group may start under a rate limit.
+ *
+ * The bucket cannot see when a job starts. So it notes the latest time at which that can have been:
+ *
+ * - For an open permit, that is the time at which it runs out.
+ * - Once the holder has said how many starts it has used, it is the time of that message.
+ *
+ * A permit is given only if it fits beside all notes of the last `perMs`. So the newest start of any
+ * window has counted all others in that window.
+ *
+ * @module
+ */
+
+import type { PermitReply, PermitRequest } from "../job_messages.ts";
+
+/** Above this `count`, times are rounded up to this part of the window. That bounds the notes. */
+const GRAINS = 128;
+
+/** How early a permit is given, so that the way to the bucket and back is not lost time. */
+const AHEAD_MS = 200;
+
+/** How often a holder asks while open permits are in its way, which may end at any moment. */
+const [MIN_POLL_MS, MAX_POLL_MS, POLLS_PER_WINDOW] = [5, 1_000, 50];
+
+/** Starts that have happened by a time, or will have. This is a stored format. */
+export interface Starts {
+  readonly at: number;
+  readonly count: number;
+  /** The window of their holder. They are kept for that long. */
+  readonly perMs: number;
+  /** Set while the permit is open. */
+  readonly permit?: { readonly holder: string; readonly serial: number; readonly from: number };
+}
+
+/** The recent starts of a group. This is a stored format, with wall times. */
+export interface StartBook {
+  readonly id: string;
+  readonly starts: readonly Starts[];
+}
+
+/** The notes after a request, which are the same list if nothing has changed, and the answer. */
+export type PermitDecision = readonly [readonly Starts[], Omit<PermitReply, "book">];
+
+/** Ends the holder's last permit, and gives it the next one. */
+export function decidePermit(
+  before: readonly Starts[],
+  request: PermitRequest,
+  now: number,
+): PermitDecision {
+  const { holder, serial, used, wanted, count: limit, perMs, validMs } = request;
+  const own = before.find(({ permit }) => permit?.holder === holder);
+  if (own?.permit !== undefined && own.permit.serial >= serial) {
+    // The holder may have got the first answer, so the permit cannot shrink.
+    const afterMs = Math.max(0, own.permit.from - now);
+    const renewed = { ...own, at: now + afterMs + validMs };
+    return [before.map((one) => one === own ? renewed : one), { count: own.count, afterMs }];
+  }
+  const kept = before.filter((one) => one !== own && one.at + one.perMs > now);
+  const starts = used > 0 ? withUsed(kept, request, now) : kept;
+  const from = firstRoom(starts, request, now);
+  if (wanted === 0 || from - now > AHEAD_MS) {
+    const pollMs = Math.min(MAX_POLL_MS, Math.max(MIN_POLL_MS, perMs / POLLS_PER_WINDOW));
+    const mayEnd = starts.some(({ permit }) => permit !== undefined);
+    const afterMs = Math.min(from - now - AHEAD_MS / 2, mayEnd ? pollMs : Infinity);
+    return [own === undefined && used === 0 ? before : starts, { count: 0, afterMs }];
+  }
+  const count = Math.min(wanted, limit - sum(starts.filter(({ at }) => at + perMs > from)));
+  const open = { at: from + validMs, count, perMs, permit: { holder, serial, from } };
+  return [[...starts, open], { count, afterMs: from - now }];
+}
+
+function withUsed(starts: Starts[], { used, count, perMs }: PermitRequest, now: number): Starts[] {
+  const grainMs = count > GRAINS ? perMs / GRAINS : 1;
+  const at = Math.ceil(now / grainMs) * grainMs;
+  const same = starts.find((one) => one.at === at && one.perMs === perMs && !one.permit);
+  return [...starts.filter((one) => one !== same), { at, count: used + (same?.count ?? 0), perMs }];
+}
+
+/** The first time from now on at which one more job may start. */
+function firstRoom(starts: Starts[], { count: limit, perMs }: PermitRequest, now: number): number {
+  let newer = 0;
+  const last = starts.toSorted((one, other) => other.at - one.at)
+    .find(({ count }) => (newer += count) >= limit);
+  return last === undefined ? now : Math.max(now, last.at + perMs);
+}
+
+function sum(starts: readonly Starts[]): number {
+  return starts.reduce((total, { count }) => total + count, 0);
+}

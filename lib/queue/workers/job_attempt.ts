@@ -1,0 +1,105 @@
+/** Runs the handler for one attempt at a job, and decides on its outcome. */
+
+import type { Job, JobHandler } from "../../contracts/jobs.ts";
+import { PulsingTimeoutError } from "../../errors.ts";
+import type { ObservedWork, ServiceHost } from "../../system/services/service_host.ts";
+import { randomFraction } from "../../world/random.ts";
+import type { JobOutcome } from "../job_messages.ts";
+import { checkDelay, retryDelayMs, type WorkTerms } from "../job_options.ts";
+import type { HeldJob } from "./held_leases.ts";
+import { failureOf, jobOf, postponement, valueOf } from "./job_conversion.ts";
+import { RunningJob } from "./running_job.ts";
+
+const DONE: JobOutcome = { kind: "done" };
+
+/** What the attempts of one worker have in common. */
+export interface AttemptOptions<T> {
+  readonly host: ServiceHost;
+  readonly queue: string;
+  readonly handler: JobHandler<T>;
+  readonly terms: WorkTerms;
+}
+
+/** Calls the handler before it returns. Never rejects. */
+export async function attempt<T>(
+  options: AttemptOptions<T>,
+  held: HeldJob,
+  work: ObservedWork | undefined,
+): Promise<JobOutcome> {
+  let postponed: JobOutcome | undefined;
+  const job = jobOf(held, (delayMs) => void (postponed = postponement(delayMs)));
+  const { running, node: { loop } } = options.host;
+  const listed = new RunningJob(options, held);
+  const handle = () => loop.run(listed, () => options.handler(valueOf(held.leased), job));
+  const run = work === undefined ? handle : () => work.run(handle);
+  running.add(listed);
+  try {
+    await (options.terms.timeoutMs === Infinity ? run() : inTime(options, held, run));
+    work?.end();
+    return postponed ?? DONE;
+  } catch (thrown) {
+    work?.end(thrown);
+    if (postponed !== undefined) return postponed;
+    const [delayMs, error] = [delayAfter(options, thrown, job), failureOf(thrown)];
+    return postponed ??
+      (delayMs === "never" ? { kind: "fail", error } : { kind: "retry", delayMs, error });
+  } finally {
+    running.delete(listed);
+    if (!loop.isResting) loop.resumed(listed);
+  }
+}
+
+/** Logs an attempt that has failed, once the bucket has answered. */
+export function logOutcome<T>(
+  { host: { logger }, queue, terms: { group, attempts } }: AttemptOptions<T>,
+  { jobId, leased: { attempt } }: HeldJob,
+  outcome: JobOutcome,
+  isAccepted: boolean,
+): void {
+  const fields = { queue, group, jobId, attempt };
+  if (!isAccepted) return logger.warn("a job has lost its lease, and may run again", fields);
+  if (!("error" in outcome)) return;
+  const error = `${outcome.error.name}: ${outcome.error.message}`;
+  if (outcome.kind === "retry" && attempt < attempts) {
+    logger.info("a job has failed, and will be retried", { ...fields, error });
+  } else {
+    logger.warn("a job has failed its last attempt, and is a dead letter", { ...fields, error });
+  }
+}
+
+/** What the handler does after its timeout is ignored. */
+async function inTime<T>(
+  { host: { clock }, queue, terms: { timeoutMs } }: AttemptOptions<T>,
+  job: HeldJob,
+  run: () => unknown,
+): Promise<void> {
+  const { promise: late, reject } = Promise.withResolvers<never>();
+  const timer = clock.setTimer(() => {
+    const error = new PulsingTimeoutError(
+      `finish job "${job.jobId}" of queue "${queue}"`,
+      timeoutMs,
+    );
+    reject(error);
+    job.lost.abort(error);
+  }, timeoutMs);
+  try {
+    await Promise.race([late, run()]);
+  } finally {
+    timer.cancel();
+  }
+}
+
+function delayAfter<T>(
+  { host: { random, logger }, queue, terms }: AttemptOptions<T>,
+  thrown: unknown,
+  job: Job,
+): number | "never" {
+  try {
+    const chosen = terms.retryAfter?.(thrown, job);
+    if (chosen !== undefined) return chosen === "never" ? chosen : checkDelay(chosen);
+  } catch (error) {
+    const fields = { queue, jobId: job.jobId, error };
+    logger.warn("retryAfter has failed, so the backoff applies", fields);
+  }
+  return retryDelayMs(terms, job.attempt, randomFraction(random));
+}
