@@ -66,10 +66,13 @@ export function emptyLog(database: DatabaseSync): boolean {
  *
  * @returns `false` if it is too large, or if the runtime forbids that.
  */
-export function rebuildIfSmall(database: DatabaseSync): boolean {
+export function rebuildIfSmall(
+  database: DatabaseSync,
+  maxBytes: number = MAX_REBUILT_BYTES,
+): boolean {
   const query = "SELECT (page_count - freelist_count) * page_size AS bytes " +
     "FROM pragma_page_count, pragma_freelist_count, pragma_page_size";
-  if (Number(database.prepare(query).get()?.["bytes"]) > MAX_REBUILT_BYTES) return false;
+  if (Number(database.prepare(query).get()?.["bytes"]) > maxBytes) return false;
   try {
     database.exec("PRAGMA temp_store = MEMORY; VACUUM");
     return true;

@@ -123,8 +123,9 @@ class Crew {
     trial.system(index).queue.work(QUEUE, async (_, job) => {
       this.starts.push(trial.cluster.now());
       await sleep(trial.clock(index), trial.int(0, 1.1 * timeoutMs), job.signal);
-      if (trial.int(0, 9) === 0) job.postpone(rateLimit.perMs);
-      else if (trial.int(0, 9) === 0) throw new Error("as planned");
+      const fate = trial.int(0, 9);
+      if (fate === 0) job.postpone(rateLimit.perMs);
+      else if (fate === 1) throw new Error("as planned");
     }, { ...this.#options, ...terms }).catch(() => {}); // a fault may strike while it starts
   }
 }

@@ -15,7 +15,7 @@ import { machineOf, sleep, type Timer } from "../../world/clock.ts";
 import { RateLimitedWarnings } from "../../world/rate_limited_warnings.ts";
 import type { EntityOpening } from "../storage.ts";
 import { pathOf } from "./file.ts";
-import { StrayCopies } from "./stray_copies.ts";
+import { StrayCopies } from "../../sqlite/stray_copies.ts";
 import { WriteCounter } from "./write_counter.ts";
 
 /** How long to wait while other processes write. */

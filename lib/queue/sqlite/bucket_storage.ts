@@ -1,6 +1,6 @@
 /** A bucket in a file that this node has taken over. */
 
-import { type Clock, sleep } from "../../world/clock.ts";
+import { type Clock, machineOf, sleep } from "../../world/clock.ts";
 import { isPulsingError } from "../../errors.ts";
 import { committedByAll } from "../group_offsets.ts";
 import type {
@@ -16,6 +16,7 @@ import { NOT_OWNER, storageError } from "../storage_error.ts";
 import { isIntact, type SqliteBatches } from "./batches.ts";
 import type { ClaimedBucket } from "./claim.ts";
 import { isBusy, isFull, sqliteFailure } from "../../sqlite/errors.ts";
+import { StrayCopies } from "../../sqlite/stray_copies.ts";
 import type { BucketFiles, Statement } from "./files.ts";
 import { SqliteGroups } from "./groups.ts";
 import { SqliteTable } from "./table.ts";
@@ -33,10 +34,15 @@ export class SqliteStorage implements BucketStorage {
     start: () => this.#batches.start,
     commits: () => this.#read("list the groups of", () => this.#groups.all()),
     forget: (name) => this.#delete("remove a group of", () => this.#groups.forget(name)),
-    trim: (offset) => this.#delete("trim", () => this.#batches.trim(offset)),
+    trim: (offset) =>
+      this.#delete("trim", () => {
+        this.#batches.trim(offset);
+        this.#eraseAfter("delete");
+      }),
     destroy: () =>
       this.#delete("remove", () => {
         this.#isClosed = true;
+        this.#strays?.close();
         this.#files.destroy();
       }),
   };
@@ -49,6 +55,8 @@ export class SqliteStorage implements BucketStorage {
   #end: number;
   /** The size limit of the batches, if the file as a whole has none. */
   #maxBatchBytes: number | undefined = undefined;
+  /** Made at the first delete. */
+  #strays: StrayCopies | undefined = undefined;
   #isClosed = false;
   /** Whether something was written that may not have reached the disk. */
   #isDirty = false;
@@ -64,6 +72,7 @@ export class SqliteStorage implements BucketStorage {
     this.#epoch = epoch;
     this.#end = end;
     this.#markDurable();
+    if (batches.start > 0) this.#eraseAfter("change"); // the last owner may have been killed
   }
 
   get end(): number {
@@ -138,6 +147,7 @@ export class SqliteStorage implements BucketStorage {
           if (!table.write(changes)) throw this.#notOwner(verb);
           this.#onWritten();
         }),
+      eraseDeleted: () => this.#eraseAfter("delete"),
     };
   }
 
@@ -147,6 +157,7 @@ export class SqliteStorage implements BucketStorage {
     try {
       await this.flush();
     } finally {
+      this.#strays?.close();
       this.#files[Symbol.dispose]();
     }
   }
@@ -166,8 +177,32 @@ export class SqliteStorage implements BucketStorage {
       } catch (error) {
         if (maxBytes === undefined || !isFull(error)) throw error;
       }
-    } while (this.#batches.deleteDone(committedByAll(this.#groups.all())));
+    } while (this.#deleteDone());
     throw this.#noRoom(batch.bytes.length < Number(maxBytes));
+  }
+
+  #deleteDone(): boolean {
+    const hasDeleted = this.#batches.deleteDone(committedByAll(this.#groups.all()));
+    if (hasDeleted) this.#eraseAfter("delete");
+    return hasDeleted;
+  }
+
+  /** Plans to remove what is deleted from SQLite's log, and from the unused space of its pages. */
+  #eraseAfter(write: "delete" | "change"): void {
+    const { clock } = this.#opening;
+    if (machineOf(clock) !== undefined || this.#isClosed) return; // a simulated disk has no pages
+    (this.#strays ??= new StrayCopies(clock, (from) => this.#erase(from))).after(write);
+  }
+
+  #erase(from: number): number | undefined {
+    const { path: file } = this.#files;
+    try {
+      return this.#files.erase(from);
+    } catch (error) {
+      if (isBusy(error)) return from;
+      this.#opening.logger.warn("deleted records cannot be erased from a file", { file, error });
+      return undefined;
+    }
   }
 
   #noRoom(canFit: boolean): Error {

@@ -23,6 +23,7 @@ import { type BucketFiles, type Database, processId } from "./files.ts";
 import { GROUPS_SCHEMA } from "./groups.ts";
 import type { BucketOpening } from "../storage.ts";
 import { storageError } from "../storage_error.ts";
+import { ERASE_DELETED } from "../../sqlite/connection.ts";
 import { inTransaction } from "../../sqlite/transaction.ts";
 
 /** "Puls" in ASCII. Every SQLite application can mark its files with such a number. */
@@ -69,6 +70,7 @@ export function claimBucket(files: BucketFiles, opening: BucketOpening): Claimed
   const { database } = files;
   checkFormat(files, opening);
   database.exec("PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA fullfsync = ON");
+  database.exec(ERASE_DELETED);
   return inTransaction(database, () => {
     database.exec(SCHEMA);
     const holder = holderOf(database);

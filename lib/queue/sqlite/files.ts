@@ -26,8 +26,10 @@ import {
 import { dirname, resolve } from "node:path";
 import process from "node:process";
 import { DatabaseSync, type StatementSync } from "node:sqlite";
+import { emptyLog, rebuildIfSmall } from "../../sqlite/connection.ts";
 import { isBusy } from "../../sqlite/errors.ts";
 import { openDatabase, warnOfWalReset } from "../../sqlite/files.ts";
+import { clearGaps } from "../../sqlite/page_gaps.ts";
 import type { Logger } from "../../world/logger.ts";
 
 /** An open SQLite file. */
@@ -38,6 +40,15 @@ export type Statement = StatementSync;
 
 /** The length of the offset in the file "durable": enough for every offset. */
 const MARK_DIGITS = 16;
+
+/** A rebuild gives space back, but stops the event loop. A node may have many buckets. */
+const MAX_REBUILT_BYTES = 1_048_576;
+
+/**
+ * The logs that are open in this thread, by inode. Closing any descriptor of a file drops the locks
+ * of all connections to it, so the one for erasing stays until the last of them has closed.
+ */
+const openLogs = new Map<number | undefined, { users: number; descriptor?: number }>();
 
 /** The id of this process, for error messages. */
 export const processId: number = process.pid;
@@ -68,6 +79,7 @@ export class SqliteFiles implements Disposable {
   readonly #mark: number;
   /** The inode of the log that was opened. */
   readonly #inode: number | undefined;
+  readonly #shared: { users: number; descriptor?: number };
   #lock: Database | undefined;
 
   /**
@@ -89,6 +101,8 @@ export class SqliteFiles implements Disposable {
       this.database.close();
       throw error;
     }
+    openLogs.set(this.#inode, this.#shared = openLogs.get(this.#inode) ?? { users: 0 });
+    this.#shared.users++;
   }
 
   /**
@@ -150,6 +164,20 @@ export class SqliteFiles implements Disposable {
   }
 
   /**
+   * Erases what deleted rows have left behind: in a small file all, in a large one the next part.
+   *
+   * @param from 0, or the last result.
+   * @returns Where to go on, which is `from` if another process is in the way; `undefined` at the end.
+   */
+  erase(from: number): number | undefined {
+    const { database, path } = this;
+    if (inodeOf(path) !== this.#inode) return undefined; // another file has taken its place
+    if (rebuildIfSmall(database, MAX_REBUILT_BYTES)) return emptyLog(database) ? undefined : from;
+    const descriptor = this.#shared.descriptor ??= openSync(path, "r+");
+    return clearGaps(database, { path, descriptor }, from);
+  }
+
+  /**
    * Closes the files, and leaves a damaged log exactly as it is on the disk.
    *
    * SQLite merges the "-wal" file into the log and deletes it when the last connection closes, even
@@ -163,7 +191,7 @@ export class SqliteFiles implements Disposable {
 
   /** Closes and deletes the files, and their folder if no other bucket is left in it. */
   destroy(): void {
-    this.database.close();
+    this.#closeLog();
     closeSync(this.#mark);
     try {
       // The mark goes first: without its log it would report lost records.
@@ -183,9 +211,16 @@ export class SqliteFiles implements Disposable {
 
   /** Closes the files and releases the lock. */
   [Symbol.dispose](): void {
-    this.database.close();
+    this.#closeLog();
     this.#lock?.close();
     closeSync(this.#mark);
+  }
+
+  #closeLog(): void {
+    this.database.close();
+    if (--this.#shared.users > 0) return;
+    openLogs.delete(this.#inode);
+    if (this.#shared.descriptor !== undefined) closeSync(this.#shared.descriptor);
   }
 
   /** The lock files, beginning with the one that counts. */

@@ -31,6 +31,7 @@ export function simulatedFiles(stem: string, storage: SimulatedStorage): BucketF
     },
     readMark: () => 0,
     writeMark() {},
+    erase: () => undefined,
     abandon: close,
     destroy() {
       close();

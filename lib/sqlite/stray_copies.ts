@@ -6,7 +6,7 @@
  * @module
  */
 
-import type { Clock, Timer } from "../../world/clock.ts";
+import type { Clock, Timer } from "../world/clock.ts";
 
 /** How long a pass waits for more work after each kind of write. */
 const DELAY_MS = { delete: 500, change: 600_000 };
