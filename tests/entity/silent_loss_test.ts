@@ -138,6 +138,48 @@ test("entity: a change through a kept part is reported once, however long the en
   assert.match(rig.warnings.join("\n"), /^the state was changed after .* lost.*$/);
 });
 
+test("entity: a failing call undid a change through a kept part without a word", async () => {
+  const push = (_: Box, items: unknown[]) => items.push("late");
+  const failing = (ms: number, change: (self: Box) => unknown) =>
+    code((self) => (change(self), ms === 0 ? fail() : pause(ms).then(fail)));
+  const add = (self: Box) => self.add("undone");
+  // When the failing call begins, the call, and what is stored or logged for a change at 50 ms.
+  const cases = [
+    [60, failing(0, () => {}), /^late$/],
+    [60, failing(100, add), /^late\nwarn a failed call has undone/],
+    [10, failing(100, () => {}), /^warn a failed call has undone/],
+    [10, failing(100, add), /^info a failed call has undone/],
+    [10, failing(0, add), /\nwarn the state was changed after a failed call .* lost/],
+  ] as const;
+  for (const size of [0, 1_000]) {
+    for (const [startMs, call, outcome] of cases) {
+      const logs: string[] = [];
+      const log = (level: string) => (message: string, fields?: pul.LogFields) =>
+        fields?.entity && logs.push(`${level} ${message}`);
+      const logger = { ...pul.silentLogger, info: log("info"), warn: log("warn") };
+      await using rig = await Rig.start(1, {}, Box, { logger });
+      await rig.run(rig.at("a").add(Array.from({ length: size }, () => 0)));
+      await rig.run(rig.at("a").run(later(50, push)));
+      await rig.cluster.advance(startMs);
+      await assert.rejects(rig.run(rig.at("a").run(call)));
+      await rig.cluster.advance(2_000);
+      const [, ...stored] = await rig.run(rig.at("a").items());
+      assert.match([...stored, ...logs].join("\n"), outcome);
+    }
+  }
+});
+
+test("entity: calls in a row do not compare a large state twice, and still report a loss", async () => {
+  await using rig = await Rig.start(1);
+  let kept: unknown[] = [];
+  await rig.run(rig.at("a").add(Array.from({ length: 100_000 }, () => 0)));
+  await rig.run(rig.at("a").run(code((self) => void (kept = self.state.items))));
+  await rig.run(rig.at("a").run(code(() => {})));
+  kept.push("late");
+  await assert.rejects(rig.run(rig.at("a").run(code(fail))));
+  assert.match(rig.warnings.join(), /^a failed call has undone/);
+});
+
 test("entity: an assignment to the field of a collection fails, and loses no later item", async () => {
   await using rig = await startBooks(1);
   const book = bookAt(rig, "a");
@@ -173,6 +215,7 @@ test("entity: each change in a stream says what to do, and is logged even if it 
     (self) => self.state.items.length = 0,
     (self) => delete first(self).text,
     (self) => Object.assign(self.state, { added: 1 }),
+    (self) => Array.prototype.reverse.call(self.state.items),
   ];
   for (const change of [...swallowable, ...others]) {
     const stream = rig.at("a").stream(code(change));
@@ -184,6 +227,54 @@ test("entity: each change in a stream says what to do, and is logged even if it 
     await rig.run(stream.next().then(() => stream.return!()));
     assert.equal(rig.warnings.length, index + 2, `${change}`);
   }
+});
+
+test("entity: a new or deleted property, an index or an early item changed in a stream was not logged", async () => {
+  type Items = Record<string, unknown>[];
+  const changes: readonly ((items: Items) => unknown)[] = [
+    (items) => items.at(-1)!.added = 1,
+    (items) => delete items.at(-1)!.text,
+    (items) => items[299] = {},
+    (items) => items[300] = {},
+    (items) => items[0]!.text = "b",
+    (items) => (items.at(-1)!.bytes as Uint8Array)[0] = 1,
+  ];
+  const made = () => Array.from({ length: 300 }, () => ({ text: "a", bytes: Uint8Array.of(0) }));
+  class Talker extends Box {
+    /** Changes the state in a callback of a library that swallows errors. */
+    async *talk(change: number, ms: number, how: string) {
+      const read = () => this.state.items[0] as Items;
+      const kept = read();
+      void pause(ms).then(() => changes[change]!(how === "kept" ? kept : read())).catch(() => {});
+      await pause(100);
+      yield "first";
+      await pause(100);
+    }
+  }
+  await using rig = await Rig.start(1);
+  const talker = rig.declare(Talker).at("a");
+  await rig.run(talker.add(made()));
+  const times = [[50, "read"], [300, "kept"], [150, "kept"], [300, "read"]] as const;
+  for (const change of changes.keys()) {
+    for (const [ms, how] of change % 2 === 0 ? times.slice(0, 2) : times.slice(2)) {
+      const talked = rig.run(Array.fromAsync(talker.talk(change, ms, how)));
+      await (ms < 200 ? assert.rejects(talked, /in a stream .*: call a method/) : talked);
+      await rig.cluster.advance(2_000);
+      assert.match(rig.warnings.splice(0).join(), /^a stream .* the state$/, `${change} ${ms}`);
+      const other = talker.stream(code((self) => assert.deepEqual(self.state.items, [made()])));
+      await rig.run(other.next().then(() => other.return!()));
+      await rig.cluster.advance(60_000);
+    }
+  }
+});
+
+test("entity: a stream that changes the state neither fails another one nor shows it the change", async () => {
+  await using rig = await Rig.start(1);
+  const other = rig.at("a").stream(code((self) => self.state.items.length));
+  await rig.run(other.next());
+  await assert.rejects(rig.run(rig.at("a").stream(code((self) => self.state.items[0] = 1)).next()));
+  assert.deepEqual(await rig.run(other.next()), { done: false, value: 0 });
+  await rig.run(other.return!());
 });
 
 test("entity: the state in a stream can be cloned, compared and printed", async () => {

@@ -98,6 +98,7 @@ export class LocalStream implements StreamSource<unknown> {
     return this.#unlessClosed(this.#request(async () => {
       for (;;) {
         const step = await this.#next();
+        this.#checkState(step);
         if (this.#isOver || step.done || !take(step.value) || this.#isOver) return step;
       }
     }));
@@ -169,7 +170,13 @@ export class LocalStream implements StreamSource<unknown> {
     if (step === this.#lastStep) this.#endWait = this.#lastStep = undefined;
   }
 
+  #checkState(step: IteratorResult<unknown>): void {
+    const error = this.#cell.entity?.errorOf(this.#envelope, step);
+    if (error !== undefined) this.fail(asActorError(error, this.#cell.label));
+  }
+
   #produced(result: IteratorResult<unknown>): Step | Promise<Step> {
+    this.#checkState(result);
     if (this.#isOver) return this.#last();
     if (!result.done) return this.#isolated(result);
     this.#runner.handledMessage(this.#envelope);

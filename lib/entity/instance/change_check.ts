@@ -17,6 +17,8 @@ type Fields = Record<string, unknown>;
 
 /** The contents of a value at one moment. */
 export class Snapshot {
+  /** About how many values a comparison looks at. */
+  readonly size: number = 0;
   readonly #root: unknown;
   /** For each plain object: itself, the length of what follows, then each name and value. */
   readonly #objects: unknown[] = [];
@@ -28,6 +30,7 @@ export class Snapshot {
   constructor(root: unknown) {
     this.#root = root;
     for (const [value, contents] of objectsIn(root)) {
+      this.size += 1 + (isBuffer(value) ? value.byteLength : contents.length);
       const flat = Array.isArray(value) ? this.#lists : isPlain(value) ? this.#objects : undefined;
       if (flat === undefined) this.#others.push(checkOf(value, contents));
       else {
@@ -42,6 +45,15 @@ export class Snapshot {
     if (!Object.is(root, this.#root) || !this.#objectsMatch() || !this.#listsMatch()) return false;
     for (const matches of this.#others) if (!matches()) return false;
     return true;
+  }
+
+  /** Like `matches`, but false if a getter that was added throws. */
+  surelyMatches(root: unknown): boolean {
+    try {
+      return this.matches(root);
+    } catch {
+      return false;
+    }
   }
 
   #objectsMatch(): boolean {

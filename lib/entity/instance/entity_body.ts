@@ -95,12 +95,12 @@ export class EntityBody implements ActorBody, TurnEnd {
 
   run(method: Method, envelope: Envelope): unknown {
     if (method.form === "stream") {
-      this.state.addStream(envelope);
+      this.state.addReader(envelope, "stream");
       return this.#methods.run(method, envelope);
     }
     const { reads } = this.#cell;
     if (method !== TIMER && reads?.takes(envelope)) {
-      this.state.addStream(envelope);
+      this.state.addReader(envelope, "call");
       return reads.run(envelope, () => this.#methods.run(method, envelope));
     }
     this.#exclusive = envelope;
@@ -136,7 +136,7 @@ export class EntityBody implements ActorBody, TurnEnd {
   /** A method that returns a stream has ended, although its message is not done. */
   #opened(result: unknown, envelope: Envelope): unknown {
     if (typeof result !== "object" || result === null || !isStream(result)) return result;
-    this.state.addStream(envelope);
+    this.state.addReader(envelope, "stream");
     this.#exclusive = undefined;
     this.#cell.wake();
     return result;
@@ -151,7 +151,7 @@ export class EntityBody implements ActorBody, TurnEnd {
   }
 
   #turn(envelope: Envelope, body: () => unknown, end: TurnEnd): unknown {
-    this.#late.storeIfUsed();
+    this.#late.beforeTurn();
     const cell = this.#cell;
     if (cell.home.definition.maxCallMs === Infinity) {
       return this.transactions.run(envelope, body, end);

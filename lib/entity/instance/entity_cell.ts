@@ -18,7 +18,6 @@ import { labelOf } from "../errors.ts";
 import type { KnownHosts } from "../known_hosts.ts";
 import type { RecordCodec, RecordContent } from "../record_codec.ts";
 import type { EntityStorage } from "../storage.ts";
-import type { EndedStates } from "./ended_states.ts";
 import { EntityBody } from "./entity_body.ts";
 import type { ChangeSet } from "./change_set.ts";
 import type { CollectionField } from "./collection_field.ts";
@@ -26,6 +25,9 @@ import { ReadOnlyCalls } from "./read_only_calls.ts";
 import { RecordWriter } from "./record_writer.ts";
 import type { SideWork } from "./side_work.ts";
 import { InstanceContext } from "./instance_context.ts";
+import type { KeptParts } from "./kept_parts.ts";
+import { watchEnded } from "./late_changes.ts";
+import { StreamViews } from "./stream_views.ts";
 import { noteFields } from "./new_fields.ts";
 import { type StateStore, WorkingState } from "./working_state.ts";
 import type { WriteHolds } from "./write_holds.ts";
@@ -40,7 +42,9 @@ export interface EntityHome {
   readonly codec: RecordCodec;
   readonly owners: KnownHosts;
   readonly holds: WriteHolds;
-  readonly endedStates: EndedStates;
+  /** The states that a sleep, a move or a rollback has left behind, and those that streams have got. */
+  readonly keptStates: KeptParts;
+  readonly keptViews: KeptParts;
   warn(message: string, fields: LogFields): void;
 }
 
@@ -80,6 +84,8 @@ export class EntityCell extends ActorCell {
   followers: Set<(changes?: ChangeSet) => void> | undefined = undefined;
   /** What the instance does beside its calls. */
   sideWork: SideWork | undefined = undefined;
+  /** `undefined` until a stream reads the state. */
+  views: StreamViews | undefined = undefined;
   readonly reads: ReadOnlyCalls | undefined;
   readonly #slot: CellSlot;
   #scope: InstanceContext | undefined = undefined;
@@ -134,6 +140,7 @@ export class EntityCell extends ActorCell {
         this.#slot.onStored(content, revision);
         this.followers?.forEach((follower) => follower(changes));
       },
+      viewOf: (stream, stored) => (this.views ??= new StreamViews(this)).read(stream, stored),
       delete: () => {
         this.writer.delete(() => this.#slot.onDeleted());
         void this.stop("stopped");
@@ -210,9 +217,7 @@ export class EntityCell extends ActorCell {
     this.#slot.requeue(this.takeQueued());
     super.end(cause);
     this.#slot.onEnd(this);
-    if (this.body === undefined || this.isBare) return;
-    const { value, snapshot, stored } = this.body.state;
-    this.home.endedStates.add({ actor: this.label, value, snapshot, bytes: stored.state.length });
+    if (this.body !== undefined && !this.isBare) watchEnded(this, this.body.state);
   }
 
   #refuse(envelope: Envelope): PulsingRuntimeError {

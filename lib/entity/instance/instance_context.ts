@@ -1,5 +1,6 @@
 /** What `context()` has in an entity. */
 
+import type { Envelope } from "../../actor/calls/envelope.ts";
 import { currentEnvelope } from "../../actor/current_call.ts";
 import type {
   EntityKey,
@@ -66,6 +67,10 @@ export class InstanceContext implements EntityScope {
 
   explain(error: unknown): unknown {
     return this.#cell.body?.state.hasView ? explainChange(error, this) : error;
+  }
+
+  errorOf(stream: Envelope, step: IteratorResult<unknown>): Error | undefined {
+    return this.#cell.views?.errorOf(stream, step);
   }
 
   get key(): EntityKey {

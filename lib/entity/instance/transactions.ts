@@ -19,8 +19,8 @@ export interface TurnEnd {
 export class Transactions {
   /** The message whose code may change the state. Cleared when that code has returned. */
   running: Envelope | undefined = undefined;
-  /** Called before a turn is undone. */
-  onUndo: (() => void) | undefined = undefined;
+  /** Called before a turn is undone. Other code may have run during one that is `"async"`. */
+  onUndo: ((turn: "sync" | "async") => void) | undefined = undefined;
   /** Work of the runtime that the running turn has begun and has to wait for. */
   #included: Set<Promise<unknown>> | undefined = undefined;
   #free: PromiseWithResolvers<void> | undefined = undefined;
@@ -45,7 +45,7 @@ export class Transactions {
       result = end.succeeded(result, envelope);
       this.#commit(envelope);
     } catch (error) {
-      this.#undo(envelope, error, end);
+      this.#undo(envelope, error, end, "sync");
       if (this.#writer.isSettled) throw error;
       return this.#writer.after(() => Promise.reject(error));
     }
@@ -73,7 +73,7 @@ export class Transactions {
       isWriting = this.#commit(envelope);
       return result;
     } catch (error) {
-      isWriting = this.#undo(envelope, error, end);
+      isWriting = this.#undo(envelope, error, end, "async");
       throw error;
     } finally {
       // The instance may have been replaced while it waited. A write finds that out by itself.
@@ -92,10 +92,10 @@ export class Transactions {
     return this.#state.finish();
   }
 
-  #undo(envelope: Envelope, error: unknown, end: TurnEnd): boolean {
+  #undo(envelope: Envelope, error: unknown, end: TurnEnd, turn: "sync" | "async"): boolean {
     this.#leave();
     end.detach?.(error);
-    this.onUndo?.();
+    this.onUndo?.(turn);
     this.#state.undo();
     if (end.failed === undefined) return false;
     end.failed(error);

@@ -30,6 +30,8 @@ export interface StateStore {
   /** Throws while the class has a host that could not read a record with this feature. */
   requireUpgraded(feature: string): void;
   onStored(content: RecordContent, revision: number, changes: ChangeSet | undefined): void;
+  /** The value of `this.state` in a stream. */
+  viewOf(stream: Envelope, stored: Uint8Array): unknown;
   /** Begins to delete the record, and to end the instance. */
   delete(): void;
 }
@@ -50,9 +52,9 @@ export class WorkingState {
   #committed: RecordContent;
   #snapshot: Snapshot;
   #stored: RecordContent;
-  /** The stored state as streams see it; decoded when one first does. */
+  /** The stored state as read-only calls see it; decoded when one first does. */
   #view: unknown = undefined;
-  #streams: WeakSet<object> | undefined = undefined;
+  #readers: WeakMap<object, "stream" | "call"> | undefined = undefined;
   /** Has the working state: the instance, until its field becomes an accessor. */
   #holder: { state?: unknown };
   #onUse: (() => void) | undefined = undefined;
@@ -85,7 +87,7 @@ export class WorkingState {
 
   /** Whether the running code is that of a stream or a read-only call. */
   get isInStream(): boolean {
-    return this.#streams?.has(currentEnvelope() ?? this) === true;
+    return this.#readers?.has(currentEnvelope() ?? this) === true;
   }
 
   /** Whether the state or a collection differs from that of the last commit. */
@@ -98,9 +100,9 @@ export class WorkingState {
     return this.#snapshot;
   }
 
-  /** Whether a stream may have got the frozen state. */
+  /** Whether a read-only call may have got the frozen state. */
   get hasView(): boolean {
-    return this.#streams !== undefined;
+    return this.#readers !== undefined;
   }
 
   get committed(): RecordContent {
@@ -159,9 +161,7 @@ export class WorkingState {
     this.collections = this.#committed.collections;
     this.changes = undefined;
     this.isDeleting = false;
-    try {
-      if (this.#snapshot.matches(this.value)) return;
-    } catch { /* a getter that the call has added, which is undone with the rest */ }
+    if (this.#snapshot.surelyMatches(this.value)) return;
     this.value = this.#store.codec.decode(this.#committed.state);
     this.#snapshot = new Snapshot(this.value);
   }
@@ -180,9 +180,9 @@ export class WorkingState {
   }
 
   /** Lets the code of a stream or a read-only call see the stored state, which it cannot change. */
-  addStream(envelope: Envelope): void {
+  addReader(envelope: Envelope, kind: "stream" | "call"): void {
     this.#divideField();
-    (this.#streams ??= new WeakSet()).add(envelope);
+    (this.#readers ??= new WeakMap()).set(envelope, kind);
   }
 
   /** Calls a function whenever code outside of streams uses the field, if it is a plain one. */
@@ -196,12 +196,17 @@ export class WorkingState {
   #divideField(): void {
     if (this.#holder !== this.#instance) return;
     const holder = this.#holder = { state: this.value };
-    const view = () => this.#view ??= frozen(this.#store.codec.decode(this.#stored.state));
     const used = () => (this.#onUse?.(), holder);
     Object.defineProperty(this.#instance, "state", {
-      get: () => this.isInStream ? view() : used().state,
+      get: () => this.isInStream ? this.#viewOfReader() : used().state,
       set: (state) => this.isInStream ? refuseChange() : used().state = state,
     });
+  }
+
+  #viewOfReader(): unknown {
+    const [reader, { state }] = [currentEnvelope(), this.#stored];
+    if (reader && this.#readers?.get(reader) === "stream") return this.#store.viewOf(reader, state);
+    return this.#view ??= frozen(this.#store.codec.decode(state));
   }
 }
 

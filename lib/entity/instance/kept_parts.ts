@@ -1,5 +1,5 @@
 /**
- * Reports a change to a part of a state that a callback has kept beyond the end of its instance.
+ * Reports a change to a part of a state that some code has kept, where it can no longer be stored.
  *
  * Such a change passes no accessor, so only a comparison finds it. Each part keeps the comparison of
  * its state alive, and nothing else does. So a sleeping entity still takes no memory.
@@ -7,7 +7,7 @@
  * @module
  */
 
-import { objectsIn, type Snapshot } from "./change_check.ts";
+import { objectsIn } from "./change_check.ts";
 
 /** Above this many, the state that was compared longest ago is forgotten. */
 const MAX_STATES = 4_096;
@@ -16,25 +16,28 @@ const MAX_ADDED = 1_024;
 /** The encoded bytes that one tick compares, and the least that a state counts. */
 const [TICK_BYTES, MIN_BYTES] = [524_288, 1_024];
 
-/** The last state of an instance. */
-export interface EndedState {
-  readonly actor: string;
+/** A state that nobody should change any more. */
+export interface KeptState {
   readonly value: unknown;
-  /** Of the last commit. */
-  readonly snapshot: Snapshot;
   readonly bytes: number;
+  /** Reports a change, and tells whether there was one. */
+  check(): boolean;
 }
 
-/** The ended states of one host. */
-export class EndedStates {
-  readonly #byPart = new WeakMap<object, EndedState>();
+/** Some such states of one host. */
+export class KeptParts {
+  readonly #byPart = new WeakMap<object, KeptState>();
   /** The next to be compared first. */
-  readonly #states = new Set<WeakRef<EndedState>>();
+  readonly #states = new Set<WeakRef<KeptState>>();
   #added = 0;
 
-  add(state: EndedState): void {
-    if (this.#added++ >= MAX_ADDED) return;
-    if (typeof state.value !== "object" || !isAsItWas(state)) return; // a failed call
+  get hasRoom(): boolean {
+    return this.#added < MAX_ADDED;
+  }
+
+  add(state: KeptState): void {
+    if (!this.hasRoom || typeof state.value !== "object") return;
+    this.#added++;
     for (const [part] of objectsIn(state.value)) this.#byPart.set(part, state);
     this.#states.add(new WeakRef(state));
     for (const oldest of this.#states) {
@@ -43,9 +46,9 @@ export class EndedStates {
     }
   }
 
-  /** Called at each tick. Compares some states, and returns the labels of the changed ones, once. */
-  changed(): string[] {
-    const [actors, unchanged]: [string[], WeakRef<EndedState>[]] = [[], []];
+  /** Compares some states, and forgets the changed ones. */
+  tick(): void {
+    const unchanged: WeakRef<KeptState>[] = [];
     this.#added = 0;
     let left = TICK_BYTES;
     for (const reference of this.#states) {
@@ -54,18 +57,8 @@ export class EndedStates {
       const state = reference.deref();
       if (state === undefined) continue;
       left -= Math.max(state.bytes, MIN_BYTES);
-      if (isAsItWas(state)) unchanged.push(reference);
-      else actors.push(state.actor);
+      if (!state.check()) unchanged.push(reference);
     }
     for (const reference of unchanged) this.#states.add(reference);
-    return actors;
-  }
-}
-
-function isAsItWas({ snapshot, value }: EndedState): boolean {
-  try {
-    return snapshot.matches(value);
-  } catch {
-    return false; // a getter that was added
   }
 }
