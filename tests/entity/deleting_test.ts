@@ -76,6 +76,21 @@ test("entity: context().delete() acts only when its call has succeeded", async (
   ]);
 });
 
+test("entity: follow waited in silence with an index from before a delete", async () => {
+  await using rig = await startBooks(1);
+  const book = bookAt(rig, "a");
+  await rig.run(book.run(fill));
+  await rig.run(book.proxy.$delete());
+  for (const length of [0, 1]) {
+    await assert.rejects(rig.run(book.proxy.follow(2).next()), {
+      kind: "wrong-state",
+      retryable: false,
+      message: new RegExp(`from 2: its length is ${length}, .* begin at 0`),
+    });
+    await rig.run(book.run(({ pages }) => pages.push("new")));
+  }
+});
+
 test("entity: a timer and onIdle can delete their entity, and onStart is told what to do", async () => {
   const erase = code(() => pul.context().delete());
   class Idle extends Book {

@@ -159,6 +159,16 @@ export class CollectionField {
     return itemsMissing(this.#name, this.#cell.label);
   }
 
+  /** The error for a reader that has counted more items than the list has ever had. */
+  pastEnd(index: number): Error {
+    const { label: actor } = this.#cell;
+    return new PulsingRuntimeError(
+      `Cannot follow "${this.#name}" of ${actor} from ${index}: its length is ` +
+        `${this.head?.length ?? 0}, so the key may have been deleted, begin at 0 again`,
+      { kind: "wrong-state", actor },
+    );
+  }
+
   /** False also for an iterator that was sent away, which must not show what is not stored. */
   get #seesChanges(): boolean {
     const cell = this.#cell;

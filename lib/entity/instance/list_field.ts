@@ -87,8 +87,16 @@ export class ListField<T> implements StoredList<T> {
     return this.followUntil(checkArgument("from", from, integer(0)), () => false);
   }
 
-  /** Like `follow`, but ends after the last item once a condition on what is stored holds. */
+  /**
+   * Like `follow`, but ends after the last item once a condition on what is stored holds.
+   *
+   * @param next `Infinity` only waits for that.
+   */
   async *followUntil(next: number, isComplete: () => boolean): AsyncIterableIterator<T> {
+    if (next > this.length && next < Infinity && !isComplete()) {
+      this.#field.checkFollowing();
+      throw this.#field.pastEnd(next);
+    }
     for (;;) {
       if (next >= this.length && isComplete()) return;
       this.#field.checkFollowing();
