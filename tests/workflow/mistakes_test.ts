@@ -1,6 +1,7 @@
 /** What callers without a type checker get wrong, and a change of code before an open wait. */
 
 import assert from "node:assert/strict";
+import { withoutValues } from "../../lib/workflow/run/journal_records.ts";
 import { test } from "../harness.ts";
 import { type Body, DAY, Rig } from "./rig.ts";
 
@@ -36,4 +37,36 @@ test("a step that is added before an open sleep leaves its time as it was", asyn
   assert.equal((await rig.at().status()).state, "waiting");
   await rig.cluster.skip(2 * DAY);
   assert.equal((await rig.at().status()).state, "done");
+});
+
+test("the timeout of a wait did not name its run", async () => {
+  await using rig = await Rig.start((run) => run.waitFor("approval", { timeoutMs: 1_000 }));
+  await assert.rejects((await rig.started()).result(), {
+    kind: "timeout",
+    message: /waitFor\("approval"\) in run "r" of workflow "w"' timed out after 1000ms/,
+  });
+});
+
+test("the output waited in silence with an index from before a delete", async () => {
+  await using rig = await Rig.start(async (run, count: number) => {
+    for (let n = 0; n < count; n++) await run.step("say", ({ emit }) => emit(n));
+    await run.waitFor("never");
+  });
+  const run = await rig.started(3);
+  await rig.until("waiting");
+  await run.$delete();
+  await run.start(1);
+  await assert.rejects(run.output({ from: 3 }).next(), { kind: "wrong-state" });
+});
+
+test("status kept the bytes of results, events, arguments and errors", () => {
+  const recordsWith = (bytes: Uint8Array) =>
+    [
+      { at: 1, kind: "start", uid: "u", args: bytes, user: undefined, traceparent: undefined },
+      { at: 2, kind: "event", name: "a", value: bytes, id: "i" },
+      { at: 3, kind: "done", step: "a#1", value: bytes },
+      { at: 4, kind: "failed", step: "b#1", error: { bytes, message: "no" } },
+      { at: 5, kind: "end", state: "done", value: bytes },
+    ] as const;
+  assert.deepEqual(recordsWith(Uint8Array.of(1)).map(withoutValues), recordsWith(Uint8Array.of()));
 });

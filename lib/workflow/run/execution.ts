@@ -278,7 +278,8 @@ export class Execution implements StepOwner {
       if (asked.step !== undefined) asked.step.advance();
       else if (entry.kind === "wait" && by === "time") {
         const waitedMs = (entry.dueAt ?? 0) - entry.startedAt;
-        this.#reject(asked, "failed", new PulsingTimeoutError(nameOf(entry.step), waitedMs));
+        const operation = `waitFor("${nameOf(entry.step)}") in ${this.home.label}`;
+        this.#reject(asked, "failed", new PulsingTimeoutError(operation, waitedMs));
       } else {
         this.#ready.add(history.length, asked);
         this.journal.add({ kind: "done", step: asked.id });

@@ -7,6 +7,8 @@
  * @module
  */
 
+const NO_BYTES = new Uint8Array();
+
 /** An error with its message, which `status` shows without decoding it. */
 export interface StoredError {
   readonly bytes: Uint8Array;
@@ -68,3 +70,13 @@ export type StepRecord =
 export type StoredOutput =
   | { readonly kind: "item"; readonly step: string; readonly value: Uint8Array }
   | { readonly kind: "retry"; readonly step: string };
+
+/** A record with only what `status` shows, so that it keeps no results, events or arguments alive. */
+export function withoutValues(record: JournalRecord): JournalRecord {
+  return {
+    ...record,
+    ..."args" in record && { args: NO_BYTES },
+    ..."value" in record && { value: NO_BYTES },
+    ..."error" in record && record.error && { error: { ...record.error, bytes: NO_BYTES } },
+  };
+}

@@ -34,7 +34,7 @@ import {
 import { Execution } from "./execution.ts";
 import { History } from "./history.ts";
 import { Journal } from "./journal.ts";
-import type { JournalRecord, StoredOutput } from "./journal_records.ts";
+import { type JournalRecord, type StoredOutput, withoutValues } from "./journal_records.ts";
 import type { Outcome } from "./run_end.ts";
 import type { RunHome } from "./run_home.ts";
 import type { Step } from "./step.ts";
@@ -168,7 +168,7 @@ export class RunKeeper implements RunHome, SideWork {
     // The summary and the length are those of one write.
     const [{ state, startedAt, endedAt }, { length }] = [this.#fields.state, journal];
     const outputLength = emitted.length;
-    await catchUp(history, journal, length);
+    await catchUp(history, journal, length, withoutValues);
     const entries = [...history.entries.values()];
     const shown = entries.slice(Math.max(0, entries.length - lastSteps));
     return {
@@ -194,7 +194,7 @@ export class RunKeeper implements RunHome, SideWork {
 
   async result(): Promise<Outcome> {
     for (;;) {
-      await this.#follow("await", Number.MAX_SAFE_INTEGER).next();
+      await this.#follow("await", Infinity).next();
       const last = await this.#fields.journal.at(-1);
       if (last?.kind !== "end") continue; // `retry` has come between
       return last.error
@@ -352,11 +352,16 @@ function hasEnded({ state }: RunSummary): boolean {
 }
 
 /** Applies the records that a history lacks. Several callers may do so at once. */
-async function catchUp(history: History, journal: StoredList<JournalRecord>, length: number) {
+async function catchUp(
+  history: History,
+  journal: StoredList<JournalRecord>,
+  length: number,
+  convert = (record: JournalRecord) => record,
+) {
   while (history.length < length) {
     const from = history.length;
     const page = await journal.slice(from, Math.min(length, from + 1_024));
     if (page.length === 0) return; // the run was deleted after its key had moved
-    for (const record of page.slice(history.length - from)) history.apply(record);
+    for (const record of page.slice(history.length - from)) history.apply(convert(record));
   }
 }
