@@ -27,21 +27,26 @@ export const Conversation = pul.entity(
     recent() {
       return this.messages.slice(-50);
     }
+    async before(id: string) {
+      const end = await this.places.get(id) ?? 0;
+      return await this.messages.slice(Math.max(0, end - 50), end);
+    }
   },
-  { ...storage, readOnly: ["recent"] },
+  { ...storage, readOnly: ["recent", "before"] },
 );
 
 export const Answer = pul.workflow("answer", async (run, question: ai.UIMessage) => {
   const [user, id] = run.id;
   const conversation = Conversation.at(user);
   const answer: ai.UIMessage = { id, role: "assistant", parts: [] };
-  const history = await run.step("open", async () => {
-    await conversation.save(question, answer); // the empty answer tells a page what to resume
-    return (await conversation.recent()).filter((message) => message.id !== id);
-  });
+  // The empty answer tells a page what to resume.
+  await run.step("open", () => conversation.save(question, answer));
   try {
     for (let count = 0; count < MAX_MODEL_CALLS; count++) {
-      const parts = await run.step("model", (step) => askModel([...history, answer], step));
+      // The history is read within the step: as a result of its own it could be too large to store.
+      const parts = await run.step("model", async (step) => {
+        return await askModel([...await conversation.before(id), answer], step);
+      });
       answer.parts.push(...parts);
       if (!parts.some(ai.isToolUIPart)) break;
       const calls = parts.filter(ai.isToolUIPart).filter((c) => c.state === "input-available");

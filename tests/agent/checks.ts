@@ -65,6 +65,20 @@ export const CHECKS: Readonly<Record<string, Check>> = {
     assert.match((await ask(stage, "di", "hello")).stdout, /I am a scripted model/);
   },
 
+  async "a conversation above the size of a step's result got no more answers"(stage) {
+    const text = `hello ${"語".repeat(19_000)}`; // 57 KB
+    const post = async (path: string, ...args: unknown[]) => {
+      const headers = { authorization: "Bearer fay", "content-type": "application/json" };
+      const init = { method: "POST", headers, body: JSON.stringify(args) };
+      const response = await fetch(`${stage.url}/workflows/answer/fay/${path}`, init);
+      assert.ok(response.ok, await response.text());
+    };
+    for (let n = 0; n < 20; n++) {
+      await post(`a${n}/start`, { id: `q${n}`, role: "user", parts: [{ type: "text", text }] });
+      await post(`a${n}/result`);
+    }
+  },
+
   async "an approval comes after a reload and a restart of all nodes"(stage, page) {
     await say(page, "email bob hello");
     await page.getByText("Approve").waitFor();
