@@ -4,8 +4,11 @@
  * @module
  */
 
-import { PulsingRuntimeError } from "../errors.ts";
+import { isPulsingError, PulsingRuntimeError } from "../errors.ts";
 import type { EntityStorage, ItemChange } from "./storage.ts";
+
+/** Items that were staged this long ago belong to no running import, whatever the clocks differ. */
+export const ABANDONED_MS = 3_600_000;
 
 /** What one import has staged for one key. */
 export class Staging {
@@ -41,6 +44,24 @@ export class Staging {
       `Cannot import the items of ${this.#key}: another node has deleted or imported the key`,
       { kind: "not-owner", retryable: true },
     );
+  }
+
+  /**
+   * Runs after the commit. If the storage fails here, a later sweep does the rest.
+   *
+   * @returns `false` if the items were dropped while this node was frozen. The record is then deleted.
+   */
+  async finish(revision: number): Promise<boolean> {
+    if (this.#ids.size === 0) return true;
+    try {
+      await this.others();
+      await this.#storage.endStaging?.(this.#key);
+    } catch (error) {
+      if (isPulsingError(error, "not-owner")) {
+        return !await this.#storage.delete?.(this.#key, revision);
+      }
+    }
+    return true;
   }
 
   /** Drops the items, unless a record may name them. */

@@ -201,6 +201,17 @@ export interface EntityStorage {
    */
   stagedCollections?(key: string): readonly string[] | Promise<readonly string[]>;
   /**
+   * Lists the keys that last got items from `stageItems` before a time, and no `endStaging` since.
+   *
+   * Each host asks once an hour, and drops what no record names. So a crashed import leaves nothing
+   * for good. The storage may also free leftovers of its own that are as old.
+   *
+   * @param before In milliseconds since 1970.
+   */
+  stagedKeys?(before: number): Iterable<string> | AsyncIterable<string>;
+  /** Takes a key off the list of `stagedKeys`, and changes no item. */
+  endStaging?(key: string): void | Promise<void>;
+  /**
    * Atomically removes a record if it still has a revision, and with it all items of its key.
    *
    * The key is then as if it had never been stored, with one exception: its later revisions are

@@ -13,6 +13,8 @@ export type OptionalMethod =
   | "readItems"
   | "stageItems"
   | "stagedCollections"
+  | "stagedKeys"
+  | "endStaging"
   | "delete"
   | "keys";
 

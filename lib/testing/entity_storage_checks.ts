@@ -251,6 +251,25 @@ export const entityStorageChecks: Readonly<Record<string, EntityStorageCheck>> =
     },
   ),
 
+  "a key with staged items is listed by its age, until its staging ends": using(
+    ["stagedKeys", "endStaging", "stageItems", "stagedCollections", ...ITEMS],
+    async (one, other) => {
+      const expectKeys = async (agoMs: number, keys: string) => {
+        const listed = await Array.fromAsync(other.stagedKeys(systemClock.wallTime() - agoMs));
+        expect("the staged keys", `${listed.sort()}`, keys);
+      };
+      await one.endStaging("a");
+      await commit(one, "c", 0, [put(MAP, "x", 1)]);
+      for (const key of ["a", "b"]) await one.stageItems(key, [put(MAP, "x", 2)]);
+      await commit(one, "a", 0, []);
+      await expectKeys(3_600_000, "");
+      await expectKeys(-3_600_000, "a,b");
+      await one.endStaging("a");
+      await expectKeys(-3_600_000, "b");
+      await expectItems(one, map(), "x:2");
+    },
+  ),
+
   "a deleted key is gone, and its revisions never repeat": using(["delete"], async (one, other) => {
     expect("a delete without a record", await one.delete("a", 1), false);
     await one.store("b", recordOf(1), 0);

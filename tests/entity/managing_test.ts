@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import * as pul from "../../mod.ts";
 import { MemoryStorage } from "../../lib/entity/memory_storage.ts";
+import { openSqliteStorage } from "../../lib/entity/sqlite/storage.ts";
 import { hostOf } from "../../lib/system/services/service_host.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
 import { sleep } from "../../lib/world/clock.ts";
@@ -224,6 +225,52 @@ test("entity import: what a crashed import has staged goes with its repetition, 
     await (next === "delete" ? chats.at("a").$delete() : run());
     assert.equal([...storage.allItems('"a"')].length, next === "delete" ? 0 : 701, next);
   }
+});
+
+test("entity import: what a crashed import had staged stayed unless it was repeated", async () => {
+  await using cluster = await TestCluster.start(1, { logger });
+  const { system } = cluster.at(0);
+  const source = pul.entity(Chat, { system, name: "Source" });
+  let storage!: Required<pul.EntityStorage>;
+  const backend: pul.EntityBackend = async (opening) =>
+    storage = await openSqliteStorage(opening) as typeof storage;
+  const chats = pul.entity(Chat, { system, backend });
+  await cluster.run(chats.at("old").say("kept"));
+  for (const key of ["whole", "old", "new"]) {
+    await cluster.run(source.at(key).say(LONG, 20));
+    const bytes = await cluster.run(bytesOf(source.export({ prefix: key })));
+    const crashed = key === "whole" ? "endStaging" : "commit";
+    storage[crashed] = () => Promise.reject(new Error("the node is gone"));
+    await cluster.run(chats.import(bytes, { from: "Source", replace: true }).catch(() => {}));
+    Reflect.deleteProperty(storage, crashed);
+  }
+  const counts = () =>
+    Promise.all(
+      ["whole", "old", "new"].map(async (key) =>
+        (await storage.stagedCollections(`"${key}"`)).length
+      ),
+    );
+  await cluster.advance(120_000);
+  assert.deepEqual(await counts(), [2, 4, 2], "their imports might still be running");
+  await cluster.advance(3_600_000);
+  assert.deepEqual(await counts(), [2, 2, 0]);
+  assert.deepEqual(await Array.fromAsync(storage.stagedKeys(Infinity)), []);
+  assert.deepEqual((await cluster.run(chats.at("old").all())).messages, ["kept"]);
+  assert.equal((await cluster.run(chats.at("whole").all())).messages.length, 20);
+});
+
+test("entity import: a node that freezes before its commit leaves no record without items", async () => {
+  await using system = await pul.actorSystem({ logger });
+  const [source, storage] = [pul.entity(Chat, { system, name: "Source" }), new MemoryStorage()];
+  const chats = pul.entity(Chat, { system, backend: () => storage });
+  await source.at("a").say(LONG, 20);
+  storage.commit = (...write) => {
+    Reflect.deleteProperty(storage, "commit");
+    storage.remove('"a"'); // the sweep of another node
+    return storage.commit(...write);
+  };
+  await chats.import(source.export(), { from: "Source" });
+  assert.deepEqual(await chats.at("a").all(), await source.at("a").all());
 });
 
 test("entity import: stores nothing if another node has dropped its staged items", async () => {

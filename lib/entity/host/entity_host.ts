@@ -26,6 +26,7 @@ import { earliest } from "../timer_schedule.ts";
 import { Alarms } from "./alarms.ts";
 import { AwakeEntities } from "./awake_entities.ts";
 import { Handover } from "./handover.ts";
+import { sweepStaged } from "./managing_work.ts";
 import { takeProbe } from "./probes.ts";
 import { maxMovedBytes, RecordMover } from "./record_mover.ts";
 import { Slot } from "./slot.ts";
@@ -33,6 +34,8 @@ import { ChangeWatchers } from "./change_watchers.ts";
 
 /** The time between two looks for due timers. */
 const TICK_MS = 1_000;
+/** The time before the first look for what crashed imports have left, and between two of them. */
+const [FIRST_SWEEP_MS, SWEEP_MS] = [60_000, 3_600_000];
 /** A state above this size gets a warning, since each change writes all of it. */
 const LARGE_STATE_BYTES = 262_144;
 
@@ -65,6 +68,7 @@ export class EntityHost implements EntityHome {
   #seenOwners: readonly KnownHost[] = [];
   #hasLargeState = false;
   #tick: Timer | undefined = undefined;
+  #sweepAt: number;
 
   constructor(
     services: ServiceHost,
@@ -82,6 +86,7 @@ export class EntityHost implements EntityHome {
     this.codec = new RecordCodec(refs, isInMemory ? maxMovedBytes(node.limits) : Infinity);
     this.mover = isInMemory ? new RecordMover(this, storage) : undefined;
     this.handover = new Handover(this.services, owners, isInMemory ? "in-memory" : "shared");
+    this.#sweepAt = node.clock.now() + FIRST_SWEEP_MS;
     this.#warnings = new RateLimitedWarnings(node.clock, services.logger);
   }
 
@@ -271,6 +276,10 @@ export class EntityHost implements EntityHome {
     this.watchers.sweep();
     this.mover?.sweep();
     for (const slot of this.slots.values()) slot.check();
+    if (clock.now() >= this.#sweepAt) {
+      this.#sweepAt = clock.now() + SWEEP_MS;
+      void sweepStaged(this);
+    }
     this.keptStates.tick();
     this.keptViews.tick();
     void this.owners.storage.askNewcomers().then(() => this.followOwners());

@@ -9,7 +9,7 @@ import { randomId } from "../../world/random.ts";
 import { itemsMissing, labelOf, malformedKey, notHere, storageFailed } from "../errors.ts";
 import { isKeyText } from "../key.ts";
 import { type CollectionHead, newFeatureOf, type RecordContent } from "../record_codec.ts";
-import { dropsOf, Staging } from "../staging.ts";
+import { ABANDONED_MS, dropsOf, Staging } from "../staging.ts";
 import type { ItemChange, ItemQuery } from "../storage.ts";
 import { assertMethods } from "../storage_methods.ts";
 import {
@@ -171,7 +171,9 @@ export async function* importEntity(
     const revision = heads || changes.length > 0
       ? await storage.commit?.(key, { ...next, changes }, expected)
       : await storage.store(key, next, expected);
-    if (revision !== undefined) return announce(host, key, content, revision);
+    if (revision !== undefined && await staging.finish(revision)) {
+      return announce(host, key, content, revision);
+    }
     staging.isNamed = false;
     throw notHere(name, host.services.nodeId);
   } catch (error) {
@@ -199,6 +201,35 @@ export function importEntities(
       throw error;
     }
   }));
+}
+
+/** Drops what crashed imports have staged for the keys of this host. Never rejects. */
+export async function sweepStaged(host: EntityHost): Promise<void> {
+  const { storage, owners, services: { clock } } = host;
+  const report = (error: unknown) =>
+    host.closed.aborted || host.warn("the items of a crashed import cannot be removed", { error });
+  try {
+    for await (const key of storage.stagedKeys?.(clock.wallTime() - ABANDONED_MS) ?? []) {
+      if (owners.isOwn(key)) await dropUnnamed(host, key).catch(report);
+    }
+  } catch (error) {
+    report(error);
+  }
+}
+
+async function dropUnnamed(host: EntityHost, key: string): Promise<void> {
+  const { storage, codec, definition: { name } } = host;
+  const hold = await holdOwn(host, key);
+  try {
+    const ids = new Set(await storage.stagedCollections?.(key)); // before the record that may name them
+    const stored = await storage.load(key);
+    const heads = stored && codec.fromRecord(stored.bytes, labelOf(name, key)).collections;
+    for (const { id } of heads ?? []) ids.delete(id);
+    await storage.stageItems?.(key, dropsOf(ids));
+    await storage.endStaging?.(key);
+  } finally {
+    hold[Symbol.dispose]();
+  }
 }
 
 /** An awake instance finds the new revision at its next call, and the next scan finds the timers. */

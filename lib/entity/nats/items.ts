@@ -27,6 +27,7 @@ import type { ItemChange, ItemQuery, StoredItem } from "../storage.ts";
 import { type Backlog, fromParts, merge, NO_BACKLOG, type Spill, toParts } from "./backlog.ts";
 import { fromToken, toToken } from "./bucket.ts";
 import type { EntityStream } from "./entity_stream.ts";
+import { olderThan, StagedNotes } from "./staged_notes.ts";
 import { listSubjects } from "./subject_listing.ts";
 
 /** The revision of the record from which an item was applied. */
@@ -37,8 +38,8 @@ const GROUP = 256;
 const PAGE = 32;
 /** How often an item is tried that others keep writing. */
 const MAX_ROUNDS = 16;
-/** In the place of a collection: the message with the ids of those that were staged. */
-const STAGED = "staged";
+/** In the place of a key: the spills of first records, with their keys after it. */
+const FIRST = "~";
 /** A scan of a map keeps this many more keys than were asked for. */
 const SPARE_KEYS = 256;
 const NO_BYTES = new Uint8Array();
@@ -54,12 +55,14 @@ export interface Fence {
 
 /** The items of all keys of a class. */
 export class Items {
+  readonly staged: StagedNotes;
   readonly #stream: EntityStream;
   /** A sequence number that the stream was seen to have. */
   #reached = 0;
 
   constructor(stream: EntityStream) {
     this.#stream = stream;
+    this.staged = new StagedNotes(stream);
   }
 
   /** @throws {PulsingRuntimeError} Kind `"limit-exceeded"`: an item does not fit into a message. */
@@ -123,7 +126,7 @@ export class Items {
   async stage(key: string, changes: readonly ItemChange[]): Promise<void> {
     await this.#free(key, changes);
     const filled = new Set(changes.flatMap((one) => one.kind === "put" ? one.collection : []));
-    if (filled.size > 0) await this.#noteStaged(key, (ids) => ids.union(filled));
+    if (filled.size > 0) await this.staged.add(key, filled);
     const fence = { revision: 0, holds: () => Promise.resolve(true) };
     for (const page of pagesOf(changes.filter((change) => "key" in change), PAGE)) {
       const isNew = await Promise.all(page.map(async (change) => {
@@ -133,9 +136,12 @@ export class Items {
     }
   }
 
-  /** The collections that {@link Items.stage} has filled. Listing all subjects would take long. */
-  async staged(key: string): Promise<string[]> {
-    return idsIn(await this.#stream.last(this.#rootOf(key) + STAGED));
+  /** The spills for first records that were written before a time, once for each of their parts. */
+  async *firstSpills(before: number): AsyncGenerator<{ key: string; path: string }> {
+    for await (const [, token = "", id] of olderThan(this.#stream, `${FIRST}.>`, before)) {
+      const key = fromToken(token);
+      if (key !== undefined) yield { key, path: `${FIRST}.${id}` };
+    }
   }
 
   /**
@@ -149,9 +155,8 @@ export class Items {
     changes: readonly ItemChange[],
     { id, revision }: { id: string; revision: number },
   ): Promise<Backlog> {
-    // A first record may still be stored after others have created and deleted the key. Their delete
-    // must not take its spill, so that lies beside the subjects of the key.
-    const path = `${revision === 0 ? "~" : ""}.${id}`;
+    // No delete may ever come for a key without a record, so such spills lie where a sweep finds them.
+    const path = `${revision === 0 ? FIRST : ""}.${id}`;
     const root = this.#spillRootOf(key, path);
     const parts = toParts(changes, this.#stream.roomIn(`${root}${Number.MAX_SAFE_INTEGER}`));
     const spill = { path, parts: parts.length };
@@ -165,7 +170,7 @@ export class Items {
     }
   }
 
-  removeSpill(key: string, { path }: Spill): Promise<void> {
+  removeSpill(key: string, { path }: Pick<Spill, "path">): Promise<void> {
     return this.#stream.remove(`${this.#spillRootOf(key, path)}>`);
   }
 
@@ -323,7 +328,7 @@ export class Items {
       const root = `${this.#rootOf(key)}${change.collection}.`;
       if (change.kind === "drop") {
         await this.#stream.remove(`${root}>`);
-        await this.#noteStaged(key, (ids) => ids.difference(new Set([change.collection])));
+        await this.staged.remove(key, change.collection);
       }
       if (change.kind !== "trim") continue;
       // All that is below `from` was trimmed before, so the first group can go as a whole.
@@ -338,26 +343,13 @@ export class Items {
     }
   }
 
-  async #noteStaged(key: string, change: (ids: Set<string>) => Set<string>): Promise<void> {
-    const [stream, subject] = [this.#stream, this.#rootOf(key) + STAGED];
-    for (let round = 0; round < MAX_ROUNDS; round++) {
-      const found = await stream.last(subject);
-      const [old, after] = [new Set(idsIn(found)), found?.seq ?? 0];
-      const ids = change(old);
-      if (ids.size === old.size) return;
-      const bytes = new TextEncoder().encode([...ids].join(" "));
-      const kind = ids.size < old.size ? "marker" : "content";
-      if (await stream.replace({ subject, bytes, after, kind }) !== undefined) return;
-    }
-    throw notCurrent();
-  }
-
   #rootOf(key: string): string {
     return `${this.#stream.plan.root}${toToken(key)}.`;
   }
 
   #spillRootOf(key: string, path: string): string {
-    return `${this.#stream.plan.root}${toToken(key)}${path}.`;
+    const [mark, id] = path.split(".");
+    return `${this.#stream.plan.root}${mark ? `${mark}.` : ""}${toToken(key)}.${id}.`;
   }
 
   #subjectOf(key: string, collection: string, item: number | string): string {
@@ -371,10 +363,6 @@ export class Items {
 /** Tests whether a key begins with `prefix` and comes after `after`. */
 export function isWithin(prefix: string, after: string | undefined): (key: string) => boolean {
   return (key) => key.startsWith(prefix) && (after === undefined || compareUtf8(key, after) > 0);
-}
-
-function idsIn(message: StoredMsg | null): string[] {
-  return message?.string().match(/\w+/g) ?? [];
 }
 
 /** An item is never empty, so no bytes stand for none. */

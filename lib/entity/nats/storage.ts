@@ -106,13 +106,8 @@ class NatsStorage implements EntityStorage {
       items.assertFit(key, record.changes);
       const old = await this.#records.head(key, expected);
       if (old.revision !== expected) return undefined;
-      const backlog = await this.#nextBacklog(key, old, record.bytes, record.changes);
-      if (backlog === undefined) return undefined;
-      const head = await this.#replace(key, old, record, backlog);
-      if (head === undefined) {
-        const { spill } = backlog;
-        if (spill && spill !== old.backlog.spill) await this.#tidy(items.removeSpill(key, spill));
-      } else if (isLarge(backlog) || freesRoom(record.changes)) {
+      const head = await this.#replace(key, old, record, record.changes);
+      if (head !== undefined && (isLarge(head.backlog) || freesRoom(record.changes))) {
         await this.#tidy(this.#apply(key, head));
       }
       return head?.revision;
@@ -139,8 +134,23 @@ class NatsStorage implements EntityStorage {
   stagedCollections(key: string): Promise<string[]> {
     return this.#try(
       "load",
-      async () => await this.#hasItems() ? await (await this.#items()).staged(key) : [],
+      async () => await this.#hasItems() ? await (await this.#items()).staged.ids(key) : [],
     );
+  }
+
+  async *stagedKeys(before: number): AsyncGenerator<string> {
+    yield* await this.#try("list", async () => {
+      if (!await this.#hasItems()) return [];
+      const items = await this.#items();
+      for await (const spill of items.firstSpills(before)) await this.#tidy(this.#settle(spill));
+      return await Array.fromAsync(items.staged.keys(before));
+    });
+  }
+
+  endStaging(key: string): Promise<void> {
+    return this.#try("store", async () => {
+      if (await this.#hasItems()) await (await this.#items()).staged.remove(key);
+    });
   }
 
   delete(key: string, expected: number): Promise<boolean> {
@@ -176,18 +186,28 @@ class NatsStorage implements EntityStorage {
     return this.#client.close();
   }
 
-  /** A key without a record may have a marker or none, and that can change meanwhile. */
+  /**
+   * A key without a record may have a marker or none, and that can change meanwhile.
+   *
+   * Each try has a spill of its own. So any later message of the key makes a spill safe to remove.
+   */
   async #replace(
     key: string,
     old: Head,
     record: EntityRecord,
-    backlog?: Backlog,
+    changes?: readonly ItemChange[],
   ): Promise<Head | undefined> {
     while (true) {
+      const backlog = changes && await this.#nextBacklog(key, old, record.bytes, changes);
+      if (changes !== undefined && backlog === undefined) return undefined;
       // The record takes the place of the marker, which is the only trace of these items.
       if (old.marker !== undefined) await this.#removeItems(key, old.marker);
       const stored = await this.#records.replace(key, old, record, backlog);
-      if (stored !== undefined || old.revision > 0) return stored;
+      if (stored !== undefined) return stored;
+      if (backlog?.spill !== undefined && backlog.spill !== old.backlog.spill) {
+        await this.#tidy((await this.#items()).removeSpill(key, backlog.spill));
+      }
+      if (old.revision > 0) return undefined;
       const { head } = await this.#records.load(key);
       if (head.revision > 0 || head.marker?.sequence === old.marker?.sequence) return undefined;
       old = head;
@@ -237,6 +257,15 @@ class NatsStorage implements EntityStorage {
     this.#swept.add(marker);
     await this.#removeItems(key, marker);
     await this.#records.mark(key, marker.sequence, 0);
+  }
+
+  /** Applies or removes the spill of a first record, whose writer has crashed or is frozen. */
+  async #settle({ key, path }: { key: string; path: string }): Promise<void> {
+    const { head } = await this.#records.load(key);
+    if (head.backlog.spill?.path === path) return void await this.#apply(key, head);
+    const { sequence = 0, itemsBefore = 0 } = head.marker ?? {};
+    const isFenced = head.revision > 0 || await this.#records.mark(key, sequence, itemsBefore);
+    if (isFenced) await (await this.#items()).removeSpill(key, { path });
   }
 
   async #removeItems(key: string, { itemsBefore }: Marker): Promise<void> {

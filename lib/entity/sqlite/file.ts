@@ -38,7 +38,8 @@ CREATE INDEX timers ON entities (due_at, key) WHERE due_at IS NOT NULL;
 
 /**
  * `floor` is the highest revision that was deleted. The key of an item is an index, or the UTF-8 of a
- * text. `garbage` has the ranges of items that are still to be removed.
+ * text. `garbage` has the ranges of items that are still to be removed. `staged` has the time at
+ * which an import last gave items to a key.
  */
 const VERSION_2 = `
 PRAGMA user_version = 2;
@@ -51,6 +52,7 @@ CREATE TABLE items (
   collection INTEGER NOT NULL, key ANY NOT NULL, bytes BLOB NOT NULL, UNIQUE (collection, key)
 ) STRICT;
 CREATE TABLE garbage (collection INTEGER NOT NULL, low ANY NOT NULL, high ANY NOT NULL) STRICT;
+CREATE TABLE staged (entity TEXT PRIMARY KEY, at INTEGER NOT NULL) STRICT;
 `;
 
 /** The absolute path of the file. */

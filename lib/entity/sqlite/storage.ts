@@ -89,7 +89,28 @@ class SqliteStorage implements EntityStorage {
   }
 
   stageItems(key: string, changes: readonly ItemChange[]): Promise<void> {
-    return this.#session.write(() => this.#change(key, changes));
+    return this.#session.write(() => {
+      this.#change(key, changes);
+      if (!changes.some(({ kind }) => kind === "put")) return;
+      this.#file.sql("REPLACE INTO staged VALUES (?, ?)").run(
+        key,
+        Math.floor(this.#clock.wallTime()),
+      );
+    });
+  }
+
+  async *stagedKeys(before: number): AsyncGenerator<string> {
+    const [file, query] = [this.#file, "SELECT entity FROM staged WHERE at < ?"];
+    const rows = await this.#session.read(() =>
+      isExtended(file) ? file.sql(query).all(before) : []
+    );
+    for (const { entity } of rows) yield String(entity);
+  }
+
+  endStaging(key: string): Promise<void> {
+    return this.#session.write(() => {
+      if (isExtended(this.#file)) this.#file.sql("DELETE FROM staged WHERE entity = ?").run(key);
+    });
   }
 
   stagedCollections(key: string): string[] | Promise<string[]> {
@@ -110,6 +131,7 @@ class SqliteStorage implements EntityStorage {
       if (Number(row.changes) === 0) return false;
       extend(file);
       file.sql("UPDATE storage SET floor = max(floor, ?)").run(expected);
+      file.sql("DELETE FROM staged WHERE entity = ?").run(key);
       drop(file, "entity", key);
       if (sweep(file)) this.#sweepSoon();
       return true;

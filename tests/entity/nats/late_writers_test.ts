@@ -3,7 +3,17 @@
 import assert from "node:assert/strict";
 import type { ItemChange } from "../../../lib/entity/storage.ts";
 import { StallingProxy } from "./stalling_proxy.ts";
-import { commit, ITEMS, itemsOf, put, recordOf, remove, type Storage, test } from "./storages.ts";
+import {
+  commit,
+  ITEMS,
+  itemsOf,
+  LIST,
+  put,
+  recordOf,
+  remove,
+  type Storage,
+  test,
+} from "./storages.ts";
 
 /** Too large to travel with a record, so its commit is applied at once. */
 const LARGE = put(3, 7, 70_000);
@@ -83,6 +93,35 @@ test(
     proxy.resume();
     assert.ok(await written);
     assert.equal(await itemsOf(next), "3:7");
+  },
+);
+
+test(
+  "a crash in the large first write of a key left its messages for good",
+  async ({ open }, admin, server) => {
+    await using proxy = await StallingProxy.start(server.address);
+    const [late, next] = [await open({ servers: proxy.address }), await open()];
+    const spillsAfterSweep = async (before: number) => {
+      await Array.fromAsync(next.stagedKeys(before));
+      const { state } = await admin.manager.streams.info(ITEMS, { subjects_filter: ">" });
+      return Object.keys(state.subjects ?? {}).filter((subject) => subject.includes("~")).length;
+    };
+    await late.stageItems("b", []);
+    let spills = 0;
+    for (let requests = 0, hasEnded = false; !hasEnded; requests++) {
+      const [key, stalled] = [`${requests}`, proxy.stallAfter(requests)];
+      const written = Promise.resolve(late.commit(key, { ...recordOf(1), changes: [LARGE] }, 0));
+      hasEnded = await Promise.race([stalled.then(() => false), written.then(() => true)]);
+      spills += await spillsAfterSweep(0);
+      assert.equal(await spillsAfterSweep(Infinity), 0, `after ${requests} requests`);
+      proxy.resume(); // it was only frozen
+      const query = { kind: "list", collection: LIST, from: 3, to: 4 } as const;
+      const revision = await written ?? 0;
+      assert.equal((await Array.fromAsync(next.readItems(key, query, revision))).length, 1);
+      assert.ok(await next.delete(key, revision));
+      assert.equal((await admin.manager.streams.info(ITEMS)).state.messages, 0);
+    }
+    assert.ok(spills >= 2, "a young spill stays, before its record is written and after");
   },
 );
 
