@@ -78,10 +78,14 @@ function fail(): never {
   throw new Error("failed");
 }
 
+/** Else the garbage collector could take a changed part before it is compared. */
+const KEPT: unknown[] = [];
+
 /** The argument for `run` that begins a callback and returns. */
 function later(ms: number, callback: (self: Box, items: unknown[]) => unknown): number {
   return code((self) => {
     const { items } = self.state;
+    KEPT.push(items);
     void pause(ms).then(() => callback(self, items));
   });
 }
@@ -263,7 +267,7 @@ test("entity: a new or deleted property, an index or an early item changed in a 
       assert.match(rig.warnings.splice(0).join(), /^a stream .* the state$/, `${change} ${ms}`);
       const other = talker.stream(code((self) => assert.deepEqual(self.state.items, [made()])));
       await rig.run(other.next().then(() => other.return!()));
-      await rig.cluster.advance(60_000);
+      await rig.cluster.advance(60_000); // until the warning may come again
     }
   }
 });

@@ -11,14 +11,18 @@
 import { ActorRef } from "../../actor/actor_ref.ts";
 import { refOfProxy } from "../../actor/classes/proxy.ts";
 import { isSameBytes } from "../record_codec.ts";
+import type { Clock } from "../../world/clock.ts";
 import { bytesOf } from "../../wire/zero_copy.ts";
 
 type Fields = Record<string, unknown>;
 
+/** A value of at most this size is compared faster than the clock is read. */
+const SMALL_SIZE = 16;
+/** The pause between two comparisons that can be left out, for each value. One takes about 10 ns. */
+const PAUSE_MS = 0.000_5;
+
 /** The contents of a value at one moment. */
 export class Snapshot {
-  /** About how many values a comparison looks at. */
-  readonly size: number = 0;
   readonly #root: unknown;
   /** For each plain object: itself, the length of what follows, then each name and value. */
   readonly #objects: unknown[] = [];
@@ -26,12 +30,17 @@ export class Snapshot {
   readonly #lists: unknown[] = [];
   /** For each other object: whether it is as it was. */
   readonly #others: (() => boolean)[] = [];
+  /** About how many values a comparison looks at. */
+  readonly #size: number = 0;
+  #nextAt = -Infinity;
 
-  constructor(root: unknown) {
+  /** @param kind Accessors would make the engine drop the fast code that compares all states. */
+  constructor(root: unknown, kind: "plain" | "with accessors" = "plain") {
     this.#root = root;
+    const objects = kind === "plain" ? this.#objects : undefined;
     for (const [value, contents] of objectsIn(root)) {
-      this.size += 1 + (isBuffer(value) ? value.byteLength : contents.length);
-      const flat = Array.isArray(value) ? this.#lists : isPlain(value) ? this.#objects : undefined;
+      this.#size += 1 + (isBuffer(value) ? value.byteLength : contents.length);
+      const flat = Array.isArray(value) ? this.#lists : isPlain(value) ? objects : undefined;
       if (flat === undefined) this.#others.push(checkOf(value, contents));
       else {
         flat.push(value, contents.length);
@@ -54,6 +63,15 @@ export class Snapshot {
     } catch {
       return false;
     }
+  }
+
+  /** Limits the comparisons that can be left out to a few percent of the time. */
+  takeTurn(clock: Clock): boolean {
+    if (this.#size <= SMALL_SIZE) return true;
+    const now = clock.now();
+    if (now < this.#nextAt) return false;
+    this.#nextAt = now + this.#size * PAUSE_MS;
+    return true;
   }
 
   #objectsMatch(): boolean {
@@ -116,10 +134,19 @@ function checkOf(value: object, contents: readonly unknown[]): () => boolean {
     const copy = bytesOf(value).slice();
     return () => value.byteLength === copy.length && isSameBytes(bytesOf(value), copy);
   }
+  if (isPlain(value)) return () => hasFields(value, contents);
   return () => {
     const now = contentsOf(value);
     return now.length === contents.length && now.every((item, at) => isSame(item, contents[at]));
   };
+}
+
+function hasFields(object: object, fields: readonly unknown[]): boolean {
+  let at = 0;
+  for (const name in object) {
+    if (name !== fields[at++] || !isSame(Reflect.get(object, name), fields[at++])) return false;
+  }
+  return at === fields.length;
 }
 
 function isBuffer(value: object): value is ArrayBuffer | ArrayBufferView {

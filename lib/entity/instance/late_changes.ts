@@ -22,10 +22,6 @@ const AFTER_UNDO =
 const USED_MEANWHILE =
   `a callback used the state during a call that failed, which undoes its changes: ${ADVICE}`;
 const UNDONE = `a failed call has undone changes that may be those of a callback: ${ADVICE}`;
-/** A state with at most so many values is compared faster than the clock is read. */
-const SMALL_SIZE = 16;
-/** The pause between two comparisons before turns, per value. It keeps them near 2 % of the time. */
-const PAUSE_MS = 0.000_2;
 
 /** The late changes of one instance. */
 export class LateChanges {
@@ -38,7 +34,6 @@ export class LateChanges {
   /** Whether the state was compared before the running turn, and whether that has used it. */
   #wasCompared = false;
   #isUsedByTurn = false;
-  #comparedAt = -Infinity;
   /** Whether a callback was seen to change a part that it had kept. */
   #hasKeptParts = false;
 
@@ -52,10 +47,11 @@ export class LateChanges {
 
   /** Stores them before a turn begins, so that its failure does not undo them. */
   beforeTurn(): void {
-    const { committed } = this.#state;
+    const [{ committed, snapshot }, { writer, node }] = [this.#state, this.#cell];
     const isUsed = this.#isUsed;
     this.#isUsedByTurn = false;
-    this.#wasCompared = isUsed || (this.#cell.writer.isOpen && this.#isDue());
+    this.#wasCompared = isUsed ||
+      (writer.isOpen && (this.#hasKeptParts || snapshot.takeTurn(node.clock)));
     if (this.#wasCompared) this.store();
     if (!isUsed && this.#state.committed.state !== committed.state) this.#hasKeptParts = true;
   }
@@ -72,15 +68,6 @@ export class LateChanges {
       this.#state.undo();
       entity.warn("a callback's change of the state cannot be stored, and was undone", { error });
     }
-  }
-
-  #isDue(): boolean {
-    const { size } = this.#state.snapshot;
-    if (size <= SMALL_SIZE || this.#hasKeptParts) return true;
-    const now = this.#cell.node.clock.now();
-    if (now - this.#comparedAt < size * PAUSE_MS) return false;
-    this.#comparedAt = now;
-    return true;
   }
 
   #onUse(): void {

@@ -19,7 +19,7 @@ import type { KeptState } from "./kept_parts.ts";
 export class StreamViews {
   readonly #cell: EntityCell;
   readonly #lastViews = new WeakMap<Envelope, View>();
-  readonly #errors = new WeakMap<Envelope, Error>();
+  #errors: WeakMap<Envelope, Error> | undefined = undefined;
   #current: View | undefined = undefined;
 
   constructor(cell: EntityCell) {
@@ -30,18 +30,22 @@ export class StreamViews {
   read(stream: Envelope, stored: Uint8Array): unknown {
     const last = this.#lastViews.get(stream);
     let view = this.#current;
-    if (view?.stored !== stored || view.isChanged || (view.reader !== stream && view.check())) {
-      view = this.#current = new View(this.#cell, stored, this.#errors);
+    if (view?.stored === stored && view.reader !== stream) view.checkIfDue();
+    if (view?.stored !== stored || view.isChanged) {
+      const blame = (culprit: Envelope, error: Error) =>
+        (this.#errors ??= new WeakMap()).set(culprit, error);
+      view = this.#current = new View(this.#cell, stored, blame);
     }
-    if (view !== last) last?.check(), this.#lastViews.set(stream, view);
+    if (view !== last) last?.checkIfDue(), this.#lastViews.set(stream, view);
+    view.isUrgent ||= last === undefined;
     return view.read(stream);
   }
 
-  /** The error for a stream that has changed the state. Items that read no state cost nothing. */
+  /** The error for a stream that has changed the state. */
   errorOf(stream: Envelope, { done }: IteratorResult<unknown>): Error | undefined {
-    const view = this.#lastViews.get(stream);
-    if (done || (view?.isRead && view.reader === stream)) view?.check();
-    return view && this.#errors.get(stream);
+    if (done) this.#lastViews.get(stream)?.check();
+    else if (this.#current?.isRead) this.#current.checkIfDue();
+    return this.#errors?.get(stream);
   }
 }
 
@@ -53,26 +57,36 @@ class View implements KeptState {
   /** The stream that has read it last, and whether that was after the last comparison. */
   reader: Envelope | undefined = undefined;
   isRead = false;
+  /** Whether a stream has read the state for the first time. That comparison is never left out. */
+  isUrgent = false;
   isChanged = false;
   readonly #cell: EntityCell;
-  readonly #errors: WeakMap<Envelope, Error>;
+  readonly #blame: (culprit: Envelope, error: Error) => void;
   readonly #snapshot: Snapshot;
+  /** Whether several streams have read it: ever, and after the last comparison. */
   #isShared = false;
+  #isMixed = false;
   #isScheduled = false;
 
-  constructor(cell: EntityCell, stored: Uint8Array, errors: WeakMap<Envelope, Error>) {
+  constructor(
+    cell: EntityCell,
+    stored: Uint8Array,
+    blame: (culprit: Envelope, error: Error) => void,
+  ) {
     this.#cell = cell;
-    this.#errors = errors;
+    this.#blame = blame;
     this.stored = stored;
     this.bytes = stored.length;
     this.value = cell.home.codec.decode(stored);
-    this.#snapshot = new Snapshot(this.value);
+    this.#snapshot = new Snapshot(this.value, "with accessors");
     cell.home.keptViews.add(this);
     guarded(this.value);
   }
 
   read(stream: Envelope): unknown {
-    this.#isShared ||= stream !== (this.reader ?? stream);
+    const isOther = stream !== (this.reader ?? stream);
+    this.#isShared ||= isOther;
+    this.#isMixed ||= isOther && this.isRead;
     this.reader = stream;
     this.isRead = true;
     if (!this.#isScheduled) outsideCalls(() => this.#cell.node.clock.defer(this.#checkIfRead));
@@ -80,20 +94,25 @@ class View implements KeptState {
     return this.value;
   }
 
+  /** What this leaves out is found later: at the end of a stream or at a tick, if not before. */
+  checkIfDue(): void {
+    if (this.isUrgent || this.#snapshot.takeTurn(this.#cell.node.clock)) this.check();
+  }
+
   /** If any of several streams may have made the change, it is only logged. */
   check(): boolean {
-    const suspect = this.isRead || !this.#isShared ? this.reader : undefined;
-    this.isRead = false;
+    const isClear = this.isRead ? !this.#isMixed : !this.#isShared;
+    this.isRead = this.isUrgent = this.#isMixed = false;
     if (this.isChanged) return true;
     if (withoutGuarding(() => this.#snapshot.surelyMatches(this.value))) return false;
     const error = refusal(this.#cell.entity);
-    if (suspect !== undefined) this.#errors.set(suspect, error);
+    if (isClear && this.reader !== undefined) this.#blame(this.reader, error);
     return this.isChanged = true;
   }
 
   /** For a callback that runs after the last item of its stream. */
   readonly #checkIfRead = (): void => {
     this.#isScheduled = false;
-    if (this.isRead) this.check();
+    if (this.isRead) this.checkIfDue();
   };
 }
