@@ -6,6 +6,9 @@
 
 import process from "node:process";
 import * as pul from "../../mod.ts";
+import { RecordCodec } from "../../lib/entity/record_codec.ts";
+import { openSqliteStorage } from "../../lib/entity/sqlite/storage.ts";
+import { hostOf } from "../../lib/system/services/service_host.ts";
 import { sleep } from "../../lib/world/clock.ts";
 import { collect } from "../../tests/leak/collector.ts";
 import { expectCount, inFlight } from "../harness.ts";
@@ -13,8 +16,10 @@ import { median, obey, stepsASecond } from "./commands.ts";
 
 /** The steps of one measurement of their cost. */
 const BATCH = 100;
+/** The class of the entities behind `Approvals`. */
+const NAME = "workflow-approval";
 /** The runs that stay in memory, however many wait. */
-const AWAKE = 1_000;
+const AWAKE = 500;
 
 /** When `performance.now()` was 0. `Date.now()` drops its fraction, so the largest guess is right. */
 const ORIGIN = Array.from({ length: 200_000 }, () => Date.now() - performance.now())
@@ -56,6 +61,7 @@ pul.workflow("tokens", async (run, tokens: number) => {
 
 await obey({
   address: () => system.addr,
+  end: () => system.shutdown(),
 
   steps: stepsASecond(async (id, steps) => {
     await Counts.at(id).start(steps);
@@ -84,9 +90,39 @@ await obey({
         await sleep(pul.systemClock, 10);
       }
     }
-    for (let rounds = 0; rounds < 3; rounds++) await sleep(pul.systemClock, 100).then(collect);
-    const { heapUsed, rss } = process.memoryUsage();
-    return [heapUsed / 1e6, rss / 1e6];
+    return await megabytes();
+  },
+
+  /** Stores copies of run 0 until `runs` runs wait, which is much faster than starting them. */
+  async copy(runs: number): Promise<void> {
+    const { nodeId } = system;
+    const world = { clock: pul.systemClock, random: pul.systemRandom, logger: pul.silentLogger };
+    const opening = { ...world, ...options, name: NAME, nodeId, backendOptions: {} };
+    const storage = await openSqliteStorage(opening) as Required<pul.EntityStorage>; // it has all
+    const { bytes, revision } = await storage.load('"0"') as pul.StoredEntity; // it was started
+    const { collections = [], timers } = new RecordCodec(hostOf(system).refs).fromRecord(bytes, "");
+    const changes: pul.ItemChange[] = [];
+    for (const { id: collection, length: to } of collections) {
+      const items = storage.readItems('"0"', { kind: "list", collection, from: 0, to }, revision);
+      for await (const item of items) changes.push({ kind: "put", collection, ...item });
+    }
+    const record = { bytes, dueAt: timers[0]?.dueAt, changes };
+    await inFlight(
+      runs - 1,
+      4_096,
+      async (n) => (await storage.commit(`"${n + 1}"`, record, 0), n),
+    );
+    expectCount(await storage.count(), runs);
+    await storage.close();
+  },
+
+  /** Megabytes after some wakes, spread over all `runs`. Each replays its run and stores an event. */
+  async wake(runs: number, wakes: number): Promise<number[]> {
+    await inFlight(wakes, 64, async (n) => {
+      await Approvals.at(`${n * 7_919 % runs}`).send("other");
+      return n;
+    });
+    return await megabytes();
   },
 
   /** Reads a run of another process. Returns the median and the p99 of the delay, in milliseconds. */
@@ -105,6 +141,13 @@ await obey({
     return [median(delays), delays.toSorted((a, b) => a - b)[Math.ceil(0.99 * tokens) - 1] ?? NaN];
   },
 });
+
+/** Of the heap and of the process. */
+async function megabytes(): Promise<number[]> {
+  for (let rounds = 0; rounds < 3; rounds++) await sleep(pul.systemClock, 100).then(collect);
+  const { heapUsed, rss } = process.memoryUsage();
+  return [heapUsed / 1e6, rss / 1e6];
+}
 
 /** The wall time and the CPU time, in milliseconds. */
 function clocks(): number[] {

@@ -22,8 +22,9 @@ import { type Ask, isIsolated, postgresFolder, Stage } from "./stage.ts";
 const HELP = `deno task bench workflows [--only PART] [--runtime deno|bun] [--rounds N]
 
   --only     steps: steps a second, beside Restate and DBOS; length: the cost of step 100 and of
-             step 10 000; tokens: the time from emit to a reader on another node; memory: 1 000 to
-             100 000 waiting runs. All when absent, in about three minutes
+             step 10 000; tokens: the time from emit to a reader on another node; memory: new
+             processes with 1 000 and with 100 000 waiting runs; growth: one process that starts
+             them all. All when absent, in about four minutes
   --runtime  only this runtime; both when absent
   --rounds   rounds of each comparison, the warm-up not counted; 5 when absent
 
@@ -39,7 +40,7 @@ const OPTIONS = {
   help: { type: "boolean", short: "h" },
 } as const;
 
-const PARTS = { steps, length, tokens, memory };
+const PARTS = { steps, length, tokens, memory, growth };
 const LOADS = [{ runs: 1, each: 500 }, { runs: 64, each: 50 }];
 const WARM_ROUNDS = 2;
 const TMPFS = 0x0102_1994;
@@ -150,8 +151,27 @@ async function tokens({ stage, runtimes, rounds }: Setting): Promise<void> {
   }
 }
 
+/** Both processes do the same work, since allocators keep what the busiest moment has needed. */
 async function memory({ stage, runtimes }: Setting): Promise<void> {
-  console.log("\nMegabytes of the heap and of the process, with maxAwake: 1000");
+  console.log("\nMegabytes of the heap and of a new process, after one wake and after 5 000");
+  for (const runs of [1_000, 100_000]) {
+    const folder = stage.newFolder();
+    const seed = stage.contestant(DENO, "pulsing.ts", folder);
+    await seed("memory", 0, 1), await seed("copy", runs), await seed("end");
+    for (const [name, runtime] of runtimes) {
+      const ask = stage.contestant(runtime, "pulsing.ts", folder);
+      const figures = [
+        await ask<number[]>("wake", runs, 1),
+        await ask<number[]>("wake", runs, 5_000),
+      ];
+      print(`${name}, ${runs} runs wait`, ...figures.map((one) => one.map(shown).join(", ")));
+      await ask("end");
+    }
+  }
+}
+
+async function growth({ stage, runtimes }: Setting): Promise<void> {
+  console.log("\nMegabytes of the heap and of a process that starts the runs, with maxAwake: 500");
   for (const [name, runtime] of runtimes) {
     const ask = stage.contestant(runtime, "pulsing.ts");
     let from = 0;

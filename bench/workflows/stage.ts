@@ -47,7 +47,7 @@ export class Stage implements AsyncDisposable {
   }
 
   /** Starts a file of this folder with a runtime. Its argument is a folder for its data. */
-  contestant(runtime: readonly string[], file: string, folder: string = this.#newFolder()): Ask {
+  contestant(runtime: readonly string[], file: string, folder: string = this.newFolder()): Ask {
     const path = fileURLToPath(new URL(file, import.meta.url));
     const child = this.#spawn([...runtime, path, folder], { stdio: ["pipe", "pipe", "inherit"] });
     const lines = linesOf(child.stdout);
@@ -60,7 +60,7 @@ export class Stage implements AsyncDisposable {
 
   /** PostgreSQL has its defaults, so a commit waits for `fdatasync`. It listens on no port. */
   async dbos(programs: string): Promise<Ask> {
-    const folder = this.#newFolder();
+    const folder = this.newFolder();
     const [data, user] = [join(folder, "data"), { uid: NOBODY, gid: NOBODY }];
     const options = { cwd: folder, ...process.getuid?.() === 0 && user }; // it refuses root
     chmodSync(folder, 0o777);
@@ -78,7 +78,7 @@ export class Stage implements AsyncDisposable {
   restate(): Ask {
     // No setting keeps it from asking GitHub for its latest release.
     if (!isIsolated()) throw new Error("Cannot start Restate: it could reach the internet");
-    const cwd = this.#newFolder();
+    const cwd = this.newFolder();
     const listen = (port: number) =>
       `bind-address = "127.0.0.1:${port}"\nadvertised-address = "http://127.0.0.1:${port}"`;
     const settings = [
@@ -97,7 +97,7 @@ export class Stage implements AsyncDisposable {
     }
   }
 
-  #newFolder(): string {
+  newFolder(): string {
     return mkdtempSync(join(this.#folder, "data-"));
   }
 
