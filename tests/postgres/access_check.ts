@@ -7,6 +7,7 @@ import { ENTITY_TABLES } from "../../lib/entity/postgres/tables.ts";
 import { PostgresClient } from "../../lib/postgres/client.ts";
 import { postgresOptions } from "../../lib/postgres/options.ts";
 import { ensureTables, type Tables } from "../../lib/postgres/tables.ts";
+import { QUEUE_TABLES } from "../../lib/queue/postgres/tables.ts";
 import * as pul from "../../mod.ts";
 import { eventually } from "../harness.ts";
 import { LOCALHOST } from "../nats/localhost_certificate.ts";
@@ -14,7 +15,7 @@ import { freeAddress } from "../transports/loopback.ts";
 import { PASSWORD, PgBouncerProcess, PostgresProcess, urlOf } from "./server.ts";
 import { fails, record, serverTest as test, Storages } from "./storages.ts";
 
-const ALL_TABLES: readonly Tables[] = [ENTITY_TABLES];
+const ALL_TABLES: readonly Tables[] = [ENTITY_TABLES, QUEUE_TABLES];
 const NODE = { nodeId: "node", clock: pul.systemClock, logger: pul.silentLogger };
 
 test("postgres: a wrong address, password or database is named at once", async () => {

@@ -71,6 +71,16 @@ test("a write whose answer is lost is stored once", async ({ open, server }) => 
   await expectWhole(next);
 });
 
+test("a first try that arrives after later writes changes nothing", async ({ open, server }) => {
+  const storage = await open();
+  for (const offset of [1, 2]) await storage.commit("g", offset);
+  const accepted = await server.sql(`SELECT pulsing.queue_write(holder, ARRAY[id], ARRAY[claim],
+    ARRAY[writes - 1], '{1}', '{1}', '{1}', '{x}', '{[]}') FROM pulsing.queue_buckets`);
+  assert.deepEqual(accepted, []);
+  const next = await open();
+  assert.deepEqual([next.end, await next.committed("g")], [0, 2]);
+});
+
 test("a lost answer and then a takeover: the writer is told the truth", async (buckets) => {
   const { open, server } = buckets;
   await using relay = await Relay.to(server.address);

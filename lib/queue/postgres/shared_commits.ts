@@ -28,17 +28,7 @@ const CONCURRENCY = 2;
 /** Makes the shared commits of a holder. */
 export function sharedCommits(client: PostgresClient, holder: string, clock: Clock): SharedCommits {
   const { schema } = client.options;
-  const sql = `WITH owned AS (
-    UPDATE ${schema}.queue_buckets b SET writes = w.writes, end_offset = w.end_offset,
-      size = w.size, commits = coalesce(w.commits, b.commits)
-    FROM unnest($2::int8[], $3::int8[], $4::int8[], $5::int8[], $6::int8[], $7::int4[],
-      $8::bytea[], $9::bytea[]) w (id, claim, writes, end_offset, size, count, bytes, commits)
-    WHERE b.id = w.id AND b.holder = $1 AND b.claim = w.claim AND w.writes - b.writes IN (0, 1)
-    RETURNING w.*
-  ), added AS (
-    INSERT INTO ${schema}.queue_batches
-    SELECT id, end_offset, count, bytes FROM owned WHERE count > 0 ON CONFLICT DO NOTHING
-  ) SELECT claim FROM owned`;
+  const sql = `SELECT ${schema}.queue_write($1, $2, $3, $4, $5, $6, $7, $8, $9) AS claim`;
   return new Batcher({
     clock,
     concurrency: CONCURRENCY,

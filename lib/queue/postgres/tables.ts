@@ -17,6 +17,10 @@ import type { Tables } from "../../postgres/tables.ts";
  * A name can be longer than an index allows, so `key` is its hash. Free room in the pages of
  * `queue_buckets` lets the server reuse it without a vacuum. `queue_holders` is unlogged: it changes
  * each second, and nothing is lost with it.
+ *
+ * `queue_write` stores writes, and returns the claims that were accepted. The server keeps the plans
+ * of a function, also behind PgBouncer, which nearly halves its work for a write. Without
+ * `enable_seqscan` it would keep the plan for a table that was still small.
  */
 export const QUEUE_TABLES: Tables = {
   part: "queues",
@@ -36,5 +40,22 @@ export const QUEUE_TABLES: Tables = {
     `CREATE UNLOGGED TABLE ${schema}.queue_holders (
   id text PRIMARY KEY, claims bigint[] NOT NULL, held_until timestamptz NOT NULL
 )`,
+    `CREATE FUNCTION ${schema}.queue_write(
+  writer text, ids bigint[], claims bigint[], numbers bigint[], ends bigint[], sizes bigint[],
+  counts integer[], batches bytea[], new_commits bytea[]
+) RETURNS SETOF bigint LANGUAGE plpgsql
+SET search_path = ${schema}, pg_temp SET enable_seqscan = off AS $$ BEGIN
+  FOR i IN 1..cardinality(ids) LOOP
+    UPDATE queue_buckets SET writes = numbers[i], end_offset = ends[i], size = sizes[i],
+      commits = coalesce(new_commits[i], commits)
+    WHERE id = ids[i] AND holder = writer AND claim = claims[i] AND numbers[i] - writes IN (0, 1);
+    CONTINUE WHEN NOT FOUND;
+    IF counts[i] > 0 THEN
+      INSERT INTO queue_batches VALUES (ids[i], ends[i], counts[i], batches[i])
+      ON CONFLICT DO NOTHING;
+    END IF;
+    RETURN NEXT claims[i];
+  END LOOP;
+END $$`,
   ]],
 };

@@ -24,7 +24,7 @@ export async function postgresPlace(
   return {
     server,
     backend: (opening) => openPostgresBucket(opening, PATIENT_MS),
-    opening: { backendOptions: { url, schema: 'a "b".c', requestTimeoutMs: PATIENT_MS } },
+    opening: { backendOptions: { url, schema: 'a "b".$$', requestTimeoutMs: PATIENT_MS } },
     [Symbol.asyncDispose]: () => owned.disposeAsync(),
   };
 }
