@@ -179,3 +179,22 @@ test("postgres: a state or an item that no node could read again is refused", as
     ]
   ) await assert.rejects(async () => await write(), { kind: "limit-exceeded" });
 });
+
+test("postgres: outdated statistics made every page of timers read the whole class", async () => {
+  await using server = await PostgresProcess.start({ autovacuum: "off" });
+  await using storages = new Storages();
+  const storage = await storages.open({ url: server.url });
+  const fill = (name: string, count: number) =>
+    `INSERT INTO pulsing.entities (class, key, due_at, record)
+    SELECT '${name}', convert_to(n::text, 'UTF8'), n, '' FROM generate_series(1, ${count}) n;`;
+  await server.psql(`${fill("Other", 1)} VACUUM ANALYZE pulsing.entities; ${fill("Box", 3_000)}`);
+  assert.equal((await Array.fromAsync(storage.due(Infinity))).length, 3_000);
+  await storage.close(); // its sessions report what they have read when they end
+  const read = await eventually(async () => {
+    const sql =
+      "SELECT seq_tup_read + idx_tup_fetch AS n FROM pg_stat_user_tables WHERE relname = 'entities'";
+    const count = Number((await server.sql(sql))[0]?.["n"]);
+    return count >= 3_000 && count;
+  }, PATIENT);
+  assert.ok(Number(read) < 6_000, `${read} rows were read`);
+});

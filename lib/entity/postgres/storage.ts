@@ -60,9 +60,16 @@ const MAX_VALUE_BYTES = 128 * 1_048_576;
 /** While one batch waits for the disk or for a lock, the next can go. */
 const CONCURRENCY = 2;
 
-/** Every statement follows a primary key. Outdated statistics must not lead the planner astray. */
+/** Every statement follows an index. Outdated statistics must not lead the planner astray. */
 const PLANNER = Object.fromEntries(
-  ["enable_seqscan", "enable_bitmapscan", "enable_hashjoin", "enable_mergejoin", "jit"]
+  [
+    "enable_seqscan",
+    "enable_bitmapscan",
+    "enable_hashjoin",
+    "enable_mergejoin",
+    "enable_sort",
+    "jit",
+  ]
     .map((name) => [name, "off"]),
 );
 
