@@ -151,6 +151,8 @@ export const parts: Readonly<Record<string, () => Promise<void>>> = {
   "queue sqlite": () => inFolder((storagePath) => queue({ backend: "sqlite", storagePath })),
   "queue nats": () =>
     queue({ backend: "nats", backendOptions: { servers: process.env.PROBE_NATS } }),
+  "queue postgres": () =>
+    queue({ backend: "postgres", backendOptions: { url: process.env.PROBE_POSTGRES } }),
   "entity sqlite": () => inFolder((storagePath) => entity({ backend: "sqlite", storagePath })),
   "entity nats": () =>
     entity({ backend: "nats", backendOptions: { servers: process.env.PROBE_NATS } }),

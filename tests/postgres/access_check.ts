@@ -146,6 +146,8 @@ test("postgres: a role that may not create tables is told so, and works after th
     bytes: Uint8Array.of(1),
   }] as const;
   assert.ok(await storage.delete("x", (await storage.commit("x", { ...record(1), changes }, 0))!));
+  await using system = await pul.actorSystem();
+  await putOne(system, { url });
 
   await server.sql("REVOKE UPDATE ON pulsing.entities FROM app");
   await fails(
@@ -155,9 +157,13 @@ test("postgres: a role that may not create tables is told so, and works after th
   );
 });
 
-test("postgres: all classes of a node share one pool, which closes with the node", async () => {
+test("postgres: all classes and queues of a node share one pool, which closes with the node", async () => {
   await using server = await PostgresProcess.start();
-  const backendOptions = { url: `${server.url}?application_name=shop`, maxConnections: 2 };
+  const backendOptions = {
+    url: `${server.url}?application_name=shop`,
+    maxConnections: 2,
+    requestTimeoutMs: 120_000,
+  };
   const connections = async () =>
     (await server.sql("SELECT FROM pg_stat_activity WHERE application_name = 'shop'")).length;
   {
@@ -167,10 +173,19 @@ test("postgres: all classes of a node share one pool, which closes with the node
         pul.entity(Counter, { name, system, backend: "postgres", backendOptions }).at("a").add()
       ),
     );
+    await putOne(system, backendOptions);
     assert.equal(await connections(), 2);
   }
   await eventually(async () => await connections() === 0);
 });
+
+async function putOne(
+  system: pul.ActorSystem,
+  backendOptions: Record<string, unknown>,
+): Promise<void> {
+  await using writer = await system.queue.write("orders", { backend: "postgres", backendOptions });
+  await writer.put({ id: 1 });
+}
 
 class Counter {
   state = { count: 0 };
