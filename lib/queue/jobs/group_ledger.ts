@@ -32,7 +32,7 @@ import { decideFate } from "./job_decision.ts";
 import { type JobStore, writeState } from "./job_store.ts";
 import { RecordCache } from "./record_cache.ts";
 
-const READ_AHEAD: ReadLimits = { records: 64, bytes: 262_144 };
+const READ_AHEAD: ReadLimits = { records: 1_024, bytes: 262_144 };
 
 /** How many records one step looks at. Most of them may be delayed. */
 const MAX_SCANNED = 1_024;
@@ -149,8 +149,9 @@ export class GroupLedger {
    * {@link GroupLedger.commit}, which follows while they run.
    */
   async finish({ changes, progress, begun, ended, isErasing }: Step): Promise<void> {
-    for (const lease of begun) this.rows.leases.set(changes, numberKey(lease.offset), lease);
+    // Deleting first lets the new rows take the same pages of a file.
     for (const { offset } of ended) this.rows.leases.delete(changes, numberKey(offset));
+    for (const lease of begun) this.rows.leases.set(changes, numberKey(lease.offset), lease);
     progressRows(this.#store.table).set(changes, textKey(progress.group), progress);
     await writeState(this.#store, changes);
     if (isErasing) this.#store.table.eraseDeleted?.();

@@ -20,6 +20,8 @@ export class SqliteGroups {
   readonly #delete: Statement;
   readonly #selectOne: Statement;
   readonly #selectAll: Statement;
+  /** What was read since its last change. Each step of a group asks, and only the owner writes. */
+  readonly #known = new Map<string, number>();
 
   /** @param epoch The number of the opening: writes do nothing after the bucket is opened again. */
   constructor(database: Database, epoch: number) {
@@ -37,17 +39,22 @@ export class SqliteGroups {
 
   /** Stores how far a group has read; `false` if the bucket was opened again. */
   commit(group: string, offset: number): boolean {
+    this.#known.delete(group);
     return this.#commit.run(group, offset, this.#epoch).changes !== 0;
   }
 
   /** How far a group has read; 0 if it never committed. */
   committed(group: string): number {
+    const known = this.#known.get(group);
+    if (known !== undefined) return known;
     const row = this.#selectOne.get(group) as { offset: number } | undefined; // the table is strict
+    if (row !== undefined) this.#known.set(group, row.offset);
     return row?.offset ?? 0;
   }
 
   /** Deletes a name, unless the bucket was opened again. */
   forget(name: string): void {
+    this.#known.delete(name);
     this.#delete.run(name, this.#epoch);
   }
 

@@ -13,6 +13,9 @@ import { inTransaction } from "../../sqlite/transaction.ts";
 const SCHEMA =
   "CREATE TABLE IF NOT EXISTS state (key TEXT PRIMARY KEY, value TEXT NOT NULL) STRICT, WITHOUT ROWID";
 
+/** Rows are written in groups of this size, since a call costs more than a row. */
+const GROUP_ROWS = 16;
+
 /** Reads and writes the table, for one opening of the bucket. */
 export class SqliteTable {
   readonly #database: Database;
@@ -20,8 +23,8 @@ export class SqliteTable {
   readonly #selectEpoch: Statement;
   readonly #selectOne: Statement;
   readonly #selectRange: Statement;
-  readonly #replace: Statement;
-  readonly #delete: Statement;
+  readonly #replace: (keysAndValues: readonly string[]) => void;
+  readonly #delete: (keys: readonly string[]) => void;
 
   /** Creates the table if the file has none. */
   constructor(database: Database, epoch: number) {
@@ -33,8 +36,16 @@ export class SqliteTable {
     this.#selectRange = database.prepare(
       "SELECT key, value FROM state WHERE key >= ? AND key < ? ORDER BY key LIMIT ?",
     );
-    this.#replace = database.prepare("INSERT OR REPLACE INTO state VALUES (?, ?)");
-    this.#delete = database.prepare("DELETE FROM state WHERE key = ?");
+    this.#replace = inGroups(
+      database,
+      2,
+      (rows) => `INSERT OR REPLACE INTO state VALUES ${Array(rows).fill("(?, ?)")}`,
+    );
+    this.#delete = inGroups(
+      database,
+      1,
+      (rows) => `DELETE FROM state WHERE key IN (${Array(rows).fill("?")})`,
+    );
   }
 
   get(key: string): string | undefined {
@@ -50,11 +61,29 @@ export class SqliteTable {
   write(changes: TableChanges): boolean {
     return inTransaction(this.#database, () => {
       if (this.#selectEpoch.get(this.#epoch) === undefined) return false;
+      const [deleted, replaced]: [string[], string[]] = [[], []];
       for (const [key, value] of changes) {
-        if (value === undefined) this.#delete.run(key);
-        else this.#replace.run(key, value);
+        if (value === undefined) deleted.push(key);
+        else replaced.push(key, value);
       }
+      this.#delete(deleted);
+      this.#replace(replaced);
       return true;
     });
   }
+}
+
+/** Prepares a statement for any number of rows, each with `width` parameters. */
+function inGroups(
+  database: Database,
+  width: number,
+  sql: (rows: number) => string,
+): (values: readonly string[]) => void {
+  const [one, group] = [database.prepare(sql(1)), database.prepare(sql(GROUP_ROWS))];
+  return (values) => {
+    for (let at = 0; at < values.length;) {
+      const isGroup = values.length - at >= GROUP_ROWS * width;
+      (isGroup ? group : one).run(...values.slice(at, at += isGroup ? GROUP_ROWS * width : width));
+    }
+  };
 }

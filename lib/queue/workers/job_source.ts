@@ -20,7 +20,7 @@ const SLOW_BUCKET_MS = 250;
 const RETRY_MS = 1_000;
 
 /** How often and how long a worker asks one bucket again, so that its outcomes travel along. */
-const [STAY_REQUESTS, STAY_MS] = [16, 50];
+const [STAY_REQUESTS, STAY_MS] = [64, 100];
 
 const GIVEN_BACK: JobOutcome = {
   kind: "retry",
