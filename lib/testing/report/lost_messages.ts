@@ -71,11 +71,15 @@ export function* unfinishedWork(
       done.length > 0 && `Only this part took effect: ${effectsText(call, done)}.`,
       unsent.length > 0 && `A message was lost between storing and sending: other calls of ` +
         `${methodOf(call)} go on to ${unsent.join(" and ")}.`,
+      crash && !habits.has(methodOf(call)) &&
+      "If it was to send a message next, that was lost between storing and sending.",
     ];
     const calls = [call, ...done.map((effect) => effect.call)];
+    const channels = unsent.flatMap((key) => /^send to (.*")/.exec(key)?.[1] ?? []);
+    const isAboutChannels = channels.length > 0 && channels.length === unsent.length;
     yield {
       text: sentences.filter(Boolean).join(" "),
-      names: calls.map(({ target }) => target),
+      names: isAboutChannels ? channels : calls.map(({ target }) => target),
       events: calls.flatMap(stagesOf),
     };
   }

@@ -126,6 +126,11 @@ const MISTAKES: readonly (readonly [string, (bank: Bank) => Promise<unknown>, Re
     /^ann on node-1 never finished #\d+ transfer\("bob", 30\).* balance 99 → 69. A message was lost between storing and sending: .* call book/,
   ],
   [
+    "a crash in the only transfer",
+    ({ ann, crash }) => Promise.all([ann.transfer("bob", 30).catch(ignore), crash(100)]),
+    /^ann on node-1 never finished .* balance 100 → 70.* lost between storing and sending/,
+  ],
+  [
     "a crash before a timer sends",
     async ({ ann, crash }) => {
       for (const amount of [1, 1]) await ann.transferLater("bob", amount).then(() => pause(300));
