@@ -92,8 +92,9 @@ export class KnownHosts {
     return isLasting || waitedMs >= limitMs ? this.noHost() : undefined;
   }
 
-  /** The error for a call when no node hosts the class. */
+  /** Counts a call for which no node hosts the class, and returns its error. */
   noHost(): Error {
+    this.services.observer()?.countUnreached();
     const workflow = this.name.slice(WORKFLOW_PREFIX.length);
     return this.storage.refusal ?? this.failure ?? new PulsingRuntimeError(
       this.name.startsWith(WORKFLOW_PREFIX)

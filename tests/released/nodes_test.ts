@@ -36,6 +36,7 @@ const WAYS: readonly Way[] = [
 const SCRIPT = new URL("./node_script.ts", import.meta.url);
 /** Records in a queue, and items of a stream, of which none may be lost. */
 const COUNT = 50;
+const TRACE = "0af7651916cd43dd8448eb211c80319c";
 
 // The release is on Deno. One cluster shows that nodes on Bun work with it.
 for (const way of runtime === "deno" ? WAYS : WAYS.slice(1, 2)) {
@@ -53,6 +54,10 @@ async function workTogether(way: Way): Promise<void> {
 
   const system = today.at("today-1");
   const peer = (await system.resolve("release-1")).asType(Peer);
+  const own = (await system.resolve("today-1")).asType(Peer);
+  const withState = { traceparent: `fe-${TRACE}-b7ad6b7169203331-01-ot=th:8` };
+  assert.equal(await peer.$with(withState).traceId(), TRACE); // sent with the header of tracestate
+  assert.equal(await peer.traceIdOf(own, withState), TRACE); // as a stored job has it
   await using kept = await system.queue.write("kept", { numBuckets: 8 });
   await kept.put(Array.from({ length: COUNT }, (_, id) => ({ id })));
   const callAll = (leaving: NodeId) => [

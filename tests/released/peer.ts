@@ -47,6 +47,12 @@ export class Peer {
     return await other.echo?.(value);
   }
   /** The path of the actor that calls. */
+  traceId(): string {
+    return pul.context().traceparent.slice(3, 35);
+  }
+  async traceIdOf(other: ActorProxy<Peer>, options: { traceparent: string }): Promise<string> {
+    return await other.$with(options).traceId();
+  }
   callerPath(): string | undefined {
     return pul.context().caller?.path;
   }

@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { ROOT } from "../source_file.ts";
 import { temporaryFolder } from "../temporary_folder.ts";
 
-export const ALERTS = `${ROOT}examples/production/alerts.yaml`;
+export const ALERTS: string = `${ROOT}examples/production/alerts.yaml`;
 
 /** Series of a node, with one value a minute in the notation of promtool. */
 type Node = Record<string, string>;
