@@ -195,11 +195,11 @@ export class NodeLog {
     const { ms, actor, method = "receive", isCertain } = block;
     this.#blocks = shorten([...this.blocks(), block], BLOCKS.most, causeOf);
     if (actor === undefined || whose === "runtime") return;
-    const { certainMs, guessedMs, repeats, everyMs } = LONG_BLOCK;
+    const { everyMs } = LONG_BLOCK;
     const isAlike = (one: BlockReport) => causeOf(one) === causeOf(block);
-    const isRepeated = this.#since(this.#blocks, everyMs).filter(isAlike).length >= repeats;
+    const times = this.#since(this.#blocks, everyMs).filter(isAlike).length;
     const logged = this.#loggedBlocks = this.#since(this.#loggedBlocks, everyMs);
-    if (ms < (isCertain ? certainMs : guessedMs) && !isRepeated) return;
+    if (!isLongBlock(block, times)) return;
     if (logged.some(isAlike) || logged.length >= BLOCKS.most) return;
     logged.push(block);
     const text = `the event loop was blocked${isCertain ? "" : ", probably"} by this code`;
@@ -219,6 +219,12 @@ export class NodeLog {
     const at = this.#clock.wallTime();
     this.warnings.add({ at, level, message, fields: Object.fromEntries(texts) });
   }
+}
+
+/** Whether a block that has happened some times is worth a person's attention. */
+export function isLongBlock({ ms, isCertain }: BlockReport, times: number): boolean {
+  const { certainMs, guessedMs, repeats } = LONG_BLOCK;
+  return times >= repeats || ms >= (isCertain ? certainMs : guessedMs);
 }
 
 function causeOf({ actor, method }: BlockReport): string {

@@ -347,7 +347,7 @@ export class ActorLifecycle {
   #runOnStop(reason: TerminationReason): Promise<unknown> | undefined {
     const { state, hooks, runner } = this.#cell;
     const isDue = this.#hasStarted && state !== "stopped" && typeof hooks?.onStop === "function";
-    return isDue ? runner.runHook(callOnStop, reason) : undefined;
+    return isDue ? runner.runHook("onStop", callOnStop, reason) : undefined;
   }
 
   async #waitForOnStop(hook: Promise<unknown>): Promise<void> {

@@ -175,13 +175,15 @@ export class ActorRunner {
    * @returns Settles as the hook does; `undefined` if it has succeeded without a promise.
    */
   runHook<A>(
+    method: "onStart" | "onStop",
     hook: (hooks: ActorHooks, argument: A) => unknown,
     argument: A,
   ): Promise<unknown> | undefined {
     const { hooks } = this;
     if (hooks === undefined) return undefined;
     try {
-      const result = runAcrossTurns(this.hookEnvelope, hook, hooks, argument);
+      const run = () => runAcrossTurns(this.hookEnvelope, hook, hooks, argument);
+      const result = this.cell.node.loop.run({ cell: this.cell, method }, run);
       return Object(result) === result ? Promise.resolve(result) : undefined;
     } catch (error) {
       return Promise.reject(error);

@@ -61,7 +61,7 @@ export class ActorStart {
     this.wait = spawner && beginWait(spawner);
     this.#hasHook = true;
     const { runner } = this.#cell;
-    return runner.runHook(callOnStart, contextOf(this.#cell, runner.hookEnvelope));
+    return runner.runHook("onStart", callOnStart, contextOf(this.#cell, runner.hookEnvelope));
   }
 }
 
