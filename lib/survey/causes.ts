@@ -3,6 +3,7 @@
 import type { CallOptions } from "../actor/calls/call_options.ts";
 import { isPulsingError, PulsingRuntimeError } from "../errors.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
+import { isLongBlock } from "../system/node_log.ts";
 import type { BlockReport } from "../system/trouble_reports.ts";
 import { actorName } from "./actor_rows.ts";
 import { coreOf, findNode } from "./node_lookup.ts";
@@ -31,6 +32,8 @@ export function runnerName(actor: string): string {
 /**
  * One entry for each node and cause. Those that took the most time come first.
  *
+ * It leaves out those that are short and rare, as every node has some while it starts.
+ *
  * @param blocks The newest first.
  */
 export function recentBlocks(blocks: readonly Located<BlockReport>[]): RepeatedBlock[] {
@@ -40,7 +43,9 @@ export function recentBlocks(blocks: readonly Located<BlockReport>[]): RepeatedB
     const known = causes.get(key) ?? { ...block, times: 0 };
     causes.set(key, { ...known, ms: Math.max(known.ms, block.ms), times: known.times + 1 });
   }
-  return [...causes.values()].sort((one, other) => other.ms * other.times - one.ms * one.times);
+  return [...causes.values()].filter((one) => isLongBlock(one, one.times)).sort((one, other) =>
+    other.ms * other.times - one.ms * one.times
+  );
 }
 
 /** Names the nodes that answer but list no calls, so that they are not taken for idle. */

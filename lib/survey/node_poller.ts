@@ -13,6 +13,8 @@ import { coreOf } from "./node_lookup.ts";
 
 const MAX_LOGGED = 50;
 const MAX_FOLLOWED = 200;
+/** A node whose reports have no running calls refuses these orders. */
+const LATER_SORTS: readonly ReportQuery["sort"][] = ["busy", "streams"];
 
 /** A report whose lists continue those before it. A node of version 0.1 fills only a few fields. */
 export interface Findings extends Partial<Omit<NodeReport, "actors">> {
@@ -56,8 +58,12 @@ export class NodePoller {
     query: ReportQuery,
   ): Promise<NodeReport | undefined> {
     const after = this.findings?.cursor;
+    const asked = { ...query, ...(after !== undefined && { after }) };
     try {
-      return await core.report({ ...query, ...(after !== undefined && { after }) });
+      if (!LATER_SORTS.includes(query.sort)) return await core.report(asked);
+      if (this.findings?.running !== undefined) return await core.report(asked);
+      const report = await core.report({ ...asked, sort: "inFlight" });
+      return report.running === undefined ? report : await core.report(asked);
     } catch (error) {
       if (!isPulsingError(error, "method-not-found")) throw error;
       this.#canReport = false;

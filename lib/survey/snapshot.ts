@@ -193,7 +193,7 @@ function warningsOf(
   const lines = deaths.map(({ at, ...fields }) => (
     { at, level: "warn" as const, message: DEATH, fields, addr: fields.addr }
   ));
-  return { warnings: [...shown, ...lines].sort(newestFirst), hiddenWarnings };
+  return { warnings: [...shown, ...lines].reverse().sort(newestFirst), hiddenWarnings };
 }
 
 function totalsOf(all: readonly Findings[], groups: QueueFigures["groups"]): Totals {

@@ -17,12 +17,13 @@ import { shellLine } from "../tools/shell_line.ts";
 import { PIPE_CHECKS } from "./pipe_checks.ts";
 import { asProcess, commandOn, type Pulsing } from "./running_command.ts";
 import { type Open, TERMINAL_CHECKS, Window } from "./terminal_checks.ts";
+import { checkTroubles } from "./trouble_checks.ts";
 
 const HELP = `deno task check cli [--short] [--only TEXT]
 
 Runs each command on Deno and on Bun, with and without a passphrase, in a pipe and in tmux.
 
---short  with a passphrase: status in a pipe, and top on a terminal
+--short  with a passphrase: status in a pipe, top on a terminal, and the six troubles
 --only   only the checks whose name matches this regular expression`;
 
 const PASSPHRASE = "q3Vt9sXw-7Lr2-mBd8Kp5z";
@@ -36,10 +37,17 @@ await runTool(async (args) => {
     help: { type: "boolean" },
   });
   if (values.help) return (console.log(HELP), 0);
-  wanted = new RegExp(values.only ?? (values.short ? "^(status lists|top redraws)" : "."));
+  wanted = new RegExp(
+    values.only ?? (values.short ? "^(status lists|top redraws|six troubles)" : "."),
+  );
   for (const passphrase of values.short ? [PASSPHRASE] : ["", PASSPHRASE]) {
     for (const runtime of ["deno", "bun"] as const) await runOn(runtime, passphrase);
   }
+  await Promise.all(
+    (["deno", "bun"] as const).map((runtime) =>
+      check(`six troubles of a cluster on ${runtime} are named`, () => checkTroubles(runtime))
+    ),
+  );
   console.log(`${counts.passed} passed, ${counts.failed} failed`);
   return counts.failed === 0 ? 0 : 1;
 });

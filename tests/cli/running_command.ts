@@ -66,7 +66,12 @@ export class RunningCommand implements AsyncDisposable {
   }
 }
 
-export function inThisProcess(variables: Variables = {}, clock: Clock = systemClock): Pulsing {
+/** @param columns The width of the terminal; without it, the output is a pipe. */
+export function inThisProcess(
+  variables: Variables = {},
+  clock: Clock = systemClock,
+  columns?: number,
+): Pulsing {
   return (args, { env, input = "" } = {}) => {
     const [running, end] = [new RunningCommand(), new AbortController()];
     running.signal = () => end.abort();
@@ -74,7 +79,7 @@ export function inThisProcess(variables: Variables = {}, clock: Clock = systemCl
       clock,
       environment: new Map(Object.entries({ ...variables, ...env })),
       signal: end.signal,
-      size: () => undefined,
+      size: () => columns === undefined ? undefined : { columns, rows: 40 },
       write: (text) => Promise.resolve(void (running.stdout += text)),
       writeError: (text) => running.stderr += text,
       async *input() {

@@ -2,16 +2,38 @@
 
 import { isReachable } from "../../cluster/membership/member.ts";
 import { asError } from "../../errors.ts";
-import { type ActorRow, isMatch, sortActors } from "../../survey/actor_rows.ts";
-import { age } from "../../survey/number_formats.ts";
+import {
+  ACTOR_SORTS,
+  type ActorRow,
+  type ActorSort,
+  isMatch,
+  sortActors,
+} from "../../survey/actor_rows.ts";
+import { runningGap } from "../../survey/causes.ts";
+import { age, sum } from "../../survey/number_formats.ts";
 import { coreOf, findNode } from "../../survey/node_lookup.ts";
+import { gapIn } from "../../survey/snapshot.ts";
+import { Survey } from "../../survey/survey.ts";
+import { sleep } from "../../world/clock.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
 import type { Command, Invocation } from "../command.ts";
 import { CommandError } from "../exit_codes.ts";
-import { ACTOR_COLUMNS, figure } from "../text/cluster_tables.ts";
+import { ACTOR_COLUMNS, ACTOR_RATES, figure } from "../text/cluster_tables.ts";
 import { type Column, table } from "../text/table.ts";
+import { errorLines } from "../text/trouble_lines.ts";
 
-const SORTS = ["name", "mailbox", "inFlight", "restarts"] as const;
+/** The orders that need no measuring. */
+const PLAIN_SORTS: readonly ActorSort[] = ["name", "mailbox", "inFlight", "restarts"];
+
+/** How long the nodes measure for the other orders, and how many actors they list at most. */
+const [MEASURE_MS, MOST_MEASURED] = [2_000, 1_000];
+
+/** The actors that were found, how many match, and whether all nodes have answered. */
+interface Found {
+  readonly rows: readonly ActorRow[];
+  readonly matched: number;
+  readonly isComplete: boolean;
+}
 
 const COLUMNS: readonly Column<ActorRow>[] = [
   ...ACTOR_COLUMNS,
@@ -24,40 +46,73 @@ export const actors: Command = {
   usage: "[name]",
   summary: "List the actors of all nodes",
   details:
-    "With a name, lists those whose name, key, class or id contains it, and exits with 4 if there are none.",
+    "With a name, lists those whose name, key, class or id contains it, and exits with 4 if there are none. The last error of each follows the table. To sort by load, calls, errors, busy or streams, it measures for two seconds.",
   flags: {
     node: { value: "node", help: "Only this node: its address, or the start of its id" },
-    sort: { value: "by", help: SORTS.join(", ") },
+    sort: { value: "by", help: ACTOR_SORTS.join(", ") },
     limit: { value: "n", help: "Only the first n" },
     all: { help: "Include the runtime's own actors, such as the buckets of queues" },
   },
   examples: {
     "Find the fullest mailboxes": "actors --sort mailbox --limit 10",
+    "Find the actors that keep their thread busy": "actors --sort busy --limit 10",
     "Count the instances of a service": "actors services/llm | jq length",
   },
   async run(invocation) {
-    const { args, words: [match = ""], output, visit } = invocation;
-    const [sort = "name", limit] = [args.choice("sort", SORTS), args.integer("limit", Infinity)];
+    const { args, words: [match = ""], output, terminal: { clock }, visit } = invocation;
+    const sort = args.choice("sort", ACTOR_SORTS) ?? "name";
+    const [limit, isPlain] = [args.integer("limit", Infinity), PLAIN_SORTS.includes(sort)];
     await using visitor = await visit();
-    const lists = await listsOf(visitor.system, invocation);
-    const isComplete = !lists.includes(undefined);
-    const found = lists.flatMap((list) => list ?? []).filter((one) =>
-      isMatch(one, { match, runtime: args.has("all") })
-    );
-    if (found.length === 0 && match !== "" && isComplete) {
+    const find = isPlain ? listed : measured;
+    const { rows: found, matched, isComplete } = await find(visitor.system, invocation, sort);
+    if (matched === 0 && match !== "" && isComplete) {
       throw new CommandError(
         "not-found",
         `Cannot find "${match}": no name, key, class or id contains it`,
       );
     }
     const rows = sortActors(found, sort).slice(0, limit);
-    await output.result(
-      rows,
-      (width) => rows.length > 0 ? table(COLUMNS, rows, width) : [["No actors."]],
-    );
+    const errors = errorLines(rows, clock.wallTime());
+    const columns = isPlain ? COLUMNS : [...ACTOR_COLUMNS, ...ACTOR_RATES];
+    await output.result(rows, (width) => [
+      ...rows.length > 0 ? table(columns, rows, width) : [["No actors."]],
+      ...errors.length > 0 ? [[], ...errors] : [],
+    ]);
+    if (matched > rows.length) output.note(`These are the first ${rows.length} of ${matched}.`);
     return isComplete ? "ok" : "failed";
   },
 };
+
+async function listed(system: ActorSystem, invocation: Invocation): Promise<Found> {
+  const { args, words: [match = ""] } = invocation;
+  const lists = await listsOf(system, invocation);
+  const rows = lists.flatMap((list) => list ?? []).filter((one) =>
+    isMatch(one, { match, runtime: args.has("all") })
+  );
+  return { rows, matched: rows.length, isComplete: !lists.includes(undefined) };
+}
+
+async function measured(
+  system: ActorSystem,
+  { args, words: [match = ""], output, timeoutMs, terminal: { clock, signal } }: Invocation,
+  sort: ActorSort,
+): Promise<Found> {
+  const node = args.text("node");
+  const nodeId = node && findNode(system, node);
+  const actors = Math.min(args.integer("limit", Infinity), MOST_MEASURED);
+  const query = { sort, match, actors, runtime: args.has("all") };
+  const survey = new Survey(system, { query, nodeId, timeoutMs, signal });
+  await survey.complete(); // the nodes start to measure
+  await sleep(clock, MEASURE_MS, signal);
+  const snapshot = await survey.complete();
+  const nodes = snapshot.nodes.filter((one) => !nodeId || one.nodeId === nodeId);
+  output.note(gapIn({ ...snapshot, nodes }) ?? runningGap({ ...snapshot, nodes }));
+  return {
+    rows: snapshot.actors,
+    matched: sum(nodes, ({ findings }) => findings?.matched),
+    isComplete: nodes.every(({ problem }) => problem === undefined),
+  };
+}
 
 /** The actors of each node; `undefined` for a node that does not answer. */
 function listsOf(

@@ -4,7 +4,9 @@ import type { Command } from "../command.ts";
 import { actors } from "./actors.ts";
 import { bench } from "./bench.ts";
 import { call } from "./call.ts";
+import { calls } from "./calls.ts";
 import { dashboard } from "./dashboard.ts";
+import { log } from "./log.ts";
 import { model } from "./model.ts";
 import { entity } from "./entity.ts";
 import { queue } from "./queue.ts";
@@ -24,6 +26,8 @@ export const COMMANDS: readonly Command[] = [
   entity,
   workflow,
   top,
+  calls,
+  log,
   dashboard,
   run,
   router,

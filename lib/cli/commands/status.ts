@@ -1,11 +1,13 @@
 /** `pulsing status` */
 
+import { runningGap } from "../../survey/causes.ts";
 import type { NodeRow } from "../../survey/snapshot.ts";
 import { Survey } from "../../survey/survey.ts";
 import type { Command } from "../command.ts";
 import { alarm, headline, NODE_COLUMNS } from "../text/cluster_tables.ts";
 import { cut, toned, wrap } from "../text/style.ts";
 import { type Column, table } from "../text/table.ts";
+import { troubleLines } from "../text/trouble_lines.ts";
 
 const COLUMNS: readonly Column<NodeRow>[] = [
   ...NODE_COLUMNS,
@@ -18,29 +20,33 @@ export const status: Command = {
   usage: "",
   summary: "List the members and their health",
   details:
-    "Exits with 1 if a member is suspect, does not answer, or is dead and not replaced by a node at the same address.",
+    "Also names the nodes that died within a day, and what has blocked an event loop within an hour. Exits with 1 if a member is suspect, does not answer, or is dead and not replaced by a node at the same address.",
   flags: { expect: { value: "n", help: "Instead, exit with 1 if fewer than n members are alive" } },
   examples: {
     "Look at a cluster": "status --seed 10.0.0.1:7700",
     "Stop a deployment unless three nodes are alive": "status --expect 3 || exit",
     "Print all addresses": "status | jq -r '.nodes[].addr'",
   },
-  async run({ args, output, terminal: { signal }, timeoutMs, visit }) {
+  async run({ args, output, terminal: { clock, signal }, timeoutMs, visit }) {
     const expected = args.integer("expect", 0);
     await using visitor = await visit();
     const snapshot = await new Survey(visitor.system, { timeoutMs, signal }).complete();
-    const { nodes } = snapshot;
+    const { nodes, deaths, blocks } = snapshot;
+    const troubles = troubleLines(snapshot, clock.wallTime());
     const problems = problemsOf(nodes, expected);
     const isHealthy = problems.length === 0;
-    await output.result({ isHealthy, problems, nodes: nodes.map(nodeJson) }, (width) => [
+    const json = { isHealthy, problems, nodes: nodes.map(nodeJson), deaths, blocks };
+    await output.result(json, (width) => [
       cut(headline(snapshot), width),
       [],
       ...table(COLUMNS, nodes, width),
-      ...isHealthy ? [] : [[]],
+      ...isHealthy && troubles.length === 0 ? [] : [[]],
+      ...troubles,
       ...problems.flatMap((text) => wrap(text, Math.min(width, text.length))).map((
         line,
       ) => [toned("bad", line)]),
     ]);
+    output.note(runningGap(snapshot));
     return isHealthy ? "ok" : "failed";
   },
 };

@@ -1,7 +1,9 @@
 /** `pulsing top` */
 
 import { ACTOR_SORTS, type ActorSort } from "../../survey/actor_rows.ts";
-import { gapIn } from "../../survey/snapshot.ts";
+import { runningGap } from "../../survey/causes.ts";
+import { omittedIn } from "../../survey/queue_queries.ts";
+import { gapIn, type Snapshot } from "../../survey/snapshot.ts";
 import { Survey } from "../../survey/survey.ts";
 import { sleep } from "../../world/clock.ts";
 import type { Command, Invocation } from "../command.ts";
@@ -18,7 +20,7 @@ export const top: Command = {
   usage: "[name]",
   summary: "Watch the busiest actors, live",
   details:
-    "With a name, shows the actors whose name, class or id contains it. In a pipe, prints one sample after another.",
+    "With a name, shows the actors whose name, class or id contains it. In a pipe, prints one sample after another. LOOP is the longest delay of the event loop in five seconds, and BUSY the share of the time for which an actor has held its thread.",
   flags: {
     sort: { value: "by", help: ACTOR_SORTS.join(", ") },
     limit: { value: "n", help: "How many actors; default 50" },
@@ -28,6 +30,7 @@ export const top: Command = {
   },
   examples: {
     "See which actors fail": "top --sort errors",
+    "See which actors keep their thread busy": "top --sort busy",
     "Take one sample": "top -n 1 | jq .totals",
   },
   async run(invocation) {
@@ -61,8 +64,9 @@ async function redraw(visitor: Visitor, sort: ActorSort, invocation: Invocation)
       survey = surveyOf(visitor, sort, invocation);
     }
     const snapshot = await survey.latest(key === "r" ? 0 : undefined);
-    const alert = visitor.failure()?.message ?? gapIn(snapshot);
-    await screen.draw((size) => topScreen({ snapshot, sort, alert }, size));
+    const alert = alertOf(visitor, snapshot);
+    const now = terminal.clock.wallTime();
+    await screen.draw((size) => topScreen({ snapshot, sort, alert, now }, size));
   }
 }
 
@@ -77,18 +81,24 @@ async function sample(visitor: Visitor, sort: ActorSort, invocation: Invocation)
       signal,
     );
     const snapshot = await survey.complete();
-    const { totals, actors, queues } = snapshot;
-    const alert = visitor.failure()?.message ?? gapIn(snapshot);
+    const { totals, actors, queues, deaths, blocks } = snapshot;
+    const now = clock.wallTime();
+    const alert = alertOf(visitor, snapshot);
     const nodes = snapshot.nodes.map((node) => ({
       ...nodeJson(node),
       ...node.findings?.total,
       cpu: node.findings?.cpu,
     }));
     await output.result(
-      { at: clock.wallTime(), alert, totals, nodes, actors, queues },
-      (columns) => topScreen({ snapshot, sort, alert }, { columns, rows: Infinity }),
+      { at: now, alert, totals, nodes, actors, queues, deaths, blocks },
+      (columns) => topScreen({ snapshot, sort, alert, now }, { columns, rows: Infinity }),
     );
   }
+}
+
+function alertOf(visitor: Visitor, snapshot: Snapshot): string | undefined {
+  const gaps = [gapIn(snapshot) ?? runningGap(snapshot), omittedIn(snapshot, ["queues", "groups"])];
+  return visitor.failure()?.message ?? (gaps.filter(Boolean).join(" ") || undefined);
 }
 
 function surveyOf(

@@ -1,6 +1,7 @@
 /** The tables that several commands print. */
 
 import { actorName, type ActorRow, labelOf } from "../../survey/actor_rows.ts";
+import { delayTone } from "../../survey/causes.ts";
 import {
   age,
   bytes,
@@ -30,6 +31,15 @@ export const NODE_COLUMNS: readonly Column<NodeRow>[] = [
   figure("UP", 4, ({ findings }) => findings?.metrics?.uptimeMs, age),
   figure("ACTORS", 1, ({ findings }) => findings?.matched),
   figure("MEMORY", 3, ({ findings }) => findings?.process?.residentBytes, bytes),
+  {
+    title: "LOOP",
+    rank: 1,
+    isNumber: true,
+    cell: ({ findings }) => {
+      const delayMs = findings?.process?.loopDelayMs;
+      return toned(delayTone(delayMs) ?? "dim", duration(delayMs && Math.round(delayMs)));
+    },
+  },
 ];
 
 export const NODE_RATES: readonly Column<NodeRow>[] = [
@@ -55,6 +65,9 @@ export const ACTOR_COLUMNS: readonly Column<ActorRow>[] = [
 export const ACTOR_RATES: readonly Column<ActorRow>[] = [
   figure("CALLS/S", 1, ({ callsPerSecond }) => callsPerSecond),
   alarm("ERRORS/S", 1, ({ errorsPerSecond }) => errorsPerSecond, "bad"),
+  figure("BUSY", 2, ({ busy }) => busy, percent),
+  { title: "MOSTLY IN", rank: 2, cell: ({ busiestMethod }) => busiestMethod ?? toned("dim", "–") },
+  figure("STREAMS", 3, ({ streams }) => streams),
   figure("WAIT TIME", 6, ({ waitMs }) => waitMs || undefined, duration),
   figure("RUN TIME", 4, ({ handleMs }) => handleMs || undefined, duration),
 ];

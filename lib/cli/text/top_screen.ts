@@ -14,18 +14,21 @@ import {
 } from "./cluster_tables.ts";
 import { cut, type Line, toned } from "./style.ts";
 import { table } from "./table.ts";
+import { errorLines, troubleLines } from "./trouble_lines.ts";
 
 /** What a frame shows. */
 export interface TopState {
   readonly snapshot: Snapshot;
   readonly sort: ActorSort;
+  /** The time, in milliseconds since 1970. */
+  readonly now: number;
   /** Why the figures cannot be trusted. */
   readonly alert: string | undefined;
 }
 
 /** Fills a window at most. Nodes and queues leave about half of it to the actors. */
 export function topScreen(
-  { snapshot, sort, alert }: TopState,
+  { snapshot, sort, alert, now }: TopState,
   { columns, rows }: WindowSize,
 ): readonly Line[] {
   const { nodes, actors, queues, totals: { callsPerSecond, errorsPerSecond } } = snapshot;
@@ -33,12 +36,21 @@ export function topScreen(
     errorsPerSecond > 0 ? "bad" : undefined,
     `${count(errorsPerSecond)} errors/s`,
   );
-  const lines = [
+  const failing = actors.filter(({ errorsPerSecond }) => errorsPerSecond);
+  const troubles = [...troubleLines(snapshot, now), ...errorLines(failing, now)];
+  const above = [
     [...headline(snapshot), ` · ${count(callsPerSecond)} calls/s · `, errors],
     [toned("warn", alert ?? "")],
     ...section(table([...NODE_COLUMNS, ...NODE_RATES], troubledFirst(nodes), columns), rows / 3),
+    ...troubles.length === 0 ? [] : shortened(troubles, Math.max(1, rows / 8)),
     ...section(queueTable(queues, columns), rows / 6),
-    ...table([...ACTOR_COLUMNS, ...ACTOR_RATES], actors.slice(0, rows), columns),
+  ];
+  const listed = actors.slice(0, Math.max(1, rows - above.length - 3));
+  const hidden = snapshot.totals.actors - listed.length;
+  const lines = [
+    ...above,
+    ...table([...ACTOR_COLUMNS, ...ACTOR_RATES], listed, columns),
+    ...hidden > 0 ? [more(hidden)] : [],
   ];
   const keys = [
     toned("bold", "q"),
@@ -55,8 +67,15 @@ export function topScreen(
 }
 
 function section(lines: readonly Line[], room: number): readonly Line[] {
-  if (lines.length === 1) return [];
-  const shown = lines.slice(0, Math.max(2, Math.floor(room)));
-  const hidden = lines.length - shown.length;
-  return [...shown, hidden > 0 ? [toned("dim", `and ${hidden} more`)] : []];
+  return lines.length === 1 ? [] : shortened(lines, Math.max(2, room));
+}
+
+/** Ends with an empty line, or with the number of lines that have no room. */
+function shortened(lines: readonly Line[], room: number): readonly Line[] {
+  const shown = lines.slice(0, Math.floor(room));
+  return [...shown, lines.length > shown.length ? more(lines.length - shown.length) : []];
+}
+
+function more(hidden: number): Line {
+  return [toned("dim", `and ${hidden} more`)];
 }

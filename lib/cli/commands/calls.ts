@@ -1,0 +1,117 @@
+/** `pulsing calls` */
+
+import { actorName } from "../../survey/actor_rows.ts";
+import { cancelRunning, runnerName, runningGap } from "../../survey/causes.ts";
+import { findNode } from "../../survey/node_lookup.ts";
+import { age, count, duration } from "../../survey/number_formats.ts";
+import { gapIn, type Located } from "../../survey/snapshot.ts";
+import { Survey } from "../../survey/survey.ts";
+import type { ActorSystem } from "../../system/actor_system.ts";
+import type { RunningReport } from "../../system/trouble_reports.ts";
+import type { Command, Invocation } from "../command.ts";
+import { CommandError, type Outcome } from "../exit_codes.ts";
+import { toned } from "../text/style.ts";
+import { type Column, table } from "../text/table.ts";
+
+type Row = Located<RunningReport>;
+
+const COLUMNS: readonly Column<Row>[] = [
+  { title: "ID", rank: 2, cell: ({ id }) => toned("dim", id) },
+  {
+    title: "AGE",
+    rank: 0,
+    isNumber: true,
+    cell: ({ ageMs }) => ageMs < 2_000 ? duration(Math.round(ageMs)) : age(ageMs),
+  },
+  { title: "KIND", rank: 1, cell: ({ kind }) => kind },
+  { title: "ACTOR", rank: 0, cell: ({ actor }) => toned("accent", runnerName(actor)) },
+  { title: "METHOD", rank: 0, cell: ({ method }) => method },
+  {
+    title: "ALIKE",
+    rank: 1,
+    isNumber: true,
+    cell: ({ alike }) => toned(alike > 1 ? undefined : "dim", count(alike)),
+  },
+  {
+    title: "WAITS FOR",
+    rank: 3,
+    cell: ({ waitsFor = "–", isCancelled }) =>
+      isCancelled ? toned("warn", "(cancelled)") : waitsFor,
+  },
+  { title: "CALLER", rank: 4, cell: ({ caller }) => caller ? actorName(caller) : "–" },
+  { title: "NODE", rank: 5, cell: ({ addr }) => toned("dim", addr) },
+  { title: "USER", rank: 6, cell: ({ user = "–" }) => user },
+  { title: "DETAIL", rank: 7, cell: ({ detail = "" }) => toned("dim", detail) },
+];
+
+export const calls: Command = {
+  name: "calls",
+  usage: "[name]",
+  summary: "List the running calls, streams, jobs and steps, the oldest first",
+  details:
+    "With a name, lists those of the actors, queues and workflows whose name contains it. Of those with the same node, actor and method only the oldest is listed, and ALIKE counts them.",
+  flags: {
+    each: { help: "List each of those that are alike" },
+    node: { value: "node", help: "Only this node: its address, or the start of its id" },
+    limit: { value: "n", help: "Only the oldest n; default 50, at most 1000" },
+    all: { help: "Include the calls of the runtime's own actors" },
+    cancel: { value: "id", help: "Cancel the one with this id; may be repeated" },
+  },
+  examples: {
+    "See what has been running for longest": "calls",
+    "Find out who has opened the streams of an actor": "calls prices --each",
+    "Cancel one": "calls --cancel 3f9a1c20-7",
+  },
+  async run(invocation) {
+    const { args, words, visit } = invocation;
+    const hasFilter = words.length > 0 ||
+      ["each", "node", "limit", "all"].some((one) => args.has(one));
+    if (args.has("cancel") && hasFilter) {
+      throw new CommandError(
+        "usage",
+        "Cannot use --cancel with a name or a filter: it takes an id",
+      );
+    }
+    await using visitor = await visit();
+    return await (args.has("cancel") ? cancel : list)(visitor.system, invocation);
+  },
+};
+
+async function list(system: ActorSystem, invocation: Invocation): Promise<Outcome> {
+  const { args, words: [match = ""], output, timeoutMs, terminal: { signal } } = invocation;
+  const node = args.text("node");
+  const limit = args.integer("limit", 50, 1, 1_000);
+  const query = { match, running: limit, folded: !args.has("each"), runtime: args.has("all") };
+  const nodeId = node && findNode(system, node);
+  const snapshot = await new Survey(system, { query, nodeId, timeoutMs, signal }).complete();
+  const { running, runningCount } = snapshot;
+  const asked = {
+    ...snapshot,
+    nodes: snapshot.nodes.filter((one) => !nodeId || one.nodeId === nodeId),
+  };
+  const gaps = [gapIn(asked), runningGap(asked)].filter((gap) => gap !== undefined);
+  const nothing = `Nothing is running${gaps.length > 0 ? " on the nodes that report it" : ""}.`;
+  await output.result(
+    running,
+    (width) => running.length > 0 ? table(COLUMNS, running, width) : [[nothing]],
+  );
+  if (runningCount > running.length) {
+    output.note(`These are the oldest ${running.length} of ${runningCount}. See --limit.`);
+  }
+  for (const gap of gaps) output.note(gap);
+  return gaps.length === 0 ? "ok" : "failed";
+}
+
+async function cancel(system: ActorSystem, invocation: Invocation): Promise<Outcome> {
+  const { args, output, timeoutMs, terminal: { signal } } = invocation;
+  let outcome: Outcome = "ok";
+  for (const id of args.all("cancel")) {
+    if (await cancelRunning(system, id, { timeoutMs, signal })) {
+      await output.result({ cancelled: id }, () => [[`Cancelled ${id}.`]]);
+    } else {
+      output.note(`Nothing with the id ${id} is running.`);
+      outcome = "not-found";
+    }
+  }
+  return outcome;
+}

@@ -1,0 +1,54 @@
+/** Deaths, blocks, errors and log entries as text. */
+
+import { actorName, type ActorRow, labelOf } from "../../survey/actor_rows.ts";
+import { blockCause, delayTone, recentBlocks } from "../../survey/causes.ts";
+import { age, duration } from "../../survey/number_formats.ts";
+import type { Located, Snapshot } from "../../survey/snapshot.ts";
+import type { WarningReport } from "../../system/node_report.ts";
+import { type Line, toned } from "./style.ts";
+
+/** One line for each node that died within a day, then one for each cause of blocks. */
+export function troubleLines({ deaths, blocks }: Snapshot, now: number): Line[] {
+  return [
+    ...deaths.map(({ at, addr, lost }) => [
+      toned("bad", `${addr} died ${ago(at, now)}`),
+      `; it had ${lost}`,
+    ]),
+    ...recentBlocks(blocks).map((block) => {
+      const { addr, ms, times, at } = block;
+      const often = times > 1 ? `at least ${times} times, last ` : "";
+      return [
+        toned(delayTone(ms), `${addr} was blocked by ${blockCause(block)}`),
+        ` for ${duration(ms)}, ${often}${ago(at, now)}`,
+      ];
+    }),
+  ];
+}
+
+/** The last errors of some actors, the newest first. */
+export function errorLines(actors: readonly ActorRow[], now: number): Line[] {
+  return actors.flatMap((actor) => actor.lastError ? [{ actor, ...actor.lastError }] : [])
+    .sort((one, other) => other.at - one.at)
+    .map(({ actor, at, method = "receive", text }) => [
+      toned("bad", `${actorName(labelOf(actor))}.${method} failed ${ago(at, now)}`),
+      ` on ${actor.addr}: ${text}`,
+    ]);
+}
+
+/** @param times How many entries the line stands for. */
+export function logLine(entry: Located<WarningReport>, times = 1): Line {
+  const { at, level, addr, message, fields } = entry;
+  const texts = Object.entries(fields).filter(([, text]) => text !== "undefined")
+    .map(([name, text]) => ` ${name}=${/^[^\s"]+$/.test(text) ? text : JSON.stringify(text)}`);
+  return [
+    toned("dim", `${new Date(at).toISOString().slice(0, 19)}Z ${addr} `),
+    toned(level === "error" ? "bad" : "warn", `${level}: `),
+    message,
+    toned("bold", times > 1 ? ` (${times} times)` : ""),
+    toned("dim", texts.join("")),
+  ];
+}
+
+function ago(at: number, now: number): string {
+  return `${age(Math.max(0, now - at))} ago`; // the clocks of nodes differ
+}

@@ -1,0 +1,62 @@
+/** `pulsing calls` and `pulsing log`. `deno task check cli` tries them on a troubled cluster. */
+
+import assert from "node:assert/strict";
+import { hostOf } from "../../lib/system/services/service_host.ts";
+import * as pul from "../../mod.ts";
+import { test } from "../harness.ts";
+import { Desk } from "./desk.ts";
+import { inThisProcess } from "./running_command.ts";
+
+const NODE = { addr: "127.0.0.1:0", logger: pul.silentLogger };
+
+test("pulsing calls lists open streams, says what it leaves out, and cancels one", async () => {
+  await using system = await pul.actorSystem(NODE);
+  const desk = await Desk.spawn({ name: "desk", system });
+  const pulsing = inThisProcess({ PULSING_SEEDS: system.addr! });
+  const streams = [1, 2].map(() => desk.ticks()[Symbol.asyncIterator]());
+  for (const stream of streams) await stream.next();
+  const [[{ id, alike, method }, ...others]] = await pulsing("calls").values();
+  assert.deepEqual([alike, method, others], [2, "ticks", []]);
+  const cut = pulsing("calls desk --each --limit 1 --text");
+  assert.equal(await cut.code, 0);
+  assert.match(cut.stdout, /stream +desk +ticks +2 +its reader/);
+  assert.match(cut.stderr, /the oldest 1 of 2/);
+  await pulsing(`calls desk --cancel ${id}`).error(2);
+  assert.deepEqual(await pulsing(`calls --cancel ${id}`).values(), [{ cancelled: id }]);
+  await assert.rejects(streams[0]!.next(), { kind: "cancelled" });
+  await pulsing(`calls --cancel ${id}`).values(4);
+  await pulsing("calls --cancel nothing").error(4);
+  await streams[1]!.return?.();
+});
+
+test("pulsing log folds repeats for people, and follows without losing or doubling", async () => {
+  await using system = await pul.actorSystem(NODE);
+  const { logger } = hostOf(system);
+  const pulsing = inThisProcess({ PULSING_SEEDS: system.addr! });
+  for (let n = 0; n < 60; n++) logger.warn("disk is slow", { n, note: "\x1b[2J a" });
+  const text = pulsing("log disk --text");
+  await text.code;
+  assert.match(text.stdout, /^\S+Z \S+ warn: disk is slow \(\d\d times\) n=59 note="\\u001b.*\n$/);
+  assert.match(text.stderr, /Not shown: \d\d older lines/);
+
+  await using following = pulsing("log fire --follow --interval 20ms");
+  await following.noted("Not shown");
+  logger.error("on fire");
+  logger.error("on fire");
+  await following.value(1);
+  logger.warn("fire is out");
+  await following.value(2);
+  following.signal("SIGINT");
+  const messages = (await following.values()).map(({ message }) => message);
+  assert.deepEqual(messages, ["on fire", "on fire", "fire is out"]);
+});
+
+test("pulsing actors shows last errors, and says when its list is cut", async () => {
+  await using system = await pul.actorSystem(NODE);
+  await assert.rejects(async () => await (await Desk.spawn({ name: "a", system })).crash());
+  await Desk.spawn({ name: "b", system });
+  const listed = inThisProcess({ PULSING_SEEDS: system.addr! })("actors --limit 1 --text");
+  assert.equal(await listed.code, 0);
+  assert.match(listed.stdout, /\na\.crash failed \w+ ago on \S+: RangeError: too far\n$/);
+  assert.match(listed.stderr, /the first 1 of 2/);
+});
