@@ -70,7 +70,7 @@ export class RunningCommand implements AsyncDisposable {
 export function inThisProcess(
   variables: Variables = {},
   clock: Clock = systemClock,
-  columns?: number,
+  columns: number | undefined = undefined,
 ): Pulsing {
   return (args, { env, input = "" } = {}) => {
     const [running, end] = [new RunningCommand(), new AbortController()];

@@ -277,6 +277,7 @@ export class ActorCell extends GatedTarget implements ActorTarget, Inbox, Runnab
   }
 
   runTurn(budget: number): number {
+    const { isResting } = this.node.loop; // once for a turn, which has many tells
     let handled = 0;
     while (handled < budget && this.#state === "running" && !this.#runner.isBusy) {
       const signal = this.#runner.nextSignal();
@@ -284,21 +285,18 @@ export class ActorCell extends GatedTarget implements ActorTarget, Inbox, Runnab
       if (envelope === undefined) break;
       handled++;
       if (signal !== undefined) this.#handleSignal(signal);
+      else if (isResting) this.#handle(envelope);
       else this.handle(envelope);
     }
     this.node.counters.messages += handled;
     return handled;
   }
 
-  /** Runs a message whose turn has come. */
+  /** Runs a message whose turn has come, and times it unless the watch of the loop rests. */
   handle(envelope: Envelope): void {
-    if (this.node.loop.isResting) this.#handle(envelope);
-    else this.#handleTimed(envelope);
-  }
-
-  /** A method of its own, so that other calls do not pay for its closure. */
-  #handleTimed(envelope: Envelope): void {
-    this.node.loop.time(envelope, () => this.#handle(envelope), envelope.from);
+    const { loop } = this.node;
+    if (loop.isResting) this.#handle(envelope);
+    else loop.time(envelope, this.#handle.bind(this, envelope), envelope.from);
   }
 
   #handle(envelope: Envelope): void {

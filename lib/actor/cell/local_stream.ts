@@ -23,7 +23,8 @@ export class LocalStream implements StreamSource<unknown> {
   readonly #step = () => this.#iterator.next();
   readonly #next = () => {
     this.#requests++;
-    return this.#cell.node.loop.run(this.#envelope, this.#step);
+    const { loop } = this.#cell.node;
+    return loop.isResting ? this.#iterator.next() : loop.time(this.#envelope, this.#step);
   };
   readonly #end = new StreamEnd();
   #requests = 0;
