@@ -159,12 +159,12 @@ export interface ActorReport extends ActorStatus, CallFigures {
   /** Streams that it produces. */
   readonly streams: number;
   /**
-   * The share of the time between reports, from 0 to 1, for which it kept the node's thread busy.
+   * The share of about the last ten seconds, from 0 to 1, for which it kept the node's thread busy.
    *
    * Code after an `await` counts only where it delays the event loop.
    */
   readonly busy: number;
-  /** The method with the largest part of `busy`; absent if none has run between the reports. */
+  /** The method with the largest part of `busy`; absent if none has run while the node measured. */
   readonly busiestMethod?: string | undefined;
   /** Whether it runs in a worker thread. */
   readonly isInWorker: boolean;

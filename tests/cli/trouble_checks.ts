@@ -14,13 +14,16 @@ const PATIENCE = { timeoutMs: 180_000 };
 /** What is to be found, the command, and what it must print. */
 const TROUBLES: readonly (readonly [string, string, RegExp])[] = [
   ["the hot actor", "top -n 1", /^ACTOR .*\ncurrency .* convert\b/m],
-  ["the blocked loop", "status", /was blocked by returns\.summary for /],
+  ["the blocked loop", "top -n 1", /was blocked by returns\.summary for /],
+  ["the blocked loop", "status", /^Blocked loop: returns\.summary on /m],
+  ["the hot actor", "status", /^Hot actor: currency\.convert on /m],
+  ["the failing jobs", "status", /^Failed jobs: queue labels\n.*no postcode/m],
   ["the blocked loop", "log", /event loop was blocked.* actor=actors\/returns method=summary/],
   ["the busy actor", "actors --sort busy", /^ACTOR .*\nreturns .* summary\b/],
   ["the leaking stream", "calls", /stream +ratings +changes +([3-9]|\d\d+) /],
   ["the leaking stream", "actors --sort streams", /^ACTOR .*\nratings /],
   ["the failing jobs", "log", /a job has failed.* queue=labels .*no postcode/],
-  ["the dead node", "status", /died 1\dm ago; it had .*actors\/wishlists/],
+  ["the dead node", "status", /died 1\dm ago.*actors\/wishlists/],
   ["the dead node", "log", /member is dead .*lost=.*actors\/wishlists/],
   ["the stuck workflow", "calls", /step +workflow-fulfil\S+ +hold +1 +actors\/stock/],
 ];

@@ -94,6 +94,9 @@ test("actors are sorted by busy time, which the time that they wait is no part o
     ["grind", 5],
     ["receive", 0],
   ]);
+  computedMs += 2_000;
+  const [later] = (await core.report({ actors: 1, sort: "busy" })).actors;
+  assert.equal(Math.round(10 * later!.busy), 2, "it does not drop to 0 between two blocks");
 });
 
 test("the delay of a node without calls was never measured", async () => {

@@ -3,11 +3,16 @@
 import { runningGap } from "../../survey/causes.ts";
 import type { NodeRow } from "../../survey/snapshot.ts";
 import { Survey } from "../../survey/survey.ts";
+import { TROUBLE_QUERY, troublesIn } from "../../survey/troubles.ts";
+import { sleep } from "../../world/clock.ts";
 import type { Command } from "../command.ts";
 import { alarm, headline, NODE_COLUMNS } from "../text/cluster_tables.ts";
 import { cut, toned, wrap } from "../text/style.ts";
 import { type Column, table } from "../text/table.ts";
-import { troubleLines } from "../text/trouble_lines.ts";
+import { attentionLines } from "../text/trouble_lines.ts";
+
+/** How long the nodes measure their calls. */
+const MEASURE_MS = 600;
 
 const COLUMNS: readonly Column<NodeRow>[] = [
   ...NODE_COLUMNS,
@@ -20,7 +25,7 @@ export const status: Command = {
   usage: "",
   summary: "List the members and their health",
   details:
-    "Also names the nodes that died within a day, and what has blocked an event loop within an hour. Exits with 1 if a member is suspect, does not answer, or is dead and not replaced by a node at the same address.",
+    "Also names what needs attention: nodes that died within a day, blocked event loops, hot and failing actors, failed jobs, and what has run for over 30 s. Exits with 1 if a member is suspect, does not answer, or is dead and not replaced by a node at the same address.",
   flags: { expect: { value: "n", help: "Instead, exit with 1 if fewer than n members are alive" } },
   examples: {
     "Look at a cluster": "status --seed 10.0.0.1:7700",
@@ -30,18 +35,25 @@ export const status: Command = {
   async run({ args, output, terminal: { clock, signal }, timeoutMs, visit }) {
     const expected = args.integer("expect", 0);
     await using visitor = await visit();
-    const snapshot = await new Survey(visitor.system, { timeoutMs, signal }).complete();
+    const query = expected > 0 ? {} : TROUBLE_QUERY;
+    const survey = new Survey(visitor.system, { query, timeoutMs, signal });
+    let snapshot = await survey.complete();
+    // Rates need a second round. A node that has not answered would double the wait.
+    if (expected === 0 && snapshot.nodes.every(({ problem }) => problem === undefined)) {
+      await sleep(clock, MEASURE_MS, signal);
+      snapshot = await survey.complete();
+    }
     const { nodes, deaths, blocks } = snapshot;
-    const troubles = troubleLines(snapshot, clock.wallTime());
+    const troubles = troublesIn(snapshot, clock.wallTime());
     const problems = problemsOf(nodes, expected);
     const isHealthy = problems.length === 0;
-    const json = { isHealthy, problems, nodes: nodes.map(nodeJson), deaths, blocks };
+    const json = { isHealthy, problems, nodes: nodes.map(nodeJson), troubles, deaths, blocks };
     await output.result(json, (width) => [
       cut(headline(snapshot), width),
       [],
       ...table(COLUMNS, nodes, width),
       ...isHealthy && troubles.length === 0 ? [] : [[]],
-      ...troubles,
+      ...attentionLines(troubles),
       ...problems.flatMap((text) => wrap(text, Math.min(width, text.length))).map((
         line,
       ) => [toned("bad", line)]),

@@ -2,10 +2,19 @@
 
 import { actorName, type ActorRow, labelOf } from "../../survey/actor_rows.ts";
 import { blockCause, delayTone, recentBlocks } from "../../survey/causes.ts";
-import { age, duration } from "../../survey/number_formats.ts";
+import { duration } from "../../survey/number_formats.ts";
 import type { Located, Snapshot } from "../../survey/snapshot.ts";
+import { ago, type Trouble } from "../../survey/troubles.ts";
 import type { WarningReport } from "../../system/node_report.ts";
 import { type Line, toned } from "./style.ts";
+
+/** What needs attention, in full. */
+export function attentionLines(troubles: readonly Trouble[]): Line[] {
+  return troubles.flatMap(({ title, tone, subject, addr, text }) => [
+    [toned(tone, `${title}: `), toned("bold", subject), addr === undefined ? "" : ` on ${addr}`],
+    [`  ${text}`],
+  ]);
+}
 
 /** One line for each node that died within a day, then one for each cause of blocks. */
 export function troubleLines({ deaths, blocks }: Snapshot, now: number): Line[] {
@@ -47,8 +56,4 @@ export function logLine(entry: Located<WarningReport>, times = 1): Line {
     toned("bold", times > 1 ? ` (${times} times)` : ""),
     toned("dim", texts.join("")),
   ];
-}
-
-function ago(at: number, now: number): string {
-  return `${age(Math.max(0, now - at))} ago`; // the clocks of nodes differ
 }

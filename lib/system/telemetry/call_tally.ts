@@ -48,13 +48,16 @@ export class CallTally implements CallFigures {
 
 /** Callers choose the names of methods, so their number needs a bound. */
 const MAX_METHODS = 64;
+/** Busy time fades with this time constant, so that work which comes every few seconds shows. */
+const FADE_MS = 10_000;
 
 /** The calls of one actor, and the time for which they have kept the thread busy. */
 export class ActorTally extends CallTally {
   busy = 0;
   busiestMethod: string | undefined = undefined;
-  /** The times of the open period, by method. */
+  /** The times by method, and the time that they are a part of. Both fade. */
   readonly #busyMs = new Map<string, number>();
+  #totalMs = 0;
 
   addBusy(method: string, ms: number): void {
     const name = this.#busyMs.size < MAX_METHODS || this.#busyMs.has(method) ? method : OTHER;
@@ -64,8 +67,13 @@ export class ActorTally extends CallTally {
   override close(periodMs: number): void {
     super.close(periodMs);
     const times = [...this.#busyMs].sort(([, one], [, other]) => other - one);
-    this.busy = Math.min(1, times.reduce((sum, [, ms]) => sum + ms, 0) / periodMs);
+    this.busy = Math.min(
+      1,
+      times.reduce((sum, [, ms]) => sum + ms, 0) / (this.#totalMs += periodMs),
+    );
     this.busiestMethod = times[0]?.[0];
-    this.#busyMs.clear();
+    const kept = Math.exp(-periodMs / FADE_MS);
+    this.#totalMs *= kept;
+    for (const [method, ms] of times) this.#busyMs.set(method, kept * ms);
   }
 }
