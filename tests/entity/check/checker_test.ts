@@ -73,7 +73,7 @@ const PLANTED_IN_RUNTIME: Readonly<Record<string, readonly [promise: RegExp, () 
   "an undo that keeps the wish to delete": [/^only a delete/, () => undoKeeping("isDeleting")],
   "a read-only call that sees the running call": [
     /^a call that throws/,
-    () => replaced(WorkingState.prototype, "addStream", () => {}),
+    () => replaced(WorkingState.prototype, "addReader", () => {}),
   ],
   "a read-only call that waits its turn": [
     /^a read-only call/,
