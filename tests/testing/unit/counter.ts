@@ -60,3 +60,8 @@ export function cluesIn(report: string): string[] {
   const [, clues = ""] = /Worth a look:\n([^]*?)\n\n/.exec(report) ?? [];
   return clues.replaceAll("\n    ", " ").split("\n").map((clue) => clue.slice("  - ".length));
 }
+
+/** A report without its line breaks, to look for a sentence in it. */
+export function unwrapped(report: string): string {
+  return report.replaceAll(/\n */g, " ");
+}

@@ -13,7 +13,7 @@ import { Worker } from "node:worker_threads";
 import * as pul from "../../../../mod.ts";
 import { TestCluster } from "../../../../lib/testing/mod.ts";
 import { test } from "../../../harness.ts";
-import { pause, reportOf } from "../counter.ts";
+import { pause, reportOf, unwrapped } from "../counter.ts";
 import { quietPort } from "../../../transports/loopback.ts";
 
 class Ordinary {
@@ -102,7 +102,10 @@ test("a node that uses the real network fails the run, even if it catches the er
   ];
   for (const [use, message] of uses) {
     const onStart = () => Promise.resolve().then(use).catch(() => {});
-    assert.match(await reportOf(async (run) => void await run.start(1, { onStart })), message);
+    assert.match(
+      unwrapped(await reportOf(async (run) => void await run.start(1, { onStart }))),
+      message,
+    );
   }
   await using _cluster = await TestCluster.start(1, {
     fetch: async (request) => new Response(`got ${await request.text()}`),
@@ -181,6 +184,6 @@ test("a report names the real files and threads that a node has used", async () 
   const report = await reportOf((run) => run.start(1, { onStart }).then(() => assert.fail()))
     .finally(() => isOver = true);
   await Promise.all(ends);
-  assert.match(report, /uses real files\. .* "node.disk"/);
-  assert.match(report, /node-0 uses a worker thread/);
+  assert.match(unwrapped(report), /uses real files\. .* "node.disk"/);
+  assert.match(unwrapped(report), /node-0 uses a worker thread/);
 });

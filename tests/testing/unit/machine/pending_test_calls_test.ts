@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { simulate, TestCluster } from "../../../../lib/testing/mod.ts";
 import { test } from "../../../harness.ts";
-import { counterFrom, onStart, PATIENT, pause, reportOf } from "../counter.ts";
+import { counterFrom, onStart, PATIENT, pause, reportOf, unwrapped } from "../counter.ts";
 
 test("a plain await of a call, a stream, a queue or a topic never ended", async () => {
   await using cluster = await TestCluster.start(2, { onStart });
@@ -71,8 +71,8 @@ test("a test that hangs says on which call, and in which actor", async () => {
   const report = await reportOf(async (run) => {
     await (await counterFrom((await run.start(2, options)).at(1))).hang().catch(() => {});
   });
-  assert.match(report, /it waits for counter\.hang\(\) from node-1/);
-  assert.match(report, /counter on node-0 never finished #1 hang\(\): it still waits/);
+  assert.match(unwrapped(report), /it waits for counter\.hang\(\) from node-1/);
+  assert.match(unwrapped(report), /counter on node-0 never finished #1 hang\(\): it still waits/);
 });
 
 test("a loop that a scenario leaves behind ends with the run", async () => {
