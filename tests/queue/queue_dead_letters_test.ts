@@ -126,7 +126,9 @@ test("a dead letter had lost the stack and the causes of its error", async () =>
       "refused",
     ]],
     circle: [circle, ["circle"]],
-    getter: [Object.defineProperty(new Error("getter"), "cause", { get: assert.fail }), ["getter"]],
+    getter: [Object.defineProperty(new Error("getter"), "cause", { get: () => JSON.parse("") }), [
+      "getter",
+    ]],
     long: [long(long(long(long(long(long(long())))))), Array(5).fill("語".repeat(7))],
     text: [new Error("outer", { cause: "inner" }), ["outer", "inner"]],
   };
