@@ -2,7 +2,8 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 
-export const [LIST, CONCURRENCY] = [1_000, 50];
+export const LIST = 1_000;
+export const CONCURRENCY = 50;
 const TEXT = "x".repeat(180);
 
 export interface Task {

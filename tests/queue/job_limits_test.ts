@@ -126,3 +126,16 @@ test("the checker of rate limits finds a window across two periods, and an unuse
   assert.match(overfullWindow([11, 0, 9, 10], limit) ?? "", /3 starts from 9 to 11/);
   assert.equal(usedShare([5, 6, 15, 25], limit, 2), 0.75);
 });
+
+test("one job at a time uses a high rate limit, on the owner and on another node", async () => {
+  await using at = await jobCluster("memory", {}, 2);
+  const rateLimit = { count: 120, perMs: 1_000 };
+  await at.run(at.writer.put(numbered(400)));
+  for (const { queue, nodeId: group } of at.cluster.systems) {
+    const starts: number[] = [];
+    await at.run(queue.work("q", () => starts.push(at.cluster.now()), { group, rateLimit }));
+    await at.cluster.advance(2_100);
+    assert.equal(overfullWindow(starts, rateLimit), undefined);
+    assert.ok(usedShare(starts, rateLimit, 2) >= 0.9, `${starts.length} starts`);
+  }
+});

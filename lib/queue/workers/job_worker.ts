@@ -94,7 +94,7 @@ export class JobWorker<T> implements QueueWorker {
       }
     }
     while (this.running > 0 && !late.aborted) await this.#jobEnded.wait(late);
-    await source.close(this.#permits?.loop.reported);
+    await source.close(this.#permits?.loop.report());
   }
 
   async #startPermitted(permits: StartPermits, stop: AbortSignal): Promise<void> {

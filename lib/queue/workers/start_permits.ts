@@ -32,6 +32,8 @@ export class StartPermits {
   readonly #limit: RateLimit;
   readonly #validMs: number;
   #serial = 0;
+  /** The starts of the last permit, until the bucket is told. */
+  #used: number | undefined = undefined;
   #book: string | undefined = undefined;
   #last: Promise<Answer> = Promise.resolve([undefined, 0]);
 
@@ -42,8 +44,8 @@ export class StartPermits {
   }
 
   /** Resolves when the bucket knows all that was used and given back. */
-  get reported(): Promise<unknown> {
-    return this.#last;
+  report(): Promise<unknown> {
+    return this.#used === undefined ? this.#last : this.#ask(0);
   }
 
   /** Waits for a permit for at least one start; `undefined` if the signal aborts first. */
@@ -52,7 +54,7 @@ export class StartPermits {
     try {
       for (;;) {
         signal.throwIfAborted();
-        const [reply, sentAt] = await untilAborted(this.#ask(wanted, 0), signal);
+        const [reply, sentAt] = await untilAborted(this.#ask(wanted), signal);
         if (reply === undefined) return undefined;
         // Timers can fire early.
         const from = clock.now() + reply.afterMs;
@@ -60,7 +62,7 @@ export class StartPermits {
         if (reply.count > 0) return this.#permit(reply.count, sentAt + reply.afterMs);
       }
     } catch {
-      void this.#ask(0, 0); // the signal has aborted, perhaps with a permit on its way
+      void this.#ask(0); // the signal has aborted, perhaps with a permit on its way
       return undefined;
     }
   }
@@ -73,12 +75,18 @@ export class StartPermits {
       count,
       validMs: until - clock.now(),
       use: () => clock.now() < until && ++used > 0,
-      [Symbol.dispose]: () => void this.#ask(0, used),
+      [Symbol.dispose]: () => {
+        this.#used = used;
+        // A worker with room asks again in the next turn, and that request carries the number.
+        clock.defer(() => clock.defer(() => void this.report()));
+      },
     };
   }
 
   /** Requests go one after the other, since each ends the permit of the one before. */
-  #ask(wanted: number, used: number): Promise<Answer> {
+  #ask(wanted: number): Promise<Answer> {
+    const used = this.#used ?? 0;
+    this.#used = undefined;
     const { id: holder, group, host: { clock } } = this.#channel.holder;
     const terms = { ...this.#limit, group, holder, validMs: this.#validMs };
     return this.#last = this.#last.then(async (): Promise<Answer> => {
