@@ -98,10 +98,12 @@ function lostNodes({ nodes, deaths }: Snapshot, now: number): Trouble[] {
 
 function blockedLoops({ nodes, blocks }: Snapshot, now: number): Trouble[] {
   const [title, lead] = ["Blocked loop", { kind: "log" } as const];
-  // A busy machine causes short blocks in no actor. They count only while the delay shows.
+  // A start or a busy machine causes blocks in no actor. Only long and fresh ones count.
   const recent = recentBlocks(
     blocks.filter(({ at, actor, ms }) =>
-      now - at < BLOCK_SHOWN_MS && (actor !== undefined || delayTone(ms) === "bad")
+      actor !== undefined
+        ? now - at < BLOCK_SHOWN_MS
+        : now - at < LONG_MS && delayTone(ms) === "bad"
     ),
   );
   const named = recent.map((block): Trouble => {

@@ -59,6 +59,8 @@ export const actor: View = {
         ],
         counted(instances.length, "instance"),
       ),
+      // Above the cards that come and go, which would move it while the viewer types.
+      isCallable && card("Call a method", callForm(scene, instances)),
       errors.length > 0 && card("Last error", errors.map(lastError)),
       running.length > 0 &&
       card(
@@ -66,7 +68,6 @@ export const actor: View = {
         runningTable(scene, running, ""),
         link({ view: "calls", name, state: "all" }, "Show each one"),
       ),
-      isCallable && card("Call a method", callForm(scene, instances)),
       card("Latest calls", calls, [
         toned("minor", "a sample"),
         toned("pill warn", "waiting"),
