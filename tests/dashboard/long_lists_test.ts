@@ -61,7 +61,7 @@ test("the command said that a queue beyond the 200th did not exist, and cut its 
       logger: pul.silentLogger,
       limits: { maxMessageBytes },
     });
-    hostOf(system).figures.add(() => tenants(250));
+    hostOf(system).addFigures(() => tenants(250));
     await (await system.queue.write("tenant", { numBuckets: 1 })).put({ id: "a" });
     const pulsing = inThisProcess({ PULSING_SEEDS: system.addr! });
     assert.equal((await pulsing("queue tenant").values())[0].records, 1);
@@ -91,7 +91,7 @@ test("the command cut the failed jobs without a word", async () => {
 
 test("the page says which queues and topics it leaves out, and its search finds them", async () => {
   await using cluster = await TestCluster.start(1);
-  hostOf(cluster.at(0).system).figures.add(() => tenants(1_100));
+  hostOf(cluster.at(0).system).addFigures(() => tenants(1_100));
   const page = viewerOf(cluster);
   assert.match(
     await page.text("view=queues"),
