@@ -31,5 +31,7 @@ export function runInBackground<R>(work: () => Promise<R>): Promise<R> {
   return new Promise((resolve) => startInBackground(() => resolve(work())));
 }
 
+export { outsideCalls };
+
 /** A put or a publication is sent in the background, so it passes the gate of an entity before. */
 export { currentGate } from "../actor/current_call.ts";

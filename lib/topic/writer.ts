@@ -36,8 +36,14 @@ export class Writer<T> implements TopicWriter<T> {
   readonly topic: string;
   readonly writerId: string;
   readonly #parts: WriterParts;
-  /** Messages that are being published: `close` waits for them. */
-  readonly #pending = new Set<Promise<unknown>>();
+  /** The number of messages that are being published: `close` waits for them. */
+  #pending = 0;
+  #idle: PromiseWithResolvers<void> | undefined = undefined;
+  readonly #onSettled = (): void => {
+    if (--this.#pending > 0) return;
+    this.#idle?.resolve();
+    this.#idle = undefined;
+  };
   #isClosed = false;
 
   constructor(parts: WriterParts) {
@@ -52,25 +58,30 @@ export class Writer<T> implements TopicWriter<T> {
       service: "topic",
       name: this.topic,
     });
-    const sent = currentGate()?.pass(message, (copy) => this.#publish(copy, options)) ??
+    const gate = currentGate();
+    const sent = gate?.pass(message, (copy) => this.#publish(copy, options)) ??
       this.#publish(message, options);
     const published = work === undefined ? sent : work.endWith(sent);
-    const isTold = (options?.mode ?? "fire-and-forget") === "fire-and-forget";
-    if (isTold) published.catch(() => {}); // nobody needs to handle the rejection, as with a tell
+    // Nobody needs to handle the rejection, as with a tell. `#publish` has done so for its promise.
+    if (isTold(options) && (gate ?? work) !== undefined) published.catch(() => {});
     return published;
   }
 
-  async #publish(message: T, options: PublishOptions): Promise<PublishResult> {
-    if (options !== NO_OPTIONS) checkOptions("publish", options, PUBLISH_OPTIONS);
-    if (this.#isClosed) throw closed(this.topic);
-    const { isNamed, writerId } = this.#parts;
-    const result = this.#parts.session().publish(message, isNamed ? writerId : undefined, options);
-    this.#pending.add(result);
+  /** Not async, and with one reaction to the result: more took a fifth of the time of a message. */
+  #publish(message: T, options: PublishOptions): Promise<PublishResult> {
+    let result: Promise<PublishResult>;
     try {
-      return await result;
-    } finally {
-      this.#pending.delete(result);
+      if (options !== NO_OPTIONS) checkOptions("publish", options, PUBLISH_OPTIONS);
+      if (this.#isClosed) throw closed(this.topic);
+      const { isNamed, writerId } = this.#parts;
+      result = this.#parts.session().publish(message, isNamed ? writerId : undefined, options);
+    } catch (error) {
+      result = Promise.reject(error);
     }
+    this.#pending++;
+    if (!isTold(options)) return result.finally(this.#onSettled);
+    result.then(this.#onSettled, this.#onSettled);
+    return result;
   }
 
   async stats(options: TopicWaitOptions = {}): Promise<TopicStats> {
@@ -86,12 +97,16 @@ export class Writer<T> implements TopicWriter<T> {
 
   async close(): Promise<void> {
     this.#isClosed = true;
-    await Promise.allSettled(this.#pending);
+    if (this.#pending > 0) await (this.#idle ??= Promise.withResolvers()).promise;
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.close();
   }
+}
+
+function isTold(options: PublishOptions | undefined): boolean {
+  return (options?.mode ?? "fire-and-forget") === "fire-and-forget";
 }
 
 function closed(topic: string): PulsingRuntimeError {

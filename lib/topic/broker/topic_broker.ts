@@ -20,7 +20,7 @@ import {
   ownerOf,
   possibleOwners,
 } from "../../service/key_owners.ts";
-import { startInBackground } from "../../service/run_outside_call.ts";
+import { outsideCalls, startInBackground } from "../../service/run_outside_call.ts";
 import { remote, type RemoteClass } from "../../system/remote.ts";
 import { runtimeActor } from "../../system/services/runtime_actor_marks.ts";
 import { hostOf, type ServiceHost } from "../../system/services/service_host.ts";
@@ -64,6 +64,9 @@ class Broker {
   #isEnding = false;
   /** Resolves when the brokers of other nodes were contacted. */
   readonly #met = Promise.withResolvers<void>();
+  readonly #sendAll = (): void => {
+    for (const sender of this.#senders.values()) void sender.send();
+  };
 
   /** @param id Identifies the broker: positions are only valid for one broker. */
   constructor(topic: string, id: string) {
@@ -137,7 +140,7 @@ class Broker {
     const state = this.#stateOf(session);
     if (this.#isEnding) throw this.#notOwner();
     const reply = this.#fanOut.publish(state, batches, isForced, this.#host.clock.now());
-    this.#sendSoon();
+    outsideCalls(this.#sendAll); // at once: the readers come before the write of the answer
     return reply;
   }
 
@@ -251,9 +254,7 @@ class Broker {
   }
 
   #sendSoon(): void {
-    startInBackground(() => {
-      for (const sender of this.#senders.values()) void sender.send();
-    });
+    startInBackground(this.#sendAll);
   }
 
   #senderOf(

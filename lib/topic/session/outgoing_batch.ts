@@ -22,11 +22,11 @@ export class OutgoingBatch {
   /** Closes the batch: no message can be added any more. */
   seal(bytes: Uint8Array): void {
     const { publications, writerId } = this;
-    const awaited = publications.flatMap(({ isAwaited, mode }, index) =>
-      isAwaited ? [[index, mode] as const] : []
-    );
+    const first = publications[0]?.seq ?? 0; // a batch has at least one message
+    const awaited = publications.filter(({ isAwaited }) => isAwaited)
+      .map(({ seq, mode }) => [seq - first, mode] as const);
     this.sealed = {
-      seq: publications[0]?.seq ?? 0, // a batch has at least one message
+      seq: first,
       count: publications.length,
       bytes,
       ...(writerId !== undefined && { writerId }),

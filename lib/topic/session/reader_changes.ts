@@ -11,7 +11,7 @@ export class ReaderChanges {
   readonly #readers: SessionReaders;
   readonly #joining = new Map<Inbox, Waiting>();
   #leaving: readonly Waiting[] = [];
-  #known: Promise<void> = Promise.resolve();
+  #known: Promise<void> | undefined = undefined;
   /** Whether there is a broker that may know of the readers. */
   #isCounted = false;
 
@@ -27,9 +27,10 @@ export class ReaderChanges {
   /**
    * Settles when the broker has answered the last changes.
    *
-   * By then new readers know from which position on they get messages.
+   * By then new readers know from which position on they get messages. `undefined` while
+   * nothing is being sent.
    */
-  get known(): Promise<void> {
+  get known(): Promise<void> | undefined {
     return this.#known;
   }
 
@@ -94,6 +95,8 @@ export class ReaderChanges {
     } catch (error) {
       this.lost();
       throw error;
+    } finally {
+      this.#known = undefined;
     }
     for (const [inbox, { resolve }] of joining) {
       this.#joining.delete(inbox);

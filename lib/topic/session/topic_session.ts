@@ -246,8 +246,12 @@ export class TopicSession {
     else if (broker.isMember) this.#disconnect(broker, brokerEnded(this.#topic));
   }
 
-  async #receive(delivery: Delivery): Promise<void> {
-    await this.#changes.known; // until then new readers do not know their position
+  #receive(delivery: Delivery): Promise<void> | void {
+    const { known } = this.#changes; // until then new readers do not know their position
+    return known === undefined ? this.#accept(delivery) : known.then(() => this.#accept(delivery));
+  }
+
+  #accept(delivery: Delivery): void {
     const broker = this.#broker;
     if (broker === undefined || !this.#runner.accept(delivery)) throw brokerEnded(this.#topic);
     this.#buffer.decided(delivery.outcomes);
