@@ -1,0 +1,47 @@
+/** A program loads only the parts of the package that it uses. */
+
+import assert from "node:assert/strict";
+import { ownRuntime } from "../../lib/testing/processes/child_process.ts";
+import { test } from "../harness.ts";
+import { startScript } from "../other_runtime.ts";
+
+/** What the script uses, in its order, and a module that this loads. */
+const USED: Readonly<Record<string, string>> = {
+  actor: "lib/actor/cell/actor_cell.ts",
+  cluster: "lib/link/link.ts",
+  queue: "lib/queue/system_queues.ts",
+  entity: "lib/entity/node_entities.ts",
+};
+
+/**
+ * The modules of each part, and what of {@link USED} loads them, if anything does.
+ *
+ * The functions that `mod.ts` exports are always there. The classes of collections come with all
+ * entities, because a constructor makes them and cannot wait.
+ */
+const PARTS: readonly (readonly [modules: RegExp, loadedBy?: string])[] = [
+  [/^lib\/workflow\/(?!workflow\.ts)/],
+  [/^lib\/(?:\w+\/)?(?:postgres|sqlite|nats)\//],
+  [/^node_modules\//], // among them the driver of PostgreSQL, and the library for cron
+  [/^lib\/(?:survey|dashboard|cli|system\/telemetry)\//],
+  [/^lib\/(?:gateway|client|http|openai|testing|entity\/managing)\//],
+  [/^lib\/link\/(?:bulk|streams)\/|^transports\/(?:port|sockets)\//, "cluster"],
+  [/^lib\/(?:topic\/|queue\/(?!backends\.ts))/, "queue"],
+  [/^lib\/entity\/(?:host\/|instance\/|calls\/|cron\.ts)/, "entity"],
+];
+
+const ROOT_URL = new URL("../../", import.meta.url).href;
+
+test("a program loads no module or package of a part that it does not use", async () => {
+  await using script = await startScript(ownRuntime, new URL("loading_script.ts", import.meta.url));
+  const after: Record<string, readonly string[]> = JSON.parse(script.line);
+  const used: (string | undefined)[] = [];
+  for (const [step, needed] of Object.entries(USED)) {
+    used.push(step);
+    const loaded = (after[step] ?? []).map((url) => url.replace(ROOT_URL, ""));
+    const unused = PARTS.filter(([, loadedBy]) => !used.includes(loadedBy));
+    assert.ok(loaded.includes(needed), `after "${step}", the list lacks ${needed}`);
+    const needless = loaded.filter((path) => unused.some(([modules]) => modules.test(path)));
+    assert.deepEqual({ step, needless }, { step, needless: [] });
+  }
+});
