@@ -10,12 +10,12 @@ import { loadavg } from "node:os";
 import { whyNoNats } from "../../tests/nats/nats_server.ts";
 import { readCommandLine, runTool, UsageError } from "../../tests/tools/command_line.ts";
 import { requestedRounds } from "../harness.ts";
-import { outputOn, requestedRuntimes } from "../runtimes.ts";
+import { outputOn, requestedRuntimes, type Runtime } from "../runtimes.ts";
 import { contestantAt } from "./checkout.ts";
 import { install } from "./packages.ts";
 import type { Plan, Results } from "./rounds.ts";
 import { type PeerRow, ROWS } from "./rows.ts";
-import { rowTable, summaryTable } from "./tables.ts";
+import { readmeTable, type RowResults, rowTable, runtimeTable } from "./tables.ts";
 
 const NAMES = ROWS.map(({ name }) => name);
 const OTHERS = [...new Set(ROWS.flatMap(({ others }) => others))];
@@ -53,6 +53,7 @@ await runTool(async (args) => {
   const runtimes = requestedRuntimes(values.runtime);
   const lengths = { rounds: requestedRounds(values.rounds), stretch: values.long ? 3 : 1 };
   const commits = (values.against ?? []).map((name) => [`@${name}`, contestantAt(name)] as const);
+  const measured = new Map<Runtime, RowResults>();
   install();
   for (const runtime of runtimes) {
     const all = new Map<PeerRow, Results>();
@@ -65,9 +66,11 @@ await runTool(async (args) => {
       all.set(row, results);
       console.log(`${rowTable(`${runtime}: ${row.name}`, row, results)}\n`);
     }
-    console.log(summaryTable(`${runtime}, thousands a second`, all));
+    measured.set(runtime, all);
+    console.log(runtimeTable(runtime, all));
     console.log(`\nload average: ${loadavg().map((load) => load.toFixed(1)).join(" ")}\n`);
   }
+  if (measured.size > 1) console.log(readmeTable(measured));
   return 0;
 });
 

@@ -1,13 +1,30 @@
 /**
  * The results of the comparison as text.
  *
+ * A cell of the Markdown tables has the first second, an arrow, and the settled result.
+ *
  * @module
  */
 
+import type { Runtime } from "../runtimes.ts";
 import type { Phase, Results, Sample } from "./rounds.ts";
 import type { PeerRow } from "./rows.ts";
 
+/** The results of one runtime. */
+export type RowResults = ReadonlyMap<PeerRow, Results>;
+
 const PHASES: readonly Phase[] = ["first", "settled"];
+const NAMES: Readonly<Record<string, string>> = {
+  bun: "Bun",
+  deno: "Deno",
+  capnweb: "Cap'n Web",
+  comlink: "Comlink",
+  moleculer: "Moleculer",
+  nact: "Nact",
+  nats: "NATS",
+  socket_io: "Socket.IO",
+  ws: "`ws`",
+};
 
 /** Has a line for each contestant of a row, with the medians of its rounds. */
 export function rowTable(title: string, row: PeerRow, results: Results): string {
@@ -30,21 +47,60 @@ export function rowTable(title: string, row: PeerRow, results: Results): string 
   return aligned([head, ...lines]).map((cells) => cells.join("  ").trimEnd()).join("\n");
 }
 
-/** The Markdown table of `docs/measurements.md`. Each cell has the first second, then the settled. */
-export function summaryTable(title: string, rows: ReadonlyMap<PeerRow, Results>): string {
-  const head = [title, "Pulsing", "best peer", "its result", "ratio to it", "ratio to the control"];
+/** The table of one runtime in `docs/measurements.md`. */
+export function runtimeTable(runtime: Runtime, rows: RowResults): string {
+  const head = ["Pulsing", "best peer", "Pulsing / best peer", "Pulsing / control"];
   const lines = [...rows].map(([row, results]) => {
-    const both = (cell: (phase: Phase) => string) => PHASES.map(cell).join(" → ");
-    const ratioTo = (name: string) => (phase: Phase) => median(ratios(row, results, name, phase));
-    const result = (name = "") =>
-      name in results ? both((phase) => resultOf(row, results, name, phase)) : "";
-    const ratio = (name = "") =>
-      name in results ? both((phase) => ratioTo(name)(phase).toFixed(2)) : "";
-    const [best] = row.others.filter((name) => name !== "control" && name in results)
-      .sort((one, other) => ratioTo(one)("settled") - ratioTo(other)("settled"));
-    const name = row.isPaced ? `${row.title}: p50 / p99 in µs` : row.title;
-    return [name, result("pulsing"), best ?? "", result(best), ratio(best), ratio("control")];
+    const best = bestPeer(row, results);
+    return [
+      titleOf(row),
+      resultCell(row, results, "pulsing"),
+      best && `${resultCell(row, results, best)} (${NAMES[best]})`,
+      ratioCell(row, results, best),
+      ratioCell(row, results, "control"),
+    ];
   });
+  return markdown([`${NAMES[runtime]}, thousands a second`, ...head], lines);
+}
+
+/** The table of the README, with two columns for each runtime. */
+export function readmeTable(runtimes: ReadonlyMap<Runtime, RowResults>): string {
+  const head = [...runtimes.keys()].flatMap((name) => [`${NAMES[name]}`, "times the best peer"]);
+  const lines = new Map<PeerRow, string[]>();
+  for (const [row, results] of [...runtimes.values()].flatMap((rows) => [...rows])) {
+    const best = bestPeer(row, results);
+    lines.set(row, [
+      ...lines.get(row) ?? [titleOf(row)],
+      resultCell(row, results, "pulsing"),
+      best && `${ratioCell(row, results, best)} (${NAMES[best]})`,
+    ]);
+  }
+  return markdown(["thousands a second", ...head], [...lines.values()]);
+}
+
+function titleOf({ title, isPaced }: PeerRow): string {
+  return isPaced ? `${title}: p50/p99 in µs` : title;
+}
+
+/** The library with the best settled result; empty if none took part. */
+function bestPeer(row: PeerRow, results: Results): string {
+  const ratioTo = (name: string) => median(ratios(row, results, name, "settled"));
+  const peers = row.others.filter((name) => name !== "control" && name in results);
+  return peers.sort((one, other) => ratioTo(one) - ratioTo(other))[0] ?? "";
+}
+
+function resultCell(row: PeerRow, results: Results, name: string): string {
+  return PHASES.map((phase) => resultOf(row, results, name, phase)).join(" → ");
+}
+
+/** A ratio below 1 is bold. */
+function ratioCell(row: PeerRow, results: Results, name: string): string {
+  if (!(name in results)) return "";
+  return PHASES.map((phase) => median(ratios(row, results, name, phase)).toFixed(2))
+    .map((ratio) => Number(ratio) < 1 ? `**${ratio}**` : ratio).join(" → ");
+}
+
+function markdown(head: readonly string[], lines: readonly (readonly string[])[]): string {
   const table = aligned([head, head.map(() => "---"), ...lines]);
   return table.map((cells) => `| ${cells.join(" | ")} |`).join("\n");
 }
@@ -52,7 +108,7 @@ export function summaryTable(title: string, rows: ReadonlyMap<PeerRow, Results>)
 function resultOf(row: PeerRow, results: Results, name: string, phase: Phase): string {
   const of = (read: (sample: Sample) => number) => figure(medianOf(results, name, phase, read));
   if (!row.isPaced) return of(({ rate }) => rate / 1_000);
-  return `${of(({ p50Ms = NaN }) => p50Ms * 1_000)} / ${of(({ p99Ms = NaN }) => p99Ms * 1_000)}`;
+  return `${of(({ p50Ms = NaN }) => p50Ms * 1_000)}/${of(({ p99Ms = NaN }) => p99Ms * 1_000)}`;
 }
 
 /** How many times as fast as a contestant Pulsing was in each round. */

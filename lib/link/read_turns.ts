@@ -103,7 +103,7 @@ export class ReadTurns {
    * Deferred callbacks alone are not enough: while there are any, Deno polls its sockets in about
    * one turn of 60, and one flooding peer kept the others waiting for half a second
    * (`tests/timed/fairness_test.ts`). A link that has read everything defers nothing more and needs
-   * no timer, which would cost a fifth of the rate of calls (`bench peers four-clients`).
+   * no timer, which would cost a fifth of the rate of calls (`bench peers four-clients-256`).
    */
   #scheduleTurn(): Timer {
     const { clock, reader, hasOtherLinks } = this.#options;

@@ -33,10 +33,19 @@ await printTime("Deno, lazy dynamic imports", deno, [
   "run",
   "--unstable-lazy-dynamic-imports",
 ]);
+await printTime("Deno, as a node", deno, [DENO, "run", "--allow-net"], asNode(deno));
 await printTime("Bun", bun, [BUN]);
+await printTime("Bun, as a node", bun, [BUN], asNode(bun));
 await bun.run(BUN, "build", "--target=bun", "--splitting", "--outdir=.", "hello.ts");
 await printTime("Bun, bundled", bun, [BUN], "hello.js");
 await printTime("Node", await sources.installed("npm", "jsr"), [NODE]);
+
+/** Writes a hello world that listens on a port, and returns the name of its file. */
+function asNode(project: Project): string {
+  const hello = readFileSync(join(project.path, "hello.ts"), "utf8");
+  project.write({ "node.ts": hello.replace("init()", 'init({ addr: "127.0.0.1:0" })') });
+  return "node.ts";
+}
 
 /** What Deno has fetched into an empty cache. Texts count as compressed with gzip. */
 async function printDownload(project: Project, served: readonly (string | Uint8Array)[]) {
