@@ -7,6 +7,7 @@
 // deno-lint-ignore-file no-console -- a command-line tool
 
 import { statfsSync } from "node:fs";
+import { basename } from "node:path";
 import process from "node:process";
 import type { QueueStorageOptions } from "../../mod.ts";
 import { PostgresProcess, whyNoPostgres } from "../../tests/postgres/server.ts";
@@ -59,6 +60,10 @@ const BACKENDS: Record<string, (place: Place) => QueueStorageOptions | undefined
     storagePath: folder,
     durability: isSynced ? "always" : "flush",
   }),
+  postgres: ({ folder, url }) =>
+    url === undefined
+      ? undefined
+      : { backend: "postgres", backendOptions: { url, schema: basename(folder) } },
 };
 
 type Pair = readonly [producer: Ask, worker: Ask];
