@@ -18,7 +18,11 @@ function post(body: object): RequestInit {
 test("the page hid the newest failed jobs, and did not say that its list was cut", async () => {
   await using at = await jobCluster("memory", { numBuckets: 3, bucketColumn: "to" }, 2);
   let isBroken = true;
-  await at.run(at.queue.work("q", ({ to }) => assert.ok(!isBroken, `<i>${to}`), { attempts: 1 }));
+  await at.run(
+    at.queue.work("q", ({ to }) => isBroken && Promise.reject(new Error(`<i>${to}`)), {
+      attempts: 1,
+    }),
+  );
   for (let n = 1; n <= 45; n++) {
     await at.run(at.writer.put({ to: `user-${n}` }, { jobId: `mail-${n}` }));
     await at.cluster.advance(50);
@@ -45,7 +49,9 @@ test("the page hid the newest failed jobs, and did not say that its list was cut
   assert.match(await page.text(FAILED), /Last error mail-43 .* 20 of 43,/);
   isBroken = true;
   await at.cluster.advance(1_000);
-  await at.run(at.queue.work("q", () => assert.fail(), { group: "other", attempts: 1 }));
+  await at.run(
+    at.queue.work("q", () => Promise.reject(new Error("no")), { group: "other", attempts: 1 }),
+  );
   await at.cluster.advance(1_000);
   assert.equal(await page.press("view=queues&name=q&key=other", "Remove all"), "Removed 45 jobs.");
   isBroken = false;
