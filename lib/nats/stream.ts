@@ -47,6 +47,11 @@ export class NatsStream<Plan extends StreamNeeds = StreamNeeds> {
     return info;
   }
 
+  /** Changes some settings, and keeps the others. */
+  async update(settings: Partial<StreamConfig>): Promise<void> {
+    this.#config = (await this.client.manager.streams.update(this.plan.name, settings)).config;
+  }
+
   /** Warns of settings that can lose data, and raises the size limit to that of the plan. */
   async adjust(warn: Warn): Promise<void> {
     const settings = riskySettings(this.plan, this.#config);
@@ -85,14 +90,13 @@ export class NatsStream<Plan extends StreamNeeds = StreamNeeds> {
 
   /** Never shrinks the stream, which would drop records. One that cannot grow is still usable. */
   async #grow(warn: Warn): Promise<void> {
-    const { name, maxBytes = 0 } = this.plan;
+    const { maxBytes = 0 } = this.plan;
     const isSmaller = ({ max_bytes }: StreamConfig) => max_bytes > 0 && max_bytes < maxBytes;
     if (!isSmaller(this.#config)) return;
     try {
       await this.run(async () => {
         if (!isSmaller((await this.info()).config)) return;
-        const { config } = await this.client.manager.streams.update(name, { max_bytes: maxBytes });
-        this.#config = config;
+        await this.update({ max_bytes: maxBytes });
       });
     } catch (error) {
       const reason = this.client.failure(error).state;

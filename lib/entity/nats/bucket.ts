@@ -70,6 +70,7 @@ export function configOf(plan: EntityStreamPlan): NewStream {
     max_bytes: plan.maxBytes ?? -1,
     discard: DiscardPolicy.New,
     allow_rollup_hdrs: true,
+    allow_direct: true,
     deny_delete: plan.holds === "records",
   };
 }

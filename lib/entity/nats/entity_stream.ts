@@ -15,7 +15,8 @@ import { headers as emptyHeaders } from "@nats-io/transport-node";
 import { asError, PulsingRuntimeError } from "../../errors.ts";
 import type { NatsClient } from "../../nats/client.ts";
 import { publishAfter } from "../../nats/conditional_publish.ts";
-import { wasTurnedAway } from "../../nats/failure.ts";
+import { DirectReads } from "../../nats/direct_reads.ts";
+import { hasNoResponders, problemOf, wasTurnedAway } from "../../nats/failure.ts";
 import { findOrCreate, NatsStream, notCurrent } from "../../nats/stream.ts";
 import { type MessageKind, StreamSizeLimit } from "../../nats/stream_size_limit.ts";
 import { sleep } from "../../world/clock.ts";
@@ -44,11 +45,12 @@ export interface Write {
   readonly kind: MessageKind;
 }
 
-/** Its own methods repeat their requests while the servers are unavailable. The leader answers. */
+/** Its own methods repeat their requests while the servers are unavailable. The leader decides. */
 export class EntityStream extends NatsStream<EntityStreamPlan> {
   readonly #opening: EntityOpening;
   readonly #space: StreamSizeLimit;
   readonly #account: AccountRoom;
+  readonly #direct: DirectReads;
   #turn: Promise<unknown> = Promise.resolve();
 
   /** Use {@link EntityStream.open}. */
@@ -63,10 +65,13 @@ export class EntityStream extends NatsStream<EntityStreamPlan> {
     this.#space = new StreamSizeLimit(this, opening.clock);
     this.#space.numWriters = MAX_WRITERS;
     this.#account = new AccountRoom(this, opening.clock, MAX_WRITERS);
+    this.#direct = new DirectReads(this, opening.clock);
   }
 
   /**
-   * Creates the stream if there is none. The only change to an existing one is a higher size limit.
+   * Creates the stream if there is none.
+   *
+   * An existing one only gets a higher size limit, and direct reads if it is behind a leaf node.
    *
    * @throws {PulsingRuntimeError} Kind `"storage-failed"`: its settings would drop messages.
    */
@@ -80,7 +85,7 @@ export class EntityStream extends NatsStream<EntityStreamPlan> {
     const flaw = flawOf(plan, config);
     if (flaw !== undefined) throw stream.unusable(flaw, { retryable: false });
     await stream.adjust((message, fields) => stream.warn(message, fields));
-    if (!await stream.mayDrift()) return stream;
+    if (!await stream.mayDrift()) return await stream.#allowDirect();
     if (plan.holds === "records") {
       const remedy = "upgrade the NATS servers";
       stream.warn("old replicated NATS servers can lose changes of entities", { remedy });
@@ -96,34 +101,41 @@ export class EntityStream extends NatsStream<EntityStreamPlan> {
       await this.run(() => Promise.resolve(this.client.mayBeOldCluster));
   }
 
-  /** The most bytes that surely fit into a message. */
+  /** The most bytes that surely fit into a message, and can be read through a leaf node. */
   roomIn(subject: string): number {
-    const limits = [this.client.maxPayload, this.config.max_msg_size].filter((limit) => limit > 0);
-    return Math.min(...limits) - OVERHEAD_BYTES - subject.length;
+    const { max_msg_size } = this.config;
+    const limit = max_msg_size > 0 ? max_msg_size : Infinity;
+    return Math.min(this.#direct.maxPayload(subject), limit) - OVERHEAD_BYTES - subject.length;
   }
 
+  /** The last message of a subject. A replica's counts only if the leader names the same one. */
   last(subject: string): Promise<StoredMsg | null> {
-    const { streams } = this.client.manager;
-    return this.run(() => streams.getMessage(this.plan.name, { last_by_subj: subject }));
+    const query = { last_by_subj: subject };
+    return this.run(async () => {
+      const [found, sequence] = this.#readsDirectly
+        ? await Promise.all([this.#direct.get(query), this.#lastSequence(subject)])
+        : [];
+      if (found === undefined || sequence === undefined) {
+        return await this.client.manager.streams.getMessage(this.plan.name, query);
+      }
+      if ((found?.seq ?? 0) === sequence) return found;
+      throw notCurrent();
+    });
   }
 
-  /** The first message that matches a filter, from a sequence number on. */
+  /** The first message that matches a filter, from a sequence number on. It may just have gone. */
   next(filter: string, seq: number): Promise<StoredMsg | null> {
     const query = { seq, next_by_subj: filter };
-    return this.run(() => this.client.manager.streams.getMessage(this.plan.name, query));
+    return this.run(async () =>
+      (this.#readsDirectly && await this.#direct.get(query)) ||
+      await this.client.manager.streams.getMessage(this.plan.name, query)
+    );
   }
 
-  /**
-   * Whether a subject's last message surely has a sequence number. Does not download it.
-   *
-   * NATS has no read without the body. But it refuses a message that expects an impossible
-   * predecessor, and names the real one.
-   */
+  /** Whether a subject's last message surely has a sequence number. Does not download it. */
   async endsWith(subject: string, sequence: number): Promise<boolean> {
-    if (!this.client.isConnected) return false;
-    const expect = { lastSubjectSequence: Number.MAX_SAFE_INTEGER };
-    return await this.client.jetstream.publish(this.plan.route + subject, undefined, { expect })
-      .then(() => false, (error) => asError(error).message === `wrong last sequence: ${sequence}`);
+    return this.client.isConnected &&
+      await this.#lastSequence(subject).then((last) => last === sequence, () => false);
   }
 
   /**
@@ -161,6 +173,7 @@ export class EntityStream extends NatsStream<EntityStreamPlan> {
   ): Promise<number | "refused" | "unsure"> {
     const size = bytes.length + OVERHEAD_BYTES + 2 * subject.length;
     const { route } = this.plan;
+    this.#assertReadable(subject, bytes);
     let mayHaveArrived = false;
     const send = async () => {
       await this.#account.take(size, kind);
@@ -218,6 +231,50 @@ export class EntityStream extends NatsStream<EntityStreamPlan> {
       retryable,
       address: this.client.options.address,
     });
+  }
+
+  get #readsDirectly(): boolean {
+    const { client, config } = this;
+    const mayDrift = config.num_replicas > 1 && client.mayBeOldCluster;
+    return client.isJetStreamRemote && this.#direct.isUsable && !mayDrift;
+  }
+
+  async #allowDirect(): Promise<this> {
+    const { client, config } = this;
+    if (config.allow_direct || !client.isJetStreamRemote) return this;
+    await this.run(() => this.update({ allow_direct: true })).catch((error) =>
+      this.warn("large entities cannot be read through a leaf node", {
+        remedy: 'set "allow_direct" of the stream',
+        reason: client.failure(error).state,
+      })
+    );
+    return this;
+  }
+
+  #assertReadable(subject: string, bytes: Uint8Array): void {
+    const room = this.#direct.maxPayload(subject) - OVERHEAD_BYTES - subject.length;
+    if (bytes.length <= room || !this.client.isJetStreamRemote) return;
+    throw new PulsingRuntimeError(
+      `Cannot store ${bytes.length} bytes: only ${room} can be read through a leaf node, store ` +
+        'less or raise "max_payload"',
+      { kind: "limit-exceeded" },
+    );
+  }
+
+  /**
+   * The sequence number of a subject's last message, or 0; `undefined` if the leader does not tell.
+   *
+   * NATS has no read without the body. But it refuses a message that expects an impossible
+   * predecessor, and names the real one.
+   */
+  async #lastSequence(subject: string): Promise<number | undefined> {
+    const expect = { lastSubjectSequence: Number.MAX_SAFE_INTEGER };
+    const refusal = await this.client.jetstream
+      .publish(this.plan.route + subject, undefined, { expect }).catch(asError);
+    if (!(refusal instanceof Error) || hasNoResponders(refusal)) return undefined;
+    if (["unreachable", "unavailable"].includes(problemOf(refusal))) throw refusal;
+    const sequence = /^wrong last sequence: (\d+)$/.exec(refusal.message)?.[1];
+    return sequence === undefined ? undefined : Number(sequence);
   }
 
   async #rollUp(subject: string, before: number = Infinity): Promise<void> {

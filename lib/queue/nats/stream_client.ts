@@ -2,16 +2,13 @@
 
 import type { StoredMsg, StreamConfig } from "@nats-io/jetstream";
 import type { NatsClient } from "../../nats/client.ts";
-import { problemOf } from "../../nats/failure.ts";
+import { DirectReads } from "../../nats/direct_reads.ts";
 import { findOrCreate, NatsStream } from "../../nats/stream.ts";
 import { missingSetting } from "../../nats/stream_settings.ts";
 import type { BucketOpening } from "../storage.ts";
 import { storageError } from "../storage_error.ts";
 import { type Entry, ENTRY_HEADER, parseEntry, sequenceOf } from "./message_header.ts";
 import { configOf, type StreamPlan } from "./stream_plan.ts";
-
-/** How long only the leader is read, after a direct read has failed. */
-const NO_DIRECT_MS = 30_000;
 
 /** A message of a bucket, with its parsed header. */
 export interface Message {
@@ -22,20 +19,18 @@ export interface Message {
 /** Who may answer a read. Any replica is faster, but may be behind the leader. */
 export type Source = "leader" | "any";
 
-type Query = { seq: number; next_by_subj: string } | { last_by_subj: string };
-
 /**
  * Each request is made once. Callers repeat them with {@link StreamClient.run}.
  *
- * The leader answers in Base64, which can exceed `max_payload`. Clients take that, but a leaf node
- * cuts its link. So there a message is read directly, and the leader only says that there is none.
+ * Behind a leaf node, a message is read directly, and the leader only says that there is none.
  */
 export class StreamClient extends NatsStream<StreamPlan> {
+  readonly direct: DirectReads;
   readonly #opening: BucketOpening;
-  #noDirectUntil = -Infinity;
 
   constructor(client: NatsClient, plan: StreamPlan, opening: BucketOpening, config: StreamConfig) {
     super(client, plan, config, opening.signal);
+    this.direct = new DirectReads(this, opening.clock);
     this.#opening = opening;
   }
 
@@ -75,7 +70,7 @@ export class StreamClient extends NatsStream<StreamPlan> {
   async indexedLast(): Promise<Message | undefined> {
     const { name, subject } = this.plan;
     const query = { last_by_subj: subject };
-    let last = this.client.isJetStreamRemote ? messageOf(await this.#direct(query)) : undefined;
+    let last = this.client.isJetStreamRemote ? messageOf(await this.direct.get(query)) : undefined;
     if (last === undefined) {
       return messageOf(await this.client.manager.streams.getMessage(name, query));
     }
@@ -93,21 +88,9 @@ export class StreamClient extends NatsStream<StreamPlan> {
   async next(sequence: number, source: Source): Promise<Message | undefined> {
     const query = { seq: sequence, next_by_subj: this.plan.subject };
     const found = source === "any" || this.client.isJetStreamRemote
-      ? await this.#direct(query)
+      ? await this.direct.get(query)
       : null;
     return messageOf(found ?? await this.client.manager.streams.getMessage(this.plan.name, query));
-  }
-
-  async #direct(query: Query): Promise<StoredMsg | null> {
-    const { clock } = this.#opening;
-    if (!this.config.allow_direct || clock.now() < this.#noDirectUntil) return null;
-    try {
-      return await this.client.manager.direct.getMessage(this.plan.name, query);
-    } catch (error) {
-      const isForbidden = problemOf(error) === "permission";
-      this.#noDirectUntil = isForbidden ? Infinity : clock.now() + NO_DIRECT_MS;
-      return null;
-    }
   }
 
   #checkSettings(): void {
@@ -130,8 +113,8 @@ export class StreamClient extends NatsStream<StreamPlan> {
   }
 }
 
-function messageOf(stored: StoredMsg | null): Message | undefined {
-  if (stored === null) return undefined;
+function messageOf(stored: StoredMsg | null | undefined): Message | undefined {
+  if (!stored) return undefined;
   const entry = parseEntry(stored.seq, stored.header?.get(ENTRY_HEADER) ?? "");
   // A copy: the client returns a Buffer on the memory that it received from the socket.
   if (entry !== undefined) return { entry, bytes: new Uint8Array(stored.data) };

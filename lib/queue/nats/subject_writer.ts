@@ -11,9 +11,6 @@ import type { Message, StreamClient } from "./stream_client.ts";
 /** More than the headers and the server's framing add to a message, apart from names. */
 const OVERHEAD_BYTES = 280;
 
-/** More than a direct read adds to a message, apart from names. */
-const READ_OVERHEAD_BYTES = 160;
-
 /** The size limit of a batch stays positive, however small the limits of the server are. */
 const MIN_BATCH_BYTES = 64;
 
@@ -80,9 +77,8 @@ export class SubjectWriter {
   }
 
   get #maxPayload(): number {
-    const { client: { maxPayload, isJetStreamRemote }, plan: { name, subject } } = this.stream;
-    return maxPayload -
-      (isJetStreamRemote ? READ_OVERHEAD_BYTES + name.length + subject.length : 0);
+    const { client, direct, plan } = this.stream;
+    return client.isJetStreamRemote ? direct.maxPayload(plan.subject) : client.maxPayload;
   }
 
   /** Asks the server for the last message. The next one is added after it. */

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { cpSync, rmSync } from "node:fs";
+import type { StoredMsg } from "@nats-io/jetstream";
 import { headers } from "@nats-io/transport-node";
 import { RecordCodec } from "../../../lib/entity/record_codec.ts";
 import * as pul from "../../../mod.ts";
@@ -23,6 +24,8 @@ import {
   recordOf,
   RECORDS,
   remove,
+  type Storage,
+  type Storages,
   test,
 } from "./storages.ts";
 
@@ -258,6 +261,75 @@ test("they work through a leaf node", async ({ open }, _, hub) => {
     assert.ok(await storage.delete("a", await commit(direct)));
   }
 }, `jetstream { domain: hub }\nleafnodes { listen: "127.0.0.1:${leafPort}" }`);
+
+const SMALL_HUB = `max_payload: 65536\njetstream { domain: hub }
+leafnodes { listen: "127.0.0.1:${leafPort}" }`;
+
+/** Starts a leaf node of {@link SMALL_HUB}, and opens the storage through it. */
+async function behindLeaf({ open }: Storages): Promise<[NatsProcess, () => Promise<Storage>]> {
+  const remotes = `leafnodes { remotes: [{ url: "nats://127.0.0.1:${leafPort}" }] }`;
+  const leaf = await NatsProcess.start([], `max_payload: 65536\n${remotes}`);
+  return [leaf, async () => {
+    let storage: Storage | undefined;
+    const opened = async () => storage = await open({ servers: leaf.address, domain: "hub" });
+    await eventually(() => opened().then(() => true, () => false), { timeoutMs: 60_000 });
+    return storage!;
+  }];
+}
+
+test("a large state or item could not be loaded through a leaf node", async (all, admin, hub) => {
+  await (await all.open()).store("old", recordOf(60_000, 1), 0);
+  await admin.manager.streams.update(RECORDS, { allow_direct: false }); // as before 0.2.0
+  const [leaf, open] = await behindLeaf(all);
+  await using _ = leaf;
+  const first = await open();
+  const refusal = await Promise.resolve(first.store("b", recordOf(65_300), 0)).catch((e) => e);
+  assert.equal(refusal.kind, "limit-exceeded");
+  const largest = Number(/only (\d+) can be read through a leaf node/.exec(refusal.message)![1]);
+  await first.store("b", recordOf(largest, Date.now()), 0);
+  await commit(first, put(0, 1, 60_000), put(1, 2, 60_000), put("x", 3, 60_000));
+  await commit(first, put("x", 4, 60_000));
+
+  const next = await open();
+  assert.equal((await next.load("old"))?.bytes.length, 60_000);
+  assert.equal((await next.load("b"))?.bytes.length, largest);
+  assert.equal(await itemsOf(next), "0:1 1:2 x:4");
+  assert.deepEqual(await dueKeys(next), ["old", "b"]);
+  await commit(next, { kind: "trim", collection: LIST, from: 0, to: 1 }, remove("x"));
+  assert.equal(await itemsOf(next), "1:2");
+  assert.deepEqual(all.warnings, []);
+  assert.doesNotMatch(hub.log + leaf.log, /maximum payload/i);
+}, SMALL_HUB);
+
+test("a replica that is behind gives no old state through a leaf node", async (all, admin) => {
+  const [leaf, open] = await behindLeaf(all);
+  await using _ = leaf;
+  const [writer, reader] = [await all.open(), await open()];
+  const { streams } = admin.manager;
+  // With direct reads turned off, only this subscription answers them.
+  await streams.update(RECORDS, { allow_direct: false });
+  const answers: (StoredMsg | null)[] = [];
+  admin.connection.subscribe("$JS.API.DIRECT.GET.>", {
+    callback(_, request) {
+      const message = answers.shift();
+      const fields = message ? headers() : headers(404, "Message Not Found");
+      if (message) fields.set("Nats-Sequence", `${message.seq}`);
+      request.respond(message?.data, { headers: fields });
+    },
+  });
+  await admin.connection.flush();
+  const stored = async (length: number, revision: number) =>
+    await streams.getMessage(RECORDS, {
+      seq: (await writer.store("a", recordOf(length), revision))!,
+    });
+  const old = await stored(1, 0);
+  const current = await stored(2, old!.seq);
+  answers.push(null, old, current);
+  assert.equal((await reader.load("a"))?.bytes.length, 2);
+  await streams.purge(RECORDS);
+  answers.push(current, null);
+  assert.equal(await reader.load("a"), undefined);
+}, SMALL_HUB);
 
 test("what was deleted came back when the server was killed", async ({ open }, _, server) => {
   const storage = await open();
