@@ -259,6 +259,30 @@ test("entity import: what a crashed import had staged stayed unless it was repea
   assert.equal((await cluster.run(chats.at("whole").all())).messages.length, 20);
 });
 
+test("entity import: a slow sweep dropped what an import on another node had just staged", async () => {
+  for (const slow of ["stagedCollections", "load"] as const) {
+    await using cluster = await TestCluster.start(1, { logger });
+    let storage!: Required<pul.EntityStorage>;
+    const backend: pul.EntityBackend = async (opening) =>
+      storage = await openSqliteStorage(opening) as typeof storage;
+    await cluster.run(pul.entity(Chat, { system: cluster.at(0).system, backend }).at("b").say(""));
+    const [key, crashed, running] = ['"a"', "1".repeat(32), "2".repeat(32)];
+    const stage = (collection: string) =>
+      storage.stageItems(key, [{ kind: "put", collection, key: 0, bytes: Uint8Array.of(1) }]);
+    await cluster.run(Promise.resolve(stage(crashed)));
+    Reflect.set(storage, slow, async () => {
+      Reflect.deleteProperty(storage, slow);
+      await stage(running);
+      return storage[slow](key);
+    });
+    const stagedKeys = storage.stagedKeys.bind(storage);
+    storage.stagedKeys = (before) => stagedKeys(before + 3_570_000); // as if an hour had passed
+    await cluster.advance(62_000);
+    assert.ok(!Object.hasOwn(storage, slow), "the sweep has run");
+    assert.ok((await storage.stagedCollections(key)).includes(running), slow);
+  }
+});
+
 test("entity import: a node that freezes before its commit leaves no record without items", async () => {
   await using system = await pul.actorSystem({ logger });
   const [source, storage] = [pul.entity(Chat, { system, name: "Source" }), new MemoryStorage()];

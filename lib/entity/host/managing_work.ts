@@ -203,29 +203,43 @@ export function importEntities(
   }));
 }
 
-/** Drops what crashed imports have staged for the keys of this host. Never rejects. */
+/**
+ * Drops what crashed imports have staged for the keys of this host. Never rejects.
+ *
+ * A key may move meanwhile, and be imported on another node. So the ids are noted first, and count
+ * only if the key is still abandoned after that.
+ */
 export async function sweepStaged(host: EntityHost): Promise<void> {
   const { storage, owners, services: { clock } } = host;
-  const report = (error: unknown) =>
-    host.closed.aborted || host.warn("the items of a crashed import cannot be removed", { error });
+  const before = clock.wallTime() - ABANDONED_MS;
+  const report = (error: unknown) => {
+    if (host.closed.aborted || isPulsingError(error, "not-owner")) return;
+    host.warn("the items of a crashed import cannot be removed", { error });
+  };
   try {
-    for await (const key of storage.stagedKeys?.(clock.wallTime() - ABANDONED_MS) ?? []) {
-      if (owners.isOwn(key)) await dropUnnamed(host, key).catch(report);
+    const noted = new Map<string, Set<string>>();
+    for await (const key of storage.stagedKeys?.(before) ?? []) {
+      if (owners.isOwn(key)) noted.set(key, new Set(await storage.stagedCollections?.(key)));
+    }
+    if (noted.size === 0) return;
+    for await (const key of storage.stagedKeys?.(before) ?? []) {
+      const ids = noted.get(key);
+      if (ids !== undefined) await dropUnnamed(host, key, ids).catch(report);
     }
   } catch (error) {
     report(error);
   }
 }
 
-async function dropUnnamed(host: EntityHost, key: string): Promise<void> {
+async function dropUnnamed(host: EntityHost, key: string, ids: Set<string>): Promise<void> {
   const { storage, codec, definition: { name } } = host;
   const hold = await holdOwn(host, key);
   try {
-    const ids = new Set(await storage.stagedCollections?.(key)); // before the record that may name them
     const stored = await storage.load(key);
     const heads = stored && codec.fromRecord(stored.bytes, labelOf(name, key)).collections;
     for (const { id } of heads ?? []) ids.delete(id);
     await storage.stageItems?.(key, dropsOf(ids));
+    checkOwn(host, key); // the mark may be that of the next owner's import by now
     await storage.endStaging?.(key);
   } finally {
     hold[Symbol.dispose]();
