@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { inspect } from "node:util";
 import * as pul from "../../mod.ts";
+import { KeptParts } from "../../lib/entity/instance/kept_parts.ts";
 import { RecordCodec } from "../../lib/entity/record_codec.ts";
 import { hostOf } from "../../lib/system/services/service_host.ts";
 import { test } from "../harness.ts";
@@ -279,6 +280,32 @@ test("entity: a stream that changes the state neither fails another one nor show
   await assert.rejects(rig.run(rig.at("a").stream(code((self) => self.state.items[0] = 1)).next()));
   assert.deepEqual(await rig.run(other.next()), { done: false, value: 0 });
   await rig.run(other.return!());
+});
+
+test("entity: a stream failed for what another one had changed through a kept part", async () => {
+  for (const size of [0, 100_000]) {
+    await using rig = await Rig.start(1);
+    await rig.run(rig.at("a").add(Array.from({ length: size }, () => 0)));
+    let kept: unknown[] = [];
+    const culprit = rig.at("a").stream(code((self) => void (kept = self.state.items)));
+    const other = rig.at("a").stream(code((self) => self.state.items.length));
+    for (const stream of [culprit, other]) await rig.run(stream.next());
+    kept[1] = "changed";
+    await rig.run(other.next());
+    await rig.cluster.advance(2_000);
+    await rig.run(other.next());
+    assert.match(rig.warnings.join(), /^a stream .* the state$/);
+    for (const stream of [culprit, other]) await rig.run(stream.return!());
+  }
+});
+
+test("entity: a large state that was kept was compared in each second", () => {
+  const parts = new KeptParts();
+  let checks = 0;
+  const state = { value: {}, bytes: 10 * 524_288, check: () => (checks++, false) };
+  parts.add(state);
+  for (let tick = 0; tick < 100; tick++) parts.tick();
+  assert.equal(checks, 10);
 });
 
 test("entity: the state in a stream can be cloned, compared and printed", async () => {

@@ -13,7 +13,7 @@ import { objectsIn } from "./change_check.ts";
 const MAX_STATES = 4_096;
 /** The states that are added between two ticks. Each adds a third to the cost of a wake. */
 const MAX_ADDED = 1_024;
-/** The encoded bytes that one tick compares, and the least that a state counts. */
+/** The encoded bytes that a tick compares on average, and the least that a state counts. */
 const [TICK_BYTES, MIN_BYTES] = [524_288, 1_024];
 
 /** A state that nobody should change any more. */
@@ -30,6 +30,8 @@ export class KeptParts {
   /** The next to be compared first. */
   readonly #states = new Set<WeakRef<KeptState>>();
   #added = 0;
+  /** The bytes that may still be compared. A large state uses up those of the next ticks too. */
+  #credit = 0;
 
   get hasRoom(): boolean {
     return this.#added < MAX_ADDED;
@@ -50,13 +52,13 @@ export class KeptParts {
   tick(): void {
     const unchanged: WeakRef<KeptState>[] = [];
     this.#added = 0;
-    let left = TICK_BYTES;
+    this.#credit = Math.min(0, this.#credit) + TICK_BYTES;
     for (const reference of this.#states) {
-      if (left <= 0) break;
+      if (this.#credit <= 0) break;
       this.#states.delete(reference);
       const state = reference.deref();
       if (state === undefined) continue;
-      left -= Math.max(state.bytes, MIN_BYTES);
+      this.#credit -= Math.max(state.bytes, MIN_BYTES);
       if (!state.check()) unchanged.push(reference);
     }
     for (const reference of unchanged) this.#states.add(reference);

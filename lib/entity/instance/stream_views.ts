@@ -30,7 +30,10 @@ export class StreamViews {
   read(stream: Envelope, stored: Uint8Array): unknown {
     const last = this.#lastViews.get(stream);
     let view = this.#current;
-    if (view?.stored === stored && view.reader !== stream) view.checkIfDue();
+    if (view?.stored === stored) {
+      view.isUrgent ||= last === undefined;
+      view.checkBefore(stream);
+    }
     if (view?.stored !== stored || view.isChanged) {
       const blame = (culprit: Envelope, error: Error) =>
         (this.#errors ??= new WeakMap()).set(culprit, error);
@@ -54,18 +57,19 @@ class View implements KeptState {
   readonly stored: Uint8Array;
   readonly value: unknown;
   readonly bytes: number;
-  /** The stream that has read it last, and whether that was after the last comparison. */
-  reader: Envelope | undefined = undefined;
+  /** Whether a stream has read it after the last comparison. */
   isRead = false;
-  /** Whether a stream has read the state for the first time. That comparison is never left out. */
+  /** Whether the next comparison must not be left out, as around the first read of a stream. */
   isUrgent = false;
   isChanged = false;
   readonly #cell: EntityCell;
   readonly #blame: (culprit: Envelope, error: Error) => void;
   readonly #snapshot: Snapshot;
-  /** Whether several streams have read it: ever, and after the last comparison. */
+  /** The stream that has read it last, and whether others have before. They may have kept parts. */
+  #reader: Envelope | undefined = undefined;
   #isShared = false;
-  #isMixed = false;
+  /** Whether, since the last comparison, the reader has changed or a comparison was left out. */
+  #isUnclear = false;
   #isScheduled = false;
 
   constructor(
@@ -84,29 +88,39 @@ class View implements KeptState {
   }
 
   read(stream: Envelope): unknown {
-    const isOther = stream !== (this.reader ?? stream);
+    const isOther = stream !== (this.#reader ?? stream);
     this.#isShared ||= isOther;
-    this.#isMixed ||= isOther && this.isRead;
-    this.reader = stream;
+    this.#isUnclear ||= isOther && this.isRead;
+    this.#reader = stream;
     this.isRead = true;
     if (!this.#isScheduled) outsideCalls(() => this.#cell.node.clock.defer(this.#checkIfRead));
     this.#isScheduled = true;
     return this.value;
   }
 
+  /** Keeps a stream from being blamed for what another one has changed before this read. */
+  checkBefore(stream: Envelope): void {
+    if (stream === this.#reader && (this.isRead || !this.#isShared)) return;
+    const isDue = this.#snapshot.takeTurn(this.#cell.node.clock);
+    if (isDue || this.isUrgent) this.check();
+    else this.#isUnclear = true;
+    this.isUrgent = isDue; // the comparison after the read belongs to the same turn
+  }
+
   /** What this leaves out is found later: at the end of a stream or at a tick, if not before. */
   checkIfDue(): void {
     if (this.isUrgent || this.#snapshot.takeTurn(this.#cell.node.clock)) this.check();
+    else this.#isUnclear = true;
   }
 
   /** If any of several streams may have made the change, it is only logged. */
   check(): boolean {
-    const isClear = this.isRead ? !this.#isMixed : !this.#isShared;
-    this.isRead = this.isUrgent = this.#isMixed = false;
+    const isClear = !this.#isShared || (this.isRead && !this.#isUnclear);
+    this.isRead = this.isUrgent = this.#isUnclear = false;
     if (this.isChanged) return true;
     if (withoutGuarding(() => this.#snapshot.surelyMatches(this.value))) return false;
     const error = refusal(this.#cell.entity);
-    if (isClear && this.reader !== undefined) this.#blame(this.reader, error);
+    if (isClear && this.#reader !== undefined) this.#blame(this.#reader, error);
     return this.isChanged = true;
   }
 
