@@ -57,3 +57,6 @@ groups:
       - alert: PulsingJobsFailed
         expr: pulsing_jobs_failed > 0
         annotations: { summary: Jobs have used up their attempts }
+      - alert: PulsingJobsDropped
+        expr: sum by (job, messaging_destination_name) (increase(pulsing_jobs_dropped_total[1h])) > 0
+        annotations: { summary: Retention has deleted unfinished jobs in the last hour }

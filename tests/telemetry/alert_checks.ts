@@ -64,6 +64,7 @@ const TROUBLES: readonly (readonly [string, readonly Node[], readonly string[]])
   ["calls fail", beside({ [`${SERVED}{error_type="TypeError"}`]: "0+9x50" }), ["CallsFail"]],
   ["a group falls behind", beside({ pulsing_queue_lag: "0+9x50" }), ["GroupFallsBehind"]],
   ["a job fails", beside({ pulsing_jobs_failed: "0x9 1x40" }), ["JobsFailed"]],
+  ["retention drops jobs", beside({ pulsing_jobs_dropped_total: "0x9 3x40" }), ["JobsDropped"]],
 ];
 
 /** Also checks that each alert fires in some trouble. */
