@@ -240,7 +240,7 @@ test("entity import: what a crashed import had staged stayed unless it was repea
     await cluster.run(source.at(key).say(LONG, 20));
     const bytes = await cluster.run(bytesOf(source.export({ prefix: key })));
     const crashed = key === "whole" ? "endStaging" : "commit";
-    storage[crashed] = () => Promise.reject(new Error("the node is gone"));
+    Reflect.set(storage, crashed, () => Promise.reject(new Error("the node is gone")));
     await cluster.run(chats.import(bytes, { from: "Source", replace: true }).catch(() => {}));
     Reflect.deleteProperty(storage, crashed);
   }
