@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { dashboard } from "../../lib/dashboard/mod.ts";
+import { failedJobs } from "../../lib/dashboard/views/failed_jobs.ts";
 import * as pul from "../../mod.ts";
 import { Desk } from "../cli/desk.ts";
 import { inThisProcess } from "../cli/running_command.ts";
@@ -59,6 +60,20 @@ test("the page hid the newest failed jobs, and did not say that its list was cut
   assert.match(await page.text(FAILED), /No failed jobs/);
   assert.match(await page.text("view=queues&name=typo&key=workers"), /No node has this queue/);
   assert.deepEqual(await at.run(at.queue.list()), ["q"]);
+});
+
+test("a late or missing count of failed jobs hid the buttons, or stood below the list", async () => {
+  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  await (await Desk.spawn({ name: "desk", system })).fill("q", "bounced");
+  const shown = async (key: string, groups: readonly object[]) => {
+    const snapshot = { queues: [{ name: "q", groups }] };
+    const place = { name: "q", key, after: "" };
+    return (await failedJobs(Object({ system, snapshot, place, canSteer: true }))).text;
+  };
+  for (const groups of [[], [{ name: "workers", failed: 0 }]]) {
+    assert.match(await shown("workers", groups), /Retry all.*>1 job, the newest first/s);
+  }
+  assert.doesNotMatch(await shown("typo", []), /Retry all/);
 });
 
 test("with --allow-calls, every local user could call actors", async () => {

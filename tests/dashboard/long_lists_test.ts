@@ -1,7 +1,12 @@
 /** Lists that do not fit into a report: the page and the command find every name, or say why not. */
 
 import assert from "node:assert/strict";
+import { markup } from "../../lib/dashboard/page/html.ts";
+import { placeOf } from "../../lib/dashboard/place.ts";
+import { calls } from "../../lib/dashboard/views/calls.ts";
+import { queues } from "../../lib/dashboard/views/queues.ts";
 import { mayHaveQueue, omittedIn } from "../../lib/survey/queue_queries.ts";
+import { Survey } from "../../lib/survey/survey.ts";
 import { hostOf } from "../../lib/system/services/service_host.ts";
 import { listServices } from "../../lib/system/telemetry/listed_services.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
@@ -95,9 +100,39 @@ test("the page says which queues and topics it leaves out, and its search finds 
   const page = viewerOf(cluster);
   assert.match(
     await page.text("view=queues"),
-    /700 more are not shown. Not all queues .* Not all topics/,
+    /the first 300 of 1000. Not all queues .* Not all topics/,
   );
   const found = await page.text("view=queues&name=tenant-1099");
   assert.match(found, /tenant-1099 g .* Topics .* tenant-1099/);
   assert.doesNotMatch(found, /Not all|not shown/);
+});
+
+test("the page said that nothing runs, and that no queue matches, when it could not know", async () => {
+  await using cluster = await TestCluster.start(1);
+  const { system } = cluster.at(0);
+  const whole = await cluster.run(new Survey(system, {}).complete());
+  const [node] = whole.nodes;
+  const old = { ...node!.findings, ...tenants(200), running: undefined, omitted: undefined };
+  const cases = [
+    [node, /Nothing that runs matches.*No queue matches.*No topic matches/s],
+    [{ ...node, findings: old }, /(?:Nothing is listed.*){3}/s],
+    [{ ...node, findings: undefined, problem: "timeout" }, /(?:Nothing is listed.*){3}/s],
+  ] as const;
+  for (const [one, expected] of cases) {
+    const place = placeOf(new URLSearchParams("name=tenant-200"));
+    const scene = Object({ place, snapshot: { ...whole, nodes: [one] } });
+    assert.match(markup`${await calls.render(scene)}${await queues.render(scene)}`.text, expected);
+  }
+});
+
+test("older calls of actors with longer names hid those of an actor without a word", async () => {
+  await using cluster = await TestCluster.start(1);
+  for (const name of [...Array.from({ length: 50 }, (_, n) => `desk-${n}`), "desk"]) {
+    const desk = await Desk.spawn({ name, system: cluster.at(0).system });
+    await cluster.run((await cluster.run(desk.ticks()))[Symbol.asyncIterator]().next());
+    await cluster.advance(200);
+  }
+  const page = viewerOf(cluster);
+  assert.match(await page.text("view=actor&name=actors/desk"), /Running now .*Only the 50 oldest/);
+  assert.doesNotMatch(await page.text("view=actor&name=actors/desk-49"), /Only the/);
 });

@@ -102,6 +102,8 @@ test("the first screen leads to a dead node, a stuck step, leaked streams and fa
   assert.match(await follow("Long step"), /order-7.* .pay /);
   assert.match(await follow("Failed jobs"), /welcome .* bounced/);
 
+  assert.match(await page.html("view=calls&name=desk"), /Cancel the oldest of the 12 streams of/);
+  assert.match(await page.html("view=calls&name=desk&state=all"), /Cancel this stream of/);
   assert.equal(await page.press("view=calls&name=desk", "Cancel"), "Cancelled.");
   assert.match(await page.text("view=calls&name=desk"), /oldest of 11/);
   assert.equal((await page.text("view=calls&name=desk&state=all")).match(/\.ticks/g)?.length, 11);

@@ -3,10 +3,11 @@
 import type { QueueDeadLetters } from "../../contracts/jobs.ts";
 import type { QueueRecord, QueueStats } from "../../contracts/queues.ts";
 import { compareText } from "../../survey/actor_rows.ts";
-import { age, counted } from "../../survey/number_formats.ts";
+import { counted } from "../../survey/number_formats.ts";
 import { allNames, mayHaveQueue, omittedIn } from "../../survey/queue_queries.ts";
 import { gapIn, type Snapshot } from "../../survey/snapshot.ts";
 import { Survey } from "../../survey/survey.ts";
+import { ago } from "../../survey/troubles.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
 import { within } from "../../system/services/waiting.ts";
 import type { Command, Invocation } from "../command.ts";
@@ -169,7 +170,7 @@ async function failed(found: Found): Promise<void> {
     { title: "JOB", rank: 0, cell: ({ jobId }) => jobId },
     { title: "GROUP", rank: 2, cell: ({ group }) => group },
     figure("ATTEMPTS", 1, ({ attempts }) => attempts),
-    { title: "FAILED", rank: 1, cell: ({ failedAt }) => `${age(Math.max(0, now - failedAt))} ago` },
+    { title: "FAILED", rank: 1, cell: ({ failedAt }) => ago(failedAt, now) },
     { title: "ERROR", rank: 0, cell: ({ error }) => error.message },
   ];
   await found.output.result(

@@ -36,7 +36,7 @@ export function table<Row>(
     rows.slice(0, MAX_ROWS).map((row) => markup`<tr id="${idOf?.(row)}">${cells(row)}</tr>`)
   }</tbody>
   </table>${
-    rows.length > MAX_ROWS && note(`${count(rows.length - MAX_ROWS)} more are not shown.`)
+    rows.length > MAX_ROWS && note(`These are the first ${MAX_ROWS} of ${count(rows.length)}.`)
   }</div>`;
 }
 

@@ -39,6 +39,7 @@ export const actor: View = {
     const isCallable = formOf(name) === "path" && !name.startsWith(`${SYSTEM_NAMESPACE}/`);
     const isCut = snapshot.totals.actors > snapshot.actors.length;
     const running = snapshot.running.filter((one) => one.actor === name);
+    const unread = snapshot.runningCount - snapshot.running.length;
     const errors = instances.flatMap(({ lastError, addr }) =>
       lastError ? [{ ...lastError, addr }] : []
     )
@@ -62,10 +63,16 @@ export const actor: View = {
       // Above the cards that come and go, which would move it while the viewer types.
       isCallable && card("Call a method", callForm(scene, instances)),
       errors.length > 0 && card("Last error", errors.map(lastError)),
-      running.length > 0 &&
+      (running.length > 0 || unread > 0) &&
       card(
         "Running now",
-        runningTable(scene, running, ""),
+        [
+          runningTable(scene, running, "Nothing is listed."),
+          note(
+            unread > 0 &&
+              `Only the ${snapshot.running.length} oldest calls of actors whose name contains this one were read.`,
+          ),
+        ],
         link({ view: "calls", name, state: "all" }, "Show each one"),
       ),
       card("Latest calls", calls, [

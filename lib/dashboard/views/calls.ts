@@ -3,8 +3,8 @@
 import { WORKFLOW_PREFIX } from "../../entity/key.ts";
 import { actorName } from "../../survey/actor_rows.ts";
 import { runnerName, runningGap } from "../../survey/causes.ts";
-import { age, count, duration } from "../../survey/number_formats.ts";
-import type { Snapshot } from "../../survey/snapshot.ts";
+import { age, count, counted, duration } from "../../survey/number_formats.ts";
+import { gapIn, type Snapshot } from "../../survey/snapshot.ts";
 import { LONG_MS } from "../../survey/troubles.ts";
 import { markup, type Part } from "../page/html.ts";
 import { button, card, type Column, link, note, search, table, toned } from "../page/parts.ts";
@@ -19,19 +19,17 @@ type Running = Snapshot["running"][number];
 export const calls: View = {
   survey: ({ name, state }) => ({ query: { running: 100, match: name, folded: state !== "all" } }),
   render(scene) {
-    const { place, snapshot: { running, runningCount } } = scene;
+    const { place, snapshot } = scene;
+    const { running, runningCount } = snapshot;
     const isFolded = place.state !== "all";
     const rest = runningCount > running.length &&
       `These are the oldest ${running.length} of ${count(runningCount)}. Search for the others.`;
-    const list = runningTable(
-      scene,
-      running,
-      place.name ? "Nothing that runs matches." : "Nothing is running.",
-    );
+    const gap = runningGap(snapshot);
+    const none = place.name ? "Nothing that runs matches." : "Nothing is running.";
     return card("Running now, the oldest first", [
-      list,
+      runningTable(scene, running, gap || gapIn(snapshot) ? "Nothing is listed." : none),
       note(rest),
-      note(runningGap(scene.snapshot)),
+      note(gap),
     ], [
       link(
         { ...place, state: isFolded ? "all" : "" },
@@ -64,8 +62,14 @@ export function runningTable(
     },
     { title: "User", kind: "prose minor", cell: ({ user }) => user },
     { title: "Node", kind: "minor", cell: ({ addr }) => toned("dim", addr) },
-    ...canSteer ? [{ title: "", kind: "number", cell: cancelButton }] : [],
   ];
+  if (canSteer) {
+    columns.push({
+      title: "",
+      kind: "number",
+      cell: (one) => cancelButton(one, place),
+    });
+  }
   return table(columns, rows, none, ({ id }) => `running ${id}`);
 }
 
@@ -97,7 +101,12 @@ function homeOf({ kind, actor }: Running): Partial<Place> {
   return name && key ? { view: "workflows", name, key } : { view: "actor", name: actor };
 }
 
-function cancelButton({ id, kind, actor, method, isCancelled }: Running): Part {
-  const question = `Cancel this ${kind} of ${runnerName(actor)}.${method}?`;
+function cancelButton(
+  { id, kind, actor, method, alike, isCancelled }: Running,
+  place: Place,
+): Part {
+  const isFolded = alike > 1 && place.state !== "all";
+  const which = isFolded ? `the oldest of the ${counted(alike, kind)}` : `this ${kind}`;
+  const question = `Cancel ${which} of ${runnerName(actor)}.${method}?`;
   return !isCancelled && button("Cancel", { kind: "cancel", id }, question);
 }

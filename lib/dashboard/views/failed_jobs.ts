@@ -31,8 +31,10 @@ export async function failedJobs(scene: Scene): Promise<Html> {
   if (!mayHaveQueue(snapshot, queue)) return card(title, empty("No node has this queue open."));
   const total = groupRows(snapshot.queues)
     .find((row) => row.queue.name === queue && row.group?.name === group)?.group?.failed;
+  const jobs = await nextJobs(scene).catch(asError);
+  const body = Array.isArray(jobs) ? jobList(scene, jobs, total) : empty(jobs.message);
   // "Remove all" has to stay when there are too many to list in time.
-  const body = await jobList(scene, total).catch((error) => empty(asError(error).message));
+  const hasJobs = !Array.isArray(jobs) || jobs.length > 0 || (total ?? 0) > 0;
   const all = `all failed jobs of "${queue}" for the group "${group}"`;
   const buttons = canSteer
     ? [
@@ -40,13 +42,17 @@ export async function failedJobs(scene: Scene): Promise<Html> {
       button("Remove all", { kind: "removeAll", queue, group }, `Remove ${all} for good?`),
     ]
     : markup`<span>Retry or remove them with <code>pulsing dashboard --allow-calls</code></span>`;
-  return card(title, body, [markup`<span>group ${group}</span>`, total !== 0 && buttons]);
+  return card(title, body, [markup`<span>group ${group}</span>`, hasJobs && buttons]);
 }
 
-async function jobList(scene: Scene, total: number | undefined): Promise<Part> {
+/** @param total As the reports have it, which can be late or incomplete. */
+function jobList(scene: Scene, next: readonly DeadJob<unknown>[], total = 0): Part {
   const { place } = scene;
-  const jobs = await nextJobs(scene);
-  const last = jobs.splice(PAGE_JOBS).length > 0 ? jobs.at(-1) : undefined;
+  const jobs = next.slice(0, PAGE_JOBS);
+  const last = next.length > PAGE_JOBS ? jobs.at(-1) : undefined;
+  const share = total >= next.length
+    ? `${jobs.length} of ${count(total)}`
+    : counted(jobs.length, "job");
   const after = last && `${last.failedAt}.${last.bucketId}.${last.offset}`;
   const newest = place.after && link({ ...place, after: "" }, "← Newest");
   if (jobs.length === 0) {
@@ -57,9 +63,7 @@ async function jobList(scene: Scene, total: number | undefined): Promise<Part> {
       <div class="job titles"><span>Failed at</span><span>Job</span><span>Last error</span></div>
       ${jobs.map((job) => jobRow(scene, job))}</div>`,
     note([
-      markup`<span>${jobs.length} of ${
-        count(total === undefined ? total : Math.max(total, jobs.length))
-      }, the newest first</span>`,
+      markup`<span>${share}, the newest first</span>`,
       newest,
       after && link({ ...place, after }, "Older →"),
     ]),

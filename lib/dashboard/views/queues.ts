@@ -2,10 +2,10 @@
 
 import { count } from "../../survey/number_formats.ts";
 import { allNames, omittedIn } from "../../survey/queue_queries.ts";
-import { type GroupRow, groupRows, type Snapshot } from "../../survey/snapshot.ts";
-import { markup } from "../page/html.ts";
+import { gapIn, type GroupRow, groupRows, type Snapshot } from "../../survey/snapshot.ts";
+import { markup, type Part } from "../page/html.ts";
 import { card, type Column, figure, link, note, search, table, toned } from "../page/parts.ts";
-import type { View } from "../view.ts";
+import type { Scene, View } from "../view.ts";
 import { failedJobs } from "./failed_jobs.ts";
 
 /** Asked of each node. It is more than a table shows, so that the sums of its rows are whole. */
@@ -52,24 +52,26 @@ export const queues: View = {
       { group: one },
       { group: other },
     ) => Number(!one?.failed) - Number(!other?.failed) || Number(!one?.lag) - Number(!other?.lag));
-    const none = (noun: string) => place.name ? `No ${noun} matches.` : `No ${noun}s.`;
     const cards = [
-      card(
-        "Queues",
-        [
-          table(QUEUE_COLUMNS, rows, none("queue")),
-          note(omittedIn(snapshot, ["queues", "groups"])),
-        ],
-        [
-          toned("minor", "lag: records that a group has not finished"),
-          search(place, "name", "Search queues and topics"),
-        ],
-      ),
-      card("Topics", [
-        table(TOPIC_COLUMNS, snapshot.topics.filter(isWanted), none("topic")),
-        note(omittedIn(snapshot, ["topics"])),
+      card("Queues", list(scene, QUEUE_COLUMNS, rows, "queue"), [
+        toned("minor", "lag: records that a group has not finished"),
+        search(place, "name", "Search queues and topics"),
       ]),
+      card("Topics", list(scene, TOPIC_COLUMNS, snapshot.topics.filter(isWanted), "topic")),
     ];
     return markup`${cards}`;
   },
 };
+
+/** A table that says what the reports have left out, and then does not call a name missing. */
+function list<Row>(
+  { snapshot, place }: Scene,
+  columns: readonly Column<Row>[],
+  rows: readonly Row[],
+  noun: "queue" | "topic",
+): Part {
+  const omitted = omittedIn(snapshot, noun === "queue" ? ["queues", "groups"] : ["topics"]);
+  const none = place.name ? `No ${noun} matches.` : `No ${noun}s.`;
+  const isWhole = omitted === undefined && gapIn(snapshot) === undefined;
+  return [table(columns, rows, isWhole ? none : "Nothing is listed."), note(omitted)];
+}
