@@ -112,7 +112,10 @@ function blockedLoops({ nodes, blocks }: Snapshot, now: number): Trouble[] {
     const text = `held the thread for ${length} ${ago(at, now)}`;
     return { title, tone: delayTone(ms) ?? "warn", subject: blockCause(block), text, addr, lead };
   });
-  const others = nodes.flatMap(({ addr, findings }): Trouble[] => {
+  const worstFirst = nodes.toSorted(({ findings: one }, { findings: other }) =>
+    (other?.process?.loopDelayMs ?? 0) - (one?.process?.loopDelayMs ?? 0)
+  );
+  const others = worstFirst.flatMap(({ addr, findings }): Trouble[] => {
     const delayMs = findings?.process?.loopDelayMs ?? 0;
     const tone = delayTone(delayMs) ?? "warn";
     if (delayMs < LATE_MS || recent.some((block) => block.addr === addr)) return [];

@@ -68,6 +68,14 @@ test("troubles are named with their actor and method or their node, and usual wo
   }
 });
 
+test("nodes with shorter delays pushed the worst one off the first screen", () => {
+  const nodes = [600, 700, 4_000].map((loopDelayMs, at) => (
+    { addr: `a:${at}`, state: "alive", findings: { process: { loopDelayMs } } }
+  ));
+  const troubles = troublesIn(Object({ ...CALM, nodes }), NOW);
+  assert.deepEqual(troubles.map(({ subject }) => subject), ["a:2", "a:1", "a:0"]);
+});
+
 test("the first screen leads to a dead node, a stuck step, leaked streams and failed jobs", async () => {
   await using cluster = await TestCluster.start(3, { logger: pul.silentLogger });
   const [page, { system }, { addr }] = [viewerOf(cluster), cluster.at(1), cluster.at(2).system];
