@@ -107,7 +107,7 @@ export function snapshotOf(
     topics: located(nodes, ({ topics }) => topics).sort((one, other) =>
       compareText(one.name, other.name)
     ),
-    running: located(nodes, ({ running }) => running)
+    running: withCallerNames(located(nodes, ({ running }) => running))
       .sort((one, other) => other.ageMs - one.ageMs).slice(0, query.running),
     runningCount: sum(current, ({ runningCount }) => runningCount),
     deaths,
@@ -116,6 +116,14 @@ export function snapshotOf(
     deadLetters: newest(located(ever, ({ deadLetters }) => deadLetters)),
     followed: located(ever, ({ followed }) => followed),
   };
+}
+
+/** A node knows an entity that calls from elsewhere only by its id. Its own node lists the name. */
+function withCallerNames(rows: readonly Located<RunningReport>[]): Located<RunningReport>[] {
+  const names = new Map(rows.map(({ actorId, actor }) => [actorId, actor]));
+  return rows.map((row) =>
+    row.caller === undefined ? row : { ...row, caller: names.get(row.caller) ?? row.caller }
+  );
 }
 
 /** How many nodes are in each state that occurs. */

@@ -144,7 +144,7 @@ export class SystemActor {
    * Cancels a call, stream, job or step that a report has listed as running.
    *
    * Its signal aborts, and a caller or reader gets an error of the kind `"cancelled"`. Code that
-   * ignores the signal goes on. The attempt of a step fails; that of a job fails if it throws.
+   * ignores the signal goes on. The attempt of a step fails at once, that of a job when it ends.
    *
    * @param id The `id` in the report.
    * @returns `false` if it is not running any more.

@@ -20,6 +20,8 @@ export interface RunningReport {
   readonly kind: "call" | "stream" | "job" | "step";
   /** The path or id of the actor, the entity, the run of a workflow, or the queue of a job. */
   readonly actor: string;
+  /** The id of that actor, entity or run; absent for a job. */
+  readonly actorId?: string | undefined;
   /** The method, the name of the step, or the group of the job. */
   readonly method: string;
   /** How long it has been running. It may be 100 ms too high. */
@@ -32,7 +34,7 @@ export interface RunningReport {
   readonly waitsFor?: string | undefined;
   /** The items of a stream, the id and attempt of a job, or the messages that a call holds up. */
   readonly detail?: string | undefined;
-  /** How many with this kind, actor and method are running on the node, itself included. */
+  /** How many on the node have this kind, actor, method and `isCancelled`, itself included. */
   readonly alike: number;
   /** Whether it was cancelled or given up, and its code has not returned yet. */
   readonly isCancelled: boolean;

@@ -133,6 +133,7 @@ export class CallSender {
           reject,
           path,
           className: undefined,
+          method: outbound.method,
           from: RELAYED,
           sent,
           onRefused: refuseRelayed,
@@ -229,8 +230,9 @@ export class CallSender {
         resolve(rejectSoon(tooManyCalls()));
       } else {
         const sent = writer.ask(callId, call);
-        const { path } = call;
-        this.#pending.add(callId, { resolve, reject, path, className, from, sent, onRefused });
+        const { path, method } = call;
+        const pending = { resolve, reject, path, className, method, from, sent, onRefused };
+        this.#pending.add(callId, pending);
       }
     } catch (error) {
       resolve(rejectSoon(error));

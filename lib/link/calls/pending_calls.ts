@@ -16,6 +16,7 @@ export interface PendingCall {
   readonly path: ActorPath | undefined;
   /** The class of the actor that is asked. */
   readonly className: string | undefined;
+  readonly method: string | undefined;
   /** The message whose handler asks. */
   readonly from: Envelope | undefined;
   readonly sent: Sent;

@@ -35,6 +35,7 @@ export async function attempt<T>(
   running.add(listed);
   try {
     await (options.terms.timeoutMs === Infinity ? run() : inTime(options, held, run));
+    listed.throwIfCancelled();
     work?.end();
     return postponed ?? DONE;
   } catch (thrown) {

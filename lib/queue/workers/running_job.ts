@@ -15,6 +15,7 @@ export class RunningJob {
   readonly #worker: Worker;
   readonly #job: HeldJob;
   readonly #beganAt: number;
+  #cancelledWith: Error | undefined = undefined;
 
   constructor(worker: Worker, job: HeldJob) {
     this.#worker = worker;
@@ -30,6 +31,11 @@ export class RunningJob {
     return this.#worker.terms.group;
   }
 
+  /** A handler may return as soon as its signal aborts, with its work half done. */
+  throwIfCancelled(): void {
+    if (this.#cancelledWith !== undefined) throw this.#cancelledWith;
+  }
+
   describe(): RunningWork {
     const { jobId, leased: { attempt }, lost } = this.#job;
     return {
@@ -39,7 +45,7 @@ export class RunningJob {
       beganAt: this.#beganAt,
       detail: `job ${jobId}, attempt ${attempt}`,
       isCancelled: lost.signal.aborted,
-      cancel: (error) => lost.abort(error),
+      cancel: (error) => lost.abort(this.#cancelledWith ??= error),
     };
   }
 }

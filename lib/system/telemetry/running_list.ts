@@ -43,7 +43,7 @@ export class RunningList {
   read(query: ReportQuery, now: number): Pick<NodeReport, "running" | "runningCount"> {
     if (!query.running) return { running: [], runningCount: 0 };
     const all = [...this.#find(query)].sort((one, other) => one.beganAt - other.beganAt);
-    const rows = [...Map.groupBy(all, (one) => `${one.kind} ${one.method} ${one.actor}`).values()]
+    const rows = [...Map.groupBy(all, likenessOf).values()]
       .flatMap((alike) =>
         (query.folded ? alike.slice(0, 1) : alike).map((found) => ({ found, alike: alike.length }))
       )
@@ -96,6 +96,7 @@ export class RunningList {
       id,
       kind,
       actor,
+      actorId: envelope?.cell?.actorId,
       method: shortText(method),
       ageMs: Math.max(0, now - beganAt),
       caller: envelope?.from?.cell?.label ?? caller?.path ?? caller?.actorId,
@@ -123,13 +124,19 @@ export class RunningList {
     }
     const addresses = new Map(cluster.members().map(({ nodeId, addr }) => [nodeId, addr]));
     for (const link of this.#links()) {
-      for (const { from, path, className = "an actor" } of link.pendingAsks()) {
-        const node = addresses.get(link.nodeId) ?? link.nodeId;
-        if (from !== undefined) awaited.get(from)?.add(`${path ?? className} on ${node}`);
+      const node = addresses.get(link.nodeId) ?? link.nodeId;
+      for (const { from, path, className, method = "receive" } of link.pendingAsks()) {
+        const actor = path ?? className ?? "(unnamed)";
+        if (from !== undefined) awaited.get(from)?.add(shortText(`${actor}.${method} on ${node}`));
       }
     }
     return awaited;
   }
+}
+
+/** Cancelled code may never return. It gets a row of its own, so that it hides no living calls. */
+function likenessOf({ kind, isCancelled, method, actor }: Found): string {
+  return `${kind} ${isCancelled} ${method} ${actor}`;
 }
 
 function* callsOf(cell: ActorCell): Generator<Found> {

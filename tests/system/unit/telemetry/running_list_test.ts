@@ -1,6 +1,7 @@
 /** What reports say of running work, last errors and dead members, and how work is cancelled. */
 
 import assert from "node:assert/strict";
+import { Survey } from "../../../../lib/survey/survey.ts";
 import { hostOf } from "../../../../lib/system/services/service_host.ts";
 import { TestCluster } from "../../../../lib/testing/mod.ts";
 import * as pul from "../../../../mod.ts";
@@ -62,8 +63,8 @@ for (const [where, index] of [["the same node", 0], ["another node", 1]] as cons
     await stage.cluster.advance(3_000);
     const [outer] = (await stage.report({ match: "front" })).running;
     const [inner] = (await stage.report({ match: "back" }, index)).running;
-    const awaited = index === 0 ? ".wait" : ` on ${stage.cluster.at(1).system.addr}`;
-    assert.deepEqual([outer!.method, outer!.waitsFor], ["ask", `actors/back${awaited}`]);
+    const place = index === 0 ? "" : ` on ${stage.cluster.at(1).system.addr}`;
+    assert.deepEqual([outer!.method, outer!.waitsFor], ["ask", `actors/back.wait${place}`]);
     assert.deepEqual([inner!.kind, inner!.caller, inner!.method], ["call", "actors/front", "wait"]);
     assert.equal(Math.round(inner!.ageMs / 1_000), 3);
     assert.equal(await stage.cancel(inner!.id, index), true);
@@ -115,6 +116,39 @@ test("a call that ignores its signal stays listed, with the messages that it hol
   assert.equal((await stage.report({ match: "back" })).running[0]!.isCancelled, true);
 });
 
+test("a cancelled call that goes on does not hide the living calls of its method", async () => {
+  await using stage = await start();
+  const clerk = await stage.clerk("clerk");
+  for (let n = 0; n < 3; n++) void kindOf(clerk.ignore());
+  await stage.cluster.advance(100);
+  const rows = async () => (await stage.report({ folded: true })).running;
+  await stage.cancel((await rows())[0]!.id);
+  const found = (await rows()).map(({ isCancelled, alike }) => [isCancelled, alike]);
+  assert.deepEqual(found, [[true, 1], [false, 2]]);
+});
+
+test("an entity that calls from another node is shown by its name, not by an id", async () => {
+  await using stage = await start(2);
+  class Cart {
+    async pay(): Promise<void> {
+      const { system } = pul.context();
+      const name = system.nodeId === stage.system.nodeId ? "bank-1" : "bank-0";
+      await (await system.resolve(name, { timeoutMs: 5_000 })).asType(Clerk).wait();
+    }
+  }
+  const [carts] = [0, 1].map((index) =>
+    pul.entity(Cart, { name: "cart", backend: "memory", system: stage.cluster.at(index).system })
+  );
+  for (const index of [0, 1]) await stage.clerk(`bank-${index}`, index);
+  const paid = kindOf(carts!.at("7").pay());
+  await stage.cluster.advance(5_000);
+  const survey = new Survey(stage.system, { query: { running: 10 } });
+  const { running } = await stage.cluster.run(survey.complete());
+  const { id, caller, actor } = running.find(({ method }) => method === "wait")!;
+  await stage.cancel(id, Number(actor.at(-1)));
+  assert.deepEqual([caller, await stage.cluster.run(paid)], ['cart("7")', "cancelled"]);
+});
+
 test("a start that does not end is listed, and can be given up", async () => {
   await using stage = await start();
   const actor = { onStart: () => new Promise<void>(() => {}), receive() {} };
@@ -139,6 +173,22 @@ test("a cancelled job fails its attempt, and runs again", async () => {
   const details = (await stage.report()).running.map(({ detail }) => detail?.replace(/.*, /, ""));
   assert.deepEqual(details, ["attempt 2"]);
 });
+
+for (const timeoutMs of [Infinity, 600_000]) {
+  test(`a cancelled job that returns early is not taken for done (timeout ${timeoutMs})`, async () => {
+    await using stage = await start();
+    const { queue } = stage.system;
+    await stage.cluster.run((await stage.cluster.run(queue.write("mail"))).put({ id: 1 }));
+    const attempts: number[] = [];
+    await stage.cluster.run(queue.work("mail", async (_, { attempt, signal }) => {
+      if (attempts.push(attempt) === 1) await untilAborted(signal).catch(() => {});
+    }, { timeoutMs }));
+    await stage.cluster.advance(1_000);
+    await stage.cancel((await stage.report()).running[0]!.id);
+    await stage.cluster.advance(20_000);
+    assert.deepEqual(attempts, [1, 2]);
+  });
+}
 
 test("a stuck step names its run and what it waits for, and a cancel ends the attempt", async () => {
   await using stage = await start();
