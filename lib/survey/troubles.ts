@@ -5,6 +5,7 @@ import type { RunningReport } from "../system/trouble_reports.ts";
 import { actorName, type ActorRow, labelOf } from "./actor_rows.ts";
 import { blockCause, delayTone, recentBlocks, runnerName } from "./causes.ts";
 import { age, count, counted, duration, percent, sum } from "./number_formats.ts";
+import { omittedIn } from "./queue_queries.ts";
 import { groupRows, type Located, type Snapshot } from "./snapshot.ts";
 
 /** What the nodes have to be asked for {@link troublesIn}. */
@@ -24,9 +25,6 @@ export const LONG_MS = 30_000;
 
 /** A few old streams are usual, as long as they are read. */
 const MANY_STREAMS = 10;
-
-/** A shorter delay of the event loop is only coloured in the list of members. */
-const LATE_MS = 200;
 
 /** Older blocks are only in the log. */
 const BLOCK_SHOWN_MS = 300_000;
@@ -66,6 +64,17 @@ export function troublesIn(snapshot: Snapshot, now: number): Trouble[] {
     ...failedJobs(snapshot),
     ...longRunning(snapshot),
   ];
+}
+
+/** Says where {@link troublesIn} may have missed something, because a list was cut. */
+export function uncheckedIn(snapshot: Snapshot): string | undefined {
+  const { running, runningCount } = snapshot;
+  const mayHideLong = runningCount > running.length && running.every((one) => one.ageMs >= LONG_MS);
+  return [
+    mayHideLong &&
+    `Only the oldest ${running.length} of ${runningCount} running methods were checked.`,
+    omittedIn(snapshot, ["queues", "groups"]),
+  ].filter(Boolean).join(" ") || undefined;
 }
 
 /** `10m ago`. The clocks of nodes differ, so a time may lie ahead. */
@@ -115,10 +124,11 @@ function blockedLoops({ nodes, blocks }: Snapshot, now: number): Trouble[] {
   const worstFirst = nodes.toSorted(({ findings: one }, { findings: other }) =>
     (other?.process?.loopDelayMs ?? 0) - (one?.process?.loopDelayMs ?? 0)
   );
+  // A shorter delay is only coloured in the list of members.
   const others = worstFirst.flatMap(({ addr, findings }): Trouble[] => {
     const delayMs = findings?.process?.loopDelayMs ?? 0;
-    const tone = delayTone(delayMs) ?? "warn";
-    if (delayMs < LATE_MS || recent.some((block) => block.addr === addr)) return [];
+    const tone = delayTone(delayMs);
+    if (tone !== "bad" || recent.some((block) => block.addr === addr)) return [];
     return [{ title, tone, subject: addr, text: `was ${duration(delayMs)} late`, lead }];
   });
   return [...named, ...others];

@@ -1,6 +1,10 @@
 /** `pulsing calls` and `pulsing log`. `deno task check cli` tries them on a troubled cluster. */
 
 import assert from "node:assert/strict";
+import { textOf } from "../../lib/cli/text/style.ts";
+import { topScreen } from "../../lib/cli/text/top_screen.ts";
+import { attentionLines } from "../../lib/cli/text/trouble_lines.ts";
+import { uncheckedIn } from "../../lib/survey/troubles.ts";
 import { hostOf } from "../../lib/system/services/service_host.ts";
 import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
@@ -59,4 +63,46 @@ test("pulsing actors shows last errors, and says when its list is cut", async ()
   assert.equal(await listed.code, 0);
   assert.match(listed.stdout, /\na\.crash failed \w+ ago on \S+: RangeError: too far\n$/);
   assert.match(listed.stderr, /the first 1 of 2/);
+});
+
+test("pulsing actors does not bury its table under last errors", async () => {
+  await using system = await pul.actorSystem(NODE);
+  for (let n = 0; n < 12; n++) {
+    await assert.rejects(async () => await (await Desk.spawn({ name: `a${n}`, system })).crash());
+  }
+  const listed = inThisProcess({ PULSING_SEEDS: system.addr! })("actors --text");
+  assert.equal(await listed.code, 0);
+  assert.equal(listed.stdout.match(/crash failed/g)!.length, 10);
+  assert.match(listed.stdout, /\nand 2 more\b.*\n$/);
+});
+
+test("many troubles of one kind do not push the others out of pulsing status", () => {
+  const titles = ["Dead node", ...Array(200).fill("Failed jobs"), "Long step"];
+  const troubles = titles.map((title) => Object({ title, subject: "s", text: "t" }));
+  const lines = attentionLines(troubles).map((line) => line.map(textOf).join(""));
+  assert.deepEqual(lines.filter((line) => line !== "  t"), [
+    "Dead node: s",
+    ...Array(5).fill("Failed jobs: s"),
+    "Failed jobs: 195 more, which --json lists",
+    "Long step: s",
+  ]);
+});
+
+test("pulsing status says when old calls may hide others, and is silent about young ones", () => {
+  const gap = (ageMs: number, runningCount: number) =>
+    uncheckedIn(Object({ nodes: [], running: [{ ageMs }], runningCount }));
+  assert.match(gap(60_000, 300)!, /the oldest 1 of 300/);
+  assert.deepEqual([gap(60_000, 1), gap(50, 300)], [undefined, undefined]);
+});
+
+test("pulsing top does not hide a failing queue behind many healthy ones", () => {
+  const queues = Array.from({ length: 30 }, (_, n) => ({
+    name: `q${n}`,
+    groups: [{ name: "workers", lag: n === 20 ? 7 : 0, failed: n === 29 ? 1 : 0 }],
+  }));
+  const totals = { actors: 0 };
+  const snapshot = Object({ nodes: [], actors: [], deaths: [], blocks: [], queues, totals });
+  const state = { snapshot, sort: "load", now: 0, alert: undefined } as const;
+  const lines = topScreen(state, { columns: 80, rows: 24 }).map((one) => one.map(textOf).join(""));
+  assert.deepEqual(lines.join("\n").match(/^q\d+/gm), ["q29", "q20", "q0"]);
 });

@@ -28,6 +28,27 @@ test("table fits every width, and leaves out the least important column first", 
   assert.deepEqual(lines(Infinity), lines(42));
 });
 
+test("names that differ only at their end are not cut to the same text", () => {
+  const columns: Column<string>[] = [{ title: "NAME", rank: 0, cell: (name) => name }];
+  const lines = (width: number, names: string[]) =>
+    table(columns, names, width).slice(1).map((line) => line.map(textOf).join(""));
+  assert.deepEqual(lines(12, ["warehouse-shelf-1", "warehouse-shelf-22", "desk"]), [
+    "wareh…helf-1",
+    "wareh…elf-22",
+    "desk",
+  ]);
+  assert.deepEqual(lines(6, ["warehouse", "warehouse", "workshop"]), [
+    "wareh…",
+    "wareh…",
+    "works…",
+  ]);
+  for (let width = 1; width < 16; width++) {
+    assert.ok(
+      lines(width, ["注文注文注文一", "注文注文注文二"]).every((one) => widthOf(one) <= width),
+    );
+  }
+});
+
 test("text of a cluster cannot control the terminal", () => {
   assert.equal(textOf("a\x1b[2J\n\x9b\u202e"), "a\\u001b[2J\\u000a\\u009b\\u202e");
   assert.equal(escapeInLines("a\r\n\tb\r\x07"), "a\n\tb\\u000d\\u0007");

@@ -48,6 +48,7 @@ test("troubles are named with their actor and method or their node, and usual wo
     [{ actors: [{ ...actor, errorsPerSecond: 9, lastError: { method: "pay" } }] }, [
       "Failing calls: cart.pay",
     ]],
+    [{ nodes: [node(250)] }, []], // one hiccup of a busy machine
     [{ nodes: [node(900)] }, ["Blocked loop: a:1"]],
     [{ nodes: [node(900)], blocks: [block, block] }, ["Blocked loop: pdf.draw"]],
     [{ blocks: [{ ...block, at: 0 }, { ...block, actor: undefined, ms: 250 }] }, []],

@@ -19,6 +19,7 @@ import type { ActorSystem } from "../../system/actor_system.ts";
 import type { Command, Invocation } from "../command.ts";
 import { CommandError } from "../exit_codes.ts";
 import { ACTOR_COLUMNS, ACTOR_RATES, figure } from "../text/cluster_tables.ts";
+import { toned } from "../text/style.ts";
 import { type Column, table } from "../text/table.ts";
 import { errorLines } from "../text/trouble_lines.ts";
 
@@ -27,6 +28,9 @@ const PLAIN_SORTS: readonly ActorSort[] = ["name", "mailbox", "inFlight", "resta
 
 /** How long the nodes measure for the other orders, and how many actors they list at most. */
 const [MEASURE_MS, MOST_MEASURED] = [2_000, 1_000];
+
+/** More errors would push the table off the screen. */
+const SHOWN_ERRORS = 10;
 
 /** The actors that were found, how many match, and whether all nodes have answered. */
 interface Found {
@@ -46,7 +50,7 @@ export const actors: Command = {
   usage: "[name]",
   summary: "List the actors of all nodes",
   details:
-    "With a name, lists those whose name, key, class or id contains it, and exits with 4 if there are none. The last error of each follows the table. To sort by load, calls, errors, busy or streams, it measures for two seconds.",
+    "With a name, lists those whose name, key, class or id contains it, and exits with 4 if there are none. Their ten newest errors follow the table. To sort by load, calls, errors, busy or streams, it measures for two seconds.",
   flags: {
     node: { value: "node", help: "Only this node: its address, or the start of its id" },
     sort: { value: "by", help: ACTOR_SORTS.join(", ") },
@@ -73,10 +77,12 @@ export const actors: Command = {
     }
     const rows = sortActors(found, sort).slice(0, limit);
     const errors = errorLines(rows, clock.wallTime());
+    const older = errors.length - SHOWN_ERRORS;
     const columns = isPlain ? COLUMNS : [...ACTOR_COLUMNS, ...ACTOR_RATES];
     await output.result(rows, (width) => [
       ...rows.length > 0 ? table(columns, rows, width) : [["No actors."]],
-      ...errors.length > 0 ? [[], ...errors] : [],
+      ...errors.length > 0 ? [[], ...errors.slice(0, SHOWN_ERRORS)] : [],
+      ...older > 0 ? [[toned("dim", `and ${older} more; give a name to see an older error`)]] : [],
     ]);
     if (matched > rows.length) output.note(`These are the first ${rows.length} of ${matched}.`);
     return isComplete ? "ok" : "failed";

@@ -3,7 +3,7 @@
 import { runningGap } from "../../survey/causes.ts";
 import type { NodeRow } from "../../survey/snapshot.ts";
 import { Survey } from "../../survey/survey.ts";
-import { TROUBLE_QUERY, troublesIn } from "../../survey/troubles.ts";
+import { TROUBLE_QUERY, troublesIn, uncheckedIn } from "../../survey/troubles.ts";
 import { sleep } from "../../world/clock.ts";
 import type { Command } from "../command.ts";
 import { alarm, headline, NODE_COLUMNS } from "../text/cluster_tables.ts";
@@ -59,6 +59,7 @@ export const status: Command = {
       ) => [toned("bad", line)]),
     ]);
     output.note(runningGap(snapshot));
+    if (expected === 0) output.note(uncheckedIn(snapshot));
     return isHealthy ? "ok" : "failed";
   },
 };

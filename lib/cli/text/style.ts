@@ -49,6 +49,15 @@ export function cut(line: Line, columns: number): Line {
   return [...spans, "…"];
 }
 
+/** Shortens a span to a number of columns, and keeps both of its ends. */
+export function cutInside(span: Span, columns: number): Line {
+  if (widthOf(span) <= columns) return [span];
+  let room = Math.floor(columns / 2);
+  const start = cut([span], columns - room);
+  const text = [...textOf(span)].reverse().filter((one) => (room -= widthOf(one)) >= 0).reverse();
+  return [...start, toned(typeof span === "string" ? undefined : span.tone, text.join(""))];
+}
+
 /** Breaks a text at spaces. A word that is too long gets a line of its own. */
 export function wrap(text: string, columns: number): readonly string[] {
   return text.match(new RegExp(`\\S.{0,${Math.max(0, columns - 1)}}(?= |$)|\\S+`, "g")) ?? [];

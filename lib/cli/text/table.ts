@@ -1,6 +1,6 @@
 /** Tables that fit their window. */
 
-import { cut, type Line, type Span, toned, widthOf } from "./style.ts";
+import { cut, cutInside, type Line, type Span, textOf, toned, widthOf } from "./style.ts";
 
 const GAP = 2;
 
@@ -31,10 +31,10 @@ export function table<Row>(
       width: cells.reduce((max, cell) => Math.max(max, widthOf(cell)), 0),
     };
   });
-  const shown = fit(filled, width);
+  const shown = fit(filled, width).map((one) => ({ ...one, cells: cutAll(one.cells, one.width) }));
   return Array.from({ length: rows.length + 1 }, (_, row) => {
     const line = shown.flatMap(({ cells, width, isNumber }, index) => {
-      const text = cut([cells[row] ?? ""], width);
+      const text = cells[row] ?? [];
       const padding = " ".repeat(text.reduce((rest, span) => rest - widthOf(span), width));
       const gap = " ".repeat(index === 0 ? 0 : GAP);
       return isNumber
@@ -43,6 +43,15 @@ export function table<Row>(
     });
     return cut(line, width);
   });
+}
+
+/** Cuts cells at their end, or in the middle if that keeps more of them apart. */
+function cutAll(cells: readonly Span[], width: number): readonly Line[] {
+  if (cells.every((cell) => widthOf(cell) <= width)) return cells.map((cell) => [cell]);
+  const distinct = (lines: Line[]) => new Set(lines.map((line) => line.map(textOf).join(""))).size;
+  const atEnd = cells.map((cell) => cut([cell], width));
+  const inside = cells.map((cell) => cutInside(cell, width));
+  return distinct(inside) > distinct(atEnd) ? inside : atEnd;
 }
 
 function fit<C extends Pick<Column<never>, "rank" | "isNumber"> & { readonly width: number }>(

@@ -3,6 +3,7 @@
 import type { ActorSort } from "../../survey/actor_rows.ts";
 import { count } from "../../survey/number_formats.ts";
 import { type Snapshot, troubledFirst } from "../../survey/snapshot.ts";
+import { failingFirst } from "../../system/telemetry/listed_services.ts";
 import type { WindowSize } from "../terminal.ts";
 import {
   ACTOR_COLUMNS,
@@ -43,7 +44,7 @@ export function topScreen(
     [toned("warn", alert ?? "")],
     ...section(table([...NODE_COLUMNS, ...NODE_RATES], troubledFirst(nodes), columns), rows / 3),
     ...troubles.length === 0 ? [] : shortened(troubles, Math.max(1, rows / 8)),
-    ...section(queueTable(queues, columns), rows / 6),
+    ...section(queueTable(failingFirst(queues, ({ groups }) => groups), columns), rows / 6),
   ];
   const listed = actors.slice(0, Math.max(1, rows - above.length - 3));
   const hidden = snapshot.totals.actors - listed.length;

@@ -8,12 +8,21 @@ import { ago, type Trouble } from "../../survey/troubles.ts";
 import type { WarningReport } from "../../system/node_report.ts";
 import { type Line, toned } from "./style.ts";
 
-/** What needs attention, in full. */
+/** More troubles of one kind would push the others off the screen. */
+const SHOWN_OF_A_KIND = 5;
+
+/** What needs attention: the worst of each kind, and the number of the others. */
 export function attentionLines(troubles: readonly Trouble[]): Line[] {
-  return troubles.flatMap(({ title, tone, subject, addr, text }) => [
-    [toned(tone, `${title}: `), toned("bold", subject), addr === undefined ? "" : ` on ${addr}`],
-    [`  ${text}`],
-  ]);
+  return [...Map.groupBy(troubles, ({ title }) => title)].flatMap(([title, all]) => {
+    const lines = all.slice(0, SHOWN_OF_A_KIND).flatMap(({ tone, subject, addr, text }): Line[] => [
+      [toned(tone, `${title}: `), toned("bold", subject), addr === undefined ? "" : ` on ${addr}`],
+      [`  ${text}`],
+    ]);
+    const rest = all.length - SHOWN_OF_A_KIND;
+    return rest > 0
+      ? [...lines, [toned("dim", `${title}: ${rest} more, which --json lists`)]]
+      : lines;
+  });
 }
 
 /** One line for each node that died within a day, then one for each cause of blocks. */

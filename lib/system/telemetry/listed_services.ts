@@ -26,12 +26,12 @@ export function listServices(
       .sort((one, other) => Number(other.name === service) - Number(one.name === service));
   const first = <T extends Named>(items: readonly T[], room = { bytes: maxBytes }) =>
     items.slice(0, names).filter(({ name }) => (room.bytes -= FIGURE_BYTES + 3 * name.length) >= 0);
-  const queues = matching(troubledFirst(all.queues, ({ groups }) => groups));
+  const queues = matching(failingFirst(all.queues, ({ groups }) => groups));
   const [topics, entities] = [matching(all.topics), matching(all.entities)];
   const groupRoom = { bytes: maxBytes };
   const listed = {
     queues: first(queues).map((queue) => (
-      { ...queue, groups: first(troubledFirst(queue.groups, (group) => [group]), groupRoom) }
+      { ...queue, groups: first(failingFirst(queue.groups, (group) => [group]), groupRoom) }
     )),
     topics: first(topics),
     entities: first(entities),
@@ -46,7 +46,11 @@ export function listServices(
   return { ...listed, omitted };
 }
 
-function troubledFirst<T>(items: readonly T[], groupsOf: (item: T) => QueueFigures["groups"]): T[] {
+/** Sorts queues or groups by their failed jobs, then by their lag. */
+export function failingFirst<T>(
+  items: readonly T[],
+  groupsOf: (item: T) => QueueFigures["groups"],
+): T[] {
   const total = (item: T, figure: "failed" | "lag") =>
     groupsOf(item).reduce((sum, group) => sum + (group[figure] ?? 0), 0);
   return items.toSorted((one, other) =>
