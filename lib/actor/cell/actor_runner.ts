@@ -182,8 +182,9 @@ export class ActorRunner {
     const { hooks } = this;
     if (hooks === undefined) return undefined;
     try {
-      const run = () => runAcrossTurns(this.hookEnvelope, hook, hooks, argument);
-      const result = this.cell.node.loop.run({ cell: this.cell, method }, run);
+      const result = this.cell.node.loop.isResting
+        ? runAcrossTurns(this.hookEnvelope, hook, hooks, argument)
+        : timeHook(this, method, hook, hooks, argument);
       return Object(result) === result ? Promise.resolve(result) : undefined;
     } catch (error) {
       return Promise.reject(error);
@@ -419,6 +420,18 @@ export class ActorRunner {
 /** A closure in its place would take a third of a tell on Bun. */
 function runMethod(body: ActorBody, method: Method, envelope: Envelope): unknown {
   return body.run(method, envelope);
+}
+
+/** A function of its own, so that other hooks do not pay for its closure: 5 % of a spawn. */
+function timeHook<A>(
+  { cell, hookEnvelope }: ActorRunner,
+  method: string,
+  hook: (hooks: ActorHooks, argument: A) => unknown,
+  hooks: ActorHooks,
+  argument: A,
+): unknown {
+  const run = () => runAcrossTurns(hookEnvelope, hook, hooks, argument);
+  return cell.node.loop.time({ cell, method }, run);
 }
 
 function adopt(thenable: PromiseLike<unknown>): Promise<unknown> {
