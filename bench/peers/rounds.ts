@@ -88,6 +88,10 @@ class Team {
     for (const count of counts) sum.count += count;
   }
 
+  msOf(phase: Phase): number {
+    return this.#sums.get(phase)?.ms ?? 0;
+  }
+
   async sample(phase: Phase): Promise<Sample> {
     const { count = 0, ms = 0, cpuMs = 0 } = this.#sums.get(phase) ?? {};
     const percentiles = await this.#clients[0]?.ask<Percentiles>(phase);
@@ -124,9 +128,11 @@ async function play(row: PeerRow, contestants: Plan["contestants"]): Promise<voi
     await team.turn("first", FIRST_MS);
     await team.turn("warm-up", (FIRST_MS + row.warmUpMs) * plan.stretch - FIRST_MS);
   }
+  const turnMs = (row.isPaced ? PACED_TURN_MS : TURN_MS) * plan.stretch;
   for (let turn = 0; turn < TURNS; turn++) {
     for (const [, team] of turn % 2 === 0 ? teams : teams.toReversed()) {
-      await team.turn("settled", (row.isPaced ? PACED_TURN_MS : TURN_MS) * plan.stretch);
+      // One stream of a slow library can take seconds.
+      if (team.msOf("settled") < 2 * TURNS * turnMs) await team.turn("settled", turnMs);
     }
   }
   for (const [name, team] of teams) {
