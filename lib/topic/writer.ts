@@ -67,7 +67,7 @@ export class Writer<T> implements TopicWriter<T> {
     return published;
   }
 
-  /** Not async, and with one reaction to the result: more took a fifth of the time of a message. */
+  /** Not async, and with one reaction to the result: more took a tenth of the time of a message. */
   #publish(message: T, options: PublishOptions): Promise<PublishResult> {
     let result: Promise<PublishResult>;
     try {
