@@ -1,8 +1,8 @@
 /** Actors of several nodes in one list. */
 
 import { DEFAULT_NAMESPACE, type NodeId, SYSTEM_NAMESPACE } from "../address.ts";
-import type { ActorReport, ReportQuery } from "../system/node_report.ts";
-import type { ActorStatus } from "../system/node_report.ts";
+import type { ActorReport, ActorStatus, ReportQuery } from "../system/node_report.ts";
+import { loadOf } from "../system/telemetry/actor_load.ts";
 
 /** An actor and its node. Nodes of version 0.1 measure no calls. */
 export type ActorRow = ActorStatus & Partial<ActorReport> & {
@@ -27,7 +27,7 @@ export const ACTOR_SORTS: readonly ActorSort[] = [
 ];
 
 const FIGURES: Readonly<Record<ActorSort, (actor: ActorRow) => number | undefined>> = {
-  load: ({ inFlight = 0, callsPerSecond = 0 }) => inFlight + callsPerSecond,
+  load: (actor) => loadOf(actor, actor.inFlight ?? 0, actor.mailboxDepth),
   name: ({ path, entity }) => path !== undefined ? 2 : Number(entity !== undefined),
   busy: (actor) => actor.busy,
   streams: (actor) => actor.streams,

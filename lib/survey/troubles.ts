@@ -1,6 +1,7 @@
 /** What needs attention in a cluster, each with the actor and method, the queue or the node. */
 
 import type { ReportQuery } from "../system/node_report.ts";
+import { isFailing, isOverloaded } from "../system/telemetry/actor_load.ts";
 import type { RunningReport } from "../system/trouble_reports.ts";
 import { actorName, type ActorRow, labelOf } from "./actor_rows.ts";
 import { blockCause, delayTone, recentBlocks, runnerName } from "./causes.ts";
@@ -11,14 +12,8 @@ import { groupRows, type Located, type Snapshot } from "./snapshot.ts";
 /** What the nodes have to be asked for {@link troublesIn}. */
 export const TROUBLE_QUERY: ReportQuery = { actors: 30, running: 200, folded: true };
 
-/** An actor is hot from this many waiting messages on, or from this share of its thread's time. */
-export const HOT: { readonly mailbox: number; readonly busy: number } = { mailbox: 20, busy: 0.25 };
-
-/** It is also hot with half of all calls, this rate, and this many times the rate of the next one. */
+/** An actor is also hot with half of all calls, this rate, and this many times the rate of the next one. */
 const OUTLIER = { callsPerSecond: 25, times: 5 };
-
-/** An actor is failing from this share of its calls on. */
-const FAILING_SHARE = 0.25;
 
 /** What runs for longer is worth a look. */
 export const LONG_MS = 30_000;
@@ -143,8 +138,8 @@ function hotActors({ actors, totals }: Snapshot): Trouble[] {
     OUTLIER.times * nextRate,
     totals.callsPerSecond / 2,
   );
-  return actors.filter(({ mailboxDepth, busy = 0, callsPerSecond = 0 }) =>
-    mailboxDepth >= HOT.mailbox || busy >= HOT.busy || callsPerSecond >= hotRate
+  return actors.filter((actor) =>
+    isOverloaded(actor, actor.mailboxDepth) || (actor.callsPerSecond ?? 0) >= hotRate
   ).map((actor) => hotActor(actor, totals.callsPerSecond));
 }
 
@@ -162,9 +157,9 @@ function hotActor(actor: ActorRow, allCallsPerSecond: number): Trouble {
 }
 
 function failingActor(actor: ActorRow): Trouble[] {
+  if (!isFailing(actor)) return [];
   const { errorsPerSecond = 0, callsPerSecond = 0, lastError } = actor;
   const share = errorsPerSecond / callsPerSecond;
-  if (errorsPerSecond < 1 || share < FAILING_SHARE) return [];
   const text = `${percent(share)} of its calls fail. ${lastError?.text ?? ""}`.trim();
   return [{ title: "Failing calls", tone: "bad", text, ...about(actor, lastError?.method) }];
 }

@@ -86,7 +86,7 @@ export interface ReportQuery {
   /**
    * Which actors come first: the highest values, or names in alphabetical order.
    *
-   * @default "load", which is calls in flight plus calls a second
+   * @default "load", which is calls in flight plus calls a second, after hot and failing actors
    */
   readonly sort?:
     | "load"

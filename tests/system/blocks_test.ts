@@ -99,6 +99,22 @@ test("actors are sorted by busy time, which the time that they wait is no part o
   assert.equal(Math.round(10 * later!.busy), 2, "it does not drop to 0 between two blocks");
 });
 
+test("a hot or failing actor with few calls was hidden behind those with many", async () => {
+  await using system = await pul.actorSystem({ clock, logger: pul.silentLogger });
+  const core = (await system.resolve("system/core", { nodeId: system.nodeId }))
+    .asType(pul.SystemActor);
+  const refuse = () => Promise.reject(new Error("no"));
+  const failing = await system.spawn({ receive: refuse }, { name: "failing" });
+  const popular = await system.spawn({ receive: () => {} }, { name: "popular" });
+  const mill = await system.spawnClass(Mill, { name: "mill" });
+  await core.report();
+  for (let n = 0; n < 200; n++) await popular.ask(n);
+  for (let n = 0; n < 20; n++) await assert.rejects(failing.ask(n));
+  await mill.grind();
+  const { actors } = await core.report({ actors: 2 });
+  assert.deepEqual(actors.map(({ path }) => path), ["actors/failing", "actors/mill"]);
+});
+
 test("the delay of a node without calls was never measured", async () => {
   await using system = await pul.actorSystem({ logger: pul.silentLogger });
   const core = (await system.resolve("system/core", { nodeId: system.nodeId }))

@@ -2,7 +2,7 @@
 
 import { actorName, type ActorRow, type ActorSort, labelOf } from "../../survey/actor_rows.ts";
 import { count, duration, percent, shortId } from "../../survey/number_formats.ts";
-import { HOT } from "../../survey/troubles.ts";
+import { HOT } from "../../system/telemetry/actor_load.ts";
 import { markup } from "../page/html.ts";
 import { card, type Column, figure, link, search, table, time, toned } from "../page/parts.ts";
 import type { Place } from "../place.ts";

@@ -6,6 +6,7 @@ import type { LocalNode } from "../node/local_node.ts";
 import type { ActorReport, NodeReport, ReportQuery } from "../node_report.ts";
 import { isRuntimeActor } from "../services/runtime_actor_marks.ts";
 import { statusOf } from "../system_actor.ts";
+import { loadOf } from "./actor_load.ts";
 import { ActorTally, CallTally } from "./call_tally.ts";
 import type { HandledCall } from "./measurement.ts";
 
@@ -22,7 +23,7 @@ type Rank = number | string;
 
 /** How each order ranks an actor. */
 export const RANKS: Readonly<Record<Sort, (cell: ActorCell, figures: ActorTally) => Rank>> = {
-  load: (cell, figures) => -cell.inFlight - figures.callsPerSecond,
+  load: (cell, figures) => -loadOf(figures, cell.inFlight, cell.mailboxLength),
   busy: (_cell, figures) => -figures.busy,
   streams: (cell) => -cell.runner.openStreams,
   mailbox: (cell) => -cell.mailboxLength,
