@@ -137,6 +137,26 @@ test("a program that is no member is refused the files of a living one", async (
   assert.equal((await readAll(owner, "orders")).length, 501);
 });
 
+test("an outage got only the short wait for a program that is no member", async () => {
+  let skippedMs = 0;
+  const clock = { ...systemClock, now: () => systemClock.now() + skippedMs };
+  const failures = [
+    { kind: "storage-in-use", retryable: true, nodeId: "f".repeat(32) },
+    { kind: "storage-failed", retryable: true },
+    { kind: "storage-corrupt", retryable: false },
+  ] as const;
+  let tries = 0;
+  pul.registerBackend("held, then away", () => {
+    if (tries === 1) skippedMs = 6_000;
+    throw new pul.PulsingRuntimeError("Cannot open it", failures[Math.min(tries++, 2)]!);
+  });
+  await using system = await pul.actorSystem({ clock, logger: pul.silentLogger });
+  await assert.rejects(
+    system.queue.write("orders", { backend: "held, then away", numBuckets: 1 }),
+    { kind: "storage-corrupt" },
+  );
+});
+
 test("a queue that was opened as another one kept its files from all others", async () => {
   await using folder = await temporaryFolder();
   const options: Options = { backend: "sqlite", storagePath: folder.path };

@@ -115,7 +115,8 @@ export class BucketClient {
     const turn = this.turn();
     if (turn !== undefined) await turn;
     const either = signal === undefined ? ended : AbortSignal.any([signal, ended]);
-    let deadline = clock.now() + timeoutMs;
+    const deadline = clock.now() + timeoutMs;
+    let heldSince: number | undefined;
     let hint: NodeId | undefined;
     let mayBeDone = false;
     for (let failures = 0;; failures++) {
@@ -130,13 +131,14 @@ export class BucketClient {
         const canWait = bucket === undefined && isPulsingError(error) && error.retryable;
         const effect = effectOfFailedCall(error) ?? (canWait ? "not-done" : undefined);
         if (effect === undefined) throw error;
-        if (this.#isHeldByNonMember(error)) {
-          deadline = Math.min(deadline, clock.now() + NON_MEMBER_MS);
-        }
+        // The shorter wait ends only with that error: an outage that follows gets the whole timeout.
+        const until = this.#isHeldByNonMember(error)
+          ? Math.min(deadline, (heldSince ??= clock.now()) + NON_MEMBER_MS)
+          : deadline;
         this.forget(bucket);
         mayBeDone ||= bucket !== undefined && effect === "maybe-done";
         hint = hint === undefined && isPulsingError(error, "not-owner") ? error.nodeId : undefined;
-        if (clock.now() + waitMs > deadline) throw finalError(error, operation, timeoutMs);
+        if (clock.now() + waitMs > until) throw finalError(error, operation, timeoutMs);
       }
       if (hint === undefined) await sleep(clock, waitMs, either);
     }
