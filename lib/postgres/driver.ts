@@ -14,7 +14,12 @@ import type { Pem, PoolOptions, Server, TlsSettings } from "./options.ts";
 
 /** What is used of the driver's socket and its messages. */
 export interface Wire {
-  readonly stream: { cork(): void; uncork(): void; destroy(): void };
+  readonly stream: {
+    cork(): void;
+    uncork(): void;
+    destroy(): void;
+    on(event: "data", listener: (piece: Uint8Array) => void): void;
+  };
   parse(message: { text: string }): void;
   bind(message: { portal: string; values: unknown[] }): void;
   describe(message: { type: "P"; name: string }): void;
@@ -134,6 +139,13 @@ async function dial(
 async function tlsOptionsOf(settings: TlsSettings): Promise<object> {
   const { mode, passphrase } = settings;
   const [ca, cert, key] = await Promise.all([settings.ca, settings.cert, settings.key].map(textOf));
+  // The runtime would trust its own authorities instead, in most modes for any host name.
+  if (ca !== undefined && !ca.includes("CERTIFICATE-----")) {
+    throw new Problem(
+      "final",
+      'cannot be verified, put a PEM certificate into "sslrootcert" or "ca"',
+    );
+  }
   return {
     ...(ca && { ca }),
     ...(cert && { cert }),

@@ -5,6 +5,7 @@ import {
   checkOption,
   integer,
   isText,
+  nonEmptyText,
   object,
   oneOf,
   readOptions,
@@ -35,7 +36,8 @@ const OPTIONS = {
   retryForMs: withDefault(integer(0), 20_000),
 };
 
-const TLS_OPTIONS = { ca: secret(text), cert: secret(text), key: secret(text) };
+const PEM = secret(nonEmptyText);
+const TLS_OPTIONS = { ca: PEM, cert: PEM, key: PEM };
 
 const SSL_MODE = oneOf("disable", "allow", "prefer", "require", "verify-ca", "verify-full");
 
@@ -57,8 +59,15 @@ const VARIABLES = {
   channel_binding: "PGCHANNELBINDING",
 };
 
-/** Providers add parameters for other clients, which are ignored. These would weaken security. */
-const PROTECTING = /^(?:ssl.|tls|require)/i;
+/** Providers add parameters for other clients, which are ignored. These must not be. */
+const PROTECTING = /ssl|tls|^require|encrypt|^channel/i;
+const REDIRECTING = ["hostaddr", "service"];
+
+/** What JDBC, node-postgres and others write in `ssl` or `sslmode`, and libpq's mode for it. */
+const MODE_ALIASES = new Map([
+  ...["true", "1", "no-verify"].map((alias) => [alias, "require"] as const),
+  ...["false", "0"].map((alias) => [alias, "disable"] as const),
+]);
 
 /** A server. A `host` that begins with "/" is the folder of a Unix socket. */
 export interface Server {
@@ -135,7 +144,7 @@ export function postgresOptions(
     database: setting("dbname") ?? user,
     applicationName: setting("application_name") ?? "pulsing",
     serverOptions: setting("options"),
-    tls: tlsOf(setting, readOptions(`"tls" of ${WHAT}`, tls as object | undefined, TLS_OPTIONS)),
+    tls: tlsOf(setting, tls as object | undefined),
     ...limits,
   };
   const hosts = pool.servers.map(({ host, port }) =>
@@ -147,16 +156,17 @@ export function postgresOptions(
 
 function knownSettingsIn(url: string): Map<string, string> {
   const settings = settingsIn(url);
-  // What JDBC and node-postgres call it.
-  if (/^(?:true|1)$/.test(settings.get("ssl") ?? "") && !settings.has("sslmode")) {
-    settings.set("sslmode", "require");
-  }
-  if (settings.get("sslmode") === "no-verify") settings.set("sslmode", "require");
-  if ([...settings.keys()].some((name) => PROTECTING.test(name) && !(name in VARIABLES))) {
+  const mode = settings.get("sslmode") ?? settings.get("ssl");
+  if (mode !== undefined) settings.set("sslmode", MODE_ALIASES.get(mode) ?? mode);
+  settings.delete("ssl");
+  const refusal = (why: string) => new TypeError(`Cannot set option "url" of ${WHAT}: ${why}`);
+  const unknown = [...settings.keys()].filter((name) => !(name in VARIABLES));
+  if (unknown.some((name) => PROTECTING.test(name)) || settings.get("gssencmode") === "require") {
     const known = Object.keys(VARIABLES).filter((name) => PROTECTING.test(name)).join(", ");
-    throw new TypeError(
-      `Cannot set option "url" of ${WHAT}: it has a parameter about security other than ${known}`,
-    );
+    throw refusal(`it has a parameter about security other than ${known}`);
+  }
+  if (REDIRECTING.some((name) => settings.has(name))) {
+    throw refusal('"hostaddr" and "service" are not supported, name the server as the host');
   }
   return settings;
 }
@@ -172,11 +182,13 @@ function serversOf(setting: Setting): Server[] {
   });
 }
 
-function tlsOf(setting: Setting, own: { ca?: string; cert?: string; key?: string }): TlsSettings {
+function tlsOf(setting: Setting, given: object | undefined): TlsSettings {
+  const own = readOptions(`"tls" of ${WHAT}`, given, TLS_OPTIONS);
   const pem = (text?: string, path?: string) => text ? { text } : path ? { path } : undefined;
   const isSystem = setting("sslrootcert") === "system";
   const ca = pem(own.ca, isSystem ? undefined : setting("sslrootcert"));
-  const usual = isSystem || own.ca ? "verify-full" : "prefer";
+  // Also without `ca`, which may come from a variable that is not set.
+  const usual = isSystem || given ? "verify-full" : "prefer";
   const mode = checkOption(WHAT, "sslmode", setting("sslmode") ?? usual, secret(SSL_MODE));
   if (ca === undefined && (mode === "verify-ca" || isSystem && mode !== "verify-full")) {
     // Anybody can get a certificate from a public authority.

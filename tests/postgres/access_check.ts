@@ -1,7 +1,7 @@
 /** Getting in: passwords, TLS, roles, and the making of tables. */
 
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { rootCertificates } from "node:tls";
 import { ENTITY_TABLES } from "../../lib/entity/postgres/tables.ts";
 import { PostgresClient } from "../../lib/postgres/client.ts";
@@ -11,6 +11,7 @@ import { QUEUE_TABLES } from "../../lib/queue/postgres/tables.ts";
 import * as pul from "../../mod.ts";
 import { eventually } from "../harness.ts";
 import { LOCALHOST } from "../nats/localhost_certificate.ts";
+import { temporaryFolder } from "../temporary_folder.ts";
 import { freeAddress } from "../transports/loopback.ts";
 import { PASSWORD, PgBouncerProcess, PostgresProcess, urlOf } from "./server.ts";
 import { fails, record, serverTest as test, Storages } from "./storages.ts";
@@ -78,6 +79,17 @@ test("postgres: sslmode means what it means to libpq", async () => {
   }
 });
 
+test("postgres: an empty sslrootcert trusted every public authority", async () => {
+  await using folder = await temporaryFolder();
+  await using storages = new Storages();
+  const path = `${folder.path}/ca.pem`;
+  for (const [text, mode] of [["", "verify-ca"], ["", "require"], ["Not Found", "verify-full"]]) {
+    writeFileSync(path, text!);
+    const url = `${urlOf(await freeAddress())}?sslmode=${mode}&sslrootcert=${path}`;
+    await fails(storages.open({ url }), /put a PEM certificate into "sslrootcert"/, false);
+  }
+});
+
 test("postgres: nodes that start at once make the tables once, in a schema of any name", async () => {
   await using server = await PostgresProcess.start({
     default_transaction_isolation: "serializable",
@@ -123,7 +135,10 @@ test("postgres: tables of an earlier version are brought up to date", async () =
 test("postgres: a role that may not create tables is told so, and works after the manual's SQL", async () => {
   await using server = await PostgresProcess.start();
   await using storages = new Storages();
-  await server.sql("CREATE ROLE app LOGIN PASSWORD 'x'");
+  await server.sql(
+    "CREATE ROLE app LOGIN PASSWORD 'x'",
+    "ALTER DEFAULT PRIVILEGES REVOKE EXECUTE ON FUNCTIONS FROM PUBLIC",
+  );
   const url = urlOf(server.address, "app", "x");
   await fails(
     storages.open({ url }),

@@ -58,6 +58,12 @@ test("postgres options: what is wrong is refused, above all if it would weaken T
     "port=x",
     "channel_binding=yes",
     "sslrootcert=system&sslmode=require",
+    "ssl=yes",
+    "useSSL=true",
+    "channelBinding=require",
+    "gssencmode=require",
+    "hostaddr=127.0.0.2",
+    "service=shop",
   ];
   const urls = [
     "",
@@ -71,6 +77,23 @@ test("postgres options: what is wrong is refused, above all if it would weaken T
   for (const schema of ["", "a\0", "\ud800", "é".repeat(32)]) {
     assert.throws(() => postgresOptions({ schema }, new Map()), /1 to 63 bytes/);
   }
+});
+
+test("postgres options: other ways to ask for TLS allowed a connection without it", () => {
+  const modes = {
+    require: "require",
+    "verify-full": "verify-full",
+    1: "require",
+    false: "disable",
+  };
+  for (const [ssl, mode] of Object.entries(modes)) {
+    assert.equal(read(`postgres://h?ssl=${ssl}&gssencmode=disable`).pool.tls.mode, mode);
+  }
+  const modeOf = (tls: object) => postgresOptions({ tls }, new Map()).pool.tls.mode;
+  for (const tls of [{}, { ca: undefined }, { cert: "c", key: "k" }]) {
+    assert.equal(modeOf(tls), "verify-full");
+  }
+  assert.throws(() => modeOf({ ca: "" }), /"ca".*not empty/);
 });
 
 test("postgres options: no part of a password that is not encoded reaches an error or the address", () => {
