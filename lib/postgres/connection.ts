@@ -8,6 +8,8 @@ import { decoderOf, encodeValue, type Result, type Row, type Statement } from ".
 
 /** A large request gets more time, as if it travelled at 1 MB/s. */
 const BYTES_PER_MS = 1_000;
+/** So many bytes show that a long answer is arriving. Fewer may come before a statement hangs. */
+const PROGRESS_BYTES = 4_096;
 /** How long the server may take to close its side. */
 const GOODBYE_MS = 500;
 /** These take their snapshot when they run. A query takes it when it gets its values. */
@@ -20,6 +22,7 @@ export class Connection {
   readonly #clock: Clock;
   readonly #timeoutMs: number;
   #isOpen = true;
+  #receivedBytes = 0;
 
   /** Use {@link Connection.open}. */
   constructor(server: Server, driver: Driver, clock: Clock, timeoutMs: number) {
@@ -29,6 +32,7 @@ export class Connection {
     this.#timeoutMs = timeoutMs;
     driver.on("error", () => this.destroy());
     driver.on("end", () => this.#isOpen = false);
+    driver.connection.stream.on("data", ({ length }) => this.#receivedBytes += length);
   }
 
   /** Logs in, within `requestTimeoutMs`. */
@@ -87,10 +91,11 @@ export class Connection {
     const results: Result[] = [];
     let rows: Row[] = [];
     let columns: { name: string; decode: (text: string) => Row[string] }[] = [];
-    let hasHeard = false;
-    const watch = (ms: number): Timer =>
+    const watch = (ms: number, before = this.#receivedBytes): Timer =>
       this.#clock.setTimer(() => {
-        if (hasHeard) return void ([hasHeard, timer] = [false, watch(this.#timeoutMs)]);
+        if (this.#receivedBytes - before >= PROGRESS_BYTES) {
+          return void (timer = watch(this.#timeoutMs));
+        }
         reject(silence(this.#timeoutMs));
         this.destroy();
       }, ms);
@@ -106,7 +111,7 @@ export class Connection {
           const text = fields[index];
           row[name] = typeof text === "string" ? decode(text) : null;
         });
-        hasHeard = rows.push(row) > 1;
+        rows.push(row);
       },
       handleCommandComplete({ text }) {
         results.push({ rows, count: Number(text.slice(text.lastIndexOf(" "))) || 0 });

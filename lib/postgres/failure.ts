@@ -56,6 +56,8 @@ const CAUSES: readonly (readonly [RegExp, Course, string])[] = [
   ],
   [/^53/, "lasting", "is out of resources"],
   [/^25006/, "passing", "is read-only, point the URL at a primary that takes writes"],
+  // A standby refuses serializable transactions and unlogged tables before it can be asked what it is.
+  [/^0A000 .*(?:hot standby|during recovery)/, "passing", STANDBY],
   [/^57014/, "lasting", 'has cancelled a statement, check its "statement_timeout"'],
   [
     /^55P03/,
@@ -95,7 +97,11 @@ const CAUSES: readonly (readonly [RegExp, Course, string])[] = [
     "passing",
     "cannot be reached, start it or check the URL",
   ],
-  [/^08|^E[A-Z]{3,} |^ERR_S|Connection terminated|socket/i, "passing", "has lost the connection"],
+  [
+    /^08|^E[A-Z]{3,} |^ERR_S|Connection terminated|socket|error establishing/i,
+    "passing",
+    "has lost the connection",
+  ],
 ];
 
 /** Whether the same request is worth repeating at once. */
@@ -106,6 +112,11 @@ export function isPassing(thrown: unknown): boolean {
 /** Whether the server, or PgBouncer, has refused a connection as one too many. */
 export function isCrowded(thrown: unknown): boolean {
   return CROWDED.test(saidBy(reasonOf(thrown)));
+}
+
+/** Whether a transaction has waited too long for a lock, and certainly changed nothing. */
+export function isLockedOut(thrown: unknown): thrown is RequestFailure {
+  return thrown instanceof RequestFailure && !thrown.isOutcomeUnknown && codeOf(thrown) === "55P03";
 }
 
 /** The SQLSTATE of an error of the server, or the code of an error of the system; else `""`. */

@@ -12,6 +12,7 @@ import * as pul from "../../mod.ts";
 import { eventually } from "../harness.ts";
 import { Relay } from "../nats/relay.ts";
 import { temporaryFolder } from "../temporary_folder.ts";
+import { isLong } from "../test_length.ts";
 import { freeAddress } from "../transports/loopback.ts";
 import { PgBouncerProcess, PostgresProcess, urlOf } from "./server.ts";
 import { PostgresSetup } from "./setup.ts";
@@ -21,7 +22,7 @@ import { fails, record, serverTest as test, type Storage, Storages } from "./sto
 const PATIENT = { retryForMs: 120_000 };
 const COLLECTION = "ab".repeat(16);
 
-for (const pgbouncer of [false, true]) {
+for (const pgbouncer of isLong ? [false, true] : [true]) {
   const way = pgbouncer ? "through PgBouncer" : "directly";
 
   test(`postgres ${way}: writes go on through kills and restarts, and each counts once`, async () => {
@@ -172,6 +173,39 @@ test("postgres: a node that stands still while it sends a large write blocks nob
   }
 });
 
+test("postgres: a large state that arrived slowly was taken for silence", async () => {
+  await using server = await PostgresProcess.start();
+  const sockets: Socket[] = [];
+  const proxy = createServer((client) => {
+    const upstream = connect(server.port, "127.0.0.1");
+    sockets.push(client.on("error", () => {}), upstream.on("error", () => {}));
+    client.pipe(upstream);
+    const trickle = async () => {
+      for await (const piece of upstream) {
+        for (let at = 0; at < piece.length && !client.destroyed; at += 10_000) {
+          client.write(piece.subarray(at, at + 10_000));
+          if (piece.length > 1_000) await new Promise((resolve) => setTimeout(resolve, 50));
+        }
+      }
+    };
+    trickles.push(trickle().catch(() => {}));
+  });
+  const trickles: Promise<void>[] = [];
+  await once(proxy.listen(0, "127.0.0.1"), "listening");
+  await using _ = {
+    async [Symbol.asyncDispose]() {
+      for (const socket of sockets) socket.destroy();
+      await Promise.all([...trickles, new Promise((resolve) => proxy.close(resolve))]);
+    },
+  };
+  await using storages = new Storages();
+  const large = { bytes: new Uint8Array(200_000), dueAt: undefined }; // it takes two seconds
+  await (await storages.open({ url: server.url })).store("a", large, 0);
+  const url = urlOf(`127.0.0.1:${Object(proxy.address()).port}`);
+  const slow = await succeeds(() => storages.open({ url, requestTimeoutMs: 1_000, retryForMs: 0 }));
+  assert.deepEqual((await succeeds(() => slow.load("a")))?.bytes, large.bytes);
+});
+
 test("postgres: a silent server ends every wait, and is used again when it is back", async () => {
   await using server = await PostgresProcess.start();
   await using storages = new Storages();
@@ -215,6 +249,16 @@ test("postgres: a standby is neither read nor written, and a list of hosts leads
   assert.equal(await storage.revision("a"), second);
   assert.ok((await storage.store("a", record(3), second))! > second);
   assert.equal((await storages.open({ url })).place?.disk, storage.place?.disk);
+});
+
+test("postgres: a standby whose default is serializable ended the search for the primary", async () => {
+  await using primary = await PostgresProcess.start();
+  await primary.sql("ALTER DATABASE postgres SET default_transaction_isolation = serializable");
+  await using standby = await primary.standby();
+  await using storages = new Storages();
+  await fails(storages.open({ url: standby.url, retryForMs: 0 }), /is a read-only standby/);
+  const url = urlOf(`${standby.address},${primary.address}`);
+  assert.ok(await (await storages.open({ url, ...PATIENT })).store("a", record(1), 0));
 });
 
 test("postgres: with too many connections a node makes do with those it has", async () => {

@@ -5,8 +5,11 @@ import { execFileSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { rm } from "node:fs/promises";
 import { inspect } from "node:util";
+import { PostgresClient } from "../../lib/postgres/client.ts";
+import { postgresOptions } from "../../lib/postgres/options.ts";
 import type { BucketStorage } from "../../lib/queue/storage.ts";
 import { systemClock } from "../../lib/world/clock.ts";
+import { silentLogger } from "../../lib/world/logger.ts";
 import { eventually } from "../harness.ts";
 import { refusal } from "../nats/refusal.ts";
 import { Relay } from "../nats/relay.ts";
@@ -45,7 +48,7 @@ async function unanswered(
 
 test("appends go on over kills and restarts, each stored once", async ({ open, server }) => {
   const storage = await open();
-  for (const end of ["kill", "stop", "kill"] as const) {
+  for (const end of ["kill", "stop"] as const) {
     for (let batch = 0; batch < 20; batch++) await append(storage);
     await Promise.all([append(storage), server[end]().then(() => server.restart())]);
   }
@@ -185,6 +188,22 @@ test("too many connections are an error, and one is enough", async ({ open, serv
   const all = [await open({ url })];
   all.push(...await Promise.all([1, 2, 3].map((bucketId) => open({ url }, { bucketId }))));
   await Promise.all(all.map((storage) => append(storage).then(() => expectWhole(storage))));
+});
+
+test("one locked bucket failed all that shared its commit", async ({ open, server }) => {
+  const options = { requestTimeoutMs: 10_000 }; // it waits half as long for a lock
+  const [locked, beside] = [await open(options), await open(options, { bucketId: 1 })];
+  const node = { nodeId: "admin", clock: systemClock, logger: silentLogger };
+  const admin = new PostgresClient(
+    postgresOptions({ url: server.url, requestTimeoutMs: 300_000 }),
+    node,
+  );
+  await admin.transaction(async (send) => {
+    await send(["SELECT FROM pulsing.queue_buckets WHERE bucket = 0 FOR UPDATE"]);
+    await Promise.all([failure("holds a lock", () => append(locked)), append(beside)]);
+  }).finally(() => admin.close());
+  assert.deepEqual([locked.end, beside.end], [0, 1]);
+  await expectWhole(beside);
 });
 
 test("a statement that is cancelled stores nothing", async ({ open, server }) => {

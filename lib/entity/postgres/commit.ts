@@ -5,7 +5,7 @@
  */
 
 import type { PostgresClient } from "../../postgres/client.ts";
-import { codeOf, Problem, RequestFailure } from "../../postgres/failure.ts";
+import { isLockedOut, Problem, RequestFailure } from "../../postgres/failure.ts";
 import { nameOfBytes } from "../../postgres/names.ts";
 import type { Result } from "../../postgres/statement.ts";
 import {
@@ -18,8 +18,6 @@ import {
 
 /** The new revision, which is 0 after a delete; `undefined` if the write was refused. */
 export type Outcome = number | undefined | RequestFailure;
-
-const LOCK_TIMEOUT = "55P03";
 
 /**
  * Returns the outcome of each write. A row that another session keeps locked fails only its own.
@@ -40,8 +38,7 @@ export async function commitWrites(
   try {
     outcomes = await commit(writes);
   } catch (error) {
-    const isLocked = error instanceof RequestFailure && codeOf(error) === LOCK_TIMEOUT;
-    if (!isLocked || error.isOutcomeUnknown || writes.length === 1) throw error;
+    if (!isLockedOut(error) || writes.length === 1) throw error;
     const probed = await client.write(probeStatements(target, writes), since).catch(() =>
       Promise.reject(error)
     );

@@ -1,5 +1,6 @@
 /** The rows of a bucket that this node has claimed, and the requests that read and change them. */
 
+import { RequestFailure } from "../../postgres/failure.ts";
 import type { Statement } from "../../postgres/statement.ts";
 import type { RecordBatch } from "../storage.ts";
 import type { BucketRow } from "./claim.ts";
@@ -58,6 +59,7 @@ export class BucketRows {
   async write(change: Omit<BucketWrite, "id" | "claim" | "writes">): Promise<Outcome> {
     const write = { id: this.#id, claim: this.#claim, writes: this.#writes + 1, ...change };
     const outcome = await this.#holder.commits.add(write);
+    if (outcome instanceof RequestFailure) throw outcome;
     if (outcome === "stored") this.#writes++;
     return outcome;
   }
