@@ -6,6 +6,7 @@ import { entityStorageChecks } from "../../lib/testing/entity_storage_checks.ts"
 import * as pul from "../../mod.ts";
 import { eventually } from "../harness.ts";
 import { temporaryFolder } from "../temporary_folder.ts";
+import { isLong } from "../test_length.ts";
 import { PostgresProcess } from "./server.ts";
 import { PostgresSetup } from "./setup.ts";
 import { record, serverTest as test, Storages } from "./storages.ts";
@@ -46,7 +47,7 @@ test("entity storage through PgBouncer keeps the contract", async () => {
   }
 });
 
-for (const pgbouncer of [false, true]) {
+for (const pgbouncer of isLong ? [false, true] : [false]) {
   const way = pgbouncer ? "through PgBouncer" : "directly";
 
   test(`postgres ${way}: an export from sqlite is imported while the server restarts`, async () => {

@@ -15,11 +15,13 @@ import {
 } from "../queue/contract/bucket_storage_contract.ts";
 import { postgresPlace } from "../queue/contract/postgres_place.ts";
 import { storageUpkeepContract } from "../queue/contract/storage_upkeep_contract.ts";
+import { isLong } from "../test_length.ts";
 import { SUCCESSOR, test } from "./buckets.ts";
 import { whyNoPgBouncer } from "./server.ts";
 
+// The test suite runs these contracts without PgBouncer.
 if (whyNoPgBouncer !== undefined) skip("buckets through PgBouncer", whyNoPgBouncer);
-else {
+else if (isLong) {
   bucketStorageContract("PgBouncer", () => postgresPlace("PgBouncer"));
   storageUpkeepContract("PgBouncer", () => postgresPlace("PgBouncer"));
 }

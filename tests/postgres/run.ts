@@ -35,7 +35,7 @@ const STEPS: readonly Step[] = [
     command: [DENO, "test", "-A", "--no-check", "tests/several_files.ts", "--", ...FILES],
   },
   { name: "tests on Bun", forms: ["long"], command: [BUN, "test", ...FILES] },
-  step("short", "entities --backend postgres --pgbouncer --short"),
+  step("long", "entities --backend postgres --pgbouncer --short"),
   step("long", "entities --backend postgres --seconds 40"),
   step("long", "entities --backend postgres --seconds 40 --pgbouncer"),
   step("long", "workflows --backend postgres --seconds 40"),
@@ -71,10 +71,11 @@ await runTool(async (args) => {
   if (steps.length === 0) {
     throw new UsageError(`Cannot run "${only}": no step has that in its name`);
   }
+  const env = { ...process.env, PULSING_TEST_LONG: short ? "" : "1" };
   const failed: string[] = [];
   for (const { name, command: [program = "", ...rest] } of steps) {
     console.log(`== ${name}`);
-    const [code] = await once(spawn(program, rest, { stdio: "inherit" }), "exit");
+    const [code] = await once(spawn(program, rest, { stdio: "inherit", env }), "exit");
     if (code !== 0) failed.push(name);
   }
   for (const name of failed) console.log(`FAILED ${name}`);
