@@ -27,6 +27,7 @@ test("a channel to a thread that had just ended left its port open", async () =>
   ended.thread.terminate();
   await eventually(() => ends === 1);
   launcher.join(ended, running);
+  launcher.join(running, ended);
   running.thread.terminate();
   await eventually(() => ends === 2);
   for (const { thread } of [ended, running]) thread.connection.abort();

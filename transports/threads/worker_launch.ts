@@ -83,8 +83,6 @@ class Thread implements WorkerThread {
   /** Sends the thread its end of a channel to another worker. */
   link(workerId: string, port: MessagePort, side: PeerSide): void {
     this.#worker.postMessage({ workerId, port, side }, [port]);
-    // Deno leaves the port open in this thread if the other one has just ended.
-    port.close();
   }
 }
 
@@ -93,6 +91,10 @@ function join(one: LaunchedThread, other: LaunchedThread): void {
   const [near, far] = [one.thread as Thread, other.thread as Thread]; // both were launched here
   near.link(other.id, port1, "dialler");
   far.link(one.id, port2, "listener");
+  // Deno leaves a port open here if its thread has just ended; for a sent one this does nothing.
+  // It must come after both: once one end is closed, Deno refuses to send the other.
+  port1.close();
+  port2.close();
 }
 
 function asError(thrown: unknown): Error {
