@@ -36,7 +36,7 @@ export interface Job extends RecordPlace {
    * Lets the job run again later, without counting this attempt.
    *
    * It takes effect when the attempt ends, whether the handler returns, throws or times out.
-   * `retryAfter` may call it too. A later call has no effect.
+   * `retryAfter` may call it too. The last delay counts, and a call after the attempt does nothing.
    *
    * @param delayMs From the end of the attempt. A negative delay counts as 0.
    * @throws {RangeError} The delay is endless or not a number.

@@ -173,7 +173,8 @@ export class HeldLeases {
   /** An owner before 0.2.0 cannot postpone a job. So the job keeps its lease until it is due. */
   #holdBack(job: HeldJob, delayMs: number): true {
     job.hasBegun = false;
-    sleep(this.#channel.holder.host.clock, delayMs, job.lost.signal).catch(() => {}) // it is lost
+    const { host: { clock }, ended } = this.#channel.holder;
+    sleep(clock, delayMs, ended).catch(() => {}) // the holder has given it back
       .then(() => this.settle(job, { kind: "unused" }));
     return true;
   }

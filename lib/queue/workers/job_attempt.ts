@@ -3,6 +3,7 @@
 import type { Job, JobHandler } from "../../contracts/jobs.ts";
 import { PulsingTimeoutError } from "../../errors.ts";
 import type { ObservedWork, ServiceHost } from "../../system/services/service_host.ts";
+import type { Timer } from "../../world/clock.ts";
 import { randomFraction } from "../../world/random.ts";
 import type { JobOutcome } from "../job_messages.ts";
 import { checkDelay, retryDelayMs, type WorkTerms } from "../job_options.ts";
@@ -18,6 +19,8 @@ export interface AttemptOptions<T> {
   readonly queue: string;
   readonly handler: JobHandler<T>;
   readonly terms: WorkTerms;
+  /** The timers of running attempts. The worker cancels them when it ends. */
+  readonly timeouts: Set<Timer>;
 }
 
 /** Calls the handler before it returns. Never rejects. */
@@ -70,7 +73,7 @@ export function logOutcome<T>(
 
 /** What the handler does after its timeout is ignored. */
 async function inTime<T>(
-  { host: { clock }, queue, terms: { timeoutMs } }: AttemptOptions<T>,
+  { host: { clock }, queue, terms: { timeoutMs }, timeouts }: AttemptOptions<T>,
   job: HeldJob,
   run: () => unknown,
 ): Promise<void> {
@@ -83,10 +86,12 @@ async function inTime<T>(
     reject(error);
     job.lost.abort(error);
   }, timeoutMs);
+  timeouts.add(timer);
   try {
     await Promise.race([late, run()]);
   } finally {
     timer.cancel();
+    timeouts.delete(timer);
   }
 }
 

@@ -20,14 +20,14 @@ import { type Permit, StartPermits } from "./start_permits.ts";
 const NEXT_SOLO_MS = 1_000;
 
 /** What a worker needs. It closes the source. */
-export interface JobWorkerOptions<T> extends AttemptOptions<T> {
+export interface JobWorkerOptions<T> extends Omit<AttemptOptions<T>, "timeouts"> {
   readonly source: JobSource;
 }
 
 /** Keeps up to `concurrency` jobs running. */
 export class JobWorker<T> implements QueueWorker {
   readonly queue: string;
-  readonly #options: JobWorkerOptions<T>;
+  readonly #options: JobWorkerOptions<T> & AttemptOptions<T>;
   readonly #host: ServiceHost;
   readonly #running = new Set<{ isRunning: boolean }>();
   readonly #jobEnded = new Notifier();
@@ -43,7 +43,7 @@ export class JobWorker<T> implements QueueWorker {
 
   constructor(options: JobWorkerOptions<T>) {
     this.queue = options.queue;
-    this.#options = options;
+    this.#options = { ...options, timeouts: new Set() };
     const { limits, draining } = this.#host = options.host;
     const work = options.host.onShutdown(
       "finish",
@@ -94,6 +94,7 @@ export class JobWorker<T> implements QueueWorker {
       }
     }
     while (this.running > 0 && !late.aborted) await this.#jobEnded.wait(late);
+    for (const timer of this.#options.timeouts) timer.cancel();
     await source.close(this.#permits?.loop.report());
   }
 
