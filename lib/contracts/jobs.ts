@@ -23,7 +23,7 @@ import type {
 export interface Job extends RecordPlace {
   /** The id that it was put with, or else `"<bucketId>:<offset>"`. */
   readonly jobId: string;
-  /** The number of this attempt, from 1. */
+  /** The number of this attempt, from 1. It repeats after an attempt that did not count. */
   readonly attempt: number;
   /**
    * When it was put, in milliseconds since 1970 on the writer's clock; `undefined` if the writer was
@@ -81,7 +81,8 @@ export interface TakenRecord<T> extends Job {
  */
 export interface LeaseOptions {
   /**
-   * The maximum number of attempts, including the first. One whose worker is lost counts too.
+   * The maximum number of attempts, including the first. One whose worker is lost counts too,
+   * unless the job was fetched ahead and its start was not reported yet. With 1, none is.
    *
    * @default 5
    */

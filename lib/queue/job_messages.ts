@@ -37,6 +37,8 @@ export interface TakeRequest extends HolderRequest {
   readonly leaseMs: number;
   /** Whether the holder can run a job alone; see {@link LeasedJob.isReserved}. */
   readonly canReserve?: boolean;
+  /** How many more jobs it wants; see {@link LeasedJob.isAhead}. Owners before 0.2.0 give none. */
+  readonly ahead?: number;
   /** Is stored in the same write. Owners before 0.2.0 ignore it. */
   readonly report?: ReportRequest | undefined;
 }
@@ -56,9 +58,14 @@ export interface LeasedJob extends JobRecord {
   readonly attempt: number;
   /**
    * The job must run alone: it may have killed its last worker, and this is its last attempt. The
-   * attempt counts only after a report with `isBeginning`.
+   * attempt counts only after a report names it as `begun`.
    */
   readonly isReserved?: true | undefined;
+  /**
+   * The job is beyond the `limit` of the request. If the holder falls silent before it has reported
+   * the job as `begun`, the attempt does not count.
+   */
+  readonly isAhead?: true | undefined;
 }
 
 /** The answer to a {@link TakeRequest}. */
@@ -93,8 +100,8 @@ export type JobOutcome =
 export interface ReportRequest extends HolderRequest {
   readonly outcomes: readonly (readonly [LeaseName, JobOutcome])[];
   readonly renewals: readonly LeaseName[];
-  /** Counts the attempts of the reserved jobs among the renewals. */
-  readonly isBeginning?: true;
+  /** Counts the attempts of jobs that are reserved, or were fetched ahead. */
+  readonly begun?: readonly LeaseName[];
 }
 
 /** The leases that had ended before, as indexes into `outcomes` and into `renewals`. */

@@ -127,7 +127,7 @@ export class GroupJobs implements Disposable {
 
   /** @returns A function that makes the answer, once the step is stored. */
   async #addReport(step: Step, request: ReportRequest): Promise<() => ReportReply> {
-    const { holder, serial, outcomes, renewals, isBeginning } = request;
+    const { holder, serial, outcomes, renewals, begun = [] } = request;
     const { ledger } = this;
     const slot = holder.slice(0, RECEIPT_DIGITS);
     const receipt = ledger.rows.receipts.get(slot);
@@ -145,9 +145,10 @@ export class GroupJobs implements Disposable {
     if (step.ended.length > 0) {
       ledger.rows.receipts.set(step.changes, slot, { holder, serial, refused });
     }
-    for (const lease of isBeginning ? renewals.map((name) => this.#leaseOf(holder, name)) : []) {
-      if (!lease?.isReserved) continue;
-      step.begun.push({ ...lease, attempt: lease.attempt + 1, isReserved: undefined });
+    for (const lease of begun.map((name) => this.#leaseOf(holder, name))) {
+      if (!lease?.isReserved && !lease?.isAhead) continue;
+      const attempt = lease.isReserved ? lease.attempt + 1 : lease.attempt;
+      step.begun.push({ ...lease, attempt, isReserved: undefined, isAhead: undefined });
     }
     return () => {
       this.#warnOfDead(interrupted);

@@ -37,6 +37,9 @@ const READ_AHEAD: ReadLimits = { records: 1_024, bytes: 262_144 };
 /** How many records one step looks at. Most of them may be delayed. */
 const MAX_SCANNED = 1_024;
 
+/** Jobs that are fetched ahead leave this many leases to those that can begin at once. */
+const SPARE_LEASES = MAX_BUCKET_LEASES / 2;
+
 /** Gives out and ends the leases of a group. */
 export class GroupLedger {
   readonly rows: GroupRows;
@@ -83,14 +86,23 @@ export class GroupLedger {
     return this.#progress.next < log.end || this.#dueAt <= now();
   }
 
-  /** Adds leases to a step. A repeated request gets those that it got before. */
+  /**
+   * Adds leases to a step. A repeated request gets those that it got before.
+   *
+   * Only jobs straight from the log are fetched ahead, so each job loses its worker for free at most
+   * once. While other jobs are due, none is fetched ahead of them.
+   */
   async take(step: Step, request: TakeRequest): Promise<LeasedJob[]> {
     const { holder, serial, attempts, leaseMs, canReserve } = request;
     const jobs = await this.#takenBy(request);
     const room = MAX_BUCKET_LEASES - this.#leases.size + step.ended.length;
     if (jobs.length > 0 || room <= 0) return jobs;
+    const limit = Math.min(request.limit, room);
+    const now = this.#store.now();
+    const ahead = attempts > 1 && this.#dueAt > now ? request.ahead ?? 0 : 0;
+    const total = Math.max(limit, Math.min(limit + ahead, room - SPARE_LEASES));
     let bytes = 0;
-    await this.#offer(step, Math.min(request.limit, room), (job, record) => {
+    await this.#offer(step, { limit: total, now }, (job, record) => {
       bytes += messageBytesOf(record);
       if (jobs.at(-1)?.isReserved || (jobs.length > 0 && bytes > this.#store.replyBytes)) {
         return false;
@@ -99,9 +111,11 @@ export class GroupLedger {
       const isReserved = isSuspect && canReserve && job.attempt + 1 >= attempts || undefined;
       const attempt = isReserved ? job.attempt : job.attempt + 1;
       const { jobId } = record;
-      const lease = { offset, copy, attempt, jobId, holder, serial, attempts, leaseMs };
-      step.begun.push(isSuspect ? { ...lease, isSuspect, isReserved } : lease);
-      jobs.push(leasedJob(record, attempt, isReserved));
+      const isAhead = jobs.length >= limit || undefined;
+      const plain = { offset, copy, attempt, jobId, holder, serial, attempts, leaseMs, isAhead };
+      const lease = isSuspect ? { ...plain, isSuspect, isReserved } : plain;
+      step.begun.push(lease);
+      jobs.push(leasedJob(record, lease));
       return true;
     });
     return jobs;
@@ -124,7 +138,11 @@ export class GroupLedger {
     const { offset, copy, jobId, attempt: attempts } = lease;
     const { labels, name, log } = this.#store;
     const now = this.#store.now();
-    const fate = decideFate(lease, reported ?? LEASE_LOST, now);
+    const fate = decideFate(
+      lease,
+      reported ?? (lease.isAhead ? { kind: "unused" } : LEASE_LOST),
+      now,
+    );
     step.ended.push(lease);
     const isDropped = fate.kind !== "finished" && copy === undefined && offset < log.start;
     if (isDropped) this.#store.onDropped(step.progress.group, 1);
@@ -188,8 +206,7 @@ export class GroupLedger {
     for (const lease of this.#leases.values()) {
       if (lease.serial !== serial || lease.holder !== holder) continue;
       const record = await this.#recordOf(lease);
-      const { attempt, isReserved } = lease;
-      if (record !== undefined) jobs.push(leasedJob(record, attempt, isReserved));
+      if (record !== undefined) jobs.push(leasedJob(record, lease));
     }
     return jobs;
   }
@@ -197,12 +214,11 @@ export class GroupLedger {
   /** Offers due jobs, then new ones, until one is refused. */
   async #offer(
     step: Step,
-    limit: number,
+    { limit, now }: { readonly limit: number; readonly now: number },
     accept: (job: OpenJob, record: JobRecord) => boolean,
   ): Promise<void> {
     const { log, labels } = this.#store;
     const { progress } = step;
-    const now = this.#store.now();
     const due = this.#dueAt > now ? [] : this.rows.due(now, limit);
     for (const job of due) {
       const record = await this.#recordOf(job);
@@ -239,8 +255,9 @@ export class GroupLedger {
 }
 
 /** Leaves out absent fields, since each job crosses the network. */
-function leasedJob(record: JobRecord, stored: number, isReserved: true | undefined): LeasedJob {
+function leasedJob(record: JobRecord, { attempt, isReserved, isAhead }: Lease): LeasedJob {
   const { offset, bytes, putAt, jobId, traceparent } = record;
-  const job = { offset, bytes, putAt, attempt: isReserved ? stored + 1 : stored };
+  const plain = { offset, bytes, putAt, attempt: isReserved ? attempt + 1 : attempt };
+  const job = isAhead ? { ...plain, isAhead } : plain;
   return jobId ?? traceparent ?? isReserved ? { ...job, jobId, traceparent, isReserved } : job;
 }

@@ -61,6 +61,8 @@ export interface Lease extends OpenJob {
   readonly leaseMs: number;
   /** Set while the job waits to run alone. `attempt` does not include the coming one. */
   readonly isReserved?: true | undefined;
+  /** Set until a job that was fetched ahead is known to have begun. `attempt` includes it. */
+  readonly isAhead?: true | undefined;
 }
 
 /** Lets a report be answered again, although its leases have ended. */

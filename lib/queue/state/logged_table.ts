@@ -14,7 +14,8 @@ import type { MemoryTable } from "./memory_table.ts";
 import { keyAfter } from "./typed_rows.ts";
 
 const [FIRST, LAST] = [1, 2];
-const PART_BYTES = 32_768;
+/** Each part is a commit, so the leases of a thousand jobs fit into one. */
+const PART_BYTES = 262_144;
 const PAGE_BYTES = 262_144;
 
 /** The group that commits where a replay begins. Backends may delete what all groups committed. */

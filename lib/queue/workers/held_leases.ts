@@ -22,6 +22,7 @@ import {
   type TakeReply,
 } from "../job_messages.ts";
 import type { HolderCalls } from "./holder_calls.ts";
+import { JobsAhead } from "./jobs_ahead.ts";
 
 /** How often a lease is renewed within its time, so that one renewal may be lost. */
 const RENEWALS = 3;
@@ -30,7 +31,7 @@ const RENEWALS = 3;
 const GRACE_MS = 1_000;
 
 /** How many outcomes one report has at most. */
-const MAX_OUTCOMES = 256;
+const MAX_OUTCOMES = 1_024;
 
 /** A job with its lease. */
 export class HeldJob {
@@ -87,11 +88,14 @@ type Report = readonly [job: HeldJob, outcome: JobOutcome, answer: (isAccepted: 
 
 /** Sends one report at a time; outcomes that come up meanwhile travel together. */
 export class HeldLeases {
+  readonly ahead: JobsAhead;
   readonly #channel: HolderCalls;
   readonly #onEmpty: () => void;
   readonly #isNext: () => boolean;
   readonly #held = new Set<HeldJob>();
   readonly #reports: Report[] = [];
+  /** Jobs that were fetched ahead, until the bucket is told of their start or their end. */
+  readonly #uncounted = new Set<HeldJob>();
   #serial = 0;
   #isRenewalDue = false;
   #canPostpone = false;
@@ -108,6 +112,7 @@ export class HeldLeases {
     this.#isNext = isNext;
     this.#channel = channel;
     this.#onEmpty = onEmpty;
+    this.ahead = new JobsAhead(channel.holder.host.clock, () => this.#sendSoon());
   }
 
   get bucketId(): number {
@@ -123,20 +128,28 @@ export class HeldLeases {
     return this.#sending;
   }
 
-  /** Adds the jobs that the request with this number, sent at this time, has taken. */
+  /**
+   * Adds the jobs that the request with this number, sent at this time, has taken.
+   *
+   * @returns Those that were not fetched ahead.
+   */
   add({ jobs: leased, canPostpone }: TakeReply, serial: number, sentAt: number): HeldJob[] {
     const { leaseMs } = this.#channel.holder;
     const jobs = leased.map((one) => new HeldJob(this, one, serial, sentAt + leaseMs));
     for (const job of jobs) this.#held.add(job);
+    const ahead = jobs.filter(({ leased }) => leased.isAhead);
+    for (const job of ahead) this.#uncounted.add(job);
+    this.ahead.add(ahead);
     this.#canPostpone = canPostpone === true;
     const isSlow = this.#now() - sentAt > leaseMs / RENEWALS;
     if (isSlow && jobs.length > 0) this.#renew();
     if (isSlow || this.#timer === undefined) this.#setTimer();
-    return jobs;
+    return jobs.filter(({ leased }) => !leased.isAhead);
   }
 
   /** Aborts all jobs, and gives them back. */
   giveUp(outcome: JobOutcome): void {
+    this.ahead.giveBack();
     for (const job of [...this.#held]) this.#lose(job, outcome);
   }
 
@@ -154,6 +167,7 @@ export class HeldLeases {
       return Promise.resolve(this.#holdBack(job, outcome.delayMs));
     }
     this.#held.delete(job);
+    this.#uncounted.delete(job);
     this.#sending ??= this.#startSending();
     if (this.#held.size === 0) {
       this.#setTimer();
@@ -166,7 +180,7 @@ export class HeldLeases {
   async confirm({ name }: HeldJob): Promise<boolean> {
     const { id: holder, group } = this.#channel.holder;
     const request = { group, holder, serial: -1, outcomes: [], renewals: [name] };
-    const [reply] = await this.#sendAlone({ ...request, isBeginning: true });
+    const [reply] = await this.#sendAlone({ ...request, begun: [name] });
     return reply?.lost.length === 0;
   }
 
@@ -187,21 +201,27 @@ export class HeldLeases {
 
   #renew(): void {
     this.#isRenewalDue = true;
+    this.#carry?.();
     this.#sending ??= runInBackground(() => this.#send());
   }
 
   /** Outcomes that travel with a request for jobs share its write, and its wait for the disk. */
   #startSending(): Promise<void> {
-    if (!this.#isNext()) return runInBackground(() => this.#send());
-    const { clock } = this.#channel.holder.host;
+    if (this.ahead.size === 0 && !this.#isNext()) return runInBackground(() => this.#send());
     return new Promise((resolve) => {
-      const carry = this.#carry = (send?: Send) => {
-        if (this.#carry !== carry) return;
+      this.#carry = (send) => {
         this.#carry = undefined;
         resolve(runInBackground(() => this.#send(send)));
       };
-      clock.defer(() => clock.defer(() => carry())); // a worker asks in the turn after a job's end
+      this.#sendSoon();
     });
+  }
+
+  /** A worker asks in the turn after a job's end, unless it has jobs that it has fetched ahead. */
+  #sendSoon(): void {
+    const [{ clock }, carry] = [this.#channel.holder.host, this.#carry];
+    if (carry === undefined || this.ahead.size > 0) return;
+    clock.defer(() => clock.defer(() => void (this.#carry === carry && carry())));
   }
 
   async #send(first?: Send): Promise<void> {
@@ -234,12 +254,15 @@ export class HeldLeases {
     const { client, holder: { id: holder, group, leaseMs } } = this.#channel;
     const outcomes = reports.map(([{ name }, outcome]) => [name, outcome] as const);
     const renewed = this.#isRenewalDue ? [...this.#held] : [];
+    const begun = [...this.#uncounted].filter(({ hasBegun }) => hasBegun);
+    for (const job of begun) this.#uncounted.delete(job);
     const request = {
       group,
       holder,
       serial: this.#serial++,
       outcomes,
       renewals: renewed.map(({ name }) => name),
+      begun: begun.map(({ name }) => name),
     };
     this.#isRenewalDue = false;
     const carried = await send?.(request);

@@ -1,13 +1,13 @@
 /**
  * One bucket as a holder sees it: whether it has jobs, and the request for some.
  *
- * A holder takes jobs only when it can begin them. Until then the bucket only says that it has some.
+ * A holder asks for jobs only when it can begin some. Until then the bucket only says that it has some.
  *
  * @module
  */
 
 import { startInBackground } from "../../service/run_outside_call.ts";
-import type { ReportRequest } from "../job_messages.ts";
+import type { ReportRequest, TakeRequest } from "../job_messages.ts";
 import { type HeldJob, HeldLeases } from "./held_leases.ts";
 import type { HolderCalls } from "./holder_calls.ts";
 
@@ -52,11 +52,14 @@ export class JobFetcher {
     this.#mayHaveJobs ||= this.#isKnown;
   }
 
-  /** Asks for up to `limit` jobs, and passes them on whenever they arrive. */
-  ask(limit: number, accept: (jobs: HeldJob[]) => void): Promise<void> {
+  /** Asks for jobs, and passes on up to `limit` whenever they arrive. The others wait in `leases`. */
+  ask(
+    wanted: Pick<TakeRequest, "limit" | "ahead">,
+    accept: (jobs: HeldJob[]) => void,
+  ): Promise<void> {
     const { id: holder, group, attempts, leaseMs, isWorker, host: { clock } } = this.channel.holder;
     const serial = this.#serial++;
-    const request = { group, holder, serial, limit, attempts, leaseMs, canReserve: isWorker };
+    const request = { group, holder, serial, attempts, leaseMs, canReserve: isWorker, ...wanted };
     const { promise, resolve } = Promise.withResolvers<void>();
     const send = async (report?: ReportRequest) => {
       let sentAt = 0;

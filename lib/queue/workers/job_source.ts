@@ -13,6 +13,7 @@ import { Notifier } from "../notifier.ts";
 import type { HeldJob } from "./held_leases.ts";
 import { JobFetcher } from "./job_fetcher.ts";
 import { type Holder, HolderCalls } from "./holder_calls.ts";
+import { Pace } from "./jobs_ahead.ts";
 import { keepLeases, type KeptLeases } from "./lease_keeper.ts";
 
 /** How long to wait for a bucket before the next one is asked. */
@@ -31,6 +32,8 @@ const GIVEN_BACK: JobOutcome = {
 
 /** Asks the buckets that have jobs, in turn. */
 export class JobSource {
+  /** Jobs are fetched ahead only for a caller that notes here how long they take. */
+  readonly pace: Pace = new Pace();
   readonly #handle: QueueHandle;
   readonly #holder: Holder;
   readonly #closed = new AbortController();
@@ -105,7 +108,9 @@ export class JobSource {
     this.#callers++;
     try {
       for (;;) {
-        await this.#askRound(limit, signal);
+        const ahead = this.#buckets.find(({ leases }) => leases.ahead.size > 0)?.leases.ahead;
+        if (ahead === undefined) await this.#askRound(limit, signal);
+        else this.#arrived.push(...ahead.next(limit));
         if (signal.aborted) return [];
         const now = this.#holder.host.clock.now();
         const jobs = this.#arrived.splice(0, limit)
@@ -132,6 +137,7 @@ export class JobSource {
     this.giveBack();
     const reported = this.#buckets.map(async (bucket) => {
       if (bucket.channel.failure === undefined) await bucket.asking;
+      bucket.leases.ahead.giveBack();
       await bucket.leases.reported;
     });
     await endsWithin(clock, Promise.all([...reported, alsoReported]), limits.shutdownTimeoutMs);
@@ -166,6 +172,7 @@ export class JobSource {
     const { length } = this.#buckets;
     const { clock } = this.#holder.host;
     if (this.#arrived.length >= limit || signal.aborted) return;
+    const ahead = this.pace.ahead(limit);
     if (this.#staying()?.isReady) this.#turn--;
     else this.#stay = undefined;
     for (let step = 0; step < length && this.#arrived.length < limit && !signal.aborted; step++) {
@@ -176,8 +183,9 @@ export class JobSource {
       }
       if (this.#stay?.bucket === bucket) this.#stay.left--;
       else this.#stay = { bucket, until: clock.now() + STAY_MS, left: STAY_REQUESTS };
-      const asked = bucket.ask(limit - this.#arrived.length, (jobs) => this.#accept(jobs));
-      await endsWithin(clock, asked, SLOW_BUCKET_MS);
+      const [wanted, askedAt] = [{ limit: limit - this.#arrived.length, ahead }, clock.now()];
+      await endsWithin(clock, bucket.ask(wanted, (jobs) => this.#accept(jobs)), SLOW_BUCKET_MS);
+      this.pace.requestMs = clock.now() - askedAt;
     }
   }
 

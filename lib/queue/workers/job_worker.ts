@@ -153,7 +153,10 @@ export class JobWorker<T> implements QueueWorker {
     this.#running.add(scope);
     this.#solos.add(job);
     const work = this.#observe(job);
+    const { clock } = this.#host;
+    const beganAt = clock.now();
     const outcome = await runWithinWork(scope, () => attempt(this.#options, job, work));
+    if (this.#permits === undefined) this.#options.source.pace.note(clock.now() - beganAt);
     const settled = job.settle(outcome);
     scope.isRunning = false;
     this.#running.delete(scope);

@@ -61,13 +61,25 @@ export function checkJobs(history: readonly QueueEntry[], { isOneLog }: QueuePro
   const rules = all.filter((rule) => isOneLog || !OF_ONE_LOG.includes(rule));
   const jobs = Map.groupBy(history.filter((entry) => entry.kind === "job"), ({ jobId }) => jobId);
   return [...jobs].flatMap(([jobId, entries]) => {
-    const story = Object.groupBy(entries, ({ step }) => step);
+    const story = Object.groupBy(withUncountedStart(entries), ({ step }) => step);
     return rules.filter((rule) => RULES[rule](story)).map((rule) => ({
       rule,
       what: jobId,
       records: [jobId],
     }));
   });
+}
+
+/**
+ * Gives the number 0 to a start that did not count, because the job was fetched ahead and its worker
+ * was lost. That is the earlier one of two first attempts, unless a pause has delayed its note.
+ */
+function withUncountedStart(entries: readonly JobEntry[]): readonly JobEntry[] {
+  const first = entries.filter(({ attempt }) => attempt === 1).sort((a, b) => a.atMs - b.atMs);
+  const starts = first.filter(({ step }) => step === "begun");
+  const start = first.find((one) => one.wasPaused && one.start)?.start ?? starts[0]?.start;
+  if (starts.length < 2 || start === undefined) return entries;
+  return entries.map((one) => one.start === start ? { ...one, attempt: 0 } : one);
 }
 
 function isLater({ attempt = 0 }: JobEntry, than: JobEntry): boolean {

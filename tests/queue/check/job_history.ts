@@ -28,6 +28,8 @@ export interface JobEvent {
   readonly jobId: string;
   readonly who: string;
   readonly attempt?: number;
+  /** For the steps of a worker's attempt: what tells it from another with the same number. */
+  readonly start?: string | undefined;
   /** For `"put"`: its bucket and offset. */
   readonly place?: string;
   /** For `"begun"`: whether its delay was not over. */

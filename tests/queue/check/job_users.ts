@@ -108,21 +108,22 @@ async function perform(parts: UserParts, task: Task, job: pul.Job): Promise<JobE
     lookedAt = clock.now();
     return lookedAt - before > leaseMs / 6;
   };
-  noteStep(parts, job, { step: "begun", isEarly: clock.wallTime() < task.notBefore });
+  const start = "ack" in job ? undefined : `${parts.name} ${lookedAt}`;
+  noteStep(parts, job, { step: "begun", start, isEarly: clock.wallTime() < task.notBefore });
   let wasPaused = isLate(); // writing the journal can block
   for (let leftMs = task.lastsMs; leftMs > 0 && !job.signal.aborted; leftMs -= leaseMs / 12) {
     await sleep(clock, Math.min(leftMs, leaseMs / 12), job.signal).catch(() => {}); // aborted
     wasPaused ||= isLate();
   }
   const step = job.signal.aborted ? "aborted" : job.attempt <= task.failures ? "thrown" : "done";
-  noteStep(parts, job, { step, wasPaused });
+  noteStep(parts, job, { step, start, wasPaused });
   return step;
 }
 
 function noteStep(
   { name, note }: UserParts,
   { jobId, attempt }: pul.Job,
-  what: Pick<JobEvent, "step" | "isEarly" | "wasPaused">,
+  what: Pick<JobEvent, "step" | "start" | "isEarly" | "wasPaused">,
 ): void {
   note({ kind: "job", jobId, attempt, who: name, ...what });
 }

@@ -57,9 +57,9 @@ test("a logged table has the rows of one in a file, also after compaction and re
 });
 
 test("a write that is cut off changes nothing in a logged table", async () => {
-  const log = await openLog({ maxBytes: 50_000 });
+  const log = await openLog({ maxBytes: 300_000 });
   await assert.rejects(
-    (await replayed(log)).write(new Map([["a", "1"], ["b", "é".repeat(40_000)]])),
+    (await replayed(log)).write(new Map([["a", "1"], ["b", "é".repeat(200_000)]])),
   );
   assert.equal(log.end, 1);
   await (await replayed(log)).write(new Map([["c", "3"]]));
