@@ -4,7 +4,13 @@ import assert from "node:assert/strict";
 import { seededRandom } from "../../lib/world/random.ts";
 import type { QueueStorageOptions } from "../../mod.ts";
 import { checkQueue, evidence, type QueuePromise, unreadBy } from "../queue/check/checker.ts";
-import { finishJobs, putJobs, takeJobs, workOnJobs } from "../queue/check/job_users.ts";
+import {
+  finishJobs,
+  putJobs,
+  putShortJobs,
+  takeJobs,
+  workOnJobs,
+} from "../queue/check/job_users.ts";
 import type { QueueEntry, QueueEvent } from "../queue/check/queue_history.ts";
 import {
   type CheckedQueue,
@@ -27,11 +33,12 @@ interface User {
 }
 
 /** Whether the crowd reads and commits records, or runs jobs. */
-export type Workload = "queue" | "jobs";
+export type Workload = "queue" | "jobs" | "short jobs";
 
 const USERS: Readonly<Record<Workload, readonly [writer: Run, member: Run, reader: Run]>> = {
   queue: [write, readInGroup, readAlone],
   jobs: [putJobs, workOnJobs, takeJobs],
+  "short jobs": [putShortJobs, workOnJobs, takeJobs],
 };
 
 const LEASE_MS = 6_000;

@@ -18,6 +18,11 @@ export const QUEUE_SCENARIOS: readonly Scenario[] = [
     promise: "each job is done or dead, with one lease at a time and no more than its attempts",
     afterPartition: "each job that was put on whatever side is done or dead",
   }),
+  ...scenariosOf("short jobs", 0.02, {
+    promise:
+      "jobs that are fetched ahead are done or dead, with at most one start that does not count",
+    afterPartition: "each job that was put on whatever side is done or dead",
+  }).slice(0, 1), // in memory, fetching ahead works the same way
 ];
 
 function scenariosOf(

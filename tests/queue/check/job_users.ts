@@ -22,28 +22,62 @@ interface Task {
 
 const QUEUE = "checked-jobs";
 const REST_MS = 100_000;
+const BURST = 150;
 
 /** Puts jobs, some of them twice, until the signal aborts. */
 export async function putJobs(parts: UserParts, signal: AbortSignal): Promise<void> {
-  const { name: who, system, random, clock, note, queue: { options, leaseMs, pauseMs } } = parts;
+  const { name: who, random, clock, queue: { leaseMs, pauseMs } } = parts;
   const oneIn = (count: number) => randomInteger(random, count) === 0;
-  const retention = options.backend === "shelf" ? undefined : { deleteConsumed: true };
   let n = 0;
-  await rounds(parts, signal, () => system.queue.write<Task>(QUEUE, { ...options, retention }), {
-    work: "job",
-    isReopened: false,
-    round: async (writer) => {
-      const jobId = `${who}#${oneIn(8) ? randomInteger(random, n) : n++}`;
-      const delayMs = oneIn(5) ? randomInteger(random, leaseMs) : 0;
-      const { bucketId, offset } = await writer.put({
-        notBefore: Math.floor(clock.wallTime()) + delayMs,
-        lastsMs: randomInteger(random, oneIn(12) ? 1.5 * leaseMs : pauseMs),
-        failures: oneIn(4) ? 1 + randomInteger(random, ATTEMPTS) : 0,
-      }, { jobId, delayMs });
-      note({ kind: "job", step: "put", jobId, who, place: `${bucketId}:${offset}` });
-      await sleep(clock, 2 * pauseMs);
-    },
+  await putInRounds(parts, signal, async (writer) => {
+    const jobId = `${who}#${oneIn(8) ? randomInteger(random, n) : n++}`;
+    const delayMs = oneIn(5) ? randomInteger(random, leaseMs) : 0;
+    await put(parts, writer, { jobId, delayMs }, {
+      notBefore: Math.floor(clock.wallTime()) + delayMs,
+      lastsMs: randomInteger(random, oneIn(12) ? 1.5 * leaseMs : pauseMs),
+      failures: oneIn(4) ? 1 + randomInteger(random, ATTEMPTS) : 0,
+    });
+    await sleep(clock, 2 * pauseMs);
   });
+}
+
+/** Puts bursts of jobs that mostly end at once, so that workers fetch them ahead. */
+export async function putShortJobs(parts: UserParts, signal: AbortSignal): Promise<void> {
+  const { name: who, random, clock, queue: { leaseMs } } = parts;
+  const oneIn = (count: number) => randomInteger(random, count) === 0;
+  let n = 0;
+  await putInRounds(parts, signal, async (writer) => {
+    await Promise.all(
+      Array.from({ length: BURST }, () =>
+        put(parts, writer, { jobId: `${who}#${n++}` }, {
+          notBefore: 0,
+          lastsMs: oneIn(20) ? randomInteger(random, leaseMs) : 0,
+          failures: oneIn(50) ? 1 + randomInteger(random, ATTEMPTS) : 0,
+        })),
+    );
+    await sleep(clock, randomInteger(random, 3 * leaseMs));
+  });
+}
+
+async function putInRounds(
+  parts: UserParts,
+  signal: AbortSignal,
+  round: (writer: pul.QueueWriter<Task>) => Promise<void>,
+): Promise<void> {
+  const { system, queue: { options } } = parts;
+  const retention = options.backend === "shelf" ? undefined : { deleteConsumed: true };
+  const open = () => system.queue.write<Task>(QUEUE, { ...options, retention });
+  await rounds(parts, signal, open, { work: "job", isReopened: false, round });
+}
+
+async function put(
+  { name: who, note }: UserParts,
+  writer: pul.QueueWriter<Task>,
+  label: { readonly jobId: string; readonly delayMs?: number },
+  task: Task,
+): Promise<void> {
+  const { bucketId, offset } = await writer.put(task, label);
+  note({ kind: "job", step: "put", jobId: label.jobId, who, place: `${bucketId}:${offset}` });
 }
 
 /** Runs a worker, and replaces it now and then, until the signal aborts. */
