@@ -197,7 +197,7 @@ export function streamMethods<P>(streamOf: (promise: P) => ReplyStream<unknown>)
 class WebSource<T> implements StreamSource<T> {
   readonly stream: ReadableStream<T>;
   readonly #source: StreamSource<T>;
-  #reader: Pick<ReadableStreamDefaultReader<T>, "read" | "releaseLock"> | undefined = undefined;
+  #reader: { read(): Promise<unknown>; releaseLock(): void } | undefined = undefined;
   #reads = 0;
 
   constructor(source: StreamSource<T>) {
