@@ -48,6 +48,8 @@ const PATCHES: readonly (readonly [string, string, string])[] = [
   ],
   ["tests/integration/kubernetes_test.ts", '"../../deno.json"', '"../../../deno.json"'],
   ["tests/integration/watch_limits_test.ts", "cell.life.ties", "cell.lifecycle.relationCount"],
+  // Off a terminal, a line of the log begins with its time now.
+  ["tests/integration/stuck_worker_test.ts", 'startsWith("pulsing ")', 'includes("Z pulsing ")'],
   // One test loads modules while its clock stands still. On Bun it hangs with the release too.
   [
     "tests/integration/life_faults_test.ts",

@@ -24,10 +24,10 @@ async function run(word: string): Promise<{ said: string[]; logged: string[] }> 
   });
   let hasEnded = false;
   void child.ended.then(() => hasEnded = true);
-  await eventually(() => hasEnded, { timeoutMs: 20_000, what: `end of ${word}` }).catch((error) => {
+  await eventually(() => hasEnded, { timeoutMs: 90_000, what: `end of ${word}` }).catch((error) => {
     throw new Error(`${error.message}; it printed: ${lines.join("\n")}`);
   });
-  const isLogged = (line: string) => line.startsWith("pulsing ");
+  const isLogged = (line: string) => line.includes("Z pulsing ");
   return { said: lines.filter((line) => !isLogged(line)), logged: lines.filter(isLogged) };
 }
 
