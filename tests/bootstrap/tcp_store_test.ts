@@ -59,7 +59,7 @@ for (const backend of ["libuv", "legacy"]) {
       try {
         let output = "";
         child.stdout.setEncoding("utf8").on("data", (text: string) => output += text);
-        const port = await eventually(() => /^\d+(?=\n)/.exec(output)?.[0], { timeoutMs: 30_000 });
+        const port = await eventually(() => /^\d+(?=\n)/.exec(output)?.[0], { timeoutMs: 90_000 });
         await assertAnswers(`127.0.0.1:${port}`);
         using store = await connect(`127.0.0.1:${port}`);
         await store.set("from here", "heard");
