@@ -68,6 +68,19 @@ test("small puts were merged into a message above max_payload", async (_, server
   await large;
 }, "max_payload: 4096");
 
+test("the leases of many jobs are stored in parts below max_payload", async (_, server) => {
+  const storage = { backend: "nats", backendOptions: { servers: server.address } } as const;
+  for (const dead of [0, 100]) {
+    await using system = await pul.actorSystem({ logger: pul.silentLogger });
+    const writer = await system.queue.write("q", { ...storage, numBuckets: 1 });
+    await writer.put(Array.from({ length: 100 }, (_, id) => ({ id })));
+    await using reader = await system.queue.read("q", { group: "g" });
+    const jobs = await reader.take({ limit: 100, wait: true });
+    assert.deepEqual([jobs.length, (await reader.stats()).groups.g?.dead], [100, dead]);
+    await Promise.all(jobs.map((job) => job.fail("for the next node")));
+  }
+}, "max_payload: 4096");
+
 test("a batch of maxBatchBytes fits the server and the stream", async ({ open, connect }) => {
   const { streams } = (await connect()).manager;
   for (const limit of [4_096, 2_000]) {

@@ -1,6 +1,8 @@
 /** Entities, jobs and gateways of the second release, with those of today. */
 
 import assert from "node:assert/strict";
+import { bucketKey } from "../../lib/queue/bucket_name.ts";
+import { rendezvousOwner } from "../../lib/service/rendezvous.ts";
 import * as pul from "../../mod.ts";
 import { eventually } from "../harness.ts";
 import { NatsProcess, whyNoNats } from "../nats/nats_server.ts";
@@ -72,6 +74,40 @@ test("at an owner of the second release a job is postponed, and a rate limit ask
   assert.equal(limited.length, 0);
   await release.leave();
   await eventually(() => limited.length === 1, PATIENT);
+});
+
+test("a bucket moves to the second release while jobs are fetched ahead, and each runs once", async () => {
+  await using stack = new AsyncDisposableStack();
+  const storage = {
+    backend: "sqlite",
+    storagePath: stack.use(await temporaryFolder()).path,
+  } as const;
+  const seeds = [(await startRelease(storage, stack)).addr];
+  const owner = stack.use(await StatefulHost.start(storage, { seeds }));
+  const { system } = stack.use(await StatefulHost.start(storage, { seeds }));
+  await eventually(
+    () => [system, owner.system].every((one) => one.members().length === 3),
+    PATIENT,
+  );
+  const nodes = system.members().map(({ nodeId }) => nodeId);
+  const staying = nodes.filter((nodeId) => nodeId !== owner.system.nodeId);
+  const queue = Array.from({ length: 500 }, (_, index) => `q${index}`).find((queue) => {
+    const key = bucketKey({ queue, bucketId: 0 });
+    return rendezvousOwner(key, nodes) === owner.system.nodeId &&
+      rendezvousOwner(key, staying) !== system.nodeId;
+  })!;
+  const writer = await system.queue.write(queue, { ...storage, numBuckets: 1 });
+  const records = Array.from({ length: 300 }, (_, id) => ({ id }));
+  await writer.put(records);
+  const runs: string[] = [];
+  await system.queue.work(queue, ({ id }, { attempt }) => {
+    runs.push(`${id}/${attempt}`);
+    return id === 200 && owner.leave();
+  }, { ...storage, concurrency: 4, leaseMs: 120_000 });
+  await eventually(async () => (await writer.stats()).groups.workers?.lag === 0, PATIENT);
+  assert.deepEqual(runs.toSorted(), records.map(({ id }) => `${id}/1`).sort());
+  const release = staying.find((nodeId) => nodeId !== system.nodeId);
+  assert.equal((await writer.stats()).buckets[0]?.nodeId, release);
 });
 
 /** The release stores and ends, today's code goes on, and the release opens the files again. */
