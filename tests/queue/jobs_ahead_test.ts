@@ -1,9 +1,10 @@
 /** Workers that fetch jobs ahead, because their jobs end much faster than a request for more. */
 
 import assert from "node:assert/strict";
-import type * as pul from "../../mod.ts";
+import * as pul from "../../mod.ts";
 import { Pace } from "../../lib/queue/workers/jobs_ahead.ts";
 import { test } from "../harness.ts";
+import { temporaryFolder } from "../temporary_folder.ts";
 import { JOB_BACKENDS, type JobBackend, jobCluster, numbered } from "./job_cluster.ts";
 
 const never = () => new Promise<never>(() => {});
@@ -43,6 +44,21 @@ test("jobs that were fetched ahead go to other workers when a job hangs, or at c
     assert.deepEqual(at.runs.toSorted(), numbered(100).map(({ id }) => `${id}/1`).sort());
     assert.equal((await at.workers()).lag, isClosed ? 0 : 1);
   }
+});
+
+test("new jobs overtook those that were given back after a job blocked the event loop", async () => {
+  await using folder = await temporaryFolder();
+  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  const writer = await system.queue.write("q", { storagePath: folder.path, numBuckets: 1 });
+  await writer.put(numbered(300));
+  const [runs, done] = [[] as number[], Promise.withResolvers<void>()];
+  await system.queue.work<{ id: number }>("q", ({ id }) => {
+    // For longer than jobs may wait. A simulated clock cannot pass within a handler.
+    if (id === 100) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 120);
+    if (runs.push(id) === 300) done.resolve();
+  });
+  await done.promise;
+  assert.deepEqual(runs, numbered(300).map(({ id }) => id));
 });
 
 for (const [livesMs, attempts] of [[0, [1, 1, 2]], [200, [1, 2]]] as const) {

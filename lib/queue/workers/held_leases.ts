@@ -90,12 +90,14 @@ type Report = readonly [job: HeldJob, outcome: JobOutcome, answer: (isAccepted: 
 export class HeldLeases {
   readonly ahead: JobsAhead;
   readonly #channel: HolderCalls;
-  readonly #onEmpty: () => void;
+  readonly #onChange: () => void;
   readonly #isNext: () => boolean;
   readonly #held = new Set<HeldJob>();
   readonly #reports: Report[] = [];
   /** Jobs that were fetched ahead, until the bucket is told of their start or their end. */
   readonly #uncounted = new Set<HeldJob>();
+  /** The last job that was given back unused, until the bucket has answered. */
+  #returning: HeldJob | undefined = undefined;
   #serial = 0;
   #isRenewalDue = false;
   #canPostpone = false;
@@ -105,13 +107,13 @@ export class HeldLeases {
   #timer: Timer | undefined = undefined;
 
   /**
-   * @param onEmpty Called whenever the last lease has ended.
+   * @param onChange Called when the last lease has ended, and when jobs are back at the bucket.
    * @param isNext Whether the holder is about to ask this bucket for more jobs.
    */
-  constructor(channel: HolderCalls, onEmpty: () => void, isNext: () => boolean) {
+  constructor(channel: HolderCalls, onChange: () => void, isNext: () => boolean) {
     this.#isNext = isNext;
     this.#channel = channel;
-    this.#onEmpty = onEmpty;
+    this.#onChange = onChange;
     this.ahead = new JobsAhead(channel.holder.host.clock, () => this.#sendSoon());
   }
 
@@ -121,6 +123,11 @@ export class HeldLeases {
 
   get size(): number {
     return this.#held.size;
+  }
+
+  /** Whether unused jobs are on their way back. A request now would get later ones before them. */
+  get isReturning(): boolean {
+    return this.#returning !== undefined;
   }
 
   /** Resolves when all outcomes so far are reported. */
@@ -168,12 +175,16 @@ export class HeldLeases {
     }
     this.#held.delete(job);
     this.#uncounted.delete(job);
+    const isReturned = outcome.kind === "unused" && outcome.delayMs === undefined;
+    if (isReturned) this.#returning = job;
     this.#sending ??= this.#startSending();
     if (this.#held.size === 0) {
       this.#setTimer();
-      this.#onEmpty();
+      this.#onChange();
     }
-    return new Promise((answer) => this.#reports.push([job, outcome, answer]));
+    const settled = new Promise<boolean>((answer) => this.#reports.push([job, outcome, answer]));
+    if (isReturned) this.ahead.giveBack(); // they come after it in the log
+    return settled;
   }
 
   /** See {@link HeldJob.confirm}. */
@@ -276,6 +287,9 @@ export class HeldLeases {
       const isAccepted = reply?.refused.includes(index) === false;
       if (!isAccepted) job.lost.abort(leaseEnded(client.name.queue, job));
       answer(isAccepted);
+      if (job !== this.#returning) continue;
+      this.#returning = undefined;
+      this.#onChange();
     }
   }
 

@@ -34,12 +34,12 @@ export class JobFetcher {
 
   /** Whether to ask it for jobs. */
   get isReady(): boolean {
-    return this.#mayHaveJobs && this.#asking === undefined;
+    return this.#mayHaveJobs && !this.#isBusy;
   }
 
-  /** Whether an answer is expected: its first one, or that to a request. */
+  /** Whether an answer is expected: its first one, or that to a request or to returned jobs. */
   get isAwaited(): boolean {
-    return this.channel.failure === undefined && (!this.#isKnown || this.#asking !== undefined);
+    return this.channel.failure === undefined && (!this.#isKnown || this.#isBusy);
   }
 
   /** The request that is under way. */
@@ -77,6 +77,10 @@ export class JobFetcher {
     this.#mayHaveJobs = false;
     if (!this.leases.carryWith(send)) startInBackground(send);
     return this.#asking = promise;
+  }
+
+  get #isBusy(): boolean {
+    return this.#asking !== undefined || this.leases.isReturning;
   }
 
   async #watch(): Promise<void> {
