@@ -220,19 +220,21 @@ export { type DeadLetter, DeadLetters } from "./lib/actor/dead_letters.ts";
 
 // Queues and topics in detail.
 export type {
-  BucketStats,
-  GroupStats,
   QueueGetOptions,
   QueuePutOptions,
-  QueueReader,
   QueueReadOptions,
-  QueueRecord,
   QueueRetention,
-  Queues,
-  QueueStats,
   QueueStorageOptions,
   QueueWaitOptions,
   QueueWriteOptions,
+} from "./lib/contracts/queue_options.ts";
+export type {
+  BucketStats,
+  GroupStats,
+  QueueReader,
+  QueueRecord,
+  Queues,
+  QueueStats,
   QueueWriter,
   RecordPlace,
 } from "./lib/contracts/queues.ts";

@@ -7,13 +7,8 @@
  * @module
  */
 
-import type {
-  QueueRecord,
-  QueueStorageOptions,
-  QueueWaitOptions,
-  QueueWriteOptions,
-  RecordPlace,
-} from "./queues.ts";
+import type { QueueStorageOptions, QueueWaitOptions, QueueWriteOptions } from "./queue_options.ts";
+import type { QueueRecord, RecordPlace } from "./queues.ts";
 
 /**
  * One attempt at a job.

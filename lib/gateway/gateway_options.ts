@@ -9,7 +9,7 @@ import {
   readOptions,
   withDefault,
 } from "../options.ts";
-import type { QueueWriteOptions } from "../contracts/queues.ts";
+import type { QueueWriteOptions } from "../contracts/queue_options.ts";
 import { type Exposed, Exposure, type WorkflowOperation } from "./exposure.ts";
 import { GATEWAY_LIMITS, type GatewayLimits } from "./gateway_limits.ts";
 import type { EntityKey } from "../actor/entity_context.ts";

@@ -1,7 +1,7 @@
 /** The definition of a queue: the settings that all its writers and readers must agree on. */
 
 import { md5 } from "../service/md5.ts";
-import type { QueueRetention, QueueStorageOptions } from "../contracts/queues.ts";
+import type { QueueRetention, QueueStorageOptions } from "../contracts/queue_options.ts";
 
 /**
  * What is known of a queue, or requested for it.

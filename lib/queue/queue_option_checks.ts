@@ -19,7 +19,11 @@ import {
   readOptions,
   text,
 } from "../options.ts";
-import type { QueueReadOptions, QueueRetention, QueueWriteOptions } from "../contracts/queues.ts";
+import type {
+  QueueReadOptions,
+  QueueRetention,
+  QueueWriteOptions,
+} from "../contracts/queue_options.ts";
 import { listBackends } from "./backends.ts";
 import type { QueueDefinition } from "./definition.ts";
 

@@ -1,6 +1,6 @@
 /** The buckets that a reader without a group selects with its options. */
 
-import type { QueueReadOptions } from "../contracts/queues.ts";
+import type { QueueReadOptions } from "../contracts/queue_options.ts";
 import { checkOption, integer } from "../options.ts";
 
 /**

@@ -3,13 +3,8 @@
 import { PulsingRuntimeError } from "../errors.ts";
 import type { JobHandler, QueueWorker, QueueWorkOptions } from "../contracts/jobs.ts";
 import { endsWithin } from "../world/clock.ts";
-import type {
-  QueueReader,
-  QueueReadOptions,
-  Queues,
-  QueueWriteOptions,
-  QueueWriter,
-} from "../contracts/queues.ts";
+import type { QueueReadOptions, QueueWriteOptions } from "../contracts/queue_options.ts";
+import type { QueueReader, Queues, QueueWriter } from "../contracts/queues.ts";
 import { fromHex } from "../world/hex.ts";
 import { randomId } from "../world/random.ts";
 import { TimeSlice } from "../world/time_slice.ts";

@@ -8,7 +8,7 @@
  */
 
 import type { NodeId } from "../../address.ts";
-import type { QueueRetention } from "../../contracts/queues.ts";
+import type { QueueRetention } from "../../contracts/queue_options.ts";
 import { context } from "../../system/global.ts";
 import {
   actorOn,

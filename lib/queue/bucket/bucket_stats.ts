@@ -1,7 +1,8 @@
 /** The numbers of an open bucket, for `stats()` and for metrics. */
 
 import type { NodeId } from "../../address.ts";
-import type { BucketStats, GroupStats, QueueRetention } from "../../contracts/queues.ts";
+import type { QueueRetention } from "../../contracts/queue_options.ts";
+import type { BucketStats, GroupStats } from "../../contracts/queues.ts";
 import type { QueueFigures } from "../../system/node_report.ts";
 import { endsWithin } from "../../world/clock.ts";
 import { putTimeOf } from "../batch_header.ts";

@@ -1,6 +1,6 @@
 /** Everything that lives as long as one log of a bucket is open: its groups, jobs and retention. */
 
-import type { QueueRetention } from "../../contracts/queues.ts";
+import type { QueueRetention } from "../../contracts/queue_options.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
 import type { BucketLog } from "../bucket_log.ts";
 import type { BucketName } from "../bucket_name.ts";

@@ -2,7 +2,7 @@
 
 import { type PulsingError, PulsingRuntimeError } from "../../errors.ts";
 import type { Timer } from "../../world/clock.ts";
-import type { QueueWaitOptions } from "../../contracts/queues.ts";
+import type { QueueWaitOptions } from "../../contracts/queue_options.ts";
 import { runInBackground } from "../../service/run_outside_call.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
 import { within } from "../../system/services/waiting.ts";

@@ -1,7 +1,7 @@
 /** The part of a reader that takes records as jobs. */
 
 import type { TakenRecord } from "../../contracts/jobs.ts";
-import type { QueueGetOptions } from "../../contracts/queues.ts";
+import type { QueueGetOptions } from "../../contracts/queue_options.ts";
 
 /** Holds the leases of one reader. */
 export interface JobTaker<T> {

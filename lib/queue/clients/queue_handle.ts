@@ -1,7 +1,8 @@
 /** What writers and readers of a queue have in common. */
 
 import { isPulsingError, PulsingActorError } from "../../errors.ts";
-import type { QueueRetention, QueueStats, QueueWaitOptions } from "../../contracts/queues.ts";
+import type { QueueRetention, QueueWaitOptions } from "../../contracts/queue_options.ts";
+import type { QueueStats } from "../../contracts/queues.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
 import { WAIT_OPTIONS } from "../../system/services/waiting.ts";
 import { BucketClient, type FoundBucket, type KnownQueue } from "./bucket_client.ts";

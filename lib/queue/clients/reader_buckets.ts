@@ -1,6 +1,6 @@
 /** The buckets that a reader reads: chosen by its user, or assigned by its group. */
 
-import type { QueueWaitOptions } from "../../contracts/queues.ts";
+import type { QueueWaitOptions } from "../../contracts/queue_options.ts";
 import type { BucketCursor } from "./bucket_cursor.ts";
 
 /** Says which buckets a reader has. */

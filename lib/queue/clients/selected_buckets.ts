@@ -1,6 +1,6 @@
 /** The buckets of a reader without a group. They never change once the queue is defined. */
 
-import type { QueueReadOptions } from "../../contracts/queues.ts";
+import type { QueueReadOptions } from "../../contracts/queue_options.ts";
 import { BucketCursor } from "./bucket_cursor.ts";
 import type { QueueHandle } from "./queue_handle.ts";
 import { selectedBuckets } from "../reader_selection.ts";

@@ -3,12 +3,8 @@
 import { abortAfter, type Timer } from "../../world/clock.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import type { TakenRecord } from "../../contracts/jobs.ts";
-import type {
-  QueueGetOptions,
-  QueueReader,
-  QueueStats,
-  QueueWaitOptions,
-} from "../../contracts/queues.ts";
+import type { QueueGetOptions, QueueWaitOptions } from "../../contracts/queue_options.ts";
+import type { QueueReader, QueueStats } from "../../contracts/queues.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
 import { untilAborted, WAIT_OPTIONS } from "../../system/services/waiting.ts";
 import { anything, checkArgument, checkOptions, integer, type OptionTable } from "../../options.ts";

@@ -2,14 +2,8 @@
 
 import { PulsingRuntimeError } from "../../errors.ts";
 import { bucketOf } from "../record_bucket.ts";
-import type {
-  QueuePutOptions,
-  QueueRecord,
-  QueueStats,
-  QueueWaitOptions,
-  QueueWriter,
-  RecordPlace,
-} from "../../contracts/queues.ts";
+import type { QueuePutOptions, QueueWaitOptions } from "../../contracts/queue_options.ts";
+import type { QueueRecord, QueueStats, QueueWriter, RecordPlace } from "../../contracts/queues.ts";
 import { WAIT_OPTIONS, within } from "../../system/services/waiting.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
 import type { PutLabel } from "../job_messages.ts";

@@ -1,6 +1,6 @@
 /** Finds the records of a bucket that its retention lets go. */
 
-import type { QueueRetention } from "../../contracts/queues.ts";
+import type { QueueRetention } from "../../contracts/queue_options.ts";
 import { putTimeOf } from "../batch_header.ts";
 import type { BucketLog } from "../bucket_log.ts";
 import { committedByAll } from "../group_offsets.ts";

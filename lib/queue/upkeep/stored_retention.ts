@@ -1,6 +1,6 @@
 /** The retention of a queue as each bucket stores it: one number for each rule. */
 
-import type { QueueRetention } from "../../contracts/queues.ts";
+import type { QueueRetention } from "../../contracts/queue_options.ts";
 import type { BucketLog } from "../bucket_log.ts";
 import type { GroupOffsets } from "../group_offsets.ts";
 

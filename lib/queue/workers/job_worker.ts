@@ -1,7 +1,7 @@
 /** Runs a handler for the jobs of a queue: the implementation of `queue.work`. */
 
 import type { QueueWorker } from "../../contracts/jobs.ts";
-import type { QueueWaitOptions } from "../../contracts/queues.ts";
+import type { QueueWaitOptions } from "../../contracts/queue_options.ts";
 import { runInBackground } from "../../service/run_outside_call.ts";
 import type { ObservedWork, ServiceHost } from "../../system/services/service_host.ts";
 import { untilAborted, WAIT_OPTIONS, within } from "../../system/services/waiting.ts";

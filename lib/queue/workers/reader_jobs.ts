@@ -2,7 +2,7 @@
 
 import type { TakenRecord } from "../../contracts/jobs.ts";
 import { checkOptions } from "../../options.ts";
-import type { QueueGetOptions } from "../../contracts/queues.ts";
+import type { QueueGetOptions } from "../../contracts/queue_options.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
 import { within } from "../../system/services/waiting.ts";
 import { abortAfter, endsWithin } from "../../world/clock.ts";

@@ -1,0 +1,212 @@
+/** The options of queues, of their writers and of their readers. */
+
+import type { LeaseOptions } from "./jobs.ts";
+
+/**
+ * Where a queue stores its records.
+ *
+ * @category Queues
+ */
+export interface QueueStorageOptions {
+  /**
+   * `"memory"`, `"sqlite"`, `"nats"`, `"postgres"`, or a name given to `registerBackend`.
+   *
+   * | backend      | records survive                               | who can use it              |
+   * | ------------ | --------------------------------------------- | --------------------------- |
+   * | `"memory"`   | nodes that join or leave, but not a lost node | all nodes                   |
+   * | `"sqlite"`   | the end of all processes; see `durability`    | nodes of one machine        |
+   * | `"nats"`     | the end of all processes                      | nodes that reach the server |
+   * | `"postgres"` | the end of all processes, and a power failure | nodes that reach the server |
+   *
+   * A full bucket drops the oldest records that all its groups have committed; if that is not
+   * enough, `put` waits. Without a group nothing is dropped. A group counts from its first reader
+   * on, until it is removed. In memory a bucket is full at `maxBytes`, 256 MiB by default.
+   * Files and PostgreSQL drop records only if `maxBytes` is set, and a NATS server drops none.
+   *
+   * @default what the queue has already, else "sqlite" with a `storagePath` and "memory" without
+   */
+  readonly backend?: string;
+  /**
+   * The folder for the files of `"sqlite"`. All nodes of the queue must be able to reach it.
+   *
+   * A relative path starts at the folder in which the program runs that creates the queue, wherever
+   * the other programs run.
+   *
+   * @default "queue_storage"
+   */
+  readonly storagePath?: string;
+  /**
+   * When a record survives a power loss: `"flush"` once `flush` has resolved, `"always"` once its
+   * `put` has. The backend `"memory"` refuses `"always"`.
+   *
+   * @default "flush"
+   */
+  readonly durability?: "flush" | "always";
+  /**
+   * Further options for the backend.
+   *
+   * All built-in backends know `maxBytes`: the bytes that one bucket holds, for `"nats"` the whole
+   * queue. The default is 256 MiB in memory and no bound in files and PostgreSQL.
+   *
+   * `"nats"` also knows `servers`, `user` and `pass` or `token`, `tls`, `prefix`, `replicas`,
+   * and the timeouts and client options that `docs/nats.md` lists. `"postgres"` knows `url`,
+   * `schema`, and the others of `docs/postgres.md`.
+   *
+   * They are not compared with those of others that use the queue.
+   */
+  readonly backendOptions?: Readonly<Record<string, unknown>>;
+}
+
+/**
+ * When records, groups and the queue itself are deleted. Each rule is off unless it is set.
+ *
+ * @category Queues
+ */
+export interface QueueRetention {
+  /** Deletes records that were put this many milliseconds ago, even unfinished or delayed ones. */
+  readonly maxAgeMs?: number;
+  /** Keeps about this many bytes in each bucket. Deletes older records, even unfinished ones. */
+  readonly maxBytes?: number;
+  /** Deletes the records that all groups have finished. Without a group it deletes nothing. */
+  readonly deleteConsumed?: boolean;
+  /** Removes a group that has had no reader or worker for this many milliseconds. */
+  readonly groupIdleMs?: number;
+  /** Removes the queue after this many milliseconds without a put, a read or a member of a group. */
+  readonly queueIdleMs?: number;
+}
+
+/**
+ * Options to open a queue for writing.
+ *
+ * @category Queues
+ */
+export interface QueueWriteOptions extends QueueStorageOptions {
+  /**
+   * The column whose text decides on the bucket. Records with equal texts stay in order.
+   *
+   * Pass it again when you reopen a queue that files or a NATS server have kept.
+   *
+   * @default what the queue has already, else "id"
+   */
+  readonly bucketColumn?: string;
+  /**
+   * How many buckets the queue has. It cannot change later.
+   *
+   * @default what the queue has already, else 4
+   */
+  readonly numBuckets?: number;
+  /**
+   * How many records are sent together at most.
+   *
+   * Records that are put while others are being sent wait and form the next batch.
+   *
+   * @default 100, or the length of the list that one `put` gets
+   */
+  readonly batchSize?: number;
+  /**
+   * Replaces the retention of the queue; `{}` turns all rules off. Only writers set it.
+   *
+   * @default what the queue has already, else no rules
+   */
+  readonly retention?: QueueRetention;
+  /** Ends the wait for the queue; opening it then rejects with the signal's reason. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/**
+ * Options to open a queue for reading. Without a choice of buckets, the reader reads all.
+ *
+ * The options that the queue was opened with for writing are valid here as well. If the queue has
+ * others, opening it fails.
+ *
+ * @category Queues
+ */
+export interface QueueReadOptions extends QueueStorageOptions, LeaseOptions {
+  /**
+   * How many buckets the queue has, if this reader may be the first to open it.
+   *
+   * @default what its first writer says; until then there is nothing to read
+   */
+  readonly numBuckets?: number;
+  /**
+   * The column that decides on the bucket of a record.
+   *
+   * @default what the queue has
+   */
+  readonly bucketColumn?: string;
+  /** Has no effect on a reader. */
+  readonly batchSize?: number;
+  /** Has no effect on a reader. */
+  readonly retention?: QueueRetention;
+  /** The only bucket to read. */
+  readonly bucketId?: number;
+  /** The buckets to read. */
+  readonly bucketIds?: readonly number[];
+  /**
+   * The number of this reader, from 0, among `worldSize` readers.
+   *
+   * It reads every bucket `b` with `b % worldSize === rank`.
+   */
+  readonly rank?: number;
+  /** How many readers divide the queue by `rank`. */
+  readonly worldSize?: number;
+  /**
+   * The name of a group. Its readers share the buckets, and continue where the group has committed.
+   */
+  readonly group?: string;
+  /** Ends the wait for the queue; opening it then rejects with the signal's reason. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/**
+ * How long an operation on a queue may take.
+ *
+ * @category Queues
+ */
+export interface QueueWaitOptions {
+  /**
+   * The longest wait, in milliseconds. A `put` that times out may still be stored.
+   *
+   * @default 30 000 for writers, Infinity for readers
+   */
+  readonly timeoutMs?: number | undefined;
+  /** Ends the wait, which then rejects with the signal's reason. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/**
+ * Options of {@link QueueWriter.put}.
+ *
+ * @category Queues
+ */
+export interface QueuePutOptions extends QueueWaitOptions {
+  /**
+   * Names the job, with up to 256 characters. It chooses the bucket, so no bucket column is needed.
+   *
+   * Until 24 hours after the job has ended, a put with the same id stores nothing and returns the
+   * place of the first record.
+   */
+  readonly jobId?: string | undefined;
+  /** Keeps the record from workers and from `take` for so many milliseconds, but not from `get`. */
+  readonly delayMs?: number | undefined;
+}
+
+/**
+ * Options of {@link QueueReader.get} and {@link QueueReader.take}.
+ *
+ * @category Queues
+ */
+export interface QueueGetOptions extends QueueWaitOptions {
+  /**
+   * How many records to return at most.
+   *
+   * @default 100
+   */
+  readonly limit?: number;
+  /**
+   * Whether to wait for a record if there is none.
+   *
+   * @default false
+   */
+  readonly wait?: boolean;
+}
