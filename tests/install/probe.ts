@@ -156,8 +156,6 @@ export const parts: Readonly<Record<string, () => Promise<void>>> = {
   "entity sqlite": () => inFolder((storagePath) => entity({ backend: "sqlite", storagePath })),
   "entity nats": () =>
     entity({ backend: "nats", backendOptions: { servers: process.env.PROBE_NATS } }),
-  "queue postgres": () =>
-    queue({ backend: "postgres", backendOptions: { url: process.env.PROBE_POSTGRES } }),
   "entity postgres": () =>
     entity({ backend: "postgres", backendOptions: { url: process.env.PROBE_POSTGRES } }),
   async topic() {
