@@ -72,7 +72,7 @@ export async function claimBucket(
       DO UPDATE SET node = $3, holder = $4, claim = $5 WHERE b.holder = $6 AND b.claim = $7`,
     ...[...name, nodeId, holder.id, claim, former?.holder, former?.claim],
   ], find]);
-  const row = results[1]?.rows[0] as BucketRow | undefined; // the columns of the table
+  const row = results[1]?.rows[0] as unknown as BucketRow | undefined; // the columns of the table
   if (row?.holder === holder.id && row.claim === claim) return row;
   throw inUse(opening, row?.node ?? nodeId);
 }
