@@ -15,6 +15,10 @@ export interface OutdatedTests {
 /** Any other failure means that a released program may break. */
 export const OUTDATED: readonly OutdatedTests[] = [
   {
+    reason: "the death of a member is logged as a warning",
+    tests: ["a member that dies and comes back is one line each on every other node"],
+  },
+  {
     reason: "Deno's watcher can miss a change right after a restart; today's test writes it again",
     tests: ["a server under --watch listens again on its port after each change"],
   },
