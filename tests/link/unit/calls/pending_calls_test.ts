@@ -12,7 +12,7 @@ const error = new Error("no actor has handled it");
 function outcome(sent: Sent): Promise<unknown> {
   const { promise, resolve, reject } = Promise.withResolvers<unknown>();
   const onRefused = () => Promise.resolve("elsewhere");
-  refuse({ resolve, reject, path: undefined, sent, onRefused }, error);
+  refuse({ resolve, reject, path: undefined, method: undefined, sent, onRefused }, error);
   return promise;
 }
 
