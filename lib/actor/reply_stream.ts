@@ -129,14 +129,17 @@ export class ReplyStream<T> implements AsyncIterable<T>, AsyncDisposable {
   }
 
   /** Writes the items to a web stream, at its pace, as `ReadableStream` does. */
-  pipeTo(destination: WritableStream<T>, options?: PipeOptions): Promise<void> {
+  pipeTo(
+    destination: WritableStream<T>,
+    options?: Parameters<ReadableStream["pipeTo"]>[1],
+  ): Promise<void> {
     return this.#web.pipeTo(destination, options);
   }
 
   /** Sends the items through a transform, as `ReadableStream` does. */
   pipeThrough<U>(
     transform: { readonly writable: WritableStream<T>; readonly readable: ReadableStream<U> },
-    options?: PipeOptions,
+    options?: Parameters<ReadableStream["pipeTo"]>[1],
   ): ReadableStream<U> {
     return this.#web.pipeThrough(transform, options);
   }
@@ -160,9 +163,6 @@ export class ReplyStream<T> implements AsyncIterable<T>, AsyncDisposable {
 }
 
 showAs(ReplyStream.prototype, "ReplyStream");
-
-/** `StreamPipeOptions`, which is not a global type on every runtime. */
-type PipeOptions = Parameters<ReadableStream["pipeTo"]>[1];
 
 const STREAM_METHODS = [
   "next",
