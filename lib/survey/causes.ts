@@ -3,7 +3,7 @@
 import type { CallOptions } from "../actor/calls/call_options.ts";
 import { isPulsingError, PulsingRuntimeError } from "../errors.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
-import { isLongBlock } from "../system/node_log.ts";
+import { isLongBlock, isStarved } from "../system/node_log.ts";
 import type { BlockReport } from "../system/trouble_reports.ts";
 import { actorName } from "./actor_rows.ts";
 import { coreOf, findNode } from "./node_lookup.ts";
@@ -18,10 +18,13 @@ export function delayTone(delayMs: number | undefined): "warn" | "bad" | undefin
   return delayMs < 500 ? "warn" : "bad";
 }
 
-/** `reports.render`, `probably reports.render`, or that the cause is not known. */
-export function blockCause({ actor, method = "receive", isCertain }: BlockReport): string {
-  if (actor === undefined) return "code that was not timed";
-  return `${isCertain ? "" : "probably "}${runnerName(actor)}.${method}`;
+/** `reports.render`, `probably reports.render`, a lack of CPU time, or that the cause is not known. */
+export function blockCause(block: BlockReport): string {
+  const { actor, method = "receive", isCertain } = block;
+  const code = actor === undefined ? "code that was not timed" : `${runnerName(actor)}.${method}`;
+  if (isCertain) return code;
+  if (isStarved(block)) return `lack of CPU time, or a wait in ${code}`;
+  return actor === undefined ? code : `probably ${code}`;
 }
 
 /** The name for the `actor` of a running call or a block, which may be a queue. */

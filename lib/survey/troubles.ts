@@ -1,5 +1,6 @@
 /** What needs attention in a cluster, each with the actor and method, the queue or the node. */
 
+import { isStarved } from "../system/node_log.ts";
 import type { ReportQuery } from "../system/node_report.ts";
 import { isFailing, isOverloaded } from "../system/telemetry/actor_load.ts";
 import type { RunningReport } from "../system/trouble_reports.ts";
@@ -113,7 +114,8 @@ function blockedLoops({ nodes, blocks }: Snapshot, now: number): Trouble[] {
   const named = recent.map((block): Trouble => {
     const { ms, times, at, addr } = block;
     const length = times > 1 ? `up to ${duration(ms)}, the last time` : `${duration(ms)},`;
-    const text = `held the thread for ${length} ${ago(at, now)}`;
+    const cpu = block.isCertain && isStarved(block) ? ", with little CPU time" : "";
+    const text = `held the thread for ${length} ${ago(at, now)}${cpu}`;
     return { title, tone: delayTone(ms) ?? "warn", subject: blockCause(block), text, addr, lead };
   });
   const worstFirst = nodes.toSorted(({ findings: one }, { findings: other }) =>

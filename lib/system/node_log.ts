@@ -192,7 +192,7 @@ export class NodeLog {
   /** Remembers a block, and warns if the user's code has made a long one. */
   addBlock(found: Omit<BlockReport, "at">, whose: "user" | "runtime"): void {
     const block = { at: this.#clock.wallTime(), ...found };
-    const { ms, actor, method = "receive", isCertain } = block;
+    const { ms, actor, method = "receive", cpuMs } = block;
     this.#blocks = shorten([...this.blocks(), block], BLOCKS.most, causeOf);
     if (actor === undefined || whose === "runtime") return;
     const { everyMs } = LONG_BLOCK;
@@ -202,8 +202,12 @@ export class NodeLog {
     if (!isLongBlock(block, times)) return;
     if (logged.some(isAlike) || logged.length >= BLOCKS.most) return;
     logged.push(block);
-    const text = `the event loop was blocked${isCertain ? "" : ", probably"} by this code`;
-    this.logger.warn(`${text}: give long computing to a worker`, { actor, method, ms });
+    this.logger.warn(blockWarning(block), {
+      actor,
+      method,
+      ms,
+      ...(isStarved(block) && { cpuMs }),
+    });
   }
 
   #since<T extends { readonly at: number }>(items: readonly T[], ms: number): T[] {
@@ -225,6 +229,22 @@ export class NodeLog {
 export function isLongBlock({ ms, isCertain }: BlockReport, times: number): boolean {
   const { certainMs, guessedMs, repeats } = LONG_BLOCK;
   return times >= repeats || ms >= (isCertain ? certainMs : guessedMs);
+}
+
+/** Whether computing cannot explain a block: the process has got no CPU, or has waited. */
+export function isStarved({ ms, cpuMs = Infinity }: BlockReport): boolean {
+  return cpuMs < Math.min(ms / 2, LONG_BLOCK.certainMs);
+}
+
+function blockWarning(block: BlockReport): string {
+  const start = "the event loop was blocked";
+  if (!isStarved(block)) {
+    const guess = block.isCertain ? "" : ", probably";
+    return `${start}${guess} by this code: give long computing to a worker`;
+  }
+  return block.isCertain
+    ? `${start} in this code, with little CPU time: it waits synchronously, or the machine is overloaded`
+    : `${start} with little CPU time: the machine is overloaded, or this code waits synchronously`;
 }
 
 function causeOf({ actor, method }: BlockReport): string {

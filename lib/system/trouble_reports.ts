@@ -56,6 +56,8 @@ export interface BlockReport {
   readonly method?: string | undefined;
   /** `true` if this code was timed; `false` if it was only the first to go on after the block. */
   readonly isCertain: boolean;
+  /** The CPU time of the process in the block and shortly before it; absent in a simulation. */
+  readonly cpuMs?: number | undefined;
 }
 
 /**

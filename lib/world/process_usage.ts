@@ -1,6 +1,7 @@
 /** What the process uses of its machine. */
 
 import process from "node:process";
+import { cpuTimeMs } from "./runtime.ts";
 
 /** Memory and CPU time of the process. */
 export interface ProcessUsage {
@@ -13,10 +14,9 @@ export interface ProcessUsage {
 /** Reads the usage of all threads together. */
 export function processUsage(): ProcessUsage {
   const name = ["deno", "bun"].find((name) => name in process.versions) ?? "node";
-  const { user, system } = process.cpuUsage();
   return {
     runtime: `${name} ${process.versions[name]}`,
     residentBytes: process.memoryUsage.rss(),
-    cpuMs: (user + system) / 1_000,
+    cpuMs: cpuTimeMs(),
   };
 }

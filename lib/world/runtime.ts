@@ -105,3 +105,11 @@ export function isErrorStreamTerminal(): boolean {
   // On Deno, just reading `process` loads its code, which takes many milliseconds.
   return (globals.Deno?.stderr?.isTerminal?.() ?? globals.process?.stderr?.isTTY) === true;
 }
+
+/** The CPU time of all threads of the process so far. It needs no permission. */
+export function cpuTimeMs(): number {
+  const globals = Object(globalThis);
+  // As above, Deno's own function spares the loading of `process`.
+  const { user, system } = globals.Deno?.cpuUsage?.() ?? globals.process.cpuUsage();
+  return (user + system) / 1_000;
+}

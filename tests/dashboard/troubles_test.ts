@@ -51,6 +51,12 @@ test("troubles are named with their actor and method or their node, and usual wo
     [{ nodes: [node(250)] }, []], // one hiccup of a busy machine
     [{ nodes: [node(900)] }, ["Blocked loop: a:1"]],
     [{ nodes: [node(900)], blocks: [block, block] }, ["Blocked loop: pdf.draw"]],
+    [{ blocks: [{ ...block, ms: 3_000, isCertain: false, cpuMs: 2_900 }] }, [
+      "Blocked loop: probably pdf.draw",
+    ]],
+    [{ blocks: [{ ...block, ms: 3_000, isCertain: false, cpuMs: 40 }] }, [
+      "Blocked loop: lack of CPU time, or a wait in pdf.draw",
+    ]],
     [{ blocks: [{ ...block, at: 0 }, { ...block, actor: undefined, ms: 250 }] }, []],
     [{
       blocks: [block],

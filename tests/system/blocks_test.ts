@@ -2,8 +2,10 @@
 
 import assert from "node:assert/strict";
 import { NodeLog } from "../../lib/system/node_log.ts";
+import { hostOf } from "../../lib/system/services/service_host.ts";
 import { ManualClock } from "../../lib/testing/time/manual_clock.ts";
 import { type Clock, systemClock } from "../../lib/world/clock.ts";
+import { cpuTimeMs } from "../../lib/world/runtime.ts";
 import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
 
@@ -140,6 +142,44 @@ test("a block is a warning if it is long or repeats, once a minute for each caus
   assert.equal(warned("long", 500), true);
   await manual.advance(3_600_000);
   assert.deepEqual(log.blocks(), []);
+});
+
+test("a machine that was starved of CPU was blamed on the computing of an actor", () => {
+  const cases: [ms: number, cpuMs: number | undefined, isCertain: boolean, RegExp][] = [
+    [2_000, 30, false, /little CPU time: the machine is overloaded, or this code waits/],
+    [600, 30, true, /in this code, with little CPU time: it waits synchronously, or the machine/],
+    [2_000, 1_900, false, /probably by this code: give long computing/],
+    [600, 300, true, /blocked by this code: give long computing/],
+    [9_000, 500, true, /blocked by this code/], // too long on any machine
+    [2_000, undefined, false, /probably by this code/],
+  ];
+  for (const [ms, cpuMs, isCertain, expected] of cases) {
+    const log = new NodeLog(pul.silentLogger, new ManualClock());
+    log.addBlock({ actor: "a", method: "m", ms, cpuMs, isCertain }, "user");
+    assert.match(log.warnings.after(0)[0]!.message, expected);
+  }
+});
+
+test("a block has the CPU time that was used in it, without that of earlier work", async () => {
+  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  const core = (await system.resolve("system/core", { nodeId: system.nodeId }))
+    .asType(pul.SystemActor);
+  const wait = () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 210);
+  const waiter = await system.spawn({ receive: wait }, { name: "waiter" });
+  await core.report(); // the monitor must leave the readings in place
+  for (const endMs = cpuTimeMs() + 20; cpuTimeMs() < endMs;);
+  const [beforeMs, { loop }] = [cpuTimeMs(), hostOf(system).node];
+  const { onDelay } = loop;
+  let hasTicked = false;
+  loop.onDelay = (ms) => {
+    onDelay?.(ms);
+    hasTicked = true;
+  };
+  await eventually(() => hasTicked);
+  await waiter.ask(0);
+  const usedMs = cpuTimeMs() - beforeMs;
+  const block = (await core.report()).blocks.findLast((one) => one.actor === "actors/waiter");
+  assert.ok(block!.cpuMs! <= usedMs + 1, `${block!.cpuMs} of ${usedMs} ms`);
 });
 
 test("a flood of one warning pushed a rare one out of the log", () => {

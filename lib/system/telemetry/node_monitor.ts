@@ -91,7 +91,11 @@ export class NodeMonitor implements MeasurementSink {
     this.#work = new WorkMetrics(instruments);
     this.#followed = new Recent(FOLLOWED_CALLS, parts.log);
     this.#loop = clock === systemClock ? parts.node.loop : undefined;
-    parts.node.loop.onDelay = (ms) => this.#delayed(ms);
+    const { onDelay } = parts.node.loop;
+    parts.node.loop.onDelay = (ms) => {
+      onDelay?.(ms);
+      this.#delayed(ms);
+    };
     this.#running = new RunningList(parts.host, () => parts.links());
     this.#exported = instruments?.observe(
       STATE_METRICS,
