@@ -110,52 +110,6 @@ export type ErrorKind =
   | "timeout"
   | "unsupported";
 
-/** What a kind says about the call that failed with it. */
-interface KindFacts {
-  /**
-   * Why the call failed. It may have run if it was `"cut-off"`, and has not in the other cases.
-   *
-   * - `"gone"`: the actor that it was sent to is no more.
-   * - `"unreached"`: there was no way to the actor's node.
-   * - `"nobody"`: there was no actor or node to send it to.
-   * - `"moved"`: another node has the bucket, topic or entity.
-   * - `"declined"`: it was turned down, and would be elsewhere too or must not go elsewhere.
-   * - `"cut-off"`: the actor or the link ended before the answer.
-   */
-  readonly cause: "gone" | "unreached" | "nobody" | "moved" | "declined" | "cut-off";
-  /** Whether clients of a gateway take the kind as a promise that their request did nothing. */
-  readonly isRefusal: boolean;
-}
-
-/**
- * The kinds that decide whether a call is sent again. The other kinds say nothing about that.
- *
- * Three questions are asked of this table, and they differ because their askers do:
- *
- * - A name resends a call to another of its actors ({@link isActorGone}). That helps only if the
- *   chosen actor is missing. It does not help if there was nobody to choose.
- * - A queue looks for the owner of a bucket until a deadline ({@link effectOfFailedCall}), so it
- *   also outlasts a time without an owner. It repeats calls that were cut off as well, because a
- *   bucket recognizes what it has done before.
- * - A gateway resends nothing, but its clients do ({@link isRefusalKind}). An actor that has begun
- *   its work may pass on the error of a call of its own, which must not look like a refusal.
- */
-const KIND_FACTS: { readonly [Kind in ErrorKind]?: KindFacts } = {
-  "actor-not-found": { cause: "gone", isRefusal: true },
-  "actor-stopped": { cause: "gone", isRefusal: false },
-  "node-unreachable": { cause: "unreached", isRefusal: true },
-  "handshake-failed": { cause: "unreached", isRefusal: false },
-  "no-instance": { cause: "nobody", isRefusal: true },
-  "node-not-found": { cause: "nobody", isRefusal: true },
-  "not-owner": { cause: "moved", isRefusal: false },
-  "method-not-found": { cause: "declined", isRefusal: true },
-  "mailbox-full": { cause: "declined", isRefusal: true },
-  "unauthenticated": { cause: "declined", isRefusal: true },
-  "forbidden": { cause: "declined", isRefusal: true },
-  "node-lost": { cause: "cut-off", isRefusal: false },
-  "call-interrupted": { cause: "cut-off", isRefusal: false },
-};
-
 /**
  * The class names of the error family.
  *
@@ -527,29 +481,6 @@ export class PulsingUnsupportedError extends PulsingActorError {
 export function isPulsingError(value: unknown, kind?: ErrorKind): value is PulsingError {
   if (errorClassName(value) === undefined) return false;
   return kind === undefined || (value as PulsingError).kind === kind; // its brand was checked
-}
-
-/** Why a call failed, if the kind of its error says so; see {@link KindFacts.cause}. */
-export function causeOfFailedCall(error: unknown): KindFacts["cause"] | undefined {
-  return isPulsingError(error) ? KIND_FACTS[error.kind]?.cause : undefined;
-}
-
-/** Whether a message was refused because its actor is gone or its node is out of reach. */
-export function isActorGone(error: unknown): error is Error {
-  const cause = causeOfFailedCall(error);
-  return cause === "gone" || cause === "unreached";
-}
-
-/** What a failed call may have done; `undefined` if it is no use to look for its receiver again. */
-export function effectOfFailedCall(error: unknown): "not-done" | "maybe-done" | undefined {
-  const cause = causeOfFailedCall(error);
-  if (cause === undefined || cause === "declined") return undefined;
-  return cause === "cut-off" ? "maybe-done" : "not-done";
-}
-
-/** Whether a kind tells the client of a gateway that its request did nothing. */
-export function isRefusalKind(kind: ErrorKind): boolean {
-  return KIND_FACTS[kind]?.isRefusal === true;
 }
 
 /** The class of an error of the family, also of another copy of the package; else `undefined`. */

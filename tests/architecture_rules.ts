@@ -101,6 +101,7 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
     "lib/entity/storage.ts",
     "lib/entity/key.ts",
     "lib/entity/storage_methods.ts",
+    "lib/http/page_theme.ts",
   ],
   "transports": [
     ...["lib", "lib/world", "lib/wire/frame.ts", "lib/wire/big_endian.ts"],

@@ -1,7 +1,8 @@
 /** The errors that several parts of entities throw. */
 
 import type { ActorTarget } from "../actor/actor_ref.ts";
-import { asError, isActorGone, isPulsingError, PulsingRuntimeError } from "../errors.ts";
+import { asError, isPulsingError, PulsingRuntimeError } from "../errors.ts";
+import { isActorGone } from "../failed_calls.ts";
 
 const SHOWN_KEY_LENGTH = 64;
 

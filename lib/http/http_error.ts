@@ -12,10 +12,10 @@ import {
   asError,
   type ErrorKind,
   isPulsingError,
-  isRefusalKind,
   PulsingBusinessError,
   PulsingUnsupportedError,
 } from "../errors.ts";
+import { isRefusalKind } from "../failed_calls.ts";
 
 /** The JSON form of an error. */
 export interface ErrorBody {

@@ -18,7 +18,8 @@ import {
 import { currentEnvelope, runAcrossTurns } from "../actor/current_call.ts";
 import { cellOptionsOf, checkPlacement } from "../actor/spawn_options.ts";
 import type { NodeId } from "../address.ts";
-import { isActorGone, isPulsingError, type PulsingError, PulsingRuntimeError } from "../errors.ts";
+import { isPulsingError, type PulsingError, PulsingRuntimeError } from "../errors.ts";
+import { isActorGone } from "../failed_calls.ts";
 import type { LocalNode } from "./node/local_node.ts";
 import {
   countSpawn,

@@ -1,7 +1,7 @@
 /** `ClusterParts`: builds, starts and ends what a `TestCluster` consists of. */
 
 import { loadCryptography } from "../link/handshake/passphrase_proofs.ts";
-import { networkCode } from "../system/network/network_code.ts";
+import { networkCode } from "../system/network/network_choice.ts";
 import { loadServices } from "../system/services/lazy_services.ts";
 import { outsideScopes } from "../world/async_scope.ts";
 import type { Environment } from "../world/environment.ts";

@@ -53,7 +53,7 @@
 
 import "../../mod.ts"; // registers queues, topics and workers, which the nodes would lack otherwise
 import * as network from "../system/network/cluster_network.ts";
-import { networkCode } from "../system/network/network_code.ts";
+import { networkCode } from "../system/network/network_choice.ts";
 
 // A node that starts on a manual clock must not wait for an import, which takes real time.
 networkCode.loaded = network;

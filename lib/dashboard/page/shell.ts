@@ -4,7 +4,7 @@
  * @module
  */
 
-import { LOOK } from "../../page_theme.ts";
+import { LOOK } from "../../http/page_theme.ts";
 import { SCRIPT } from "./script.ts";
 import { STYLE } from "./style.ts";
 

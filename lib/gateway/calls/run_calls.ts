@@ -7,7 +7,8 @@
  */
 
 import { runAcrossTurns } from "../../actor/current_call.ts";
-import { isPulsingError, isRefusalKind, PulsingBusinessError } from "../../errors.ts";
+import { isPulsingError, PulsingBusinessError } from "../../errors.ts";
+import { isRefusalKind } from "../../failed_calls.ts";
 import type { ClientCall } from "../../http/client_call.ts";
 import { badRequest, HttpError, notHandled } from "../../http/http_error.ts";
 import { checkArgument, integer, nonEmptyText, readOptions } from "../../options.ts";

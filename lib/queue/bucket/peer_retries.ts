@@ -1,7 +1,8 @@
 /** How long a node waits for other nodes that it asks about a queue. */
 
 import type { NodeId } from "../../address.ts";
-import { effectOfFailedCall, isPulsingError } from "../../errors.ts";
+import { isPulsingError } from "../../errors.ts";
+import { effectOfFailedCall } from "../../failed_calls.ts";
 import { possibleOwners } from "../../service/key_owners.ts";
 import { rendezvousOwner } from "../../service/rendezvous.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";

@@ -3,7 +3,8 @@
 import type { NodeId } from "../../address.ts";
 import { sleep } from "../../world/clock.ts";
 import { TurnQuota } from "../../world/time_slice.ts";
-import { effectOfFailedCall, isPulsingError, PulsingTimeoutError } from "../../errors.ts";
+import { isPulsingError, PulsingTimeoutError } from "../../errors.ts";
+import { effectOfFailedCall } from "../../failed_calls.ts";
 import { actorOn } from "../../service/key_owners.ts";
 import { runInBackground } from "../../service/run_outside_call.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";

@@ -1,6 +1,6 @@
 /** Applies the retention of a queue to one bucket, at intervals. */
 
-import { effectOfFailedCall } from "../../errors.ts";
+import { effectOfFailedCall } from "../../failed_calls.ts";
 import type { QueueRetention } from "../../contracts/queue_options.ts";
 import { startInBackground } from "../../service/run_outside_call.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";

@@ -13,20 +13,24 @@ import type { Limits } from "../../limits.ts";
 import { Dials } from "../../link/dialling/dials.ts";
 import type { Link } from "../../link/link.ts";
 import type { Links } from "../../link/links.ts";
+import type { LateModule } from "../../world/late_module.ts";
 import type { Network, NetworkAccess, NetworkParts, NodeLinks } from "../network.ts";
 import { LoneCluster } from "./lone_cluster.ts";
-import { networkCode } from "./network_code.ts";
 
 /** Neither listens nor joins, and dials when a reference asks for it. */
 export class LoneNetwork implements Network {
   readonly cluster: LoneCluster;
   readonly links: LateLinks;
 
-  constructor(parts: NetworkParts, access: NetworkAccess) {
+  constructor(
+    parts: NetworkParts,
+    access: NetworkAccess,
+    code: LateModule<typeof import("./cluster_network.ts")>,
+  ) {
     this.cluster = new LoneCluster(parts.node, (link) => this.links.down(link));
     this.links = new LateLinks(
       parts,
-      async () => (await networkCode.load()).linksOf(parts, access, this.cluster),
+      async () => (await code.load()).linksOf(parts, access, this.cluster),
     );
   }
 

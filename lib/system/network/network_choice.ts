@@ -1,10 +1,15 @@
-/** Which network a system gets. */
+/** Which network a system gets, and the code that it has to load for that. */
 
 import type { Transport } from "../../contracts/transport.ts";
+import { LateModule } from "../../world/late_module.ts";
 import type { MakeNetwork } from "../network.ts";
 import type { SystemOptions } from "../options/system_options.ts";
 import { LoneNetwork } from "./lone_network.ts";
-import { networkCode } from "./network_code.ts";
+
+/** Links and gossip. They are loaded when the first system of the thread needs them. */
+export const networkCode: LateModule<typeof import("./cluster_network.ts")> = new LateModule(() =>
+  import("./cluster_network.ts")
+);
 
 /** Loads the code that the options need, and derives the keys of their passphrase. */
 export async function chooseNetwork(
@@ -16,7 +21,7 @@ export async function chooseNetwork(
     ? undefined
     : await (await networkCode.load()).createAuthentication(passphrase, options, transport);
   const access = { transport, authentication };
-  if (addr === undefined) return (parts) => new LoneNetwork(parts, access);
+  if (addr === undefined) return (parts) => new LoneNetwork(parts, access, networkCode);
   const { ClusterNetwork } = await networkCode.load();
   return (parts) => new ClusterNetwork(parts, access);
 }

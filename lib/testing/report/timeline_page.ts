@@ -1,6 +1,6 @@
 /** The timeline of a run: one HTML page that loads nothing. */
 
-import { LOOK } from "../../page_theme.ts";
+import { LOOK } from "../../http/page_theme.ts";
 import type { TraceEvent } from "../trace/trace.ts";
 import { TIMELINE_SCRIPT } from "./timeline_script.ts";
 import { TIMELINE_STYLE } from "./timeline_style.ts";

@@ -1,4 +1,4 @@
-/** The layout of the timeline. Its colours and fonts are those of `lib/page_theme.ts`. */
+/** The layout of the timeline. Its colours and fonts are those of `lib/http/page_theme.ts`. */
 
 /** A style sheet. */
 export const TIMELINE_STYLE = `

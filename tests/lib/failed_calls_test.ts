@@ -1,11 +1,6 @@
 import assert from "node:assert/strict";
-import {
-  effectOfFailedCall,
-  type ErrorKind,
-  isActorGone,
-  isRefusalKind,
-  PulsingRuntimeError,
-} from "../../lib/errors.ts";
+import { type ErrorKind, PulsingRuntimeError } from "../../lib/errors.ts";
+import { effectOfFailedCall, isActorGone, isRefusalKind } from "../../lib/failed_calls.ts";
 import { test } from "../harness.ts";
 
 test("the kind of an error tells names, queues and gateways what became of a call", () => {
