@@ -30,7 +30,11 @@ export interface RunningReport {
   readonly caller?: string | undefined;
   /** The user of the call chain as JSON, cut to 300 characters. */
   readonly user?: string | undefined;
-  /** Another actor, or the reader of a stream; absent if it awaits nothing that the node knows. */
+  /**
+   * Another actor, or the reader of a stream; absent if it awaits nothing that the node knows.
+   *
+   * For a job it is a guess, and begins with "perhaps".
+   */
   readonly waitsFor?: string | undefined;
   /** The items of a stream, the id and attempt of a job, or the messages that a call holds up. */
   readonly detail?: string | undefined;

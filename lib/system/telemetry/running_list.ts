@@ -6,7 +6,6 @@
  * @module
  */
 
-import type { Envelope } from "../../actor/calls/envelope.ts";
 import type { ActorCell } from "../../actor/cell/actor_cell.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import type { Link } from "../../link/link.ts";
@@ -16,9 +15,7 @@ import { isRuntimeActor } from "../services/runtime_actor_marks.ts";
 import type { RunningWork, ServiceHost } from "../services/service_host.ts";
 import type { RunningReport } from "../trouble_reports.ts";
 import { isMatch, MAX_LISTED } from "./actor_list.ts";
-
-/** How many of the actors that one call waits for are named. */
-const MAX_AWAITED = 3;
+import { OpenAsks } from "./open_asks.ts";
 
 /** Something that runs. `key` is the same object for as long as it does. */
 interface Found extends Omit<RunningWork, "kind"> {
@@ -49,9 +46,11 @@ export class RunningList {
       )
       .sort((one, other) => one.found.beganAt - other.found.beganAt);
     const listed = rows.slice(0, Math.min(query.running, MAX_LISTED));
-    const awaited = this.#awaitedBy(listed.flatMap(({ found }) => found.envelope ?? []));
+    if (listed.length === 0) return { running: [], runningCount: 0 };
+    const envelopes = listed.flatMap(({ found }) => found.envelope ?? []);
+    const asks = new OpenAsks(this.#host, this.#links(), envelopes);
     return {
-      running: listed.map(({ found, alike }) => this.#describe(found, alike, now, awaited)),
+      running: listed.map(({ found, alike }) => this.#describe(found, alike, now, asks)),
       runningCount: rows.length,
     };
   }
@@ -80,18 +79,12 @@ export class RunningList {
     }
   }
 
-  #describe(
-    found: Found,
-    alike: number,
-    now: number,
-    awaited: ReadonlyMap<Envelope, ReadonlySet<string>>,
-  ): RunningReport {
+  #describe(found: Found, alike: number, now: number, asks: OpenAsks): RunningReport {
     const { kind, key, actor, method, beganAt, envelope, detail, isCancelled } = found;
     const id = this.#ids.get(key) ?? `${this.#host.nodeId.slice(0, 8)}-${++this.#lastId}`;
     this.#ids.set(key, id);
     const [caller, user] = [envelope?.callerRef, envelope?.userJson];
-    const actors = [...envelope && awaited.get(envelope) || []];
-    const more = actors.length > MAX_AWAITED ? ` and ${actors.length - MAX_AWAITED} more` : "";
+    const awaited = kind === "job" ? asks.ofJob(beganAt) : envelope && asks.of(envelope);
     return {
       id,
       kind,
@@ -101,36 +94,11 @@ export class RunningList {
       ageMs: Math.max(0, now - beganAt),
       caller: envelope?.from?.cell?.label ?? caller?.path ?? caller?.actorId,
       user: user && shortText(user),
-      waitsFor: found.waitsFor ?? (actors.slice(0, MAX_AWAITED).join(", ") + more || undefined),
+      waitsFor: found.waitsFor ?? awaited,
       detail,
       alike,
       isCancelled,
     };
-  }
-
-  /** The actors that have not answered what the handlers of some messages have asked them. */
-  #awaitedBy(envelopes: readonly Envelope[]): ReadonlyMap<Envelope, ReadonlySet<string>> {
-    const awaited = new Map(envelopes.map((envelope) => [envelope, new Set<string>()]));
-    if (awaited.size === 0) return awaited;
-    const { node, cluster } = this.#host;
-    for (const cell of node.cells()) {
-      if (cell.inFlight === 0) continue;
-      const note = ({ from, wantsReply, method = "receive" }: Envelope, where = "") => {
-        if (!wantsReply || from === undefined) return;
-        awaited.get(from)?.add(shortText(`${cell.label}.${method}${where}`));
-      };
-      for (const { envelope } of cell.runner.running) note(envelope);
-      for (const envelope of cell.queued) note(envelope, " (in its mailbox)");
-    }
-    const addresses = new Map(cluster.members().map(({ nodeId, addr }) => [nodeId, addr]));
-    for (const link of this.#links()) {
-      const node = addresses.get(link.nodeId) ?? link.nodeId;
-      for (const { from, path, className, method = "receive" } of link.pendingAsks()) {
-        const actor = path ?? className ?? "(unnamed)";
-        if (from !== undefined) awaited.get(from)?.add(shortText(`${actor}.${method} on ${node}`));
-      }
-    }
-    return awaited;
   }
 }
 

@@ -73,6 +73,57 @@ for (const [where, index] of [["the same node", 0], ["another node", 1]] as cons
     assert.deepEqual((await stage.report({}, index)).running, []);
   });
 
+  test(`a job did not say that it waits for an actor on ${where}`, async () => {
+    await using stage = await start(2);
+    await stage.clerk("bank", index);
+    const found = stage.system.resolve("bank", { timeoutMs: 5_000 });
+    const bank = (await stage.cluster.run(found)).asType(Clerk);
+    void kindOf((await stage.clerk("older")).wait()); // from before the job
+    const front = await stage.clerk("front");
+    await stage.clerk("back");
+    void kindOf(front.ask("back")); // the second call has a sender
+    await stage.cluster.advance(1_000);
+    const { queue } = stage.system;
+    const writer = await stage.cluster.run(queue.write("mail", { numBuckets: 8 }));
+    await stage.cluster.run(writer.put({ id: 1 }));
+    const gate = Promise.withResolvers<void>();
+    const handle = () => gate.promise.then(() => bank.wait());
+    await stage.cluster.run(queue.work("mail", handle, { concurrency: 2 }));
+    const waits = async () => {
+      await stage.cluster.advance(1_000);
+      return (await stage.report({ match: "mail" })).running.map(({ waitsFor }) => waitsFor);
+    };
+    assert.deepEqual(await waits(), [undefined]);
+    gate.resolve();
+    const place = index === 0 ? "" : ` on ${stage.cluster.at(1).system.addr}`;
+    assert.deepEqual(await waits(), [`perhaps actors/bank.wait${place}`]);
+  });
+
+  test(`the wait of a call and a job for an entity on ${where} is named plainly`, async () => {
+    await using stage = await start(2);
+    const options = { name: "till", backend: "memory" } as const;
+    pul.entity(Clerk, { ...options, system: stage.cluster.at(index).system });
+    const till = pul.entity<typeof Clerk>("till").at("7", { system: stage.system });
+    const front = await stage.system.spawn({ receive: () => till.wait() }, { name: "front" });
+    await stage.cluster.advance(5_000);
+    void kindOf(front.ask(0));
+    await stage.cluster.advance(1_000);
+    const { queue } = stage.system;
+    await stage.cluster.run((await stage.cluster.run(queue.write("mail"))).put({ id: 1 }));
+    await stage.cluster.run(queue.work("mail", () => till.wait()));
+    await stage.cluster.advance(1_000);
+    const { running } = await stage.report();
+    const waits = ["actors/front", "queue mail"]
+      .map((name) => running.find(({ actor }) => actor === name)!.waitsFor);
+    const remote = `till.wait on ${stage.cluster.at(1).system.addr}`;
+    assert.deepEqual(
+      waits,
+      index === 0
+        ? ['till("7").wait', 'perhaps till("7").wait (in its mailbox)']
+        : [remote, `perhaps ${remote}`],
+    );
+  });
+
   test(`streams that ${where} has left open are one row, and each can be ended`, async () => {
     await using stage = await start(2);
     await stage.clerk("source", index);

@@ -1,0 +1,84 @@
+/** Says what running code waits for, from the asks that have no answer yet. */
+
+import type { Envelope } from "../../actor/calls/envelope.ts";
+import { LocalAsk } from "../../actor/calls/local_ask.ts";
+import type { ActorCell } from "../../actor/cell/actor_cell.ts";
+import type { Link } from "../../link/link.ts";
+import { shortText } from "../node_log.ts";
+import { isRuntimeActor, isRuntimeClass } from "../services/runtime_actor_marks.ts";
+import type { ServiceHost } from "../services/service_host.ts";
+
+/** How many of the actors that one call waits for are named. */
+const MAX_NAMED = 3;
+
+/** How much too early the recorded start of a call can be, in milliseconds. */
+const COARSE_MS = 100;
+
+/** The asks of one node at one moment, by their sender. */
+export class OpenAsks {
+  readonly #ofMessages: ReadonlyMap<Envelope, Set<string>>;
+  /** Asks from code outside of actors, with the latest time at which one of them may have begun. */
+  readonly #ofOthers = new Map<string, number>();
+
+  /** @param envelopes The messages that {@link OpenAsks.of} will be asked about. */
+  constructor(
+    { node, cluster }: ServiceHost,
+    links: Iterable<Link>,
+    envelopes: readonly Envelope[],
+  ) {
+    this.#ofMessages = new Map(envelopes.map((envelope) => [envelope, new Set()]));
+    for (const cell of node.cells()) if (cell.inFlight > 0) this.#readCell(cell);
+    const addresses = new Map(cluster.members().map(({ nodeId, addr }) => [nodeId, addr]));
+    for (const link of links) this.#readLink(link, addresses.get(link.nodeId) ?? link.nodeId);
+  }
+
+  /** The actors that have not answered what the handler of a message has asked them. */
+  of(envelope: Envelope): string | undefined {
+    return named([...this.#ofMessages.get(envelope) ?? []]);
+  }
+
+  /**
+   * A guess, from the asks of all code outside of actors that are not known to be older than the job.
+   *
+   * The calls of a job have no sender. With one, each of them would cost more.
+   */
+  ofJob(beganAt: number): string | undefined {
+    const later = [...this.#ofOthers].filter(([, at]) => at + COARSE_MS >= beganAt);
+    const text = named(later.map(([name]) => name));
+    return text && `perhaps ${text}`;
+  }
+
+  #readCell(cell: ActorCell): void {
+    const note = (ask: Envelope, beganAt: number, where = "") => {
+      const { from, wantsReply, method = "receive" } = ask;
+      const name = () => `${cell.label}.${method}${where}`;
+      if (!wantsReply) return;
+      if (from !== undefined) this.#ofMessages.get(from)?.add(name());
+      else if (ask instanceof LocalAsk && !isRuntimeActor(cell)) this.#addOther(name(), beganAt);
+    };
+    for (const { envelope, beganAt } of cell.runner.running) note(envelope, beganAt);
+    for (const envelope of cell.queued) note(envelope, Infinity, " (in its mailbox)");
+  }
+
+  #readLink(link: Link, addr: string): void {
+    for (const { from, path, className, method = "receive" } of link.pendingAsks()) {
+      // A call to an entity goes to the host of its class, with a mark before the method.
+      const isEntity = path?.startsWith("system/entities/");
+      const name = isEntity
+        ? `${className}.${method.replace(/^@/, "")} on ${addr}`
+        : `${path ?? className ?? "(unnamed)"}.${method} on ${addr}`;
+      const isOfRuntime = path?.startsWith("system/") || isRuntimeClass(className ?? "");
+      if (from !== undefined) this.#ofMessages.get(from)?.add(name);
+      else if (isEntity || !isOfRuntime) this.#addOther(name, Infinity);
+    }
+  }
+
+  #addOther(name: string, beganAt: number): void {
+    this.#ofOthers.set(name, Math.max(beganAt, this.#ofOthers.get(name) ?? -Infinity));
+  }
+}
+
+function named(names: readonly string[]): string | undefined {
+  const more = names.length > MAX_NAMED ? ` and ${names.length - MAX_NAMED} more` : "";
+  return names.slice(0, MAX_NAMED).map(shortText).join(", ") + more || undefined;
+}
