@@ -162,6 +162,11 @@ export class Link implements StreamLink, KeptLink {
     return this.#calls.pendingAsks();
   }
 
+  /** The streams that this node sends to the peer, and those that it reads. */
+  openStreams(): ReturnType<StreamTable["all"]> {
+    return this.#streams.all();
+  }
+
   /** Bytes that were written since the link opened. */
   get sentBytes(): number {
     return this.#outbox.sentBytes;

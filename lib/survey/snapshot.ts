@@ -10,7 +10,12 @@ import type {
   WarningReport,
 } from "../system/node_report.ts";
 import { shorten } from "../system/node_log.ts";
-import type { BlockReport, DeathReport, RunningReport } from "../system/trouble_reports.ts";
+import {
+  type BlockReport,
+  type DeathReport,
+  ITS_READER,
+  type RunningReport,
+} from "../system/trouble_reports.ts";
 import { type ActorRow, compareText, sortActors } from "./actor_rows.ts";
 import { sum } from "./number_formats.ts";
 import type { Findings, NodePoller } from "./node_poller.ts";
@@ -107,7 +112,7 @@ export function snapshotOf(
     topics: located(nodes, ({ topics }) => topics).sort((one, other) =>
       compareText(one.name, other.name)
     ),
-    running: withCallerNames(located(nodes, ({ running }) => running))
+    running: withCallerNames(located(nodes, (one) => withReaders(one, current)))
       .sort((one, other) => other.ageMs - one.ageMs).slice(0, query.running),
     runningCount: sum(current, ({ runningCount }) => runningCount),
     deaths,
@@ -116,6 +121,19 @@ export function snapshotOf(
     deadLetters: newest(located(ever, ({ deadLetters }) => deadLetters)),
     followed: located(ever, ({ followed }) => followed),
   };
+}
+
+/** A stream over a link runs ahead of its reader, so only the reading node knows that it is left. */
+function withReaders(
+  { nodeId = "", running }: Findings,
+  all: readonly Findings[],
+): RunningReport[] | undefined {
+  return running?.map((row) => {
+    const { reader } = row;
+    const isUnread = reader &&
+      all.find((one) => one.nodeId === reader.nodeId)?.unread?.[nodeId]?.includes(reader.streamId);
+    return isUnread ? { ...row, waitsFor: ITS_READER } : row;
+  });
 }
 
 /** A node knows an entity that calls from elsewhere only by its id. Its own node lists the name. */

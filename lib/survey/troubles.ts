@@ -3,7 +3,7 @@
 import { isStarved } from "../system/node_log.ts";
 import type { ReportQuery } from "../system/node_report.ts";
 import { isFailing, isOverloaded } from "../system/telemetry/actor_load.ts";
-import type { RunningReport } from "../system/trouble_reports.ts";
+import { ITS_READER, type RunningReport } from "../system/trouble_reports.ts";
 import { actorName, type ActorRow, labelOf } from "./actor_rows.ts";
 import { blockCause, delayTone, recentBlocks, runnerName } from "./causes.ts";
 import { age, count, counted, duration, percent, sum } from "./number_formats.ts";
@@ -187,20 +187,21 @@ function failedJobs({ queues, warnings }: Snapshot): Trouble[] {
   });
 }
 
-/** What runs on several nodes is one trouble, named after the oldest. */
+/** What runs on several nodes is one trouble, named after the oldest that is not usual. */
 function longRunning({ running }: Snapshot): Trouble[] {
   const kinds = Map.groupBy(
     running,
     ({ kind, actor, method }) => JSON.stringify([kind, actor, method]),
   );
-  return [...kinds.values()].flatMap((all) =>
-    all.slice(0, 1).flatMap((oldest) => longOne(oldest, sum(all, ({ alike }) => alike)))
-  );
+  return [...kinds.values()].flatMap((all) => {
+    const alike = sum(all, (one) => one.alike);
+    return all.flatMap((one) => longOne(one, alike)).slice(0, 1);
+  });
 }
 
 function longOne(oldest: Located<RunningReport>, alike: number): Trouble[] {
   const { kind, actor, method, ageMs, waitsFor, caller, addr } = oldest;
-  const isUsual = kind === "stream" && alike < MANY_STREAMS && !waitsFor?.includes("reader");
+  const isUsual = kind === "stream" && alike < MANY_STREAMS && waitsFor !== ITS_READER;
   if (ageMs < LONG_MS || isUsual) return [];
   const facts = [
     alike > 1

@@ -358,6 +358,11 @@ export interface NodeReport extends ServiceFigures {
   readonly running: readonly RunningReport[];
   /** How many the list would have without its limit; 0 unless the query asks for some. */
   readonly runningCount: number;
+  /**
+   * By the producing node, the ids of up to 1000 streams for whose next item nothing on this node
+   * waits. Absent unless the query has `running`, which may be 0.
+   */
+  readonly unread?: Readonly<Record<NodeId, readonly number[]>>;
   /** Up to 20 of the last hour, the oldest first. */
   readonly blocks: readonly BlockReport[];
   /** The last 100 members that died within a day and have not come back, the oldest first. */

@@ -8,6 +8,9 @@
 
 import type { NodeId } from "../address.ts";
 
+/** The {@link RunningReport.waitsFor} of a stream that nobody reads at the moment. */
+export const ITS_READER = "its reader";
+
 /**
  * A call, stream, job or step that has begun and not ended.
  *
@@ -36,6 +39,11 @@ export interface RunningReport {
    * For a job it is a guess, and begins with "perhaps".
    */
   readonly waitsFor?: string | undefined;
+  /**
+   * Set if a stream is read on another node. Until its window is full, only that node knows whether
+   * it waits for its reader, and has its id in `unread`.
+   */
+  readonly reader?: { readonly nodeId: NodeId; readonly streamId: number } | undefined;
   /** The items of a stream, the id and attempt of a job, or the messages that a call holds up. */
   readonly detail?: string | undefined;
   /** How many on the node have this kind, actor, method and `isCancelled`, itself included. */

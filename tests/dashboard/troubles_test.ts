@@ -63,6 +63,8 @@ test("troubles are named with their actor and method or their node, and usual wo
       actors: [{ ...actor, path: block.actor, busiestMethod: "draw", busy: 0.9 }],
     }, ["Blocked loop: pdf.draw"]],
     [{ running: [{ ...stream, waitsFor: "its reader" }] }, ["Open streams: feed.news"]],
+    [{ running: [stream, { ...stream, waitsFor: "its reader" }] }, ["Open streams: feed.news"]],
+    [{ running: [{ ...stream, waitsFor: "actors/reader.next" }] }, []],
     [{ running: [{ ...stream, alike: 6 }, { ...stream, alike: 6 }] }, ["Open streams: feed.news"]],
     [{ running: [{ ...stream, kind: "call", ageMs: 2_000 }] }, []],
     [{ running: [{ ...stream, kind: "call" }] }, ["Long call: feed.news"]],

@@ -110,6 +110,12 @@ export class InboundStream implements StreamSource<unknown> {
     return this.#opening.className ?? "";
   }
 
+  /** The class of the actor that produces the stream, as above, if no read waits for an item. */
+  get unreadClass(): string | undefined {
+    if (this.#opening === undefined || this.#reads.length > 0) return undefined;
+    return this.#opening.className ?? "";
+  }
+
   /** Cancels the stream unless somebody has begun to read it: the message it came in is done. */
   cancelUnread(): void {
     if (this.#isClaimed || this.#formed?.hasReader() === true) return;

@@ -30,8 +30,11 @@ const ITEMS_PER_LOOK = 4;
 /** Reads an iterator of this node and sends its items, as fast as the consumer gives credit. */
 export class OutboundStream {
   readonly id: number;
+  /** What the iterator reads, if an actor of this thread produces it. */
+  readonly local: LocalStream | undefined;
   readonly #link: StreamLink;
   readonly #iterator: AnyIterator;
+  /** The same as `local`, if that can push its items. */
   readonly #source: LocalStream | undefined;
   readonly #credit: SendCredit;
   #sequence = 0;
@@ -46,19 +49,19 @@ export class OutboundStream {
 
   /**
    * @param window The credit that the consumer gives at the start.
-   * @param source What the iterator reads, if that can push its items.
    */
   constructor(
     id: number,
     link: StreamLink,
     iterator: AnyIterator,
     window: Credit,
-    source?: LocalStream,
+    local?: LocalStream,
   ) {
     this.id = id;
     this.#link = link;
     this.#iterator = iterator;
-    this.#source = source;
+    this.local = local;
+    this.#source = local?.canPush ? local : undefined;
     this.#credit = new SendCredit(window);
   }
 

@@ -50,7 +50,7 @@ export class StreamTable {
   open(iterator: AnyIterator, iterable?: object): number {
     if (this.#outbound.size >= this.#link.limits.maxStreams) throw tooMany();
     const source = iterable instanceof ReplyStream ? iterable.source : undefined;
-    const local = source instanceof LocalStream && source.canPush ? source : undefined;
+    const local = source instanceof LocalStream ? source : undefined;
     const stream = new OutboundStream(this.#ids.next(), this.#link, iterator, this.#window, local);
     this.#outbound.set(stream.id, stream);
     this.#opened.push(stream);
@@ -141,6 +141,11 @@ export class StreamTable {
 
   inbound(id: number): InboundStream | undefined {
     return this.#inbound.get(id);
+  }
+
+  /** The open streams of each direction, the oldest first. */
+  all(): { readonly sent: Iterable<OutboundStream>; readonly read: Iterable<InboundStream> } {
+    return { sent: this.#outbound.values(), read: this.#inbound.values() };
   }
 
   /** Removes a stream that has ended. */

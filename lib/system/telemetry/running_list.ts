@@ -7,21 +7,25 @@
  */
 
 import type { ActorCell } from "../../actor/cell/actor_cell.ts";
+import type { LocalStream } from "../../actor/cell/local_stream.ts";
+import type { NodeId } from "../../address.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import type { Link } from "../../link/link.ts";
 import { shortText } from "../node_log.ts";
 import type { NodeReport, ReportQuery } from "../node_report.ts";
-import { isRuntimeActor } from "../services/runtime_actor_marks.ts";
+import { isRuntimeActor, isRuntimeClass } from "../services/runtime_actor_marks.ts";
 import type { RunningWork, ServiceHost } from "../services/service_host.ts";
-import type { RunningReport } from "../trouble_reports.ts";
+import { ITS_READER, type RunningReport } from "../trouble_reports.ts";
 import { isMatch, MAX_LISTED } from "./actor_list.ts";
 import { OpenAsks } from "./open_asks.ts";
+
+const NOTHING = { running: [], runningCount: 0 } as const;
 
 /** Something that runs. `key` is the same object for as long as it does. */
 interface Found extends Omit<RunningWork, "kind"> {
   readonly kind: RunningReport["kind"];
   readonly key: object;
-  readonly waitsFor?: string | undefined;
+  readonly stream?: LocalStream | undefined;
 }
 
 /** The running calls, streams, jobs and steps of one node. */
@@ -37,22 +41,9 @@ export class RunningList {
     this.#links = links;
   }
 
-  read(query: ReportQuery, now: number): Pick<NodeReport, "running" | "runningCount"> {
-    if (!query.running) return { running: [], runningCount: 0 };
-    const all = [...this.#find(query)].sort((one, other) => one.beganAt - other.beganAt);
-    const rows = [...Map.groupBy(all, likenessOf).values()]
-      .flatMap((alike) =>
-        (query.folded ? alike.slice(0, 1) : alike).map((found) => ({ found, alike: alike.length }))
-      )
-      .sort((one, other) => one.found.beganAt - other.found.beganAt);
-    const listed = rows.slice(0, Math.min(query.running, MAX_LISTED));
-    if (listed.length === 0) return { running: [], runningCount: 0 };
-    const envelopes = listed.flatMap(({ found }) => found.envelope ?? []);
-    const asks = new OpenAsks(this.#host, this.#links(), envelopes);
-    return {
-      running: listed.map(({ found, alike }) => this.#describe(found, alike, now, asks)),
-      runningCount: rows.length,
-    };
+  read(query: ReportQuery, now: number): Pick<NodeReport, "running" | "runningCount" | "unread"> {
+    if (query.running === undefined) return NOTHING;
+    return { ...this.#list(query, now), unread: unreadOn(this.#links()) };
   }
 
   /** Returns `false` if nothing with this id is running. */
@@ -65,6 +56,30 @@ export class RunningList {
       ),
     );
     return found !== undefined;
+  }
+
+  #list(query: ReportQuery, now: number): Pick<NodeReport, "running" | "runningCount"> {
+    if (!query.running) return NOTHING;
+    const all = [...this.#find(query)].sort((one, other) => one.beganAt - other.beganAt);
+    const rows = [...Map.groupBy(all, likenessOf).values()]
+      .flatMap((alike) =>
+        (query.folded ? alike.slice(0, 1) : alike).map((found) => ({ found, alike: alike.length }))
+      )
+      .sort((one, other) => one.found.beganAt - other.found.beganAt);
+    const listed = rows.slice(0, Math.min(query.running, MAX_LISTED));
+    if (listed.length === 0) return NOTHING;
+    const envelopes = listed.flatMap(({ found }) => found.envelope ?? []);
+    const asks = new OpenAsks(this.#host, this.#links(), envelopes);
+    const readers = readersOn(this.#links());
+    return {
+      running: listed.map(({ found, alike }) => (
+        {
+          ...this.#describe(found, alike, now, asks),
+          reader: found.stream && readers.get(found.stream),
+        }
+      )),
+      runningCount: rows.length,
+    };
   }
 
   *#find(query: ReportQuery): Generator<Found> {
@@ -80,7 +95,7 @@ export class RunningList {
   }
 
   #describe(found: Found, alike: number, now: number, asks: OpenAsks): RunningReport {
-    const { kind, key, actor, method, beganAt, envelope, detail, isCancelled } = found;
+    const { kind, key, actor, method, beganAt, envelope, stream, detail, isCancelled } = found;
     const id = this.#ids.get(key) ?? `${this.#host.nodeId.slice(0, 8)}-${++this.#lastId}`;
     this.#ids.set(key, id);
     const [caller, user] = [envelope?.callerRef, envelope?.userJson];
@@ -94,12 +109,36 @@ export class RunningList {
       ageMs: Math.max(0, now - beganAt),
       caller: envelope?.from?.cell?.label ?? caller?.path ?? caller?.actorId,
       user: user && shortText(user),
-      waitsFor: found.waitsFor ?? awaited,
+      waitsFor: stream?.isProducing === false ? ITS_READER : awaited,
       detail,
       alike,
       isCancelled,
     };
   }
+}
+
+/** Where the streams are read that leave this node. */
+function readersOn(links: Iterable<Link>): ReadonlyMap<LocalStream, RunningReport["reader"]> {
+  const readers = new Map<LocalStream, RunningReport["reader"]>();
+  for (const link of links) {
+    for (const { id: streamId, local } of link.openStreams().sent) {
+      if (local !== undefined) readers.set(local, { nodeId: link.nodeId, streamId });
+    }
+  }
+  return readers;
+}
+
+function unreadOn(links: Iterable<Link>): Record<NodeId, number[]> {
+  const unread: Record<NodeId, number[]> = {};
+  let room = MAX_LISTED;
+  for (const link of links) {
+    for (const { id, unreadClass } of link.openStreams().read) {
+      if (unreadClass === undefined || isRuntimeClass(unreadClass)) continue;
+      if (room-- === 0) return unread;
+      (unread[link.nodeId] ??= []).push(id);
+    }
+  }
+  return unread;
 }
 
 /** Cancelled code may never return. It gets a row of its own, so that it hides no living calls. */
@@ -131,7 +170,7 @@ function* callsOf(cell: ActorCell): Generator<Found> {
       method: envelope.method ?? "receive",
       beganAt,
       envelope,
-      waitsFor: stream?.isProducing === false ? "its reader" : undefined,
+      stream,
       detail: stream === undefined ? held : `${stream.items} sent`,
       isCancelled: envelope.isCancelled,
       cancel: (error) => {

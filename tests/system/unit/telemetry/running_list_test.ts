@@ -24,6 +24,10 @@ class Clerk {
   async *count(): AsyncGenerator<number> {
     for (let item = 0;; item++) yield item;
   }
+  async *drip(): AsyncGenerator<number> {
+    yield 0;
+    await this.wait();
+  }
   fail(text: string): never {
     throw new RangeError(text);
   }
@@ -149,6 +153,23 @@ for (const [where, index] of [["the same node", 0], ["another node", 1]] as cons
     assert.equal(await stage.cluster.run(kindOf(readAll())), "cancelled");
   });
 }
+
+test("a leaked stream over a link did not wait for its reader until its window was full", async () => {
+  await using stage = await start(2);
+  await stage.clerk("source", 1);
+  const found = stage.system.resolve("source", { timeoutMs: 5_000 });
+  const source = (await stage.cluster.run(found)).asType(Clerk);
+  const streams = [1, 2, 3].map(() => source.drip()[Symbol.asyncIterator]());
+  for (const stream of streams) await stage.cluster.run(stream.next());
+  void kindOf(streams[1]!.next());
+  await stage.cluster.advance(1_000);
+  for (const nodeId of [undefined, stage.cluster.at(1).system.nodeId]) {
+    const survey = new Survey(stage.system, { query: { running: 10 }, nodeId });
+    const { running } = await stage.cluster.run(survey.complete());
+    assert.deepEqual(running.map((one) => one.waitsFor), ["its reader", undefined, "its reader"]);
+  }
+  assert.equal((await stage.report({ running: undefined! })).unread, undefined);
+});
 
 test("a call that ignores its signal stays listed, with the messages that it holds up", async () => {
   await using stage = await start();
