@@ -6,8 +6,9 @@ import type { Member } from "../cluster/membership/member.ts";
 import { asError, isPulsingError } from "../errors.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
 import { shorten } from "../system/node_log.ts";
-import type { NodeReport, ReportQuery } from "../system/node_report.ts";
+import type { ActorReport, NodeReport, ReportQuery } from "../system/node_report.ts";
 import type { SystemActor } from "../system/system_actor.ts";
+import { loadOf } from "../system/telemetry/actor_load.ts";
 import { type ActorRow, isMatch, sortActors } from "./actor_rows.ts";
 import { coreOf } from "./node_lookup.ts";
 
@@ -15,6 +16,8 @@ const MAX_LOGGED = 50;
 const MAX_FOLLOWED = 200;
 /** A node whose reports have no running calls refuses these orders. */
 const LATER_SORTS: readonly ReportQuery["sort"][] = ["busy", "streams"];
+/** Such a node does not put failing and overloaded actors first. These orders find them. */
+const TROUBLE_SORTS = ["errors", "mailbox"] as const;
 
 /** A report whose lists continue those before it. A node of version 0.1 fills only a few fields. */
 export interface Findings extends Partial<Omit<NodeReport, "actors">> {
@@ -44,7 +47,7 @@ export class NodePoller {
       const core = await coreOf(this.#system, member.nodeId, options);
       const report = this.#canReport ? await this.#report(core, query) : undefined;
       this.findings = report
-        ? continued(this.findings, report, member, query)
+        ? continued(this.findings, await withTroubled(core, report, query), member, query)
         : await listed(core, member, query);
       this.problem = undefined;
     } catch (error) {
@@ -70,6 +73,25 @@ export class NodePoller {
       return undefined;
     }
   }
+}
+
+/** Gives the list of an older node the order by load that newer ones have. */
+async function withTroubled(
+  core: ActorProxy<SystemActor>,
+  report: NodeReport,
+  query: ReportQuery,
+): Promise<NodeReport> {
+  const { running, actors, matched, cursor: after } = report;
+  const isCut = actors.length > 0 && actors.length < matched;
+  if (running !== undefined || !isCut || (query.sort ?? "load") !== "load") return report;
+  const others = await Promise.all(
+    TROUBLE_SORTS.map((sort) => core.report({ ...query, sort, after, links: false })),
+  );
+  const all = [report, ...others].flatMap((one) => one.actors);
+  const distinct = [...new Map(all.map((actor) => [actor.actorId, actor])).values()];
+  const load = (actor: ActorReport) => loadOf(actor, actor.inFlight, actor.mailboxDepth);
+  distinct.sort((one, other) => load(other) - load(one));
+  return { ...report, actors: distinct.slice(0, actors.length) };
 }
 
 function continued(

@@ -79,9 +79,13 @@ export class Survey {
     return intervalMs ?? Math.min(maxMs, Math.max(minIntervalMs, pacedMs));
   }
 
-  /** Asks all nodes, and waits until each has answered or timed out. */
-  async complete(): Promise<Snapshot> {
-    await this.#round();
+  /**
+   * Asks the nodes, and waits until each has answered or timed out.
+   *
+   * @param whom `"answering"` leaves out those that did not answer the last time.
+   */
+  async complete(whom: "all" | "answering" = "all"): Promise<Snapshot> {
+    await this.#round(whom);
     this.#options.signal?.throwIfAborted();
     return this.#current();
   }
@@ -115,12 +119,14 @@ export class Survey {
     return this.#snapshot ??= snapshotOf(members, this.#pollers, this.#options.query ?? {});
   }
 
-  async #round(): Promise<void> {
+  async #round(whom: "all" | "answering" = "all"): Promise<void> {
     const { totals, actors } = this.#current();
     const round = this.#rounds++;
     if (round > 1 && this.history.push(totals) > HISTORY_LENGTH) this.history.shift();
     this.#roundAt = this.#clock.now();
-    const members = this.#members.filter(isReachable);
+    const members = this.#members.filter((one) =>
+      isReachable(one) && (whom === "all" || this.#pollers.get(one.nodeId)?.problem === undefined)
+    );
     const { actors: wanted = 0, links = false } = this.#options.query ?? {};
     const shown = Map.groupBy(actors, ({ nodeId }) => nodeId);
     const turns = Math.ceil(members.length / LINK_REPORTS);

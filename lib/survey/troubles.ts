@@ -2,7 +2,7 @@
 
 import { isStarved } from "../system/node_log.ts";
 import type { ReportQuery } from "../system/node_report.ts";
-import { isFailing, isOverloaded } from "../system/telemetry/actor_load.ts";
+import { isFailing, isOverloaded, isTroubled } from "../system/telemetry/actor_load.ts";
 import { ITS_READER, type RunningReport } from "../system/trouble_reports.ts";
 import { actorName, type ActorRow, labelOf } from "./actor_rows.ts";
 import { blockCause, delayTone, recentBlocks, runnerName } from "./causes.ts";
@@ -64,9 +64,13 @@ export function troublesIn(snapshot: Snapshot, now: number): Trouble[] {
 
 /** Says where {@link troublesIn} may have missed something, because a list was cut. */
 export function uncheckedIn(snapshot: Snapshot): string | undefined {
-  const { running, runningCount } = snapshot;
+  const { actors, totals, running, runningCount } = snapshot;
+  const mayHideTroubled = totals.actors > actors.length && actors.length > 0 &&
+    actors.every((one) => isTroubled(one, one.mailboxDepth));
   const mayHideLong = runningCount > running.length && running.every((one) => one.ageMs >= LONG_MS);
   return [
+    mayHideTroubled &&
+    `More actors may be hot or failing: only the first ${actors.length} of ${totals.actors} were checked.`,
     mayHideLong &&
     `Only the oldest ${running.length} of ${runningCount} running methods were checked.`,
     omittedIn(snapshot, ["queues", "groups"]),

@@ -90,7 +90,7 @@ test("many troubles of one kind do not push the others out of pulsing status", (
 
 test("pulsing status says when old calls may hide others, and is silent about young ones", () => {
   const gap = (ageMs: number, runningCount: number) =>
-    uncheckedIn(Object({ nodes: [], running: [{ ageMs }], runningCount }));
+    uncheckedIn(Object({ nodes: [], actors: [], totals: {}, running: [{ ageMs }], runningCount }));
   assert.match(gap(60_000, 300)!, /the oldest 1 of 300/);
   assert.deepEqual([gap(60_000, 1), gap(50, 300)], [undefined, undefined]);
 });

@@ -7,6 +7,7 @@ import { calls } from "../../lib/dashboard/views/calls.ts";
 import { queues } from "../../lib/dashboard/views/queues.ts";
 import { mayHaveQueue, omittedIn } from "../../lib/survey/queue_queries.ts";
 import { Survey } from "../../lib/survey/survey.ts";
+import { TROUBLE_QUERY, troublesIn } from "../../lib/survey/troubles.ts";
 import { hostOf } from "../../lib/system/services/service_host.ts";
 import { listServices } from "../../lib/system/telemetry/listed_services.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
@@ -135,4 +136,38 @@ test("older calls of actors with longer names hid those of an actor without a wo
   const page = viewerOf(cluster);
   assert.match(await page.text("view=actor&name=actors/desk"), /Running now .*Only the 50 oldest/);
   assert.doesNotMatch(await page.text("view=actor&name=actors/desk-49"), /Only the/);
+});
+
+/** Spawns actors whose mailboxes are full enough to count as hot. */
+async function spawnHot(cluster: TestCluster, length: number): Promise<void> {
+  for (let n = 0; n < length; n++) {
+    const actor = await cluster.at(0).system.spawn({ receive: () => new Promise(() => {}) });
+    for (let told = 0; told <= 20; told++) await cluster.run(actor.tell(told));
+  }
+}
+
+test("the first screen did not say that more actors are troubled than it has read", async () => {
+  await using cluster = await TestCluster.start(1, { logger: pul.silentLogger });
+  await spawnHot(cluster, 29);
+  for (const name of ["a", "b"]) await Desk.spawn({ name, system: cluster.at(0).system });
+  assert.doesNotMatch(await viewerOf(cluster).text(""), /were checked/);
+  await spawnHot(cluster, 2);
+  assert.match(await viewerOf(cluster).text(""), /hot or failing: only the first 30 of 33 were/);
+});
+
+test("a node that does not answer is not waited for twice, and the others get their rates", async () => {
+  await using cluster = await TestCluster.start(2, { logger: pul.silentLogger });
+  const desk = await Desk.spawn({ name: "desk", system: cluster.at(0).system });
+  const survey = new Survey(cluster.at(0).system, { query: TROUBLE_QUERY, timeoutMs: 500 });
+  cluster.partition([0], [1]);
+  await cluster.run(survey.complete());
+  for (let n = 0; n < 5; n++) await assert.rejects(cluster.run(desk.crash()));
+  const { clock } = hostOf(cluster.at(0).system);
+  const before = clock.now();
+  const snapshot = await cluster.run(survey.complete("answering"));
+  assert.ok(clock.now() - before < 500);
+  assert.deepEqual(troublesIn(snapshot, 0).map(({ title }) => title), [
+    "Silent node",
+    "Failing calls",
+  ]);
 });

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { inThisProcess } from "../cli/running_command.ts";
-import { runtime } from "../harness.ts";
+import { eventually, runtime } from "../harness.ts";
 import { startWithRelease, test } from "./release.ts";
 
 const SCRIPT = new URL("./node_script.ts", import.meta.url);
@@ -24,5 +24,20 @@ for (const name of runtime === "deno" ? ["first", "second"] as const : []) {
       (await pulsing(`calls --cancel ${id} --timeout 1m`).error(1)).message,
       /upgrade it/,
     );
+  });
+}
+
+if (runtime === "deno") {
+  test("busy actors of the second release hid one that fails and one that lags", async () => {
+    const script = new URL("./crowded_script.ts", import.meta.url);
+    await using release = await startWithRelease(script, [], "second");
+    const pulsing = inThisProcess({ PULSING_SEEDS: release.line });
+    await eventually(async () => {
+      const [{ troubles }] = await pulsing("status --timeout 1m").values();
+      const found = troubles.map(({ title, subject }: Record<string, string>) =>
+        `${title}: ${subject}`
+      );
+      return found.includes("Hot actor: lagging") && found.includes("Failing calls: failing");
+    }, { timeoutMs: 120_000 });
   });
 }

@@ -38,10 +38,10 @@ export const status: Command = {
     const query = expected > 0 ? {} : TROUBLE_QUERY;
     const survey = new Survey(visitor.system, { query, timeoutMs, signal });
     let snapshot = await survey.complete();
-    // Rates need a second round. A node that has not answered would double the wait.
-    if (expected === 0 && snapshot.nodes.every(({ problem }) => problem === undefined)) {
+    if (expected === 0) {
+      // Rates need a second round. A node that has not answered would double the wait.
       await sleep(clock, MEASURE_MS, signal);
-      snapshot = await survey.complete();
+      snapshot = await survey.complete("answering");
     }
     const { nodes, deaths, blocks } = snapshot;
     const troubles = troublesIn(snapshot, clock.wallTime());

@@ -1,17 +1,21 @@
 /** The top of the first screen: what is wrong, with a link to where it can be seen. */
 
 import { count } from "../../survey/number_formats.ts";
-import type { Trouble } from "../../survey/troubles.ts";
+import { type Trouble, troublesIn, uncheckedIn } from "../../survey/troubles.ts";
+import { hostOf } from "../../system/services/service_host.ts";
 import { markup, type Part } from "../page/html.ts";
 import { card, link, note, toned } from "../page/parts.ts";
 import { linkTo, type Place } from "../place.ts";
+import type { Scene } from "../view.ts";
 
 /** So that many troubles of one kind do not push the others off the screen. */
 const SHOWN_OF_A_KIND = 2;
 
-/** Nothing, if there are no troubles. */
-export function attention(troubles: readonly Trouble[], place: Place): Part {
-  if (troubles.length === 0) return false;
+/** Nothing, if there are no troubles and everything was checked. */
+export function attention({ snapshot, system, place }: Scene): Part {
+  const troubles = troublesIn(snapshot, hostOf(system).clock.wallTime());
+  const unchecked = uncheckedIn(snapshot);
+  if (troubles.length === 0 && unchecked === undefined) return false;
   const shown = [...Map.groupBy(troubles, ({ title }) => title).values()]
     .flatMap((all) => place.state === "all" ? all : all.slice(0, SHOWN_OF_A_KIND));
   const rows = shown.map(({ title, tone, subject, text, addr, lead }) =>
@@ -23,6 +27,7 @@ export function attention(troubles: readonly Trouble[], place: Place): Part {
   return card("Needs attention", [
     rows,
     note(rest > 0 && link({ view: "overview", state: "all" }, `Show ${count(rest)} more`)),
+    note(unchecked),
   ]);
 }
 

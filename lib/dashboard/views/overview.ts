@@ -3,8 +3,7 @@
 import { delayTone } from "../../survey/causes.ts";
 import { age, bytes, count, counted, duration, percent, sum } from "../../survey/number_formats.ts";
 import { type NodeRow, STATE_TONES, type Totals, troubledFirst } from "../../survey/snapshot.ts";
-import { TROUBLE_QUERY, troublesIn } from "../../survey/troubles.ts";
-import { hostOf } from "../../system/services/service_host.ts";
+import { TROUBLE_QUERY } from "../../survey/troubles.ts";
 import { type Html, markup } from "../page/html.ts";
 import { card, type Column, figure, link, table, toned } from "../page/parts.ts";
 import type { Scene, View } from "../view.ts";
@@ -68,8 +67,7 @@ export const overview: View = {
       ),
       card("Last warnings", warningList(different.slice(0, 3)), link({ view: "log" }, "Log")),
     ];
-    const troubles = troublesIn(scene.snapshot, hostOf(scene.system).clock.wallTime());
-    return markup`${attention(troubles, scene.place)}<div class="tiles">${
+    return markup`${attention(scene)}<div class="tiles">${
       tiles(scene)
     }</div><div class="split">${members}</div>${lists}`;
   },

@@ -24,8 +24,13 @@ export function isOverloaded({ busy = 0 }: Figures, mailboxDepth: number): boole
   return busy >= HOT.busy || mailboxDepth >= HOT.mailbox;
 }
 
+/** Whether an actor is failing or overloaded. */
+export function isTroubled(figures: Figures, mailboxDepth: number): boolean {
+  return isFailing(figures) || isOverloaded(figures, mailboxDepth);
+}
+
 /** Calls in flight plus calls a second. Troubled actors come first, so that no cut list hides them. */
 export function loadOf(figures: Figures, inFlight: number, mailboxDepth: number): number {
-  const isTroubled = isFailing(figures) || isOverloaded(figures, mailboxDepth);
-  return (isTroubled ? TROUBLED : 0) + inFlight + (figures.callsPerSecond ?? 0);
+  const bonus = isTroubled(figures, mailboxDepth) ? TROUBLED : 0;
+  return bonus + inFlight + (figures.callsPerSecond ?? 0);
 }
