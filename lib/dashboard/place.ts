@@ -1,8 +1,13 @@
 /** What a viewer looks at. It is all in the URL, so links, bookmarks and the back button work. */
 
+import { WORKFLOW_PREFIX } from "../entity/key.ts";
 import { ACTOR_SORTS, type ActorSort } from "../survey/actor_rows.ts";
+import { parseKey, shownKey } from "../survey/entity_queries.ts";
 
 const MAX_TEXT = 1_024;
+
+/** The label of a run, unless its id was shortened. */
+const RUN_LABEL = new RegExp(`^${WORKFLOW_PREFIX}([^(]+)\\(([^…]+)\\)$`);
 
 /** The views that have a tab. */
 export const TABS = [
@@ -46,6 +51,12 @@ export function placeOf(query: URLSearchParams): Place {
     node: text("node"),
     sort: ACTOR_SORTS.find((sort) => sort === text("sort")),
   };
+}
+
+/** The timeline of the run that has a label; `undefined` for other labels. */
+export function placeOfRun(label: string): Partial<Place> | undefined {
+  const [, name, id] = RUN_LABEL.exec(label) ?? [];
+  return name && id ? { view: "workflows", name, key: shownKey(parseKey(id)) } : undefined;
 }
 
 /** The relative URL of a place. */

@@ -35,6 +35,11 @@ export function age(ms: number | undefined): string {
   return `${Math.floor(ms / unitMs)}${unit}`;
 }
 
+/** `10m ago`. The clocks of nodes differ, so a time may lie ahead. */
+export function ago(at: number, now: number): string {
+  return `${age(Math.max(0, now - at))} ago`;
+}
+
 /** `1 node`, `3 nodes`. */
 export function counted(value: number, noun: string): string {
   return `${count(value)} ${noun}${value === 1 ? "" : "s"}`;

@@ -6,7 +6,7 @@ import { isFailing, isOverloaded, isTroubled } from "../system/telemetry/actor_l
 import { ITS_READER, type RunningReport } from "../system/trouble_reports.ts";
 import { actorName, type ActorRow, labelOf } from "./actor_rows.ts";
 import { blockCause, delayTone, recentBlocks, runnerName } from "./causes.ts";
-import { age, count, counted, duration, percent, sum } from "./number_formats.ts";
+import { age, ago, count, counted, duration, percent, sum } from "./number_formats.ts";
 import { omittedIn } from "./queue_queries.ts";
 import { groupRows, type Located, type Snapshot } from "./snapshot.ts";
 
@@ -39,7 +39,7 @@ export interface Trouble {
   /** Where to find out more. */
   readonly lead:
     | { readonly kind: "log" }
-    | { readonly kind: "actor" | "running"; readonly actor: string }
+    | { readonly kind: "actor" | "running" | "step"; readonly actor: string }
     | { readonly kind: "jobs"; readonly queue: string; readonly group: string };
 }
 
@@ -75,11 +75,6 @@ export function uncheckedIn(snapshot: Snapshot): string | undefined {
     `Only the oldest ${running.length} of ${runningCount} running methods were checked.`,
     omittedIn(snapshot, ["queues", "groups"]),
   ].filter(Boolean).join(" ") || undefined;
-}
-
-/** `10m ago`. The clocks of nodes differ, so a time may lie ahead. */
-export function ago(at: number, now: number): string {
-  return `${age(Math.max(0, now - at))} ago`;
 }
 
 function lostNodes({ nodes, deaths }: Snapshot, now: number): Trouble[] {
@@ -220,6 +215,6 @@ function longOne(oldest: Located<RunningReport>, alike: number): Trouble[] {
     subject: `${runnerName(actor)}.${method}`,
     text: facts.filter(Boolean).join(", "),
     addr,
-    lead: { kind: "running", actor },
+    lead: { kind: kind === "step" ? "step" : "running", actor },
   }];
 }

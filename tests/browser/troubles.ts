@@ -16,7 +16,7 @@ const TROUBLES: Readonly<Record<string, readonly [RegExp, RegExp]>> = {
   hot: [/Hot actorcurrency\.convert/, /currency\.convert/],
   jobs: [/Failed jobsqueue labels.*no postcode/, /no postcode.*troubled_shop/],
   stream: [/Open streamsratings\.changes.*storefront/, /ratings\.changes.*oldest of/],
-  step: [/Long step.*order-3.*hold.*stock/, /order-3.*hold/],
+  step: [/Long step.*order-3.*hold.*stock/, /fulfil \/ order-3.*hold/s],
 };
 
 /** @param folder Where to save pictures of the views that lead to the causes. */

@@ -1,6 +1,8 @@
 /** The first screen points at what is wrong, and its links lead to the cause. */
 
 import assert from "node:assert/strict";
+import { placeOfRun } from "../../lib/dashboard/place.ts";
+import { log } from "../../lib/dashboard/views/log.ts";
 import { troublesIn } from "../../lib/survey/troubles.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
 import * as pul from "../../mod.ts";
@@ -85,6 +87,25 @@ test("nodes with shorter delays pushed the worst one off the first screen", () =
   assert.deepEqual(troubles.map(({ subject }) => subject), ["a:2", "a:1", "a:0"]);
 });
 
+test("the label of a run leads to its timeline, unless its id was shortened", () => {
+  const cases = {
+    'workflow-pay("a (1)")': "a (1)",
+    'workflow-pay(["a","b"])': '["a","b"]',
+    'workflow-pay("[]")': '"[]"',
+    'workflow-pay("aaa…)': undefined,
+    'cart("a")': undefined,
+  };
+  for (const [label, key] of Object.entries(cases)) assert.equal(placeOfRun(label)?.key, key);
+});
+
+test("one short block put an empty list of blocked loops on the page", async () => {
+  for (const ms of [250, 900]) {
+    const blocks = [{ at: NOW, ms, actor: "actors/pdf", isCertain: true }];
+    const { text } = await log.render(Object({ snapshot: { ...CALM, blocks, deadLetters: [] } }));
+    assert.equal(text.includes("Blocked loops"), ms === 900);
+  }
+});
+
 test("the first screen leads to a dead node, a stuck step, leaked streams and failed jobs", async () => {
   await using cluster = await TestCluster.start(3, { logger: pul.silentLogger });
   const [page, { system }, { addr }] = [viewerOf(cluster), cluster.at(1), cluster.at(2).system];
@@ -116,7 +137,7 @@ test("the first screen leads to a dead node, a stuck step, leaked streams and fa
   );
   assert.match(await follow("Dead node"), new RegExp(`${addr} died Lost: .*lost`));
   assert.match(await follow("Open streams"), /desk .ticks oldest of 12/);
-  assert.match(await follow("Long step"), /order-7.* .pay /);
+  assert.match(await follow("Long step"), /refund \/ order-7 .* pay .*running/);
   assert.match(await follow("Failed jobs"), /welcome .* bounced/);
 
   assert.match(await page.html("view=calls&name=desk"), /Cancel the oldest of the 12 streams of/);

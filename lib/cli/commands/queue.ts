@@ -3,11 +3,10 @@
 import type { QueueDeadLetters } from "../../contracts/jobs.ts";
 import type { QueueRecord, QueueStats } from "../../contracts/queues.ts";
 import { compareText } from "../../survey/actor_rows.ts";
-import { counted } from "../../survey/number_formats.ts";
+import { ago, counted } from "../../survey/number_formats.ts";
 import { allNames, mayHaveQueue, omittedIn } from "../../survey/queue_queries.ts";
 import { gapIn, type Snapshot } from "../../survey/snapshot.ts";
 import { Survey } from "../../survey/survey.ts";
-import { ago } from "../../survey/troubles.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
 import { within } from "../../system/services/waiting.ts";
 import type { Command, Invocation } from "../command.ts";

@@ -2,9 +2,9 @@
 
 import { actorName, type ActorRow, labelOf } from "../../survey/actor_rows.ts";
 import { blockCause, delayTone, recentBlocks } from "../../survey/causes.ts";
-import { duration } from "../../survey/number_formats.ts";
+import { ago, duration } from "../../survey/number_formats.ts";
 import type { Located, Snapshot } from "../../survey/snapshot.ts";
-import { ago, type Trouble } from "../../survey/troubles.ts";
+import type { Trouble } from "../../survey/troubles.ts";
 import type { WarningReport } from "../../system/node_report.ts";
 import { type Line, toned } from "./style.ts";
 

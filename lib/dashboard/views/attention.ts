@@ -5,7 +5,7 @@ import { type Trouble, troublesIn, uncheckedIn } from "../../survey/troubles.ts"
 import { hostOf } from "../../system/services/service_host.ts";
 import { markup, type Part } from "../page/html.ts";
 import { card, link, note, toned } from "../page/parts.ts";
-import { linkTo, type Place } from "../place.ts";
+import { linkTo, type Place, placeOfRun } from "../place.ts";
 import type { Scene } from "../view.ts";
 
 /** So that many troubles of one kind do not push the others off the screen. */
@@ -34,5 +34,6 @@ export function attention({ snapshot, system, place }: Scene): Part {
 function placeOf(lead: Trouble["lead"]): Partial<Place> {
   if (lead.kind === "log") return { view: "log" };
   if (lead.kind === "jobs") return { view: "queues", name: lead.queue, key: lead.group };
-  return { view: lead.kind === "actor" ? "actor" : "calls", name: lead.actor };
+  const run = lead.kind === "step" && placeOfRun(lead.actor);
+  return run || { view: lead.kind === "actor" ? "actor" : "calls", name: lead.actor };
 }

@@ -1,6 +1,5 @@
 /** The calls, streams, jobs and steps that are running, the oldest first. */
 
-import { WORKFLOW_PREFIX } from "../../entity/key.ts";
 import { actorName } from "../../survey/actor_rows.ts";
 import { runnerName, runningGap } from "../../survey/causes.ts";
 import { age, count, counted, duration } from "../../survey/number_formats.ts";
@@ -8,11 +7,8 @@ import { gapIn, type Snapshot } from "../../survey/snapshot.ts";
 import { LONG_MS } from "../../survey/troubles.ts";
 import { markup, type Part } from "../page/html.ts";
 import { button, card, type Column, link, note, search, table, toned } from "../page/parts.ts";
-import type { Place } from "../place.ts";
+import { type Place, placeOfRun } from "../place.ts";
 import type { Scene, View } from "../view.ts";
-
-/** The label of a run, unless its id was shortened. */
-const RUN_LABEL = new RegExp(`^${WORKFLOW_PREFIX}([^(]+)\\(([^…]+)\\)$`);
 
 type Running = Snapshot["running"][number];
 
@@ -97,8 +93,7 @@ function subject(one: Running, place: Place): Part {
 /** The place of its actor, its queue or its run. */
 function homeOf({ kind, actor }: Running): Partial<Place> {
   if (kind === "job") return { view: "queues", name: actor.slice("queue ".length) };
-  const [, name, key] = RUN_LABEL.exec(actor) ?? [];
-  return name && key ? { view: "workflows", name, key } : { view: "actor", name: actor };
+  return placeOfRun(actor) ?? { view: "actor", name: actor };
 }
 
 function cancelButton(

@@ -29,12 +29,13 @@ export const log: View = {
   render({ snapshot: { nodes, deaths, blocks, warnings, hiddenWarnings, deadLetters } }) {
     const hiddenLetters = sum(nodes, ({ findings }) => findings?.metrics?.deadLetters) -
       deadLetters.length;
+    const causes = recentBlocks(blocks);
     const cards = [
       deaths.length > 0 && card("Dead nodes", deaths.map(deathEntry), "of the last day"),
-      blocks.length > 0 &&
+      causes.length > 0 &&
       card(
         "Blocked loops",
-        table(BLOCK_COLUMNS, recentBlocks(blocks), ""),
+        table(BLOCK_COLUMNS, causes, ""),
         "among the latest blocks of each node",
       ),
       card("Warnings", [
