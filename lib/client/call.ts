@@ -66,14 +66,13 @@ export class Call implements Exchange {
 
   /** Sends the call, or asks for the rest of its stream. */
   send(connection: Connection): void {
-    const { timeoutMs, traceparent } = this.#options;
+    const { timeoutMs, traceparent, tracestate } = this.#options;
     const lastItemId = this.#items && `${this.#streamId}:${this.#items.count}`;
     const leftMs = timeoutMs === undefined || lastItemId
       ? undefined
       : Math.max(0, timeoutMs - this.#elapsedMs);
-    const body = encode(
-      [...this.#target, this.#args, leftMs, traceparent, lastItemId] satisfies CallBody,
-    );
+    const fields = [...this.#target, this.#args, leftMs, traceparent, lastItemId] as const;
+    const body = encode((tracestate ? [...fields, tracestate] : fields) satisfies CallBody);
     const { maxBodyBytes } = connection.limits;
     if (body.length > maxBodyBytes) return this.#fail(tooLarge(body.length, maxBodyBytes));
     this.#connection = connection;

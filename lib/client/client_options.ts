@@ -78,6 +78,8 @@ export interface ClientCallOptions {
   readonly signal?: AbortSignal | undefined;
   /** The W3C `traceparent` of the operation that the call belongs to. */
   readonly traceparent?: string;
+  /** The W3C `tracestate` that belongs to `traceparent`. Older gateways ignore it. */
+  readonly tracestate?: string | undefined;
 }
 
 /** The options of `read`. */
@@ -106,6 +108,7 @@ const CALL_OPTIONS: OptionTable<ClientCallOptions> = {
   timeoutMs: duration,
   signal: abortSignal,
   traceparent: text,
+  tracestate: text,
 };
 
 /** The checks of {@link ClientReadOptions}. */

@@ -54,6 +54,22 @@ for (const server of SERVERS) {
       assert.ok(about.deadlineMs! <= 9_000);
     });
 
+    test(`${title}: the tracestate of a call was lost`, async () => {
+      await using site = await startSite({ actors: { desk: ["tracestate"] } }, server);
+      await using cluster = await connect(site.url, { transport });
+      const desk = await cluster.resolve<typeof Desk>("desk");
+      const traceparent = `00-${"a".repeat(32)}-${"b".repeat(16)}-01`;
+      const cases = [
+        [{ traceparent, tracestate: "a=1 ,ot=th:8" }, "a=1,ot=th:8"],
+        [{ traceparent, tracestate: "malformed" }, undefined],
+        [{ traceparent, tracestate: undefined }, undefined],
+        [{ tracestate: "a=1" }, undefined],
+      ] as const;
+      for (const [options, seen] of cases) {
+        assert.equal(await desk.$with(options).tracestate(), seen);
+      }
+    });
+
     test(`${title}: a stream that is not read pauses only its own generator`, async () => {
       await using site = await startSite({}, server);
       await using cluster = await connect(site.url, { transport });

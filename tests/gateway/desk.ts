@@ -54,6 +54,9 @@ export class DeskActor {
   self(): unknown {
     return [pul.context().self.asAny()];
   }
+  tracestate(): string | undefined {
+    return pul.context().tracestate;
+  }
   about(): { user: unknown; deadlineMs: number | undefined; traceparent: string } {
     const { user, deadlineMs, traceparent } = pul.context();
     return { user, deadlineMs, traceparent };

@@ -17,3 +17,12 @@ test("a client with a user calls an actor on a node of the release", async () =>
   assert.equal(await peer.sum(await peer.count(4)), 6);
   await assert.rejects(peer.refuse(), { code: 402, details: { left: 3 } });
 });
+
+test("a gateway of the second release continues the trace of a call with a tracestate", async () => {
+  const script = new URL("./gateway_script.ts", import.meta.url);
+  await using child = await startWithRelease(script, [], "second");
+  await using cluster = await connect(`http://${child.line}`, { connectTimeoutMs: 60_000 });
+  const desk = await cluster.resolve<{ trace(): string }>("desk");
+  const options = { traceparent: `00-${"a".repeat(32)}-${"b".repeat(16)}-01`, tracestate: "a=1" };
+  assert.equal(await desk.$with(options).trace(), "a".repeat(32));
+});

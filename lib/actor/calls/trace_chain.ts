@@ -75,8 +75,16 @@ export function formatTraceContext(point: TracePoint): string {
 
 /** The trace that an HTTP request continues, as by {@link formatTraceContext}. */
 export function traceContextOf(headers: Headers): string | undefined {
-  const point = parseTraceparent(headers.get("traceparent") ?? "");
-  return point && formatTraceContext(withTracestate(point, headers.get("tracestate")));
+  return joinTraceContext(headers.get("traceparent") ?? "", headers.get("tracestate"));
+}
+
+/** The same for a `traceparent` and a `tracestate` that have come in another way. */
+export function joinTraceContext(
+  parent: string | undefined,
+  state: string | null,
+): string | undefined {
+  const point = parseTraceparent(parent ?? "");
+  return point && formatTraceContext(withTracestate(point, state));
 }
 
 /** Adds a `tracestate` header, unless it is malformed. A long one loses whole members. */

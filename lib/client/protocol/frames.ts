@@ -70,6 +70,8 @@ export type CallBody = readonly [
   timeoutMs: number | undefined,
   traceparent: string | undefined,
   lastItemId: string | undefined,
+  /** Left out if there is none. Older gateways skip it. */
+  tracestate?: string,
 ];
 
 /** The error that a plain HTTP request would get, with its status. */

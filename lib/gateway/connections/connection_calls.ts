@@ -1,5 +1,6 @@
 /** The calls, streams and uploads on one connection of a client. */
 
+import { joinTraceContext } from "../../actor/calls/trace_chain.ts";
 import { ReplyStream, toWebStream } from "../../actor/reply_stream.ts";
 import { type CallBody, Frame, violation } from "../../client/protocol/frames.ts";
 import { ItemReceiver, ItemSender, WINDOW_BYTES } from "../../client/protocol/item_flow.ts";
@@ -102,7 +103,7 @@ export class ConnectionCalls {
     if (id === 0 || this.#calls.has(id) || !isCallBody(body)) {
       throw violation("a call is malformed");
     }
-    const [kind, name, method, args, timeoutMs, traceparent, lastItemId] = body;
+    const [kind, name, method, args, timeoutMs, traceparent, lastItemId, tracestate] = body;
     const { exposure, limits: { maxCalls, maxStreams } } = this.#gatewayState.settings;
     if (kind === "resolve" && exposure.hasActor(name)) return this.#host.send(Frame.reply, id);
     const target = targetOf(exposure, body);
@@ -123,7 +124,7 @@ export class ConnectionCalls {
       caller,
       target,
       timeoutMs,
-      traceparent,
+      traceparent: tracestate ? joinTraceContext(traceparent, tracestate) : traceparent,
       lastItemId,
       encode,
       readArgs,
@@ -236,5 +237,5 @@ function isCallBody(body: unknown): body is CallBody {
   return ["actor", "entity", "workflow", "topic", "queue", "resolve"].includes(kind) &&
     args instanceof Uint8Array &&
     [name, method, traceparent, lastItemId].every((text) => typeof text === "string") &&
-    typeof timeoutMs === "number" && timeoutMs >= 0;
+    typeof timeoutMs === "number" && timeoutMs >= 0 && typeof (body[7] ?? "") === "string";
 }
