@@ -179,6 +179,8 @@ export interface RunStatus {
   readonly stepCount: number;
   /** The names of the events that it waits for. */
   readonly waitingFor: readonly string[];
+  /** The names of the events that were sent and that no wait has taken; absent if there are none. */
+  readonly untaken?: readonly string[];
   /** The index that the next event of its output gets. */
   readonly outputLength: number;
   /** Absent before its start. */

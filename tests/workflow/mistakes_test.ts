@@ -13,6 +13,10 @@ test("a bare value in place of options was ignored, so a wait never timed out", 
     [(run) => run.sleep("a", "1s" as never), /sleep "a" to "1s": expected an object .* afterMs/],
     [(run) => run.sleep("a", { at: "tomorrow" as never }), /to "tomorrow": expected a Date/],
     [(run) => run.step("a", async function* () {}), /an instance of AsyncGenerator,/],
+    [(run) => run.sleep(bare, bare), /without a name: call run.sleep\(name, { afterMs }\)/],
+    [(run) => run.step((() => 1) as never, bare), /without a name: call run.step\(name, /],
+    [(run) => run.waitFor(""), /without a name: call run.waitFor\(name\)/],
+    [(run) => run.step("a", Promise.resolve() as never), /step "a": expected a function, as in/],
   ];
   await using rig = await Rig.start((run, index: number) => mistakes[index]![0](run));
   for (const [index, [, message]] of mistakes.entries()) {

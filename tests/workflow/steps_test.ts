@@ -260,8 +260,8 @@ test("the mistakes of a workflow end it with an error that says what to do", asy
       /"retries" of step "a": expected one of attempts/,
       (run) => run.step("a", () => 1, { retries: 1 } as never),
     ],
-    [/"body": expected a function/, (run) => run.step("a", Promise.resolve() as never)],
-    [/"name": expected a text/, (run) => run.step((() => 1) as never, undefined as never)],
+    [/step "a": expected a function/, (run) => run.step("a", Promise.resolve() as never)],
+    [/a step without a name/, (run) => run.step((() => 1) as never, undefined as never)],
   ];
   await using rig = await Rig.start((run) => cases[Number(run.id)]![1](run));
   for (const [index, [message]] of cases.entries()) {
@@ -290,7 +290,7 @@ test("a forgotten await, an await outside of steps and a changing name are warne
   await rig.crash();
   await rig.at().send("go");
   await rig.at().result();
-  for (const text of [/await the step/, /use run.step/, /move times, random numbers/]) {
+  for (const text of [/was open: await it/, /use run.step/, /move times, random numbers/]) {
     assert.match(rig.warnings.join("\n"), text);
   }
 });
@@ -305,7 +305,9 @@ test("a run refuses more than 1 024 events that nobody takes", async () => {
 });
 
 test("a run ends at its limit of steps, and says how to go on", async () => {
-  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  const warnings: string[] = [];
+  const logger = { ...pul.silentLogger, warn: (message: string) => void warnings.push(message) };
+  await using system = await pul.actorSystem({ logger });
   const Loop = pul.workflow("loop", (run) => {
     for (let n = 0; n <= 100_000; n++) void run.step("a", () => {});
     return never();
@@ -315,6 +317,7 @@ test("a run ends at its limit of steps, and says how to go on", async () => {
     kind: "limit-exceeded",
     message: /start a new run/,
   });
+  assert.match(warnings.join("\n"), /has used half of the steps/);
 });
 
 test("a test that awaits a result gets through long sleeps, and one that waits in vain hangs", async () => {

@@ -11,7 +11,6 @@
 
 import { currentEnvelope, runAcrossTurns } from "../../actor/current_call.ts";
 import { PulsingTimeoutError } from "../../errors.ts";
-import { callback, checkArgument, nonEmptyText } from "../../options.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
 import { afterMicrotasks } from "../../world/after_microtasks.ts";
 import { inMicrotask } from "../../world/microtask.ts";
@@ -25,7 +24,9 @@ import { OutputBuffer } from "./output_buffer.ts";
 import { endRun, type Outcome } from "./run_end.ts";
 import type { RunHome } from "./run_home.ts";
 import { quietRejection, Step, type StepOwner } from "./step.ts";
-import { sleepTermsOf, stepTermsOf, type WaitTerms, waitTermsOf } from "./step_terms.ts";
+import { StepPromise } from "./step_promise.ts";
+import { checkName, sleepTermsOf, stepTermsOf, type WaitTerms, waitTermsOf } from "./step_terms.ts";
+import { WARNINGS } from "./warnings.ts";
 
 /** After so many turns or writes, the event loop runs. A write in memory does not wait for it. */
 const [TURNS_IN_A_ROW, WRITES_IN_A_ROW] = [256, 8];
@@ -33,6 +34,9 @@ const [TURNS_IN_A_ROW, WRITES_IN_A_ROW] = [256, 8];
 /** A promise that the workflow has got, and that is not settled. */
 interface Asked extends PromiseWithResolvers<unknown> {
   readonly id: string;
+  readonly promise: StepPromise;
+  /** The number of the turn in which it was asked for. */
+  readonly turn: number;
   step?: Step;
   signal?: AbortSignal;
   onAbort?: () => void;
@@ -55,7 +59,7 @@ export class Execution implements StepOwner {
   /** The entry behind each error that the workflow has got. */
   readonly #origins = new WeakMap<object, string>();
   #afterWrite: (() => void)[] = [];
-  #total = 0;
+  #settled = 0;
   #hasReplayed = false;
   #isScheduled = false;
   #turns = 0;
@@ -161,14 +165,19 @@ export class Execution implements StepOwner {
         this.#context(),
         ...args,
       );
-      const step = this.#isStopped || this.#onDrained ? undefined : this.#fresh[0]?.id;
-      if (step) {
-        this.home.warn("a workflow has returned before its step began: await the step", { step });
-      }
+      if (!this.#isStopped) this.#checkReturn();
       this.#end({ value }, undefined);
     } catch (error) {
       this.#end({ error }, this.#originOf(error) ?? journal.history.lastFailure);
     }
+  }
+
+  /** Warns of what the workflow has forgotten to await. The loser of a race was awaited. */
+  #checkReturn(): void {
+    if (!this.#isScheduled) this.home.warn(WARNINGS.astray);
+    const { id: step } = this.#asked.values().find(({ promise }) => !promise.isUsed) ??
+      (this.#onDrained ? undefined : this.#fresh[0]) ?? {};
+    if (step !== undefined) this.home.warn(WARNINGS.notAwaited, { step });
   }
 
   #context(): WorkflowContext {
@@ -178,10 +187,7 @@ export class Execution implements StepOwner {
       id: this.home.id,
       user: user === undefined ? undefined : JSON.parse(user),
       step: (name, body, options) =>
-        this.#ask("step", name, (id) => {
-          checkArgument("body", body, callback);
-          return new Step(this, id, body, stepTermsOf(name, options));
-        }),
+        this.#ask("step", name, (id) => new Step(this, id, body, stepTermsOf(name, body, options))),
       sleep: (name, options) => this.#ask("sleep", name, () => sleepTermsOf(name, options, now())),
       waitFor: (name, options) => this.#ask("wait", name, () => waitTermsOf(name, options, now())),
     } satisfies WorkflowContext;
@@ -198,13 +204,15 @@ export class Execution implements StepOwner {
     }
     if (this.#isStopped) return new Promise(() => {});
     try {
-      const count = (this.#counts.get(checkArgument("name", name, nonEmptyText)) ?? 0) + 1;
-      const asked = { id: `${name}#${count}`, ...Promise.withResolvers<unknown>() };
+      const count = (this.#counts.get(checkName(kind, name)) ?? 0) + 1;
+      const { promise, resolve, reject } = StepPromise.pending();
+      const asked = { id: `${name}#${count}`, turn: this.#settled, promise, resolve, reject };
       const planned = plan(asked.id);
       this.#counts.set(name, count);
-      asked.promise.catch(() => {}); // the loser of a race may fail later
+      // Between two turns, only a timer, I/O or other foreign code can have resumed the workflow.
+      if (!this.#isScheduled) this.home.warn(WARNINGS.astray, { step: asked.id });
       this.#open(kind, asked, planned);
-      return asked.promise as Promise<T>; // as the user says
+      return promise as Promise<unknown> as Promise<T>; // as the user says
     } catch (error) {
       return quietRejection(error);
     }
@@ -215,12 +223,11 @@ export class Execution implements StepOwner {
     if (entry !== undefined && entry.kind !== kind) {
       return this.abandon(changedKind(label, entry, kind));
     }
-    if (
-      entry === undefined && this.#total >= MAX_STEPS
-    ) {
-      return this.abandon(tooManySteps(label));
+    if (entry === undefined) {
+      const total = this.#settled + this.#asked.size;
+      if (total >= MAX_STEPS) return this.abandon(tooManySteps(label));
+      if (total === MAX_STEPS / 2) this.home.warn(WARNINGS.manySteps);
     }
-    this.#total++;
     this.#asked.set(asked.id, asked);
     this.wake();
     if (planned instanceof Step) asked.step = planned;
@@ -236,11 +243,19 @@ export class Execution implements StepOwner {
     if (recorded === undefined || isSkipped) {
       this.journal.add({ kind, step, dueAt: recorded ?? dueAt });
     }
+    if (kind === "wait" && recorded === undefined) this.#checkRival(asked);
     this.#waits.add(this.#entry(step) as Entry); // the record has made it
     if (signal === undefined) return;
     asked.onAbort = () => this.#reject(asked, "aborted", signal.reason);
     if (signal.aborted) asked.onAbort();
     else signal.addEventListener("abort", asked.onAbort);
+  }
+
+  /** Waits of one turn are meant to share the events. An earlier one has probably lost a race. */
+  #checkRival({ id: step, turn }: Asked): void {
+    const rival = this.#asked.get(this.#waits.oldest(nameOf(step))?.step ?? "");
+    if (rival === undefined || rival.turn === turn) return;
+    this.home.warn(WARNINGS.rivalWait, { step, earlier: rival.id });
   }
 
   readonly #queueTurn = (): void => afterMicrotasks(this.#turn);
@@ -298,9 +313,7 @@ export class Execution implements StepOwner {
       first ??= step;
       if (end === undefined && !isSkipped) journal.add({ kind: "skipped", step });
     }
-    if (first === undefined) return;
-    const advice = "unless its code has changed, move times, random numbers and reads into steps";
-    this.home.warn(`a replay has not asked for a recorded step: ${advice}`, { step: first });
+    if (first !== undefined) this.home.warn(WARNINGS.notAsked, { step: first });
   }
 
   #reject(asked: Asked, kind: "failed" | "aborted" | "cancelled", error: unknown): void {
@@ -316,6 +329,7 @@ export class Execution implements StepOwner {
   #settle({ id, resolve, reject, signal, onAbort }: Asked): void {
     const entry = this.#entry(id) as Entry; // its end has made it ready
     this.#asked.delete(id);
+    this.#settled++;
     if (onAbort !== undefined) signal?.removeEventListener("abort", onAbort);
     try {
       if (entry.end?.kind === "aborted" && signal?.aborted) return reject(signal.reason);

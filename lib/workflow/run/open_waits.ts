@@ -18,6 +18,11 @@ export class OpenWaits {
     return this.#timed.firstRank;
   }
 
+  /** The wait that takes the next event of a name. */
+  oldest(name: string): Entry | undefined {
+    return this.#byName.get(name)?.values().next().value;
+  }
+
   add(entry: Entry): void {
     const { dueAt = 0, kind, step } = entry;
     if (dueAt < Infinity) this.#timed.add(dueAt, entry);
@@ -41,7 +46,7 @@ export class OpenWaits {
       if (oldest !== undefined && oldest.index < (event?.index ?? Infinity)) event = oldest;
     }
     const isDue = this.dueAt <= now && this.dueAt < (event?.at ?? Infinity);
-    const [entry] = isDue ? [this.#timed.first] : event && this.#byName.get(event.name) || [];
+    const entry = isDue ? this.#timed.first : event && this.oldest(event.name);
     if (entry !== undefined) this.delete(entry);
     return entry && { entry, by: isDue ? "time" : "event" };
   }

@@ -38,6 +38,7 @@ import { type JournalRecord, type StoredOutput, withoutValues } from "./journal_
 import type { Outcome } from "./run_end.ts";
 import type { RunHome } from "./run_home.ts";
 import type { Step } from "./step.ts";
+import { WARNINGS } from "./warnings.ts";
 
 /** A run continues at most this long after its node has died, if its key has a new owner by then. */
 const LEASE_MS = 4_000;
@@ -176,6 +177,7 @@ export class RunKeeper implements RunHome, SideWork {
       steps: shown.map((entry) => history.describe(entry)),
       stepCount: entries.length,
       waitingFor: history.waitingFor,
+      ...(history.inboxSize > 0 && { untaken: [...history.inbox.keys()] }),
       outputLength,
       ...(startedAt !== undefined && { startedAt }),
       ...(endedAt !== undefined && { endedAt }),
@@ -316,11 +318,7 @@ export class RunKeeper implements RunHome, SideWork {
       if (execution?.isAstray && this.#journal?.history.cancel === "asked") {
         return execution.abandon(cancelled(this.label));
       }
-      if (execution?.isAstray) {
-        this.warn(
-          "a workflow awaits something outside of its steps: use run.step() or run.sleep()",
-        );
-      }
+      if (execution?.isAstray) this.warn(WARNINGS.astray);
       if (execution?.isActive) execution.wake();
     };
     this.#renewal ??= outsideCalls(() => this.services.clock.setTimer(renew, RENEW_MS));

@@ -19,6 +19,7 @@ import type { OutputBuffer } from "./output_buffer.ts";
 import type { RunHome } from "./run_home.ts";
 import { delayAfter, type StepTerms } from "./step_terms.ts";
 import { Suspects } from "./suspects.ts";
+import { WARNINGS } from "./warnings.ts";
 
 /** What a step needs of the execution that has asked for it. */
 export interface StepOwner {
@@ -208,6 +209,7 @@ export class Step {
       return this.#owner.buffer.add(bytes.length);
     } catch (error) {
       if (attempt === this.#attempt) this.refuse(error);
+      else if (!attempt.envelope.isCancelled) this.#run.warn(WARNINGS.lateEmit, { step: this.id });
       return quietRejection(error);
     }
   }

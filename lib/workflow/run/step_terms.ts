@@ -27,6 +27,12 @@ const MAX_DELAY_MS = 3_155_760_000_000;
 const DELAY = range(`a number up to ${MAX_DELAY_MS}`, (ms) => ms <= MAX_DELAY_MS);
 const TIME = range("a Date, or milliseconds from 0 on", (ms) => ms >= 0 && ms <= 8.64e15);
 
+const FORMS = {
+  step: "run.step(name, () => work())",
+  sleep: "run.sleep(name, { afterMs })",
+  wait: "run.waitFor(name)",
+};
+
 const STEP = {
   attempts: withDefault(integer(1), 5),
   minBackoffMs: integer(0, MAX_DELAY_MS),
@@ -53,9 +59,22 @@ export interface WaitTerms {
   readonly signal: AbortSignal | undefined;
 }
 
-/** @throws {TypeError | RangeError} An option is wrong. */
-export function stepTermsOf(name: string, options: StepOptions | undefined): StepTerms {
+/** @throws {TypeError} The name is missing. */
+export function checkName(kind: keyof typeof FORMS, name: unknown): string {
+  if (typeof name === "string" && name !== "") return name;
+  throw new TypeError(`Cannot begin a ${kind} without a name: call ${FORMS[kind]}`);
+}
+
+/** @throws {TypeError | RangeError} The body is no function, or an option is wrong. */
+export function stepTermsOf(
+  name: string,
+  body: unknown,
+  options: StepOptions | undefined,
+): StepTerms {
   const what = `step "${name}"`;
+  if (typeof body !== "function") {
+    throw new TypeError(`Cannot begin ${what}: expected a function, as in ${FORMS.step}`);
+  }
   const { attempts, timeoutMs, retryAfter, ...read } = readOptionBag(what, options, STEP);
   const { minBackoffMs = Math.min(1_000, read.maxBackoffMs ?? Infinity) } = read;
   const { maxBackoffMs = Math.max(3_600_000, minBackoffMs) } = read;

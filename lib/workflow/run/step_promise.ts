@@ -1,0 +1,36 @@
+/**
+ * The promise that a workflow gets for a step, a sleep or a wait.
+ *
+ * @module
+ */
+
+/**
+ * Knows whether the workflow has used it, and otherwise behaves as an ordinary promise.
+ *
+ * `await`, `then` and `Promise.race` all read its `constructor`. An override of `then` would see
+ * them too, but would delay the value, so that a settled step could lose a race against a constant.
+ */
+export class StepPromise extends Promise<unknown> {
+  static {
+    Object.defineProperty(this.prototype, "constructor", {
+      get(this: object) {
+        if (#isUsed in this) this.#isUsed = true;
+        return Promise;
+      },
+    });
+  }
+
+  #isUsed = false;
+
+  /** Its rejection needs no handler, since the loser of a race may fail later. */
+  static pending(): PromiseWithResolvers<unknown> & { readonly promise: StepPromise } {
+    const made = this.withResolvers<unknown>() as ReturnType<typeof this.pending>; // of this class
+    made.promise.catch(() => {});
+    made.promise.#isUsed = false;
+    return made;
+  }
+
+  get isUsed(): boolean {
+    return this.#isUsed;
+  }
+}

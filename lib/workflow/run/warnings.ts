@@ -1,0 +1,20 @@
+/**
+ * What is logged about mistakes in a workflow that do not stop its run.
+ *
+ * @module
+ */
+
+type Mistake = "astray" | "notAwaited" | "notAsked" | "rivalWait" | "lateEmit" | "manySteps";
+
+/** The messages. The run and the step are fields of the entry. */
+export const WARNINGS: Readonly<Record<Mistake, string>> = {
+  astray: "a workflow awaits something outside of its steps: use run.step() or run.sleep()",
+  notAwaited: "a workflow has returned while a step, sleep or wait was open: await it",
+  notAsked: "a replay has not asked for a recorded step: unless its code has changed, move " +
+    "times, random numbers and reads into steps",
+  rivalWait: "an earlier wait of this name is open and takes the next event: if it has lost a " +
+    'race, abort it with its "signal", or use "timeoutMs" instead of the race',
+  lateEmit: "output is lost because its step has ended: await the code that emits",
+  manySteps: "a run has used half of the steps, sleeps and waits that it may have: let a long " +
+    "loop start a new run and return",
+};

@@ -1,0 +1,109 @@
+/** Mistakes that a run survives are logged, and the correct code next to each of them is not. */
+
+import assert from "node:assert/strict";
+import type * as pul from "../../mod.ts";
+import { WARNINGS } from "../../lib/workflow/run/warnings.ts";
+import { test } from "../harness.ts";
+import { type Body, DAY, never, pause, Rig } from "./rig.ts";
+
+const nap = (run: pul.WorkflowContext) => run.sleep("nap", { afterMs: 100 });
+const work = (run: pul.WorkflowContext) => run.step("work", () => pause(10));
+
+/** The warnings of one run. It gets two events after a second, and a third after a replay. */
+async function warningsOf(body: Body): Promise<string[]> {
+  await using rig = await Rig.start(body, { idleMs: 2_000 });
+  const run = await rig.started();
+  for (const ms of [1_000, 0, 10_000]) {
+    await rig.cluster.advance(ms);
+    if ((await run.status()).state !== "done") await run.send("go", true).catch(() => {});
+  }
+  await run.result();
+  return [...new Set(rig.warnings)];
+}
+
+async function check(warning: string, wrong: Body[], right: Body[]): Promise<void> {
+  for (const body of wrong) assert.deepEqual(await warningsOf(body), [warning], `${body}`);
+  for (const body of right) assert.deepEqual(await warningsOf(body), [], `${body}`);
+}
+
+test("a wait that had lost a race took the approval from the next one, in silence", () =>
+  check(WARNINGS.rivalWait, [
+    async (run) => {
+      await Promise.race([run.waitFor("go"), nap(run)]);
+      await run.waitFor("go");
+    },
+    async (run) => {
+      await Promise.race([run.waitFor("go").then(Boolean), work(run)]);
+      await work(run);
+      await run.waitFor("go");
+    },
+  ], [
+    (run) => Promise.all([run.waitFor("go"), run.waitFor("go"), run.waitFor("go")]),
+    async (run) => {
+      const approval = run.waitFor("go");
+      while (!await Promise.race([approval, nap(run)]));
+    },
+    async (run) => {
+      const over = new AbortController();
+      await Promise.race([run.waitFor("go", { signal: over.signal }), nap(run)]);
+      over.abort();
+      await run.waitFor("go");
+    },
+    async (run) => {
+      await run.waitFor("go", { timeoutMs: 100 }).catch(() => {});
+      await run.waitFor("go");
+    },
+  ]));
+
+test("a short await outside of steps went unnoticed", () =>
+  check(WARNINGS.astray, [
+    () => pause(1),
+    async (run) => (await pause(1), await work(run)),
+    (run) => Promise.all([run.waitFor("go"), pause(1).then(() => work(run))]),
+  ], [
+    async (run) => {
+      for (let n = 0; n < 300; n++) await run.step("add", () => n);
+      for (let n = 0; n < 3; n++) await run.waitFor("go");
+      for await (const _ of ReadableStream.from([1, 2])) await work(run);
+    },
+  ]));
+
+test("a forgotten await went unnoticed if its step had begun, and for sleeps and waits", () =>
+  check(WARNINGS.notAwaited, [
+    (run) => (void run.step("mail", never), work(run)),
+    (run) => (void run.sleep("cool off", { afterMs: DAY }), work(run)),
+    (run) => Boolean(run.waitFor("approval")) && work(run),
+    (run) => [1, 2].forEach(async () => await work(run)),
+  ], [
+    (run) => Promise.race([run.step("slow", never), run.waitFor("other"), nap(run)]),
+    (run) => (void run.waitFor("other").then(() => {}), work(run)),
+    async (run) => {
+      const early = work(run);
+      await nap(run);
+      await early;
+    },
+  ]));
+
+test("output after the end of its step was lost in silence", () =>
+  check(WARNINGS.lateEmit, [
+    (run) => run.step("a", ({ emit }) => void setTimeout(() => emit(1), 10)).then(() => nap(run)),
+  ], [
+    (run) => Promise.race([run.step("a", ({ emit }) => pause(200).then(() => emit(1))), nap(run)]),
+  ]));
+
+test("the promise of a step that has ended wins a race against a constant", async () => {
+  await using rig = await Rig.start(async (run) => {
+    const step = run.step("a", () => "step");
+    await nap(run);
+    return await Promise.race([step, "constant"]);
+  });
+  assert.equal(await (await rig.started()).result(), "step");
+});
+
+test("an event with a misspelt name left no trace in the status", async () => {
+  await using rig = await Rig.start((run) => run.waitFor("approval"));
+  const run = await rig.started();
+  assert.equal("untaken" in await run.status(), false);
+  for (const name of ["aproval", "aproval", "approval"]) await run.send(name);
+  assert.deepEqual((await rig.until("done")).untaken, ["aproval"]);
+});
