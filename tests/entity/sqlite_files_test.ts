@@ -54,6 +54,16 @@ function versionOf(folder: string): unknown {
   return database.prepare("PRAGMA user_version").get()?.["user_version"];
 }
 
+test("entity sqlite: the tables of items are made again after their transaction has failed", async () => {
+  await using folder = await temporaryFolder();
+  using storage = await open(folder.path);
+  const first = () => storage.commit("a", recordOf("x", [put(LIST, 0, "x")]), 0);
+  const unfit = { bytes: null as never, dueAt: undefined };
+  await assert.rejects(Promise.all([first(), storage.store("b", unfit, 0)]));
+  assert.equal(versionOf(folder.path), 1);
+  assert.equal(await first(), 1);
+});
+
 test("entity sqlite: a file keeps version 1 until it gets an item or loses a key", async () => {
   const raisers: ((storage: Required<EntityStorage>) => unknown)[] = [
     (storage) => storage.commit("a", recordOf("x", [put(LIST, 0, "x")]), 1),

@@ -134,14 +134,24 @@ export class CollectionField {
     );
   }
 
-  /** Resolves with the items of the next write, or without any when {@link checkFollowing} fails. */
+  /**
+   * Resolves with the items of the next write that changes the head or the state, or without any when
+   * {@link checkFollowing} fails. Waking for other writes would cost a workflow a tenth of its speed.
+   */
   async nextWrite(): Promise<PendingItems> {
     const { promise, resolve } = Promise.withResolvers<ChangeSet | void>();
     const unbind = currentEnvelope()?.whenCancelled(() => resolve());
     const followers = this.#cell.followers ??= new Set();
-    followers.add(resolve);
+    const [state, before] = [this.#state, this.#state.stored];
+    const follower = (changes?: ChangeSet) => {
+      const { stored } = state;
+      const isSame = stored.state === before.state &&
+        this.#headIn(stored.collections) === this.#headIn(before.collections);
+      if (changes === undefined || !isSame) resolve(changes);
+    };
+    followers.add(follower);
     const changes = await promise ?? NO_CHANGES;
-    followers.delete(resolve);
+    followers.delete(follower);
     unbind?.();
     return changes.itemsOf(this.head?.id);
   }

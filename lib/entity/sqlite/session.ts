@@ -42,6 +42,7 @@ export class Session {
   readonly #strays: StrayCopies | undefined;
   readonly #warnings: RateLimitedWarnings;
   #writes: Write[] = [];
+  #transactions = 0;
   #trustedUntil = -Infinity;
   #tick: Timer | undefined = undefined;
   /** Since the last tick. */
@@ -55,6 +56,11 @@ export class Session {
     this.#counter = machineOf(opening.clock) ? undefined : new WriteCounter(pathOf(opening));
     this.#strays = this.#counter && new StrayCopies(opening.clock, (at) => this.#eraseStrays(at));
     this.#tidyLater(); // a process that was killed has left its log
+  }
+
+  /** How many transactions have begun, including those that were rolled back. */
+  get transactions(): number {
+    return this.#transactions;
   }
 
   read<R>(read: () => R): R | Promise<R> {
@@ -106,7 +112,7 @@ export class Session {
   /** Writes that arrive while another process has the lock join the transaction. */
   async #flush(): Promise<void> {
     const writes = this.#writes;
-    const writeAll = () => writes.map(({ run }) => run());
+    const writeAll = () => (this.#transactions++, writes.map(({ run }) => run()));
     try {
       await patiently("store", this.#opening, () => {
         this.#check();

@@ -30,6 +30,8 @@ const DUE =
   `ORDER BY due_at, key LIMIT ${PAGE}`;
 const UPDATE =
   "UPDATE entities SET revision = revision + 1, due_at = ?, record = ? WHERE key = ? AND revision = ?";
+const UPDATE_RECORD =
+  "UPDATE entities SET revision = revision + 1, record = ?2 WHERE due_at IS ?1 AND key = ?3 AND revision = ?4";
 
 /** Opens the file of a class. */
 export const openSqliteStorage: EntityBackend = (opening) =>
@@ -50,6 +52,8 @@ class SqliteStorage implements EntityStorage {
   readonly #file: Connection;
   readonly #session: Session;
   #sweeping: Promise<void> | undefined = undefined;
+  /** The last transaction that is known to have the tables of items. */
+  #extendedIn = 0;
 
   constructor(opening: EntityOpening, file: Connection, id: string) {
     this.id = id;
@@ -198,13 +202,21 @@ class SqliteStorage implements EntityStorage {
     const { changes } = expected === 0
       ? file.sql("INSERT INTO entities VALUES (?, ?, ?, ?) ON CONFLICT DO NOTHING")
         .run(key, revision, dueAt ?? null, bytes)
-      : file.sql(UPDATE).run(dueAt ?? null, bytes, key, expected);
+      : this.#update(dueAt ?? null, bytes, key, expected);
     return Number(changes) === 1 ? revision : undefined;
+  }
+
+  /** Setting `due_at` rewrites its index, even to the same value. Mostly it has not changed. */
+  #update(...values: [dueAt: number | null, bytes: Uint8Array, key: string, expected: number]) {
+    const result = this.#file.sql(UPDATE_RECORD).run(...values);
+    return Number(result.changes) === 1 ? result : this.#file.sql(UPDATE).run(...values);
   }
 
   #change(key: string, changes: readonly ItemChange[]): void {
     if (changes.length === 0) return;
-    extend(this.#file);
+    const { transactions } = this.#session;
+    if (this.#extendedIn !== transactions) extend(this.#file);
+    this.#extendedIn = transactions;
     change(this.#file, key, changes);
     const makesGarbage = changes.some(({ kind }) => kind === "trim" || kind === "drop");
     if (makesGarbage && sweep(this.#file)) this.#sweepSoon();
