@@ -32,6 +32,19 @@ export function storageError(
   return new PulsingRuntimeError(message, options);
 }
 
+/**
+ * A batch does not fit into the `maxBytes` of its bucket.
+ *
+ * @param what What is full, as the subject of a sentence.
+ */
+export function noRoom(what: string, { canFit }: { readonly canFit: boolean }): StorageFailure {
+  const state = canFit
+    ? `${what} is full with what not all groups have committed, commit what a group has read or ` +
+      'raise "maxBytes"'
+    : 'that is more at once than its "maxBytes"';
+  return { kind: "limit-exceeded", retryable: canFit, state };
+}
+
 /** Another node has opened the bucket in the meantime: it is the one that takes records. */
 export const NOT_OWNER: StorageFailure = {
   kind: "not-owner",

@@ -25,7 +25,7 @@ import type {
   StorageUpkeep,
   StoredBatch,
 } from "../storage.ts";
-import { NOT_OWNER, storageError } from "../storage_error.ts";
+import { noRoom, NOT_OWNER, storageError } from "../storage_error.ts";
 import { BucketRows } from "./bucket_rows.ts";
 import { type BucketRow, claimBucket } from "./claim.ts";
 import { Holder } from "./holder.ts";
@@ -190,14 +190,7 @@ class PostgresStorage implements BucketStorage {
     const [room, done] = [this.#maxBytes - length, committedByAll(this.#commits)];
     if (room >= 0 && done > this.#start && !await this.#trim(done, room)) return false;
     if (this.#size <= room) return true;
-    throw storageError("append to", this.#opening, {
-      kind: "limit-exceeded",
-      retryable: room >= 0,
-      state: room >= 0
-        ? "it is full with what not all groups have committed, commit what a group has read or " +
-          'raise "maxBytes"'
-        : 'that is more at once than its "maxBytes"',
-    });
+    throw storageError("append to", this.#opening, noRoom("it", { canFit: room >= 0 }));
   }
 
   /** After `"not-owner"` a writer puts its batch again, so that must be certain. */
