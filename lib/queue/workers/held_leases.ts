@@ -21,7 +21,7 @@ import {
   type ReportRequest,
   type TakeReply,
 } from "../job_messages.ts";
-import type { HolderCalls } from "./holder_calls.ts";
+import type { Answer, HolderCalls } from "./holder_calls.ts";
 import { JobsAhead } from "./jobs_ahead.ts";
 
 /** How often a lease is renewed within its time, so that one renewal may be lost. */
@@ -81,8 +81,8 @@ export class HeldJob {
   }
 }
 
-/** Sends a report, and returns the answer with the time at which the last try was sent. */
-type Send = (request: ReportRequest) => Promise<readonly [ReportReply | undefined, sentAt: number]>;
+/** Sends a report. */
+type Send = (request: ReportRequest) => Promise<Answer<ReportReply>>;
 
 type Report = readonly [job: HeldJob, outcome: JobOutcome, answer: (isAccepted: boolean) => void];
 
@@ -242,13 +242,8 @@ export class HeldLeases {
     this.#sending = undefined;
   }
 
-  async #sendAlone(request: ReportRequest): ReturnType<Send> {
-    let sentAt = 0;
-    const reply = await this.#channel.call((actor) => {
-      sentAt = this.#now();
-      return actor.reportJobs(request);
-    });
-    return [reply, sentAt];
+  #sendAlone(request: ReportRequest): ReturnType<Send> {
+    return this.#channel.call((actor) => actor.reportJobs(request));
   }
 
   /** Removes as many outcomes as fit into one message. */

@@ -25,6 +25,12 @@ export interface Holder {
   onFailure(bucketId: number, error: unknown, feature?: BucketFeature): void;
 }
 
+/**
+ * What a bucket has answered; `undefined` when the holder has ended. Leases and permits count from
+ * `sentAt`, the time of the last try.
+ */
+export type Answer<R> = readonly [reply: R | undefined, sentAt: number];
+
 /** Calls a bucket for a holder. */
 export class HolderCalls {
   readonly client: BucketClient;
@@ -37,21 +43,22 @@ export class HolderCalls {
     this.holder = holder;
   }
 
-  /**
-   * Makes a call that is safe to repeat. Waits while the owner is of a version without the feature.
-   *
-   * @returns `undefined` when the holder has ended.
-   */
+  /** Makes a call that is safe to repeat. Waits while the owner's version lacks the feature. */
   async call<R>(
     call: (actor: BucketProxy) => Promise<R>,
     feature?: BucketFeature,
-  ): Promise<R | undefined> {
+  ): Promise<Answer<R>> {
     const { client, holder: { ended, host: { clock } } } = this;
+    let sentAt = 0;
+    const send = (actor: BucketProxy) => {
+      sentAt = clock.now();
+      return call(actor);
+    };
     while (!ended.aborted) {
       try {
-        const reply = await client.runNew("take jobs from", call, ended, feature);
+        const reply = await client.runNew("take jobs from", send, ended, feature);
         this.failure = undefined;
-        return reply;
+        return [reply, sentAt];
       } catch (error) {
         if (ended.aborted) break;
         if (isPulsingError(error, "timeout")) continue; // the bucket is still moving
@@ -61,6 +68,6 @@ export class HolderCalls {
         await sleep(clock, RETRY_MS, ended).catch(() => {}); // the holder has ended
       }
     }
-    return undefined;
+    return [undefined, sentAt];
   }
 }

@@ -7,9 +7,11 @@
  */
 
 import { startInBackground } from "../../service/run_outside_call.ts";
-import type { ReportRequest, TakeRequest } from "../job_messages.ts";
+import type { ReportRequest, TakeReply, TakeRequest } from "../job_messages.ts";
 import { type HeldJob, HeldLeases } from "./held_leases.ts";
 import type { HolderCalls } from "./holder_calls.ts";
+
+const NO_JOBS: TakeReply = { jobs: [], hasMore: false };
 
 /** Watches a bucket until the holder ends. */
 export class JobFetcher {
@@ -57,16 +59,14 @@ export class JobFetcher {
     wanted: Pick<TakeRequest, "limit" | "ahead">,
     accept: (jobs: HeldJob[]) => void,
   ): Promise<void> {
-    const { id: holder, group, attempts, leaseMs, isWorker, host: { clock } } = this.channel.holder;
+    const { id: holder, group, attempts, leaseMs, isWorker } = this.channel.holder;
     const serial = this.#serial++;
     const request = { group, holder, serial, attempts, leaseMs, canReserve: isWorker, ...wanted };
     const { promise, resolve } = Promise.withResolvers<void>();
     const send = async (report?: ReportRequest) => {
-      let sentAt = 0;
-      const reply = await this.channel.call((actor) => {
-        sentAt = clock.now();
-        return actor.takeJobs({ ...request, report });
-      }) ?? { jobs: [], hasMore: false };
+      const [reply = NO_JOBS, sentAt] = await this.channel.call((actor) =>
+        actor.takeJobs({ ...request, report })
+      );
       this.#mayHaveJobs ||= reply.hasMore;
       this.#asking = undefined;
       accept(this.leases.add(reply, serial, sentAt));

@@ -72,6 +72,11 @@ export class JobWorker<T> implements QueueWorker {
     await this.close();
   }
 
+  /** How many more jobs may begin. */
+  get #room(): number {
+    return this.#options.terms.concurrency - this.running - Number(this.#isSoloWaiting);
+  }
+
   /** @returns `undefined` for one of its own jobs, which would wait for itself. */
   #end(options: QueueWaitOptions): Promise<void> | undefined {
     this.#closing.abort();
@@ -80,14 +85,14 @@ export class JobWorker<T> implements QueueWorker {
   }
 
   async #work(): Promise<void> {
-    const { source, terms: { concurrency } } = this.#options;
+    const { source } = this.#options;
     const [closing, late] = [this.#closing.signal, this.#late.signal];
     while (!closing.aborted) {
       await this.#solos.opened(closing);
       for (const stop = AbortSignal.any([closing, this.#solos.closed]); !stop.aborted;) {
         // Jobs that never wait would otherwise keep timers and sockets from their turn.
         await new Promise<void>((resolve) => this.#host.clock.defer(resolve));
-        const room = concurrency - this.running - Number(this.#isSoloWaiting);
+        const room = this.#room;
         if (room <= 0) await this.#jobEnded.wait(stop);
         else if (this.#permits === undefined) this.#start(await source.take(room, stop), stop);
         else await this.#startPermitted(this.#permits.loop, stop);
@@ -99,11 +104,10 @@ export class JobWorker<T> implements QueueWorker {
   }
 
   async #startPermitted(permits: StartPermits, stop: AbortSignal): Promise<void> {
-    const { source, terms: { concurrency } } = this.#options;
+    const { source } = this.#options;
     await source.until(() => source.isReady, stop);
     if (stop.aborted) return;
-    const room = concurrency - this.running - Number(this.#isSoloWaiting);
-    using permit = await permits.acquire(room, stop);
+    using permit = await permits.acquire(this.#room, stop);
     if (permit === undefined) return;
     using valid = abortAfter(this.#host.clock, permit.validMs, [stop]);
     const jobs = await source.take(permit.count, valid.signal, () => !source.isAwaited);

@@ -10,7 +10,7 @@ import type { RateLimit } from "../../contracts/jobs.ts";
 import { untilAborted } from "../../system/services/waiting.ts";
 import { sleep } from "../../world/clock.ts";
 import type { PermitReply } from "../job_messages.ts";
-import type { HolderCalls } from "./holder_calls.ts";
+import type { Answer, HolderCalls } from "./holder_calls.ts";
 
 /** How long a permit lasts, unless leases are shorter. A worker that dies holds it for that long. */
 const VALID_MS = 5_000;
@@ -24,8 +24,6 @@ export interface Permit extends Disposable {
   use(): boolean;
 }
 
-type Answer = readonly [PermitReply | undefined, sentAt: number];
-
 /** Holds one permit at a time. */
 export class StartPermits {
   readonly #channel: HolderCalls;
@@ -35,7 +33,7 @@ export class StartPermits {
   /** The starts of the last permit, until the bucket is told. */
   #used: number | undefined = undefined;
   #book: string | undefined = undefined;
-  #last: Promise<Answer> = Promise.resolve([undefined, 0]);
+  #last: Promise<Answer<PermitReply>> = Promise.resolve([undefined, 0]);
 
   constructor(channel: HolderCalls, limit: RateLimit) {
     this.#channel = channel;
@@ -84,18 +82,17 @@ export class StartPermits {
   }
 
   /** Requests go one after the other, since each ends the permit of the one before. */
-  #ask(wanted: number): Promise<Answer> {
+  #ask(wanted: number): Promise<Answer<PermitReply>> {
     const used = this.#used ?? 0;
     this.#used = undefined;
-    const { id: holder, group, host: { clock } } = this.#channel.holder;
+    const { id: holder, group } = this.#channel.holder;
     const terms = { ...this.#limit, group, holder, validMs: this.#validMs };
-    return this.#last = this.#last.then(async (): Promise<Answer> => {
+    return this.#last = this.#last.then(async (): Promise<Answer<PermitReply>> => {
       const request = { ...terms, serial: this.#serial++, wanted, used, book: this.#book };
-      let sentAt = 0;
-      const reply = await this.#channel.call((actor) => {
-        sentAt = clock.now();
-        return actor.permitStarts(request);
-      }, "rateLimit");
+      const [reply, sentAt] = await this.#channel.call(
+        (actor) => actor.permitStarts(request),
+        "rateLimit",
+      );
       this.#book = reply?.book;
       return [reply, sentAt];
     });

@@ -36,7 +36,7 @@ test("a job that was postponed and timed out ran again at once, under an older o
   await using at = await jobCluster("memory");
   const host = hostOf(at.cluster.at(0).system);
   const holder = { host, leaseMs: 60_000, ended: host.ended };
-  const call = () => Promise.resolve({ refused: [], lost: [] });
+  const call = () => Promise.resolve([{ refused: [], lost: [] }, 0]);
   const channel = { holder, call, client: { name: { queue: "q", bucketId: 0 } } };
   const leases = new HeldLeases(channel as unknown as HolderCalls, () => {}, () => false);
   const jobs = [{ offset: 0, bytes: new Uint8Array(), putAt: 0, attempt: 1 }];
