@@ -74,6 +74,11 @@ const PATTERNS: readonly FailurePattern[] = [
   },
 ];
 
+/** The error for a path that no longer leads to the database that was opened. */
+export function fileGone(): Error {
+  return new Error("Cannot use the database: the file was deleted or replaced");
+}
+
 /** Whether another process is writing at this moment. */
 export function isBusy(thrown: unknown): boolean {
   return !isPulsingError(thrown) && /database (?:table )?is locked/.test(asError(thrown).message);

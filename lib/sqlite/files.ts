@@ -1,6 +1,6 @@
 /** Opens SQLite files, with what differs between runtimes and operating systems. */
 
-import { mkdirSync, readdirSync } from "node:fs";
+import { mkdirSync, readdirSync, statSync } from "node:fs";
 import { dirname } from "node:path";
 import process from "node:process";
 import { DatabaseSync } from "node:sqlite";
@@ -10,6 +10,13 @@ import { checkPermission, isBefore } from "../world/runtime.ts";
 /** Windows takes these names for devices, in any folder and with any extension. */
 const DEVICE = /^(?:con|prn|aux|nul|com\d|lpt\d)(?:\.|$)/i;
 
+/** What all runtimes tell about a file. */
+export interface FileFacts {
+  readonly dev: number;
+  readonly ino: number | null;
+  readonly mtime: Date | null;
+}
+
 let hasWarned = false;
 
 /** Opens a database, and creates it with its folder if there is none. */
@@ -17,6 +24,23 @@ export function openDatabase(path: string): DatabaseSync {
   for (const name of ["read", "write"] as const) checkPermission({ name, path });
   mkdirSync(dirname(path), { recursive: true });
   return new DatabaseSync(path);
+}
+
+/** `undefined` if there is no such file. */
+export function statOf(path: string): FileFacts | undefined {
+  // Commits look at several files, and on Deno `node:fs` takes four times as long for that.
+  const { Deno: deno } = globalThis as { readonly Deno?: { statSync(path: string): FileFacts } };
+  try {
+    return deno?.statSync(path) ?? statSync(path);
+  } catch (error) {
+    if (Reflect.get(Object(error), "code") === "ENOENT") return undefined;
+    throw error;
+  }
+}
+
+/** Tells a file from any other that takes its name while it is open. */
+export function inodeOf(file: FileFacts | undefined): string | undefined {
+  return file && `${file.dev}:${file.ino}`;
 }
 
 /**

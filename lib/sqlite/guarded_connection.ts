@@ -8,21 +8,16 @@
  * @module
  */
 
-import { closeSync, openSync, realpathSync, statSync } from "node:fs";
+import { closeSync, openSync, realpathSync } from "node:fs";
 import { DatabaseSync, type StatementSync } from "node:sqlite";
 import { type Connection, emptyLog, rebuildIfSmall, statementsOf } from "./connection.ts";
+import { fileGone } from "./errors.ts";
 import { LockProbe } from "./file_locks.ts";
-import { openDatabase } from "./files.ts";
+import { type FileFacts, inodeOf, openDatabase, statOf } from "./files.ts";
 import { clearGaps } from "./page_gaps.ts";
 
 /** Checks a database that was just opened, and puts it into WAL mode. */
 export type SetUp = (database: DatabaseSync) => void;
-
-interface FileFacts {
-  readonly dev: number;
-  readonly ino: number | null;
-  readonly mtime: Date | null;
-}
 
 interface OpenFiles {
   readonly database: DatabaseSync;
@@ -123,7 +118,7 @@ class GuardedConnection implements Connection {
   #mainFile(): FileFacts {
     const file = statOf(this.#path);
     if (file !== undefined && inodeOf(file) === this.#inode) return file;
-    throw new Error("Cannot use the database: the file was deleted or replaced");
+    throw fileGone();
   }
 
   #open(): OpenFiles {
@@ -159,19 +154,4 @@ function openFiles(given: string, setUp: SetUp): OpenFiles {
     reader?.close();
     throw error;
   }
-}
-
-function statOf(path: string): FileFacts | undefined {
-  // Each commit looks at five files, and on Deno `node:fs` takes four times as long for that.
-  const { Deno: deno } = globalThis as { readonly Deno?: { statSync(path: string): FileFacts } };
-  try {
-    return deno?.statSync(path) ?? statSync(path);
-  } catch (error) {
-    if (Reflect.get(Object(error), "code") === "ENOENT") return undefined;
-    throw error;
-  }
-}
-
-function inodeOf(file: FileFacts | undefined): string | undefined {
-  return file && `${file.dev}:${file.ino}`;
 }

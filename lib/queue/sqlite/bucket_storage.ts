@@ -12,7 +12,7 @@ import type {
   StorageUpkeep,
   StoredBatch,
 } from "../storage.ts";
-import { NOT_OWNER, storageError } from "../storage_error.ts";
+import { noRoom, NOT_OWNER, storageError } from "../storage_error.ts";
 import { isIntact, type SqliteBatches } from "./batches.ts";
 import type { ClaimedBucket } from "./claim.ts";
 import { isBusy, isFull, sqliteFailure } from "../../sqlite/errors.ts";
@@ -24,6 +24,12 @@ import { SqliteTable } from "./table.ts";
 /** How long another process may write before this one gives up. */
 const BUSY_MS = 5_000;
 const RETRY_MS = 10;
+
+/**
+ * How long writes trust that the files were not replaced. On Linux, a `stat` of the "-wal" file
+ * before each durable write made that write 40 % slower.
+ */
+const TRUST_MS = 20;
 
 /** The size limit of a file that SQLite has by default. */
 const MAX_PAGES = 4_294_967_294;
@@ -60,6 +66,7 @@ export class SqliteStorage implements BucketStorage {
   #isClosed = false;
   /** Whether something was written that may not have reached the disk. */
   #isDirty = false;
+  #trustedUntil = -Infinity;
 
   constructor(opening: BucketOpening, files: BucketFiles, { batches, epoch, end }: ClaimedBucket) {
     this.#opening = opening;
@@ -178,7 +185,10 @@ export class SqliteStorage implements BucketStorage {
         if (maxBytes === undefined || !isFull(error)) throw error;
       }
     } while (this.#deleteDone());
-    throw this.#noRoom(batch.bytes.length < Number(maxBytes));
+    const failure = noRoom(`"${this.#files.path}", or its disk,`, {
+      canFit: batch.bytes.length < Number(maxBytes),
+    });
+    throw storageError("append to", this.#opening, failure);
   }
 
   #deleteDone(): boolean {
@@ -203,18 +213,6 @@ export class SqliteStorage implements BucketStorage {
       this.#opening.logger.warn("deleted records cannot be erased from a file", { file, error });
       return undefined;
     }
-  }
-
-  #noRoom(canFit: boolean): Error {
-    const { path } = this.#files;
-    return storageError("append to", this.#opening, {
-      kind: "limit-exceeded",
-      retryable: canFit,
-      state: canFit
-        ? `"${path}", or its disk, is full with what not all groups have committed, commit what a ` +
-          'group has read or raise "maxBytes"'
-        : `that is more at once than its "maxBytes"`,
-    });
   }
 
   #readInto(found: StoredBatch[], offset: number, limits: ReadLimits): void {
@@ -253,6 +251,7 @@ export class SqliteStorage implements BucketStorage {
   /** Writes at once if no other process does. While this node owns the bucket, none does. */
   #write(verb: string, work: () => void): void | Promise<void> {
     try {
+      this.#checkFiles(verb);
       return work();
     } catch (error) {
       if (!isBusy(error)) throw this.#explained(verb, error);
@@ -260,6 +259,30 @@ export class SqliteStorage implements BucketStorage {
     return afterOthers(this.#opening.clock, work).catch((error) => {
       throw this.#explained(verb, error);
     });
+  }
+
+  /**
+   * Refuses a write that would go to files which nobody else can find.
+   *
+   * SQLite itself deletes the "-wal" file once this process has lost its locks; see
+   * `guarded_connection.ts`. After `"not-owner"` the bucket is opened again, with new locks.
+   */
+  #checkFiles(verb: string): void {
+    const { clock, durability, logger } = this.#opening;
+    const files = this.#files;
+    const now = clock.now();
+    const isDurable = verb === "flush" || durability === "always";
+    if (this.#isClosed || (now < this.#trustedUntil && (!isDurable || files.exist()))) return;
+    this.#trustedUntil = files.areInPlace() ? now + TRUST_MS : now;
+    if (now < this.#trustedUntil) return;
+    // A later owner may have removed the bucket.
+    if (files.database.prepare("SELECT 1 FROM bucket WHERE epoch = ?").get(this.#epoch)) {
+      files.rescue();
+      const message =
+        'a "-wal" file was deleted, so its bucket is opened again: leave its folder alone';
+      logger.warn(message, { file: files.path });
+    }
+    throw this.#notOwner(verb);
   }
 
   #onWritten(): void {

@@ -20,15 +20,14 @@ import {
   readSync,
   rmdirSync,
   rmSync,
-  statSync,
   writeSync,
 } from "node:fs";
 import { dirname, resolve } from "node:path";
 import process from "node:process";
 import { DatabaseSync, type StatementSync } from "node:sqlite";
 import { emptyLog, rebuildIfSmall } from "../../sqlite/connection.ts";
-import { isBusy } from "../../sqlite/errors.ts";
-import { openDatabase, warnOfWalReset } from "../../sqlite/files.ts";
+import { fileGone, isBusy } from "../../sqlite/errors.ts";
+import { inodeOf, openDatabase, statOf, warnOfWalReset } from "../../sqlite/files.ts";
 import { clearGaps } from "../../sqlite/page_gaps.ts";
 import type { Logger } from "../../world/logger.ts";
 
@@ -48,7 +47,7 @@ const MAX_REBUILT_BYTES = 1_048_576;
  * The logs that are open in this thread, by inode. Closing any descriptor of a file drops the locks
  * of all connections to it, so the one for erasing stays until the last of them has closed.
  */
-const openLogs = new Map<number | undefined, { users: number; descriptor?: number }>();
+const openLogs = new Map<string | undefined, { users: number; descriptor?: number }>();
 
 /** The id of this process, for error messages. */
 export const processId: number = process.pid;
@@ -78,9 +77,11 @@ export class SqliteFiles implements Disposable {
   readonly #remove: typeof rmSync;
   readonly #mark: number;
   /** The inode of the log that was opened. */
-  readonly #inode: number | undefined;
+  readonly #inode: string | undefined;
   readonly #shared: { users: number; descriptor?: number };
   #lock: Database | undefined;
+  /** The inode of the "-wal" file when the bucket was locked. */
+  #walInode: string | undefined;
 
   /**
    * Opens the files, and creates missing ones with their folder.
@@ -95,7 +96,7 @@ export class SqliteFiles implements Disposable {
     this.#remove = remove;
     this.database = openDatabase(this.path);
     try {
-      this.#inode = inodeOf(this.path);
+      this.#inode = inodeOf(statOf(this.path));
       this.#mark = openSync(this.markPath, constants.O_RDWR | constants.O_CREAT);
     } catch (error) {
       this.database.close();
@@ -121,8 +122,8 @@ export class SqliteFiles implements Disposable {
       if (isBusy(error)) return false;
       throw error;
     }
-    const isThere = this.#inode !== undefined && this.#inode === inodeOf(this.path) &&
-      fstatSync(this.#mark).nlink !== 0;
+    this.#walInode = inodeOf(statOf(`${this.path}-wal`));
+    const isThere = this.#isInPlace() && fstatSync(this.#mark).nlink !== 0;
     if (isThere) this.#lock = lock;
     else lock.close();
     return isThere;
@@ -143,6 +144,26 @@ export class SqliteFiles implements Disposable {
       return this.lock(`${this.#lockPath}${paths.length}`);
     }
     return this.lock(paths[0]);
+  }
+
+  /** Notices deleted files only, and costs less than {@link SqliteFiles.areInPlace}. */
+  exist(): boolean {
+    return existsSync(this.path) && existsSync(`${this.path}-wal`);
+  }
+
+  /** Whether the open files are still the ones that others find. SQLite does not notice if not. */
+  areInPlace(): boolean {
+    return this.#isInPlace() && inodeOf(statOf(`${this.path}-wal`)) === this.#walInode;
+  }
+
+  /**
+   * Saves what is in a deleted "-wal" file, which can still be read here.
+   *
+   * @throws If the log itself was deleted or replaced.
+   */
+  rescue(): void {
+    if (!this.#isInPlace()) throw fileGone();
+    if (statOf(`${this.path}-wal`) === undefined) emptyLog(this.database);
   }
 
   /** Reads the offset below which all records have reached the disk; 0 if there is none. */
@@ -171,7 +192,7 @@ export class SqliteFiles implements Disposable {
    */
   erase(from: number): number | undefined {
     const { database, path } = this;
-    if (inodeOf(path) !== this.#inode) return undefined; // another file has taken its place
+    if (!this.#isInPlace()) return undefined;
     if (rebuildIfSmall(database, MAX_REBUILT_BYTES)) return emptyLog(database) ? undefined : from;
     const descriptor = this.#shared.descriptor ??= openSync(path, "r+");
     return clearGaps(database, { path, descriptor }, from);
@@ -216,6 +237,10 @@ export class SqliteFiles implements Disposable {
     closeSync(this.#mark);
   }
 
+  #isInPlace(): boolean {
+    return this.#inode !== undefined && this.#inode === inodeOf(statOf(this.path));
+  }
+
   #closeLog(): void {
     this.database.close();
     if (--this.#shared.users > 0) return;
@@ -229,8 +254,4 @@ export class SqliteFiles implements Disposable {
     for (let next; existsSync(next = `${this.#lockPath}${paths.length}`);) paths.unshift(next);
     return paths;
   }
-}
-
-function inodeOf(path: string): number | undefined {
-  return statSync(path, { throwIfNoEntry: false })?.ino;
 }

@@ -29,6 +29,9 @@ export function simulatedFiles(stem: string, storage: SimulatedStorage): BucketF
       storage.breakLock(path);
       return lock();
     },
+    exist: () => true,
+    areInPlace: () => true,
+    rescue() {},
     readMark: () => 0,
     writeMark() {},
     erase: () => undefined,

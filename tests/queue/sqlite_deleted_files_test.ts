@@ -1,0 +1,79 @@
+/** A queue whose files are deleted or replaced while it writes to them. */
+
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { copyFileSync, cpSync, existsSync, readFileSync, renameSync, rmSync } from "node:fs";
+import process from "node:process";
+import * as pul from "../../mod.ts";
+import { openSqliteBucket } from "../../lib/queue/sqlite/storage.ts";
+import { ManualClock } from "../../lib/testing/time/manual_clock.ts";
+import { test } from "../harness.ts";
+import { temporaryFolder } from "../temporary_folder.ts";
+
+/** Windows deletes no open file. */
+const POSIX = { needs: ["sh"] } as const;
+const BATCH = { count: 1, bytes: new Uint8Array(10) };
+const GONE = { kind: "storage-failed", message: /bucket_0.sqlite" was deleted or replaced/ };
+
+for (const fate of ["deleted", "replaced"]) {
+  test(`a write was confirmed although the file of its bucket was ${fate}`, async () => {
+    for (const durability of ["flush", "always"] as const) {
+      await using folder = await temporaryFolder();
+      const file = `${folder.path}/q/bucket_0.sqlite`;
+      const clock = new ManualClock();
+      const storage = await openSqliteBucket({
+        ...{ queue: "q", bucketId: 0, nodeId: "1".repeat(32), isGone: () => false },
+        ...{ storagePath: folder.path, durability, backendOptions: {} },
+        ...{ clock, logger: pul.silentLogger },
+      });
+      const hide = async () => {
+        await storage.append(BATCH);
+        renameSync(file, `${file}.away`);
+        if (fate === "replaced") copyFileSync(`${file}.away`, file);
+      };
+      await hide();
+      if (durability === "flush" || fate === "replaced") await clock.advance(20);
+      await assert.rejects(async () => await storage.append(BATCH), GONE);
+      await assert.rejects(async () => await storage.commit("group", 1), GONE);
+      renameSync(`${file}.away`, file);
+      await hide();
+      assert.equal(storage.end, 2);
+      if (fate === "replaced") await clock.advance(20);
+      if (durability === "flush") await assert.rejects(async () => await storage.flush(), GONE);
+      await storage.close();
+    }
+  }, POSIX);
+}
+
+const DELETERS: Record<string, (file: string) => void> = {
+  "a user": (file) => rmSync(`${file}-wal`),
+  "SQLite in another process": (file) => {
+    for (const end of ["", "-shm"]) readFileSync(file + end); // this process loses its locks
+    const script = `const database = new (process.getBuiltinModule("node:sqlite").DatabaseSync)(
+      ${JSON.stringify(file)}); database.exec("SELECT * FROM batches"); database.close();`;
+    execFileSync(process.execPath, ["Deno" in globalThis ? "eval" : "-e", script]);
+  },
+};
+
+for (const [who, deleteWal] of Object.entries(DELETERS)) {
+  test(`records were written to a "-wal" file that ${who} had deleted`, async () => {
+    await using folder = await temporaryFolder();
+    const [live, crashed] = [`${folder.path}/live`, `${folder.path}/crashed`];
+    const file = `${live}/q/bucket_0.sqlite`;
+    const warnings: string[] = [];
+    const logger = { ...pul.silentLogger, warn: (text: string) => void warnings.push(text) };
+    await using system = await pul.actorSystem({ logger });
+    const options = { storagePath: live, numBuckets: 1, durability: "always" } as const;
+    const writer = await system.queue.write("q", options);
+    await writer.put({ id: 1 });
+    deleteWal(file);
+    assert.ok(!existsSync(`${file}-wal`));
+    await writer.put({ id: 2 });
+    assert.equal(warnings.filter((text) => text.includes("opened again")).length, 1);
+
+    cpSync(live, crashed, { recursive: true }); // what a crash would leave now
+    await using next = await pul.actorSystem();
+    const reader = await next.queue.read("q", { storagePath: crashed });
+    assert.deepEqual(await reader.get({ limit: 10 }), [{ id: 1 }, { id: 2 }]);
+  }, POSIX);
+}
