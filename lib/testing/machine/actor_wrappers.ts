@@ -109,6 +109,8 @@ function send<T>(machine: VirtualMachine, message: Message, begin: () => Promise
     observe(reply, (outcome) => {
       if (kind === "ask" || "error" in outcome) recorder?.settled(call, outcome);
       if (recorder && call.sent) recordItems(recorder, call, call.sent, "reads", outcome);
+      const source = sourceOf(outcome);
+      if (source !== undefined) wrap(source, "pull", (pull) => () => machine.awaited(pull));
     });
     return reply;
   } finally {

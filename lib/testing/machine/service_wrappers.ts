@@ -65,7 +65,8 @@ function wrapHandle(machine: VirtualMachine, channel: Channel, handle: object): 
     const { caller } = machine;
     if (recorder !== undefined && (method === "put" || method === "publish")) {
       const values = method === "put" ? [args[0]].flat() : [args[0]];
-      for (const value of values) recorder.posted(caller, channel, value);
+      const delayMs = Number(Object(args[1]).delayMs) || 0;
+      for (const value of values) recorder.posted(caller, channel, value, delayMs);
     }
     const result = machine.perform(what, () => inner(...args));
     if (!(result instanceof Promise)) return result;
@@ -108,7 +109,7 @@ function wrapLoops(
     const iterator = iterate();
     wrap(iterator, "next", (next) => () => {
       const { caller } = machine;
-      const step = next();
+      const step = machine.awaited(next);
       if (currentOwner()?.side !== "node") calls.watch(machine, what, step);
       if (recorder === undefined) return step;
       step.then(({ done, value }) => done || recorder.received(caller, channel, value), () => {});

@@ -88,8 +88,7 @@ export class VirtualMachine implements SimulatedMachine {
    * @param what Describes the operation, for error messages.
    */
   perform<R>(what: () => string, begin: () => R): R {
-    const owner = currentOwner();
-    if (owner?.side === "node") return awaitedBy(owner, this.stage.recorder?.changes, begin);
+    if (currentOwner()?.side === "node") return this.awaited(begin);
     const result = runAs({ ...this.owner, ...this.caller }, begin);
     // A promise is replaced with a promise of the same value.
     return result instanceof Promise ? this.stage.calls.guard(this, what(), result) as R : result;
@@ -107,6 +106,17 @@ export class VirtualMachine implements SimulatedMachine {
       trace.add(this.owner, { kind: "log", text, isBad, isDetail: !isBad && !fields?.["actor"] });
     };
     return { debug: at("debug"), info: at("info"), warn: at("warn"), error: at("error") };
+  }
+
+  /** Begins what an actor may wait for. A recording credits what follows to the code that waits. */
+  awaited<R>(begin: () => R): R {
+    const changes = this.stage.recorder?.changes;
+    const owner = changes && currentOwner();
+    if (changes === undefined || owner?.actor === undefined) return begin();
+    changes.running(owner);
+    const result = begin();
+    if (result instanceof Promise) observe(result, () => changes.resuming(owner));
+    return result;
   }
 
   /** Ends the process. Its actors handle nothing more, and the calls of the test fail. */
@@ -128,14 +138,4 @@ function watchTimers(clock: NodeClock, changes: ChangeTracker): void {
       callback();
     }, delayMs);
   });
-}
-
-/** The same for a call, or an operation of the system, a queue or a topic. */
-function awaitedBy<R>(owner: Owner, changes: ChangeTracker | undefined, begin: () => R): R {
-  changes?.running(owner);
-  const result = begin();
-  if (changes !== undefined && owner.actor !== undefined && result instanceof Promise) {
-    observe(result, () => changes.resuming(owner));
-  }
-  return result;
 }

@@ -102,6 +102,11 @@ export function textOf({ target, message }: TracedCall): string {
   return `${target}.${message}`;
 }
 
+/** What an event sends or receives: `ann.deposit(5)`, or `{id: 1} for queue "jobs"`. */
+export function contentOf({ call, post }: TraceEvent): string {
+  return call === undefined ? `${post?.message} for ${post?.channel}` : textOf(call);
+}
+
 /** `deposit` */
 export function methodOf({ message }: TracedCall): string {
   return message.slice(0, message.indexOf("("));

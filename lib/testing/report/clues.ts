@@ -4,10 +4,11 @@ import { changesText } from "../trace/fields.ts";
 import type { TracedCall } from "../trace/trace.ts";
 import { type CallIndex, methodOf, nameOf, stagesOf } from "./call_index.ts";
 import type { Clue } from "./clue.ts";
-import { lostMessages, missedMessages, unfinishedWork } from "./lost_messages.ts";
+import { lostMessages, missedMessages } from "./lost_messages.ts";
 import type { Relevance } from "./relevance.ts";
 import { repeatedEffects } from "./repeated_effects.ts";
 import { seconds } from "./text_formatting.ts";
+import { unfinishedWork } from "./unfinished_work.ts";
 
 const MAX_PER_KIND = 2;
 /** What is younger than this at the end of a run may still be under way. */
@@ -24,7 +25,9 @@ export function cluesOf(
   relevance: Relevance,
   endMs: number,
 ): Clue[] {
-  const old = run.events.filter(({ atMs }) => atMs < endMs - RECENT_MS);
+  const old = run.events.filter(({ atMs, post }) =>
+    atMs + (post?.delayMs ?? 0) < endMs - RECENT_MS
+  );
   const chosen = (clues: Generator<Clue>) => [
     ...clues.filter(({ names }) => names.some((name) => relevance.has(name))).take(MAX_PER_KIND),
   ];

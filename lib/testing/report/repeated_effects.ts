@@ -62,7 +62,8 @@ function whyRepeated(run: CallIndex, first: TracedCall, second: TracedCall): Rea
   const delivery = redelivery(run, before, sent);
   if (delivery !== undefined) return delivery;
   const isOneSender = before.lane === sent.lane || isOfTest(sent);
-  if (isOneSender && settled?.isBad) {
+  const isAwaited = (settled?.atMs ?? Infinity) > sent.atMs;
+  if (isOneSender && settled?.isBad && !isAwaited) {
     return because(`${nameOf(sent)} saw the first call fail although it ran, and sent it again.`);
   }
   const crash = isOfTest(sent) ? undefined : run.crashAfter(before);
@@ -72,7 +73,7 @@ function whyRepeated(run: CallIndex, first: TracedCall, second: TracedCall): Rea
   }
   if (!isOneSender) return sameRole(run, before, sent);
   const isImpatient = first.kind === "ask" && first.parent === second.parent &&
-    sent.atMs - before.atMs > TOGETHER_MS && (settled?.atMs ?? Infinity) > sent.atMs;
+    sent.atMs - before.atMs > TOGETHER_MS && isAwaited;
   return isImpatient ? because(`${nameOf(sent)} had no answer yet, and sent it again.`) : undefined;
 }
 

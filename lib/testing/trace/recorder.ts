@@ -84,10 +84,10 @@ export class Recorder {
   }
 
   /** Records that a message is published, or a record is put. */
-  posted(place: Place, { kind, name }: Channel, value: unknown): void {
+  posted(place: Place, { kind, name }: Channel, value: unknown, delayMs: number): void {
     const post = { channel: `${kind} "${name}"`, role: "send", message: describe(value) } as const;
     const text = `sends ${post.message} to ${post.channel}`;
-    const event = this.trace.add(place, { kind, text, post });
+    const event = this.trace.add(place, { kind, text, post: { ...post, delayMs } });
     remember(this.#posted, post.channel + post.message, event);
   }
 

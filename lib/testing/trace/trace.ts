@@ -66,6 +66,8 @@ export interface TraceEvent extends Place {
     readonly channel: string;
     readonly role: "send" | "receive" | "subscribe";
     readonly message: string;
+    /** How long a job is to wait before it is due. */
+    readonly delayMs?: number;
   };
 }
 

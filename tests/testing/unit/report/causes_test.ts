@@ -160,26 +160,29 @@ const MISTAKES: readonly (readonly [string, (bank: Bank) => Promise<unknown>, Re
   ],
 ];
 
+/** The report of a bank in which something is done, and whose books are then found wrong. */
+function reportAfter(show: (bank: Bank) => Promise<unknown>): Promise<string> {
+  return reportOf(async (run) => {
+    const cluster = await startBank(run);
+    const { system } = cluster.at(0);
+    const [ann, bob] = ["ann", "bob"].map((name) => system.resolving().lazy(name).asType(Account));
+    const crash = async (afterMs: number) => {
+      await pause(afterMs);
+      cluster.kill(1);
+      await cluster.restart(1);
+    };
+    const teller = (await system.resolve("teller")).asType(Teller);
+    await show({ cluster, ann: ann!, teller, crash });
+    await cluster.advance(5_000);
+    await run.check("the books of all customers are right at the end of the day", async () => {
+      assert.fail(`ann has ${await ann!.read()}, and bob has ${await bob!.read()}`);
+    });
+  });
+}
+
 for (const [mistake, show, cause] of MISTAKES) {
   test(`the report names ${mistake}, in 100 columns and without noise`, async () => {
-    const report = await reportOf(async (run) => {
-      const cluster = await startBank(run);
-      const { system } = cluster.at(0);
-      const [ann, bob] = ["ann", "bob"].map((name) =>
-        system.resolving().lazy(name).asType(Account)
-      );
-      const crash = async (afterMs: number) => {
-        await pause(afterMs);
-        cluster.kill(1);
-        await cluster.restart(1);
-      };
-      const teller = (await system.resolve("teller")).asType(Teller);
-      await show({ cluster, ann: ann!, teller, crash });
-      await cluster.advance(5_000);
-      await run.check("the books of all customers are right at the end of the day", async () => {
-        assert.fail(`ann has ${await ann!.read()}, and bob has ${await bob!.read()}`);
-      });
-    });
+    const report = await reportAfter(show);
     const [clue, ...others] = cluesIn(report);
     assert.match(clue!, cause, report);
     assert.deepEqual(others, [], report);
@@ -188,15 +191,69 @@ for (const [mistake, show, cause] of MISTAKES) {
   });
 }
 
+/** What did not happen, a run that resembles it, and the words that would claim it. */
+const FALSE_CLAIMS: readonly (readonly [string, (bank: Bank) => Promise<unknown>, RegExp])[] = [
+  [
+    "a call was a retry of one that only failed later",
+    ({ ann }) => Promise.allSettled([1, 2].map(() => ann.$with({ timeoutMs: 300 }).book(1, 1_000))),
+    /sent it again/,
+  ],
+  [
+    "a job was lost that was not due yet",
+    async ({ cluster }) => {
+      const jobs = await startClerk(cluster, 0);
+      await jobs.put({ id: 2 }, { delayMs: 60_000 });
+      cluster.freeze(0, 10);
+    },
+    /was lost/,
+  ],
+  [
+    "a job was lost that waited for its turn",
+    async ({ cluster }) => await (await startClerk(cluster, 60_000)).put({ id: 2 }),
+    /was lost/,
+  ],
+];
+
+/** Starts an actor that books interest for bob, and gives it a first job. */
+async function startClerk(cluster: TestCluster, jobMs: number) {
+  const { system } = cluster.at(1);
+  const book = () => account("bob").book(1).then(() => pause(jobMs));
+  const onStart = () => system.queue.work("interest", book, { concurrency: 1 }).then(ignore);
+  await system.spawn({ onStart, receive: ignore }, { name: "clerk" });
+  const jobs = await system.queue.write("interest");
+  await jobs.put({ id: 1 });
+  return jobs;
+}
+
+for (const [claim, show, words] of FALSE_CLAIMS) {
+  test(`the report claimed that ${claim}`, async () => {
+    const report = await reportAfter(show);
+    assert.doesNotMatch(cluesIn(report).join("\n"), words, report);
+  });
+}
+
+test("the report names a job that was never delivered after a fault", async () => {
+  const report = await reportAfter(async ({ cluster, crash }) => {
+    await (await startClerk(cluster, 60_000)).put({ id: 2 });
+    await crash(100);
+  });
+  assert.match(cluesIn(report).join("\n"), /^\{id: 2\} for queue "interest" was lost/m, report);
+});
+
 test("a change was credited to the call that finished next, not to the one that made it", async () => {
   class Echo {
     echo(): void {}
+    async *later(): AsyncGenerator<number> {
+      yield await pause(100).then(() => 1);
+    }
   }
+  const echo = () => pul.getSystem().resolving().lazy("echo").asType(Echo);
   const waits: Record<string, (disk: NodeDisk) => Promise<unknown>> = {
     nothing: () => Promise.resolve(),
     timer: () => pause(100),
     disk: (disk) => disk.readText("file"),
-    call: () => pul.getSystem().resolving().lazy("echo").asType(Echo).echo(),
+    call: () => echo().echo(),
+    stream: () => echo().later()[Symbol.asyncIterator]().next(),
   };
   class Shared {
     state = { a: 0, b: 0, c: 0, d: 0, e: 0, f: 0, g: 0, h: 0 };
@@ -232,6 +289,30 @@ test("a change was credited to the call that finished next, not to the one that 
       .map((line) => `${/set\("(\w)"/.exec(line)?.[1]}: ${line.match(/(?<=state\.)\w/g)}`);
     assert.deepEqual([...new Set(credits)].sort(), ["a: a", "g: g", "h: h"], report);
   }
+});
+
+test("a change by a loop over a queue was credited to a call that was only waiting", async () => {
+  class Tally {
+    count = 0;
+    async onStart(): Promise<void> {
+      const reader = await pul.queue.read("votes");
+      void (async () => {
+        for await (const _ of reader) this.count++;
+      })();
+    }
+    async wait(): Promise<void> {
+      await pause(2_000);
+    }
+  }
+  const report = await reportOf(async (run) => {
+    const { system } = (await run.start(1)).at(0);
+    const votes = await system.queue.write("votes");
+    const tally = await system.spawnClass(Tally, { name: "tally" });
+    await Promise.all([tally.wait(), pause(500).then(() => votes.put({ id: 1 }))]);
+    assert.fail("the end");
+  });
+  assert.match(report, /tally changes count 0 → 1\n/);
+  assert.doesNotMatch(report, /wait\(\).*→/);
 });
 
 test("the report names a retry that changed an entity twice", async () => {
