@@ -158,5 +158,5 @@ export class RelayBody implements ActorBody, RelayedActor {
   }
 }
 
-/** With this form the cell calls `run` directly and learns nothing from its result. */
+/** Stands for all methods. The cell in the worker looks up the real one. */
 const RELAY: Method = { name: "relay", body: () => undefined, form: "stream" };

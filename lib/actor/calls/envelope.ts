@@ -9,6 +9,8 @@ import type { Wait } from "./await_detection.ts";
 import { TraceChain, type TracePoint } from "./trace_chain.ts";
 import { ReplyStream } from "../reply_stream.ts";
 
+type OnCancel = (reason: unknown) => void;
+
 interface RareState {
   isAbandoned: boolean;
   serial: number;
@@ -19,7 +21,9 @@ interface RareState {
   /** Makes `reason` when it is first read. */
   makeReason: (() => Error) | undefined;
   controller: AbortController | undefined;
-  onCancel: Set<(reason: unknown) => void> | undefined;
+  /** The first callback for a cancel. A set for it took a tenth of a call to a worker. */
+  onCancel: OnCancel | undefined;
+  moreOnCancel: Set<OnCancel> | undefined;
   point: TracePoint | undefined;
   headers: CallHeaders | undefined;
   observed: ObservedCall | undefined;
@@ -254,9 +258,13 @@ export class Envelope {
    * @returns Removes the callback.
    */
   whenCancelled(callback: (reason: unknown) => void): () => void {
-    const callbacks = this.#state.onCancel ??= new Set();
-    callbacks.add(callback);
-    return () => void callbacks.delete(callback);
+    const state = this.#state;
+    if (state.onCancel === undefined && state.moreOnCancel === undefined) state.onCancel = callback;
+    else (state.moreOnCancel ??= new Set()).add(callback);
+    return () => {
+      if (state.onCancel === callback) state.onCancel = undefined;
+      else state.moreOnCancel?.delete(callback);
+    };
   }
 
   /** Cancels the message because its caller has given up. Only the first reason counts. */
@@ -266,8 +274,9 @@ export class Envelope {
     state.isCancelled = true;
     state.reason = reason;
     state.controller?.abort(reason);
-    if (state.onCancel === undefined) return;
-    for (const callback of state.onCancel) callback(reason);
+    state.onCancel?.(reason);
+    if (state.moreOnCancel === undefined) return;
+    for (const callback of state.moreOnCancel) callback(reason);
   }
 
   /**
@@ -284,7 +293,7 @@ export class Envelope {
    */
   abandon(error: () => Error): void {
     const state = this.#state;
-    const isObserved = state.controller !== undefined || state.onCancel !== undefined;
+    const isObserved = (state.controller ?? state.onCancel ?? state.moreOnCancel) !== undefined;
     if (!isObserved && !state.isCancelled) state.makeReason = error;
     this.cancel(isObserved ? error() : undefined);
     state.isAbandoned = true;
@@ -301,6 +310,7 @@ export class Envelope {
       makeReason: undefined,
       controller: undefined,
       onCancel: undefined,
+      moreOnCancel: undefined,
       point: undefined,
       headers: undefined,
       observed: undefined,

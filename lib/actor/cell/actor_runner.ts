@@ -285,6 +285,7 @@ export class ActorRunner {
 
   #run(body: ActorBody, method: Method, envelope: Envelope): unknown {
     try {
+      if (body.isInWorker) return body.run(method, envelope); // the user's code runs there
       // Also for a method that returns a plain value: it may have started a timer or a promise.
       return runAcrossTurns(envelope, runMethod, body, method, envelope);
     } catch (error) {
