@@ -111,7 +111,8 @@ export class LoopWatch {
 
   /** Accounts for the time since the last reading. */
   #read(suspect: Activity | undefined): void {
-    const [now, isCertain] = [this.#clock.now(), this.#current !== undefined];
+    const now = this.#clock.now();
+    const isCertain = this.#current !== undefined;
     // Until the timer was due, the thread may have been idle.
     const ms = now - (isCertain ? this.#readAt : Math.max(this.#readAt, this.#dueAt));
     const by = this.#current ?? suspect;

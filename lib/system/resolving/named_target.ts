@@ -8,7 +8,7 @@ import type { Watcher } from "../../actor/termination_notice.ts";
 import { type OnRefused, refused } from "../../actor/calls/refusal.ts";
 import { tellPromise } from "../../actor/calls/tell_promise.ts";
 import type { ActorId, ActorPath, NodeId } from "../../address.ts";
-import { type Clock, machineOf } from "../../world/clock.ts";
+import { machineOf } from "../../world/clock.ts";
 import { rejectSoon } from "../../world/microtask.ts";
 import type { Candidate, Policy, PolicyCall } from "../../cluster/policies/policies.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
@@ -61,7 +61,6 @@ export class NamedTarget extends GatedTarget implements ActorTarget {
   /** The first actor, or the name if a policy chooses one for each call. */
   readonly identity: string;
   readonly #resolver: Resolver;
-  readonly #clock: Clock;
   readonly #query: NameQuery;
   /** The actor that gets all messages, or that the reference stands for when it is sent. */
   #current: ActorTarget | undefined;
@@ -73,15 +72,14 @@ export class NamedTarget extends GatedTarget implements ActorTarget {
   /**
    * @param actor The actor to begin with; absent: the first use looks for one.
    */
-  constructor(resolver: Resolver, clock: Clock, query: NameQuery, actor?: RemoteActor) {
+  constructor(resolver: Resolver, query: NameQuery, actor?: RemoteActor) {
     super();
     this.#resolver = resolver;
-    this.#clock = clock;
     this.#query = query;
     this.identity = actor?.actorId ?? query.path;
     this.#current = this.#last = actor && resolver.targetOf(actor);
     this.#revision = resolver.revision;
-    machineOf(clock)?.adoptTarget(this);
+    machineOf(resolver.clock)?.adoptTarget(this);
   }
 
   get path(): ActorPath {
@@ -150,7 +148,7 @@ export class NamedTarget extends GatedTarget implements ActorTarget {
       payload,
       copy: undefined,
       options,
-      sender: captureSender({ clock: this.#clock, observer: this.#resolver.observer }, options),
+      sender: captureSender(this.#resolver, options),
       onRefused,
       tried: NOBODY,
       refusal: undefined,
@@ -259,11 +257,10 @@ export class NamedTarget extends GatedTarget implements ActorTarget {
   }
 
   /** The actor for the next attempt; `undefined` if all were tried. */
-  #next({ method, payload, tried }: Attempt): ActorTarget | undefined {
-    const call = { method, payload };
+  #next(attempt: Attempt): ActorTarget | undefined {
     return this.#query.choice === "once"
-      ? this.#keepOrChoose(call, tried)
-      : this.#choose(call, tried);
+      ? this.#keepOrChoose(attempt, attempt.tried)
+      : this.#choose(attempt, attempt.tried);
   }
 
   /**
@@ -304,7 +301,11 @@ export class NamedTarget extends GatedTarget implements ActorTarget {
     const choices = this.#resolver.choices(path, steps).filter(({ actorId }) =>
       !tried.has(actorId)
     );
-    const chosen = chooseBy(policy, choices, call);
+    const chosen = chooseBy(
+      policy,
+      choices,
+      call && { method: call.method, payload: call.payload },
+    );
     return chosen && this.#resolver.targetOf(chosen);
   }
 

@@ -8,6 +8,7 @@ import { type Candidate, RandomPolicy, RoundRobinPolicy } from "../../cluster/po
 import { PulsingRuntimeError } from "../../errors.ts";
 import type { RemoteActor } from "../../link/calls/remote_target.ts";
 import { hasEmptiedIterator } from "../../wire/drained_iterators.ts";
+import type { Clock } from "../../world/clock.ts";
 import type { ResolveSteps, Resolving } from "../builders/resolve_builder.ts";
 import type { LocalNode } from "../node/local_node.ts";
 import { InFlightCalls } from "./in_flight_calls.ts";
@@ -117,6 +118,10 @@ export class Resolver implements Resolving {
       : withTimeout({ path, className: undefined }, options);
   }
 
+  get clock(): Clock {
+    return this.#node.clock;
+  }
+
   /** Knows the trace of the running code, for later attempts of its call. */
   get observer(): CallObserver | undefined {
     return this.#node.observer;
@@ -181,7 +186,7 @@ export class Resolver implements Resolving {
     const usual = () => actor && new RandomPolicy(this.#node.random);
     const policy = steps.policy ?? usual() ?? new RoundRobinPolicy();
     const query = { path, steps, policy, choice } as const;
-    return new ActorRef(new NamedTarget(this, this.#node.clock, query, actor));
+    return new ActorRef(new NamedTarget(this, query, actor));
   }
 
   async resolve(name: string, given: ResolveSteps): Promise<ActorRef> {

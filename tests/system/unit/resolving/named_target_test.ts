@@ -54,6 +54,7 @@ class Actor implements ActorTarget {
 
 /** A registry of names that a test sets. */
 class Names {
+  readonly clock = new ManualClock();
   revision = 0;
   readonly inFlight = new InFlightCalls();
   areDraining = false;
@@ -90,7 +91,7 @@ class Names {
 
   target(choice: NameQuery["choice"], actor?: Actor): NamedTarget {
     const query = { path: "actors/some", steps: {}, policy: new RoundRobinPolicy(), choice };
-    return new NamedTarget(this as unknown as Resolver, new ManualClock(), query, actor);
+    return new NamedTarget(this as unknown as Resolver, query, actor);
   }
 }
 
