@@ -29,12 +29,20 @@ export class Attempt {
     this.#items = answer instanceof ReplyStream ? answer : [answer].values();
   }
 
-  /** Reads the next item. After `end` it throws, so that a cancelled answer never looks complete. */
-  async next(): Promise<IteratorResult<unknown>> {
+  /**
+   * Passes items to `take` until it returns `false`. One loop does it, since each further async
+   * function on the way of a token costs time.
+   *
+   * @returns Whether the answer is complete. After `end` it throws, so a cancelled one never is.
+   */
+  async read(take: (item: unknown) => boolean): Promise<boolean> {
     try {
-      const result = await this.#items.next();
-      if (this.#call.isCancelled) throw this.#call.reason;
-      return result;
+      while (true) {
+        const { done, value } = await this.#items.next();
+        if (this.#call.isCancelled) throw this.#call.reason;
+        if (done) return true;
+        if (!take(value)) return false;
+      }
     } catch (error) {
       throw fromUpstream(error);
     }

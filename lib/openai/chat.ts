@@ -45,7 +45,10 @@ export async function wholeResponse(
   format: WholeFormat,
 ): Promise<Response> {
   const { attempt, completion, first } = await beginChat(served, request);
-  for (let piece = first; piece; piece = await nextPiece(attempt, completion)) format.add(piece);
+  if (first !== undefined) {
+    format.add(first);
+    await readPieces(attempt, completion, (piece) => (format.add(piece), true));
+  }
   const last = completion.end();
   if (last !== undefined) format.add(last);
   const response = Response.json(format.body(completion));
@@ -80,7 +83,9 @@ function beginChat(served: ServedRequest, request: ChatRequest): Promise<BegunCh
   const begin = async (attempt: Attempt) => {
     const completion = served.counts = new Completion(newId, served.limits.maxAnswerChars);
     try {
-      return { attempt, completion, first: await nextPiece(attempt, completion) };
+      let first: Piece | undefined;
+      await readPieces(attempt, completion, (piece) => (first = piece, false));
+      return { attempt, completion, first };
     } catch (error) {
       served.counts = undefined; // the client got nothing from this instance
       throw error;
@@ -100,10 +105,12 @@ async function pump(
   let opening = format.opening();
   try {
     const { attempt, completion, first } = await beginning;
-    for (let piece = first; piece; piece = await nextPiece(attempt, completion)) {
-      const hasRoom = stream.write(opening + format.piece(piece));
+    if (first !== undefined) {
+      const hasRoom = stream.write(opening + format.piece(first));
       opening = "";
       if (!hasRoom) await stream.wanted();
+      const write = (piece: Piece) => stream.write(format.piece(piece));
+      while (!await readPieces(attempt, completion, write)) await stream.wanted();
     }
     const last = completion.end();
     stream.close(opening + (last ? format.piece(last) : "") + format.closing(completion));
@@ -123,13 +130,16 @@ function keepAlive(stream: EventStream, { host, limits, routed }: ServedRequest)
   routed.ended.addEventListener("abort", () => timer.cancel());
 }
 
-/** Reads the next piece; `undefined` at the end of a complete answer. */
-async function nextPiece(attempt: Attempt, completion: Completion): Promise<Piece | undefined> {
-  for (let item = await attempt.next(); !item.done; item = await attempt.next()) {
-    const piece = completion.add(item.value);
-    if (piece === undefined) continue;
+/** Passes pieces to `take` until it returns `false`. Resolves with whether the answer is complete. */
+function readPieces(
+  attempt: Attempt,
+  completion: Completion,
+  take: (piece: Piece) => boolean,
+): Promise<boolean> {
+  return attempt.read((item) => {
+    const piece = completion.add(item);
+    if (piece === undefined) return true;
     attempt.noteProgress();
-    return piece;
-  }
-  return undefined;
+    return take(piece);
+  });
 }

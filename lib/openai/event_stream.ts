@@ -10,7 +10,7 @@ import { afterMicrotasks } from "../world/after_microtasks.ts";
 const HEADERS = { "content-type": "text/event-stream", ...STREAM_HEADERS };
 
 /** Characters at which a chunk leaves, although more events are ready. */
-const MAX_CHUNK_CHARS = 16_384;
+const MAX_CHUNK_CHARS = 65_536;
 
 const encoder = new TextEncoder();
 
@@ -56,9 +56,9 @@ export class EventStream {
     return this.#isWanted;
   }
 
-  /** Resolves when the client reads on, or has left. */
+  /** Resolves when the client reads on, or has left; at once if it has done so since `write`. */
   wanted(): Promise<void> {
-    if (this.#controller === undefined) return Promise.resolve();
+    if (this.#isWanted || this.#controller === undefined) return Promise.resolve();
     return new Promise((resolve) => this.#onWanted = resolve);
   }
 

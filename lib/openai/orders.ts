@@ -5,6 +5,7 @@
  */
 
 import { randomId } from "../world/random.ts";
+import type { Attempt } from "./attempt.ts";
 import { streamedResponse, wholeResponse } from "./chat.ts";
 import { Chunks } from "./chunks.ts";
 import type { CompletionHead } from "./completion_pieces.ts";
@@ -72,8 +73,10 @@ export function embeddingOrder(body: unknown): Order {
   const request = embeddingRequestOf(body);
   const answer = async (served: ServedRequest) => {
     const args = [request.texts, request.options];
-    const item = await served.routed.start({ method: "embed", args, begin: (call) => call.next() });
-    const list = embeddingList(item.value, request);
+    let vectors: unknown;
+    const begin = (attempt: Attempt) => attempt.read((item) => (vectors = item, false));
+    await served.routed.start({ method: "embed", args, begin });
+    const list = embeddingList(vectors, request);
     served.counts = { usage: { ...list.usage, completion_tokens: 0 } };
     served.end("complete");
     return Response.json(list);
