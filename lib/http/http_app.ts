@@ -88,10 +88,12 @@ export function readLimits<L extends object>(defaults: L, given?: Partial<L>): L
   return { ...defaults, ...readOptions('"limits"', given, table) };
 }
 
-/** The user of a request. Both fields are `undefined` in an app without `identify`. */
+/** The user of a request. All fields are `undefined` in an app without `identify`. */
 export interface Identity {
   readonly user: unknown;
   readonly userJson: string | undefined;
+  /** Stays when the user's token changes: the JSON of the `id` or `sub`, or else of the whole user. */
+  readonly userKey: string | undefined;
 }
 
 /**
@@ -160,7 +162,7 @@ export class HttpApp {
   /** @throws {HttpError} 401: the option `identify` knows no user. */
   async identify(request: Request): Promise<Identity> {
     const { identify, cors } = this.#options;
-    if (identify === undefined) return { user: undefined, userJson: undefined };
+    if (identify === undefined) return { user: undefined, userJson: undefined, userKey: undefined };
     const hidesCookies = cors && !cors.credentials && foreignOrigin(request) !== undefined;
     const user = await decide(() => identify(hidesCookies ? withoutCookies(request) : request));
     if (!user && user !== 0) {
@@ -168,7 +170,9 @@ export class HttpApp {
       throw new HttpError(401, "unauthenticated", message);
     }
     const userJson = JSON.stringify(user);
-    if (userJson.length <= MAX_USER_LENGTH) return { user, userJson };
+    const { id, sub } = Object(typeof user === "object" ? user : undefined); // a string has `sub` too
+    const userKey = JSON.stringify(id ?? sub ?? undefined) ?? userJson;
+    if (userJson.length <= MAX_USER_LENGTH) return { user, userJson, userKey };
     throw new RangeError(`Cannot use the user: its JSON exceeds ${MAX_USER_LENGTH} characters`);
   }
 

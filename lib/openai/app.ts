@@ -108,7 +108,7 @@ class OpenaiApp<User> {
   #serve(path: string, orderOf: (body: unknown, visit: Visit) => Order): void {
     this.#route("POST", path, async (visit, { req }) => {
       // A request counts while its body is read, so that one user cannot take all room for bodies.
-      const leave = this.#users.enter(visit.userJson);
+      const leave = this.#users.enter(visit.userKey);
       let served: ServedRequest | undefined;
       try {
         const body = await readJson(req, this.#limits, hostOf(visit.system).clock, this.#bodies);

@@ -132,7 +132,8 @@ export interface OpenaiLimits extends BodyLimits {
   /**
    * Open requests for models that one user may have on this router. Further ones get 429.
    *
-   * Users are the same if their JSON is. Without `identify`, all clients count as one user.
+   * A user is known by their `id` or `sub`, or else by their whole JSON. Without `identify`, all
+   * clients count as one user.
    *
    * @default Infinity
    */

@@ -41,13 +41,13 @@ export function chatOrder(body: unknown): Order {
 /** Reads a request to `/v1/responses`. */
 export function responseOrder(
   body: unknown,
-  { userJson, items, limits }: {
-    readonly userJson: string | undefined;
+  { userKey, items, limits }: {
+    readonly userKey: string | undefined;
     readonly items: ItemCache;
     readonly limits: OpenaiLimits;
   },
 ): Order {
-  const get = (id: string) => items.get(userJson, id);
+  const get = (id: string) => items.get(userKey, id);
   const request = responseRequestOf(body, { get, maxBodyBytes: limits.maxBodyBytes });
   const { chat, isCached } = request;
   const answer = (served: ServedRequest) => {
@@ -56,12 +56,12 @@ export function responseOrder(
       head: headOf("resp_", chat.model, served),
       maxChars: limits.maxAnswerChars,
       newId: () => randomId(served.host.random),
-      onItem: (item) => isCached && items.add(userJson, item),
+      onItem: (item) => isCached && items.add(userKey, item),
     });
     // A user who stops an answer goes on with the conversation, and the client refers to that text.
     served.routed.ended.addEventListener("abort", () => {
       const { unfinished } = format;
-      if (isCached && chat.stream && unfinished) items.add(userJson, unfinished);
+      if (isCached && chat.stream && unfinished) items.add(userKey, unfinished);
     });
     return (chat.stream ? streamedResponse : wholeResponse)(served, chat, format);
   };

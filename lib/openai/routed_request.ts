@@ -7,6 +7,7 @@
 import { traceContextOf } from "../actor/calls/trace_chain.ts";
 import type { ActorId } from "../address.ts";
 import { ClientCall } from "../http/client_call.ts";
+import type { Identity } from "../http/http_app.ts";
 import { HttpError } from "../http/http_error.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
 import { hostOf } from "../system/services/service_host.ts";
@@ -17,11 +18,9 @@ import type { ChatMessage } from "./model.ts";
 import type { Demand, ModelInstances, Slot } from "./model_instances.ts";
 
 /** Who asks, and on which node. */
-export interface Visit {
+export interface Visit extends Identity {
   readonly system: ActorSystem;
   readonly request: Request;
-  readonly user: unknown;
-  readonly userJson: string | undefined;
   /** The `x-request-id` of the answer. */
   readonly requestId: string;
 }

@@ -6,7 +6,7 @@
 
 import { HttpError } from "../http/http_error.ts";
 
-/** Counts open requests by the JSON of their user. */
+/** Counts open requests by the key of their user. */
 export class UserRequests {
   readonly #max: number;
   readonly #open = new Map<string | undefined, number>();
@@ -20,18 +20,18 @@ export class UserRequests {
    *
    * @throws {HttpError} 429: the user has too many.
    */
-  enter(userJson: string | undefined): () => void {
-    const open = this.#open.get(userJson) ?? 0;
+  enter(userKey: string | undefined): () => void {
+    const open = this.#open.get(userKey) ?? 0;
     if (open >= this.#max) {
       const message = `Cannot take the request: the user has ${open} open requests, which is ` +
         'the limit "maxRequestsPerUser"; wait until one has ended';
       throw new HttpError(429, "limit-exceeded", message, { code: "rate_limit_exceeded" });
     }
-    this.#open.set(userJson, open + 1);
+    this.#open.set(userKey, open + 1);
     return () => {
-      const left = (this.#open.get(userJson) ?? 1) - 1;
-      if (left > 0) this.#open.set(userJson, left);
-      else this.#open.delete(userJson);
+      const left = (this.#open.get(userKey) ?? 1) - 1;
+      if (left > 0) this.#open.set(userKey, left);
+      else this.#open.delete(userKey);
     };
   }
 }

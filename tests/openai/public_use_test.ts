@@ -192,3 +192,31 @@ test("openai: tokens that are ready together share a chunk, and none waits for a
   assert.ok(chunks < 50, `${chunks} chunks`);
   await reader.cancel();
 });
+
+test("openai: a user with a new token keeps their items and their count of requests", async () => {
+  const as = (user: unknown) => ({ headers: { authorization: JSON.stringify(user) } });
+  const cases = [
+    [{ sub: "ann", exp: 1 }, { sub: "ann", exp: 2 }, true],
+    [{ id: 0, plan: "free" }, { id: 0, plan: "paid" }, true],
+    [{ id: 1, sub: "ann" }, { id: 2, sub: "ann" }, false],
+    [{ id: null, name: "ann" }, { id: null, name: "bob" }, false],
+    ["ann", "bob", false],
+  ] as const;
+  for (const [before, after, isSame] of cases) {
+    await using serving = await Serving.start(1, {
+      identify: (request) => JSON.parse(identify(request)),
+      limits: { maxRequestsPerUser: 1 },
+    });
+    const respond = async (input: unknown, user: unknown) => {
+      const body = JSON.stringify({ model: "llm", input, steps: ["a"] });
+      return await serving.app.request("/v1/responses", { method: "POST", body, ...as(user) });
+    };
+    const { output: [{ id }] } = await (await serving.cluster.run(respond("hi", before))).json();
+    const { status } = await serving.cluster.run(respond([{ type: "item_reference", id }], after));
+    const held = await serving.begin(["a", FOREVER], {}, as(before));
+    const second = await serving.ask(["b"], {}, as(after));
+    await held.body?.cancel();
+    const expected = isSame ? [200, "429 rate_limit_exceeded"] : [400, "b[DONE]"];
+    assert.deepEqual([status, second], expected, JSON.stringify(after));
+  }
+});

@@ -74,9 +74,7 @@ export class GatewayState {
    * @throws {HttpError} 401.
    */
   async identify(request: Request, remoteAddress: () => string, known?: Caller): Promise<Caller> {
-    const { user, userJson } = await this.#app.identify(request);
-    const { id, sub } = typeof user === "object" ? Object(user) : NO_FIELDS;
-    const userKey = JSON.stringify(id ?? sub ?? undefined) ?? userJson;
+    const { user, userJson, userKey } = await this.#app.identify(request);
     if (known !== undefined && known.userKey !== userKey) {
       const message = "Cannot keep the connection: its user has changed";
       throw new HttpError(401, "unauthenticated", message);
@@ -117,5 +115,3 @@ export class GatewayState {
     return this.#work.size === 0 ? undefined : new Promise((resolve) => this.#onIdle = resolve);
   }
 }
-
-const NO_FIELDS = {};

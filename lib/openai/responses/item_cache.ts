@@ -31,41 +31,41 @@ export class ItemCache {
   }
 
   /** Returns the JSON of an item, which then counts as recent. */
-  get(userJson: string | undefined, id: string): string | undefined {
-    const user = this.#users.get(userJson);
+  get(userKey: string | undefined, id: string): string | undefined {
+    const user = this.#users.get(userKey);
     const json = user?.items.get(id);
     if (user === undefined || json === undefined) return undefined;
-    setLast(this.#users, userJson, user);
+    setLast(this.#users, userKey, user);
     setLast(user.items, id, json);
     return json;
   }
 
   /** Keeps an item, unless it alone exceeds a bound. */
-  add(userJson: string | undefined, item: { readonly id: string }): void {
+  add(userKey: string | undefined, item: { readonly id: string }): void {
     const { maxCachedChars, maxCachedCharsPerUser } = this.#bounds;
-    const share = userJson === undefined ? Infinity : maxCachedCharsPerUser;
+    const share = userKey === undefined ? Infinity : maxCachedCharsPerUser;
     const json = JSON.stringify(item);
     if (json.length > Math.min(share, maxCachedChars)) return;
-    const user = this.#users.get(userJson) ?? { items: new Map(), chars: 0 };
-    if (user.items.size === 0) this.#count(user, userJson?.length ?? 0);
-    setLast(this.#users, userJson, user);
+    const user = this.#users.get(userKey) ?? { items: new Map(), chars: 0 };
+    if (user.items.size === 0) this.#count(user, userKey?.length ?? 0);
+    setLast(this.#users, userKey, user);
     this.#count(user, json.length - (user.items.get(item.id)?.length ?? 0));
     setLast(user.items, item.id, json);
-    this.#trim(userJson, user, () => user.chars > share);
+    this.#trim(userKey, user, () => user.chars > share);
     for (const [key, other] of this.#users) {
       if (this.#chars <= maxCachedChars) break;
       this.#trim(key, other, () => this.#chars > maxCachedChars);
     }
   }
 
-  #trim(userJson: string | undefined, user: UserItems, isFull: () => boolean): void {
+  #trim(userKey: string | undefined, user: UserItems, isFull: () => boolean): void {
     for (const [id, json] of user.items) {
       if (!isFull()) return;
       user.items.delete(id);
       this.#count(user, -json.length);
     }
     this.#count(user, -user.chars);
-    this.#users.delete(userJson);
+    this.#users.delete(userKey);
   }
 
   #count(user: UserItems, chars: number): void {
