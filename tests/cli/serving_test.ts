@@ -79,6 +79,12 @@ test("pulsing router warns if it listens beyond the loopback without a key or a 
   }
 });
 
+test("pulsing router warns that a limit for each user is one for all if there are no keys", async () => {
+  await using router = inThisProcess()("router --addr 127.0.0.1:0 --max-requests-per-user 8");
+  await router.value();
+  assert.match(router.stderr, /bounds all clients together/);
+});
+
 test("pulsing router and model say what is wrong with their arguments, and repeat no key", async () => {
   await using folder = await temporaryFolder();
   await using server = await MockServer.start();

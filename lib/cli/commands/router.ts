@@ -15,6 +15,9 @@ import type { Command } from "../command.ts";
 import { addressOptions, isLocal, serveUntilSignal, SERVING_FLAGS } from "../member_node.ts";
 import { toned } from "../text/style.ts";
 
+const ONE_USER = "Warning: without keys, --max-requests-per-user bounds all clients together. " +
+  "Set --api-key-file, with one key for each user.";
+
 export const router: Command = {
   name: "router",
   usage: "",
@@ -54,6 +57,7 @@ export const router: Command = {
     const http = openai(appOptions(args, keys)).fetch;
     const secrets = { hasKey: keys.length > 0, hasPassphrase: options.passphrase !== undefined };
     for (const warning of warningsFor(options.addr, secrets)) output.note(warning);
+    if (keys.length === 0 && args.has("max-requests-per-user")) output.note(ONE_USER);
     await serveUntilSignal(invocation, { ...options, http }, async ({ nodeId, addr = "" }) => {
       // The URL of a proxy in `--advertise` leads only to the path for nodes.
       const url = `http://${looksLikeUrl(addr) ? withListenHost(options.addr) : addr}/v1`;
