@@ -31,8 +31,18 @@ export function invalidField(param: string, expected: string): HttpError {
 
 /** 404: the app has no such model. */
 export function unknownModel(name: string): HttpError {
-  const message = `Cannot find model "${name.slice(0, 256)}": see /v1/models for the names`;
-  const fields = { code: "model_not_found", details: { param: "model" } };
+  return modelNotFound(name, "see /v1/models for the names", {});
+}
+
+/** 404 from a router without any model, as just after its start. OpenAI's clients try again. */
+export function noModelYet(name: string): HttpError {
+  const why = "no model server is ready; add one, or see the log of the node beside it";
+  return modelNotFound(name, why, { "x-should-retry": "true", "retry-after": "1" });
+}
+
+function modelNotFound(name: string, why: string, headers: Record<string, string>): HttpError {
+  const message = `Cannot find model "${name.slice(0, 256)}": ${why}`;
+  const fields = { code: "model_not_found", details: { param: "model" }, headers };
   return new HttpError(404, "actor-not-found", message, fields);
 }
 

@@ -87,7 +87,7 @@ class OpenaiApp<User> {
     this.#serve("/v1/chat/completions", chatOrder);
     this.#serve("/v1/responses", (body, visit) => responseOrder(body, { ...visit, items, limits }));
     this.#serve("/v1/embeddings", embeddingOrder);
-    this.#route("GET", "/v1/models", async (visit) => Response.json(await catalog.list(visit)));
+    this.#route("GET", "/v1/models", (visit) => catalog.list(visit));
     this.#route("GET", "/v1/models/:name{.+}", async (visit, { req }) => {
       const model = await catalog.find(req.param("name") ?? "", visit);
       return Response.json(catalog.describe(model, visit));

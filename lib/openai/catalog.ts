@@ -3,11 +3,12 @@
 import { decide, HttpError } from "../http/http_error.ts";
 import { InFlightCalls } from "../system/resolving/in_flight_calls.ts";
 import { hostOf } from "../system/services/service_host.ts";
-import { unknownModel } from "./api_error.ts";
+import { noModelYet, unknownModel } from "./api_error.ts";
 import type { OpenaiOptions, Settings } from "./options.ts";
 import type { Visit } from "./routed_request.ts";
 import { ModelInstances } from "./model_instances.ts";
 import { Discovery } from "./upstream/discovery.ts";
+import { ROUTER_HEADER } from "./upstream/offer_format.ts";
 
 /** Finds models by their public names. A configured model hides a discovered one of its name. */
 export class Catalog<User> {
@@ -33,13 +34,16 @@ export class Catalog<User> {
   /** @throws {HttpError} 404: there is no such model. 403: the user may not use it. */
   async find(name: string, visit: Visit): Promise<ModelInstances> {
     const model = this.#models.get(name) ?? this.#discovery?.find(name, visit.system);
-    if (model === undefined) throw unknownModel(name);
+    if (model === undefined) {
+      const isEmpty = this.#models.size === 0 && !this.#discovery?.offered(visit.system).length;
+      throw isEmpty ? noModelYet(name) : unknownModel(name);
+    }
     if (await this.#allows(name, visit)) return model;
     throw new HttpError(403, "forbidden", `Cannot use model "${name}": the user is not allowed to`);
   }
 
-  /** The body of `/v1/models`. */
-  async list(visit: Visit): Promise<object> {
+  /** The answer of `/v1/models`. */
+  async list(visit: Visit): Promise<Response> {
     const offered = this.#discovery?.offered(visit.system) ?? [];
     const models = [
       ...this.#models.values(),
@@ -54,7 +58,8 @@ export class Catalog<User> {
       ),
     );
     const data = models.filter((_, at) => allowed[at]).map((model) => this.describe(model, visit));
-    return { object: "list", data };
+    const headers = { ...this.#discovery && { [ROUTER_HEADER]: visit.system.nodeId } };
+    return Response.json({ object: "list", data }, { headers });
   }
 
   /** One entry of that list. */

@@ -72,7 +72,8 @@ export class ModelInstances {
       this.#balancer.choose(all, (id) => !tried.has(id), messages);
     // Counted in the same turn as the choice, or a burst would go to one instance.
     if (instance !== undefined) return { instance, call: this.#open.begin(instance.actorId) };
-    const message = `Cannot serve model "${this.name}": all its instances are busy`;
+    const message = `Cannot serve model "${this.name}": all its instances are busy, each has ` +
+      'as many open requests as "maxRequestsPerInstance" allows';
     throw new HttpError(429, "limit-exceeded", message, { code: "rate_limit_exceeded" });
   }
 

@@ -20,6 +20,7 @@ export interface DirectRequest {
 /** An answer whose body is still to be read. */
 export interface DirectAnswer extends AsyncIterable<Uint8Array> {
   readonly statusCode?: number | undefined;
+  readonly headers: Readonly<Record<string, unknown>>;
 }
 
 /**

@@ -8,6 +8,7 @@ import { asError } from "../../errors.ts";
 import { type DirectAnswer, sendDirectly } from "../../world/direct_request.ts";
 import type { ChatDelta, ChatRequest, Embeddings, EmbedOptions } from "../model.ts";
 import { type Fields, isText } from "../type_guards.ts";
+import { ROUTER_HEADER } from "./offer_format.ts";
 import { chatBody, deltaIn, embeddingsIn, modelIdsIn, ownerIn } from "./server_dialect.ts";
 import { eventReader } from "./server_events.ts";
 import { broken, reported, unavailable } from "./server_failure.ts";
@@ -19,7 +20,7 @@ const MAX_ERROR_CHARS = 65_536;
 
 const NOT_CONNECTED = /ECONNREFUSED|UNREACH|ENOTFOUND|EAI_AGAIN/;
 
-/** Each method throws a failure of `server_failure.ts`, or the reason of its signal. */
+/** A method that fails throws a failure of `server_failure.ts`, or the reason of its signal. */
 export class ModelServer {
   /** The base URL, without a slash at the end. */
   readonly url: string;
@@ -34,11 +35,28 @@ export class ModelServer {
     this.#apiKey = apiKey;
   }
 
-  /** The ids of the models that it serves now. */
-  async models(signal: AbortSignal): Promise<readonly string[]> {
-    const list = await this.#json("models", undefined, signal);
+  /** The ids of the models that it serves now, and the id of its node if it is a router. */
+  async models(signal: AbortSignal): Promise<{ ids: readonly string[]; routerId: unknown }> {
+    const response = await this.#send("models", undefined, signal);
+    const list = await this.#json(response, signal);
     this.#owner = ownerIn(list);
-    return modelIdsIn(list);
+    return { ids: modelIdsIn(list), routerId: response.headers[ROUTER_HEADER] };
+  }
+
+  /**
+   * Whether it has listed its models, but will refuse requests for them. Never rejects.
+   *
+   * llama.cpp lists them without a key. Elsewhere it checks the key first, even for a wrong method.
+   */
+  async refusesKey(signal: AbortSignal): Promise<boolean> {
+    if (this.#owner !== "llamacpp") return false;
+    try {
+      const response = await this.#request("chat/completions", undefined, signal);
+      await this.#text(response, MAX_ERROR_CHARS, signal);
+      return response.statusCode === 401;
+    } catch {
+      return false; // the next check tells what is wrong
+    }
   }
 
   async embed(
@@ -47,7 +65,7 @@ export class ModelServer {
     signal: AbortSignal,
   ): Promise<Embeddings> {
     const body = { ...options, input, encoding_format: "float" };
-    return embeddingsIn(await this.#json("embeddings", body, signal));
+    return embeddingsIn(await this.#json(await this.#send("embeddings", body, signal), signal));
   }
 
   /** Streams an answer, and throws unless it is complete. Leaving the loop ends the request. */
@@ -72,28 +90,28 @@ export class ModelServer {
     if (!isComplete) throw broken("its answer ended without a finish reason");
   }
 
-  async #json(path: string, body: Fields | undefined, signal: AbortSignal): Promise<unknown> {
-    const text = await this.#text(await this.#send(path, body, signal), MAX_JSON_CHARS, signal);
+  async #json(response: DirectAnswer, signal: AbortSignal): Promise<unknown> {
+    const text = await this.#text(response, MAX_JSON_CHARS, signal);
     if (text.length <= MAX_JSON_CHARS) return parsed(text);
     throw broken(`its answer exceeds ${MAX_JSON_CHARS} characters`);
   }
 
-  async #send(
-    path: string,
-    json: Fields | undefined,
-    signal: AbortSignal,
-  ): Promise<DirectAnswer> {
+  async #send(path: string, json: Fields | undefined, signal: AbortSignal): Promise<DirectAnswer> {
+    const response = await this.#request(path, json, signal);
+    const { statusCode = 500 } = response;
+    if (statusCode < 300) return response;
+    const text = await this.#text(response, MAX_ERROR_CHARS, signal);
+    throw reported(statusCode, this.#withoutKey(parsed(text)));
+  }
+
+  #request(path: string, json: Fields | undefined, signal: AbortSignal): Promise<DirectAnswer> {
     const headers = {
       "content-type": "application/json",
       ...this.#apiKey !== undefined && { authorization: `Bearer ${this.#apiKey}` },
     };
     const body = json && JSON.stringify(json);
-    const response = await sendDirectly(`${this.url}/${path}`, { headers, body, signal })
+    return sendDirectly(`${this.url}/${path}`, { headers, body, signal })
       .catch((error) => Promise.reject(this.#lost(error, signal)));
-    const { statusCode = 500 } = response;
-    if (statusCode < 300) return response;
-    const text = await this.#text(response, MAX_ERROR_CHARS, signal);
-    throw reported(statusCode, this.#withoutKey(parsed(text)));
   }
 
   /** Stops reading once the text is longer than `maxChars`. */

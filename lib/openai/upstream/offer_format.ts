@@ -13,6 +13,9 @@ import type { NamedActor } from "../../system/actor_system.ts";
 /** The longest id that is offered. It fits the metadata of an actor. */
 export const MAX_ID_LENGTH = 2_048;
 
+/** On the list of models of a router that discovers offers: the id of its node. */
+export const ROUTER_HEADER = "pulsing-router";
+
 const NAMESPACE = "upstreams/";
 
 /** One value of metadata has at most 256 UTF-16 units, and must not end within a character. */

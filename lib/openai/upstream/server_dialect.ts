@@ -37,7 +37,7 @@ export function chatBody(model: string, request: ChatRequest, owner: unknown): F
   return {
     ...request,
     model,
-    messages: request.messages.map(withBothReasonings),
+    messages: request.messages.map(withoutNulls).map(withBothReasonings),
     max_tokens: request.max_completion_tokens ?? request["max_tokens"], // Ollama reads only this
     stream: true,
     stream_options: {
@@ -47,6 +47,12 @@ export function chatBody(model: string, request: ChatRequest, owner: unknown): F
     },
     ...owner === "llamacpp" && { timings_per_token: true },
   };
+}
+
+/** Clients send an answer back with `null` in its unset fields. llama.cpp fails on some of them. */
+function withoutNulls(message: ChatMessage): ChatMessage {
+  const set = Object.entries(message).filter(([key, value]) => value !== null || key === "content");
+  return { ...Object.fromEntries(set), role: message.role };
 }
 
 /** Ollama reads earlier reasoning from `reasoning`, and llama.cpp from `reasoning_content`. */

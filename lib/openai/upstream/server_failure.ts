@@ -10,9 +10,17 @@ import { type Fields, isCount, isFields, isText } from "../type_guards.ts";
 
 const CODE = "upstream-failure";
 
+/** What to do if a server refuses the key. */
+export const KEY_ADVICE =
+  'pass its key as "apiKey", or to "pulsing model" with --api-key-file or PULSING_UPSTREAM_KEY';
+
 /** Mistakes of a request that llama.cpp answers with 500. */
-const WRONG_REQUEST =
-  /^(\w+ input is not supported|input .*is too large to process|Failed to parse tool call arguments)/;
+const WRONG_REQUEST = [
+  /^\w+ input is not supported/,
+  /^input .*is too large to process/,
+  /^Failed to parse (messages|tools|tool call arguments)/,
+  /^Cannot use both json_schema and grammar/,
+];
 
 /** A failure of a model server, at the router. */
 export class UpstreamError extends HttpError {
@@ -63,13 +71,13 @@ export function reported(status: number | undefined, body: unknown): Error {
   status ??= isCount(code) && code >= 400 ? code : 500;
   // These bodies may quote a part of the key.
   if (status === 401 || status === 403) {
-    return failure(`it refuses the API key with ${status}`, { status: 502 });
+    return failure(`it refuses the API key with ${status}; ${KEY_ADVICE}`, { status: 502 });
   }
   if (status >= 400 && status < 500) {
     return new PulsingBusinessError(CODE, message, { status, error });
   }
   // llama.cpp answers 501 to embeddings unless it was started for them.
-  if (status === 501 || status === 500 && WRONG_REQUEST.test(message)) {
+  if (status === 501 || status === 500 && WRONG_REQUEST.some((start) => start.test(message))) {
     return new PulsingBusinessError(CODE, message, { status: 400, error });
   }
   const why = `it answers ${status}: ${message.slice(0, 500)}`;

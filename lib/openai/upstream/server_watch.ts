@@ -10,11 +10,15 @@ import { sleep } from "../../world/clock.ts";
 import { RateLimitedWarnings } from "../../world/rate_limited_warnings.ts";
 import { ModelServer } from "./model_server.ts";
 import { Offer, type OfferHost } from "./offer.ts";
-import { isRelayed, unavailable } from "./server_failure.ts";
+import { isRelayed, KEY_ADVICE, unavailable } from "./server_failure.ts";
 import type { Upstream, UpstreamSettings, UpstreamStatus } from "./upstream_options.ts";
 
 /** The shortest pause between two checks, however many requests fail. */
 const LEAST_PAUSE_MS = 50;
+
+const NO_LIST = `Cannot list the server's models (check the URL, which usually ends in "/v1")`;
+const OWN_ROUTER = "Cannot offer the models of this cluster's own router: requests would go in a " +
+  "circle; use the URL of the model server, and the router's address as a seed";
 
 /** Checks the server at intervals, and soon after each failed request. */
 export class ServerWatch implements Upstream {
@@ -119,19 +123,32 @@ export class ServerWatch implements Upstream {
     const timer = this.#host.clock.setTimer(expire, checkTimeoutMs);
     using either = linked(signal, late);
     try {
-      const models = await server.models(either.signal);
-      return { models, problem: models.length > 0 ? undefined : "The server lists no model" };
+      return await this.#list(either.signal);
     } catch (error) {
       if (late.signal.aborted && !signal.aborted) {
         if (server.progress > progress) return undefined;
         for (const offer of [...this.#offers.values(), ...this.#leaving]) offer.giveBack(error);
       }
       const { message } = asError(error);
-      const problem = isRelayed(error) ? `Cannot list the server's models: ${message}` : message;
+      const problem = isRelayed(error) ? `${NO_LIST}: ${message}` : message;
       return { models: [], problem: problem.slice(0, 1_000) };
     } finally {
       timer.cancel();
     }
+  }
+
+  async #list(signal: AbortSignal): Promise<UpstreamStatus> {
+    const { system, server } = this.#offerHost;
+    const { ids, routerId } = await server.models(signal);
+    if (system.members().some(({ nodeId }) => nodeId === routerId)) {
+      return { models: [], problem: OWN_ROUTER };
+    }
+    if (ids.length === 0) return { models: [], problem: "The server lists no model" };
+    if (this.#offers.size === 0 && await server.refusesKey(signal)) {
+      const text = `the model server will refuse all requests with 401; ${KEY_ADVICE}`;
+      this.#warnings.warn("key", text, { url: server.url });
+    }
+    return { models: ids, problem: undefined };
   }
 
   #withdraw(id: string): void {

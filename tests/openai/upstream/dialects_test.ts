@@ -190,6 +190,9 @@ test("upstream: a request that llama.cpp refuses with 500 is no failure of the s
     "audio input is not supported",
     "input (701 tokens) is too large to process. increase the physical batch size",
     "Failed to parse tool call arguments as JSON: [json.exception.parse_error.101]",
+    'Failed to parse tools: Unsupported tool type: {"type":"custom"}',
+    "Failed to parse messages: [json.exception.out_of_range.403] key 'text' not found",
+    "Cannot use both json_schema and grammar",
   ];
   for (const message of messages) {
     for (const server of servers) {
@@ -251,7 +254,7 @@ test("upstream: a server that lists nothing says why, and is offered once it doe
     [503, { error: { code: 503, message: "Loading model" } }, /503: Loading model/], // llama.cpp
     [200, { object: "list", data: null }, /lists no model/], // Ollama
     [401, { error: "Unauthorized" }, /refuses the API key/], // vLLM
-    [404, "404 page not found", /Cannot list.*page not found/],
+    [404, "404 page not found", /Cannot list.*check the URL.*page not found/],
     [200, "<html>", /check the URL/],
   ];
   for (const [status, body, problem] of cases) {
@@ -262,4 +265,26 @@ test("upstream: a server that lists nothing says why, and is offered once it doe
   server.onList = ready;
   await eventually(async () => await fronting.ask() === "hello[DONE]");
   assert.equal(upstream.problem, undefined);
+});
+
+test("upstream: the null fields of a message do not reach the server, except its content", async () => {
+  await using fronting = await Fronting.start();
+  const { server } = await fronting.add();
+  const kept = { role, content: null, prefix: false, ...call(0, "a", "f", "{}") };
+  await fronting.ask({ messages: [{ ...kept, name: null, reasoning_content: null, audio: null }] });
+  assert.deepEqual(server.posts[0]!.body.messages, [kept]);
+});
+
+test("upstream: a key that llama.cpp refuses is reported before the first request", async () => {
+  for (const [status, isReported] of [[401, true], [404, false], [0, false]] as const) {
+    await using fronting = await Fronting.start();
+    const onList = ({ path, answer, cut }: Exchange) => {
+      if (path === "/v1/models") answer(200, { data: [{ id: "llm", owned_by: "llamacpp" }] });
+      else if (status === 0) cut();
+      else answer(status, {});
+    };
+    const { upstream } = await fronting.add({ onList });
+    assert.deepEqual(upstream.models, ["llm"]);
+    assert.equal(fronting.log.includes("PULSING_UPSTREAM_KEY"), isReported, `${status}`);
+  }
 });

@@ -274,3 +274,37 @@ test("serveUpstream and discover refuse wrong options, and repeat no secret", as
   assert.throws(() => openai({ discover: false }), /at least one model, or the option "discover"/);
   assert.throws(() => openai({ discover: { maxRequestsPerInstance: 0 } }), RangeError);
 });
+
+test("upstream: a router without any model says so, and asks its clients to try again", async () => {
+  await using fronting = await Fronting.start();
+  const refusal = async () => {
+    const response = await fronting.chat({ model: "other" });
+    const { error } = await response.json();
+    return `${response.status} ${response.headers.get("x-should-retry")} ${error.message}`;
+  };
+  assert.match(await refusal(), /^404 true .*no model server is ready/);
+  await fronting.add();
+  assert.match(await refusal(), /^404 null .*see \/v1\/models/);
+});
+
+test("upstream: a router is a server only where requests cannot come back to it", async () => {
+  await using fronting = await Fronting.start();
+  await fronting.add();
+  const node = { addr: "127.0.0.1:0", seeds: [fronting.router.addr!], logger: pul.silentLogger };
+  await using stranger = await pul.actorSystem({ logger: pul.silentLogger });
+  for (const discover of [true, false]) {
+    const http = openai({ discover, models: { own: "own" } }).fetch;
+    await using router = await pul.actorSystem({ ...node, http });
+    await eventually(() => fronting.node.members().some(({ nodeId }) => nodeId === router.nodeId));
+    for (const system of [router, fronting.node, stranger]) {
+      await using upstream = await serveUpstream({
+        url: `http://${router.addr}`,
+        system,
+        ...RARELY,
+      });
+      const isCircle = discover && system !== stranger;
+      assert.equal(upstream.models.includes("own"), !isCircle);
+      assert.equal(/own router/.test(`${upstream.problem}`), isCircle);
+    }
+  }
+});
