@@ -7,7 +7,7 @@ import { isPulsingError, PulsingRuntimeError } from "../errors.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
 import type { RunSummary } from "../workflow/run/run_keeper.ts";
 import { workflow } from "../workflow/workflow.ts";
-import type { AttemptStatus, RunState, StepStatus } from "../workflow/workflow_types.ts";
+import type { AttemptStatus, RunState, RunStatus, StepStatus } from "../workflow/workflow_types.ts";
 import { entityClasses, findClass, shownKey, storedEntity } from "./entity_queries.ts";
 import type { ActorSearch } from "./node_lookup.ts";
 import { age, duration } from "./number_formats.ts";
@@ -112,6 +112,11 @@ export function outlookOf({ kind, state, dueAt }: StepStatus, now: number): stri
   if (dueAt === undefined) return kind === "wait" ? "waits for this event" : undefined;
   const verb = { step: "next attempt", sleep: "ends", wait: "waits for this event, times out" };
   return `${verb[kind]} in ${age(Math.max(0, dueAt - now))}`;
+}
+
+/** Names the events that no wait has taken, which is how a misspelt one shows. */
+export function untakenIn({ untaken }: RunStatus): string | undefined {
+  return untaken && `Sent, and not taken: ${untaken.map((name) => `"${name}"`).join(", ")}`;
 }
 
 /** What has gone wrong in a step, the oldest first. Attempts in a row that ended alike are one. */

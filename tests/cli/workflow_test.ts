@@ -35,6 +35,9 @@ test("pulsing workflow lists, shows, sends, retries, cancels and deletes", async
   assert.deepEqual(await ids('--prefix ["acme"]'), [["acme", "b"]]);
 
   await run("a --send aproval --value null").noted("is kept for later");
+  const report = run("a --text");
+  await report.code;
+  assert.match(report.stdout, /^Sent, and not taken: "aproval"$/m);
   const send = "workflow refund a --send approval --value - --event-id once";
   await pulsing(send, { input: '{ "by":\n"ann" }' }).values();
   await assert.rejects(refunds.at("a").result(), /closed/);

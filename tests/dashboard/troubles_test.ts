@@ -126,6 +126,7 @@ test("the first screen leads to a dead node, a stuck step, leaked streams and fa
     );
   }, { system, backend: "memory" });
   await cluster.run(refunds.at("order-7").start());
+  await cluster.run(refunds.at("order-7").send("aproval", true));
   await cluster.advance(60_000);
 
   const html = unescaped(await page.html(""));
@@ -137,7 +138,10 @@ test("the first screen leads to a dead node, a stuck step, leaked streams and fa
   );
   assert.match(await follow("Dead node"), new RegExp(`${addr} died Lost: .*lost`));
   assert.match(await follow("Open streams"), /desk .ticks oldest of 12/);
-  assert.match(await follow("Long step"), /refund \/ order-7 .* pay .*running/);
+  assert.match(
+    await follow("Long step"),
+    /refund \/ order-7 .* pay .*running .* not taken: "aproval"/,
+  );
   assert.match(await follow("Failed jobs"), /welcome .* bounced/);
 
   assert.match(await page.html("view=calls&name=desk"), /Cancel the oldest of the 12 streams of/);

@@ -10,6 +10,7 @@ import {
   stepLabel,
   timeTaken,
   troublesOf,
+  untakenIn,
   type WorkflowRow,
 } from "../../survey/workflow_queries.ts";
 import type { RunState, RunStatus, StepStatus } from "../../workflow/workflow_types.ts";
@@ -37,6 +38,7 @@ export function runTable(rows: readonly RunRow[], now: number, width: number): L
 /** The state of a run, and its steps. Errors are never cut. */
 export function runReport(status: RunStatus, now: number, width: number): Line[] {
   const { state, steps, stepCount, error, endedAt } = status;
+  const untaken = untakenIn(status);
   const shown = steps.length < stepCount ? `, the last ${steps.length} are shown` : "";
   const time = `${endedAt === undefined ? "started" : "after"} ${timeTaken(status, now)}`;
   const columns: Column<StepStatus>[] = [
@@ -59,6 +61,7 @@ export function runReport(status: RunStatus, now: number, width: number): Line[]
       }${shown}`,
     ],
     ...error === undefined ? [] : [[toned("bad", error)]],
+    ...untaken === undefined ? [] : [[toned("warn", untaken)]],
     ...steps.length === 0 ? [] : [[], titles, ...stepLines],
   ];
 }

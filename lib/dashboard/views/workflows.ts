@@ -10,6 +10,7 @@ import {
   type RunRow,
   runRows,
   timeTaken,
+  untakenIn,
   type WorkflowRow,
   workflowRows,
 } from "../../survey/workflow_queries.ts";
@@ -22,6 +23,7 @@ import {
   empty,
   figure,
   link,
+  note,
   search,
   table,
   time,
@@ -112,6 +114,7 @@ async function runCard({ system, place: { name, key }, timeoutMs }: Scene): Prom
     error !== undefined && markup`<p class="alert bad">${error}</p>`,
     steps.length < stepCount && empty(`${counted(stepCount - steps.length, "step")} before these`),
     steps.length > 0 ? timeline(steps, now) : empty("No step has begun."),
+    note(untakenIn(status)),
   ];
   return card(title, body, [
     time(status.startedAt ?? NaN),
