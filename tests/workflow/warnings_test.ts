@@ -84,6 +84,59 @@ test("a forgotten await went unnoticed if its step had begun, and for sleeps and
     },
   ]));
 
+const vote = (run: pul.WorkflowContext) => run.waitFor("go");
+
+test("branches that each wait for an event of one name were taken for a lost race", () =>
+  check(WARNINGS.rivalWait, [], [
+    (run) =>
+      Promise.all([10, 20, 30].map(async (ms) => {
+        await run.step("notify", () => pause(ms));
+        return await vote(run);
+      })),
+    (run) => {
+      let left = 3;
+      const serve = async () => {
+        while (left-- > 0) await vote(run).then(() => work(run));
+      };
+      return Promise.all([serve(), serve()]);
+    },
+    async (run) => {
+      const first = vote(run);
+      await work(run);
+      await Promise.all([first, vote(run)]);
+    },
+  ]));
+
+test("the loser of a race, and what was aborted or cancelled, was taken for forgotten", async () => {
+  const helper = async (run: pul.WorkflowContext) => void await work(run);
+  await check(WARNINGS.notAwaited, [], [
+    ...[work, helper].map((loser): Body => async (run) => {
+      const deadline = run.sleep("deadline", { afterMs: 50 }).then(() => "late");
+      while (await Promise.race([deadline, loser(run)]) !== "late") await nap(run);
+    }),
+    async (run) => {
+      const over = new AbortController();
+      const approval = run.waitFor("approval", { signal: over.signal });
+      if (await work(run) !== undefined) await approval;
+      over.abort();
+    },
+  ]);
+
+  await using rig = await Rig.start(async (run) => {
+    const [first, second] = [run.step("a", never), run.step("b", never)];
+    try {
+      return [await first, await second];
+    } catch {
+      return "given up";
+    }
+  });
+  const run = await rig.started();
+  await rig.cluster.advance(100);
+  await run.cancel();
+  await rig.cluster.advance(1_000);
+  assert.deepEqual(rig.warnings, []);
+});
+
 test("output after the end of its step was lost in silence", () =>
   check(WARNINGS.lateEmit, [
     (run) => run.step("a", ({ emit }) => void setTimeout(() => emit(1), 10)).then(() => nap(run)),

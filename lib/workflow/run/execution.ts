@@ -58,6 +58,8 @@ export class Execution implements StepOwner {
   #fresh: Step[] = [];
   /** The entry behind each error that the workflow has got. */
   readonly #origins = new WeakMap<object, string>();
+  /** By the turn that asked for it, the name of what has last settled while something else was open. */
+  readonly #winners = new Map<number, string>();
   #afterWrite: (() => void)[] = [];
   #settled = 0;
   #hasReplayed = false;
@@ -172,12 +174,15 @@ export class Execution implements StepOwner {
     }
   }
 
-  /** Warns of what the workflow has forgotten to await. The loser of a race was awaited. */
+  /** Warns of what the workflow has forgotten to await. */
   #checkReturn(): void {
     if (!this.#isScheduled) this.home.warn(WARNINGS.astray);
-    const { id: step } = this.#asked.values().find(({ promise }) => !promise.isUsed) ??
-      (this.#onDrained ? undefined : this.#fresh[0]) ?? {};
-    if (step !== undefined) this.home.warn(WARNINGS.notAwaited, { step });
+    const unused = this.#asked.values().find(({ id, promise }) =>
+      !promise.isUsed && this.#entry(id)?.end === undefined
+    );
+    // A step that has not begun is that of a forgotten function, unless it may have lost a race.
+    const step = unused ?? (this.#winners.size === 0 ? this.#fresh[0] : undefined);
+    if (step !== undefined) this.home.warn(WARNINGS.notAwaited, { step: step.id });
   }
 
   #context(): WorkflowContext {
@@ -251,10 +256,14 @@ export class Execution implements StepOwner {
     else signal.addEventListener("abort", asked.onAbort);
   }
 
-  /** Waits of one turn are meant to share the events. An earlier one has probably lost a race. */
-  #checkRival({ id: step, turn }: Asked): void {
-    const rival = this.#asked.get(this.#waits.oldest(nameOf(step))?.step ?? "");
-    if (rival === undefined || rival.turn === turn) return;
+  /**
+   * Warns of an earlier wait of the same name that seems to have lost a race: something of another
+   * name was asked for together with it, and has settled. Other waits are meant to share the events.
+   */
+  #checkRival({ id: step }: Asked): void {
+    const name = nameOf(step);
+    const rival = this.#asked.get(this.#waits.oldest(name)?.step ?? "");
+    if (!rival?.promise.isUsed || (this.#winners.get(rival.turn) ?? name) === name) return;
     this.home.warn(WARNINGS.rivalWait, { step, earlier: rival.id });
   }
 
@@ -326,10 +335,11 @@ export class Execution implements StepOwner {
     this.wake();
   }
 
-  #settle({ id, resolve, reject, signal, onAbort }: Asked): void {
+  #settle({ id, turn, resolve, reject, signal, onAbort }: Asked): void {
     const entry = this.#entry(id) as Entry; // its end has made it ready
     this.#asked.delete(id);
     this.#settled++;
+    if (this.#asked.size > 0) this.#winners.set(turn, nameOf(id));
     if (onAbort !== undefined) signal?.removeEventListener("abort", onAbort);
     try {
       if (entry.end?.kind === "aborted" && signal?.aborted) return reject(signal.reason);

@@ -9,7 +9,8 @@ type Mistake = "astray" | "notAwaited" | "notAsked" | "rivalWait" | "lateEmit" |
 /** The messages. The run and the step are fields of the entry. */
 export const WARNINGS: Readonly<Record<Mistake, string>> = {
   astray: "a workflow awaits something outside of its steps: use run.step() or run.sleep()",
-  notAwaited: "a workflow has returned while a step, sleep or wait was open: await it",
+  notAwaited: "a workflow has returned while a step, sleep or wait was open: await it, or ask " +
+    "for it only where it is needed",
   notAsked: "a replay has not asked for a recorded step: unless its code has changed, move " +
     "times, random numbers and reads into steps",
   rivalWait: "an earlier wait of this name is open and takes the next event: if it has lost a " +
