@@ -170,8 +170,7 @@ export class HttpApp {
       throw new HttpError(401, "unauthenticated", message);
     }
     const userJson = JSON.stringify(user);
-    const { id, sub } = Object(typeof user === "object" ? user : undefined); // a string has `sub` too
-    const userKey = JSON.stringify(id ?? sub ?? undefined) ?? userJson;
+    const userKey = idOf(user) ?? userJson;
     if (userJson.length <= MAX_USER_LENGTH) return { user, userJson, userKey };
     throw new RangeError(`Cannot use the user: its JSON exceeds ${MAX_USER_LENGTH} characters`);
   }
@@ -267,4 +266,13 @@ function withoutCookies(request: Request): Request {
   const headers = new Headers(request.headers);
   headers.delete("cookie");
   return new Request(request.url, { method: request.method, headers });
+}
+
+/** The JSON of a user's `id` or `sub`; `undefined` if there is none that tells users apart. */
+function idOf(user: unknown): string | undefined {
+  if (typeof user !== "object") return undefined; // a string has a method `sub`
+  const { id, sub } = Object(user);
+  const key = id ?? sub ?? undefined;
+  const json = typeof key === "bigint" ? `${key}` : JSON.stringify(key);
+  return json === "{}" || json === '""' ? undefined : json;
 }

@@ -194,20 +194,27 @@ test("openai: tokens that are ready together share a chunk, and none waits for a
 });
 
 test("openai: a user with a new token keeps their items and their count of requests", async () => {
-  const as = (user: unknown) => ({ headers: { authorization: JSON.stringify(user) } });
+  const as = (index: number) => ({ headers: { authorization: `${index}` } });
+  const row = (id: bigint) => ({ id, toJSON: () => ({ id: `${id}` }) });
   const cases = [
     [{ sub: "ann", exp: 1 }, { sub: "ann", exp: 2 }, true],
     [{ id: 0, plan: "free" }, { id: 0, plan: "paid" }, true],
     [{ id: 1, sub: "ann" }, { id: 2, sub: "ann" }, false],
     [{ id: null, name: "ann" }, { id: null, name: "bob" }, false],
     ["ann", "bob", false],
+    [{ id: ["a", 1] }, { id: ["b", 1] }, false],
+    [{ id: "", name: "ann" }, { id: "", name: "bob" }, false],
+    [{ id: new Map(), name: "ann" }, { id: new Map(), name: "bob" }, false],
+    [row(1n), row(1n), true],
+    [row(1n), row(2n), false],
   ] as const;
-  for (const [before, after, isSame] of cases) {
+  const [before, after] = [0, 1];
+  for (const [first, other, isSame] of cases) {
     await using serving = await Serving.start(1, {
-      identify: (request) => JSON.parse(identify(request)),
+      identify: (request) => [first, other][Number(identify(request))],
       limits: { maxRequestsPerUser: 1 },
     });
-    const respond = async (input: unknown, user: unknown) => {
+    const respond = async (input: unknown, user: number) => {
       const body = JSON.stringify({ model: "llm", input, steps: ["a"] });
       return await serving.app.request("/v1/responses", { method: "POST", body, ...as(user) });
     };
@@ -217,6 +224,6 @@ test("openai: a user with a new token keeps their items and their count of reque
     const second = await serving.ask(["b"], {}, as(after));
     await held.body?.cancel();
     const expected = isSame ? [200, "429 rate_limit_exceeded"] : [400, "b[DONE]"];
-    assert.deepEqual([status, second], expected, JSON.stringify(after));
+    assert.deepEqual([status, second], expected, JSON.stringify(other));
   }
 });
