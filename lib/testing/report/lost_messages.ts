@@ -1,12 +1,14 @@
-/** Finds messages that never arrived. */
+/** Finds messages that nobody has handled. */
 
-import type { Place, TraceEvent } from "../trace/trace.ts";
+import type { Place, TracedCall, TraceEvent } from "../trace/trace.ts";
 import { type CallIndex, contentOf, mainEffects, nameOf, stagesOf } from "./call_index.ts";
 import { type Clue, effectsText } from "./clue.ts";
 import { seconds } from "./text_formatting.ts";
 
 /**
  * A call or a record was sent, but nobody has got it or an equal one since.
+ *
+ * A recording does not show what is in a mailbox or a queue, so only a failed call counts as lost.
  *
  * @param old The events that are too old for their messages to be still under way.
  */
@@ -28,8 +30,7 @@ export function* lostMessages(run: CallIndex, old: readonly TraceEvent[]): Gener
       }.`
       : "";
     yield {
-      text: `${what} was lost: ${nameOf(event)} sent it at ${seconds(event.atMs)}, ` +
-        `${fateOf(run, event)}, and nobody sent it again.${before}`,
+      text: `${what} ${fateOf(run, event)}${before}`,
       names: [call?.target ?? post?.channel ?? "", ...stored.map(({ call }) => call.target)],
       events: [event, call?.settled, ...stored.flatMap(({ call }) => stagesOf(call))],
     };
@@ -62,7 +63,7 @@ export function* missedMessages(run: CallIndex, old: readonly TraceEvent[]): Gen
   }
 }
 
-/** Makes the test whether an event sends a call or a record that is lost. */
+/** Makes the test whether an event sends a call or a record that may be lost. */
 function lossTest(run: CallIndex): (event: TraceEvent) => boolean {
   const read = new Set(run.events.map(({ post }) => post?.role !== "send" && post?.channel));
   const delivered = new Set(run.deliveries.map(contentOf));
@@ -82,10 +83,26 @@ function lossTest(run: CallIndex): (event: TraceEvent) => boolean {
   };
 }
 
+/** What is known about a message that nobody has got. It continues a sentence about the message. */
 function fateOf(run: CallIndex, sent: TraceEvent): string {
-  const failure = sent.call?.settled?.text.match(/fail: (\S+)/)?.[1];
-  if (failure !== undefined) return `it failed with ${failure}`;
+  const { call } = sent;
+  const story = (next: string | undefined) =>
+    `${nameOf(sent)} sent it at ${seconds(sent.atMs)}, ${next ? `${next}, ` : ""}` +
+    "and nobody sent it again.";
+  const failure = call?.settled?.text.match(/fail: (\S+)/)?.[1];
+  if (failure !== undefined) return `was lost: ${story(`it failed with ${failure}`)}`;
   const crash = run.crashAfter(sent) ??
     run.events.find(({ state, atMs }) => state === "killed" && atMs >= sent.atMs);
-  return crash ? `${crash.lane} crashed at ${seconds(crash.atMs)}` : "it never arrived";
+  const facts = story(crash && `${crash.lane} crashed at ${seconds(crash.atMs)}`);
+  if (call === undefined) return `was never delivered: ${facts} It may still wait in the queue.`;
+  const busy = openCallOf(run, call.target);
+  const hint = busy && ` It may still wait in the mailbox, behind #${busy.number} ${busy.message}.`;
+  return `was never handled: ${facts}${hint ?? ""}`;
+}
+
+/** A call that an actor still works on at the end of the run. */
+function openCallOf(run: CallIndex, actor: string): TracedCall | undefined {
+  return run.calls.find(({ target, begun, finished }) =>
+    target === actor && begun && !finished && !run.crashAfter(begun)
+  );
 }

@@ -49,7 +49,8 @@ export function* unfinishedWork(
     const sentences = [
       `${nameOf(event)} never finished ${call.finished ? `the work of ${what}` : what}: ${why}.`,
       done.length > 0 && `Only this part took effect: ${effectsText(call, done)}.`,
-      unsent.length > 0 && `A message was lost between storing and sending: other calls of ` +
+      unsent.length > 0 &&
+      "A message was probably lost between storing and sending: other calls of " +
         `${methodOf(call)} go on to ${unsent.map(({ text }) => text).join(" and ")}.`,
       crash && !habits.has(methodOf(call)) &&
       "If it was to send a message next, that was lost between storing and sending.",

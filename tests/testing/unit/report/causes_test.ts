@@ -123,7 +123,7 @@ const MISTAKES: readonly (readonly [string, (bank: Bank) => Promise<unknown>, Re
       await ann.transfer("bob", 1);
       await Promise.all([ann.transfer("bob", 30).catch(ignore), crash(100)]);
     },
-    /^ann on node-1 never finished #\d+ transfer\("bob", 30\).* balance 99 → 69. A message was lost between storing and sending: .* call book/,
+    /^ann on node-1 never finished #\d+ transfer\("bob", 30\).* balance 99 → 69. A message was probably lost between storing and sending: .* call book/,
   ],
   [
     "a crash in the only transfer",
@@ -205,12 +205,20 @@ const FALSE_CLAIMS: readonly (readonly [string, (bank: Bank) => Promise<unknown>
       await jobs.put({ id: 2 }, { delayMs: 60_000 });
       cluster.freeze(0, 10);
     },
-    /was lost/,
+    /was lost|never delivered/,
   ],
   [
     "a job was lost that waited for its turn",
     async ({ cluster }) => await (await startClerk(cluster, 60_000)).put({ id: 2 }),
-    /was lost/,
+    /was lost|never delivered/,
+  ],
+  [
+    "a job was lost that waited for its turn in a run with a fault",
+    async ({ cluster }) => {
+      await (await startClerk(cluster, 60_000)).put({ id: 2 });
+      cluster.freeze(0, 10);
+    },
+    /was lost|never arrived/,
   ],
 ];
 
@@ -237,7 +245,28 @@ test("the report names a job that was never delivered after a fault", async () =
     await (await startClerk(cluster, 60_000)).put({ id: 2 });
     await crash(100);
   });
-  assert.match(cluesIn(report).join("\n"), /^\{id: 2\} for queue "interest" was lost/m, report);
+  const clue = /^\{id: 2\} for queue "interest" was never delivered: .* node-1 crashed at/m;
+  assert.match(cluesIn(report).join("\n"), clue, report);
+});
+
+test("the report called a tell lost that waited in a mailbox", async () => {
+  for (const isKilled of [false, true]) {
+    const report = await reportOf(async (run) => {
+      const cluster = await run.start(2);
+      await cluster.at(1).system.spawn({ receive: () => pause(60_000) }, { name: "slow" });
+      await cluster.advance(2_000);
+      const slow = await cluster.at(0).system.resolve("slow");
+      for (const message of [1, 2]) await slow.tell(message);
+      await pause(100);
+      if (isKilled) cluster.kill(1);
+      await cluster.advance(5_000);
+      assert.fail("the end");
+    });
+    const [clue = ""] = cluesIn(report);
+    assert.match(clue, /^slow.receive\(2\) was never handled/, report);
+    assert.equal(/node-1 crashed at/.test(clue), isKilled, report);
+    assert.equal(/may still wait in the mailbox, behind #\d+ receive\(1\)/.test(clue), !isKilled);
+  }
 });
 
 test("a change was credited to the call that finished next, not to the one that made it", async () => {
