@@ -2,7 +2,16 @@
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { copyFileSync, cpSync, existsSync, readFileSync, renameSync, rmSync } from "node:fs";
+import {
+  copyFileSync,
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+} from "node:fs";
 import process from "node:process";
 import * as pul from "../../mod.ts";
 import { openSqliteBucket } from "../../lib/queue/sqlite/storage.ts";
@@ -45,13 +54,45 @@ for (const fate of ["deleted", "replaced"]) {
   }, POSIX);
 }
 
+function inOtherProcess(file: string, sql: string): void {
+  const script = `const database = new (process.getBuiltinModule("node:sqlite").DatabaseSync)(
+    ${JSON.stringify(file)}); database.exec(${JSON.stringify(sql)}); database.close();`;
+  execFileSync(process.execPath, ["Deno" in globalThis ? "eval" : "-e", script]);
+}
+
+test(
+  "symbolic links and the checkpoint of another process do not count as deleted files",
+  async () => {
+    await using folder = await temporaryFolder();
+    const at = (name: string) => `${folder.path}/${name}`;
+    mkdirSync(at("real/q"), { recursive: true });
+    symlinkSync(at("real"), at("link"));
+    symlinkSync(at("elsewhere.sqlite"), at("real/q/bucket_1.sqlite"));
+    for (const bucketId of [0, 1]) {
+      const clock = new ManualClock();
+      const storage = await openSqliteBucket({
+        ...{ queue: "q", bucketId, nodeId: "1".repeat(32), isGone: () => false },
+        ...{ storagePath: at("link"), durability: "always", backendOptions: {} },
+        ...{ clock, logger: pul.silentLogger },
+      });
+      await storage.append(BATCH);
+      inOtherProcess(at(`real/q/bucket_${bucketId}.sqlite`), "PRAGMA wal_checkpoint(TRUNCATE)");
+      for (const ms of [0, 20]) {
+        await clock.advance(ms);
+        await storage.append(BATCH);
+      }
+      assert.equal(storage.end, 3);
+      await storage.close();
+    }
+  },
+  POSIX,
+);
+
 const DELETERS: Record<string, (file: string) => void> = {
   "a user": (file) => rmSync(`${file}-wal`),
   "SQLite in another process": (file) => {
     for (const end of ["", "-shm"]) readFileSync(file + end); // this process loses its locks
-    const script = `const database = new (process.getBuiltinModule("node:sqlite").DatabaseSync)(
-      ${JSON.stringify(file)}); database.exec("SELECT * FROM batches"); database.close();`;
-    execFileSync(process.execPath, ["Deno" in globalThis ? "eval" : "-e", script]);
+    inOtherProcess(file, "SELECT * FROM batches");
   },
 };
 
