@@ -223,7 +223,10 @@ for (const verb of ["INFO", "MSG.NEXT"]) {
       const storage = await openCarts(server.address);
       try {
         await storage.store("a", { bytes: Uint8Array.of(1), dueAt: 5 }, 0);
-        await assert.rejects(Array.fromAsync(storage.due(5)), { kind: "storage-failed" });
+        await assert.rejects(Array.fromAsync(storage.due(5)), {
+          kind: "storage-failed",
+          message: new RegExp(`CONSUMER.${verb}.*give the user that permission`),
+        });
       } finally {
         await storage.close();
       }

@@ -7,6 +7,7 @@
 import { AckPolicy, type Consumer, DeliverPolicy } from "@nats-io/jetstream";
 import { type MsgHdrs, nanos } from "@nats-io/transport-node";
 import { asError } from "../../errors.ts";
+import { problemOf } from "../../nats/failure.ts";
 import { notCurrent } from "../../nats/stream.ts";
 import { fromToken } from "./bucket.ts";
 import type { EntityStream } from "./entity_stream.ts";
@@ -91,6 +92,7 @@ export class HeaderReader {
       } catch (error) {
         // The server may only be busy. The next request shows whether it still has the consumer.
         if (asError(error).message === "heartbeats missed") {
+          if (silences === 0) await this.#assertMayFetch();
           if (++silences < MAX_ROUNDS) continue;
           throw notCurrent();
         }
@@ -123,6 +125,15 @@ export class HeaderReader {
     }
     if (hasGap || this.#seen === before) this.#consumer = undefined;
     return this.#seen > before;
+  }
+
+  /** A fetch that is not permitted only stays silent. A request to the same place gets the refusal. */
+  async #assertMayFetch(): Promise<void> {
+    const { client: { connection, jetstream }, plan } = this.#stream;
+    const subject = `${jetstream.apiPrefix}.CONSUMER.MSG.NEXT.${plan.name}.none`;
+    await connection.request(subject, "", { timeout: FETCH_MS }).catch((error) => {
+      if (problemOf(error) === "permission") throw error;
+    });
   }
 
   async #newConsumer(): Promise<Consumer> {
