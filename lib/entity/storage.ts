@@ -204,7 +204,8 @@ export interface EntityStorage {
    * Lists the keys that last got items from `stageItems` before a time, and no `endStaging` since.
    *
    * Each host asks once an hour, and drops what no record names. So a crashed import leaves nothing
-   * for good. The storage may also free leftovers of its own that are as old.
+   * for good. The storage may also free leftovers of its own that are as old. If it can, it refuses
+   * from now on the commit of an import that was staging for a listed key without a record.
    *
    * @param before In milliseconds since 1970.
    */

@@ -39,7 +39,8 @@ export interface StoredList<T> extends AsyncIterable<T> {
    * It is for streams and read-only methods. It ends with a retryable `"not-owner"` as soon as the
    * key moves, so a reader that counts the items can go on where it was.
    *
-   * @throws {PulsingRuntimeError} Kind `"wrong-state"`: the index is above `length`, as after a delete.
+   * @throws {PulsingRuntimeError} Kind `"wrong-state"`: the key is deleted or imported meanwhile, or the
+   * index is above `length`. Begin at 0 again.
    */
   follow(from?: number): AsyncIterableIterator<T>;
 }

@@ -69,7 +69,7 @@ test("entity: context().delete() acts only when its call has succeeded", async (
     self,
   ) => (pul.context().delete(), self.pages.push("c"), self.pages.slice()));
   const next = book.run(contents);
-  const wanted = [["a", "b", "c"], EMPTY, "actor-stopped"];
+  const wanted = [["a", "b", "c"], EMPTY, "wrong-state"];
   assert.deepEqual([await rig.run(Promise.all([last, next, following])), isGone(rig)], [
     wanted,
     true,
@@ -88,6 +88,27 @@ test("entity: follow waited in silence with an index from before a delete", asyn
       message: new RegExp(`from 2: its length is ${length}, .* begin at 0`),
     });
     await rig.run(book.run(({ pages }) => pages.push("new")));
+  }
+});
+
+test("entity: follow ended at a delete with a retryable error, so its reader came back with its index", async () => {
+  await using rig = await startBooks(2, { backend: "memory" });
+  const books = pul.entity("Box"), { system } = rig.cluster.at(0);
+  for (const book of [bookAt(rig, rig.keyOn(0)), bookAt(rig, rig.keyOn(1))]) {
+    const backup = () => new Response(books.export({ system })).bytes();
+    const restore = async () => books.import(await backup(), { system, replace: true });
+    await rig.run(book.run(fill));
+    for (const lose of [restore, () => book.proxy.$delete()]) {
+      const [waiting, paused] = [book.proxy.follow(2).next(), book.proxy.follow(0)];
+      const ends = [waiting.catch((error) => error)];
+      await rig.run(paused.next());
+      await rig.run<unknown>(lose());
+      ends.push(Array.fromAsync(paused).catch((error) => error));
+      for (const { kind, retryable, message } of await rig.run(Promise.all(ends))) {
+        assert.deepEqual([kind, retryable], ["wrong-state", false]);
+        assert.match(message, /deleted or imported, begin at 0/);
+      }
+    }
   }
 });
 

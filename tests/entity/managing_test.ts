@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import * as pul from "../../mod.ts";
+import { dropsOf } from "../../lib/entity/staging.ts";
 import { MemoryStorage } from "../../lib/entity/memory_storage.ts";
 import { openSqliteStorage } from "../../lib/entity/sqlite/storage.ts";
 import { hostOf } from "../../lib/system/services/service_host.ts";
@@ -295,6 +296,64 @@ test("entity import: a node that freezes before its commit leaves no record with
   };
   await chats.import(source.export(), { from: "Source" });
   assert.deepEqual(await chats.at("a").all(), await source.at("a").all());
+});
+
+test("entity import: an importer that stood still for an hour stored a record without its items", async () => {
+  // Where it stands still, and whether the key has a record.
+  for (
+    const [step, isOld] of [["stageItems", false], ["stageItems", true], ["commit", true]] as const
+  ) {
+    await using cluster = await TestCluster.start(1, { logger });
+    const [{ system }, storage] = [cluster.at(0), new MemoryStorage()];
+    const source = pul.entity(Chat, { system, name: "Source" });
+    const chats = pul.entity(Chat, { system, backend: () => storage });
+    await cluster.run(source.at("a").say(LONG, 700));
+    if (isOld) await cluster.run(chats.at("a").say("old"));
+    const bytes = await cluster.run(bytesOf(source.export()));
+    const before = storage.stagedCollections('"a"');
+    let skipped = step === "stageItems" ? 1 : 0;
+    Reflect.set(storage, step, (...write: never[]) => {
+      if (skipped-- === 0) {
+        // What the sweep of another node does meanwhile.
+        const changes = dropsOf(
+          storage.stagedCollections('"a"').filter((id) => !before.includes(id)),
+        );
+        const old = storage.load('"a"');
+        if (old === undefined) storage.stageItems('"a"', changes);
+        else storage.commit('"a"', { bytes: old.bytes, dueAt: undefined, changes }, old.revision);
+        const wallTime = clock.wallTime.bind(clock);
+        clock.wallTime = () => wallTime() + 3_600_000;
+      }
+      return Reflect.apply(MemoryStorage.prototype[step], storage, write);
+    });
+    const { clock } = hostOf(system);
+    const imported = chats.import(bytes, { from: "Source", replace: true });
+    await assert.rejects(cluster.run(imported), { kind: "not-owner" });
+    assert.deepEqual((await cluster.run(chats.at("a").all())).messages, isOld ? ["old"] : []);
+  }
+});
+
+test("entity import: a sweep dropped the items of a record that was stored after its look", async () => {
+  await using cluster = await TestCluster.start(1, { logger });
+  let storage!: Required<pul.EntityStorage>;
+  const backend: pul.EntityBackend = async (opening) =>
+    storage = await openSqliteStorage(opening) as typeof storage;
+  const chats = pul.entity(Chat, { system: cluster.at(0).system, backend, idleMs: 100 });
+  await cluster.run(chats.at("a").say(""));
+  const [key, collection] = ['"a"', "1".repeat(32)];
+  const put = { kind: "put", collection, key: 0, bytes: Uint8Array.of(1) } as const;
+  await cluster.run(Promise.resolve(storage.stageItems(key, [put])));
+  storage.load = async () => {
+    Reflect.deleteProperty(storage, "load");
+    const old = (await storage.load(key))!;
+    await storage.commit(key, { ...old, dueAt: undefined, changes: [] }, old.revision); // the import
+    return old;
+  };
+  const stagedKeys = storage.stagedKeys.bind(storage);
+  storage.stagedKeys = (before) => stagedKeys(before + 3_570_000); // as if an hour had passed
+  await cluster.advance(62_000);
+  assert.ok(!Object.hasOwn(storage, "load"), "the sweep has run");
+  assert.ok((await storage.stagedCollections(key)).includes(collection));
 });
 
 test("entity import: stores nothing if another node has dropped its staged items", async () => {

@@ -3,7 +3,8 @@
 import assert from "node:assert/strict";
 import { inspect } from "node:util";
 import * as pul from "../../mod.ts";
-import { KeptParts } from "../../lib/entity/instance/kept_parts.ts";
+import { Snapshot } from "../../lib/entity/instance/change_check.ts";
+import { KeptParts, KeptState } from "../../lib/entity/instance/kept_parts.ts";
 import { RecordCodec } from "../../lib/entity/record_codec.ts";
 import { hostOf } from "../../lib/system/services/service_host.ts";
 import { test } from "../harness.ts";
@@ -79,14 +80,10 @@ function fail(): never {
   throw new Error("failed");
 }
 
-/** Else the garbage collector could take a changed part before it is compared. */
-const KEPT: unknown[] = [];
-
 /** The argument for `run` that begins a callback and returns. */
 function later(ms: number, callback: (self: Box, items: unknown[]) => unknown): number {
   return code((self) => {
     const { items } = self.state;
-    KEPT.push(items);
     void pause(ms).then(() => callback(self, items));
   });
 }
@@ -151,10 +148,10 @@ test("entity: a failing call undid a change through a kept part without a word",
   // When the failing call begins, the call, and what is stored or logged for a change at 50 ms.
   const cases = [
     [60, failing(0, () => {}), /^late$/],
-    [60, failing(100, add), /^late\nwarn a failed call has undone/],
+    [60, failing(100, add), /^late$/],
     [10, failing(100, () => {}), /^warn a failed call has undone/],
-    [10, failing(100, add), /^info a failed call has undone/],
-    [10, failing(0, add), /\nwarn the state was changed after a failed call .* lost/],
+    [10, failing(100, add), /^warn a failed call has undone/],
+    [10, failing(0, add), /^warn the state was changed after a failed call .* lost/],
   ] as const;
   for (const size of [0, 1_000]) {
     for (const [startMs, call, outcome] of cases) {
@@ -300,10 +297,15 @@ test("entity: a stream failed for what another one had changed through a kept pa
 });
 
 test("entity: a large state that was kept was compared in each second", () => {
-  const parts = new KeptParts();
+  const parts = new KeptParts(Infinity);
   let checks = 0;
-  const state = { value: {}, bytes: 10 * 524_288, check: () => (checks++, false) };
-  parts.add(state);
+  const value = {
+    get field() {
+      return void checks++;
+    },
+  };
+  parts.add(new KeptState({ value, snapshot: new Snapshot(value) }, 10 * 524_288, fail), parts);
+  checks = 0;
   for (let tick = 0; tick < 100; tick++) parts.tick();
   assert.equal(checks, 10);
 });

@@ -141,6 +141,11 @@ export class ActorRunner {
     return this.#running?.whenIdle();
   }
 
+  /** See {@link RunningCalls.failStream}. */
+  failStream(envelope: Envelope, error: Error): void {
+    this.#running?.failStream(envelope, error);
+  }
+
   /** See {@link RunningCalls.failUnawaitedStreams}. */
   failUnawaitedStreams(error: Error): void {
     this.#running?.failUnawaitedStreams(error);

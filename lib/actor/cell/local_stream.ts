@@ -186,8 +186,7 @@ export class LocalStream implements StreamSource<unknown> {
   }
 
   /** Ends the stream after an error of the producer, and returns the error for the consumer. */
-  #failed(thrown: unknown): Error {
-    const error = this.#cell.entity?.explain(thrown) ?? thrown;
+  #failed(error: unknown): Error {
     this.#envelope.observed?.failed(error);
     const failure = asActorError(error, this.#cell.label);
     noteError(this.#cell, this.#envelope, error, failure);

@@ -100,6 +100,11 @@ export class RunningCalls {
     return (this.#idle ??= Promise.withResolvers()).promise;
   }
 
+  /** Fails the stream of a call, if it has one. */
+  failStream(envelope: Envelope, error: Error): void {
+    this.#streams.get(envelope)?.fail(error);
+  }
+
   /** Fails the streams that are read outside of any call, so that nobody waits for their end. */
   failUnawaitedStreams(error: Error): void {
     for (const stream of [...this.#streams.values()]) if (!stream.isAwaited) stream.fail(error);

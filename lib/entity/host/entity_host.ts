@@ -38,6 +38,8 @@ const TICK_MS = 1_000;
 const [FIRST_SWEEP_MS, SWEEP_MS] = [60_000, 3_600_000];
 /** A state above this size gets a warning, since each change writes all of it. */
 const LARGE_STATE_BYTES = 262_144;
+/** The encoded bytes that are held for late changes. A guarded view takes four times the memory. */
+const [HELD_STATE_BYTES, HELD_VIEW_BYTES] = [8 * 1_048_576, 2 * 1_048_576];
 
 /** The router of the same class on the same node. */
 export type HostRouter = CallRouter & { readonly owners: KnownHosts };
@@ -52,8 +54,8 @@ export class EntityHost implements EntityHome {
   readonly owners: KnownHosts;
   readonly slots: Map<string, Slot> = new Map();
   readonly holds: WriteHolds = new WriteHolds();
-  readonly keptStates: KeptParts = new KeptParts();
-  readonly keptViews: KeptParts = new KeptParts();
+  readonly keptStates: KeptParts = new KeptParts(HELD_STATE_BYTES);
+  readonly keptViews: KeptParts = new KeptParts(HELD_VIEW_BYTES);
   readonly awake: AwakeEntities;
   readonly handover: Handover;
   readonly watchers: ChangeWatchers = new ChangeWatchers(this);
@@ -249,6 +251,8 @@ export class EntityHost implements EntityHome {
       this.followOwners();
     }
     await Promise.all(this.slots.values().map((slot) => slot.settled()));
+    this.keptStates.close();
+    this.keptViews.close();
   }
 
   #checkFields(instance: object): void {

@@ -12,6 +12,7 @@ import { type CollectionHead, newFeatureOf, type RecordContent } from "../record
 import { ABANDONED_MS, dropsOf, Staging } from "../staging.ts";
 import type { ItemChange, ItemQuery } from "../storage.ts";
 import { assertMethods } from "../storage_methods.ts";
+import { earliest } from "../timer_schedule.ts";
 import {
   batchBytes,
   type EntityPart,
@@ -143,7 +144,7 @@ export async function* importEntity(
   { key, record, items }: Imported,
   replace: boolean,
 ): AsyncGenerator<undefined, Outcome, ItemsPart[] | undefined> {
-  const { storage, codec, definition: { name }, services: { random } } = host;
+  const { storage, codec, definition: { name }, services: { random, clock } } = host;
   const given = codec.fromRecord(record, labelOf(name, key));
   const heads = given.collections?.map((head) => ({ ...head, id: randomId(random) }));
   const content = { ...given, ...heads && { collections: heads } };
@@ -151,7 +152,7 @@ export async function* importEntity(
   if (feature !== undefined) host.owners.requireUpgraded(feature);
   if (heads) assertMethods(storage, ["commit", "readItems", "stageItems"], "stored collections");
   const hold = await holdOwn(host, key);
-  const staging = new Staging(storage, key);
+  const staging = new Staging(storage, key, clock);
   try {
     const old = await storage.load(key);
     if (old !== undefined && !replace) return "skipped";
@@ -171,7 +172,7 @@ export async function* importEntity(
     const revision = heads || changes.length > 0
       ? await storage.commit?.(key, { ...next, changes }, expected)
       : await storage.store(key, next, expected);
-    if (revision !== undefined && await staging.finish(revision)) {
+    if (revision !== undefined && await staging.finish(revision, expected)) {
       return announce(host, key, content, revision);
     }
     staging.isNamed = false;
@@ -231,14 +232,22 @@ export async function sweepStaged(host: EntityHost): Promise<void> {
   }
 }
 
+/** Where there is a record, the drop replaces it. So either that or the commit of an import is refused. */
 async function dropUnnamed(host: EntityHost, key: string, ids: Set<string>): Promise<void> {
   const { storage, codec, definition: { name } } = host;
   const hold = await holdOwn(host, key);
   try {
     const stored = await storage.load(key);
-    const heads = stored && codec.fromRecord(stored.bytes, labelOf(name, key)).collections;
-    for (const { id } of heads ?? []) ids.delete(id);
-    await storage.stageItems?.(key, dropsOf(ids));
+    if (stored === undefined) await storage.stageItems?.(key, dropsOf(ids));
+    else {
+      const { collections = [], timers } = codec.fromRecord(stored.bytes, labelOf(name, key));
+      const changes = dropsOf(ids.difference(new Set(collections.map(({ id }) => id))));
+      if (changes.length > 0) {
+        if (host.slots.has(key)) return; // a new revision would fail its running call
+        const record = { bytes: stored.bytes, dueAt: earliest(timers)?.dueAt, changes };
+        if (await storage.commit?.(key, record, stored.revision) === undefined) return;
+      }
+    }
     checkOwn(host, key); // the mark may be that of the next owner's import by now
     await storage.endStaging?.(key);
   } finally {
@@ -254,6 +263,7 @@ function announce(
   revision: number,
 ): Outcome {
   const { version, state } = content;
+  host.slots.get(key)?.cell?.onListsLost();
   host.slots.get(key)?.renew();
   if (version === host.definition.version) host.watchers.onStored(key, { revision, state });
   return "stored";

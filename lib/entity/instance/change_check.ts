@@ -23,6 +23,8 @@ const PAUSE_MS = 0.000_5;
 
 /** The contents of a value at one moment. */
 export class Snapshot {
+  /** About how many values a comparison looks at. */
+  readonly size: number = 0;
   readonly #root: unknown;
   /** For each plain object: itself, the length of what follows, then each name and value. */
   readonly #objects: unknown[] = [];
@@ -30,8 +32,6 @@ export class Snapshot {
   readonly #lists: unknown[] = [];
   /** For each other object: whether it is as it was. */
   readonly #others: (() => boolean)[] = [];
-  /** About how many values a comparison looks at. */
-  readonly #size: number = 0;
   #nextAt = -Infinity;
 
   /** @param kind Accessors would make the engine drop the fast code that compares all states. */
@@ -39,7 +39,7 @@ export class Snapshot {
     this.#root = root;
     const objects = kind === "plain" ? this.#objects : undefined;
     for (const [value, contents] of objectsIn(root)) {
-      this.#size += 1 + (isBuffer(value) ? value.byteLength : contents.length);
+      this.size += 1 + (isBuffer(value) ? value.byteLength : contents.length);
       const flat = Array.isArray(value) ? this.#lists : isPlain(value) ? objects : undefined;
       if (flat === undefined) this.#others.push(checkOf(value, contents));
       else {
@@ -67,10 +67,10 @@ export class Snapshot {
 
   /** Limits the comparisons that can be left out to a few percent of the time. */
   takeTurn(clock: Clock): boolean {
-    if (this.#size <= SMALL_SIZE) return true;
+    if (this.size <= SMALL_SIZE) return true;
     const now = clock.now();
     if (now < this.#nextAt) return false;
-    this.#nextAt = now + this.#size * PAUSE_MS;
+    this.#nextAt = now + this.size * PAUSE_MS;
     return true;
   }
 

@@ -16,7 +16,7 @@ import type { ItemChange } from "../storage.ts";
 import { assertMethods } from "../storage_methods.ts";
 import { ChangeSet, type PendingItems } from "./change_set.ts";
 import type { EntityCell } from "./entity_cell.ts";
-import { refuseChange } from "./frozen_state.ts";
+import { refuseChange } from "./guarded_state.ts";
 import type { ItemRead } from "./record_writer.ts";
 import type { WorkingState } from "./working_state.ts";
 
@@ -171,10 +171,26 @@ export class CollectionField {
 
   /** The error for a reader that has counted more items than the list has ever had. */
   pastEnd(index: number): Error {
+    const length = this.head?.length ?? 0;
+    return this.#voidIndex(
+      ` from ${index}: its length is ${length}, so the key may have been deleted`,
+    );
+  }
+
+  /** Fails the running stream if the key is deleted or imported, until the result is called. */
+  holdIndex(): () => void {
+    const [envelope, holders] = [currentEnvelope(), this.#cell.indexHolders ??= new Set()];
+    const fail = () =>
+      envelope &&
+      this.#cell.runner.failStream(envelope, this.#voidIndex(": the key was deleted or imported"));
+    holders.add(fail);
+    return () => holders.delete(fail);
+  }
+
+  #voidIndex(why: string): Error {
     const { label: actor } = this.#cell;
     return new PulsingRuntimeError(
-      `Cannot follow "${this.#name}" of ${actor} from ${index}: its length is ` +
-        `${this.head?.length ?? 0}, so the key may have been deleted, begin at 0 again`,
+      `Cannot follow "${this.#name}" of ${actor}${why}, begin at 0 again`,
       { kind: "wrong-state", actor },
     );
   }

@@ -33,10 +33,10 @@ export class EntityBody implements ActorBody, TurnEnd {
   readonly hooks: ActorHooks;
   readonly state: WorkingState;
   readonly transactions: Transactions;
+  readonly late: LateChanges;
   /** The call that has taken longer than `maxCallMs`. */
   overdue: Envelope | undefined = undefined;
   readonly #cell: EntityCell;
-  readonly #late: LateChanges;
   readonly #instance: ActorHooks & { onIdle?(): unknown };
   readonly #methods: ClassBody;
   /** The message that keeps the next one waiting until it is answered. */
@@ -48,7 +48,7 @@ export class EntityBody implements ActorBody, TurnEnd {
     this.#methods = new ClassBody(instance, methodsOf(cell.home.definition.cls), true);
     this.state = state;
     this.transactions = new Transactions(state, cell.writer);
-    this.#late = new LateChanges(cell, state, this.transactions);
+    this.late = new LateChanges(cell, state, this.transactions);
     this.hooks = {
       onStart: (_id, context) => this.#start(context),
       onStop: (reason) => this.#stop(reason),
@@ -95,12 +95,12 @@ export class EntityBody implements ActorBody, TurnEnd {
 
   run(method: Method, envelope: Envelope): unknown {
     if (method.form === "stream") {
-      this.state.addReader(envelope, "stream");
+      this.state.addReader(envelope);
       return this.#methods.run(method, envelope);
     }
     const { reads } = this.#cell;
     if (method !== TIMER && reads?.takes(envelope)) {
-      this.state.addReader(envelope, "call");
+      this.state.addReader(envelope);
       return reads.run(envelope, () => this.#methods.run(method, envelope));
     }
     this.#exclusive = envelope;
@@ -136,7 +136,7 @@ export class EntityBody implements ActorBody, TurnEnd {
   /** A method that returns a stream has ended, although its message is not done. */
   #opened(result: unknown, envelope: Envelope): unknown {
     if (typeof result !== "object" || result === null || !isStream(result)) return result;
-    this.state.addReader(envelope, "stream");
+    this.state.addReader(envelope);
     this.#exclusive = undefined;
     this.#cell.wake();
     return result;
@@ -151,7 +151,7 @@ export class EntityBody implements ActorBody, TurnEnd {
   }
 
   #turn(envelope: Envelope, body: () => unknown, end: TurnEnd): unknown {
-    this.#late.beforeTurn();
+    this.late.beforeTurn();
     const cell = this.#cell;
     if (cell.home.definition.maxCallMs === Infinity) {
       return this.transactions.run(envelope, body, end);
@@ -189,6 +189,7 @@ export class EntityBody implements ActorBody, TurnEnd {
       // Not a turn: a message that `migrate` sends must not store the old shape as the new version.
       value = await this.#migrate(storedVersion);
       if (value === undefined && state.value !== undefined) {
+        state.undo();
         throw new TypeError(`Cannot migrate ${this.#cell.label}: "migrate" must return the state`);
       }
     }
@@ -214,6 +215,7 @@ export class EntityBody implements ActorBody, TurnEnd {
     try {
       return await migrate?.(this.state.value, from);
     } catch (cause) {
+      this.state.undo(); // else its changes would be reported as those of a callback
       if (isPulsingError(cause)) throw cause;
       throw new PulsingRuntimeError(
         `Cannot migrate ${label} from version ${from}: "migrate" fails with "${
@@ -228,7 +230,7 @@ export class EntityBody implements ActorBody, TurnEnd {
     const { writer, isIdling } = this.#cell;
     // A call that was given up has left its changes half done.
     if (this.transactions.running !== undefined) writer.close();
-    if (writer.isOpen) this.#late.store();
+    if (writer.isOpen) this.late.store();
     try {
       if (isIdling) await this.#hook(this.#instance.onIdle);
     } finally {

@@ -26,8 +26,7 @@ import { RecordWriter } from "./record_writer.ts";
 import type { SideWork } from "./side_work.ts";
 import { InstanceContext } from "./instance_context.ts";
 import type { KeptParts } from "./kept_parts.ts";
-import { watchEnded } from "./late_changes.ts";
-import { StreamViews } from "./stream_views.ts";
+import { ReaderViews } from "./reader_views.ts";
 import { noteFields } from "./new_fields.ts";
 import { type StateStore, WorkingState } from "./working_state.ts";
 import type { WriteHolds } from "./write_holds.ts";
@@ -42,7 +41,7 @@ export interface EntityHome {
   readonly codec: RecordCodec;
   readonly owners: KnownHosts;
   readonly holds: WriteHolds;
-  /** The states that a sleep, a move or a rollback has left behind, and those that streams have got. */
+  /** The states that a sleep, a move or a rollback has left behind, and those that readers have got. */
   readonly keptStates: KeptParts;
   readonly keptViews: KeptParts;
   warn(message: string, fields: LogFields): void;
@@ -82,10 +81,12 @@ export class EntityCell extends ActorCell {
   unnamed: Map<object, CollectionField> | undefined = undefined;
   /** Called after each write, and when the key moves or the instance stops. */
   followers: Set<(changes?: ChangeSet) => void> | undefined = undefined;
+  /** For each running `follow`: fails it, because its index is void. */
+  indexHolders: Set<() => void> | undefined = undefined;
   /** What the instance does beside its calls. */
   sideWork: SideWork | undefined = undefined;
-  /** `undefined` until a stream reads the state. */
-  views: StreamViews | undefined = undefined;
+  /** `undefined` until a stream or a read-only call reads the state. */
+  views: ReaderViews | undefined = undefined;
   readonly reads: ReadOnlyCalls | undefined;
   readonly #slot: CellSlot;
   #scope: InstanceContext | undefined = undefined;
@@ -140,8 +141,9 @@ export class EntityCell extends ActorCell {
         this.#slot.onStored(content, revision);
         this.followers?.forEach((follower) => follower(changes));
       },
-      viewOf: (stream, stored) => (this.views ??= new StreamViews(this)).read(stream, stored),
+      viewOf: (reader, stored) => (this.views ??= new ReaderViews(this)).read(reader, stored),
       delete: () => {
+        this.onListsLost();
         this.writer.delete(() => this.#slot.onDeleted());
         void this.stop("stopped");
       },
@@ -199,6 +201,11 @@ export class EntityCell extends ActorCell {
     this.followers?.forEach((follower) => follower());
   }
 
+  /** Ends `follow` at a delete or an import. After a retryable error its reader would keep its index. */
+  onListsLost(): void {
+    this.indexHolders?.forEach((fail) => fail());
+  }
+
   override wake(): void {
     super.wake();
     this.reads?.wake();
@@ -217,7 +224,7 @@ export class EntityCell extends ActorCell {
     this.#slot.requeue(this.takeQueued());
     super.end(cause);
     this.#slot.onEnd(this);
-    if (this.body !== undefined && !this.isBare) watchEnded(this, this.body.state);
+    if (!this.isBare) this.body?.late.onEnd();
   }
 
   #refuse(envelope: Envelope): PulsingRuntimeError {

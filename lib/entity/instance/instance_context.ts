@@ -20,7 +20,6 @@ import {
   type StoredTimer,
   withTimer,
 } from "../timer_schedule.ts";
-import { explainChange } from "./frozen_state.ts";
 import { EntityWaits } from "./entity_waits.ts";
 import { assertMethods } from "../storage_methods.ts";
 import { CollectionField } from "./collection_field.ts";
@@ -65,12 +64,8 @@ export class InstanceContext implements EntityScope {
     this.#cell.home.warn(message, { actor: this.#cell.label, ...fields });
   }
 
-  explain(error: unknown): unknown {
-    return this.#cell.body?.state.hasView ? explainChange(error, this) : error;
-  }
-
   errorOf(stream: Envelope, step: IteratorResult<unknown>): Error | undefined {
-    return this.#cell.views?.errorOf(stream, step);
+    return this.#cell.views?.errorOf(stream, step.done ? "now" : "if due");
   }
 
   get key(): EntityKey {

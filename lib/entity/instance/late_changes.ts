@@ -9,9 +9,12 @@
  * @module
  */
 
+import type { Envelope } from "../../actor/calls/envelope.ts";
 import { currentEnvelope, outsideCalls } from "../../actor/current_call.ts";
 import { Snapshot } from "./change_check.ts";
+import { ChangeOrigin, type Origin } from "./change_origin.ts";
 import type { EntityCell } from "./entity_cell.ts";
+import { KeptState } from "./kept_parts.ts";
 import type { Transactions } from "./transactions.ts";
 import type { WorkingState } from "./working_state.ts";
 
@@ -21,7 +24,15 @@ const AFTER_UNDO =
   `the state was changed after a failed call had replaced it, and is lost: ${ADVICE}`;
 const USED_MEANWHILE =
   `a callback used the state during a call that failed, which undoes its changes: ${ADVICE}`;
-const UNDONE = `a failed call has undone changes that may be those of a callback: ${ADVICE}`;
+const UNDONE =
+  `a failed call has undone a change through a kept part of the state, maybe a callback's: ${ADVICE}`;
+const MAYBE_UNDONE =
+  `a failed call has undone changes of a large state, maybe also those of a callback: ${ADVICE}`;
+
+/** For each message that has used a state, the lease that keeps that state watched. */
+const leases = new WeakMap<Envelope, object>();
+/** The declarations of the classes that have got the warning {@link MAYBE_UNDONE}. */
+const warned = new WeakSet<object>();
 
 /** The late changes of one instance. */
 export class LateChanges {
@@ -36,12 +47,17 @@ export class LateChanges {
   #isUsedByTurn = false;
   /** Whether a callback was seen to change a part that it had kept. */
   #hasKeptParts = false;
+  /** Set once the running turn waits, if the state was compared before it. */
+  #origin: ChangeOrigin | undefined = undefined;
+  /** Stands for the working state, until a rollback replaces that. */
+  #lease: object = {};
 
   constructor(cell: EntityCell, state: WorkingState, transactions: Transactions) {
     this.#cell = cell;
     this.#state = state;
     this.#transactions = transactions;
     state.watch(() => this.#onUse());
+    transactions.onWait = () => this.#onWait();
     transactions.onUndo = (turn) => this.#onUndo(turn);
   }
 
@@ -50,6 +66,7 @@ export class LateChanges {
     const [{ committed, snapshot }, { writer, node }] = [this.#state, this.#cell];
     const isUsed = this.#isUsed;
     this.#isUsedByTurn = false;
+    this.#origin = undefined;
     this.#wasCompared = isUsed ||
       (writer.isOpen && (this.#hasKeptParts || snapshot.takeTurn(node.clock)));
     if (this.#wasCompared) this.store();
@@ -70,10 +87,21 @@ export class LateChanges {
     }
   }
 
+  /** Reports later changes to the last state of the instance, and those that it could not store. */
+  onEnd(): void {
+    if (this.#transactions.running !== undefined) return; // a call that was given up has changed it
+    this.#watch(this.#state, this.#state.stored.state.length, AFTER_END);
+  }
+
   #onUse(): void {
-    const { running } = this.#transactions;
-    if (running !== undefined && running === currentEnvelope()) {
-      return void (this.#isUsedByTurn = true);
+    const envelope = currentEnvelope();
+    const isTurn = envelope !== undefined && envelope === this.#transactions.running;
+    if (envelope !== undefined && !(isTurn && this.#isUsedByTurn)) {
+      leases.set(envelope, this.#lease);
+    }
+    if (isTurn) {
+      this.#isUsedByTurn = true;
+      return this.#origin?.onUse();
     }
     this.#isUsed = true;
     if (this.#isScheduled) return;
@@ -88,37 +116,50 @@ export class LateChanges {
     );
   }
 
-  /** Nothing tells a change through a kept part from one of the turn, so this goes by the signs. */
+  #onWait(): void {
+    if (!this.#wasCompared) return;
+    this.#origin = new ChangeOrigin(this.#state);
+    if (this.#isUsedByTurn) this.#origin.endStretch();
+  }
+
   #onUndo(turn: "sync" | "async"): void {
-    const { entity, home, label: actor } = this.#cell;
+    const { entity, home: { codec } } = this.#cell;
     const { snapshot, value } = this.#state;
     const isChanged = !snapshot.surelyMatches(value);
-    const mayBeLate = isChanged && (turn === "async" || !this.#wasCompared);
     if (this.#isUsed) entity.warn(USED_MEANWHILE);
-    else if (mayBeLate && (this.#hasKeptParts || !this.#isUsedByTurn)) entity.warn(UNDONE);
-    else if (mayBeLate) home.services.logger.info(UNDONE, { entity: home.definition.name, actor });
+    else if (isChanged) this.#reportUndone(this.#originOfChanges(turn));
     this.#isUsed = false;
-    if (!isChanged || !home.keptStates.hasRoom) return;
+    if (!isChanged) return;
     try {
-      const { length } = home.codec.encode(value);
-      watch(this.#cell, { value, snapshot: new Snapshot(value) }, length, AFTER_UNDO);
+      const { length } = codec.encode(value);
+      this.#watch({ value, snapshot: new Snapshot(value) }, length, AFTER_UNDO);
     } catch { /* it is no plain data, and may change by itself */ }
+    this.#lease = {};
   }
-}
 
-/** Reports later changes to the last state of an instance. */
-export function watchEnded(cell: EntityCell, state: WorkingState): void {
-  // After a call that was given up, it differs already.
-  const isWatched = cell.home.keptStates.hasRoom && state.snapshot.surelyMatches(state.value);
-  if (isWatched) watch(cell, state, state.stored.state.length, AFTER_END);
-}
+  #originOfChanges(turn: "sync" | "async"): Origin {
+    if (turn === "sync" && this.#wasCompared) return "call";
+    if (!this.#isUsedByTurn) return "kept part";
+    const origin = this.#origin?.find() ?? "unknown";
+    return origin === "unknown" && this.#hasKeptParts ? "kept part" : origin;
+  }
 
-function watch(
-  { home, label: actor }: EntityCell,
-  { value, snapshot }: Pick<WorkingState, "value" | "snapshot">,
-  bytes: number,
-  warning: string,
-): void {
-  const check = () => !snapshot.surelyMatches(value) && (home.warn(warning, { actor }), true);
-  home.keptStates.add({ value, bytes, check });
+  /** Most rollbacks undo only their own call, so a mere doubt gets one warning for each class. */
+  #reportUndone(origin: Origin): void {
+    const { entity, home: { definition, services: { logger } }, label: actor } = this.#cell;
+    if (origin === "kept part") entity.warn(UNDONE);
+    if (origin !== "unknown") return;
+    logger[warned.has(definition) ? "info" : "warn"](MAYBE_UNDONE, {
+      entity: definition.name,
+      actor,
+    });
+    warned.add(definition);
+  }
+
+  #watch(state: Pick<WorkingState, "value" | "snapshot">, bytes: number, warning: string): void {
+    const { home, label: actor } = this.#cell;
+    if (typeof state.value !== "object") return;
+    const report = home.warn.bind(home, warning, { actor }); // a closure could hold the lease
+    home.keptStates.add(new KeptState(state, bytes, report), this.#lease);
+  }
 }

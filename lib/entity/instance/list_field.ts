@@ -84,7 +84,16 @@ export class ListField<T> implements StoredList<T> {
   }
 
   follow(from = 0): AsyncIterableIterator<T> {
-    return this.followUntil(checkArgument("from", from, integer(0)), () => false);
+    return this.#follow(checkArgument("from", from, integer(0)));
+  }
+
+  async *#follow(from: number): AsyncIterableIterator<T> {
+    const release = this.#field.holdIndex();
+    try {
+      yield* this.followUntil(from, () => false);
+    } finally {
+      release();
+    }
   }
 
   /**

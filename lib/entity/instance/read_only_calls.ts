@@ -15,6 +15,8 @@ import type { EntityCell } from "./entity_cell.ts";
 /** Takes turns of its own at the dispatcher. Only a class with the option `readOnly` has one. */
 export class ReadOnlyCalls implements Runnable {
   readonly queue: Mailbox = new Mailbox(Infinity, 0); // the slot has the bound
+  /** The call that is running and has not waited yet, so that no other code has run since it began. */
+  uninterrupted: Envelope | undefined = undefined;
   readonly #cell: EntityCell;
   readonly #methods: readonly unknown[];
   /** The calls that wait for something, and how to fail them. */
@@ -37,6 +39,10 @@ export class ReadOnlyCalls implements Runnable {
   /** Whether a message is a read-only call, or asks whether such a call would wait. */
   takes({ method, payload }: Envelope): boolean {
     return this.#methods.includes(method === PROBE && Array.isArray(payload) ? payload[0] : method);
+  }
+
+  isRunning(envelope: Envelope): boolean {
+    return envelope === this.uninterrupted || this.#running.has(envelope);
   }
 
   post(envelope: Envelope): void {
@@ -63,26 +69,32 @@ export class ReadOnlyCalls implements Runnable {
   run(envelope: Envelope, body: () => unknown): unknown {
     const cell = this.#cell;
     const isLimited = cell.home.definition.maxCallMs < Infinity;
-    const succeeded = (value: unknown) => cell.body?.succeeded(value, envelope);
-    let result: unknown;
+    let result: unknown, changed: Error | undefined;
+    this.uninterrupted = envelope;
     try {
       result = isLimited ? withinLimit(cell, envelope, { body }) : body();
-    } catch (error) {
-      throw cell.entity.explain(error);
+    } finally {
+      this.uninterrupted = undefined;
+      changed = cell.views?.errorOf(envelope, "now"); // before other code runs
     }
     if (typeof result !== "object" || result === null || !isThenable(result)) {
-      return succeeded(result);
+      return this.#answer(envelope, result, changed);
     }
     const { promise: ended, reject } = Promise.withResolvers<never>();
     this.#running.set(envelope, reject);
-    return Promise.race([result, ended])
-      .then(succeeded, (error) => Promise.reject(cell.entity.explain(error)))
-      .finally(() => this.#running.delete(envelope));
+    return Promise.race([result, ended]).then((value) =>
+      this.#answer(envelope, value, changed ?? cell.views?.errorOf(envelope, "now"))
+    ).finally(() => this.#running.delete(envelope));
   }
 
   /** Fails the running calls, so that the next instance need not wait for them. */
   failRunning(error: Error): void {
     for (const [envelope, reject] of this.#running) envelope.cancel(error), reject(error);
+  }
+
+  #answer(envelope: Envelope, result: unknown, changed: Error | undefined): unknown {
+    if (changed !== undefined) throw changed;
+    return this.#cell.body?.succeeded(result, envelope);
   }
 
   get #isReady(): boolean {

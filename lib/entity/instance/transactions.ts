@@ -19,7 +19,9 @@ export interface TurnEnd {
 export class Transactions {
   /** The message whose code may change the state. Cleared when that code has returned. */
   running: Envelope | undefined = undefined;
-  /** Called before a turn is undone. Other code may have run during one that is `"async"`. */
+  /** Called when a turn first waits, so that other code may run. */
+  onWait: (() => void) | undefined = undefined;
+  /** Called before a turn is undone. */
   onUndo: ((turn: "sync" | "async") => void) | undefined = undefined;
   /** Work of the runtime that the running turn has begun and has to wait for. */
   #included: Set<Promise<unknown>> | undefined = undefined;
@@ -66,6 +68,7 @@ export class Transactions {
 
   async #finishLater(envelope: Envelope, pending: unknown, end: TurnEnd): Promise<unknown> {
     let isWriting = false;
+    this.onWait?.();
     try {
       const value = await pending;
       if (this.#included !== undefined) await Promise.all(this.#included);

@@ -19,7 +19,7 @@ import { ChangeSet } from "./change_set.ts";
 import type { RecordWriter } from "./record_writer.ts";
 import { compareFields, type MissingFields } from "./new_fields.ts";
 import { Snapshot } from "./change_check.ts";
-import { frozen, refuseChange } from "./frozen_state.ts";
+import { refuseChange } from "./guarded_state.ts";
 
 /** What a state is stored with. */
 export interface StateStore {
@@ -30,8 +30,8 @@ export interface StateStore {
   /** Throws while the class has a host that could not read a record with this feature. */
   requireUpgraded(feature: string): void;
   onStored(content: RecordContent, revision: number, changes: ChangeSet | undefined): void;
-  /** The value of `this.state` in a stream. */
-  viewOf(stream: Envelope, stored: Uint8Array): unknown;
+  /** The value of `this.state` in a stream or a read-only call. */
+  viewOf(reader: Envelope, stored: Uint8Array): unknown;
   /** Begins to delete the record, and to end the instance. */
   delete(): void;
 }
@@ -51,10 +51,10 @@ export class WorkingState {
   readonly #store: StateStore;
   #committed: RecordContent;
   #snapshot: Snapshot;
+  /** A later one, if a call has needed it. */
+  #draft: Snapshot | undefined = undefined;
   #stored: RecordContent;
-  /** The stored state as read-only calls see it; decoded when one first does. */
-  #view: unknown = undefined;
-  #readers: WeakMap<object, "stream" | "call"> | undefined = undefined;
+  #readers: WeakSet<object> | undefined = undefined;
   /** Has the working state: the instance, until its field becomes an accessor. */
   #holder: { state?: unknown };
   #onUse: (() => void) | undefined = undefined;
@@ -100,13 +100,14 @@ export class WorkingState {
     return this.#snapshot;
   }
 
-  /** Whether a read-only call may have got the frozen state. */
-  get hasView(): boolean {
-    return this.#readers !== undefined;
-  }
-
   get committed(): RecordContent {
     return this.#committed;
+  }
+
+  /** The state as it is now. A commit without further changes takes this over. */
+  draft(): Snapshot {
+    const last = this.#draft ?? this.#snapshot;
+    return last.matches(this.value) ? last : this.#draft = new Snapshot(this.value);
   }
 
   /** The commit at the end of a call, which may be a delete. */
@@ -150,7 +151,8 @@ export class WorkingState {
       });
     }
     this.changes = undefined;
-    if (!isSame) this.#snapshot = new Snapshot(value);
+    if (!isSame) this.#snapshot = this.#draft?.matches(value) ? this.#draft : new Snapshot(value);
+    this.#draft = undefined;
     this.#committed = content;
     return isChanged;
   }
@@ -159,7 +161,7 @@ export class WorkingState {
   undo(): void {
     this.timers = this.#committed.timers;
     this.collections = this.#committed.collections;
-    this.changes = undefined;
+    this.changes = this.#draft = undefined;
     this.isDeleting = false;
     if (this.#snapshot.surelyMatches(this.value)) return;
     this.value = this.#store.codec.decode(this.#committed.state);
@@ -175,14 +177,13 @@ export class WorkingState {
 
   /** Shows streams what is stored now. */
   show(content: RecordContent): void {
-    if (content.state !== this.#stored.state) this.#view = undefined;
     this.#stored = content;
   }
 
   /** Lets the code of a stream or a read-only call see the stored state, which it cannot change. */
-  addReader(envelope: Envelope, kind: "stream" | "call"): void {
+  addReader(envelope: Envelope): void {
     this.#divideField();
-    (this.#readers ??= new WeakMap()).set(envelope, kind);
+    (this.#readers ??= new WeakSet()).add(envelope);
   }
 
   /** Calls a function whenever code outside of streams uses the field, if it is a plain one. */
@@ -198,15 +199,13 @@ export class WorkingState {
     const holder = this.#holder = { state: this.value };
     const used = () => (this.#onUse?.(), holder);
     Object.defineProperty(this.#instance, "state", {
-      get: () => this.isInStream ? this.#viewOfReader() : used().state,
+      get: () => {
+        const reader = this.#readers && currentEnvelope();
+        const isReader = reader !== undefined && this.#readers?.has(reader);
+        return isReader ? this.#store.viewOf(reader, this.#stored.state) : used().state;
+      },
       set: (state) => this.isInStream ? refuseChange() : used().state = state,
     });
-  }
-
-  #viewOfReader(): unknown {
-    const [reader, { state }] = [currentEnvelope(), this.#stored];
-    if (reader && this.#readers?.get(reader) === "stream") return this.#store.viewOf(reader, state);
-    return this.#view ??= frozen(this.#store.codec.decode(state));
   }
 }
 

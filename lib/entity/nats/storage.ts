@@ -10,6 +10,9 @@
  * the first one finishes that. The marker stays: after a crash, a current server finds replaced
  * messages in its files again, and without the marker the last of them would be the record.
  *
+ * A marker also fences an import of a key without a record. Its commit expects the message that the key
+ * had before its first item, and a sweep writes a marker before it drops any.
+ *
  * @module
  */
 
@@ -70,6 +73,8 @@ class NatsStorage implements EntityStorage {
   #opened: Promise<Items> | undefined = undefined;
   /** Each marker is tried once. */
   readonly #swept = new WeakSet<Marker>();
+  /** For each key that is being imported: its head before the first item. */
+  readonly #beforeImport = new Map<string, Head>();
   #hasWarned = false;
 
   constructor(opening: EntityOpening, stream: EntityStream) {
@@ -101,12 +106,16 @@ class NatsStorage implements EntityStorage {
     record: EntityRecord & { readonly changes: readonly ItemChange[] },
     expected: number,
   ): Promise<number | undefined> {
+    const pinned = expected === 0 ? this.#beforeImport.get(key) : undefined;
+    this.#beforeImport.delete(key);
     return this.#try("store", async () => {
       const items = await this.#items();
       items.assertFit(key, record.changes);
-      const old = await this.#records.head(key, expected);
+      const old = pinned ?? await this.#records.head(key, expected);
       if (old.revision !== expected) return undefined;
-      const head = await this.#replace(key, old, record, record.changes);
+      const head = await (pinned
+        ? this.#replaceOnce(key, old, record, record.changes)
+        : this.#replace(key, old, record, record.changes));
       if (head !== undefined && (isLarge(head.backlog) || freesRoom(record.changes))) {
         await this.#tidy(this.#apply(key, head));
       }
@@ -124,9 +133,14 @@ class NatsStorage implements EntityStorage {
   }
 
   stageItems(key: string, changes: readonly ItemChange[]): Promise<void> {
+    const isFilling = changes.some(({ kind }) => kind === "put");
+    if (!isFilling && changes.length > 0) this.#beforeImport.delete(key);
     return this.#try("store", async () => {
       const items = await this.#items();
       items.assertFit(key, changes);
+      if (isFilling && !this.#beforeImport.has(key)) {
+        this.#beforeImport.set(key, await this.#settledHead(key));
+      }
       await items.stage(key, changes);
     });
   }
@@ -143,7 +157,10 @@ class NatsStorage implements EntityStorage {
       if (!await this.#hasItems()) return [];
       const items = await this.#items();
       for await (const spill of items.firstSpills(before)) await this.#tidy(this.#settle(spill));
-      return await Array.fromAsync(items.staged.keys(before));
+      const keys = await Array.fromAsync(items.staged.keys(before));
+      // If that is refused, another message has come, which fences as well.
+      for (const key of keys) await this.#fence(key, (await this.#records.load(key)).head);
+      return keys;
     });
   }
 
@@ -186,11 +203,7 @@ class NatsStorage implements EntityStorage {
     return this.#client.close();
   }
 
-  /**
-   * A key without a record may have a marker or none, and that can change meanwhile.
-   *
-   * Each try has a spill of its own. So any later message of the key makes a spill safe to remove.
-   */
+  /** A key without a record may have a marker or none, and that can change meanwhile. */
   async #replace(
     key: string,
     old: Head,
@@ -198,20 +211,30 @@ class NatsStorage implements EntityStorage {
     changes?: readonly ItemChange[],
   ): Promise<Head | undefined> {
     while (true) {
-      const backlog = changes && await this.#nextBacklog(key, old, record.bytes, changes);
-      if (changes !== undefined && backlog === undefined) return undefined;
-      // The record takes the place of the marker, which is the only trace of these items.
-      if (old.marker !== undefined) await this.#removeItems(key, old.marker);
-      const stored = await this.#records.replace(key, old, record, backlog);
-      if (stored !== undefined) return stored;
-      if (backlog?.spill !== undefined && backlog.spill !== old.backlog.spill) {
-        await this.#tidy((await this.#items()).removeSpill(key, backlog.spill));
-      }
-      if (old.revision > 0) return undefined;
+      const stored = await this.#replaceOnce(key, old, record, changes);
+      if (stored !== undefined || old.revision > 0) return stored;
       const { head } = await this.#records.load(key);
       if (head.revision > 0 || head.marker?.sequence === old.marker?.sequence) return undefined;
       old = head;
     }
+  }
+
+  /** Each try has a spill of its own. So any later message of the key makes a spill safe to remove. */
+  async #replaceOnce(
+    key: string,
+    old: Head,
+    record: EntityRecord,
+    changes: readonly ItemChange[] | undefined,
+  ): Promise<Head | undefined> {
+    const backlog = changes && await this.#nextBacklog(key, old, record.bytes, changes);
+    if (changes !== undefined && backlog === undefined) return undefined;
+    // The record takes the place of the marker, which is the only trace of these items.
+    if (old.marker !== undefined) await this.#removeItems(key, old.marker);
+    const stored = await this.#records.replace(key, old, record, backlog);
+    if (stored === undefined && backlog?.spill && backlog.spill !== old.backlog.spill) {
+      await this.#tidy((await this.#items()).removeSpill(key, backlog.spill));
+    }
+    return stored;
   }
 
   /** The backlog for the record that follows `old`; `undefined` if another one has done so. */
@@ -263,9 +286,21 @@ class NatsStorage implements EntityStorage {
   async #settle({ key, path }: { key: string; path: string }): Promise<void> {
     const { head } = await this.#records.load(key);
     if (head.backlog.spill?.path === path) return void await this.#apply(key, head);
-    const { sequence = 0, itemsBefore = 0 } = head.marker ?? {};
-    const isFenced = head.revision > 0 || await this.#records.mark(key, sequence, itemsBefore);
-    if (isFenced) await (await this.#items()).removeSpill(key, { path });
+    if (await this.#fence(key, head)) await (await this.#items()).removeSpill(key, { path });
+  }
+
+  /** Makes sure that no first record is written that was begun before; `false` if the head is old. */
+  async #fence(key: string, { revision, marker }: Head): Promise<boolean> {
+    const { sequence = 0, itemsBefore = 0 } = marker ?? {};
+    return revision > 0 || await this.#records.mark(key, sequence, itemsBefore) !== undefined;
+  }
+
+  /** The head of a key after its delete is finished, since that replaces the marker. */
+  async #settledHead(key: string): Promise<Head> {
+    const { head } = await this.#records.load(key);
+    if (!head.marker?.itemsBefore) return head;
+    await this.#sweep(key, head.marker);
+    return (await this.#records.load(key)).head;
   }
 
   async #removeItems(key: string, { itemsBefore }: Marker): Promise<void> {

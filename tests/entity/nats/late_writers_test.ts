@@ -126,6 +126,37 @@ test(
 );
 
 test(
+  "an import that stood still while its items were swept stored its record without them",
+  async ({ open }, _, server) => {
+    await using proxy = await StallingProxy.start(server.address);
+    const [late, next] = [await open({ servers: proxy.address }), await open()];
+    await late.stageItems("b", []);
+    for (const wasDeleted of [false, true]) {
+      for (let requests = 0, hasEnded = false; !hasEnded; requests++) {
+        const key = `${wasDeleted} ${requests}`;
+        if (wasDeleted) await next.delete(key, (await next.store(key, recordOf(1), 0))!);
+        await late.stageItems(key, [put(0, 1)]);
+        const stalled = proxy.stallAfter(requests);
+        const written = (async () => {
+          await late.stageItems(key, [put(1, 1)]);
+          return await late.commit(key, { ...recordOf(1), changes: [] }, 0);
+        })();
+        hasEnded = await Promise.race([stalled.then(() => false), written.then(() => true)]);
+        assert.ok((await Array.fromAsync(next.stagedKeys(Infinity))).includes(key));
+        if (!await next.load(key)) await next.stageItems(key, [{ kind: "drop", collection: LIST }]);
+        proxy.resume();
+        const revision = await written;
+        assert.equal(revision !== undefined, hasEnded, `after ${requests} requests`);
+        await next.endStaging(key);
+        if (revision === undefined) continue;
+        const query = { kind: "list", collection: LIST, from: 0, to: 2 } as const;
+        assert.equal((await Array.fromAsync(next.readItems(key, query, revision))).length, 2);
+      }
+    }
+  },
+);
+
+test(
   "another node finishes a delete that stopped after its marker",
   async ({ open }, admin, server) => {
     await using proxy = await StallingProxy.start(server.address);

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { Snapshot } from "../../../lib/entity/instance/change_check.ts";
-import { frozen } from "../../../lib/entity/instance/frozen_state.ts";
+import { guarded, withoutGuarding } from "../../../lib/entity/instance/guarded_state.ts";
 import { test } from "../../harness.ts";
 
 function sample() {
@@ -44,8 +44,17 @@ test("Snapshot notices every kind of change, at any depth", () => {
   }
 });
 
-test("frozen refuses changes to objects, lists, maps and sets", () => {
-  const parts = sample();
-  structuredClone(frozen(parts.state)); // reads every part
-  for (const change of CHANGES) assert.throws(() => change(parts), TypeError);
+test("guarded refuses each change, or leaves it for a Snapshot to find", () => {
+  for (const change of CHANGES) {
+    const parts = sample();
+    const snapshot = new Snapshot(parts.state, "with accessors");
+    structuredClone(guarded(parts.state)); // reads every part
+    let isRefused = false;
+    try {
+      change(parts);
+    } catch (error) {
+      isRefused = error instanceof TypeError;
+    }
+    assert.equal(withoutGuarding(() => snapshot.matches(parts.state)), isRefused, `${change}`);
+  }
 });
