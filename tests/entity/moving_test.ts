@@ -203,6 +203,7 @@ test("entity: in memory a partition makes two states, and the one with more writ
   rig.cluster.heal();
   await rig.cluster.advance(40_000);
   for (const key of keys) assert.deepEqual(await rig.at(key).items(), [1, 1]);
+  assert.match(rig.warnings.join(), /two nodes had a state for one key/);
 });
 
 test("entity: records in memory move under a low maxMessageBytes, and none grows too large for it", async () => {

@@ -28,8 +28,8 @@ const put = (collection: string, key: number | string, text: string): ItemChange
   { kind: "put", collection, key, bytes: bytesOf(text) }
 );
 
-async function open(storagePath: string, clock: Clock = systemClock) {
-  const node = { nodeId: "", clock, random: systemRandom, logger: silentLogger };
+async function open(storagePath: string, clock: Clock = systemClock, logger = silentLogger) {
+  const node = { nodeId: "", clock, random: systemRandom, logger };
   const storage = await openSqliteStorage({
     ...node,
     name: "Box",
@@ -151,6 +151,26 @@ test("entity sqlite: a file that is overwritten by another storage is refused", 
   fs.writeFileSync(`${folder.path}/Box.sqlite`, fs.readFileSync(`${folder.path}/other/Box.sqlite`));
   fs.utimesSync(`${folder.path}/Box.sqlite`, 1, 1); // the clock of files may not have ticked yet
   await assert.rejects(async () => await storage.store("a", recordOf("x"), 0), /replaced/);
+}, POSIX);
+
+test("entity sqlite: an older copy that was written over the file was not noticed", async () => {
+  await using folder = await temporaryFolder();
+  const [path, warnings] = [`${folder.path}/Box.sqlite`, [] as string[]];
+  const logger = { ...silentLogger, warn: (message: string) => void warnings.push(message) };
+  using storage = await open(folder.path, systemClock, logger);
+  // A delete empties the log, and is no loss. A copy by this process would cost it its locks.
+  const settle = async () => storage.delete("b", (await storage.store("b", recordOf("x"), 0))!);
+  const copy = (from: string, to: string) => spawnSync("cp", [from, to]);
+  await settle();
+  copy(path, `${path}.old`);
+  const revision = await storage.store("b", recordOf("x"), 0);
+  await storage.store("a", recordOf("lost"), 0);
+  await storage.delete("b", revision!);
+  assert.deepEqual(warnings.filter((warning) => /lost a write/.test(warning)), []);
+  copy(`${path}.old`, path);
+  fs.utimesSync(path, 1, 1); // the clock of files may not have ticked yet
+  await storage.store("c", recordOf("x"), 0);
+  assert.match(warnings.join(), /has lost a write/);
 }, POSIX);
 
 test("entity sqlite: a deleted key is in no file when its delete resolves", async () => {

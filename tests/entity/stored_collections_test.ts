@@ -57,5 +57,6 @@ test("entity collections on a simulated disk: a crash of all nodes keeps items a
   await rig.cluster.restart(0);
   rig.host(0);
   const found = await rig.run(Promise.all(KEYS.map((key) => bookAt(rig, key).look(contents))));
-  assert.deepEqual(found, KEYS.map((_, n) => n === 0 ? EMPTY : FILLED));
+  // One by one: once it has compared a cycle, Deno's deepEqual rejects an object that comes twice.
+  for (const [n, one] of found.entries()) assert.deepEqual(one, n === 0 ? EMPTY : FILLED);
 });

@@ -193,6 +193,13 @@ export class EntityHost implements EntityHome {
     this.awake.resize(slot, state.length);
     this.#alarms.update(slot.key, earliest(timers)?.dueAt);
     this.watchers.onStored(slot.key, { revision, state });
+    const subclass = slot.cell?.body?.state.snapshot.subclass;
+    if (subclass !== undefined) {
+      slot.cell?.entity.warn(
+        "a subclass of Array, Map or Set in the state comes back as its base class: use that",
+        { subclass },
+      );
+    }
     if (state.length <= LARGE_STATE_BYTES || this.#hasLargeState) return;
     this.#hasLargeState = true;
     const fields = { actor: labelOf(this.definition.name, slot.key), bytes: state.length };

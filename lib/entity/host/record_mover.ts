@@ -18,8 +18,11 @@ import { randomId } from "../../world/random.ts";
 import { MemoryStorage } from "../memory_storage.ts";
 import type { KnownHost } from "../known_hosts.ts";
 import type { MovedItem, MovedRecord, Shipment } from "../protocol.ts";
-import { FORMAT, type RecordContent } from "../record_codec.ts";
+import { FORMAT, isSameBytes, type RecordContent } from "../record_codec.ts";
 import type { EntityHost } from "./entity_host.ts";
+
+const TWO_STATES = "two nodes had a state for one key, as after a partition, and the one with " +
+  'fewer writes is dropped: use another backend than "memory" to prevent that';
 
 const BATCH_BYTES = 1_048_576;
 /** More than a message needs beside a record and its key. */
@@ -82,7 +85,16 @@ export class RecordMover {
     if (isLeaving || arrival?.count !== sent?.count) return false;
     if (sender !== "leaving" && !records.every(({ key }) => owners.isOwn(key))) return false;
     const staged = arrival?.items ?? new MemoryStorage();
-    for (const record of records) this.#storage.adopt(this.#unpacked(record, staged), staged);
+    for (const record of records.map((record) => this.#unpacked(record, staged))) {
+      const own = this.#storage.load(record.key);
+      if (own !== undefined && !isSameBytes(own.bytes, record.bytes)) {
+        this.#host.warn(TWO_STATES, {
+          key: record.key,
+          revisions: [own.revision, record.revision],
+        });
+      }
+      this.#storage.adopt(record, staged);
+    }
     this.move(records.map(({ key }) => key));
     return true;
   }

@@ -25,6 +25,8 @@ const PAUSE_MS = 0.000_5;
 export class Snapshot {
   /** About how many values a comparison looks at. */
   readonly size: number = 0;
+  /** The name of a subclass of `Array`, `Map` or `Set` in it, which is stored as its base class. */
+  readonly subclass: string | undefined = undefined;
   readonly #root: unknown;
   /** For each plain object: itself, the length of what follows, then each name and value. */
   readonly #objects: unknown[] = [];
@@ -41,6 +43,7 @@ export class Snapshot {
     for (const [value, contents] of objectsIn(root)) {
       this.size += 1 + (isBuffer(value) ? value.byteLength : contents.length);
       const flat = Array.isArray(value) ? this.#lists : isPlain(value) ? objects : undefined;
+      if (flat !== this.#objects) this.subclass ??= subclassOf(value);
       if (flat === undefined) this.#others.push(checkOf(value, contents));
       else {
         flat.push(value, contents.length);
@@ -147,6 +150,11 @@ function hasFields(object: object, fields: readonly unknown[]): boolean {
     if (name !== fields[at++] || !isSame(Reflect.get(object, name), fields[at++])) return false;
   }
   return at === fields.length;
+}
+
+function subclassOf(value: object): string | undefined {
+  const base = [Array, Map, Set].find((base) => value instanceof base);
+  return base === undefined || value.constructor === base ? undefined : value.constructor.name;
 }
 
 function isBuffer(value: object): value is ArrayBuffer | ArrayBufferView {

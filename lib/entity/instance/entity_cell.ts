@@ -20,6 +20,7 @@ import type { RecordCodec, RecordContent } from "../record_codec.ts";
 import type { EntityStorage } from "../storage.ts";
 import { EntityBody } from "./entity_body.ts";
 import type { ChangeSet } from "./change_set.ts";
+import { checkCollections, checkInitialState, forgetInitialState } from "./class_mistakes.ts";
 import type { CollectionField } from "./collection_field.ts";
 import { ReadOnlyCalls } from "./read_only_calls.ts";
 import { RecordWriter } from "./record_writer.ts";
@@ -124,20 +125,14 @@ export class EntityCell extends ActorCell {
     const { codec, owners, definition: { cls, version } } = this.home;
     const instance = runAcrossTurns(this.runner.hookEnvelope, () => new cls());
     noteFields(cls, Reflect.get(instance, "state"));
-    for (const [collection, field] of this.unnamed ?? []) {
-      const names = Object.keys(instance).filter((name) =>
-        Reflect.get(instance, name) === collection
-      );
-      field.bind(names, loaded?.collections);
-      field.fixIn(instance, collection);
-    }
-    this.unnamed = undefined;
+    this.#bindCollections(instance, loaded?.collections);
     const store: StateStore = {
       codec,
       version,
       writer: this.writer,
       requireUpgraded: (feature) => owners.requireUpgraded(feature),
       onStored: (content, revision, changes) => {
+        if (loaded === undefined) forgetInitialState(this);
         this.#slot.onStored(content, revision);
         this.followers?.forEach((follower) => follower(changes));
       },
@@ -148,7 +143,9 @@ export class EntityCell extends ActorCell {
         void this.stop("stopped");
       },
     };
-    return this.body = new EntityBody(this, instance, new WorkingState(instance, store, loaded));
+    const state = new WorkingState(instance, store, loaded);
+    if (loaded === undefined && !this.isBare) checkInitialState(this, state.stored.state);
+    return this.body = new EntityBody(this, instance, state);
   }
 
   override get entity(): InstanceContext {
@@ -225,6 +222,19 @@ export class EntityCell extends ActorCell {
     super.end(cause);
     this.#slot.onEnd(this);
     if (!this.isBare) this.body?.late.onEnd();
+  }
+
+  #bindCollections(instance: object, stored: RecordContent["collections"]): void {
+    const fields = [...this.unnamed ?? []].flatMap(([collection, field]) => {
+      const names = Object.keys(instance).filter((name) =>
+        Reflect.get(instance, name) === collection
+      );
+      field.bind(names, stored);
+      field.fixIn(instance, collection);
+      return names;
+    });
+    this.unnamed = undefined;
+    if (stored !== undefined) checkCollections(this, fields, stored);
   }
 
   #refuse(envelope: Envelope): PulsingRuntimeError {

@@ -51,6 +51,9 @@ class SqliteStorage implements EntityStorage {
   readonly #clock: Clock;
   readonly #file: Connection;
   readonly #session: Session;
+  readonly #opening: EntityOpening;
+  /** The last write, until the next one has found it. */
+  #written: { readonly key: string; readonly revision: number } | undefined = undefined;
   #sweeping: Promise<void> | undefined = undefined;
   /** The last transaction that is known to have the tables of items. */
   #extendedIn = 0;
@@ -58,6 +61,7 @@ class SqliteStorage implements EntityStorage {
   constructor(opening: EntityOpening, file: Connection, id: string) {
     this.id = id;
     this.place = machineOf(opening.clock) ? undefined : placeOf(pathOf(opening));
+    this.#opening = opening;
     this.#clock = opening.clock;
     this.#file = file;
     const wasInterrupted = isExtended(file) && hasGarbage(file);
@@ -77,7 +81,7 @@ class SqliteStorage implements EntityStorage {
   }
 
   store(key: string, record: EntityRecord, expected: number): Promise<number | undefined> {
-    return this.#session.write(() => this.#store(key, record, expected));
+    return this.#write(key, () => this.#store(key, record, expected));
   }
 
   commit(
@@ -85,7 +89,7 @@ class SqliteStorage implements EntityStorage {
     record: EntityRecord & { readonly changes: readonly ItemChange[] },
     expected: number,
   ): Promise<number | undefined> {
-    return this.#session.write(() => {
+    return this.#write(key, () => {
       const revision = this.#store(key, record, expected);
       if (revision !== undefined) this.#change(key, record.changes);
       return revision;
@@ -193,6 +197,29 @@ class SqliteStorage implements EntityStorage {
 
   #number(query: string, ...values: string[]): number {
     return Number(this.#file.sql(query).get(...values)?.["n"] ?? 0);
+  }
+
+  async #write(key: string, write: () => number | undefined): Promise<number | undefined> {
+    const revision = await this.#session.write(() => (this.#checkWritten(), write()));
+    if (revision !== undefined) this.#written = { key, revision };
+    return revision;
+  }
+
+  /** An older copy of the file has the same id and inode, so only a missing write shows it. */
+  #checkWritten(): void {
+    const [written, { name: entity, logger }] = [this.#written, this.#opening];
+    this.#written = undefined;
+    if (written === undefined) return;
+    const { key, revision } = written;
+    if (this.#number("SELECT revision AS n FROM entities WHERE key = ?", key) >= revision) return;
+    if (isExtended(this.#file) && this.#number("SELECT floor AS n FROM storage") >= revision) {
+      return;
+    }
+    logger.warn(
+      "the SQLite file has lost a write: another program has removed the row or copied an older " +
+        "file over it, stop all hosts to restore one",
+      { entity, key },
+    );
   }
 
   #store(key: string, { bytes, dueAt }: EntityRecord, expected: number): number | undefined {

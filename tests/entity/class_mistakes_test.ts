@@ -1,0 +1,59 @@
+/** Classes whose data would not come back after a sleep get a warning, and others get none. */
+
+import assert from "node:assert/strict";
+import * as pul from "../../mod.ts";
+import { test } from "../harness.ts";
+import { Box, code, Rig } from "./rig.ts";
+
+test("entity: an id in the initial state changed at each wake without a word", async () => {
+  await using rig = await Rig.start(1);
+  let ids = 0;
+  class Fresh extends Box {
+    override state = { items: [ids++] };
+  }
+  class Keyed extends Box {
+    override state = { items: [pul.context().key] };
+  }
+  class Stored extends Fresh {
+    onStart = () => this.add("stored");
+  }
+  for (const cls of [Keyed, Stored, Fresh]) {
+    const boxes = rig.declare(cls, { idleMs: 100 });
+    for (const key of ["a", "b", "a"]) {
+      await rig.run(boxes.at(key).items());
+      await rig.cluster.advance(200);
+      await rig.run(boxes.at(key).$delete());
+    }
+    assert.match(rig.warnings.join(), cls === Fresh ? /^the initial state differs/ : /^$/);
+  }
+});
+
+test("entity: a subclass of Array, Map or Set lost its methods at the next wake without a word", async () => {
+  await using rig = await Rig.start(1);
+  await rig.run(rig.at("a").run(code((self) => self.add([[], new Map(), new Set(), new Date(0)]))));
+  assert.deepEqual(rig.warnings, []);
+  for (const base of [Array, Map, Set] as (new () => object)[]) {
+    await rig.run(rig.at(base.name).run(code((self) => self.add(new (class extends base {})()))));
+    assert.match(rig.warnings.splice(0).join(), /^a subclass of Array, Map or Set/);
+    await rig.cluster.advance(61_000);
+  }
+});
+
+test("entity: a renamed collection was empty without a word", async () => {
+  await using rig = await Rig.start(1);
+  const declare = (...names: string[]) =>
+    rig.declare(
+      class {
+        constructor() {
+          for (const name of names) Reflect.set(this, name, pul.storedList());
+        }
+        push(name: string) {
+          return Reflect.get(this, name) && (Reflect.get(this, name) as unknown[]).push(1);
+        }
+      },
+    ).at("a");
+  for (const names of [["old"], ["old", "added"], []]) await rig.run(declare(...names).push("old"));
+  assert.deepEqual(rig.warnings, []);
+  await rig.run(declare("new").push("new"));
+  assert.match(rig.warnings.join(), /^a stored collection has no field any more/);
+});
