@@ -316,7 +316,7 @@ test("entity: the state in a stream can be cloned, compared and printed", async 
   await rig.run(rig.at("a").add(plain.items[0]));
   await rig.run(
     rig.at("a").stream(code(({ state }) => {
-      assert.deepEqual([structuredClone(state), state], [plain, plain]);
+      for (const seen of [structuredClone(state), state]) assert.deepEqual(seen, plain);
       assert.equal(inspect(state), inspect(plain));
     })).next(),
   );
