@@ -85,7 +85,7 @@ test("entity: follow waited in silence with an index from before a delete", asyn
     await assert.rejects(rig.run(book.proxy.follow(2).next()), {
       kind: "wrong-state",
       retryable: false,
-      message: new RegExp(`from 2: its length is ${length}, .* begin at 0`),
+      message: new RegExp(`2 is above its length ${length}, .* begin at 0`),
     });
     await rig.run(book.run(({ pages }) => pages.push("new")));
   }

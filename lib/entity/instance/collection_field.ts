@@ -173,7 +173,7 @@ export class CollectionField {
   pastEnd(index: number): Error {
     const length = this.head?.length ?? 0;
     return this.#voidIndex(
-      ` from ${index}: its length is ${length}, so the key may have been deleted`,
+      `${index} is above its length ${length}, so the key may have been deleted`,
     );
   }
 
@@ -182,7 +182,7 @@ export class CollectionField {
     const [envelope, holders] = [currentEnvelope(), this.#cell.indexHolders ??= new Set()];
     const fail = () =>
       envelope &&
-      this.#cell.runner.failStream(envelope, this.#voidIndex(": the key was deleted or imported"));
+      this.#cell.runner.failStream(envelope, this.#voidIndex("the key was deleted or imported"));
     holders.add(fail);
     return () => holders.delete(fail);
   }
@@ -190,7 +190,7 @@ export class CollectionField {
   #voidIndex(why: string): Error {
     const { label: actor } = this.#cell;
     return new PulsingRuntimeError(
-      `Cannot follow "${this.#name}" of ${actor}${why}, begin at 0 again`,
+      `Cannot follow "${this.#name}" of ${actor}: ${why}, begin at 0 again`,
       { kind: "wrong-state", actor },
     );
   }
