@@ -19,23 +19,26 @@ test("entity: an id in the initial state changed at each wake without a word", a
   }
   for (const cls of [Keyed, Stored, Fresh]) {
     const boxes = rig.declare(cls, { idleMs: 100 });
-    for (const key of ["a", "b", "a"]) {
+    for (const key of ["a", "b", "a", "b"]) {
       await rig.run(boxes.at(key).items());
-      await rig.cluster.advance(200);
+      await rig.cluster.advance(61_000);
       await rig.run(boxes.at(key).$delete());
     }
-    assert.match(rig.warnings.join(), cls === Fresh ? /^the initial state differs/ : /^$/);
+    assert.match(rig.warnings.join("\n"), cls === Fresh ? /^the initial state differs.*$/ : /^$/);
   }
 });
 
 test("entity: a subclass of Array, Map or Set lost its methods at the next wake without a word", async () => {
   await using rig = await Rig.start(1);
+  rig.declare(Box);
   await rig.run(rig.at("a").run(code((self) => self.add([[], new Map(), new Set(), new Date(0)]))));
   assert.deepEqual(rig.warnings, []);
   for (const base of [Array, Map, Set] as (new () => object)[]) {
     await rig.run(rig.at(base.name).run(code((self) => self.add(new (class extends base {})()))));
-    assert.match(rig.warnings.splice(0).join(), /^a subclass of Array, Map or Set/);
     await rig.cluster.advance(61_000);
+    await rig.run(rig.at(base.name).add(1));
+    assert.match(rig.warnings.splice(0).join("\n"), /^a subclass of Array, Map or Set.*$/);
+    rig.declare(class extends Box {});
   }
 });
 

@@ -7,9 +7,10 @@ import { KeptParts, KeptState } from "../../lib/entity/instance/kept_parts.ts";
 import { eventually, test } from "../harness.ts";
 import { collect } from "../leak/collector.ts";
 import { type Book, bookAt, startBooks } from "./book.ts";
-import { type Box, code, pause, Rig } from "./rig.ts";
+import { Box, code, pause, Rig } from "./rig.ts";
 
 const REFUSED = /in a stream or a read-only method: call a method/;
+const DOUBT = /^a failed call has undone changes that may not all be its own[^\n]*$/;
 const TRIED = /^a stream or a read-only method has tried to change the state$/;
 
 function fail(): never {
@@ -43,30 +44,55 @@ const FAILING: readonly ((self: Box) => Promise<unknown>)[] = [
 ];
 
 test("entity: a rollback that undid a callback's change logged no more than an ordinary one", async () => {
-  await using rig = await Rig.start(1);
-  for (const [index, call] of FAILING.entries()) {
+  for (const call of FAILING) {
+    await using rig = await Rig.start(1);
     for (const isLate of [false, true]) {
-      const box = rig.at(`${index} ${isLate}`);
+      const box = rig.at(`${isLate}`);
       await rig.run(box.run(code(({ state: { items } }) => {
         if (isLate) void pause(50).then(() => items.push("late"));
       })));
       await assert.rejects(rig.run(box.run(code((self) => call(self).then(fail)))));
       await rig.cluster.advance(2_000);
       const logged = rig.warnings.splice(0).join();
-      assert.match(logged, isLate ? /^a failed call has undone a change through/ : /^$/, `${call}`);
+      assert.match(logged, isLate ? DOUBT : /^$/, `${call}`);
     }
-    await rig.cluster.advance(60_000); // until the warning may come again
   }
 });
 
-test("entity: a rollback of a state that is too large to follow warns once for its class", async () => {
-  await using rig = await Rig.start(1);
-  for (const key of ["a", "b"]) {
-    await rig.run(rig.at(key).add(zeros(10_000)));
-    await assert.rejects(rig.run(rig.at(key).run(code((self) => FAILING[0]!(self).then(fail)))));
-    await rig.cluster.advance(61_000);
+test("entity: correct calls that fail were blamed on a callback each minute", async () => {
+  const read = (self: Box) => void pause(50).then(() => self.items());
+  // The call before, the one that fails, and what is logged for all keys.
+  const cases: readonly (readonly [(self: Box) => unknown, (typeof FAILING)[0], RegExp])[] = [
+    [() => {}, async ({ state: { items } }) => (await pause(100), items.push(1)), DOUBT],
+    [(self) => self.add(zeros(10_000)), FAILING[0]!, DOUBT],
+    [read, FAILING[0]!, DOUBT],
+    [read, () => pause(100), /^$/],
+  ];
+  for (const [before, call, logged] of cases) {
+    await using rig = await Rig.start(1);
+    for (const box of [rig.at("a"), rig.at("b")]) {
+      await rig.run(box.run(code(before)));
+      await assert.rejects(rig.run(box.run(code((self) => call(self).then(fail)))));
+      await rig.cluster.advance(61_000);
+    }
+    assert.match(rig.warnings.join("\n"), logged, `${call}`);
   }
-  assert.match(rig.warnings.join("\n"), /^a failed call has undone changes of a large state.*$/);
+});
+
+test("entity: what onStop changed after a delete was reported as a callback's loss", async () => {
+  class Leaving extends Box {
+    async onStop() {
+      this.add("before"), await pause(10), this.add("after");
+      void pause(5_000).then(() => this.add("late"));
+    }
+  }
+  await using rig = await Rig.start(1, {}, Leaving);
+  await rig.run(rig.at("a").add(1));
+  await rig.run(rig.at("a").$delete());
+  await rig.cluster.advance(3_000);
+  assert.deepEqual(rig.warnings, []);
+  await rig.cluster.advance(3_000);
+  assert.match(rig.warnings.join(), /^the state was changed after its instance had ended/);
 });
 
 test("entity: a late change went unreported if its part was collected before a comparison", async () => {
@@ -158,32 +184,48 @@ test("entity: a change in a read-only method was not logged if a library swallow
   }
 });
 
-test("entity: a reader failed for what another one had changed right after its read", async () => {
-  for (const size of [0, 10_000]) {
+test("entity: a reader's change did not fail it, and other readers saw it", async () => {
+  type Items = Record<string, unknown>[];
+  const changes: readonly ((items: Items) => unknown)[] = [
+    (items) => items.at(-1)!.added ??= [],
+    (items) => delete items.at(-1)!.text,
+    (items) => items[0]!.text = "b",
+    (items) => (items[0]!.tags as Set<number>).add(1),
+    (items) => items[1] = {},
+    (items) => items.length = 0,
+  ];
+  const made = () =>
+    zeros(300).map(() => ({ text: "a", tags: new Set(), bytes: Uint8Array.of(0) }));
+  const itemsOf = (self: Book) => self.state.items[0] as Items;
+  // After a large state, the class has no time left for copies, so its readers share one.
+  for (const isShared of [false, true]) {
     await using rig = await startBooks(1);
-    const book = bookAt(rig, "a");
-    await rig.run(book.proxy.add(zeros(size)));
-    const first = book.stream(() => {}); // only a stream without others has a large state to itself
-    await rig.run(first.next());
-    // In the second round even a large state is not shared, so that the culprit fails too.
-    for (const isFound of [size === 0, true]) {
-      let kept: unknown[] = [];
-      const culprit = book.stream((self) => void (kept = self.state.items));
-      await rig.run(culprit.next());
-      const read = async (self: Book) => {
-        const { length } = self.state.items;
-        await Promise.resolve().then(() => kept[1] = "changed"); // stands for the culprit's callback
-        return length;
-      };
-      const innocent = book.stream(read);
-      assert.equal((await rig.run(innocent.next())).value, 1);
-      await rig.run(innocent.return!());
-      await rig.cluster.advance(2_000);
-      const next = rig.run(culprit.next().then(() => culprit.next()));
-      await (isFound ? assert.rejects(next, REFUSED) : next);
-      await rig.run(culprit.return!());
+    const [book, large] = [bookAt(rig, "a"), bookAt(rig, "large")];
+    await rig.run(book.proxy.add(made()));
+    await rig.run(large.proxy.add(isShared ? "a".repeat(4_000_000) : ""));
+    await rig.run(large.look((self) => self.state.items.length));
+    rig.warnings.length = 0;
+    const innocent = async (self: Book) => {
+      const items = itemsOf(self);
+      return await pause(20).then(() => [items.length, items[0], items[1], items.at(-1)]);
+    };
+    const [item] = made();
+    for (const change of changes) {
+      const culprit = (self: Book) => pause(10).then(() => void change(itemsOf(self)));
+      const stream = book.stream(culprit);
+      const [seen] = await rig.run(Promise.all([
+        book.look(innocent),
+        assert.rejects(book.look((self) => void change(itemsOf(self))), REFUSED, `${change}`),
+        assert.rejects(book.look(culprit), REFUSED, `${change}`),
+        assert.rejects(stream.next(), REFUSED, `${change}`),
+      ]));
+      assert.deepEqual(seen, [300, item, item, item], `${change}`);
+      await rig.cluster.advance(1_000);
     }
-    await rig.run(first.return!());
+    const bytesOf = (self: Book) => itemsOf(self)[0]!.bytes as Uint8Array;
+    const filled = book.look((self) => void bytesOf(self).fill(1));
+    await rig.run(isShared ? filled : assert.rejects(filled, REFUSED)); // bytes cannot be frozen
+    assert.equal(await rig.run(book.look((self) => bytesOf(self)[0])), 0);
     assert.match(rig.warnings.join(), TRIED);
   }
 });

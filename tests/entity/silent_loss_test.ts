@@ -114,7 +114,7 @@ test("entity: a change by a late callback that cannot be stored is reported", as
     [later(1_000, (self) => self.add(1)), undefined, /^the state was changed after .* lost/],
     [later(1_000, (_, items) => items.push(1)), undefined, /^the state was changed after .* lost/],
     [later(50, (self) => self.add(() => {})), undefined, /^a callback's change .* undone$/],
-    [later(50, (self) => self.add(1)), failing, /^a callback used the state during a call/],
+    [later(50, (self) => self.add(1)), failing, /^a failed call has undone what other code/],
     [later(1_000, (self) => self.items()), undefined, /^$/],
   ] as const;
   for (const [first, second, warning] of cases) {

@@ -186,7 +186,8 @@ export class LocalStream implements StreamSource<unknown> {
   }
 
   /** Ends the stream after an error of the producer, and returns the error for the consumer. */
-  #failed(error: unknown): Error {
+  #failed(thrown: unknown): Error {
+    const error = this.#cell.entity?.explain(this.#envelope, thrown) ?? thrown;
     this.#envelope.observed?.failed(error);
     const failure = asActorError(error, this.#cell.label);
     noteError(this.#cell, this.#envelope, error, failure);

@@ -66,9 +66,9 @@ export class EntityHost implements EntityHome {
   readonly #alarms = new Alarms(this);
   readonly #closed = new AbortController();
   readonly #warnings: RateLimitedWarnings;
+  readonly #warnedOnce = new Set<string>();
   readonly #refused = new RefusedAddresses();
   #seenOwners: readonly KnownHost[] = [];
-  #hasLargeState = false;
   #tick: Timer | undefined = undefined;
   #sweepAt: number;
 
@@ -110,6 +110,7 @@ export class EntityHost implements EntityHome {
   /** Runs another class from now on. Running calls end with the old one. */
   redefine(definition: EntityDefinition): void {
     this.awake.bounds = this.definition = definition;
+    this.#warnedOnce.clear();
     for (const slot of this.slots.values()) slot.renew();
   }
 
@@ -195,15 +196,14 @@ export class EntityHost implements EntityHome {
     this.watchers.onStored(slot.key, { revision, state });
     const subclass = slot.cell?.body?.state.snapshot.subclass;
     if (subclass !== undefined) {
-      slot.cell?.entity.warn(
+      this.warnOnce(
         "a subclass of Array, Map or Set in the state comes back as its base class: use that",
-        { subclass },
+        { actor: slot.cell?.label, subclass },
       );
     }
-    if (state.length <= LARGE_STATE_BYTES || this.#hasLargeState) return;
-    this.#hasLargeState = true;
+    if (state.length <= LARGE_STATE_BYTES) return;
     const fields = { actor: labelOf(this.definition.name, slot.key), bytes: state.length };
-    this.warn(
+    this.warnOnce(
       "a state has passed 256 KiB, and each change writes all of it: keep what grows in " +
         "storedList() or storedMap()",
       fields,
@@ -218,6 +218,12 @@ export class EntityHost implements EntityHome {
 
   warn(message: string, fields: LogFields): void {
     this.#warnings.warn(message, message, { entity: this.definition.name, ...fields });
+  }
+
+  warnOnce(message: string, fields: LogFields): void {
+    const level = this.#warnedOnce.has(message) ? "debug" : "warn";
+    this.#warnedOnce.add(message);
+    this.services.logger[level](message, { entity: this.definition.name, ...fields });
   }
 
   /** Lets go of the keys that belong to others, if the owners have changed. */

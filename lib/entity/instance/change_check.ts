@@ -157,7 +157,8 @@ function subclassOf(value: object): string | undefined {
   return base === undefined || value.constructor === base ? undefined : value.constructor.name;
 }
 
-function isBuffer(value: object): value is ArrayBuffer | ArrayBufferView {
+/** Whether an object holds bytes, which cannot be frozen. */
+export function isBuffer(value: object): value is ArrayBuffer | ArrayBufferView {
   return ArrayBuffer.isView(value) || value instanceof ArrayBuffer;
 }
 

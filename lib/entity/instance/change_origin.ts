@@ -14,16 +14,13 @@ import type { WorkingState } from "./working_state.ts";
 /** The values of the state, times the stretches, that are followed in one call: about 1 ms. */
 const MAX_VALUES = 8_192;
 
-/** Where the changes since the last commit come from. */
-export type Origin = "call" | "kept part" | "unknown";
-
 /** Follows one call from its first wait on. */
 export class ChangeOrigin {
   readonly #state: WorkingState;
   #committed: Snapshot;
   /** The state at the end of the call's last stretch. */
   #own: Snapshot;
-  #origin: Origin = "call";
+  #isOwn = true;
   #valuesLeft = MAX_VALUES;
   #isInStretch = false;
 
@@ -32,17 +29,15 @@ export class ChangeOrigin {
     this.#own = this.#committed = state.snapshot;
   }
 
-  /** Compares, unless a stretch is running. */
-  find(): Origin {
-    if (this.#isFollowing() && !this.#isInStretch && !this.#own.surelyMatches(this.#state.value)) {
-      this.#origin = "kept part";
-    }
-    return this.#origin;
+  /** Whether all changes since the last commit are surely the call's. Compares between stretches. */
+  isOwn(): boolean {
+    return this.#isOwn = this.#isFollowing() &&
+      (this.#isInStretch || this.#own.surelyMatches(this.#state.value));
   }
 
   /** The call uses `this.state`. */
   onUse(): void {
-    if (this.#isInStretch || this.find() !== "call") return;
+    if (this.#isInStretch || !this.isOwn()) return;
     this.#isInStretch = true;
     inMicrotask(() => this.endStretch());
   }
@@ -51,10 +46,10 @@ export class ChangeOrigin {
     this.#isInStretch = false;
     if (!this.#isFollowing()) return;
     try {
-      if ((this.#valuesLeft -= this.#own.size) < 0) this.#origin = "unknown";
+      if ((this.#valuesLeft -= this.#own.size) < 0) this.#isOwn = false;
       else this.#own = this.#state.draft();
     } catch {
-      this.#origin = "unknown"; // a getter in the state throws
+      this.#isOwn = false; // a getter in the state throws
     }
   }
 
@@ -63,8 +58,8 @@ export class ChangeOrigin {
     const { snapshot } = this.#state;
     if (snapshot !== this.#committed && this.#valuesLeft >= 0) {
       this.#own = this.#committed = snapshot;
-      this.#origin = "call";
+      this.#isOwn = true;
     }
-    return this.#origin === "call";
+    return this.#isOwn;
   }
 }

@@ -15,19 +15,18 @@ const MAX_KEYS = 64;
 
 /** For each declaration of a class: checksums of the initial states of keys without a record. */
 const initialStates = new WeakMap<object, Map<string, number>>();
-/** The declarations for which a renamed collection was reported. */
-const renamed = new WeakSet<object>();
 
 /** Warns if a key without a record wakes with another state than before, such as a random id. */
-export function checkInitialState({ home, key, entity }: EntityCell, state: Uint8Array): void {
+export function checkInitialState({ home, key, label }: EntityCell, state: Uint8Array): void {
   const known = initialStates.get(home.definition) ?? new Map<string, number>();
   const [before, now] = [known.get(key), checksumOf([state])];
   if (known.size >= MAX_KEYS) known.clear();
   initialStates.set(home.definition, known.set(key, now));
   if ((before ?? now) === now) return;
-  entity.warn(
-    "the initial state differs at each wake, and is not stored until it changes: set ids and " +
-      "times in onStart, as in this.state.id ??= …",
+  home.warnOnce(
+    "the initial state differs at each wake, and is not stored until it changes: if an id or a " +
+      "time in it must last, set it in onStart, as in this.state.id ??= …",
+    { actor: label },
   );
 }
 
@@ -38,7 +37,7 @@ export function forgetInitialState({ home, key }: EntityCell): void {
 
 /** Warns if a record has a collection that its class lacks, and lacks one that its class has. */
 export function checkCollections(
-  { home: { definition }, entity }: EntityCell,
+  { home, label }: EntityCell,
   fields: readonly string[],
   stored: readonly CollectionHead[],
 ): void {
@@ -46,11 +45,10 @@ export function checkCollections(
     !fields.includes(name) && (kind === "map" || first < length)
   );
   const added = left && fields.find((field) => stored.every(({ name }) => name !== field));
-  if (added === undefined || renamed.has(definition)) return;
-  renamed.add(definition);
-  entity.warn(
+  if (added === undefined) return;
+  home.warnOnce(
     "a stored collection has no field any more, and a new field is empty: to rename one, keep " +
       "both fields and copy the items in onStart",
-    { stored: left?.name, field: added },
+    { actor: label, stored: left?.name, field: added },
   );
 }

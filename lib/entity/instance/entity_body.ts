@@ -18,7 +18,7 @@ import {
 import { withinLimit } from "./call_limit.ts";
 import type { EntityCell } from "./entity_cell.ts";
 import { LateChanges } from "./late_changes.ts";
-import { isFirstReport, lacking, withFields } from "./new_fields.ts";
+import { lacking, withFields } from "./new_fields.ts";
 import { TimerCall, TimerRun } from "./timer_run.ts";
 import { Transactions, type TurnEnd } from "./transactions.ts";
 import type { WorkingState } from "./working_state.ts";
@@ -203,10 +203,10 @@ export class EntityBody implements ActorBody, TurnEnd {
 
   #reportMissingFields(): void {
     const fields = lacking(this.state.value, this.state.missing?.names ?? []);
-    if (fields.length === 0 || !isFirstReport(this.#cell.home.definition)) return;
-    this.#cell.entity.warn(
+    if (fields.length === 0) return;
+    this.#cell.home.warnOnce(
       'a state stored before version 0.2.0 lacks fields of its class: add them with "migrate"',
-      { fields },
+      { actor: this.#cell.label, fields },
     );
   }
 
@@ -235,6 +235,7 @@ export class EntityBody implements ActorBody, TurnEnd {
       if (isIdling) await this.#hook(this.#instance.onIdle);
     } finally {
       await this.#hook(this.#instance.onStop, reason);
+      if (this.state.isDeleting) this.state.undo(); // from here on, a change is a late one
       if (!writer.isSettled) await writer.after(() => {}).catch(() => {}); // the slot logs a failure
     }
   }

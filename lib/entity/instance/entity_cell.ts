@@ -46,6 +46,8 @@ export interface EntityHome {
   readonly keptStates: KeptParts;
   readonly keptViews: KeptParts;
   warn(message: string, fields: LogFields): void;
+  /** For what a correct class may do too. Repeats have the level `debug`, until it is declared again. */
+  warnOnce(message: string, fields: LogFields): void;
 }
 
 /** What a cell tells the slot of its key. */

@@ -64,6 +64,10 @@ export class InstanceContext implements EntityScope {
     this.#cell.home.warn(message, { actor: this.#cell.label, ...fields });
   }
 
+  explain(reader: Envelope, error: unknown): unknown {
+    return this.#cell.views?.explain(reader, error) ?? error;
+  }
+
   errorOf(stream: Envelope, step: IteratorResult<unknown>): Error | undefined {
     return this.#cell.views?.errorOf(stream, step.done ? "now" : "if due");
   }

@@ -67,10 +67,17 @@ export class KeptParts {
   #heldBytes = 0;
   /** The bytes that may still be compared. A large state uses up those of the next ticks too. */
   #credit = 0;
+  /** The bytes that were added, less those that the ticks since have allowed. */
+  #addedBytes = 0;
 
   /** @param maxHeldBytes Above this encoded size, only its parts keep the oldest state alive. */
   constructor(maxHeldBytes: number) {
     this.#maxHeldBytes = maxHeldBytes;
+  }
+
+  /** Whether states are added slowly enough that making and comparing them takes little time. */
+  get hasRoom(): boolean {
+    return this.#addedBytes < TICK_BYTES / 2;
   }
 
   /** @param lease Reachable from each message that has used the state, and not from the state. */
@@ -79,6 +86,7 @@ export class KeptParts {
     this.#states.add(reference);
     this.#held.add(state);
     this.#heldBytes += state.bytes;
+    this.#addedBytes += state.bytes;
     this.#unused.register(lease, reference);
     if (this.#heldBytes <= this.#maxHeldBytes) return;
     for (const oldest of this.#held) {
@@ -91,6 +99,7 @@ export class KeptParts {
   /** Compares some states, and forgets the changed ones. */
   tick(): void {
     const unchanged: WeakRef<KeptState>[] = [];
+    this.#addedBytes = Math.max(0, this.#addedBytes - TICK_BYTES / 2);
     this.#credit = Math.min(0, this.#credit) + TICK_BYTES;
     for (const reference of this.#states) {
       if (this.#credit <= 0) break;

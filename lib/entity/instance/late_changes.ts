@@ -12,27 +12,23 @@
 import type { Envelope } from "../../actor/calls/envelope.ts";
 import { currentEnvelope, outsideCalls } from "../../actor/current_call.ts";
 import { Snapshot } from "./change_check.ts";
-import { ChangeOrigin, type Origin } from "./change_origin.ts";
+import { ChangeOrigin } from "./change_origin.ts";
 import type { EntityCell } from "./entity_cell.ts";
 import { KeptState } from "./kept_parts.ts";
 import type { Transactions } from "./transactions.ts";
 import type { WorkingState } from "./working_state.ts";
 
 const ADVICE = "await the callback in its method, or let it call a method of the entity";
-const AFTER_END = `the state was changed after its instance had ended, and is lost: ${ADVICE}`;
+const AFTER_END = `the state was changed after its instance had ended, and is lost: ${ADVICE}, ` +
+  "and copy objects of other code before they go into the state";
 const AFTER_UNDO =
   `the state was changed after a failed call had replaced it, and is lost: ${ADVICE}`;
-const USED_MEANWHILE =
-  `a callback used the state during a call that failed, which undoes its changes: ${ADVICE}`;
-const UNDONE =
-  `a failed call has undone a change through a kept part of the state, maybe a callback's: ${ADVICE}`;
-const MAYBE_UNDONE =
-  `a failed call has undone changes of a large state, maybe also those of a callback: ${ADVICE}`;
+const UNDONE = `a failed call has undone what other code had changed in the state: ${ADVICE}`;
+const MAYBE_UNDONE = "a failed call has undone changes that may not all be its own: that is fine " +
+  `unless a late callback changes the state, and then ${ADVICE}`;
 
 /** For each message that has used a state, the lease that keeps that state watched. */
 const leases = new WeakMap<Envelope, object>();
-/** The declarations of the classes that have got the warning {@link MAYBE_UNDONE}. */
-const warned = new WeakSet<object>();
 
 /** The late changes of one instance. */
 export class LateChanges {
@@ -58,7 +54,7 @@ export class LateChanges {
     this.#transactions = transactions;
     state.watch(() => this.#onUse());
     transactions.onWait = () => this.#onWait();
-    transactions.onUndo = (turn) => this.#onUndo(turn);
+    transactions.onUndo = (envelope, turn) => this.#onUndo(envelope, turn);
   }
 
   /** Stores them before a turn begins, so that its failure does not undo them. */
@@ -73,14 +69,14 @@ export class LateChanges {
     if (!isUsed && this.#state.committed.state !== committed.state) this.#hasKeptParts = true;
   }
 
-  /** Does nothing during a turn, whose changes they join. */
+  /** Does nothing during a turn, whose changes they join, or for `onStop` after a delete. */
   store(): void {
     const { writer, entity } = this.#cell;
     if (writer.isOpen && this.#transactions.running !== undefined) return;
     this.#isUsed = false;
     try {
       if (writer.isOpen) this.#state.commit();
-      else if (this.#state.isChanged) entity.warn(AFTER_END);
+      else if (this.#state.isChanged && !this.#state.isDeleting) entity.warn(AFTER_END);
     } catch (error) {
       this.#state.undo();
       entity.warn("a callback's change of the state cannot be stored, and was undone", { error });
@@ -122,38 +118,26 @@ export class LateChanges {
     if (this.#isUsedByTurn) this.#origin.endStretch();
   }
 
-  #onUndo(turn: "sync" | "async"): void {
-    const { entity, home: { codec } } = this.#cell;
-    const { snapshot, value } = this.#state;
+  #onUndo({ method }: Envelope, turn: "sync" | "async"): void {
+    const { snapshot, value, changes } = this.#state;
     const isChanged = !snapshot.surelyMatches(value);
-    if (this.#isUsed) entity.warn(USED_MEANWHILE);
-    else if (isChanged) this.#reportUndone(this.#originOfChanges(turn));
+    if (isChanged || (this.#isUsed && changes !== undefined)) this.#reportUndone(method, turn);
     this.#isUsed = false;
     if (!isChanged) return;
     try {
-      const { length } = codec.encode(value);
+      const { length } = this.#cell.home.codec.encode(value);
       this.#watch({ value, snapshot: new Snapshot(value) }, length, AFTER_UNDO);
     } catch { /* it is no plain data, and may change by itself */ }
     this.#lease = {};
   }
 
-  #originOfChanges(turn: "sync" | "async"): Origin {
-    if (turn === "sync" && this.#wasCompared) return "call";
-    if (!this.#isUsedByTurn) return "kept part";
-    const origin = this.#origin?.find() ?? "unknown";
-    return origin === "unknown" && this.#hasKeptParts ? "kept part" : origin;
-  }
-
-  /** Most rollbacks undo only their own call, so a mere doubt gets one warning for each class. */
-  #reportUndone(origin: Origin): void {
-    const { entity, home: { definition, services: { logger } }, label: actor } = this.#cell;
-    if (origin === "kept part") entity.warn(UNDONE);
-    if (origin !== "unknown") return;
-    logger[warned.has(definition) ? "info" : "warn"](MAYBE_UNDONE, {
-      entity: definition.name,
-      actor,
-    });
-    warned.add(definition);
+  /** A call may keep a part over an `await`, and a callback may only read. So most signs are doubts. */
+  #reportUndone(method: string | undefined, turn: "sync" | "async"): void {
+    const isOwn = turn === "sync" ? this.#wasCompared : this.#origin?.isOwn();
+    if (isOwn && !this.#isUsed) return;
+    const { home, label: actor } = this.#cell;
+    if (!this.#isUsedByTurn || this.#hasKeptParts) home.warn(UNDONE, { actor, method });
+    else home.warnOnce(MAYBE_UNDONE, { actor, method });
   }
 
   #watch(state: Pick<WorkingState, "value" | "snapshot">, bytes: number, warning: string): void {

@@ -15,8 +15,6 @@ type Fields = Record<string, unknown>;
 
 /** The fields that the latest instance of each class began with. */
 const declared = new WeakMap<object, readonly string[]>();
-/** The classes for which a record without a list was reported. */
-const reported = new WeakSet<object>();
 
 /** What a record is missing. */
 export interface MissingFields {
@@ -59,11 +57,6 @@ export function noteFields(cls: EntityClass, initial: unknown): void {
 /** Whether an instance may add fields to a record. Before the first one, nobody knows. */
 export function mayLackFields(cls: EntityClass, { fields }: RecordContent): boolean {
   return fields !== undefined && !declared.get(cls)?.every((name) => fields.includes(name));
-}
-
-/** True only the first time for each declaration of a class. */
-export function isFirstReport(definition: object): boolean {
-  return !reported.has(definition) && Boolean(reported.add(definition));
 }
 
 function isFields(value: unknown): value is Fields {

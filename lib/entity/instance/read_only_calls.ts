@@ -15,8 +15,6 @@ import type { EntityCell } from "./entity_cell.ts";
 /** Takes turns of its own at the dispatcher. Only a class with the option `readOnly` has one. */
 export class ReadOnlyCalls implements Runnable {
   readonly queue: Mailbox = new Mailbox(Infinity, 0); // the slot has the bound
-  /** The call that is running and has not waited yet, so that no other code has run since it began. */
-  uninterrupted: Envelope | undefined = undefined;
   readonly #cell: EntityCell;
   readonly #methods: readonly unknown[];
   /** The calls that wait for something, and how to fail them. */
@@ -39,10 +37,6 @@ export class ReadOnlyCalls implements Runnable {
   /** Whether a message is a read-only call, or asks whether such a call would wait. */
   takes({ method, payload }: Envelope): boolean {
     return this.#methods.includes(method === PROBE && Array.isArray(payload) ? payload[0] : method);
-  }
-
-  isRunning(envelope: Envelope): boolean {
-    return envelope === this.uninterrupted || this.#running.has(envelope);
   }
 
   post(envelope: Envelope): void {
@@ -69,21 +63,20 @@ export class ReadOnlyCalls implements Runnable {
   run(envelope: Envelope, body: () => unknown): unknown {
     const cell = this.#cell;
     const isLimited = cell.home.definition.maxCallMs < Infinity;
-    let result: unknown, changed: Error | undefined;
-    this.uninterrupted = envelope;
+    let result: unknown;
     try {
       result = isLimited ? withinLimit(cell, envelope, { body }) : body();
-    } finally {
-      this.uninterrupted = undefined;
-      changed = cell.views?.errorOf(envelope, "now"); // before other code runs
+    } catch (error) {
+      throw cell.entity.explain(envelope, error);
     }
     if (typeof result !== "object" || result === null || !isThenable(result)) {
-      return this.#answer(envelope, result, changed);
+      return this.#answer(envelope, result);
     }
     const { promise: ended, reject } = Promise.withResolvers<never>();
     this.#running.set(envelope, reject);
-    return Promise.race([result, ended]).then((value) =>
-      this.#answer(envelope, value, changed ?? cell.views?.errorOf(envelope, "now"))
+    return Promise.race([result, ended]).then(
+      (value) => this.#answer(envelope, value),
+      (error) => Promise.reject(cell.entity.explain(envelope, error)),
     ).finally(() => this.#running.delete(envelope));
   }
 
@@ -92,7 +85,8 @@ export class ReadOnlyCalls implements Runnable {
     for (const [envelope, reject] of this.#running) envelope.cancel(error), reject(error);
   }
 
-  #answer(envelope: Envelope, result: unknown, changed: Error | undefined): unknown {
+  #answer(envelope: Envelope, result: unknown): unknown {
+    const changed = this.#cell.views?.errorOf(envelope, "now");
     if (changed !== undefined) throw changed;
     return this.#cell.body?.succeeded(result, envelope);
   }

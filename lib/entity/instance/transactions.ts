@@ -22,7 +22,7 @@ export class Transactions {
   /** Called when a turn first waits, so that other code may run. */
   onWait: (() => void) | undefined = undefined;
   /** Called before a turn is undone. */
-  onUndo: ((turn: "sync" | "async") => void) | undefined = undefined;
+  onUndo: ((envelope: Envelope, turn: "sync" | "async") => void) | undefined = undefined;
   /** Work of the runtime that the running turn has begun and has to wait for. */
   #included: Set<Promise<unknown>> | undefined = undefined;
   #free: PromiseWithResolvers<void> | undefined = undefined;
@@ -98,7 +98,7 @@ export class Transactions {
   #undo(envelope: Envelope, error: unknown, end: TurnEnd, turn: "sync" | "async"): boolean {
     this.#leave();
     end.detach?.(error);
-    this.onUndo?.(turn);
+    this.onUndo?.(envelope, turn);
     this.#state.undo();
     if (end.failed === undefined) return false;
     end.failed(error);
