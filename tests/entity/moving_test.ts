@@ -39,6 +39,23 @@ for (
   });
 }
 
+test("entity in memory: a host that stopped before gossip had brought the new ones lost states", async () => {
+  for (let seed = 1; seed <= 6; seed++) {
+    await using rig = await Rig.start(1, { backend: "memory" }, Box, { seed });
+    const caller = (await rig.cluster.add()).index;
+    const addAll = () => rig.run(Promise.all(KEYS.map((key) => rig.at(key, caller).add(0))));
+    const hosts = [0];
+    for (let round = 1; round <= 3; round++) {
+      assert.deepEqual(await addAll(), KEYS.map(() => round), `seed ${seed}`);
+      hosts.push((await rig.cluster.add()).index);
+      rig.host(hosts[1]!);
+      await rig.cluster.advance(30); // the new host has found the old one
+      await rig.cluster.stop(hosts.shift()!);
+    }
+    assert.deepEqual(rig.warnings, []);
+  }
+});
+
 test("entity: a replaced instance cannot store, its answers do not leave, and it ends", async () => {
   const ends: string[] = [];
   await using rig = await Rig.start(

@@ -242,6 +242,7 @@ export class EntityHost implements EntityHome {
 
   /** Hands all keys to other hosts. Without any, it serves them until it is closed. */
   async leave(): Promise<void> {
+    if (this.handover.hasNewcomers) await this.handover.untilIntroduced();
     this.isLeaving = true;
     this.#alarms.close();
     this.owners.leave();

@@ -3,7 +3,8 @@
  *
  * After each change of the owners, a host asks all others until they see the same owners and have let
  * go of what is not theirs. This only avoids failed calls: the storage keeps the single writer. So a
- * host that does not answer is passed over, unless the records are in its memory.
+ * host that does not answer is passed over, unless the records are in its memory. Such a host also says
+ * who it is when it asks, so that the others neither leave nor go ahead before they know it.
  *
  * @module
  */
@@ -23,6 +24,8 @@ import { Backoff } from "../../world/backoff.ts";
 const ANSWER_MS = 3_000;
 /** How long it may see other owners. */
 const DISAGREEMENT_MS = 5_000;
+/** How long after its last question a host that gossip has not brought yet is waited for. */
+const NEWCOMER_MS = 1_000;
 const [FIRST_PAUSE_MS, LAST_PAUSE_MS] = [10, 250];
 
 /** The keys that another host may still have. */
@@ -36,6 +39,8 @@ export class Handover {
   /** All hosts that were seen and may still run. A draining one is no longer in the registry. */
   readonly #peers = new Map<NodeId, ActorTarget>();
   readonly #unsettled = new Map<NodeId, Kept>();
+  /** When each host has last asked that is not in the registry. */
+  readonly #newcomers = new Map<NodeId, number>();
   /** All owners since the last complete handover. A key that is ours among them has never left. */
   #recent: readonly KnownHost[] | undefined = undefined;
   #round = new AbortController();
@@ -72,7 +77,10 @@ export class Handover {
   /** Begins anew, after a change of the owners. */
   restart(): void {
     const { current, others } = this.#owners;
-    for (const { nodeId, target } of others) this.#peers.set(nodeId, target);
+    for (const { nodeId, target } of others) {
+      this.#peers.set(nodeId, target);
+      this.#newcomers.delete(nodeId);
+    }
     if (this.#phase !== "open") return this.#report();
     this.#round.abort();
     const { signal } = this.#round = new AbortController();
@@ -85,6 +93,32 @@ export class Handover {
       startInBackground(() => this.#follow(peer, signal));
     }
     this.#report();
+  }
+
+  /** Another host with records in memory has asked. It may know this one before this one knows it. */
+  onAsked(nodeId: NodeId): void {
+    const isKnown = this.#peers.has(nodeId) ||
+      this.#owners.others.some((host) => host.nodeId === nodeId);
+    if (this.#isInMemory && !isKnown) this.#newcomers.set(nodeId, this.#services.clock.now());
+  }
+
+  /** Whether a host has asked that gossip has not brought yet. */
+  get hasNewcomers(): boolean {
+    const { clock, cluster } = this.#services;
+    for (const [nodeId, askedAt] of this.#newcomers) {
+      const isGone = cluster.standing(nodeId) === "gone";
+      if (isGone || askedAt < clock.now() - NEWCOMER_MS) this.#newcomers.delete(nodeId);
+    }
+    return this.#newcomers.size > 0;
+  }
+
+  /** Waits for gossip, since a newcomer may have records, or be the only one who can take them. */
+  async untilIntroduced(): Promise<void> {
+    const { clock, limits } = this.#services;
+    const until = clock.now() + Math.min(2 * NEWCOMER_MS, limits.shutdownTimeoutMs / 4);
+    while (this.#phase !== "closed" && this.hasNewcomers && clock.now() < until) {
+      await sleep(clock, FIRST_PAUSE_MS);
+    }
   }
 
   /** Whether all other hosts have let go of the keys of this one. */
@@ -134,6 +168,7 @@ export class Handover {
     const backoff = new Backoff(FIRST_PAUSE_MS, LAST_PAUSE_MS);
     while (!signal.aborted) {
       const kept = await this.#ask(peer, signal);
+      if (this.hasNewcomers) await this.untilIntroduced();
       if (signal.aborted) return;
       const isSettled = kept === "any" ? clock.now() >= patientUntil : kept.size === 0;
       if (isSettled) this.#unsettled.delete(peer.nodeId);
@@ -147,7 +182,12 @@ export class Handover {
   async #ask(peer: ActorTarget, signal: AbortSignal): Promise<Kept> {
     try {
       if (this.#services.cluster.standing(peer.nodeId) === "member") {
-        const status = await peer.ask("handover", [], { timeoutMs: ANSWER_MS, signal });
+        const { nodeId } = this.#services;
+        const asker = this.#isInMemory && this.#owners.current.some((one) => one.nodeId === nodeId);
+        const status = await peer.ask("handover", asker ? [nodeId] : [], {
+          timeoutMs: ANSWER_MS,
+          signal,
+        });
         const { owners, busy, hasMore } = status as HandoverStatus; // see `HostActor`
         const agrees = owners.join() === this.#owners.current.map(({ nodeId }) => nodeId).join();
         return agrees && !hasMore ? new Set(busy) : "any";

@@ -8,6 +8,7 @@ import { currentContext } from "../../actor/context.ts";
 import type { EntityKey } from "../../actor/entity_context.ts";
 import type { Metadata } from "../../actor/metadata.ts";
 import type { SpawnCellOptions } from "../../actor/spawn_options.ts";
+import type { NodeId } from "../../address.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import { runtimeActor } from "../../system/services/runtime_actor_marks.ts";
 import { LateModule } from "../../world/late_module.ts";
@@ -175,9 +176,10 @@ class HostActor {
     return this.#cursors.end(cursor);
   }
 
-  handover(): HandoverStatus {
-    const { owners, slots, mover } = this.#host;
+  handover(asker?: NodeId): HandoverStatus {
+    const { owners, slots, mover, handover } = this.#host;
     this.#host.followOwners();
+    if (typeof asker === "string") handover.onAsked(asker);
     const kept = [...slots.keys(), ...mover?.withheld ?? []];
     const busy = kept.filter((key) => !owners.isOwn(key)).slice(0, MAX_BUSY_KEYS);
     const hasMore = busy.length === MAX_BUSY_KEYS || mover?.moving !== undefined;
