@@ -11,6 +11,7 @@ import { closeSync, fstatSync, openSync, realpathSync, statSync } from "node:fs"
 import { resolve } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import { PulsingRuntimeError } from "../../errors.ts";
+import { fileGone } from "../../sqlite/errors.ts";
 import { type Connection, emptyLog, ERASE_DELETED, statementsOf } from "../../sqlite/connection.ts";
 import { kernelId } from "../../sqlite/file_locks.ts";
 import { storedName, warnOfWalReset } from "../../sqlite/files.ts";
@@ -71,9 +72,7 @@ export function openFile(opening: EntityOpening): { file: Connection; id: string
   let id = "";
   const setUp = (database: Database) => {
     const found = idOf(database, opening); // first, so that a file of something else is not changed
-    if (id !== "" && found !== id) {
-      throw new Error("Cannot use the database: the file was deleted or replaced");
-    }
+    if (id !== "" && found !== id) throw fileGone();
     database.exec("PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA fullfsync = ON");
     database.exec(ERASE_DELETED);
     const create = () => idOf(database, opening) ?? createSchema(database, opening);
