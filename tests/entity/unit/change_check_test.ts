@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { Snapshot } from "../../../lib/entity/instance/change_check.ts";
-import { guarded, withoutGuarding } from "../../../lib/entity/instance/guarded_state.ts";
+import { protect, withoutGuarding } from "../../../lib/entity/instance/guarded_state.ts";
 import { test } from "../../harness.ts";
 
 function sample() {
@@ -48,7 +48,7 @@ test("guarded refuses each change, or leaves it for a Snapshot to find", () => {
   for (const change of CHANGES) {
     const parts = sample();
     const snapshot = new Snapshot(parts.state, "with accessors");
-    structuredClone(guarded(parts.state)); // reads every part
+    structuredClone(protect(parts.state, "guarded")); // reads every part
     let isRefused = false;
     try {
       change(parts);
