@@ -8,8 +8,6 @@ import type { WithTimeout } from "../actor/cell/cell_node.ts";
 import { methodsOf } from "../actor/classes/methods.ts";
 import { currentEnvelope } from "../actor/current_call.ts";
 import { SYSTEM_ACTOR_PATH } from "../address.ts";
-import { systemClock } from "../world/clock.ts";
-import { cpuTimeMs } from "../world/runtime.ts";
 import { randomId } from "../world/random.ts";
 import { RemoteWatches } from "../link/remote_watches.ts";
 import type { MakeNetwork, Network } from "./network.ts";
@@ -113,14 +111,12 @@ export class NodeParts<N extends Network = Network> {
 
   #localNode({ options, threads, system, log }: NodePlan<N>): LocalNode {
     const { clock, logger, limits, random, zeroCopy, isolate, callTimeoutMs } = options;
-    const cpuLap = clock === systemClock ? laps(cpuTimeMs) : undefined;
-    const node = new LocalNode({
+    return new LocalNode({
       nodeId: threads.nodeId ?? randomId(random),
       clock,
       logger: inRoom(logger, "actor"),
       onDeadLetter: (letter) => log.addDeadLetter(letter),
-      ...(threads.nodeId === undefined &&
-        { onBlock: (block) => noteBlock(log, block, cpuLap?.()) }),
+      ...(threads.nodeId === undefined && { onBlock: (block) => noteBlock(log, block) }),
       limits,
       random,
       system,
@@ -136,8 +132,6 @@ export class NodeParts<N extends Network = Network> {
       withTimeout: callTimeoutMs === undefined ? undefined : defaultTimeout(callTimeoutMs),
       ...(isolate === "clone" && { clone: (value, role) => this.refs.copy(value, role) }),
     });
-    node.loop.onDelay = cpuLap; // so that the lap of a block begins shortly before it
-    return node;
   }
 
   #systemActor(): ClassBody {
@@ -154,17 +148,8 @@ function defaultTimeout(timeoutMs: number): WithTimeout {
   };
 }
 
-/** Returns a function that says how much a reading has grown since its last call. */
-function laps(read: () => number): () => number {
-  let last = read();
-  return () => {
-    const before = last;
-    return Math.round((last = read()) - before);
-  };
-}
-
 /** The actors of the runtime are always at work, so a guess would often name them. */
-function noteBlock(log: NodeLog, { ms, by, isCertain }: Block, cpuMs: number | undefined): void {
+function noteBlock(log: NodeLog, { ms, by, isCertain, cpuMs }: Block): void {
   const isOfRuntime = by?.cell instanceof ActorCell && isRuntimeActor(by.cell);
   const named = isOfRuntime && !isCertain ? undefined : by;
   const block = { ms: Math.round(ms), actor: named?.cell?.label, method: named?.method, isCertain };

@@ -12,7 +12,7 @@ import { outsideScopes } from "../../world/async_scope.ts";
 import type { Clock, Timer } from "../../world/clock.ts";
 
 /** The delay of the timer whose lateness is measured, in milliseconds. */
-const PERIOD_MS = 100;
+export const PERIOD_MS = 100;
 /** How long the timer goes on after the last work, which may continue after an `await`. */
 const LINGER_MS = 10_000;
 /** Readings of the clock in one period while nobody looks. Together they take about 0.1 ms. */
@@ -32,6 +32,8 @@ export interface Block {
   readonly by: Activity | undefined;
   /** Whether `by` was timed, and is no guess. */
   readonly isCertain: boolean;
+  /** The CPU time of the process since the last timer or block; absent if it is not read. */
+  readonly cpuMs?: number;
 }
 
 /** Times the work of one thread, at a cost that does not grow with the rate of calls. */
@@ -47,6 +49,7 @@ export class LoopWatch {
   readonly #clock: Clock;
   readonly #timers: Clock | undefined;
   readonly #onBlock: (block: Block) => void;
+  readonly #cpuLap: (() => number) | undefined;
   #timer: Timer | undefined = undefined;
   #dueAt = Infinity;
   #readAt = 0;
@@ -55,8 +58,17 @@ export class LoopWatch {
   #current: Activity | undefined = undefined;
   #isStopped = false;
 
-  /** @param timers Sets timers that keep no process alive; absent where time is simulated. */
-  constructor(clock: Clock, timers: Clock | undefined, onBlock: (block: Block) => void) {
+  /**
+   * @param timers Sets timers that keep no process alive; absent where time is simulated.
+   * @param cpuTimeMs Reads the CPU time of the process; absent there too.
+   */
+  constructor(
+    clock: Clock,
+    timers: Clock | undefined,
+    onBlock: (block: Block) => void,
+    cpuTimeMs?: () => number,
+  ) {
+    this.#cpuLap = cpuTimeMs && laps(cpuTimeMs);
     this.#clock = clock;
     this.#timers = timers;
     this.#onBlock = onBlock;
@@ -119,7 +131,8 @@ export class LoopWatch {
     this.now = Math.floor(this.#readAt = now);
     if (++this.#readings >= READINGS && this.#timer && !this.onBusy) this.isResting = true;
     if (by !== undefined && (isCertain || ms > 0)) this.onBusy?.(by, ms);
-    if (ms >= BLOCK_MS) this.#onBlock({ ms, by, isCertain });
+    if (ms < BLOCK_MS) return;
+    this.#onBlock({ ms, by, isCertain, ...(this.#cpuLap && { cpuMs: this.#cpuLap() }) });
   }
 
   #setTimer(timers: Clock): void {
@@ -129,6 +142,7 @@ export class LoopWatch {
 
   #tick(timers: Clock): void {
     this.#read(undefined);
+    this.#cpuLap?.(); // so that the lap of a block begins shortly before it
     this.onDelay?.(this.delayMs);
     this.#timer = undefined;
     this.#dueAt = Infinity;
@@ -136,4 +150,13 @@ export class LoopWatch {
     this.isResting = this.#isStopped;
     if (this.#readAt < this.#awakeUntil) this.#setTimer(timers);
   }
+}
+
+/** Returns a function that says how much a reading has grown since its last call. */
+function laps(read: () => number): () => number {
+  let last = read();
+  return () => {
+    const before = last;
+    return Math.round((last = read()) - before);
+  };
 }

@@ -22,6 +22,7 @@ import { type ActorId, type ActorPath, type NodeId, SYSTEM_ACTOR_PATH } from "..
 import { backgroundClock, type Clock, systemClock } from "../../world/clock.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import type { Limits } from "../../limits.ts";
+import { cpuTimeMs } from "../../world/runtime.ts";
 import type { Logger } from "../../world/logger.ts";
 import { type Random, randomId } from "../../world/random.ts";
 import { TimeSlice } from "../../world/time_slice.ts";
@@ -133,7 +134,8 @@ export class LocalNode implements CellNode {
     this.withTimeout = options.withTimeout;
     this.dispatcher = new Dispatcher(options.clock, options.limits, options.logger);
     const timers = options.clock === systemClock ? backgroundClock : undefined;
-    this.loop = new LoopWatch(options.clock, timers, (block) => options.onBlock?.(block));
+    const onBlock = (block: Block) => options.onBlock?.(block);
+    this.loop = new LoopWatch(options.clock, timers, onBlock, timers && cpuTimeMs);
     if (options.onBlock === undefined) this.loop.stop();
   }
 

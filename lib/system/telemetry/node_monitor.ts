@@ -91,11 +91,7 @@ export class NodeMonitor implements MeasurementSink {
     this.#work = new WorkMetrics(instruments);
     this.#followed = new Recent(FOLLOWED_CALLS, parts.log);
     this.#loop = clock === systemClock ? parts.node.loop : undefined;
-    const { onDelay } = parts.node.loop;
-    parts.node.loop.onDelay = (ms) => {
-      onDelay?.(ms);
-      this.#delayed(ms);
-    };
+    parts.node.loop.onDelay = (ms) => this.#delayed(ms);
     this.#running = new RunningList(parts.host, () => parts.links());
     this.#exported = instruments?.observe(
       STATE_METRICS,

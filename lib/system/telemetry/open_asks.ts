@@ -3,6 +3,7 @@
 import type { Envelope } from "../../actor/calls/envelope.ts";
 import { LocalAsk } from "../../actor/calls/local_ask.ts";
 import type { ActorCell } from "../../actor/cell/actor_cell.ts";
+import { PERIOD_MS } from "../../actor/cell/loop_watch.ts";
 import type { Link } from "../../link/link.ts";
 import { shortText } from "../node_log.ts";
 import { isRuntimeActor, isRuntimeClass } from "../services/runtime_actor_marks.ts";
@@ -10,9 +11,6 @@ import type { ServiceHost } from "../services/service_host.ts";
 
 /** How many of the actors that one call waits for are named. */
 const MAX_NAMED = 3;
-
-/** How much too early the recorded start of a call can be, in milliseconds. */
-const COARSE_MS = 100;
 
 /** The asks of one node at one moment, by their sender. */
 export class OpenAsks {
@@ -43,7 +41,8 @@ export class OpenAsks {
    * The calls of a job have no sender. With one, each of them would cost more.
    */
   ofJob(beganAt: number): string | undefined {
-    const later = [...this.#ofOthers].filter(([, at]) => at + COARSE_MS >= beganAt);
+    // The recorded start of a call can be one period of the loop's watch too early.
+    const later = [...this.#ofOthers].filter(([, at]) => at + PERIOD_MS >= beganAt);
     const text = named(later.map(([name]) => name));
     return text && `perhaps ${text}`;
   }
