@@ -1,0 +1,70 @@
+/**
+ * The lint rule `pulsing/one-thing`: a statement of the published code does one thing.
+ *
+ * It reports the forms that pack several statements into one. The head of a `for` loop may still
+ * declare and advance several counters, and `[a, b] = [b, a]` may swap two values.
+ *
+ * @module
+ */
+
+/** The files that are published. */
+const PUBLISHED = /(?:^|[\\/])(?:lib|transports)[\\/]/;
+
+/** Tests, benchmarks and examples have folders of the same names. */
+const OTHERS = /(?:^|[\\/])(?:tests|bench|examples)[\\/](?:lib|transports)[\\/]/;
+
+/** The plugin that `deno.json` names. */
+const plugin: Deno.lint.Plugin = {
+  name: "pulsing",
+  rules: { "one-thing": { create: packedForms } },
+};
+
+export default plugin;
+
+function packedForms(context: Deno.lint.RuleContext): Deno.lint.LintVisitor {
+  if (!PUBLISHED.test(context.filename) || OTHERS.test(context.filename)) return {};
+  const report = (node: Deno.lint.Node, message: string) => context.report({ node, message });
+  const textsOf = (list: Deno.lint.ArrayPattern | Deno.lint.ArrayExpression) =>
+    list.elements.map((element) => element ? context.sourceCode.getText(element) : "");
+  const isSwap = (left: Deno.lint.ArrayPattern, right: Deno.lint.ArrayExpression) =>
+    textsOf(left).join() === textsOf(right).reverse().join();
+  return {
+    VariableDeclaration(node) {
+      if (node.declarations.length === 1 || node.parent.type === "ForStatement") return;
+      report(node, "Declare each variable in a statement of its own");
+    },
+    VariableDeclarator(node) {
+      if (node.id.type !== "ArrayPattern" || !isTuple(node.init)) return;
+      report(node, "Declare each value in a statement of its own, not in a tuple");
+    },
+    AssignmentExpression(node) {
+      const left = node.left as Deno.lint.Node; // Deno's type leaves out the patterns
+      if (left.type === "ArrayPattern" && isTuple(node.right) && !isSwap(left, node.right)) {
+        report(node, "Assign each value in a statement of its own, not in a tuple");
+      }
+      if (!standsAlone(node)) report(node, "Assign in a statement of its own");
+    },
+    SequenceExpression(node) {
+      if (node.parent.type === "ForStatement") return;
+      report(node, "Write two statements instead of the comma operator");
+    },
+    UnaryExpression(node) {
+      if (node.operator !== "void" || node.parent.type === "ExpressionStatement") return;
+      report(node, "Write a block with a statement instead of `void`");
+    },
+  };
+}
+
+/** Whether a node is a literal list of values, as opposed to the copy of an iterable. */
+function isTuple(node: Deno.lint.Node | null): node is Deno.lint.ArrayExpression {
+  return node?.type === "ArrayExpression" &&
+    node.elements.some((element) => element?.type !== "SpreadElement");
+}
+
+/** Whether an assignment is a whole statement, arrow function body or step of a `for` loop. */
+function standsAlone(node: Deno.lint.Node & { readonly parent: Deno.lint.Node }): boolean {
+  const { parent } = node;
+  if (parent.type === "ForStatement") return parent.test !== node;
+  if (parent.type === "SequenceExpression") return true; // reported as a comma, if at all
+  return parent.type === "ExpressionStatement" || parent.type === "ArrowFunctionExpression";
+}
