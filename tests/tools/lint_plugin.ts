@@ -7,11 +7,11 @@
  * @module
  */
 
-/** The files that are published. */
-const PUBLISHED = /(?:^|[\\/])(?:lib|transports)[\\/]/;
+import { fileURLToPath } from "node:url";
 
-/** Tests, benchmarks and examples have folders of the same names. */
-const OTHERS = /(?:^|[\\/])(?:tests|bench|examples)[\\/](?:lib|transports)[\\/]/;
+/** The folders that are published. */
+const PUBLISHED = ["../../lib/", "../../transports/"]
+  .map((folder) => fileURLToPath(new URL(folder, import.meta.url)));
 
 /** The plugin that `deno.json` names. */
 const plugin: Deno.lint.Plugin = {
@@ -22,7 +22,7 @@ const plugin: Deno.lint.Plugin = {
 export default plugin;
 
 function packedForms(context: Deno.lint.RuleContext): Deno.lint.LintVisitor {
-  if (!PUBLISHED.test(context.filename) || OTHERS.test(context.filename)) return {};
+  if (!PUBLISHED.some((folder) => context.filename.startsWith(folder))) return {};
   const report = (node: Deno.lint.Node, message: string) => context.report({ node, message });
   const textsOf = (list: Deno.lint.ArrayPattern | Deno.lint.ArrayExpression) =>
     list.elements.map((element) => element ? context.sourceCode.getText(element) : "");
