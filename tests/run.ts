@@ -2,9 +2,11 @@
  * Runs the tests on Deno and on Bun, and ends with one line that counts both.
  *
  * ```sh
- * deno task test           # both
- * deno task test bun       # one of them
- * deno task test --long    # both, with the long form of the stress tests
+ * deno task test                                  # both
+ * deno task test bun                              # one of them
+ * deno task test entity                           # one folder of tests/
+ * deno task test deno tests/lib/address_test.ts   # one file on one runtime
+ * deno task test --long                           # the long form of the stress tests
  * ```
  *
  * Needs no more than npm: a Bun of another version than the pinned one is left alone and the
@@ -24,14 +26,17 @@
 import { type Part, partsOf, testFiles, TIMED } from "./tools/parts.ts";
 import { closingLines, type Counts, readReport, readStrayErrors } from "./tools/report.ts";
 import { putRuntimesOnPath } from "./tools/runtime_path.ts";
+import { selectFiles } from "./tools/selection.ts";
 import { isLong } from "./test_length.ts";
 import { runtimeCommand } from "../lib/testing/processes/child_process.ts";
 import { readCommandLine, runTool, UsageError } from "./tools/command_line.ts";
 
-const HELP = `deno task test [deno] [bun] [node] [--long] [--help]
+const HELP = `deno task test [deno] [bun] [node] [FOLDER|FILE...] [--long] [--help]
 
-  deno, bun  all tests on this runtime; both if none is named
+  deno, bun  the tests on this runtime; both if none is named
   node       the tests of the gateway, the client, the node's port and the OpenAI router on Node
+  FOLDER     only the tests in this folder of tests/, such as entity or queue/unit
+  FILE       only this test file, such as tests/lib/address_test.ts
   --long     the long form of the stress tests`;
 
 const OPTIONS = { long: { type: "boolean" }, help: { type: "boolean", short: "h" } } as const;
@@ -93,20 +98,21 @@ async function main(args: readonly string[]): Promise<number> {
     console.log(HELP);
     return 0;
   }
-  const unknown = positionals.find((name) => !Object.hasOwn(commands, name));
-  if (unknown !== undefined) {
-    throw new UsageError(`Cannot run tests on "${unknown}": expected deno, bun or node`);
+  const runtimes = positionals.filter((name) => Object.hasOwn(commands, name));
+  const places = positionals.filter((name) => !runtimes.includes(name));
+  const files = selectFiles(testFiles("tests/"), places);
+  if (runtimes.includes("node") && !files.some((file) => ON_NODE.test(file))) {
+    throw new UsageError(`Cannot run "${places.join(" ")}" on Node: none of its tests run there`);
   }
   if (values.long) Deno.env.set("PULSING_TEST_LONG", "1");
   else if (!isLong) { for (const entry of Object.entries(THRIFTY_BUN)) Deno.env.set(...entry); }
   await putRuntimesOnPath(folder);
-  await runAll(positionals.length > 0 ? positionals : ["deno", "bun"]);
+  await runAll(files, runtimes.length > 0 ? runtimes : ["deno", "bun"]);
   console.log(["", ...closingLines({ passed, failed, skipped })].join("\n"));
   return failed.length === 0 ? 0 : 1;
 }
 
-async function runAll(runtimes: readonly string[]): Promise<void> {
-  const files = testFiles("tests/");
+async function runAll(files: readonly string[], runtimes: readonly string[]): Promise<void> {
   const names = runtimes.filter((runtime) => runtime !== "node");
   const jobs = partsOf(files).flatMap((part) => names.map((runtime) => ({ ...part, runtime })));
   if (runtimes.includes("node")) {

@@ -35,12 +35,16 @@ const PARTS: Readonly<Record<string, number>> = {
   "tests/leak/": 2,
 };
 
+/** Fewer of the other files than this are not divided: each process loads the package anew. */
+const FILES_PER_PART = 12;
+
 /** Divides test files into parts; those that measure time are not among them. */
 export function partsOf(files: readonly string[]): readonly Part[] {
   const folders = [TIMED, ...Object.keys(PARTS)];
   const folderOf = (file: string) => folders.find((folder) => file.includes(folder)) ?? OTHERS;
-  return Object.entries(PARTS).flatMap(([folder, count]) => {
+  return Object.entries(PARTS).flatMap(([folder, most]) => {
     const own = files.filter((file) => folderOf(file) === folder);
+    const count = folder === OTHERS ? Math.min(most, Math.ceil(own.length / FILES_PER_PART)) : most;
     return Array.from({ length: count }, (_, share) => ({
       name: count === 1 ? folder : `${folder} ${share + 1} of ${count}`,
       // Neighbours in the alphabet test similar things and take as long: they are dealt out.
