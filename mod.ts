@@ -92,7 +92,7 @@ export type {
   ImportResult,
   KeysOptions,
   TransferProgress,
-} from "./lib/entity/management.ts";
+} from "./lib/entity/backup/management.ts";
 export type {
   EntityContext,
   EntityKey,
@@ -111,7 +111,7 @@ export type {
   StoragePlace,
   StoredEntity,
   StoredItem,
-} from "./lib/entity/storage.ts";
+} from "./lib/entity/storage/entity_storage.ts";
 
 // Async functions that survive their process.
 export { workflow } from "./lib/workflow/workflow.ts";

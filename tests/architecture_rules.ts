@@ -84,7 +84,7 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
     "transports/port/listener.ts",
   ],
   "lib/cli": [
-    ...["lib/entity/entity.ts", "lib/entity/management.ts"],
+    ...["lib/entity/entity.ts", "lib/entity/backup/management.ts"],
     ...["lib", "lib/world", "lib/actor", "lib/system", "lib/survey"],
     ...[
       "lib/cluster/membership/member.ts",
@@ -98,9 +98,9 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
   "lib/testing": [
     ...["lib", "lib/world", "lib/actor", "lib/wire", "lib/link", "lib/cluster", "lib/worker"],
     ...["lib/system", "transports/memory.ts", "transports/tcp.ts", "mod.ts"],
-    "lib/entity/storage.ts",
+    "lib/entity/storage/entity_storage.ts",
     "lib/entity/key.ts",
-    "lib/entity/storage_methods.ts",
+    "lib/entity/storage/storage_methods.ts",
     "lib/http/page_theme.ts",
   ],
   "transports": [
@@ -156,13 +156,32 @@ const INNER_ROOMS: Readonly<Record<string, readonly string[]>> = {
   "lib/queue/bucket": ["lib/queue/groups", "lib/queue/state", "lib/queue/upkeep", "lib/queue/jobs"],
   "lib/queue/clients": ["lib/queue/groups", "lib/queue/upkeep", "lib/queue/bucket"],
   "lib/queue/workers": ["lib/queue/bucket", "lib/queue/clients"],
-  "lib/entity/calls": [],
-  "lib/entity/instance": [],
-  "lib/entity/host": ["lib/entity/instance"],
-  "lib/entity/managing": [],
-  "lib/entity/sqlite": [],
-  "lib/entity/nats": [],
-  "lib/entity/postgres": [],
+  "lib/entity/storage": [
+    "lib/entity/storage/sqlite",
+    "lib/entity/storage/nats",
+    "lib/entity/storage/postgres",
+  ],
+  "lib/entity/storage/sqlite": ["lib/entity/storage"],
+  "lib/entity/storage/nats": ["lib/entity/storage"],
+  "lib/entity/storage/postgres": ["lib/entity/storage", "lib/entity/ownership/placement.ts"],
+  "lib/entity/ownership": ["lib/entity/storage"],
+  "lib/entity/calls": ["lib/entity/storage", "lib/entity/ownership"],
+  "lib/entity/backup": [
+    "lib/entity/storage",
+    "lib/entity/ownership",
+    "lib/entity/host/entity_host.ts",
+  ],
+  "lib/entity/instance": [
+    "lib/entity/storage",
+    "lib/entity/ownership",
+    "lib/entity/backup/staging.ts",
+  ],
+  "lib/entity/host": [
+    "lib/entity/storage",
+    "lib/entity/ownership",
+    "lib/entity/backup",
+    "lib/entity/instance",
+  ],
   "lib/workflow/run": [],
   "lib/topic/broker": [],
   "lib/topic/session": ["lib/topic/broker"],
@@ -200,8 +219,8 @@ const INNER_ROOMS: Readonly<Record<string, readonly string[]>> = {
 
 /** The npm packages of the published code, and the folders that hide each. */
 const PACKAGES: Readonly<Record<string, string | readonly string[]>> = {
-  "@nats-io/jetstream": ["lib/nats", "lib/queue/nats", "lib/entity/nats"],
-  "@nats-io/transport-node": ["lib/nats", "lib/queue/nats", "lib/entity/nats"],
+  "@nats-io/jetstream": ["lib/nats", "lib/queue/nats", "lib/entity/storage/nats"],
+  "@nats-io/transport-node": ["lib/nats", "lib/queue/nats", "lib/entity/storage/nats"],
   "@opentelemetry/api": "lib/system/telemetry",
   "asn1js": "transports/sockets",
   "eventsource-parser": "lib/openai/upstream",
@@ -217,7 +236,7 @@ const PACKAGES: Readonly<Record<string, string | readonly string[]>> = {
  * the sockets, the files of queues and entities, and both ends of a process.
  */
 const WORLD_READERS =
-  /^(?:lib\/world\/|transports\/|lib\/(?:cli\/(?:arguments|machine\/\w+)|http\/body_stream|link\/handshake\/crypto_primitives|testing\/(?:processes\/(?:child|parent)_process|machine\/(?:globals|outside_world|global_patching|timers)|series\/(?:rejections|test_process)|time\/real_time)|bootstrap\/ray\/(?:http2_connection|read_text)|nats\/transport|postgres\/driver|(?:queue\/)?sqlite\/files|sqlite\/(?:file_locks|page_gaps|(?:guarded_)?connection)|entity\/sqlite\/(?:file|write_counter))\.ts$)/;
+  /^(?:lib\/world\/|transports\/|lib\/(?:cli\/(?:arguments|machine\/\w+)|http\/body_stream|link\/handshake\/crypto_primitives|testing\/(?:processes\/(?:child|parent)_process|machine\/(?:globals|outside_world|global_patching|timers)|series\/(?:rejections|test_process)|time\/real_time)|bootstrap\/ray\/(?:http2_connection|read_text)|nats\/transport|postgres\/driver|(?:queue\/)?sqlite\/files|sqlite\/(?:file_locks|page_gaps|(?:guarded_)?connection)|entity\/storage\/sqlite\/(?:file|write_counter))\.ts$)/;
 
 /**
  * What a room loads only when it is used: whoever simulates starts no process, who has no
@@ -226,7 +245,8 @@ const WORLD_READERS =
  */
 const LOADED_LATE: Readonly<Record<string, RegExp>> = {
   "mod.ts": /^lib\/(?:queue|topic)\/system_\w+\.ts$/,
-  "lib/entity": /^lib\/(?:entity\/)?(?:(?:sqlite|nats|postgres)\/\w+|node_entities)\.ts$/,
+  "lib/entity":
+    /^lib\/(?:(?:entity\/storage\/)?(?:sqlite|nats|postgres)\/\w+|entity\/node_entities)\.ts$/,
   "lib/workflow": /^lib\/workflow\/(?!workflow(?:_types)?\.ts$)/,
   "lib/link": /^lib\/link\/handshake\/passphrase\.ts$/,
   "lib/openai":

@@ -6,8 +6,8 @@
 
 import process from "node:process";
 import * as pul from "../../mod.ts";
-import { RecordCodec } from "../../lib/entity/record_codec.ts";
-import { openSqliteStorage } from "../../lib/entity/sqlite/storage.ts";
+import { RecordCodec } from "../../lib/entity/storage/record_codec.ts";
+import { openSqliteStorage } from "../../lib/entity/storage/sqlite/storage.ts";
 import { hostOf } from "../../lib/system/services/service_host.ts";
 import { sleep } from "../../lib/world/clock.ts";
 import { collect } from "../../tests/leak/collector.ts";

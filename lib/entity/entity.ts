@@ -47,7 +47,7 @@ import type {
 } from "./entity_types.ts";
 import { type CallRouter, type EntityCall, EntityTarget } from "./entity_target.ts";
 import { checkClassName, HOST_PREFIX, keyText } from "./key.ts";
-import { type EntityManagement, managementOf } from "./management.ts";
+import { type EntityManagement, managementOf } from "./backup/management.ts";
 
 const BACKENDS: readonly unknown[] = ["memory", "sqlite", "nats", "postgres"];
 const BACKEND = check(

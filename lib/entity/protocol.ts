@@ -8,8 +8,8 @@
 
 import type { EntityKey } from "../actor/entity_context.ts";
 import type { NodeId } from "../address.ts";
-import type { CollectionHead } from "./record_codec.ts";
-import type { EntityRecord, ItemChange, StoredEntity } from "./storage.ts";
+import type { CollectionHead } from "./storage/record_codec.ts";
+import type { EntityRecord, ItemChange, StoredEntity } from "./storage/entity_storage.ts";
 
 /**
  * A method of every entity that does nothing. Like any call, it is refused if it closes a cycle.

@@ -1,7 +1,16 @@
 /** The test suite that every storage of entities must pass. */
 
-import type { EntityRecord, EntityStorage, ItemChange, ItemQuery } from "../entity/storage.ts";
-import { assertMethods, type OptionalMethod, type StorageWith } from "../entity/storage_methods.ts";
+import type {
+  EntityRecord,
+  EntityStorage,
+  ItemChange,
+  ItemQuery,
+} from "../entity/storage/entity_storage.ts";
+import {
+  assertMethods,
+  type OptionalMethod,
+  type StorageWith,
+} from "../entity/storage/storage_methods.ts";
 import { sleep, systemClock } from "../world/clock.ts";
 
 /** One test. It gets two openings of the same empty storage, as two nodes would have them. */

@@ -6,7 +6,7 @@
 
 import type { EntityKey } from "../actor/entity_context.ts";
 import { WORKFLOW_PREFIX } from "../entity/key.ts";
-import type { EntityManagement } from "../entity/management.ts";
+import type { EntityManagement } from "../entity/backup/management.ts";
 import { routerOf } from "../entity/node_entities.ts";
 import type { InspectedEntity } from "../entity/protocol.ts";
 import { checkOption, oneOf } from "../options.ts";

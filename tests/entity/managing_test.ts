@@ -3,9 +3,9 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import * as pul from "../../mod.ts";
-import { dropsOf } from "../../lib/entity/staging.ts";
-import { MemoryStorage } from "../../lib/entity/memory_storage.ts";
-import { openSqliteStorage } from "../../lib/entity/sqlite/storage.ts";
+import { dropsOf } from "../../lib/entity/backup/staging.ts";
+import { MemoryStorage } from "../../lib/entity/storage/memory_storage.ts";
+import { openSqliteStorage } from "../../lib/entity/storage/sqlite/storage.ts";
 import { hostOf } from "../../lib/system/services/service_host.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
 import { sleep } from "../../lib/world/clock.ts";

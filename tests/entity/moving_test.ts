@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { hostOf, runningNodes } from "../../lib/system/services/service_host.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
 import * as pul from "../../mod.ts";
-import { MemoryStorage } from "../../lib/entity/memory_storage.ts";
+import { MemoryStorage } from "../../lib/entity/storage/memory_storage.ts";
 import { test } from "../harness.ts";
 import { Box, code, KEYS, pause, Rig } from "./rig.ts";
 

@@ -1,7 +1,7 @@
 /** A simulated cluster whose nodes share one storage, which a test can watch, hold and break. */
 
 import * as pul from "../../mod.ts";
-import { MemoryStorage } from "../../lib/entity/memory_storage.ts";
+import { MemoryStorage } from "../../lib/entity/storage/memory_storage.ts";
 import { routerOf } from "../../lib/entity/node_entities.ts";
 import type { HostStats, InspectedEntity } from "../../lib/entity/protocol.ts";
 import { hostOf } from "../../lib/system/services/service_host.ts";

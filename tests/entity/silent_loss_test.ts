@@ -5,7 +5,7 @@ import { inspect } from "node:util";
 import * as pul from "../../mod.ts";
 import { Snapshot } from "../../lib/entity/instance/change_check.ts";
 import { KeptParts, KeptState } from "../../lib/entity/instance/kept_parts.ts";
-import { RecordCodec } from "../../lib/entity/record_codec.ts";
+import { RecordCodec } from "../../lib/entity/storage/record_codec.ts";
 import { hostOf } from "../../lib/system/services/service_host.ts";
 import { test } from "../harness.ts";
 import { collect } from "../leak/collector.ts";

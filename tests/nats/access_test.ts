@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { connect as plainConnect, type NatsConnectionImpl, nkeys } from "@nats-io/transport-node";
-import { openNatsStorage } from "../../lib/entity/nats/storage.ts";
+import { openNatsStorage } from "../../lib/entity/storage/nats/storage.ts";
 import { GuardedTransport } from "../../lib/nats/transport.ts";
 import { systemClock } from "../../lib/world/clock.ts";
 import { silentLogger } from "../../lib/world/logger.ts";

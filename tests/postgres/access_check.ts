@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { rootCertificates } from "node:tls";
-import { ENTITY_TABLES } from "../../lib/entity/postgres/tables.ts";
+import { ENTITY_TABLES } from "../../lib/entity/storage/postgres/tables.ts";
 import { PostgresClient } from "../../lib/postgres/client.ts";
 import { postgresOptions } from "../../lib/postgres/options.ts";
 import { ensureTables, type Tables } from "../../lib/postgres/tables.ts";

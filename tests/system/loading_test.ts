@@ -21,13 +21,15 @@ const USED: Readonly<Record<string, string>> = {
  */
 const PARTS: readonly (readonly [modules: RegExp, loadedBy?: string])[] = [
   [/^lib\/workflow\/(?!workflow\.ts)/],
-  [/^lib\/(?:\w+\/)?(?:postgres|sqlite|nats)\//],
+  [/^lib\/(?:\w+\/)*(?:postgres|sqlite|nats)\//],
   [/^node_modules\//], // among them the driver of PostgreSQL, and the library for cron
   [/^lib\/(?:survey|dashboard|cli|system\/telemetry)\//],
-  [/^lib\/(?:gateway|client|http|openai|testing|entity\/managing)\//],
+  [/^lib\/(?:gateway|client|http|openai|testing)\//],
+  [/^lib\/entity\/backup\/(?:operations|exporting|export_format|importing|listing|host_calls)\.ts/],
   [/^lib\/link\/(?:bulk|streams)\/|^transports\/(?:port|sockets)\//, "cluster"],
   [/^lib\/(?:topic\/|queue\/(?!backends\.ts))/, "queue"],
-  [/^lib\/entity\/(?:host\/|instance\/|calls\/|cron\.ts)/, "entity"],
+  [/^lib\/entity\/(?:host\/|instance\/|calls\/|ownership\/|cron\.ts)/, "entity"],
+  [/^lib\/entity\/backup\/(?:backup_work|cursors)\.ts/, "entity"],
 ];
 
 const ROOT_URL = new URL("../../", import.meta.url).href;

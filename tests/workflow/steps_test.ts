@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
-import { MemoryStorage } from "../../lib/entity/memory_storage.ts";
+import { MemoryStorage } from "../../lib/entity/storage/memory_storage.ts";
 import { test } from "../harness.ts";
 import { DAY, never, pause, Rig } from "./rig.ts";
 

@@ -3,7 +3,7 @@ import * as pul from "../../mod.ts";
 import { Envelope } from "../../lib/actor/calls/envelope.ts";
 import { TraceChain } from "../../lib/actor/calls/trace_chain.ts";
 import { runAcrossTurns } from "../../lib/actor/current_call.ts";
-import { MemoryStorage } from "../../lib/entity/memory_storage.ts";
+import { MemoryStorage } from "../../lib/entity/storage/memory_storage.ts";
 import { test } from "../harness.ts";
 
 test("a workflow takes an event, retries a step, sleeps and streams", async () => {

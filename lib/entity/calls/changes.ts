@@ -17,9 +17,9 @@ import { isPulsingError } from "../../errors.ts";
 import { sleep } from "../../world/clock.ts";
 import type { EntityCall } from "../entity_target.ts";
 import { isElsewhere, labelOf } from "../errors.ts";
-import { type KnownHosts, searchPauses } from "../known_hosts.ts";
+import { type KnownHosts, searchPauses } from "../ownership/known_hosts.ts";
 import { WATCH_MS, type Watched } from "../protocol.ts";
-import { isSameBytes, type RecordCodec } from "../record_codec.ts";
+import { isSameBytes, type RecordCodec } from "../storage/record_codec.ts";
 import type { ActorTarget } from "../../actor/actor_ref.ts";
 
 type Step = IteratorResult<unknown, undefined>;

@@ -17,7 +17,7 @@ import type { ServiceHost } from "../../system/services/service_host.ts";
 import { addressOf, askHost } from "../call_address.ts";
 import type { EntityCall } from "../entity_target.ts";
 import { isElsewhere, labelOf } from "../errors.ts";
-import { type KnownHosts, searchPauses } from "../known_hosts.ts";
+import { type KnownHosts, searchPauses } from "../ownership/known_hosts.ts";
 
 /** What the lanes of one class share. */
 export interface LaneRouter {

@@ -7,7 +7,7 @@ import { PulsingRuntimeError } from "../../errors.ts";
 import { labelOf, storageFailed } from "../errors.ts";
 import { type CellSlot, EntityCell, type EntityHome } from "../instance/entity_cell.ts";
 import { revisionOf } from "../instance/record_writer.ts";
-import type { RecordContent } from "../record_codec.ts";
+import type { RecordContent } from "../storage/record_codec.ts";
 
 /** A record after it was read. A key that was never stored has revision 0 and no content. */
 export interface Loaded {

@@ -12,7 +12,7 @@ import { sleep, type Timer } from "../../world/clock.ts";
 import { moved, storageFailed } from "../errors.ts";
 import type { EntityCell } from "../instance/entity_cell.ts";
 import { type ItemRead, itemsOf } from "../instance/record_writer.ts";
-import type { KnownHost } from "../known_hosts.ts";
+import type { KnownHost } from "../ownership/known_hosts.ts";
 import { WATCH_MS, type Watched } from "../protocol.ts";
 import { load, loadRevision } from "./activation.ts";
 import type { EntityHost } from "./entity_host.ts";

@@ -15,8 +15,8 @@ import { isPulsingError } from "../../errors.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
 import { startInBackground } from "../../service/run_outside_call.ts";
 import { sleep } from "../../world/clock.ts";
-import type { KnownHost, KnownHosts } from "../known_hosts.ts";
-import { ownerAmong } from "../placement.ts";
+import type { KnownHost, KnownHosts } from "../ownership/known_hosts.ts";
+import { ownerAmong } from "../ownership/placement.ts";
 import type { HandoverStatus } from "../protocol.ts";
 import { Backoff } from "../../world/backoff.ts";
 

@@ -15,7 +15,7 @@ import { LateModule } from "../../world/late_module.ts";
 import { takeAddress } from "../call_address.ts";
 import { malformedKey } from "../errors.ts";
 import { isKeyText, keyText } from "../key.ts";
-import { readOnlyText } from "../known_hosts.ts";
+import { readOnlyText } from "../ownership/known_hosts.ts";
 import type {
   HandoverStatus,
   HostCounters,
@@ -26,14 +26,14 @@ import type {
   Shipment,
   Watched,
 } from "../protocol.ts";
-import { FORMAT } from "../record_codec.ts";
+import { FORMAT } from "../storage/record_codec.ts";
 import { describeTimer } from "../timer_schedule.ts";
-import type { Imported, KeysRequest, Step } from "../transfer.ts";
+import type { Imported, KeysRequest, Step } from "../backup/transfer.ts";
 import { load } from "./activation.ts";
-import { Cursors } from "./cursors.ts";
+import { Cursors } from "../backup/cursors.ts";
 import type { EntityHost } from "./entity_host.ts";
 
-const managing = new LateModule(() => import("./managing_work.ts"));
+const managing = new LateModule(() => import("../backup/backup_work.ts"));
 
 /** Keys in one answer to `handover`. */
 const MAX_BUSY_KEYS = 4_096;

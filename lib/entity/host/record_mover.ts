@@ -15,10 +15,10 @@ import type { Limits } from "../../limits.ts";
 import { runInBackground } from "../../service/run_outside_call.ts";
 import { sleep } from "../../world/clock.ts";
 import { randomId } from "../../world/random.ts";
-import { MemoryStorage } from "../memory_storage.ts";
-import type { KnownHost } from "../known_hosts.ts";
+import { MemoryStorage } from "../storage/memory_storage.ts";
+import type { KnownHost } from "../ownership/known_hosts.ts";
 import type { MovedItem, MovedRecord, Shipment } from "../protocol.ts";
-import { FORMAT, isSameBytes, type RecordContent } from "../record_codec.ts";
+import { FORMAT, isSameBytes, type RecordContent } from "../storage/record_codec.ts";
 import type { EntityHost } from "./entity_host.ts";
 
 const TWO_STATES = "two nodes had a state for one key, as after a partition, and the one with " +

@@ -18,7 +18,7 @@ import { asError, isPulsingError, type PulsingRuntimeError } from "../../errors.
 import { labelOf } from "../errors.ts";
 import type { CellSlot, EntityCell } from "../instance/entity_cell.ts";
 import { TimerCall } from "../instance/timer_run.ts";
-import type { RecordContent } from "../record_codec.ts";
+import type { RecordContent } from "../storage/record_codec.ts";
 import { InitialStateCall, load, loadRevision, start } from "./activation.ts";
 import type { EntityHost } from "./entity_host.ts";
 import { Grace } from "./grace.ts";

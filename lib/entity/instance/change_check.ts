@@ -10,7 +10,7 @@
 
 import { ActorRef } from "../../actor/actor_ref.ts";
 import { refOfProxy } from "../../actor/classes/proxy.ts";
-import { isSameBytes } from "../record_codec.ts";
+import { isSameBytes } from "../storage/record_codec.ts";
 import type { Clock } from "../../world/clock.ts";
 import { bytesOf } from "../../wire/zero_copy.ts";
 

@@ -7,7 +7,7 @@
  */
 
 import { checksumOf } from "../../world/checksum.ts";
-import type { CollectionHead } from "../record_codec.ts";
+import type { CollectionHead } from "../storage/record_codec.ts";
 import type { EntityCell } from "./entity_cell.ts";
 
 /** The keys of a class whose initial state is remembered. */

@@ -21,7 +21,7 @@ import {
   withTimer,
 } from "../timer_schedule.ts";
 import { EntityWaits } from "./entity_waits.ts";
-import { assertMethods } from "../storage_methods.ts";
+import { assertMethods } from "../storage/storage_methods.ts";
 import { CollectionField } from "./collection_field.ts";
 import type { EntityCell } from "./entity_cell.ts";
 import { Gate } from "./gate.ts";

@@ -6,7 +6,7 @@
 
 import { check, checkArgument, number, readOptions, withDefault } from "../../options.ts";
 import { compareUtf8 } from "../sorted_keys.ts";
-import type { StoredItem } from "../storage.ts";
+import type { StoredItem } from "../storage/entity_storage.ts";
 import type { StoredMap, StoredMapRange } from "../stored_collections.ts";
 import {
   type CollectionField,

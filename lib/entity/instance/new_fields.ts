@@ -8,7 +8,7 @@
  */
 
 import type { EntityClass } from "../entity_types.ts";
-import type { RecordContent } from "../record_codec.ts";
+import type { RecordContent } from "../storage/record_codec.ts";
 import { isPlain } from "./change_check.ts";
 
 type Fields = Record<string, unknown>;

@@ -15,9 +15,14 @@
 
 import type { Clock } from "../../world/clock.ts";
 import { replaced, storageFailed } from "../errors.ts";
-import { dropsOf } from "../staging.ts";
-import type { EntityRecord, EntityStorage, ItemQuery, StoredItem } from "../storage.ts";
-import { assertMethods } from "../storage_methods.ts";
+import { dropsOf } from "../backup/staging.ts";
+import type {
+  EntityRecord,
+  EntityStorage,
+  ItemQuery,
+  StoredItem,
+} from "../storage/entity_storage.ts";
+import { assertMethods } from "../storage/storage_methods.ts";
 import type { ChangeSet } from "./change_set.ts";
 import type { WriteHolds } from "./write_holds.ts";
 

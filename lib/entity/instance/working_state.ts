@@ -12,8 +12,8 @@ import {
   newFeatureOf,
   type RecordCodec,
   type RecordContent,
-} from "../record_codec.ts";
-import type { ItemChange } from "../storage.ts";
+} from "../storage/record_codec.ts";
+import type { ItemChange } from "../storage/entity_storage.ts";
 import { isSamePlan, type StoredTimer, type Timers } from "../timer_schedule.ts";
 import { ChangeSet } from "./change_set.ts";
 import type { RecordWriter } from "./record_writer.ts";

@@ -8,7 +8,7 @@
  * @module
  */
 
-import type { RecordCodec } from "../../entity/record_codec.ts";
+import type { RecordCodec } from "../../entity/storage/record_codec.ts";
 import { asError, isPulsingError, PulsingRuntimeError } from "../../errors.ts";
 import { fromErrorValue, toErrorRecord } from "../../wire/wire_error.ts";
 import type { Clock } from "../../world/clock.ts";

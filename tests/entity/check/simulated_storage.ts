@@ -1,8 +1,8 @@
 /** A storage that all simulated nodes reach over a slow and unreliable connection. */
 
 import type * as pul from "../../../mod.ts";
-import { MemoryStorage } from "../../../lib/entity/memory_storage.ts";
-import { RecordCodec } from "../../../lib/entity/record_codec.ts";
+import { MemoryStorage } from "../../../lib/entity/storage/memory_storage.ts";
+import { RecordCodec } from "../../../lib/entity/storage/record_codec.ts";
 import { sleep } from "../../../lib/world/clock.ts";
 import type { Draws } from "../../simulation/draws.ts";
 import type { Ledger } from "./ledger.ts";

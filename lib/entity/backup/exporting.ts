@@ -1,0 +1,57 @@
+/**
+ * The caller's side of `export`.
+ *
+ * @module
+ */
+
+import type { TransferProgress } from "./management.ts";
+import { RecordCodec } from "../storage/record_codec.ts";
+import type { EntityPart, Exported } from "./transfer.ts";
+import { ExportWriter } from "./export_format.ts";
+import type { HostCalls } from "./host_calls.ts";
+import { keyPages } from "./listing.ts";
+
+/** Yields the bytes of an export. */
+export async function* exportBytes(
+  calls: HostCalls,
+  prefix: string,
+  onProgress: ((progress: TransferProgress) => void) | undefined,
+): AsyncGenerator<Uint8Array, void> {
+  const { name, services: { refs } } = calls.owners;
+  const writer = new ExportWriter(new RecordCodec(refs));
+  let [entities, bytes] = [0, 0];
+  const counted = (chunk: Uint8Array) => {
+    bytes += chunk.length;
+    onProgress?.({ entities, bytes });
+    return chunk;
+  };
+  await calls.hosts();
+  yield counted(writer.write([{ kind: "head", name }]));
+  for await (const keys of keyPages(calls, prefix)) {
+    for await (const parts of partsOf(calls, new Set(keys))) {
+      entities += parts.filter(({ kind }) => kind === "done").length;
+      if (parts.length > 0) yield counted(writer.write(parts));
+    }
+  }
+  yield counted(writer.write([{ kind: "end" }]));
+}
+
+/** Asks one owner after the other. An entity whose copy is interrupted begins again. */
+async function* partsOf(
+  calls: HostCalls,
+  left: Set<string>,
+): AsyncGenerator<readonly EntityPart[]> {
+  while (left.size > 0) {
+    await calls.hosts();
+    const [[owner, keys] = []] = Map.groupBy(left, (key) => calls.owners.of(key));
+    if (owner === undefined || keys === undefined) continue;
+    try {
+      for await (const { parts, finished } of calls.steps<Exported>(owner, "exportKeys", keys)) {
+        for (const key of keys.slice(0, finished)) if (left.delete(key)) calls.onProgress();
+        yield parts;
+      }
+    } catch (error) {
+      await calls.pauseAfter(error);
+    }
+  }
+}

@@ -1,0 +1,81 @@
+/**
+ * The calls of one `keys`, `export` or `import` to the hosts of a class.
+ *
+ * @module
+ */
+
+import { isPulsingError } from "../../errors.ts";
+import { sleep } from "../../world/clock.ts";
+import { isElsewhere } from "../errors.ts";
+import { type KnownHost, type KnownHosts, searchPauses } from "../ownership/known_hosts.ts";
+import type { Step } from "./transfer.ts";
+
+/** How long one step may take on a host. */
+const STEP_MS = 120_000;
+
+/** Sends calls, and waits while keys move. */
+export class HostCalls {
+  readonly owners: KnownHosts;
+  readonly signal: AbortSignal;
+  readonly #pauses = searchPauses();
+  #stuckSince: number | undefined = undefined;
+
+  constructor(owners: KnownHosts, signal: AbortSignal | undefined) {
+    this.owners = owners;
+    this.signal = AbortSignal.any([owners.services.ended, ...signal ? [signal] : []]);
+  }
+
+  /** Waits until the class has hosts, and returns them. */
+  async hosts(): Promise<readonly KnownHost[]> {
+    while (this.owners.current.length === 0) await this.pauseAfter(undefined);
+    this.owners.requireUpgraded("keys(), export() and import()");
+    return this.owners.current;
+  }
+
+  /** Calls a method of `HostActor`, which has the type of its answer. */
+  async ask<R>({ target }: KnownHost, method: string, ...args: unknown[]): Promise<R> {
+    this.signal.throwIfAborted();
+    return await target.ask(method, args, { timeoutMs: STEP_MS, signal: this.signal }) as R;
+  }
+
+  /** Starts a cursor, and yields its steps. Leaving the loop ends it. */
+  async *steps<T>(host: KnownHost, method: string, request: unknown): AsyncGenerator<T, void> {
+    let step = await this.ask<Step<T>>(host, method, request);
+    try {
+      for (; step.cursor !== undefined; step = await this.ask(host, "resume", step.cursor)) {
+        yield step.value;
+      }
+      yield step.value;
+    } finally {
+      await this.end(host, step.cursor);
+    }
+  }
+
+  /** Ends a cursor, also after an abort. One that cannot be reached ends by itself. */
+  async end({ target }: KnownHost, cursor: number | undefined): Promise<void> {
+    if (cursor === undefined) return;
+    await target.ask("end", [cursor], { timeoutMs: 5_000 }).catch(() => {});
+  }
+
+  /** Notes that the work has advanced. */
+  onProgress(): void {
+    this.#stuckSince = undefined;
+    this.#pauses.reset();
+  }
+
+  /**
+   * Waits before the next try.
+   *
+   * @throws The error, unless it means that keys move and the work has not stood still for long.
+   */
+  async pauseAfter(error: unknown): Promise<void> {
+    const { clock } = this.owners.services;
+    const isMoving = isElsewhere(error) || isPulsingError(error, "node-lost") ||
+      isPulsingError(error, "node-unreachable") || isPulsingError(error, "shutdown");
+    if (error !== undefined && !isMoving) throw error;
+    const waitedMs = clock.now() - (this.#stuckSince ??= clock.now());
+    const reason = this.owners.reasonToGiveUp(waitedMs, isPulsingError(error) ? error : undefined);
+    if (reason !== undefined) throw reason;
+    await sleep(clock, this.#pauses.next(), this.signal);
+  }
+}

@@ -1,0 +1,191 @@
+/** The hosts of one class, as one node sees them in the registry of names. */
+
+import type { ActorTarget } from "../../actor/actor_ref.ts";
+import { MAX_TEXT, type Metadata } from "../../actor/metadata.ts";
+import { isPulsingError, PulsingRuntimeError } from "../../errors.ts";
+import type { ServiceHost } from "../../system/services/service_host.ts";
+import { Backoff } from "../../world/backoff.ts";
+import { HOST_PREFIX, WORKFLOW_PREFIX } from "../key.ts";
+import { type Claimant, claimsIn, KnownStorage } from "./known_storage.ts";
+import { eligible, hashOf, type Host, ownerAmong } from "./placement.ts";
+import { FORMAT } from "../storage/record_codec.ts";
+
+const [FIRST_PAUSE_MS, LAST_PAUSE_MS] = [5, 250];
+/** How long a call without a deadline waits for any host, and for one that accepts it. */
+const [NO_HOST_MS, NO_OWNER_MS] = [5_000, 60_000];
+
+/** A host, and the way to it. */
+export interface KnownHost extends Host, Claimant {
+  readonly target: ActorTarget;
+  /** The highest format of records that it can read. */
+  readonly format: number;
+  /** Its read-only methods, as far as its metadata has room for them. */
+  readonly readOnly: readonly string[];
+}
+
+/** Knows the owner of each key. */
+export class KnownHosts {
+  readonly name: string;
+  readonly path: string;
+  /** Why this node cannot open the storage, for callers that find no host. */
+  failure: Error | undefined = undefined;
+  /** Whether this node has declared the class, and has not opened its storage yet. */
+  isOpening = false;
+  readonly services: ServiceHost;
+  readonly storage: KnownStorage = new KnownStorage(this);
+  #own: KnownHost | undefined = undefined;
+  #isLeaving = false;
+  #revision = -1;
+  #others: readonly KnownHost[] = [];
+  #current: readonly KnownHost[] = [];
+
+  constructor(services: ServiceHost, name: string) {
+    this.services = services;
+    this.name = name;
+    this.path = HOST_PREFIX + name;
+  }
+
+  /** The hosts that own keys. It is the same array until they change. */
+  get current(): readonly KnownHost[] {
+    this.#refresh();
+    return this.#current;
+  }
+
+  /** The hosts of other nodes, including those that get no keys. */
+  get others(): readonly KnownHost[] {
+    this.#refresh();
+    return this.#others;
+  }
+
+  /** The owner of a key; `undefined` if no node hosts the class. */
+  of(key: string): KnownHost | undefined {
+    return ownerAmong(this.current, key);
+  }
+
+  isOwn(key: string): boolean {
+    return this.#own !== undefined && this.of(key) === this.#own;
+  }
+
+  /** The host that a refusal of `stillAt` names. If it drains, it is not in the registry. */
+  namedIn(refusal: Error): ActorTarget | undefined {
+    if (!(refusal instanceof PulsingRuntimeError) || refusal.kind !== "not-owner") return undefined;
+    const { actor: actorId, nodeId, address } = refusal;
+    if (actorId === undefined || nodeId === undefined || address === undefined) return undefined;
+    const { name: className, path, services: { refs } } = this;
+    return refs.refTo({ actorId, nodeId, address, path, className }).target;
+  }
+
+  /** Resolves when the hosts may have changed, or after a time. Rejects when the system ends. */
+  changed(timeoutMs: number = LAST_PAUSE_MS): Promise<unknown> {
+    const { cluster, ended } = this.services;
+    return cluster.until(() => true, timeoutMs, ended, this.path);
+  }
+
+  /** Why the search for an owner is over; `undefined` while it goes on. */
+  reasonToGiveUp(waitedMs: number, refusal: Error | undefined): Error | undefined {
+    const { ended } = this.services;
+    if (ended.aborted) return ended.reason;
+    if (this.current.length > 0) return waitedMs >= NO_OWNER_MS ? refusal : undefined;
+    if (this.storage.refusal !== undefined) return this.storage.refusal;
+    const isLasting = isPulsingError(this.failure) && !this.failure.retryable;
+    const limitMs = this.isOpening && this.failure === undefined ? NO_OWNER_MS : NO_HOST_MS;
+    return isLasting || waitedMs >= limitMs ? this.noHost() : undefined;
+  }
+
+  /** Counts a call for which no node hosts the class, and returns its error. */
+  noHost(): Error {
+    this.services.observer()?.countUnreached();
+    const workflow = this.name.slice(WORKFLOW_PREFIX.length);
+    return this.storage.refusal ?? this.failure ?? new PulsingRuntimeError(
+      this.name.startsWith(WORKFLOW_PREFIX)
+        ? `Cannot reach workflow "${workflow}": no node has declared it with workflow(name, body)`
+        : `Cannot reach the entities of "${this.name}": no node has declared the class with entity()`,
+      { kind: "no-instance", retryable: true, actor: this.path },
+    );
+  }
+
+  /**
+   * Refuses something new while a node that does not know it has keys of the class.
+   *
+   * @param feature Such as "cron timers".
+   * @throws {PulsingRuntimeError} Kind `"unsupported"`.
+   */
+  requireUpgraded(feature: string): void {
+    const old = this.current.filter(({ format }) => format < FORMAT).map(({ nodeId }) => nodeId);
+    if (old.length === 0) return;
+    throw new PulsingRuntimeError(
+      `Cannot use ${feature} in "${this.name}": all its hosts need version 0.2.0 of this package, ` +
+        `upgrade node ${old.join(", ")}`,
+      { kind: "unsupported", actor: this.path },
+    );
+  }
+
+  /** Adds the host of this node. */
+  enter(target: ActorTarget, metadata: Metadata): void {
+    this.#own = knownHost(target, metadata);
+    this.#isLeaving = false;
+    this.#revision = -1;
+  }
+
+  /** From now on this node owns keys only while no other node can. */
+  leave(): void {
+    this.#isLeaving = true;
+    this.#revision = -1;
+  }
+
+  /** From now on this node owns no keys. */
+  exit(): void {
+    this.#own = undefined;
+    this.#revision = -1;
+  }
+
+  /** Takes into account what this node has heard about storages. */
+  reconsider(): void {
+    this.#revision = -1;
+  }
+
+  #refresh(): void {
+    const { cluster, refs, node } = this.services;
+    if (cluster.revision === this.#revision) return;
+    this.#revision = cluster.revision;
+    // The own host is not taken from the registry, where a draining node has no names.
+    const others = this.#others = cluster.names.instances(this.path)
+      .filter(({ actorId }) => node.cellWithId(actorId) === undefined)
+      .map((one) => knownHost(refs.refTo({ ...one, className: this.name }).target, one.metadata));
+    const right = this.storage.select(this.#own === undefined ? others : [this.#own, ...others]);
+    const staying = right.filter((host) => !this.#isLeaving || host !== this.#own);
+    const next = eligible(staying.length > 0 ? staying : right);
+    if (idsOf(next) !== idsOf(this.#current)) this.#current = next;
+  }
+}
+
+/** The pauses between the tries of a call that looks for an owner. */
+export function searchPauses(): Backoff {
+  return new Backoff(FIRST_PAUSE_MS, LAST_PAUSE_MS);
+}
+
+/** The names of read-only methods for the metadata of a host, whose texts are short. */
+export function readOnlyText(names: readonly string[]): string {
+  const text = `${names.filter((name) => !name.includes(" ")).join(" ")} `;
+  return text.slice(0, Math.max(0, text.lastIndexOf(" ", MAX_TEXT)));
+}
+
+function knownHost(target: ActorTarget, metadata: Metadata): KnownHost {
+  const { backend, storage, version, since, format, readOnly } = metadata;
+  const { nodeId } = target;
+  return {
+    nodeId,
+    target,
+    seed: hashOf(nodeId),
+    version: Number(version) || 0,
+    storage: `${backend} ${storage}`,
+    since: Number(since) || 0,
+    format: Number(format) || 1,
+    ...claimsIn(metadata),
+    readOnly: readOnly ? readOnly.split(" ") : [],
+  };
+}
+
+function idsOf(hosts: readonly KnownHost[]): string {
+  return hosts.map(({ target }) => `${target.actorId}@${target.address}`).join();
+}

@@ -1,0 +1,64 @@
+/**
+ * Decides which node a key belongs to.
+ *
+ * Nothing stored depends on the result. But nodes of one cluster must agree on it, so the hash is part
+ * of the protocol. It runs twice for each call, which is too often for the MD5 that queues use.
+ *
+ * @module
+ */
+
+import type { NodeId } from "../../address.ts";
+
+/** A node that hosts a class. */
+export interface Host {
+  readonly nodeId: NodeId;
+  /** {@link hashOf} its node id. */
+  readonly seed: number;
+  readonly version: number;
+  /** Equal on the hosts that share their records. */
+  readonly storage: string;
+  /** When it began to host, in milliseconds since 1970. */
+  readonly since: number;
+}
+
+/**
+ * The hosts that get keys, sorted by node id.
+ *
+ * One with a lower version could not read the records that were migrated.
+ *
+ * @param hosts They share one storage; see `known_storage.ts`.
+ */
+export function eligible<H extends Host>(hosts: readonly H[]): readonly H[] {
+  const sorted = hosts.toSorted((one, other) => one.nodeId < other.nodeId ? -1 : 1);
+  const highest = Math.max(...sorted.map(({ version }) => version));
+  return sorted.filter(({ version }) => version === highest);
+}
+
+/** Rendezvous hashing: when a host comes or goes, only its own keys move. */
+export function ownerAmong<H extends Host>(hosts: readonly H[], key: string): H | undefined {
+  if (hosts.length < 2) return hosts[0];
+  const hash = hashOf(key);
+  let owner: H | undefined;
+  let highest = -1;
+  for (const host of hosts) {
+    const weight = mixed(hash ^ host.seed) >>> 0;
+    if (weight <= highest) continue;
+    owner = host;
+    highest = weight;
+  }
+  return owner;
+}
+
+/** FNV-1a over UTF-16 units, then {@link mixed}. */
+export function hashOf(text: string): number {
+  let hash = 0x811c9dc5 | 0;
+  for (let at = 0; at < text.length; at++) hash = Math.imul(hash ^ text.charCodeAt(at), 0x01000193);
+  return mixed(hash);
+}
+
+/** The finalizer of MurmurHash3. */
+function mixed(hash: number): number {
+  hash = Math.imul(hash ^ hash >>> 16, 0x85ebca6b);
+  hash = Math.imul(hash ^ hash >>> 13, 0xc2b2ae35);
+  return hash ^ hash >>> 16;
+}

@@ -1,0 +1,262 @@
+/**
+ * The contract between entities and the place where their state is kept.
+ *
+ * A storage is a map from keys to bytes with compare-and-set. That one operation keeps a single
+ * writer for each key, so a storage needs no locks, leases or clocks. `entityStorageChecks` of
+ * `@pulsing/core/testing` tests an implementation.
+ *
+ * The optional methods add stored collections, deleting and listing. The items of a collection are
+ * kept beside the record of their entity, and the same compare-and-set decides about both.
+ *
+ * @module
+ */
+
+import type { NodeId } from "../../address.ts";
+import type { Clock } from "../../world/clock.ts";
+import type { Logger } from "../../world/logger.ts";
+import type { Random } from "../../world/random.ts";
+
+/**
+ * What is stored for one key.
+ *
+ * @category Storage backends
+ */
+export interface EntityRecord {
+  /** The state and the timers. Neither the runtime nor the storage may change these bytes. */
+  readonly bytes: Uint8Array;
+  /** When the earliest timer is due, in whole milliseconds since 1970; `undefined` without one. */
+  readonly dueAt: number | undefined;
+}
+
+/**
+ * A record as it is read.
+ *
+ * @category Storage backends
+ */
+export interface StoredEntity {
+  /** Greater than 0, and greater than all earlier revisions of the key. */
+  readonly revision: number;
+  /** The bytes of the record. */
+  readonly bytes: Uint8Array;
+}
+
+/**
+ * A key that has a timer.
+ *
+ * @category Storage backends
+ */
+export interface DueEntity {
+  /** The key, as `store` got it. */
+  readonly key: string;
+  /** The `dueAt` of its record. */
+  readonly dueAt: number;
+}
+
+/**
+ * An item of a stored list or map.
+ *
+ * @category Storage backends
+ */
+export interface StoredItem {
+  /** An index of a list, or a key of a map: any well-formed text of at most 1 024 bytes in UTF-8. */
+  readonly key: number | string;
+  /** Never empty. Neither the runtime nor the storage may change these bytes. */
+  readonly bytes: Uint8Array;
+}
+
+/**
+ * A change of the items of one entity.
+ *
+ * `collection` is a random id of 32 hexadecimal digits. A collection exists from its first item on.
+ * The changes of one write never concern the same item twice, so their order does not matter.
+ *
+ * `"trim"` removes the indexes of a list from `from` up to, but without, `to`. `"drop"` removes a whole
+ * collection. What these two remove is never used again, so a storage may free it later.
+ *
+ * @category Storage backends
+ */
+export type ItemChange =
+  & { readonly collection: string }
+  & (
+    | { readonly kind: "put" } & StoredItem
+    | { readonly kind: "delete"; readonly key: string }
+    | { readonly kind: "trim"; readonly from: number; readonly to: number }
+    | { readonly kind: "drop" }
+  );
+
+/**
+ * The items that a read asks for.
+ *
+ * - `"list"`: the indexes from `from` up to, but without, `to`, in order. All of them were put.
+ * - `"entry"`: one key of a map, if it is there.
+ * - `"map"`: the keys that begin with `prefix` and come after `after`, in the order of their UTF-8
+ *   bytes. `limit` is the most that the caller will take, and may be `Infinity`.
+ *
+ * @category Storage backends
+ */
+export type ItemQuery =
+  & { readonly collection: string }
+  & (
+    | { readonly kind: "list"; readonly from: number; readonly to: number }
+    | { readonly kind: "entry"; readonly key: string }
+    | {
+      readonly kind: "map";
+      readonly prefix: string;
+      readonly after: string | undefined;
+      readonly limit: number;
+    }
+  );
+
+/**
+ * Where a storage lies whose `id` is copied with its files.
+ *
+ * @category Storage backends
+ */
+export interface StoragePlace {
+  /** Stays the same through restarts, and differs in a copy. */
+  readonly disk: string;
+  /** The same for all nodes that can have the storage open at one time, if that is known. */
+  readonly machine?: string | undefined;
+}
+
+/**
+ * The records of one class, as one node reaches them. All nodes must see the same records.
+ *
+ * A key is well-formed text of at most 1 024 bytes in UTF-8. Calls may overlap. Each must end within
+ * a bounded time, because the entity waits for it. An error reaches the entity's caller: a
+ * `PulsingError` as it is, any other as the cause of a `"storage-failed"`.
+ *
+ * @category Storage backends
+ */
+export interface EntityStorage {
+  /** The same on all nodes that share the records. A node with another id gets no keys. */
+  readonly id?: string;
+  /** A node that has the same `id` in another place has a copy, and gets no keys either. */
+  readonly place?: StoragePlace | undefined;
+  /** Reads a record. It must show every `store` that has finished before, on any node. */
+  load(key: string): StoredEntity | undefined | Promise<StoredEntity | undefined>;
+  /** A cheaper `load` that returns only the revision, or 0. It runs before most calls. */
+  revision?(key: string): number | Promise<number>;
+  /**
+   * Atomically replaces a record if it still has a revision. Finishes when that is durable.
+   *
+   * @param expected The revision to replace; 0 if the key must have no record.
+   * @returns The new revision; `undefined` if the key has another one than `expected`.
+   * @throws If the write has failed, or its outcome is unknown.
+   */
+  store(
+    key: string,
+    record: EntityRecord,
+    expected: number,
+  ): number | undefined | Promise<number | undefined>;
+  /**
+   * Lists the keys whose `dueAt` is at most `until`, the earliest first.
+   *
+   * Each node asks once a second, and may leave the loop early. The list may lag behind the records.
+   */
+  due(until: number): Iterable<DueEntity> | AsyncIterable<DueEntity>;
+  /** The number of records, for monitoring. */
+  count(): number | Promise<number>;
+  /** Releases files and connections. The records stay. */
+  close(): void | Promise<void>;
+
+  /**
+   * Like `store`, and changes items in the same atomic step. Stored collections need it.
+   *
+   * A write that is refused changes no item. The number and the total size of the changes have no
+   * limit, although the size of one item may. A record with collections is always written this way.
+   */
+  commit?(
+    key: string,
+    record: EntityRecord & { readonly changes: readonly ItemChange[] },
+    expected: number,
+  ): number | undefined | Promise<number | undefined>;
+  /**
+   * Reads items, in pages of a bounded size. Stored collections need it.
+   *
+   * It shows every commit up to `revision`, and nothing of a write that was refused. It may show later
+   * commits, also in part, but only once `load` would show them. So a caller who finds the same
+   * revision afterwards has read one moment. The caller may pause or leave the loop at any item, so
+   * no lock may be held between two pages.
+   *
+   * @param revision A revision of the record that the caller has loaded or stored.
+   */
+  readItems?(
+    key: string,
+    query: ItemQuery,
+    revision: number,
+  ): Iterable<StoredItem> | AsyncIterable<StoredItem>;
+  /**
+   * Changes collections that no record names yet, without a fence. An import needs it.
+   *
+   * An import puts its items under new ids, batch by batch, and then commits the record that names
+   * them. If it fails, it drops them here. Staged items alone do not make a key exist.
+   */
+  stageItems?(key: string, changes: readonly ItemChange[]): void | Promise<void>;
+  /**
+   * The ids of the collections of a key that got items from `stageItems`, and were not dropped.
+   *
+   * It may list other collections of the key too. The next import or delete of the key needs it to
+   * drop what a crashed import has left.
+   */
+  stagedCollections?(key: string): readonly string[] | Promise<readonly string[]>;
+  /**
+   * Lists the keys that last got items from `stageItems` before a time, and no `endStaging` since.
+   *
+   * Each host asks once an hour, and drops what no record names. So a crashed import leaves nothing
+   * for good. The storage may also free leftovers of its own that are as old. If it can, it refuses
+   * from now on the commit of an import that was staging for a listed key without a record.
+   *
+   * @param before In milliseconds since 1970.
+   */
+  stagedKeys?(before: number): Iterable<string> | AsyncIterable<string>;
+  /** Takes a key off the list of `stagedKeys`, and changes no item. */
+  endStaging?(key: string): void | Promise<void>;
+  /**
+   * Atomically removes a record if it still has a revision, and with it all items of its key.
+   *
+   * The key is then as if it had never been stored, with one exception: its later revisions are
+   * greater than all that it had before.
+   *
+   * @param expected Greater than 0.
+   * @returns `false` if the key has another revision, or no record.
+   * @throws If the write has failed, or its outcome is unknown.
+   */
+  delete?(key: string, expected: number): boolean | Promise<boolean>;
+  /**
+   * Lists the keys with a record that begin with `prefix` and come after `after`.
+   *
+   * They come in the order of their UTF-8 bytes, and are read in pages as items are. A key that is
+   * stored or deleted meanwhile may be listed or not.
+   */
+  keys?(prefix: string, after?: string): Iterable<string> | AsyncIterable<string>;
+}
+
+/**
+ * What a backend gets to open a storage.
+ *
+ * @category Storage backends
+ */
+export interface EntityOpening {
+  /** The name of the class. Each class has records of its own. */
+  readonly name: string;
+  /** The option of this name. */
+  readonly storagePath: string | undefined;
+  /** The option of this name. */
+  readonly backendOptions: Readonly<Record<string, unknown>>;
+  /** The node that opens the storage. */
+  readonly nodeId: NodeId;
+  /** The clock of the node. */
+  readonly clock: Clock;
+  /** The random numbers of the node. */
+  readonly random: Random;
+  /** The logger of the node. */
+  readonly logger: Logger;
+}
+
+/**
+ * Opens the storage of a class on one node. After a failure it is called again, with backoff.
+ *
+ * @category Storage backends
+ */
+export type EntityBackend = (opening: EntityOpening) => EntityStorage | Promise<EntityStorage>;

@@ -1,0 +1,90 @@
+/**
+ * The message of each key that names the collections which an import has filled.
+ *
+ * Listing all subjects of the key would take long.
+ *
+ * @module
+ */
+
+import type { StoredMsg } from "@nats-io/jetstream";
+import { notCurrent } from "../../../nats/stream.ts";
+import { fromToken, toToken } from "./bucket.ts";
+import type { EntityStream } from "./entity_stream.ts";
+import { listSubjects } from "./subject_listing.ts";
+
+/** Stands in the place of a collection. */
+const STAGED = "staged";
+/** How often a note is tried that others keep writing. */
+const MAX_ROUNDS = 16;
+
+/** The notes in the stream of items. */
+export class StagedNotes {
+  readonly #stream: EntityStream;
+
+  constructor(stream: EntityStream) {
+    this.#stream = stream;
+  }
+
+  async ids(key: string): Promise<string[]> {
+    return idsIn(await this.#stream.last(this.#subjectOf(key)));
+  }
+
+  /** Writes even if it has the ids already, since the time of the note shows that work goes on. */
+  add(key: string, ids: Set<string>): Promise<void> {
+    return this.#change(key, (old) => old.union(ids), "content");
+  }
+
+  /** Removes one id, or all. */
+  remove(key: string, id?: string): Promise<void> {
+    const without = (old: Set<string>) => old.difference(id === undefined ? old : new Set([id]));
+    return this.#change(key, without, "marker");
+  }
+
+  /** The keys whose note was written before a time. */
+  async *keys(before: number): AsyncGenerator<string> {
+    for await (const [token = ""] of olderThan(this.#stream, `*.${STAGED}`, before)) {
+      const key = fromToken(token);
+      if (key !== undefined) yield key;
+    }
+  }
+
+  async #change(
+    key: string,
+    change: (ids: Set<string>) => Set<string>,
+    kind: "content" | "marker",
+  ): Promise<void> {
+    const [stream, subject] = [this.#stream, this.#subjectOf(key)];
+    for (let round = 0; round < MAX_ROUNDS; round++) {
+      const found = await stream.last(subject);
+      const [old, after] = [new Set(idsIn(found)), found?.seq ?? 0];
+      const ids = change(old);
+      if (kind === "marker" && ids.size === old.size) return;
+      const bytes = new TextEncoder().encode([...ids].join(" "));
+      if (await stream.replace({ subject, bytes, after, kind }) !== undefined) return;
+    }
+    throw notCurrent();
+  }
+
+  #subjectOf(key: string): string {
+    return `${this.#stream.plan.root}${toToken(key)}.${STAGED}`;
+  }
+}
+
+/** The tokens of the subjects that match a filter, and whose last message is old and not empty. */
+export async function* olderThan(
+  stream: EntityStream,
+  filter: string,
+  before: number,
+): AsyncGenerator<string[]> {
+  const { root } = stream.plan;
+  for await (const page of listSubjects(stream, root + filter)) {
+    for (const subject of page) {
+      const found = await stream.last(subject);
+      if (found?.data.length && +found.time < before) yield subject.slice(root.length).split(".");
+    }
+  }
+}
+
+function idsIn(message: StoredMsg | null): string[] {
+  return message?.string().match(/\w+/g) ?? [];
+}

@@ -1,0 +1,128 @@
+/**
+ * How the items of stored lists and maps are found, and how those that were removed are freed.
+ *
+ * @module
+ */
+
+import { bytesOfName, nameOfBytes } from "../../../postgres/names.ts";
+import type { Statement } from "../../../postgres/statement.ts";
+import type { ItemQuery, StoredItem } from "../entity_storage.ts";
+
+/** A page ends at the first of these. Its last item may go beyond the bytes. */
+const [PAGE_ITEMS, PAGE_BYTES] = [512, 1_048_576];
+/** What one transaction frees at most, so that it ends well within the timeout of a request. */
+const [SWEPT_RANGES, SWEPT_ITEMS, SWEPT_BYTES] = [256, 4_096, 32 * 1_048_576];
+
+/** The first byte of a stored key. */
+const [INDEX, TEXT] = [0, 1];
+/** No UTF-8 has this byte. */
+const LAST = 0xff;
+
+/** The keys from `low` up to, but without, `high`. */
+export interface KeyRange {
+  readonly low: Uint8Array;
+  readonly high: Uint8Array;
+}
+
+/** What is left to read of a collection. */
+export interface ItemRange extends KeyRange {
+  readonly collection: string;
+  readonly limit: number;
+}
+
+/** A row of {@link pageStatement}. */
+export interface ItemRow {
+  readonly key: Uint8Array;
+  readonly bytes: Uint8Array;
+}
+
+/** The key of an item as it is stored. The bytes have the order of the keys. */
+export function itemKey(key: number | string): Uint8Array {
+  if (typeof key === "string") return Uint8Array.of(TEXT, ...bytesOfName(key));
+  const bytes = new Uint8Array(9).fill(INDEX);
+  new DataView(bytes.buffer).setBigUint64(1, BigInt(key));
+  return bytes;
+}
+
+/** The texts that begin with `prefix` and come after `after`, for one way to store them. */
+export function textRange(
+  encode: (text: string) => Uint8Array,
+  prefix: string,
+  after: string | undefined,
+): KeyRange {
+  const [first, next] = [encode(prefix), encode(after === undefined ? prefix : `${after}\0`)];
+  const at = first.findIndex((byte, index) => byte !== next[index]);
+  const isNextBelow = at >= 0 && (next[at] ?? -1) < (first[at] ?? -1);
+  return { low: isNextBelow ? first : next, high: Uint8Array.of(...first, LAST) };
+}
+
+/** The keys that a query asks for. */
+export function rangeOf(query: ItemQuery): ItemRange {
+  const { collection } = query;
+  if (query.kind === "map") {
+    return { collection, ...textRange(itemKey, query.prefix, query.after), limit: query.limit };
+  }
+  if (query.kind === "entry") {
+    return { collection, low: itemKey(query.key), high: itemKey(`${query.key}\0`), limit: 1 };
+  }
+  const { from, to } = query;
+  return { collection, low: itemKey(from), high: itemKey(to), limit: to - from };
+}
+
+/** Reads the first items of a range. The server knows their lengths without reading them. */
+export function pageStatement(
+  schema: string,
+  name: string,
+  entity: string,
+  range: ItemRange,
+): Statement {
+  const sql = `SELECT key, bytes FROM (
+    SELECT key, bytes, sum(length(bytes)) OVER (ORDER BY key ROWS UNBOUNDED PRECEDING) AS total
+    FROM ${schema}.entity_items WHERE key >= $4 AND key < $5 AND collection =
+      (SELECT number FROM ${schema}.entity_collections WHERE (class, entity, id) = ($1, $2, $3))
+    ORDER BY key LIMIT $6
+  ) page WHERE total - length(bytes) < ${PAGE_BYTES} ORDER BY key`;
+  const { collection, low, high, limit } = range;
+  return [sql, name, bytesOfName(entity), collection, low, high, Math.min(limit, PAGE_ITEMS)];
+}
+
+/** The items of a page, and what is left of its range. */
+export function pageOf(
+  rows: readonly ItemRow[],
+  range: ItemRange,
+): { items: StoredItem[]; rest: ItemRange | undefined } {
+  const items = rows.map(({ key, bytes }) => ({
+    key: key[0] === TEXT
+      ? nameOfBytes(key.subarray(1))
+      : Number(new DataView(key.buffer, key.byteOffset).getBigUint64(1)),
+    bytes,
+  }));
+  const [last, size] = [rows.at(-1), rows.reduce((sum, { bytes }) => sum + bytes.length, 0)];
+  if (last === undefined || rows.length < PAGE_ITEMS && size < PAGE_BYTES) {
+    return { items, rest: undefined };
+  }
+  return {
+    items,
+    rest: { ...range, low: Uint8Array.of(...last.key, 0), limit: range.limit - rows.length },
+  };
+}
+
+/** Frees some garbage of any class. None is left for this node when they change no row. */
+export function sweepStatements(schema: string): Statement[] {
+  const ranges = `(SELECT * FROM ${schema}.entity_garbage ORDER BY id LIMIT ${SWEPT_RANGES}
+    FOR UPDATE SKIP LOCKED) g`;
+  const within = `FROM ${schema}.entity_items i
+    WHERE i.collection = g.collection AND i.key >= g.low AND i.key < g.high`;
+  return [
+    [`DELETE FROM ${schema}.entity_items WHERE ctid = ANY (ARRAY(
+      SELECT place FROM (
+        SELECT place, sum(size) OVER (ROWS UNBOUNDED PRECEDING) - size AS before
+        FROM ${ranges}, LATERAL (SELECT ctid AS place, length(bytes) AS size ${within} OFFSET 0) i
+        LIMIT ${SWEPT_ITEMS}
+      ) doomed WHERE before < ${SWEPT_BYTES}
+    ))`],
+    [`DELETE FROM ${schema}.entity_garbage WHERE id = ANY (ARRAY(
+      SELECT id FROM ${ranges} WHERE NOT EXISTS (SELECT ${within} OFFSET 0)
+    ))`],
+  ];
+}

@@ -1,0 +1,147 @@
+/**
+ * The SQLite file of one class. All processes of a machine open the same one.
+ *
+ * A file has version 1 until it gets its first item or loses its first key. Nodes before 0.2.0 refuse
+ * version 2, as they must: they would give a deleted key a revision that it has had before.
+ *
+ * @module
+ */
+
+import { closeSync, fstatSync, openSync, realpathSync, statSync } from "node:fs";
+import { resolve } from "node:path";
+import { DatabaseSync } from "node:sqlite";
+import { PulsingRuntimeError } from "../../../errors.ts";
+import { fileGone } from "../../../sqlite/errors.ts";
+import {
+  type Connection,
+  emptyLog,
+  ERASE_DELETED,
+  statementsOf,
+} from "../../../sqlite/connection.ts";
+import { kernelId } from "../../../sqlite/file_locks.ts";
+import { storedName, warnOfWalReset } from "../../../sqlite/files.ts";
+import { openGuarded } from "../../../sqlite/guarded_connection.ts";
+import { inTransaction } from "../../../sqlite/transaction.ts";
+import { machineOf } from "../../../world/clock.ts";
+import { randomId } from "../../../world/random.ts";
+import type { EntityOpening, StoragePlace } from "../entity_storage.ts";
+
+/** An open file. */
+export type Database = DatabaseSync;
+
+/** "PulE" in ASCII. */
+const APPLICATION_ID = 0x50756c45;
+
+const SCHEMA = `
+PRAGMA application_id = ${APPLICATION_ID};
+PRAGMA user_version = 1;
+CREATE TABLE storage (id TEXT NOT NULL, name TEXT NOT NULL) STRICT;
+CREATE TABLE entities (
+  key TEXT PRIMARY KEY, revision INTEGER NOT NULL, due_at INTEGER, record BLOB NOT NULL
+) STRICT;
+CREATE INDEX timers ON entities (due_at, key) WHERE due_at IS NOT NULL;
+`;
+
+/**
+ * `floor` is the highest revision that was deleted. The key of an item is an index, or the UTF-8 of a
+ * text. `garbage` has the ranges of items that are still to be removed. `staged` has the time at
+ * which an import last gave items to a key.
+ */
+const VERSION_2 = `
+PRAGMA user_version = 2;
+ALTER TABLE storage ADD COLUMN floor INTEGER NOT NULL DEFAULT 0;
+CREATE TABLE collections (
+  number INTEGER PRIMARY KEY AUTOINCREMENT, entity TEXT NOT NULL, id TEXT NOT NULL,
+  UNIQUE (entity, id)
+) STRICT;
+CREATE TABLE items (
+  collection INTEGER NOT NULL, key ANY NOT NULL, bytes BLOB NOT NULL, UNIQUE (collection, key)
+) STRICT;
+CREATE TABLE garbage (collection INTEGER NOT NULL, low ANY NOT NULL, high ANY NOT NULL) STRICT;
+CREATE TABLE staged (entity TEXT PRIMARY KEY, at INTEGER NOT NULL) STRICT;
+`;
+
+/** The absolute path of the file. */
+export function pathOf({ storagePath = "entity_storage", name }: EntityOpening): string {
+  return resolve(storagePath, storedName(storagePath, `${name}.sqlite`));
+}
+
+/**
+ * Opens the file, and creates it with its folder if there is none.
+ *
+ * @returns With the random id that the file got when it was created.
+ */
+export function openFile(opening: EntityOpening): { file: Connection; id: string } {
+  const path = pathOf(opening);
+  const simulated = machineOf(opening.clock)?.storage;
+  let id = "";
+  const setUp = (database: Database) => {
+    const found = idOf(database, opening); // first, so that a file of something else is not changed
+    if (id !== "" && found !== id) throw fileGone();
+    database.exec("PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA fullfsync = ON");
+    database.exec(ERASE_DELETED);
+    const create = () => idOf(database, opening) ?? createSchema(database, opening);
+    id = found ?? inTransaction(database, create);
+    if (simulated !== undefined) return;
+    warnOfWalReset(database, opening.logger);
+    if (found === undefined) emptyLog(database);
+  };
+  if (simulated === undefined) return { file: openGuarded(path, setUp), id };
+  const database = simulated.openDatabase(path, () => new DatabaseSync(":memory:"));
+  setUp(database);
+  const [sql, close] = [statementsOf(database), () => database.close()];
+  const none = () => undefined;
+  return { file: { database, sql, close, check: none, confirm: none, eraseStrays: none }, id };
+}
+
+/** Whether the file has version 2. Another process may raise it at any time. */
+export function isExtended(file: Connection): boolean {
+  return file.sql("SELECT 1 FROM sqlite_schema WHERE name = 'items'").get() !== undefined;
+}
+
+/** Raises the file to version 2, within a transaction. */
+export function extend(file: Connection): void {
+  if (!isExtended(file)) file.database.exec(VERSION_2);
+}
+
+/**
+ * Tells a file from its copies, by the empty file `<database>-place`.
+ *
+ * That one is never written, so its time of birth stays the same even where the file system reports
+ * the last change instead. Opening it to write makes a container copy it out of its image.
+ */
+export function placeOf(path: string): StoragePlace {
+  const marker = openSync(`${realpathSync(path)}-place`, "a");
+  try {
+    const bornAt = Math.floor(fstatSync(marker).birthtimeMs);
+    return { disk: `${statSync(path).ino}-${bornAt}`, machine: kernelId() };
+  } finally {
+    closeSync(marker);
+  }
+}
+
+function createSchema(database: Database, { name, random }: EntityOpening): string {
+  const id = randomId(random);
+  database.exec(SCHEMA);
+  database.prepare("INSERT INTO storage VALUES (?, ?)").run(id, name);
+  return id;
+}
+
+/** `undefined` for an empty file. */
+function idOf(database: Database, opening: EntityOpening): string | undefined {
+  const valueOf = (query: string) => Object.values(database.prepare(query).get() ?? {})[0];
+  const unusable = (what: string) =>
+    new PulsingRuntimeError(
+      `Cannot open the state of "${opening.name}": "${pathOf(opening)}" is ${what}, choose ` +
+        'another "storagePath"',
+      { kind: "storage-failed" },
+    );
+  if (valueOf("SELECT count(*) FROM sqlite_schema") === 0) return undefined;
+  if (valueOf("PRAGMA application_id") !== APPLICATION_ID) throw unusable("no file of entities");
+  if (Number(valueOf("PRAGMA user_version")) > 2) {
+    throw unusable("of a later version of this package");
+  }
+  // Where the file system ignores case, "Room" and "room" have the same path.
+  if (valueOf("SELECT name FROM storage") !== opening.name) throw unusable("of another class");
+  return String(valueOf("SELECT id FROM storage"));
+}

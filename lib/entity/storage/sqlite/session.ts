@@ -1,0 +1,199 @@
+/**
+ * How one node uses the file of a class: when it reads, commits and tidies up.
+ *
+ * The writes of one turn of the event loop share a transaction, and so one wait for the disk. Soon
+ * after them the log is emptied. The main file is then complete, and what was erased is in no file.
+ *
+ * @module
+ */
+
+import { isPulsingError, PulsingRuntimeError } from "../../../errors.ts";
+import { type Connection, emptyLog } from "../../../sqlite/connection.ts";
+import { isBusy, sqliteFailure } from "../../../sqlite/errors.ts";
+import { inTransaction } from "../../../sqlite/transaction.ts";
+import { machineOf, sleep, type Timer } from "../../../world/clock.ts";
+import { RateLimitedWarnings } from "../../../world/rate_limited_warnings.ts";
+import type { EntityOpening } from "../entity_storage.ts";
+import { pathOf } from "./file.ts";
+import { StrayCopies } from "../../../sqlite/stray_copies.ts";
+import { WriteCounter } from "./write_counter.ts";
+
+/** How long to wait while other processes write. */
+const BUSY_MS = 10_000;
+/** How long reads trust the last check of the files, which costs more than a read. */
+const TRUST_MS = 20;
+/** The log is emptied after a tick without writes, or after this many with: it is slow to regrow. */
+const [TICK_MS, MAX_BUSY_TICKS] = [500, 20];
+/** How often {@link Session.erase} tries while other processes read, a millisecond apart. */
+const ERASE_TRIES = 100;
+
+interface Write {
+  /** Runs within the transaction, perhaps again. Returns what to do after the commit. */
+  readonly run: () => () => void;
+  readonly reject: (error: unknown) => void;
+}
+
+/** Owns the connection from its construction on. */
+export class Session {
+  readonly #opening: EntityOpening;
+  readonly #file: Connection;
+  /** Simulated nodes have no real file. */
+  readonly #counter: WriteCounter | undefined;
+  readonly #strays: StrayCopies | undefined;
+  readonly #warnings: RateLimitedWarnings;
+  #writes: Write[] = [];
+  #transactions = 0;
+  #trustedUntil = -Infinity;
+  #tick: Timer | undefined = undefined;
+  /** Since the last tick. */
+  #hasWritten = false;
+  #isClosed = false;
+
+  constructor(opening: EntityOpening, file: Connection) {
+    this.#opening = opening;
+    this.#file = file;
+    this.#warnings = new RateLimitedWarnings(opening.clock, opening.logger);
+    this.#counter = machineOf(opening.clock) ? undefined : new WriteCounter(pathOf(opening));
+    this.#strays = this.#counter && new StrayCopies(opening.clock, (at) => this.#eraseStrays(at));
+    this.#tidyLater(); // a process that was killed has left its log
+  }
+
+  /** How many transactions have begun, including those that were rolled back. */
+  get transactions(): number {
+    return this.#transactions;
+  }
+
+  read<R>(read: () => R): R | Promise<R> {
+    return patiently("load", this.#opening, () => {
+      if (this.#opening.clock.now() >= this.#trustedUntil) this.#check();
+      return read();
+    });
+  }
+
+  /** Resolves when the write is durable. */
+  write<R>(write: () => R): Promise<R> {
+    const { promise, resolve, reject } = Promise.withResolvers<R>();
+    const run = () => resolve.bind(undefined, write());
+    if (this.#writes.push({ run, reject }) === 1) this.#opening.clock.defer(() => this.#flush());
+    return promise;
+  }
+
+  /** Empties the log now. If another process keeps reading, that is left to a later tick. */
+  async erase(): Promise<void> {
+    this.#strays?.after("delete");
+    for (let left = ERASE_TRIES; left > 0 && !this.#emptyLog(); left--) {
+      await sleep(this.#opening.clock, 1);
+    }
+  }
+
+  close(): void {
+    if (this.#isClosed) return;
+    this.#strays?.close();
+    this.#tick?.cancel();
+    this.#emptyLog();
+    this.#isClosed = true;
+    this.#trustedUntil = -Infinity;
+    this.#file.close();
+    this.#counter?.close();
+  }
+
+  #check(): void {
+    const { name, clock } = this.#opening;
+    if (this.#isClosed) throw new Error("Cannot use the database: it is closed");
+    this.#trustedUntil = -Infinity;
+    const reason = this.#file.check();
+    this.#trustedUntil = clock.now() + TRUST_MS;
+    if (reason === undefined) return;
+    const message =
+      "the SQLite file was opened again: leave its folder alone, back up with export()";
+    this.#warnings.warn(reason, message, { entity: name, path: pathOf(this.#opening), reason });
+  }
+
+  /** Writes that arrive while another process has the lock join the transaction. */
+  async #flush(): Promise<void> {
+    const writes = this.#writes;
+    const writeAll = () => (this.#transactions++, writes.map(({ run }) => run()));
+    try {
+      await patiently("store", this.#opening, () => {
+        this.#check();
+        const { database } = this.#file;
+        const answers = this.#counter?.transaction(database, writeAll) ??
+          inTransaction(database, writeAll);
+        this.#file.confirm();
+        this.#writes = [];
+        for (const answer of answers) answer();
+      });
+    } catch (error) {
+      this.#writes = [];
+      for (const { reject } of writes) reject(error);
+    }
+    this.#hasWritten = true;
+    this.#strays?.after("change");
+    this.#tidyLater();
+  }
+
+  #tidyLater(ticks = 1): void {
+    if (this.#counter === undefined || this.#isClosed) return;
+    this.#tick ??= this.#opening.clock.setTimer(() => this.#onTick(ticks), TICK_MS);
+  }
+
+  #onTick(ticks: number): void {
+    const isIdle = !this.#hasWritten;
+    this.#tick = undefined;
+    this.#hasWritten = false;
+    if ((!isIdle && ticks < MAX_BUSY_TICKS) || !this.#emptyLog()) this.#tidyLater(ticks + 1);
+  }
+
+  #emptyLog(): boolean {
+    return this.#tidy(() => emptyLog(this.#file.database));
+  }
+
+  /** After an error, the pass ends. */
+  #eraseStrays(from: number): number | undefined {
+    let next: number | undefined;
+    const isFree = this.#tidy(() => void (next = this.#file.eraseStrays(from)));
+    this.#tidyLater();
+    return isFree ? next : from;
+  }
+
+  /** Returns `false` if another process is in the way. */
+  #tidy(step: () => boolean | void): boolean {
+    if (this.#counter === undefined || this.#isClosed) return true;
+    try {
+      this.#check();
+      return step() ?? true;
+    } catch (error) {
+      if (isBusy(error)) return false;
+      const fields = { entity: this.#opening.name, error };
+      // A failed check is reported to the next reader or writer.
+      const isReachable = this.#trustedUntil > -Infinity;
+      if (isReachable) this.#warnings.warn("tidy", "the SQLite file cannot be tidied up", fields);
+      return true;
+    }
+  }
+}
+
+/** Repeats work while the file is locked. SQLite's own wait would block the event loop. */
+export function patiently<R>(
+  verb: string,
+  opening: EntityOpening,
+  work: () => R,
+  until?: number,
+): R | Promise<R> {
+  try {
+    return work();
+  } catch (cause) {
+    const { clock, name } = opening;
+    const end = until ?? clock.now() + BUSY_MS;
+    if (isBusy(cause) && clock.now() < end) {
+      return sleep(clock, 1).then(() => patiently(verb, opening, work, end));
+    }
+    if (isPulsingError(cause)) throw cause;
+    const { state, ...failure } = sqliteFailure(pathOf(opening), cause);
+    const message = `Cannot ${verb} the state of "${name}": ${state}`;
+    throw new PulsingRuntimeError(message, {
+      ...failure,
+      cause,
+    });
+  }
+}

@@ -1,0 +1,262 @@
+/**
+ * The backend `"sqlite"`: one row for each key, and one for each item.
+ *
+ * @module
+ */
+
+import type { Connection } from "../../../sqlite/connection.ts";
+import { type Clock, endsWithin, machineOf } from "../../../world/clock.ts";
+import type {
+  DueEntity,
+  EntityBackend,
+  EntityOpening,
+  EntityRecord,
+  EntityStorage,
+  ItemChange,
+  ItemQuery,
+  StoragePlace,
+  StoredEntity,
+  StoredItem,
+} from "../entity_storage.ts";
+import { extend, isExtended, openFile, pathOf, placeOf } from "./file.ts";
+import { change, drop, hasGarbage, type ItemRange, rangeOf, readPage, sweep } from "./items.ts";
+import { patiently, Session } from "./session.ts";
+
+const PAGE = 512;
+/** How long a delete, and closing, wait for the items of a large collection to be removed. */
+const [DELETE_MS, CLOSE_MS] = [1_000, 3_000];
+const DUE =
+  "SELECT key, due_at AS dueAt FROM entities WHERE due_at <= ? AND (due_at, key) > (?, ?) " +
+  `ORDER BY due_at, key LIMIT ${PAGE}`;
+const UPDATE =
+  "UPDATE entities SET revision = revision + 1, due_at = ?, record = ? WHERE key = ? AND revision = ?";
+const UPDATE_RECORD =
+  "UPDATE entities SET revision = revision + 1, record = ?2 WHERE due_at IS ?1 AND key = ?3 AND revision = ?4";
+
+/** Opens the file of a class. */
+export const openSqliteStorage: EntityBackend = (opening) =>
+  patiently("open", opening, () => {
+    const { file, id } = openFile(opening);
+    try {
+      return new SqliteStorage(opening, file, id);
+    } catch (error) {
+      file.close();
+      throw error;
+    }
+  });
+
+class SqliteStorage implements EntityStorage {
+  readonly id: string;
+  readonly place: StoragePlace | undefined;
+  readonly #clock: Clock;
+  readonly #file: Connection;
+  readonly #session: Session;
+  readonly #opening: EntityOpening;
+  /** The last write, until the next one has found it. */
+  #written: { readonly key: string; readonly revision: number } | undefined = undefined;
+  #sweeping: Promise<void> | undefined = undefined;
+  /** The last transaction that is known to have the tables of items. */
+  #extendedIn = 0;
+
+  constructor(opening: EntityOpening, file: Connection, id: string) {
+    this.id = id;
+    this.place = machineOf(opening.clock) ? undefined : placeOf(pathOf(opening));
+    this.#opening = opening;
+    this.#clock = opening.clock;
+    this.#file = file;
+    const wasInterrupted = isExtended(file) && hasGarbage(file);
+    this.#session = new Session(opening, file);
+    if (wasInterrupted) this.#sweepSoon();
+  }
+
+  load(key: string): StoredEntity | undefined | Promise<StoredEntity | undefined> {
+    const query = "SELECT revision, record AS bytes FROM entities WHERE key = ?"; // a strict table
+    return this.#session.read(() => this.#file.sql(query).get(key) as StoredEntity | undefined);
+  }
+
+  revision(key: string): number | Promise<number> {
+    return this.#session.read(() =>
+      this.#number("SELECT revision AS n FROM entities WHERE key = ?", key)
+    );
+  }
+
+  store(key: string, record: EntityRecord, expected: number): Promise<number | undefined> {
+    return this.#write(key, () => this.#store(key, record, expected));
+  }
+
+  commit(
+    key: string,
+    record: EntityRecord & { readonly changes: readonly ItemChange[] },
+    expected: number,
+  ): Promise<number | undefined> {
+    return this.#write(key, () => {
+      const revision = this.#store(key, record, expected);
+      if (revision !== undefined) this.#change(key, record.changes);
+      return revision;
+    });
+  }
+
+  stageItems(key: string, changes: readonly ItemChange[]): Promise<void> {
+    return this.#session.write(() => {
+      this.#change(key, changes);
+      if (!changes.some(({ kind }) => kind === "put")) return;
+      this.#file.sql("REPLACE INTO staged VALUES (?, ?)").run(
+        key,
+        Math.floor(this.#clock.wallTime()),
+      );
+    });
+  }
+
+  async *stagedKeys(before: number): AsyncGenerator<string> {
+    const [file, query] = [this.#file, "SELECT entity FROM staged WHERE at < ?"];
+    const rows = await this.#session.read(() =>
+      isExtended(file) ? file.sql(query).all(before) : []
+    );
+    for (const { entity } of rows) yield String(entity);
+  }
+
+  endStaging(key: string): Promise<void> {
+    return this.#session.write(() => {
+      if (isExtended(this.#file)) this.#file.sql("DELETE FROM staged WHERE entity = ?").run(key);
+    });
+  }
+
+  stagedCollections(key: string): string[] | Promise<string[]> {
+    const [file, query] = [this.#file, "SELECT id FROM collections WHERE entity = ?"];
+    return this.#session.read(() =>
+      isExtended(file) ? file.sql(query).all(key).map(({ id }) => String(id)) : []
+    );
+  }
+
+  /** Resolves when the record and its items are in none of the files, unless these are many. */
+  async delete(key: string, expected: number): Promise<boolean> {
+    const file = this.#file;
+    const isDeleted = await this.#session.write(() => {
+      const row = file.sql("DELETE FROM entities WHERE key = ? AND revision = ?").run(
+        key,
+        expected,
+      );
+      if (Number(row.changes) === 0) return false;
+      extend(file);
+      file.sql("UPDATE storage SET floor = max(floor, ?)").run(expected);
+      file.sql("DELETE FROM staged WHERE entity = ?").run(key);
+      drop(file, "entity", key);
+      if (sweep(file)) this.#sweepSoon();
+      return true;
+    });
+    if (!isDeleted) return false;
+    if (this.#sweeping) await endsWithin(this.#clock, this.#sweeping, DELETE_MS);
+    await this.#session.erase();
+    return true;
+  }
+
+  async *readItems(key: string, query: ItemQuery): AsyncGenerator<StoredItem> {
+    const file = this.#file;
+    for (let left: ItemRange | undefined = rangeOf(query); left !== undefined && left.limit > 0;) {
+      const range: ItemRange = left;
+      const page = await this.#session.read(() =>
+        isExtended(file) ? readPage(file, key, range) : undefined
+      );
+      yield* page?.items ?? [];
+      left = page?.rest;
+    }
+  }
+
+  async *keys(prefix: string, after?: string): AsyncGenerator<string> {
+    const query =
+      "SELECT key FROM entities WHERE key >= max(?1, coalesce(?2, '')) AND key IS NOT ?2 " +
+      `ORDER BY key LIMIT ${PAGE}`;
+    do {
+      const rows = await this.#session.read(() => this.#file.sql(query).all(prefix, after ?? null));
+      const page = rows.map(({ key }) => String(key)).filter((key) => key.startsWith(prefix));
+      yield* page;
+      after = page[PAGE - 1];
+    } while (after !== undefined);
+  }
+
+  async *due(until: number): AsyncGenerator<DueEntity> {
+    for (let after: DueEntity | undefined = { key: "", dueAt: -1 }; after !== undefined;) {
+      const { key, dueAt }: DueEntity = after;
+      const rows: unknown = await this.#session.read(() =>
+        this.#file.sql(DUE).all(until, dueAt, key)
+      );
+      const page = rows as DueEntity[]; // a strict table
+      yield* page;
+      after = page[PAGE - 1];
+    }
+  }
+
+  count(): number | Promise<number> {
+    return this.#session.read(() => this.#number("SELECT count(*) AS n FROM entities"));
+  }
+
+  async close(): Promise<void> {
+    if (this.#sweeping) await endsWithin(this.#clock, this.#sweeping, CLOSE_MS);
+    this.#session.close();
+  }
+
+  #number(query: string, ...values: string[]): number {
+    return Number(this.#file.sql(query).get(...values)?.["n"] ?? 0);
+  }
+
+  async #write(key: string, write: () => number | undefined): Promise<number | undefined> {
+    const revision = await this.#session.write(() => (this.#checkWritten(), write()));
+    if (revision !== undefined) this.#written = { key, revision };
+    return revision;
+  }
+
+  /** An older copy of the file has the same id and inode, so only a missing write shows it. */
+  #checkWritten(): void {
+    const [written, { name: entity, logger }] = [this.#written, this.#opening];
+    this.#written = undefined;
+    if (written === undefined) return;
+    const { key, revision } = written;
+    if (this.#number("SELECT revision AS n FROM entities WHERE key = ?", key) >= revision) return;
+    if (isExtended(this.#file) && this.#number("SELECT floor AS n FROM storage") >= revision) {
+      return;
+    }
+    logger.warn(
+      "the SQLite file has lost a write: another program has removed the row or copied an older " +
+        "file over it, stop all hosts to restore one",
+      { entity, key },
+    );
+  }
+
+  #store(key: string, { bytes, dueAt }: EntityRecord, expected: number): number | undefined {
+    const file = this.#file;
+    const hasFloor = expected === 0 && isExtended(file);
+    const revision = 1 + (hasFloor ? this.#number("SELECT floor AS n FROM storage") : expected);
+    const { changes } = expected === 0
+      ? file.sql("INSERT INTO entities VALUES (?, ?, ?, ?) ON CONFLICT DO NOTHING")
+        .run(key, revision, dueAt ?? null, bytes)
+      : this.#update(dueAt ?? null, bytes, key, expected);
+    return Number(changes) === 1 ? revision : undefined;
+  }
+
+  /** Setting `due_at` rewrites its index, even to the same value. Mostly it has not changed. */
+  #update(...values: [dueAt: number | null, bytes: Uint8Array, key: string, expected: number]) {
+    const result = this.#file.sql(UPDATE_RECORD).run(...values);
+    return Number(result.changes) === 1 ? result : this.#file.sql(UPDATE).run(...values);
+  }
+
+  #change(key: string, changes: readonly ItemChange[]): void {
+    if (changes.length === 0) return;
+    const { transactions } = this.#session;
+    if (this.#extendedIn !== transactions) extend(this.#file);
+    this.#extendedIn = transactions;
+    change(this.#file, key, changes);
+    const makesGarbage = changes.some(({ kind }) => kind === "trim" || kind === "drop");
+    if (makesGarbage && sweep(this.#file)) this.#sweepSoon();
+  }
+
+  /** After a failure, the next delete or opening goes on. */
+  #sweepSoon(): void {
+    const sweepAll = async () => {
+      await undefined; // outside of the running transaction
+      while (await this.#session.write(() => sweep(this.#file)).catch(() => false));
+      this.#sweeping = undefined;
+      await this.#session.erase();
+    };
+    this.#sweeping ??= sweepAll();
+  }
+}
