@@ -293,6 +293,9 @@ const LANGUAGE: Readonly<Record<string, RegExp>> = {
   "a namespace": /(?<![.\w$#])namespace\s+\w[\w.]*\s*\{|\bdeclare\s+global\b/g,
 };
 
+/** Deno loads a lint plugin only from a default export. */
+const LINT_PLUGIN = "tests/tools/lint_plugin.ts";
+
 const ANY_EXCUSED = /^\s*\/\/ deno-lint-ignore no-explicit-any -- \w/;
 
 const FILE_NAME = /^_?[a-z0-9]+(?:_[a-z0-9]+)*\.ts$/;
@@ -408,9 +411,11 @@ export const apart: Rule = (file) => {
 
 /** No default export, enum, `private` or namespace, and no `any` without a written reason. */
 export const language: Rule = (file) =>
-  Object.entries(LANGUAGE).flatMap(([what, pattern]) =>
-    findAll(withoutExcused(file), pattern).map((found) => `${found} is ${what}`)
-  );
+  Object.entries(LANGUAGE)
+    .filter(([what]) => what !== "a default export" || file.path !== LINT_PLUGIN)
+    .flatMap(([what, pattern]) =>
+      findAll(withoutExcused(file), pattern).map((found) => `${found} is ${what}`)
+    );
 
 /** The `pathname` of a file's URL is no path: it has `%20` for a space, and `/C:` on Windows. */
 export const filePaths: Rule = (file) =>
