@@ -263,7 +263,7 @@ function announce(
   revision: number,
 ): Outcome {
   const { version, state } = content;
-  host.slots.get(key)?.cell?.onListsLost();
+  host.slots.get(key)?.cell?.collections.notifyReset();
   host.slots.get(key)?.renew();
   if (version === host.definition.version) host.watchers.onStored(key, { revision, state });
   return "stored";

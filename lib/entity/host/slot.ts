@@ -114,9 +114,7 @@ export class Slot implements CellSlot, Runnable {
 
   /** Ends an idle instance. */
   sleep(): void {
-    if (this.cell === undefined) return;
-    this.cell.isIdling = true;
-    void this.cell.stop("stopped");
+    this.cell?.sleep();
   }
 
   /** Ends an instance that was replaced and has only readers, for which no call would do that. */
@@ -266,7 +264,10 @@ export class Slot implements CellSlot, Runnable {
     if (readers === 0) return stop();
     cell.writer.close();
     this.onEnd(cell);
-    (this.#graces ??= new Map()).set(cell, cell.grace = new Grace(this.home, cell, stop));
+    const grace = new Grace(this.home, cell, stop);
+    cell.beginGrace(grace);
+    this.#graces ??= new Map();
+    this.#graces.set(cell, grace);
   }
 
   /** Only an error of the storage says that nothing ran. Others come from the user's code. */

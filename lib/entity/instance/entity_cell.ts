@@ -19,9 +19,8 @@ import type { KnownHosts } from "../ownership/known_hosts.ts";
 import type { RecordCodec, RecordContent } from "../storage/record_codec.ts";
 import type { EntityStorage } from "../storage/entity_storage.ts";
 import { EntityBody } from "./entity_body.ts";
-import type { ChangeSet } from "./change_set.ts";
-import { checkCollections, checkInitialState, forgetInitialState } from "./class_mistakes.ts";
-import type { CollectionField } from "./collection_field.ts";
+import { checkInitialState, forgetInitialState } from "./class_mistakes.ts";
+import { InstanceCollections } from "./collections/instance_collections.ts";
 import { ReadOnlyCalls } from "./read_only_calls.ts";
 import { RecordWriter } from "./record_writer.ts";
 import type { SideWork } from "./side_work.ts";
@@ -65,34 +64,26 @@ export interface CellSlot {
   onEnd(cell: EntityCell): void;
 }
 
+type ItemReader = Pick<RecordWriter, "read">;
+
 /** The cell of one instance. */
 export class EntityCell extends ActorCell {
   readonly home: EntityHome;
   readonly key: string;
   readonly writer: RecordWriter;
-  /** `undefined` until the user's constructor has returned. */
-  body: EntityBody | undefined = undefined;
-  /** Whether it stops because it was not used. */
-  isIdling = false;
-  /** Whether it is made for one errand, without the stored state and without hooks. */
+  readonly collections: InstanceCollections = new InstanceCollections(this);
+  /** Whether it is made for one operation, without the stored state and without hooks. */
   readonly isBare: boolean;
-  /** Whether its key has left this node, or is about to. */
-  hasMoved = false;
-  /** Reads in place of the writer, once the next owner may write. */
-  grace: Pick<RecordWriter, "read"> | undefined = undefined;
-  /** The collections that the running constructor has made. */
-  unnamed: Map<object, CollectionField> | undefined = undefined;
-  /** Called after each write, and when the key moves or the instance stops. */
-  followers: Set<(changes?: ChangeSet) => void> | undefined = undefined;
-  /** For each running `follow`: fails it, because its index is void. */
-  indexHolders: Set<() => void> | undefined = undefined;
-  /** What the instance does beside its calls. */
-  sideWork: SideWork | undefined = undefined;
   /** `undefined` until a stream or a read-only call reads the state. */
   views: ReaderViews | undefined = undefined;
   readonly reads: ReadOnlyCalls | undefined;
   readonly #slot: CellSlot;
   #scope: InstanceContext | undefined = undefined;
+  #body: EntityBody | undefined = undefined;
+  #sideWork: SideWork | undefined = undefined;
+  #grace: ItemReader | undefined = undefined;
+  #isIdling = false;
+  #hasMoved = false;
 
   constructor(
     slot: CellSlot,
@@ -127,7 +118,7 @@ export class EntityCell extends ActorCell {
     const { codec, owners, definition: { cls, version } } = this.home;
     const instance = runAcrossTurns(this.runner.hookEnvelope, () => new cls());
     noteFields(cls, Reflect.get(instance, "state"));
-    this.#bindCollections(instance, loaded?.collections);
+    this.collections.bind(instance, loaded?.collections);
     const store: StateStore = {
       codec,
       version,
@@ -136,18 +127,44 @@ export class EntityCell extends ActorCell {
       onStored: (content, revision, changes) => {
         if (loaded === undefined) forgetInitialState(this);
         this.#slot.onStored(content, revision);
-        this.followers?.forEach((follower) => follower(changes));
+        this.collections.notifyFollowers(changes);
       },
       viewOf: (reader, stored) => (this.views ??= new ReaderViews(this)).read(reader, stored),
       delete: () => {
-        this.onListsLost();
+        this.collections.notifyReset();
         this.writer.delete(() => this.#slot.onDeleted());
         void this.stop("stopped");
       },
     };
     const state = new WorkingState(instance, store, loaded);
     if (loaded === undefined && !this.isBare) checkInitialState(this, state.stored.state);
-    return this.body = new EntityBody(this, instance, state);
+    this.#body = new EntityBody(this, instance, state);
+    return this.#body;
+  }
+
+  /** `undefined` until the user's constructor has returned. */
+  get body(): EntityBody | undefined {
+    return this.#body;
+  }
+
+  /** Whether it stops because it was not used. */
+  get isIdling(): boolean {
+    return this.#isIdling;
+  }
+
+  /** Whether its key has left this node, or is about to. */
+  get hasMoved(): boolean {
+    return this.#hasMoved;
+  }
+
+  /** What the instance does beside its calls. */
+  get sideWork(): SideWork | undefined {
+    return this.#sideWork;
+  }
+
+  /** Where streams and read-only calls read the items of collections. */
+  get storedItems(): ItemReader {
+    return this.#grace ?? this.writer;
   }
 
   override get entity(): InstanceContext {
@@ -192,17 +209,34 @@ export class EntityCell extends ActorCell {
     if (envelope instanceof LocalAsk && envelope.reply !== reply) envelope.reply.catch(() => {});
   }
 
-  /** Ends `follow`, whose reader should go to the next owner. Side work keeps its readers. */
-  onMoved(): void {
-    const finishing = this.sideWork?.finish();
-    if (finishing !== undefined) return void finishing.then(() => (this.onMoved(), this.wake()));
-    this.hasMoved = true;
-    this.followers?.forEach((follower) => follower());
+  /** Keeps the instance awake, and its key on this node, while some work is busy. */
+  attachSideWork(work: SideWork): void {
+    this.#sideWork = work;
   }
 
-  /** Ends `follow` at a delete or an import. After a retryable error its reader would keep its index. */
-  onListsLost(): void {
-    this.indexHolders?.forEach((fail) => fail());
+  /** Stops the instance because it was not used. */
+  sleep(): void {
+    this.#isIdling = true;
+    void this.stop("stopped");
+  }
+
+  /** Ends each `follow`, so that its reader goes to the next owner. Side work finishes first. */
+  onMoved(): void {
+    const finishing = this.#sideWork?.finish();
+    if (finishing === undefined) {
+      this.#hasMoved = true;
+      this.collections.notifyFollowers();
+      return;
+    }
+    void finishing.then(() => {
+      this.onMoved();
+      this.wake();
+    });
+  }
+
+  /** Lets the remaining readers read items through `grace`, since the next owner may now write. */
+  beginGrace(grace: ItemReader): void {
+    this.#grace = grace;
   }
 
   override wake(): void {
@@ -215,7 +249,7 @@ export class EntityCell extends ActorCell {
     this.#slot.requeue(this.takeQueued());
     super.enter(state);
     if (!this.writer.isOpen && this.reads?.running) this.reads.failRunning(this.stoppedError());
-    this.followers?.forEach((follower) => follower());
+    this.collections.notifyFollowers();
   }
 
   override end(cause?: Error): void {
@@ -224,19 +258,6 @@ export class EntityCell extends ActorCell {
     super.end(cause);
     this.#slot.onEnd(this);
     if (!this.isBare) this.body?.late.onEnd();
-  }
-
-  #bindCollections(instance: object, stored: RecordContent["collections"]): void {
-    const fields = [...this.unnamed ?? []].flatMap(([collection, field]) => {
-      const names = Object.keys(instance).filter((name) =>
-        Reflect.get(instance, name) === collection
-      );
-      field.bind(names, stored);
-      field.fixIn(instance, collection);
-      return names;
-    });
-    this.unnamed = undefined;
-    if (stored !== undefined) checkCollections(this, fields, stored);
   }
 
   #refuse(envelope: Envelope): PulsingRuntimeError {

@@ -22,11 +22,8 @@ import {
 } from "../timer_schedule.ts";
 import { EntityWaits } from "./entity_waits.ts";
 import { assertMethods } from "../storage/storage_methods.ts";
-import { CollectionField } from "./collection_field.ts";
 import type { EntityCell } from "./entity_cell.ts";
 import { Gate } from "./gate.ts";
-import { ListField } from "./list_field.ts";
-import { MapField } from "./map_field.ts";
 import type { WorkingState } from "./working_state.ts";
 import { ActorRef } from "../../actor/actor_ref.ts";
 import { EntityTarget } from "../entity_target.ts";
@@ -156,10 +153,7 @@ export class InstanceContext implements EntityScope {
 
   makeCollection(kind: "list" | "map"): object | undefined {
     if (this.#cell.body !== undefined) return undefined;
-    const field = new CollectionField(this.#cell, kind);
-    const collection = kind === "list" ? new ListField(field) : new MapField(field);
-    (this.#cell.unnamed ??= new Map()).set(collection, field);
-    return collection;
+    return this.#cell.collections.create(kind);
   }
 
   /** The state, if the running code belongs to the turn that may change it. */

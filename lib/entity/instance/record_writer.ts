@@ -23,7 +23,7 @@ import type {
   StoredItem,
 } from "../storage/entity_storage.ts";
 import { assertMethods } from "../storage/storage_methods.ts";
-import type { ChangeSet } from "./change_set.ts";
+import type { ChangeSet } from "./collections/change_set.ts";
 import type { WriteHolds } from "./write_holds.ts";
 
 /** What a writer needs. */

@@ -15,7 +15,7 @@ import {
 } from "../storage/record_codec.ts";
 import type { ItemChange } from "../storage/entity_storage.ts";
 import { isSamePlan, type StoredTimer, type Timers } from "../timer_schedule.ts";
-import { ChangeSet } from "./change_set.ts";
+import { ChangeSet } from "./collections/change_set.ts";
 import type { RecordWriter } from "./record_writer.ts";
 import { compareFields, type MissingFields } from "./new_fields.ts";
 import { Snapshot } from "./change_check.ts";

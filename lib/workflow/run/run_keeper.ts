@@ -13,7 +13,7 @@ import { TraceChain } from "../../actor/calls/trace_chain.ts";
 import { currentEnvelope, outsideCalls } from "../../actor/current_call.ts";
 import type { EntityKey } from "../../actor/entity_context.ts";
 import type { EntityCell } from "../../entity/instance/entity_cell.ts";
-import type { ListField } from "../../entity/instance/list_field.ts";
+import type { ListField } from "../../entity/instance/collections/list_field.ts";
 import { type SideWork, turnBeside } from "../../entity/instance/side_work.ts";
 import type { StoredList } from "../../entity/stored_collections.ts";
 import { checkArgument, list, nonEmptyText } from "../../options.ts";
@@ -89,7 +89,7 @@ export class RunKeeper implements RunHome, SideWork {
     this.id = cell.entity.key;
     this.label = `run ${cell.key} of workflow "${definition.name}"`;
     this.#hasLeft = cell.hasMoved || this.services.draining.aborted;
-    cell.sideWork = this;
+    cell.attachSideWork(this);
   }
 
   get isBusy(): boolean {

@@ -1,7 +1,7 @@
 /** The checker finds faults that are planted in a running cluster, and in its history. */
 
 import assert from "node:assert/strict";
-import { ChangeSet } from "../../../lib/entity/instance/change_set.ts";
+import { ChangeSet } from "../../../lib/entity/instance/collections/change_set.ts";
 import { ReadOnlyCalls } from "../../../lib/entity/instance/read_only_calls.ts";
 import { WorkingState } from "../../../lib/entity/instance/working_state.ts";
 import { simulatorTest, test } from "../../harness.ts";

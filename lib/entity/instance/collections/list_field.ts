@@ -4,15 +4,15 @@
  * @module
  */
 
-import { checkArgument, integer } from "../../options.ts";
-import type { StoredList } from "../stored_collections.ts";
+import { checkArgument, integer } from "../../../options.ts";
+import type { StoredList } from "../../stored_collections.ts";
 import {
   type CollectionField,
   type CollectionView,
   PAGE_BYTES,
   PAGE_ITEMS,
 } from "./collection_field.ts";
-import type { ItemRead } from "./record_writer.ts";
+import type { ItemRead } from "../record_writer.ts";
 
 /** Encoded items without a gap. */
 interface Run {

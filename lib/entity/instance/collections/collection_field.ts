@@ -7,18 +7,18 @@
  * @module
  */
 
-import { currentEnvelope } from "../../actor/current_call.ts";
-import { PulsingRuntimeError } from "../../errors.ts";
-import { randomId } from "../../world/random.ts";
-import { itemsMissing, moved } from "../errors.ts";
-import type { CollectionHead, RecordContent } from "../storage/record_codec.ts";
-import type { ItemChange } from "../storage/entity_storage.ts";
-import { assertMethods } from "../storage/storage_methods.ts";
+import { currentEnvelope } from "../../../actor/current_call.ts";
+import { PulsingRuntimeError } from "../../../errors.ts";
+import { randomId } from "../../../world/random.ts";
+import { itemsMissing, moved } from "../../errors.ts";
+import type { CollectionHead, RecordContent } from "../../storage/record_codec.ts";
+import type { ItemChange } from "../../storage/entity_storage.ts";
+import { assertMethods } from "../../storage/storage_methods.ts";
 import { ChangeSet, type PendingItems } from "./change_set.ts";
-import type { EntityCell } from "./entity_cell.ts";
-import { refuseChange } from "./guarded_state.ts";
-import type { ItemRead } from "./record_writer.ts";
-import type { WorkingState } from "./working_state.ts";
+import type { EntityCell } from "../entity_cell.ts";
+import { refuseChange } from "../guarded_state.ts";
+import type { ItemRead } from "../record_writer.ts";
+import type { WorkingState } from "../working_state.ts";
 
 /** A page of a loop ends with the item that reaches one of these. */
 export const PAGE_ITEMS = 256;
@@ -113,12 +113,13 @@ export class CollectionField {
    * at once, so that the read does not show the changes that follow it. After a move it may run again.
    */
   async read<R>(plan: (view: CollectionView) => ItemRead<R>): Promise<R> {
-    const [state, { grace, writer }] = [this.#state, this.#cell];
+    const state = this.#state;
     if (this.#seesChanges) {
-      return await writer.read(plan(this.#view(state, state.committed, state.changes)));
+      const view = this.#view(state, state.committed, state.changes);
+      return await this.#cell.writer.read(plan(view));
     }
     const read: ItemRead<R> = (items) => plan(this.#view(state.stored, state.stored))(items);
-    return await (grace ?? writer).read(read);
+    return await this.#cell.storedItems.read(read);
   }
 
   /** Throws unless the running code can wait for writes, and this instance will see them. */
@@ -141,7 +142,6 @@ export class CollectionField {
   async nextWrite(): Promise<PendingItems> {
     const { promise, resolve } = Promise.withResolvers<ChangeSet | void>();
     const unbind = currentEnvelope()?.whenCancelled(() => resolve());
-    const followers = this.#cell.followers ??= new Set();
     const [state, before] = [this.#state, this.#state.stored];
     const follower = (changes?: ChangeSet) => {
       const { stored } = state;
@@ -149,9 +149,9 @@ export class CollectionField {
         this.#headIn(stored.collections) === this.#headIn(before.collections);
       if (changes === undefined || !isSame) resolve(changes);
     };
-    followers.add(follower);
+    const unsubscribe = this.#cell.collections.addFollower(follower);
     const changes = await promise ?? NO_CHANGES;
-    followers.delete(follower);
+    unsubscribe();
     unbind?.();
     return changes.itemsOf(this.head?.id);
   }
@@ -179,12 +179,12 @@ export class CollectionField {
 
   /** Fails the running stream if the key is deleted or imported, until the result is called. */
   holdIndex(): () => void {
-    const [envelope, holders] = [currentEnvelope(), this.#cell.indexHolders ??= new Set()];
-    const fail = () =>
-      envelope &&
-      this.#cell.runner.failStream(envelope, this.#voidIndex("the key was deleted or imported"));
-    holders.add(fail);
-    return () => holders.delete(fail);
+    const envelope = currentEnvelope();
+    const { collections, runner } = this.#cell;
+    return collections.addResetListener(() => {
+      if (envelope === undefined) return;
+      runner.failStream(envelope, this.#voidIndex("the key was deleted or imported"));
+    });
   }
 
   #voidIndex(why: string): Error {

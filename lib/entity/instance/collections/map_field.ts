@@ -4,17 +4,17 @@
  * @module
  */
 
-import { check, checkArgument, number, readOptions, withDefault } from "../../options.ts";
-import { compareUtf8 } from "../sorted_keys.ts";
-import type { StoredItem } from "../storage/entity_storage.ts";
-import type { StoredMap, StoredMapRange } from "../stored_collections.ts";
+import { check, checkArgument, number, readOptions, withDefault } from "../../../options.ts";
+import { compareUtf8 } from "../../sorted_keys.ts";
+import type { StoredItem } from "../../storage/entity_storage.ts";
+import type { StoredMap, StoredMapRange } from "../../stored_collections.ts";
 import {
   type CollectionField,
   type CollectionView,
   PAGE_BYTES,
   PAGE_ITEMS,
 } from "./collection_field.ts";
-import type { ReadItems } from "./record_writer.ts";
+import type { ReadItems } from "../record_writer.ts";
 
 const MAX_KEY_BYTES = 1_024;
 /** Half of a surrogate pair has no UTF-8 form, so two such keys would be stored as one. */

@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { ItemChange } from "../storage/entity_storage.ts";
+import type { ItemChange } from "../../storage/entity_storage.ts";
 
 /** The last change of each item of one collection. */
 export type PendingItems = ReadonlyMap<number | string, ItemChange & { kind: "put" | "delete" }>;

@@ -1,0 +1,76 @@
+/**
+ * The stored lists and maps of one instance, and the readers that follow them.
+ *
+ * @module
+ */
+
+import type { CollectionHead } from "../../storage/record_codec.ts";
+import { checkCollections } from "../class_mistakes.ts";
+import type { EntityCell } from "../entity_cell.ts";
+import type { ChangeSet } from "./change_set.ts";
+import { CollectionField } from "./collection_field.ts";
+import { ListField } from "./list_field.ts";
+import { MapField } from "./map_field.ts";
+
+/** Gets the changed items of a write, or nothing if the key moves or the instance stops. */
+type Follower = (changes?: ChangeSet) => void;
+
+/** Most entities have no collections, so each map and set is made when it is first needed. */
+export class InstanceCollections {
+  readonly #cell: EntityCell;
+  /** The collections that the running constructor has made. They get their names when it returns. */
+  #unnamed: Map<object, CollectionField> | undefined = undefined;
+  #followers: Set<Follower> | undefined = undefined;
+  #resetListeners: Set<() => void> | undefined = undefined;
+
+  constructor(cell: EntityCell) {
+    this.#cell = cell;
+  }
+
+  /** Makes a list or a map for the running constructor. */
+  create(kind: CollectionHead["kind"]): object {
+    const field = new CollectionField(this.#cell, kind);
+    const collection = kind === "list" ? new ListField(field) : new MapField(field);
+    this.#unnamed ??= new Map();
+    this.#unnamed.set(collection, field);
+    return collection;
+  }
+
+  /** Names each collection after the field that holds it, once the constructor has returned. */
+  bind(instance: object, stored: readonly CollectionHead[] | undefined): void {
+    const fieldNames: string[] = [];
+    for (const [collection, field] of this.#unnamed ?? []) {
+      const holdsIt = (name: string) => Reflect.get(instance, name) === collection;
+      const names = Object.keys(instance).filter(holdsIt);
+      field.bind(names, stored);
+      field.fixIn(instance, collection);
+      fieldNames.push(...names);
+    }
+    this.#unnamed = undefined;
+    if (stored !== undefined) checkCollections(this.#cell, fieldNames, stored);
+  }
+
+  /** Calls a function at each {@link notifyFollowers}. Returns a function that unsubscribes it. */
+  addFollower(follower: Follower): () => void {
+    this.#followers ??= new Set();
+    this.#followers.add(follower);
+    return () => this.#followers?.delete(follower);
+  }
+
+  /** Called after each write, and without changes when the key moves or the instance stops. */
+  notifyFollowers(changes?: ChangeSet): void {
+    this.#followers?.forEach((follower) => follower(changes));
+  }
+
+  /** Calls a function at each {@link notifyReset}. Returns a function that unsubscribes it. */
+  addResetListener(listener: () => void): () => void {
+    this.#resetListeners ??= new Set();
+    this.#resetListeners.add(listener);
+    return () => this.#resetListeners?.delete(listener);
+  }
+
+  /** Called at a delete or an import, after which the index that a `follow` has reached is invalid. */
+  notifyReset(): void {
+    this.#resetListeners?.forEach((listener) => listener());
+  }
+}
