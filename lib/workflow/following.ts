@@ -48,9 +48,10 @@ export async function* followOutput(
   }
 }
 
-/** The run's error arrives as an item, so it cannot be taken for a failure of the call. */
+/** Waits for the result. The run's error arrives as an item, to keep it apart from a failed call. */
 export async function awaitResult(access: RunAccess): Promise<unknown> {
-  const [{ timeoutMs = Infinity }, late] = [access.options, new AbortController()];
+  const { timeoutMs = Infinity } = access.options;
+  const late = new AbortController();
   const giveUp = () => late.abort(new PulsingTimeoutError("result", timeoutMs));
   const timer = timeoutMs < Infinity
     ? access.services().clock.setTimer(giveUp, timeoutMs)
@@ -66,7 +67,7 @@ export async function awaitResult(access: RunAccess): Promise<unknown> {
   }
 }
 
-/** Opens a stream again and again, until it ends or fails for good. */
+/** Reads a stream of the run, and opens it again after each temporary failure. */
 async function* follow<T>(
   { proxy, options, services }: RunAccess,
   open: (run: RunProxy) => Promise<AsyncIterable<T>>,
@@ -89,13 +90,13 @@ async function* follow<T>(
       const isOwnTimeout = options.timeoutMs !== undefined && isPulsingError(error, "timeout");
       const isNowhere = isPulsingError(error, "no-instance") ||
         isPulsingError(error, "storage-failed");
-      if (!mayPass(error) || (!wasHosted && (isOwnTimeout || isNowhere))) throw error;
+      if (!isTemporary(error) || (!wasHosted && (isOwnTimeout || isNowhere))) throw error;
     }
     await sleep(clock, pauses.next(), signal);
   }
 }
 
-function mayPass(error: unknown): boolean {
+function isTemporary(error: unknown): boolean {
   return isPulsingError(error) &&
     (error.retryable || error.kind === "shutdown" || effectOfFailedCall(error) !== undefined);
 }

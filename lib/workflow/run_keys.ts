@@ -17,7 +17,7 @@ const STATE = oneOf("not-started", "running", "waiting", "done", "failed", "canc
 /** Records that are read at a time. */
 const BATCH = 64;
 
-/** Reads the record of each run at its owner, which wakes none. */
+/** Lists the ids. For a `state`, it reads each run's record at its owner, without waking the run. */
 export async function* runKeys(
   { name, runs, services }: { name: string; runs: EntityManagement; services: ServiceHost },
   { state, ...options }: RunKeysOptions,
@@ -34,7 +34,8 @@ export async function* runKeys(
   const batch: EntityKey[] = [];
   const matching = async () => (await Promise.all(batch.splice(0).map(ifInState))).flat();
   for await (const key of runs.keys(options)) {
-    if (batch.push(key) === BATCH) yield* await matching();
+    batch.push(key);
+    if (batch.length === BATCH) yield* await matching();
   }
   yield* await matching();
 }

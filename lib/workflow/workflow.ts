@@ -1,8 +1,8 @@
 /**
  * `workflow`, which declares an async function that survives its process.
  *
- * Every program loads this file, with all that must answer at once: the checks, the class of the
- * entities that keep the runs, and the handles. The rest is loaded through `node_workflows.ts`.
+ * Every program loads this file, so it has only the synchronous parts: the checks, the entity class
+ * that stores the runs, and the handles. The rest is loaded through `node_workflows.ts`.
  *
  * @module
  */
@@ -58,7 +58,7 @@ const code = new LateModule(() => import("./node_workflows.ts"));
  * Declares an async function that survives its process.
  *
  * After a crash or a move it runs again from the top, and the steps that have ended return their
- * stored results. So all that has an effect, or may differ next time, belongs into a step.
+ * stored results. So anything that has an effect, or may differ next time, belongs in a step.
  * `docs/workflows.md` has the details.
  *
  * @param name The name in the cluster and in the storage: up to 55 of `A-Z a-z 0-9 _ -`.
@@ -122,7 +122,8 @@ function runClass(definition: WorkflowDefinition) {
     #keeper!: RunKeeper;
 
     async onStart() {
-      this.#keeper = new (code.loaded ?? await code.load()).RunKeeper(this, definition);
+      const { RunKeeper } = code.loaded ?? await code.load();
+      this.#keeper = new RunKeeper(this, definition);
     }
     onStop() {
       this.#keeper?.stop();
@@ -178,7 +179,7 @@ function workflowsOf(
 
 function handleOf(access: RunAccess): WorkflowRun {
   const { proxy } = access;
-  // The simulator has to know of the whole wait, also between two tries.
+  // The simulator must see this as one wait, including the pauses between two tries.
   const perform = async <R>(method: string, begin: () => Promise<R>) => {
     const machine = machineOf(access.services().clock);
     const what = () => `${method}() of ${proxy.$ref}`;

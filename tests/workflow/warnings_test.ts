@@ -56,7 +56,7 @@ test("a wait that had lost a race took the approval from the next one, in silenc
   ]));
 
 test("a short await outside of steps went unnoticed", () =>
-  check(WARNINGS.astray, [
+  check(WARNINGS.awaitOutside, [
     () => pause(1),
     async (run) => (await pause(1), await work(run)),
     (run) => Promise.all([run.waitFor("go"), pause(1).then(() => work(run))]),

@@ -30,7 +30,9 @@ export async function attempt<T>(
   work: ObservedWork | undefined,
 ): Promise<JobOutcome> {
   let postponed: JobOutcome | undefined;
-  const job = jobOf(held, (delayMs) => void (postponed = postponement(delayMs)));
+  const job = jobOf(held, (delayMs) => {
+    postponed = postponement(delayMs);
+  });
   const { running, node: { loop } } = options.host;
   const listed = new RunningJob(options, held);
   const handle = () => loop.run(listed, () => options.handler(valueOf(held.leased), job));
@@ -44,9 +46,10 @@ export async function attempt<T>(
   } catch (thrown) {
     work?.end(thrown);
     if (postponed !== undefined) return postponed;
-    const [delayMs, error] = [delayAfter(options, thrown, job), failureOf(thrown)];
-    return postponed ??
-      (delayMs === "never" ? { kind: "fail", error } : { kind: "retry", delayMs, error });
+    const delayMs = delayAfter(options, thrown, job);
+    const error = failureOf(thrown);
+    if (postponed !== undefined) return postponed; // by `retryAfter`
+    return delayMs === "never" ? { kind: "fail", error } : { kind: "retry", delayMs, error };
   } finally {
     running.delete(listed);
     if (!loop.isResting) loop.resumed(listed);

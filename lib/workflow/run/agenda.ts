@@ -23,21 +23,26 @@ export class Agenda<T> {
   }
 
   delete(rank: number, item: T): void {
-    if (item === this.first) return void this.shift();
+    if (item === this.first) {
+      this.shift();
+      return;
+    }
     const index = this.#items.findLastIndex((one) => one.rank === rank && one.item === item);
     if (index >= this.#head) this.#items.splice(index, 1);
   }
 
   shift(): T | undefined {
     const { first } = this;
-    if (2 * ++this.#head < this.#items.length) return first;
+    this.#head++;
+    if (2 * this.#head < this.#items.length) return first;
     this.#items = this.#items.slice(this.#head);
     this.#head = 0;
     return first;
   }
 
   #after(rank: number): number {
-    let [low, high] = [this.#head, this.#items.length];
+    let low = this.#head;
+    let high = this.#items.length;
     while (low < high) {
       const middle = (low + high) >>> 1;
       if ((this.#items[middle]?.rank ?? Infinity) <= rank) low = middle + 1;

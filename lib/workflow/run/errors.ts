@@ -9,7 +9,7 @@ import type { Entry } from "./history.ts";
 
 /** Steps, sleeps and waits of one run. A replay reads them all. */
 export const MAX_STEPS = 100_000;
-/** Events of one run that no wait has taken. */
+/** Events of one run that no wait has taken yet. */
 export const MAX_EVENTS = 1_024;
 /** Characters of the name and of the id of an event. A run that is awake keeps every id. */
 export const MAX_EVENT_TEXT = 1_024;

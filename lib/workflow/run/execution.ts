@@ -28,8 +28,10 @@ import { StepPromise } from "./step_promise.ts";
 import { checkName, sleepTermsOf, stepTermsOf, type WaitTerms, waitTermsOf } from "./step_terms.ts";
 import { WARNINGS } from "./warnings.ts";
 
-/** After so many turns or writes, the event loop runs. A write in memory does not wait for it. */
-const [TURNS_IN_A_ROW, WRITES_IN_A_ROW] = [256, 8];
+/** After this many turns in a row, the event loop gets a turn. */
+const TURNS_IN_A_ROW = 256;
+/** The same for writes, since a write to memory finishes without the event loop. */
+const WRITES_IN_A_ROW = 8;
 
 /** A promise that the workflow has got, and that is not settled. */
 interface Asked extends PromiseWithResolvers<unknown> {
@@ -58,7 +60,7 @@ export class Execution implements StepOwner {
   #fresh: Step[] = [];
   /** The entry behind each error that the workflow has got. */
   readonly #origins = new WeakMap<object, string>();
-  /** By the turn that asked for it, the name of what has last settled while something else was open. */
+  /** For each turn, the name of its last entry that settled while another entry was still open. */
   readonly #winners = new Map<number, string>();
   #afterWrite: (() => void)[] = [];
   #settled = 0;
@@ -75,17 +77,18 @@ export class Execution implements StepOwner {
     this.services = home.services;
     this.journal = journal;
     this.#isScheduled = true;
-    runAcrossTurns(undefined, inMicrotask, () => void this.#run());
+    runAcrossTurns(undefined, inMicrotask, () => this.#run());
   }
 
-  /** Whether it has work that no timer and no event would bring back after a crash. */
+  /** Whether it is working, as opposed to waiting for a time or an event. It then needs a lease. */
   get isActive(): boolean {
-    return this.#isScheduled || this.active.size > 0 || this.#fresh.length > 0 || this.isAstray ||
+    return this.#isScheduled || this.active.size > 0 || this.#fresh.length > 0 ||
+      this.awaitsOutside ||
       this.#onDrained !== undefined; // it takes no events any more
   }
 
   /** Whether the workflow awaits something that is not a step, a sleep or a wait. */
-  get isAstray(): boolean {
+  get awaitsOutside(): boolean {
     return this.#asked.size === 0 && !this.#isScheduled;
   }
 
@@ -112,7 +115,9 @@ export class Execution implements StepOwner {
       if (this.#isStopped) return resolve();
       this.#onDrained = resolve;
       for (const step of this.active) {
-        if (!step.hasAttempt) step.abort(undefined), this.#fresh.push(step);
+        if (step.hasAttempt) continue;
+        step.abort(undefined);
+        this.#fresh.push(step);
       }
       this.wake();
     });
@@ -120,7 +125,10 @@ export class Execution implements StepOwner {
 
   /** Ends the running attempts so that they do not count. */
   interrupt(reason: Error): void {
-    for (const step of this.active) step.interrupt(reason), this.#fresh.push(step);
+    for (const step of this.active) {
+      step.interrupt(reason);
+      this.#fresh.push(step);
+    }
     this.wake();
   }
 
@@ -147,7 +155,8 @@ export class Execution implements StepOwner {
   }
 
   onRest(step: Step): void {
-    const [entry, asked] = [this.#entry(step.id), this.#asked.get(step.id)];
+    const entry = this.#entry(step.id);
+    const asked = this.#asked.get(step.id);
     if (entry?.end !== undefined && asked !== undefined) this.#ready.add(entry.end.index, asked);
     else if (entry?.dueAt !== undefined) this.#waits.add(entry);
     else this.#fresh.push(step);
@@ -176,7 +185,7 @@ export class Execution implements StepOwner {
 
   /** Warns of what the workflow has forgotten to await. */
   #checkReturn(): void {
-    if (!this.#isScheduled) this.home.warn(WARNINGS.astray);
+    if (!this.#isScheduled) this.home.warn(WARNINGS.awaitOutside);
     const unused = this.#asked.values().find(({ id, promise }) =>
       !promise.isUsed && this.#entry(id)?.end === undefined
     );
@@ -215,7 +224,7 @@ export class Execution implements StepOwner {
       const planned = plan(asked.id);
       this.#counts.set(name, count);
       // Between two turns, only a timer, I/O or other foreign code can have resumed the workflow.
-      if (!this.#isScheduled) this.home.warn(WARNINGS.astray, { step: asked.id });
+      if (!this.#isScheduled) this.home.warn(WARNINGS.awaitOutside, { step: asked.id });
       this.#open(kind, asked, planned);
       return promise as Promise<unknown> as Promise<T>; // as the user says
     } catch (error) {
@@ -224,7 +233,8 @@ export class Execution implements StepOwner {
   }
 
   #open(kind: Entry["kind"], asked: Asked, planned: Step | WaitTerms): void {
-    const [entry, { label }] = [this.#entry(asked.id), this.home];
+    const entry = this.#entry(asked.id);
+    const { label } = this.home;
     if (entry !== undefined && entry.kind !== kind) {
       return this.abandon(changedKind(label, entry, kind));
     }
@@ -280,12 +290,17 @@ export class Execution implements StepOwner {
       return this.#flush();
     }
     this.#settle(next);
-    if (++this.#turns % TURNS_IN_A_ROW !== 0) return inMicrotask(this.#queueTurn);
+    this.#turns++;
+    if (this.#turns % TURNS_IN_A_ROW !== 0) return inMicrotask(this.#queueTurn);
     this.#flush();
     this.services.clock.defer(this.#turn);
   };
 
-  /** Lets something new happen. A wait ends in the turn that settles it, so no abort comes between. */
+  /**
+   * Delivers a cancel, begins steps, or ends a wait.
+   *
+   * A wait ends in the same turn that settles it, so an abort cannot come between the two.
+   */
   #decide(): void {
     const { history } = this.journal;
     if (!this.#hasReplayed && this.#asked.size > 0) this.#skipTheRest();
@@ -326,7 +341,8 @@ export class Execution implements StepOwner {
   }
 
   #reject(asked: Asked, kind: "failed" | "aborted" | "cancelled", error: unknown): void {
-    const [entry, { journal }] = [this.#entry(asked.id), this];
+    const entry = this.#entry(asked.id);
+    const { journal } = this;
     if (entry?.end !== undefined) return;
     if (entry !== undefined) this.#waits.delete(entry);
     this.#ready.add(journal.history.length, asked);
@@ -360,7 +376,8 @@ export class Execution implements StepOwner {
     };
     void this.home.write().then((isStored) => {
       if (!isStored || callbacks.length === 0) return;
-      if (++this.#writes % WRITES_IN_A_ROW === 0) this.services.clock.defer(goOn);
+      this.#writes++;
+      if (this.#writes % WRITES_IN_A_ROW === 0) this.services.clock.defer(goOn);
       else goOn();
     });
   }

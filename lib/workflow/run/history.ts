@@ -63,7 +63,8 @@ export class History {
 
   /** A step that has begun after the failure of another one, and so may have undone earlier work. */
   begunAfter(failed: string | undefined): string | undefined {
-    const [index, last] = [this.entries.get(failed ?? "")?.end?.index, this.#lastBegunStep];
+    const index = this.entries.get(failed ?? "")?.end?.index;
+    const last = this.#lastBegunStep;
     return index !== undefined && last !== undefined && last.begunIndex > index
       ? last.step
       : undefined;
@@ -90,7 +91,8 @@ export class History {
   describe(entry: Entry): StepStatus {
     const { step, kind, startedAt, attempts, history, dueAt, error, end, isSkipped } = entry;
     const isRunning = history.at(-1)?.state === "running";
-    const open = isSkipped ? "cancelled" : isRunning ? "running" : "waiting";
+    const activity = isRunning ? "running" : "waiting";
+    const open = isSkipped ? "cancelled" : activity;
     const ended = end ?? (this.end && { kind: "cancelled" as const, at: this.end.at });
     return {
       name: nameOf(step),
@@ -134,19 +136,23 @@ export class History {
     switch (record.kind) {
       case "sleep":
       case "wait":
-        return void (entry.dueAt = record.dueAt);
+        entry.dueAt = record.dueAt;
+        return;
       case "attempt": {
         const attempt = { state: "running", nodeId: record.nodeId, startedAt: at } as const;
         entry.history = [...entry.history.slice(1 - SHOWN_ATTEMPTS), attempt];
         entry.attempts++;
         entry.hasOutput = false;
-        return void (entry.dueAt = undefined);
+        entry.dueAt = undefined;
+        return;
       }
       case "emitted":
-        return void (entry.hasOutput = true);
+        entry.hasOutput = true;
+        return;
       case "backoff":
         entry.dueAt = record.dueAt;
-        return endAttempt(entry, "failed", at, entry.error = record.error);
+        entry.error = record.error;
+        return endAttempt(entry, "failed", at, record.error);
       case "lost":
         entry.deaths++;
         return endAttempt(entry, "lost", at);
@@ -192,18 +198,24 @@ export class History {
     for (const entry of this.entries.values()) endAttempt(entry, "interrupted", record.at);
   }
 
-  /** Opens the culprit again, with what has failed beside it or was cut short by its failure. */
+  /** Reopens the failed step, the steps that failed beside it, and the waits aborted after it. */
   #retry(): void {
     const culprit = this.end?.culprit;
     const failedIndex = this.entries.get(culprit ?? "")?.end?.index ?? Infinity;
     this.end = undefined;
     for (const entry of this.entries.values()) {
       const { step, kind, end } = entry;
-      if (end?.kind === "aborted" && end.index > failedIndex) entry.end = entry.error = undefined;
+      if (end?.kind === "aborted" && end.index > failedIndex) {
+        entry.end = undefined;
+        entry.error = undefined;
+      }
       const isBeside = culprit !== undefined && end?.kind === "failed" && !this.begunAfter(step);
       if (step !== culprit && (kind !== "step" || (end !== undefined && !isBeside))) continue;
-      entry.attempts = entry.deaths = 0;
-      entry.end = entry.dueAt = entry.error = undefined;
+      entry.attempts = 0;
+      entry.deaths = 0;
+      entry.end = undefined;
+      entry.dueAt = undefined;
+      entry.error = undefined;
     }
   }
 }

@@ -32,13 +32,14 @@ export class OpenWaits {
   }
 
   delete(entry: Entry): void {
-    const [{ dueAt = 0, kind }, name] = [entry, nameOf(entry.step)];
+    const { dueAt = 0, kind } = entry;
+    const name = nameOf(entry.step);
     if (dueAt < Infinity) this.#timed.delete(dueAt, entry);
     const waits = kind === "wait" ? this.#byName.get(name) : undefined;
     if (waits?.delete(entry) && waits.size === 0) this.#byName.delete(name);
   }
 
-  /** Removes what has happened first. So an event that came in time wins, however late it is seen. */
+  /** Takes the entry whose event or time came first. An event that was in time beats the timeout. */
   take({ inbox }: History, now: number): { entry: Entry; by: "event" | "time" } | undefined {
     let event: PendingEvent | undefined;
     for (const name of (inbox.size < this.#byName.size ? inbox : this.#byName).keys()) {

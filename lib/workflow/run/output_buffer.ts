@@ -4,10 +4,12 @@
  * @module
  */
 
-/** At either bound, `emit` waits for the next write. */
-const [MAX_ITEMS, MAX_BYTES] = [1_024, 1_048_576];
+/** With this many unwritten items, `emit` waits for the next write. */
+const MAX_ITEMS = 1_024;
+/** With this many unwritten bytes, it does too. */
+const MAX_BYTES = 1_048_576;
 
-/** Only counts. The items themselves wait in the journal. */
+/** Counts the unwritten items. The items themselves wait in the journal. */
 export class OutputBuffer {
   readonly #afterWrite: (callback: () => void) => void;
   #items = 0;
@@ -28,11 +30,12 @@ export class OutputBuffer {
       this.#bytes -= bytes;
       this.release();
     });
-    const hasRoom = this.#items < MAX_ITEMS && this.#bytes < MAX_BYTES;
-    return hasRoom ? Promise.resolve() : (this.#room ??= Promise.withResolvers()).promise;
+    if (this.#items < MAX_ITEMS && this.#bytes < MAX_BYTES) return Promise.resolve();
+    this.#room ??= Promise.withResolvers();
+    return this.#room.promise;
   }
 
-  /** Lets those who wait for room go on. */
+  /** Resolves the calls of `add` that wait for room. */
   release(): void {
     this.#room?.resolve();
     this.#room = undefined;

@@ -82,7 +82,8 @@ export class RunKeeper implements RunHome, SideWork {
   #hasLeft = false;
 
   constructor(fields: RunFields, definition: WorkflowDefinition) {
-    const cell = this.#cell = currentEnvelope()?.cell as EntityCell; // `onStart` of an entity runs
+    const cell = currentEnvelope()?.cell as EntityCell; // `onStart` of an entity runs
+    this.#cell = cell;
     this.#fields = fields;
     this.definition = definition;
     this.services = cell.home.services;
@@ -165,9 +166,12 @@ export class RunKeeper implements RunHome, SideWork {
   }
 
   async status(lastSteps: number = Infinity): Promise<RunStatus> {
-    const [{ journal, emitted }, history] = [this.#fields, this.#stored ??= new History()];
-    // The summary and the length are those of one write.
-    const [{ state, startedAt, endedAt }, { length }] = [this.#fields.state, journal];
+    const { journal, emitted } = this.#fields;
+    this.#stored ??= new History();
+    const history = this.#stored;
+    // The summary and the lengths are read before any await, so they belong to one write.
+    const { state, startedAt, endedAt } = this.#fields.state;
+    const { length } = journal;
     const outputLength = emitted.length;
     await catchUp(history, journal, length, withoutValues);
     const entries = [...history.entries.values()];
@@ -189,8 +193,9 @@ export class RunKeeper implements RunHome, SideWork {
     let index = from;
     for await (const event of this.#follow("read the output of", from)) {
       const { step } = event;
-      if (event.kind === "retry") yield { kind: "retry", index: index++, step };
-      else yield { kind: "item", index: index++, step, value: this.#decode(event.value) };
+      if (event.kind === "retry") yield { kind: "retry", index, step };
+      else yield { kind: "item", index, step, value: this.#decode(event.value) };
+      index++;
     }
   }
 
@@ -207,9 +212,12 @@ export class RunKeeper implements RunHome, SideWork {
 
   /** Lets the running steps finish for a while, and leaves the run to the next instance. */
   finish(): Promise<void> | undefined {
-    if (this.isBusy) return this.#leaving ??= outsideCalls(() => this.#leave());
-    this.stop();
-    return undefined;
+    if (!this.isBusy) {
+      this.stop();
+      return undefined;
+    }
+    this.#leaving ??= outsideCalls(() => this.#leave());
+    return this.#leaving;
   }
 
   stop(): void {
@@ -267,34 +275,44 @@ export class RunKeeper implements RunHome, SideWork {
     return journal;
   }
 
-  /** Ends a call that has given the run something to do. */
+  /** Lets the run act on what the running call has added to the journal, and stores that. */
   #goOn(journal: Journal): void {
     this.#journal = journal;
     if (!this.#hasLeft && journal.history.end === undefined) {
-      (this.#execution ??= new Execution(this, journal)).wake();
+      this.#execution ??= new Execution(this, journal);
+      this.#execution.wake();
     }
     this.#store();
   }
 
   /** Runs in a turn of the entity, and puts all that is new into its write. */
   #store(): void {
-    const [{ state, journal: records, emitted }, journal] = [this.#fields, this.#journal];
+    const { state, journal: records, emitted } = this.#fields;
+    const journal = this.#journal;
     if (journal === undefined) return;
     for (const record of journal.records.splice(0)) records.push(record);
     for (const event of journal.output.splice(0)) emitted.push(event);
     const { end } = journal.history;
     state.state = end?.state ?? (this.#execution?.isWaiting ? "waiting" : "running");
     if (state.endedAt !== end?.at) state.endedAt = end?.at;
-    if (end !== undefined) this.#journal = this.#execution = undefined;
+    if (end !== undefined) {
+      this.#journal = undefined;
+      this.#execution = undefined;
+    }
     this.#setTimer(end === undefined ? this.#nextWake() : end.at + this.definition.keepMs);
     if (this.#execution?.isActive) return this.#renewLater();
     this.#renewal?.cancel();
     this.#renewal = undefined;
   }
 
-  /** Never the time of a timer that is running, which the entity removes afterwards. */
+  /**
+   * When the stored timer should wake the run next.
+   *
+   * The result differs from the time of a timer that is running now, since the entity removes that one.
+   */
   #nextWake(): number {
-    const [execution, now] = [this.#execution, this.services.clock.wallTime()];
+    const execution = this.#execution;
+    const now = this.services.clock.wallTime();
     if (execution === undefined) return now + 1;
     if (!execution.isActive) return execution.dueAt;
     const leftMs = (this.#wakeAt ?? 0) - now;
@@ -315,10 +333,10 @@ export class RunKeeper implements RunHome, SideWork {
     const renew = () => {
       const execution = this.#execution;
       this.#renewal = undefined;
-      if (execution?.isAstray && this.#journal?.history.cancel === "asked") {
+      if (execution?.awaitsOutside && this.#journal?.history.cancel === "asked") {
         return execution.abandon(cancelled(this.label));
       }
-      if (execution?.isAstray) this.warn(WARNINGS.astray);
+      if (execution?.awaitsOutside) this.warn(WARNINGS.awaitOutside);
       if (execution?.isActive) execution.wake();
     };
     this.#renewal ??= outsideCalls(() => this.services.clock.setTimer(renew, RENEW_MS));

@@ -113,7 +113,7 @@ export class Step {
     this.abort(reason);
   }
 
-  /** Ends the step with a mistake in its code, which no further attempt would mend. */
+  /** Ends the step with a mistake in its code, which no further attempt would fix. */
   refuse(error: unknown): void {
     if (this.#attempt === undefined) return;
     this.#run.warn("a step has failed", { step: this.id, error });
@@ -135,30 +135,26 @@ export class Step {
       },
       emit: (value) => this.#emit(attempt, value),
     };
-    const attempt: Attempt = this.#attempt = {
-      envelope,
-      context,
-      timer: undefined,
-      work: undefined,
-    };
-    this.#owner.afterWrite(() => void this.#call(attempt));
+    const attempt: Attempt = { envelope, context, timer: undefined, work: undefined };
+    this.#attempt = attempt;
+    this.#owner.afterWrite(() => this.#call(attempt));
   }
 
   async #call(attempt: Attempt): Promise<void> {
     if (attempt !== this.#attempt) return;
-    const [{ services: { clock, running, node: { loop } }, journal }, { timeoutMs }] = [
-      this.#owner,
-      this.#terms,
-    ];
+    const { services: { clock, running, node: { loop } }, journal } = this.#owner;
+    const { timeoutMs } = this.#terms;
     if (timeoutMs < Infinity) {
       const late = () => this.#fail(attempt, new PulsingTimeoutError(this.id, timeoutMs));
       attempt.timer = clock.setTimer(late, timeoutMs);
     }
-    const work = attempt.work = this.#observe(attempt.context.attempt);
+    const work = this.#observe(attempt.context.attempt);
+    attempt.work = work;
     const { envelope, context } = attempt;
     const body = () => loop.run(envelope, () => runAcrossTurns(envelope, this.#body, context));
     const beganAt = clock.now();
-    running.add(attempt.listed = { describe: () => this.#describe(attempt, beganAt) });
+    attempt.listed = { describe: () => this.#describe(attempt, beganAt) };
+    running.add(attempt.listed);
     let result: unknown;
     try {
       result = await (work === undefined ? body() : work.run(body));
@@ -185,7 +181,8 @@ export class Step {
       return this.#owner.onRest(this);
     }
     this.abort(error);
-    const [step, fields] = [attempt.context, { step: this.id, attempt: attempt.context.attempt }];
+    const step = attempt.context;
+    const fields = { step: this.id, attempt: step.attempt };
     const delayMs = delayAfter(
       this.#terms,
       { error, step, chance: randomFraction(random) },
@@ -247,8 +244,10 @@ export class Step {
   }
 
   #release(): void {
-    const [attempt, leave] = [this.#attempt, this.#leaveSuspects];
-    this.#attempt = this.#leaveSuspects = undefined;
+    const attempt = this.#attempt;
+    const leave = this.#leaveSuspects;
+    this.#attempt = undefined;
+    this.#leaveSuspects = undefined;
     this.#owner.active.delete(this);
     if (attempt?.listed) this.#owner.services.running.delete(attempt.listed);
     attempt?.timer?.cancel();
@@ -256,7 +255,7 @@ export class Step {
     attempt?.work?.end();
     if (attempt === undefined) return leave?.();
     // The next suspect may kill the process, so the end of this one has to be stored first.
-    if (leave !== undefined) inMicrotask(() => void this.#run.write().then(leave));
+    if (leave !== undefined) inMicrotask(() => this.#run.write().then(leave));
   }
 
   #rest(record: StepRecord): void {

@@ -4,11 +4,11 @@
  * @module
  */
 
-type Mistake = "astray" | "notAwaited" | "notAsked" | "rivalWait" | "lateEmit" | "manySteps";
+type Mistake = "awaitOutside" | "notAwaited" | "notAsked" | "rivalWait" | "lateEmit" | "manySteps";
 
 /** The messages. The run and the step are fields of the entry. */
 export const WARNINGS: Readonly<Record<Mistake, string>> = {
-  astray: "a workflow awaits something outside of its steps: use run.step() or run.sleep()",
+  awaitOutside: "a workflow awaits something outside of its steps: use run.step() or run.sleep()",
   notAwaited: "a workflow has returned while a step, sleep or wait was open: await it, or ask " +
     "for it only where it is needed",
   notAsked: "a replay has not asked for a recorded step: unless its code has changed, move " +
