@@ -46,7 +46,10 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
     ...["lib", "lib/world", "lib/actor", "lib/wire", "lib/system", "lib/service"],
     ...["lib/nats", "lib/postgres", "lib/sqlite"],
   ],
-  "lib/workflow": ["lib", "lib/world", "lib/actor", "lib/wire", "lib/system", "lib/entity"],
+  "lib/workflow": [
+    ...["lib", "lib/world", "lib/actor", "lib/wire", "lib/system", "lib/service"],
+    "lib/entity",
+  ],
   "lib/bootstrap": ["lib", "lib/world", "lib/system"],
   "lib/client": [
     "lib",

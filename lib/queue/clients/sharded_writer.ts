@@ -7,7 +7,8 @@ import type { QueueRecord, QueueStats, QueueWriter, RecordPlace } from "../../co
 import { WAIT_OPTIONS, within } from "../../system/services/waiting.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
 import type { PutLabel } from "../job_messages.ts";
-import { checkDelay, DELAY, JOB_ID } from "../job_options.ts";
+import { DELAY } from "../../service/retry_policy.ts";
+import { checkDelay, JOB_ID } from "../job_options.ts";
 import { BucketWriter, type BucketWriterOptions } from "./bucket_writer.ts";
 import { DEFAULT_TIMEOUT_MS } from "./default_timeout.ts";
 import type { QueueHandle } from "./queue_handle.ts";

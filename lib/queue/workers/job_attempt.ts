@@ -2,11 +2,12 @@
 
 import type { Job, JobHandler } from "../../contracts/jobs.ts";
 import { PulsingTimeoutError } from "../../errors.ts";
+import { retryDelay } from "../../service/retry_policy.ts";
 import type { ObservedWork, ServiceHost } from "../../system/services/service_host.ts";
 import type { Timer } from "../../world/clock.ts";
 import { randomFraction } from "../../world/random.ts";
 import type { JobOutcome } from "../job_messages.ts";
-import { checkDelay, retryDelayMs, type WorkTerms } from "../job_options.ts";
+import type { WorkTerms } from "../job_options.ts";
 import type { HeldJob } from "./held_leases.ts";
 import { failureOf, jobOf, postponement, valueOf } from "./job_conversion.ts";
 import { RunningJob } from "./running_job.ts";
@@ -103,12 +104,13 @@ function delayAfter<T>(
   thrown: unknown,
   job: Job,
 ): number | "never" {
-  try {
-    const chosen = terms.retryAfter?.(thrown, job);
-    if (chosen !== undefined) return chosen === "never" ? chosen : checkDelay(chosen);
-  } catch (error) {
-    const fields = { queue, jobId: job.jobId, error };
-    logger.warn("retryAfter has failed, so the backoff applies", fields);
-  }
-  return retryDelayMs(terms, job.attempt, randomFraction(random));
+  return retryDelay(`queue "${queue}"`, terms, {
+    attempt: job.attempt,
+    retryAfter: () => terms.retryAfter?.(thrown, job),
+    onMistake(error) {
+      const fields = { queue, jobId: job.jobId, error };
+      logger.warn("retryAfter has failed, so the backoff applies", fields);
+    },
+    chance: () => randomFraction(random),
+  });
 }

@@ -4,7 +4,7 @@ import type { Job, JobFailure } from "../../contracts/jobs.ts";
 import { checkArgument } from "../../options.ts";
 import { readRecords } from "../../service/encoded_records.ts";
 import type { JobOutcome, JobRecord } from "../job_messages.ts";
-import { DELAY } from "../job_options.ts";
+import { DELAY } from "../../service/retry_policy.ts";
 import type { HeldJob } from "./held_leases.ts";
 
 const MAX_TEXT_LENGTH = 2_000;

@@ -7,7 +7,7 @@ import type { ObservedWork, ServiceHost } from "../../system/services/service_ho
 import { untilAborted, WAIT_OPTIONS, within } from "../../system/services/waiting.ts";
 import { isWithinWork, runWithinWork } from "../../service/within_work.ts";
 import { abortAfter } from "../../world/clock.ts";
-import { SHUTDOWN_SHARE } from "../job_options.ts";
+import { SHUTDOWN_SHARE } from "../../service/retry_policy.ts";
 import { Notifier } from "../notifier.ts";
 import { checkOptions } from "../../options.ts";
 import type { HeldJob } from "./held_leases.ts";

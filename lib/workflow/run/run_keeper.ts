@@ -17,6 +17,7 @@ import type { ListField } from "../../entity/instance/collections/list_field.ts"
 import { type SideWork, turnBeside } from "../../entity/instance/side_work.ts";
 import type { StoredList } from "../../entity/stored_collections.ts";
 import { checkArgument, list, nonEmptyText } from "../../options.ts";
+import { SHUTDOWN_SHARE } from "../../service/retry_policy.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
 import { endsWithin, type Timer } from "../../world/clock.ts";
 import type { LogFields } from "../../world/logger.ts";
@@ -45,8 +46,6 @@ const LEASE_MS = 4_000;
 const RENEW_MS = 1_500;
 /** How long steps may go on when their key moves. Calls to the run wait meanwhile. */
 const MOVE_MS = 2_000;
-/** The share of a shutdown's time that running steps get. The rest is for handing their runs over. */
-const SHUTDOWN_SHARE = 0.8;
 const TIMER = "wake";
 
 /** The `state` of the entity: what can be known about a run without waking it. */

@@ -8,23 +8,23 @@ import { isPulsingError } from "../../errors.ts";
 import {
   abortSignal,
   anything,
-  callback,
   checkOption,
   duration,
-  integer,
   type OptionTable,
-  positive,
   range,
   readOptionBag,
   withDefault,
 } from "../../options.ts";
-import { backoffMs } from "../../world/backoff.ts";
+import {
+  ATTEMPTS,
+  backoffRangeOf,
+  DELAY,
+  MAX_DELAY_MS,
+  RETRY_OPTIONS,
+  retryDelay,
+} from "../../service/retry_policy.ts";
 import type { SleepOptions, StepContext, StepOptions, WaitForOptions } from "../workflow_types.ts";
 
-/** A hundred years. */
-const MAX_DELAY_MS = 3_155_760_000_000;
-/** A negative delay counts as 0, since `dueAt - now` may just have passed. */
-const DELAY = range(`a number up to ${MAX_DELAY_MS}`, (ms) => ms <= MAX_DELAY_MS);
 const TIME = range("a Date, or milliseconds from 0 on", (ms) => ms >= 0 && ms <= 8.64e15);
 
 const FORMS = {
@@ -33,13 +33,7 @@ const FORMS = {
   wait: "run.waitFor(name)",
 };
 
-const STEP = {
-  attempts: withDefault(integer(1), 5),
-  minBackoffMs: integer(0, MAX_DELAY_MS),
-  maxBackoffMs: integer(0, MAX_DELAY_MS),
-  retryAfter: callback,
-  timeoutMs: withDefault(positive, Infinity),
-} satisfies OptionTable<StepOptions>;
+const STEP = { attempts: ATTEMPTS, ...RETRY_OPTIONS } satisfies OptionTable<StepOptions>;
 const SLEEP = { afterMs: DELAY, at: anything, signal: abortSignal } satisfies OptionTable<
   SleepOptions
 >;
@@ -76,10 +70,7 @@ export function stepTermsOf(
     throw new TypeError(`Cannot begin ${what}: expected a function, as in ${FORMS.step}`);
   }
   const { attempts, timeoutMs, retryAfter, ...read } = readOptionBag(what, options, STEP);
-  const { minBackoffMs = Math.min(1_000, read.maxBackoffMs ?? Infinity) } = read;
-  const { maxBackoffMs = Math.max(3_600_000, minBackoffMs) } = read;
-  if (options) checkOption(what, "maxBackoffMs", maxBackoffMs, integer(minBackoffMs));
-  return { attempts, timeoutMs, retryAfter, minBackoffMs, maxBackoffMs };
+  return { attempts, timeoutMs, retryAfter, ...backoffRangeOf(what, read) };
 }
 
 /** @throws {TypeError | RangeError} The options name no time, two times, or an invalid one. */
@@ -111,19 +102,16 @@ export function waitTermsOf(
  * @param onMistake Gets what `retryAfter` has thrown, or why its answer is of no use.
  */
 export function delayAfter(
-  { attempts, minBackoffMs, maxBackoffMs, retryAfter }: StepTerms,
+  terms: StepTerms,
   { error, step, chance }: { error: unknown; step: StepContext; chance: number },
   onMistake: (error: unknown) => void,
 ): number | "never" {
+  const { attempts, retryAfter } = terms;
   if (step.attempt >= attempts || isPulsingError(error, "business")) return "never";
-  try {
-    const delay = retryAfter?.(error, step);
-    if (delay === "never") return delay;
-    if (delay !== undefined) {
-      return Math.max(0, checkOption("the step", "retryAfter", delay, DELAY));
-    }
-  } catch (mistake) {
-    onMistake(mistake);
-  }
-  return backoffMs(minBackoffMs * (1 + chance / 4), maxBackoffMs, step.attempt - 1);
+  return retryDelay("the step", terms, {
+    attempt: step.attempt,
+    retryAfter: () => retryAfter?.(error, step),
+    onMistake,
+    chance: () => chance,
+  });
 }
