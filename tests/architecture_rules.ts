@@ -48,7 +48,9 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
   ],
   "lib/workflow": [
     ...["lib", "lib/world", "lib/actor", "lib/wire", "lib/system", "lib/service"],
-    "lib/entity",
+    // Of entities: the public declarations, and the one file for all that goes beyond them.
+    ...["lib/entity/entity.ts", "lib/entity/entity_types.ts", "lib/entity/stored_collections.ts"],
+    ...["lib/entity/key.ts", "lib/entity/backup/management.ts", "lib/entity/workflow_support.ts"],
   ],
   "lib/bootstrap": ["lib", "lib/world", "lib/system"],
   "lib/client": [
@@ -252,7 +254,7 @@ const WORLD_READERS =
 const LOADED_LATE: Readonly<Record<string, RegExp>> = {
   "mod.ts": /^lib\/(?:queue|topic)\/system_\w+\.ts$/,
   "lib/entity":
-    /^lib\/(?:(?:entity\/storage\/)?(?:sqlite|nats|postgres)\/\w+|entity\/node_entities)\.ts$/,
+    /^lib\/(?:(?:entity\/storage\/)?(?:sqlite|nats|postgres)\/\w+|entity\/(?:node_entities|workflow_support))\.ts$/,
   "lib/workflow": /^lib\/workflow\/(?!workflow(?:_types)?\.ts$)/,
   "lib/link": /^lib\/link\/handshake\/passphrase\.ts$/,
   "lib/openai":

@@ -7,7 +7,7 @@
 import type { CallOptions } from "../actor/calls/call_options.ts";
 import type { AnyProxy } from "../actor/classes/proxy.ts";
 import { captureSender } from "../actor/current_call.ts";
-import { searchPauses } from "../entity/ownership/known_hosts.ts";
+import { searchPauses } from "../entity/workflow_support.ts";
 import { asActorError, isPulsingError, PulsingTimeoutError } from "../errors.ts";
 import { effectOfFailedCall } from "../failed_calls.ts";
 import type { ServiceHost } from "../system/services/service_host.ts";

@@ -7,8 +7,7 @@
 import type { EntityKey } from "../actor/entity_context.ts";
 import { WORKFLOW_PREFIX } from "../entity/key.ts";
 import type { EntityManagement } from "../entity/backup/management.ts";
-import { routerOf } from "../entity/node_entities.ts";
-import type { InspectedEntity } from "../entity/protocol.ts";
+import { readStoredState } from "../entity/workflow_support.ts";
 import { checkOption, oneOf } from "../options.ts";
 import type { ServiceHost } from "../system/services/service_host.ts";
 import type { RunKeysOptions } from "./workflow_types.ts";
@@ -24,12 +23,10 @@ export async function* runKeys(
 ): AsyncGenerator<EntityKey> {
   if (state === undefined) return yield* runs.keys(options);
   checkOption("keys", "state", state, STATE);
-  const { owners } = routerOf(services, WORKFLOW_PREFIX + name);
+  const className = WORKFLOW_PREFIX + name;
   const ifInState = async (key: EntityKey) => {
-    const owner = owners.of(JSON.stringify(key))?.target;
-    if (owner === undefined) throw owners.noHost();
-    const found = await owner.ask("inspect", [key], { signal: options.signal });
-    return Object((found as InspectedEntity | undefined)?.state).state === state ? [key] : []; // see `HostActor`
+    const summary = await readStoredState(services, { className, key, signal: options.signal });
+    return Object(summary).state === state ? [key] : [];
   };
   const batch: EntityKey[] = [];
   const matching = async () => (await Promise.all(batch.splice(0).map(ifInState))).flat();

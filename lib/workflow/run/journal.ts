@@ -8,7 +8,7 @@
  * @module
  */
 
-import type { RecordCodec } from "../../entity/storage/record_codec.ts";
+import type { ValueCodec } from "../../entity/workflow_support.ts";
 import { asError, isPulsingError, PulsingRuntimeError } from "../../errors.ts";
 import { fromErrorValue, toErrorRecord } from "../../wire/wire_error.ts";
 import type { Clock } from "../../world/clock.ts";
@@ -31,10 +31,10 @@ export class Journal {
   readonly history: History = new History();
   records: JournalRecord[] = [];
   output: StoredOutput[] = [];
-  readonly #codec: RecordCodec;
+  readonly #codec: ValueCodec;
   readonly #clock: Clock;
 
-  constructor(codec: RecordCodec, clock: Clock) {
+  constructor(codec: ValueCodec, clock: Clock) {
     this.#codec = codec;
     this.#clock = clock;
   }

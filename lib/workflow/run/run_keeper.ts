@@ -12,10 +12,12 @@ import { Envelope } from "../../actor/calls/envelope.ts";
 import { TraceChain } from "../../actor/calls/trace_chain.ts";
 import { currentEnvelope, outsideCalls } from "../../actor/current_call.ts";
 import type { EntityKey } from "../../actor/entity_context.ts";
-import type { EntityCell } from "../../entity/instance/entity_cell.ts";
-import type { ListField } from "../../entity/instance/collections/list_field.ts";
-import { type SideWork, turnBeside } from "../../entity/instance/side_work.ts";
 import type { StoredList } from "../../entity/stored_collections.ts";
+import {
+  attachSideWork,
+  type EntityInstance,
+  type SideWork,
+} from "../../entity/workflow_support.ts";
 import { checkArgument, list, nonEmptyText } from "../../options.ts";
 import { SHUTDOWN_SHARE } from "../../service/retry_policy.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
@@ -46,7 +48,10 @@ const LEASE_MS = 4_000;
 const RENEW_MS = 1_500;
 /** How long steps may go on when their key moves. Calls to the run wait meanwhile. */
 const MOVE_MS = 2_000;
+/** The name of the stored timer, and of its method. */
 const TIMER = "wake";
+/** The latest time that a `Date` can have. */
+const LAST_DATE = 8.64e15;
 
 /** The `state` of the entity: what can be known about a run without waking it. */
 export interface RunSummary {
@@ -68,7 +73,7 @@ export class RunKeeper implements RunHome, SideWork {
   readonly definition: WorkflowDefinition;
   readonly id: EntityKey;
   readonly label: string;
-  readonly #cell: EntityCell;
+  readonly #entity: EntityInstance;
   readonly #fields: RunFields;
   #journal: Journal | undefined = undefined;
   #execution: Execution | undefined = undefined;
@@ -81,15 +86,14 @@ export class RunKeeper implements RunHome, SideWork {
   #hasLeft = false;
 
   constructor(fields: RunFields, definition: WorkflowDefinition) {
-    const cell = currentEnvelope()?.cell as EntityCell; // `onStart` of an entity runs
-    this.#cell = cell;
+    const entity = attachSideWork(this);
+    this.#entity = entity;
     this.#fields = fields;
     this.definition = definition;
-    this.services = cell.home.services;
-    this.id = cell.entity.key;
-    this.label = `run ${cell.key} of workflow "${definition.name}"`;
-    this.#hasLeft = cell.hasMoved || this.services.draining.aborted;
-    cell.attachSideWork(this);
+    this.services = entity.services;
+    this.id = entity.key;
+    this.label = `run ${JSON.stringify(entity.key)} of workflow "${definition.name}"`;
+    this.#hasLeft = entity.hasMoved || this.services.draining.aborted;
   }
 
   get isBusy(): boolean {
@@ -100,7 +104,7 @@ export class RunKeeper implements RunHome, SideWork {
     const { state } = this.#fields;
     if (state.state !== "not-started") return false;
     const { random, clock } = this.services;
-    const journal = new Journal(this.#cell.home.codec, clock);
+    const journal = new Journal(this.#entity.codec, clock);
     journal.add({
       kind: "start",
       uid: randomId(random),
@@ -160,7 +164,7 @@ export class RunKeeper implements RunHome, SideWork {
     this.#wakeAt = undefined;
     if (!hasEnded(state)) return this.#goOn(await this.#load("wake"));
     const expiresAt = (state.endedAt ?? 0) + this.definition.keepMs; // the option may have changed
-    if (expiresAt <= this.services.clock.wallTime()) this.#cell.entity.delete();
+    if (expiresAt <= this.services.clock.wallTime()) this.#entity.delete();
     else this.#setTimer(expiresAt);
   }
 
@@ -228,28 +232,27 @@ export class RunKeeper implements RunHome, SideWork {
 
   envelopeFor({ history: { start } }: Journal, step?: Step): Envelope {
     const envelope = new Envelope(step?.id, step);
-    envelope.cell = this.#cell;
+    this.#entity.adopt(envelope);
     if (start?.user !== undefined) envelope.chain = new TraceChain(undefined, start.user);
     if (step !== undefined) envelope.allowCancel();
     return envelope;
   }
 
   warn(message: string, fields?: LogFields): void {
-    this.#cell.entity.warn(message, fields);
+    this.#entity.warn(message, fields);
   }
 
   async write(): Promise<boolean> {
     const journal = this.#journal;
     if (journal === undefined) return true;
     try {
-      await turnBeside(this.#cell, this.envelopeFor(journal), () => this.#store());
+      await this.#entity.turn(this.envelopeFor(journal), () => this.#store());
       return true;
     } catch (error) {
       this.stop();
-      if (!this.#cell.writer.isOpen) return false; // the entity has logged why
+      if (!this.#entity.canStore) return false; // the entity has logged why
       this.warn("a run cannot be stored", { error });
-      this.#cell.writer.close();
-      void this.#cell.stop("failed");
+      this.#entity.fail();
       return false;
     }
   }
@@ -269,7 +272,7 @@ export class RunKeeper implements RunHome, SideWork {
   async #load(verb: string): Promise<Journal> {
     if (this.#journal !== undefined) return this.#journal;
     this.#checkStarted(verb);
-    const journal = new Journal(this.#cell.home.codec, this.services.clock);
+    const journal = new Journal(this.#entity.codec, this.services.clock);
     await catchUp(journal.history, this.#fields.journal, this.#fields.journal.length);
     return journal;
   }
@@ -322,9 +325,7 @@ export class RunKeeper implements RunHome, SideWork {
 
   #setTimer(at: number): void {
     if (at === this.#wakeAt) return;
-    const { entity } = this.#cell;
-    if (at > 8.64e15) entity.unschedule(TIMER);
-    else void entity.schedule<RunKeeper>(TIMER, { at }).wake();
+    this.#entity.setTimer(TIMER, at > LAST_DATE ? undefined : at);
     this.#wakeAt = at;
   }
 
@@ -344,8 +345,7 @@ export class RunKeeper implements RunHome, SideWork {
   /** The stored output from an index on, until the run has ended. */
   #follow(verb: string, from: number): AsyncIterator<StoredOutput> & AsyncIterable<StoredOutput> {
     this.#checkStarted(verb);
-    const emitted = this.#fields.emitted as ListField<StoredOutput>; // as every stored list is
-    return emitted.followUntil(from, () => hasEnded(this.#fields.state));
+    return this.#entity.followUntil(this.#fields.emitted, from, () => hasEnded(this.#fields.state));
   }
 
   #checkStarted(verb: string): void {
@@ -358,7 +358,7 @@ export class RunKeeper implements RunHome, SideWork {
   }
 
   #decode(bytes: Uint8Array | undefined): unknown {
-    return bytes && this.#cell.home.codec.decode(bytes.slice());
+    return bytes && this.#entity.codec.decode(bytes.slice());
   }
 }
 
