@@ -5,7 +5,7 @@ import { withoutValues } from "../../lib/workflow/run/journal_records.ts";
 import { test } from "../harness.ts";
 import { type Body, DAY, Rig } from "./rig.ts";
 
-test("a bare value in place of options was ignored, so a wait never timed out", async () => {
+test("a bare value in place of options is refused with the form that was meant", async () => {
   const bare = 100 as never;
   const mistakes: [Body, RegExp][] = [
     [(run) => run.waitFor("a", bare), /wait "a" to 100: expected an object with any of timeoutMs/],
@@ -43,7 +43,7 @@ test("a step that is added before an open sleep leaves its time as it was", asyn
   assert.equal((await rig.at().status()).state, "done");
 });
 
-test("the timeout of a wait did not name its run", async () => {
+test("the timeout of a wait names its run", async () => {
   await using rig = await Rig.start((run) => run.waitFor("approval", { timeoutMs: 1_000 }));
   await assert.rejects((await rig.started()).result(), {
     kind: "timeout",
@@ -51,7 +51,7 @@ test("the timeout of a wait did not name its run", async () => {
   });
 });
 
-test("the output waited in silence with an index from before a delete", async () => {
+test("output fails for an index from before a delete", async () => {
   await using rig = await Rig.start(async (run, count: number) => {
     for (let n = 0; n < count; n++) await run.step("say", ({ emit }) => emit(n));
     await run.waitFor("never");
@@ -63,7 +63,7 @@ test("the output waited in silence with an index from before a delete", async ()
   await assert.rejects(run.output({ from: 3 }).next(), { kind: "wrong-state" });
 });
 
-test("status kept the bytes of results, events, arguments and errors", () => {
+test("status keeps no bytes of results, events, arguments and errors", () => {
   const recordsWith = (bytes: Uint8Array) =>
     [
       { at: 1, kind: "start", uid: "u", args: bytes, user: undefined, traceparent: undefined },

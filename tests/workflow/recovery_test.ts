@@ -161,7 +161,7 @@ test("a step that kills its process does not use up the attempts of others", asy
   }
 });
 
-test("new code can drop and add steps, and a step that has become a sleep can be mended", async () => {
+test("new code can drop and add steps, and a step that has become a sleep can be fixed", async () => {
   const ran: string[] = [];
   const version = (...names: string[]): Body => async (run) => {
     for (const name of names) {

@@ -26,7 +26,7 @@ async function check(warning: string, wrong: Body[], right: Body[]): Promise<voi
   for (const body of right) assert.deepEqual(await warningsOf(body), [], `${body}`);
 }
 
-test("a wait that had lost a race took the approval from the next one, in silence", () =>
+test("warns when a wait that has lost a race would take the event of a later one", () =>
   check(WARNINGS.rivalWait, [
     async (run) => {
       await Promise.race([run.waitFor("go"), nap(run)]);
@@ -55,7 +55,7 @@ test("a wait that had lost a race took the approval from the next one, in silenc
     },
   ]));
 
-test("a short await outside of steps went unnoticed", () =>
+test("warns of an await outside of steps, however short", () =>
   check(WARNINGS.awaitOutside, [
     () => pause(1),
     async (run) => (await pause(1), await work(run)),
@@ -68,7 +68,7 @@ test("a short await outside of steps went unnoticed", () =>
     },
   ]));
 
-test("a forgotten await went unnoticed if its step had begun, and for sleeps and waits", () =>
+test("warns of a forgotten await of a step, a sleep or a wait", () =>
   check(WARNINGS.notAwaited, [
     (run) => (void run.step("mail", never), work(run)),
     (run) => (void run.sleep("cool off", { afterMs: DAY }), work(run)),
@@ -86,7 +86,7 @@ test("a forgotten await went unnoticed if its step had begun, and for sleeps and
 
 const vote = (run: pul.WorkflowContext) => run.waitFor("go");
 
-test("branches that each wait for an event of one name were taken for a lost race", () =>
+test("branches that each wait for an event of one name get no warning", () =>
   check(WARNINGS.rivalWait, [], [
     (run) =>
       Promise.all([10, 20, 30].map(async (ms) => {
@@ -107,7 +107,7 @@ test("branches that each wait for an event of one name were taken for a lost rac
     },
   ]));
 
-test("the loser of a race, and what was aborted or cancelled, was taken for forgotten", async () => {
+test("the loser of a race, and what was aborted or cancelled, get no warning", async () => {
   const helper = async (run: pul.WorkflowContext) => void await work(run);
   await check(WARNINGS.notAwaited, [], [
     ...[work, helper].map((loser): Body => async (run) => {
@@ -137,7 +137,7 @@ test("the loser of a race, and what was aborted or cancelled, was taken for forg
   assert.deepEqual(rig.warnings, []);
 });
 
-test("output after the end of its step was lost in silence", () =>
+test("warns of output after the end of its step", () =>
   check(WARNINGS.lateEmit, [
     (run) => run.step("a", ({ emit }) => void setTimeout(() => emit(1), 10)).then(() => nap(run)),
   ], [
@@ -153,7 +153,7 @@ test("the promise of a step that has ended wins a race against a constant", asyn
   assert.equal(await (await rig.started()).result(), "step");
 });
 
-test("an event with a misspelt name left no trace in the status", async () => {
+test("status names the events that no wait has taken", async () => {
   await using rig = await Rig.start((run) => run.waitFor("approval"));
   const run = await rig.started();
   assert.equal("untaken" in await run.status(), false);
