@@ -33,7 +33,8 @@ export async function wholeValuesOf(
 
 /** The lines of the standard input. Waiting for one throws when the terminal's signal aborts. */
 export async function* linesOf(terminal: Terminal): AsyncGenerator<string> {
-  const [chunks, decoder] = [terminal.input()[Symbol.asyncIterator](), new LineDecoder()];
+  const chunks = terminal.input()[Symbol.asyncIterator]();
+  const decoder = new LineDecoder();
   for (let isDone = false; !isDone;) {
     const next = await untilAborted(chunks.next(), terminal.signal);
     isDone = next.done === true;

@@ -24,7 +24,10 @@ export class Latencies {
   /** The time within which a share of the durations lies, for a share from 0 to 1. */
   percentileMs(share: number): number {
     let left = share * this.count;
-    const bucket = this.#buckets.findIndex((count) => (left -= count) <= 0);
+    const bucket = this.#buckets.findIndex((count) => {
+      left -= count;
+      return left <= 0;
+    });
     return Math.min(this.maxMs, SHORTEST_MS * GROWTH ** bucket);
   }
 }

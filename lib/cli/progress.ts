@@ -7,8 +7,11 @@
 import { percent } from "../survey/number_formats.ts";
 import type { Invocation } from "./command.ts";
 
-/** Work that ends before the first update shows nothing. */
-const [BAR_MS, NOTE_MS] = [200, 10_000];
+/** The time between two updates of the bar. Work that ends sooner shows nothing. */
+const BAR_MS = 200;
+/** The time between two notes, where there is no window for a bar. */
+const NOTE_MS = 10_000;
+/** The width of the bar, in columns. */
 const BAR_WIDTH = 24;
 
 /** A bar that is redrawn in a window, and a note now and then everywhere else. */
@@ -25,7 +28,8 @@ export class Progress implements Disposable {
   /** @param share From 0 to 1. Anything else means that the total is unknown. */
   show(text: string, share: number): void {
     const { terminal, output } = this.#invocation;
-    const [columns, now] = [terminal.errorColumns?.(), terminal.clock.now()];
+    const columns = terminal.errorColumns?.();
+    const now = terminal.clock.now();
     if (now - this.#shownAt < (columns === undefined ? NOTE_MS : BAR_MS)) return;
     this.#shownAt = now;
     const isKnown = share >= 0 && share <= 1;

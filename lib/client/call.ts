@@ -195,7 +195,10 @@ export function streamOf(call: Call): ReplyStream<unknown> {
   let open: ReplyStream<unknown> | undefined;
   let isCancelled = false;
   const opening = call.reply.then((answer) => {
-    if (answer instanceof ReplyStream) return open = answer;
+    if (answer instanceof ReplyStream) {
+      open = answer;
+      return answer;
+    }
     throw new PulsingRuntimeError(
       "Cannot iterate the answer: it is not a stream, await it instead",
       { kind: "unsupported" },

@@ -40,11 +40,13 @@ export const webSocketChannel: OpenChannel = (url, host) => {
     return { hasOpened: false, flush() {}, close: () => Promise.resolve() };
   }
   const closed = new Promise<void>((resolve) => {
-    socket.onclose = socket.onerror = (event: Event) => {
+    const onEnd = (event: Event) => {
       const why = Object(event).message || "it was refused"; // browsers hide the reason
       const cause = new Error(`Cannot open a WebSocket: ${why}`.replace(/\.$/, ""));
       resolve(host.onClose(channel.hasOpened ? undefined : cause));
     };
+    socket.onclose = onEnd;
+    socket.onerror = onEnd;
   });
   const channel = {
     hasOpened: false,
@@ -52,7 +54,10 @@ export const webSocketChannel: OpenChannel = (url, host) => {
       if (socket.readyState !== WebSocket.OPEN) return;
       for (const piece of piecesOf(host.outbox.take())) socket.send(piece);
     },
-    close: () => (socket.close(), closed),
+    close() {
+      socket.close();
+      return closed;
+    },
   };
   socket.binaryType = "arraybuffer";
   socket.onmessage = ({ data }) => {
@@ -84,7 +89,11 @@ export const fetchChannel: OpenChannel = (url, host, init) => {
     headers[CONNECTION_HEADER] = id;
     channel.hasOpened = true;
     channel.flush();
-    for (let next; !(next = await reader.read()).done;) host.onBytes(next.value);
+    while (true) {
+      const { done, value } = await reader.read();
+      if (done) return;
+      host.onBytes(value);
+    }
   };
   const send = async () => {
     while (host.outbox.bytes > 0) {

@@ -126,7 +126,9 @@ export async function connect(
   const world = { clock: systemClock, pauseClock: backgroundClock, random: systemRandom };
   const dialler = new Dialler(urlsOf(addresses), options, world);
   const clientCalls = new ClientCalls(dialler, options, systemClock);
-  const onAbort = () => void clientCalls.close(signal?.reason);
+  const onAbort = () => {
+    void clientCalls.close(signal?.reason);
+  };
   signal?.addEventListener("abort", onAbort);
   try {
     await clientCalls.connect();

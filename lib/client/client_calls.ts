@@ -44,7 +44,8 @@ export class ClientCalls implements CallHost {
   }
 
   nextId(): number {
-    return this.#lastId = this.#lastId % 0xffff_ffff + 1;
+    this.#lastId = this.#lastId % 0xffff_ffff + 1;
+    return this.#lastId;
   }
 
   enqueue(call: Call): void {

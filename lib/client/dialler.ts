@@ -182,13 +182,13 @@ export class Dialler {
   }
 }
 
-/** The cause of a lost connection tells a wrong path from a server that is down. */
+/** The cause of a lost connection shows whether the path is wrong or the server is down. */
 function reasonOf(thrown: unknown): string {
   const error = asError(thrown);
   return (error.cause instanceof Error ? error.cause : error).message;
 }
 
-/** Whether every gateway would give this answer, also later. `identify` asks for patience by 429. */
+/** Whether every gateway would give this answer, also later. A 429 of `identify` is temporary. */
 function isRefusal(error: unknown): boolean {
   return isPulsingError(error) && Reflect.get(error, "code") !== 429 &&
     ["unauthenticated", "business", "handshake-failed"].includes(error.kind);

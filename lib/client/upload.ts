@@ -49,7 +49,9 @@ export class Upload {
   }
 
   async *#encoded(maxBytes: number): AsyncGenerator<Uint8Array> {
-    for (let next; !(next = await this.#source.pull()).done;) {
+    while (true) {
+      const next = await this.#source.pull();
+      if (next.done) return;
       let { value } = next;
       // The browser chooses the size of the chunks of a file.
       const step = Math.ceil(maxBytes / 2);

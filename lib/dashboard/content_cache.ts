@@ -19,7 +19,7 @@ import { VIEWS } from "./views/all_views.ts";
 /** Above this, the place that was used least recently is forgotten. */
 const MAX_PLACES = 32;
 
-/** Nodes stop measuring after this time without a question, so a survey has to start again. */
+/** Nodes stop measuring after this time without a request for a report, so a survey has to start again. */
 const FORGET_AFTER_MS = 60_000;
 
 /** The refresh button does not ask again for reports that are younger. */
@@ -86,7 +86,8 @@ export class ContentCache {
   }
 
   #entryOf(place: Place): Entry {
-    const [key, now] = [linkTo(place), hostOf(this.#system).clock.now()];
+    const key = linkTo(place);
+    const now = hostOf(this.#system).clock.now();
     for (const [oldest, { usedAt }] of this.#entries) {
       if (this.#entries.size < MAX_PLACES && now - usedAt < FORGET_AFTER_MS) break;
       this.#entries.delete(oldest);

@@ -56,7 +56,10 @@ export async function answerCall(request: HonoRequest, caller: Caller): Promise<
       if (done) controller.close();
       else controller.enqueue(encoder.encode(`${JSON.stringify(value)}\n`));
     },
-    cancel: async () => void (left.abort(), await lines.return()),
+    async cancel() {
+      left.abort();
+      await lines.return();
+    },
   });
   return new Response(body, {
     headers: { ...STREAM_HEADERS, "content-type": "application/x-ndjson" },

@@ -65,14 +65,18 @@ export async function servePage(
   });
   const hosts: readonly string[] = ["127.0.0.1", "localhost"]
     .map((name) => new URL(`http://${name}:${parseHostPort(listener.address).port}`).host);
-  const close = () => (ended.removeEventListener("abort", close), listener.close());
+  const close = () => {
+    ended.removeEventListener("abort", close);
+    return listener.close();
+  };
   ended.addEventListener("abort", close);
   if (ended.aborted) await close().then(() => ended.throwIfAborted());
   return { url: `http://${listener.address}/`, close, [Symbol.asyncDispose]: close };
 }
 
 function refusalOf({ headers }: Request, hosts: readonly string[]): Response | undefined {
-  const [host, origin] = [headers.get("host") ?? "", headers.get("origin")];
+  const host = headers.get("host") ?? "";
+  const origin = headers.get("origin");
   // An image or a script of another site has no `Origin`. A link to the page is fine.
   const isEmbedded = headers.get("sec-fetch-site")?.endsWith("-site") &&
     headers.get("sec-fetch-dest") !== "document";

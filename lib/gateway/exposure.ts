@@ -65,7 +65,7 @@ interface Entry {
   readonly rules: ReadonlyMap<string, Rule>;
 }
 
-/** What a `*` matches. Topics and queues take any text as a name, but a client's has a bound. */
+/** What a `*` matches. It bounds the names of topics and queues, which could be any text. */
 const ANY_SEGMENT: Readonly<Record<TargetKind, string>> = {
   actor: "[\\p{L}\\p{N}_-]{1,64}",
   entity: "", // a class is always named in full

@@ -73,7 +73,8 @@ export function gateway<User = undefined>(options: GatewayOptions<User>): Gatewa
     let served = systems.get(system);
     if (served === undefined) {
       const gatewayState = new GatewayState(app, system, settings);
-      systems.set(system, served = { gatewayState, connections: new Connections(gatewayState) });
+      served = { gatewayState, connections: new Connections(gatewayState) };
+      systems.set(system, served);
     }
     return served;
   });
@@ -146,7 +147,8 @@ function keyedFinder(kind: KeyedKind, route: string, reading: readonly string[])
     const start = pathname.indexOf(`/${route}/${path.split("/", 1)[0]}/`);
     const [, name = "", key = "", last = ""] = KEYED_PATH.exec(pathname.slice(start)) ?? [];
     try {
-      const [parts, method] = [key.split("/").map(decodeURIComponent), decodeURIComponent(last)];
+      const parts = key.split("/").map(decodeURIComponent);
+      const method = decodeURIComponent(last);
       if (request.method !== "POST" && !reading.includes(method)) return undefined;
       return exposure.findKeyed(kind, name, () => parts.length === 1 ? parts[0] : parts, method);
     } catch {

@@ -46,7 +46,7 @@ interface DenoRuntime {
 
 const encoder = new TextEncoder();
 
-/** The `host:port` of a client. The host is empty if the server does not tell it. */
+/** The `host:port` of a client. The host is empty if the server does not provide it. */
 export function remoteAddressOf(request: Request, env: unknown): string {
   const server: Server = Object(env);
   const host = server.remoteAddr?.hostname ?? server.requestIP?.(request)?.address ??
@@ -106,7 +106,8 @@ function acceptOnDeno(deno: DenoRuntime, request: Request, onOpen: OnOpen): Resp
     });
     socket.onmessage = ({ data }) =>
       events.onBytes(typeof data === "string" ? encoder.encode(data) : new Uint8Array(data));
-    socket.onclose = socket.onerror = () => events.onClose();
+    socket.onclose = () => events.onClose();
+    socket.onerror = () => events.onClose();
   };
   return response;
 }

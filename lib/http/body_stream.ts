@@ -1,4 +1,4 @@
-/** The bytes of a request body: decompressed, bounded, and also if a middleware has read them. */
+/** The bytes of a request body: decompressed and bounded, even if a middleware has read it. */
 
 import { pipeline, type Transform } from "node:stream";
 import { createGunzip, createInflate } from "node:zlib";
@@ -45,7 +45,10 @@ export function openBody(request: HonoRequest, bounds: BodyBounds): OpenBody {
   const inflater = inflaterOf(request.header("content-encoding"));
   const reader = (request.raw.bodyUsed ? bodyReadBefore(request) : request.raw.body)?.getReader();
   async function* arriving(): Chunks {
-    for (let next; reader && !(next = await wait(reader.read().catch(brokenOff))).done;) {
+    if (reader === undefined) return;
+    while (true) {
+      const next = await wait(reader.read().catch(brokenOff));
+      if (next.done) return;
       yield next.value;
     }
   }
@@ -89,7 +92,7 @@ function bodyReadBefore(request: HonoRequest): ReadableStream<Uint8Array> {
   });
 }
 
-/** Hono has replaced invalid bytes. Only the length tells them from a U+FFFD that was sent. */
+/** Hono has replaced invalid bytes. Only the length shows whether a U+FFFD was really sent. */
 function checkNotGarbled(text: string, request: HonoRequest): void {
   const at = text.indexOf("\ufffd");
   if (at < 0 || `${new Blob([text]).size}` === request.header("content-length")) return;
@@ -100,7 +103,8 @@ function checkNotGarbled(text: string, request: HonoRequest): void {
 async function* bounded(chunks: Chunks, { name, maxBytes }: BodyBounds): Chunks {
   let length = 0;
   for await (const chunk of chunks) {
-    if ((length += chunk.length) > maxBytes) throw overLimit(413, name, maxBytes);
+    length += chunk.length;
+    if (length > maxBytes) throw overLimit(413, name, maxBytes);
     yield chunk;
   }
 }

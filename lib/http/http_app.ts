@@ -268,7 +268,7 @@ function withoutCookies(request: Request): Request {
   return new Request(request.url, { method: request.method, headers });
 }
 
-/** The JSON of a user's `id` or `sub`; `undefined` if there is none that tells users apart. */
+/** The JSON of a user's `id` or `sub`; `undefined` if there is none that identifies the user. */
 function idOf(user: unknown): string | undefined {
   if (typeof user !== "object") return undefined; // a string has a method `sub`
   const { id, sub } = Object(user);

@@ -17,7 +17,8 @@ export function checkShape<T>(value: T, bytes: number = Infinity): T {
   let room = 65_536 + 16 * bytes;
   const visit = (part: unknown, depth: number): void => {
     if (depth > MAX_DEPTH) throw badRequest(`it has a cycle or more than ${MAX_DEPTH} levels`);
-    if ((room -= sizeOf(part)) < 0) throw badRequest("it repeats the same objects too often");
+    room -= sizeOf(part);
+    if (room < 0) throw badRequest("it repeats the same objects too often");
     if (typeof part !== "object" || part === null) return;
     for (const child of childrenOf(part)) visit(child, depth + 1);
   };

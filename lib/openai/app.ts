@@ -75,8 +75,10 @@ class OpenaiApp<User> {
 
   constructor(options: OpenaiOptions<User>) {
     const settings = settingsOf(options);
-    const catalog = this.#catalog = new Catalog(settings, options.allow);
-    const limits = this.#limits = settings.limits;
+    const { limits } = settings;
+    const catalog = new Catalog(settings, options.allow);
+    this.#catalog = catalog;
+    this.#limits = limits;
     this.#bodies = new BodyBudget(limits.maxPendingBodyBytes);
     this.#users = new UserRequests(limits.maxRequestsPerUser);
     this.#onUsage = options.onUsage as ServedParts["onUsage"]; // its users come from `identify`

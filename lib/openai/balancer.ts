@@ -58,7 +58,9 @@ export class Balancer {
       return this.#affinity.choose(rated, { payload: promptOf(messages) })?.instance;
     }
     const idlest = rated.filter(({ inFlight }) => inFlight === least);
-    return idlest[this.#turn++ % idlest.length]?.instance;
+    const chosen = idlest[this.#turn % idlest.length];
+    this.#turn++;
+    return chosen?.instance;
   }
 }
 

@@ -47,7 +47,10 @@ export async function wholeResponse(
   const { attempt, completion, first } = await beginChat(served, request);
   if (first !== undefined) {
     format.add(first);
-    await readPieces(attempt, completion, (piece) => (format.add(piece), true));
+    await readPieces(attempt, completion, (piece) => {
+      format.add(piece);
+      return true;
+    });
   }
   const last = completion.end();
   if (last !== undefined) format.add(last);
@@ -81,10 +84,14 @@ export async function streamedResponse(
 function beginChat(served: ServedRequest, request: ChatRequest): Promise<BegunChat> {
   const newId = () => randomId(served.host.random);
   const begin = async (attempt: Attempt) => {
-    const completion = served.counts = new Completion(newId, served.limits.maxAnswerChars);
+    const completion = new Completion(newId, served.limits.maxAnswerChars);
+    served.counts = completion;
     try {
       let first: Piece | undefined;
-      await readPieces(attempt, completion, (piece) => (first = piece, false));
+      await readPieces(attempt, completion, (piece) => {
+        first = piece;
+        return false;
+      });
       return { attempt, completion, first };
     } catch (error) {
       served.counts = undefined; // the client got nothing from this instance

@@ -32,7 +32,9 @@ export class EventStream {
   /** @param onLeft Called if the client leaves. Later events are dropped. */
   constructor(onLeft: () => void) {
     const body = new ReadableStream<Uint8Array>({
-      start: (controller) => void (this.#controller = controller),
+      start: (controller) => {
+        this.#controller = controller;
+      },
       pull: () => {
         this.#isWanted = true;
         this.#flushSoon();

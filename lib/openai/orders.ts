@@ -56,7 +56,9 @@ export function responseOrder(
       head: headOf("resp_", chat.model, served),
       maxChars: limits.maxAnswerChars,
       newId: () => randomId(served.host.random),
-      onItem: (item) => isCached && items.add(userKey, item),
+      onItem(item) {
+        if (isCached) items.add(userKey, item);
+      },
     });
     // A user who stops an answer goes on with the conversation, and the client refers to that text.
     served.routed.ended.addEventListener("abort", () => {
@@ -74,7 +76,11 @@ export function embeddingOrder(body: unknown): Order {
   const answer = async (served: ServedRequest) => {
     const args = [request.texts, request.options];
     let vectors: unknown;
-    const begin = (attempt: Attempt) => attempt.read((item) => (vectors = item, false));
+    const begin = (attempt: Attempt) =>
+      attempt.read((item) => {
+        vectors = item;
+        return false;
+      });
     await served.routed.start({ method: "embed", args, begin });
     const list = embeddingList(vectors, request);
     served.counts = { usage: { ...list.usage, completion_tokens: 0 } };

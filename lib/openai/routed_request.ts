@@ -116,7 +116,8 @@ export class RoutedRequest {
     const { system, request, userJson } = this.#visit;
     const { firstTokenTimeoutMs, idleTimeoutMs } = this.#model.limits;
     const call = new ClientCall(userJson, traceContextOf(request.headers));
-    const attempt = this.#attempt = new Attempt(slot, call, hostOf(system).clock);
+    const attempt = new Attempt(slot, call, hostOf(system).clock);
+    this.#attempt = attempt;
     this.#ended.signal.throwIfAborted();
     attempt.limit("first token", firstTokenTimeoutMs, (error) => attempt.end(error));
     await attempt.open(job.method, job.args);

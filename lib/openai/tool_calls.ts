@@ -70,7 +70,8 @@ export class ToolCalls {
       : { ...fields, index, id, type: "function", function: { name, ...args } };
     const ready = index <= this.#current ? [piece] : this.#hold(call, piece);
     while (this.#calls[this.#current]?.json.isComplete) {
-      for (const held of this.#calls[++this.#current]?.held.splice(0) ?? []) ready.push(held);
+      this.#current++;
+      for (const held of this.#calls[this.#current]?.held.splice(0) ?? []) ready.push(held);
     }
     return ready;
   }
@@ -137,7 +138,10 @@ class JsonProgress {
       else if (char === '"') this.#isInString = !this.#isInString;
       else if (this.#isInString) this.#isEscaped = char === "\\";
       else if (char === "{" || char === "[") this.#depth++;
-      else if ((char === "}" || char === "]") && --this.#depth === 0) this.isComplete = true;
+      else if (char === "}" || char === "]") {
+        this.#depth--;
+        this.isComplete ||= this.#depth === 0;
+      }
     }
   }
 }

@@ -61,7 +61,7 @@ export function labelOf({ path, entity, actorId }: ActorStatus): string {
   return path ?? entity ?? actorId;
 }
 
-/** Tells the three forms of a label apart. A key can contain slashes too. */
+/** Detects which of the three forms a label has. A key can contain slashes too. */
 export function formOf(label: string): "path" | "entity" | "id" {
   if (/^[\w-]+\(["[]/.test(label)) return "entity";
   return label.includes("/") ? "path" : "id";

@@ -45,7 +45,7 @@ export function counted(value: number, noun: string): string {
   return `${count(value)} ${noun}${value === 1 ? "" : "s"}`;
 }
 
-/** Enough of an id to tell nodes apart. */
+/** Enough of an id to distinguish nodes. */
 export function shortId(id: string): string {
   return id.slice(0, 8);
 }

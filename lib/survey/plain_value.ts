@@ -28,7 +28,8 @@ export function plainValue(root: unknown): unknown {
     if (typeof value === "bigint") return String(value);
     if (typeof value !== "object" || value === null) return value ?? null;
     if (ancestors.has(value)) return "[cycle]";
-    if (++objects > MAX_OBJECTS) throw tooLarge();
+    objects++;
+    if (objects > MAX_OBJECTS) throw tooLarge();
     ancestors.add(value);
     const plain = plainObject(value, convert);
     ancestors.delete(value);

@@ -153,7 +153,7 @@ export function stateCounts(nodes: readonly NodeRow[]): readonly (readonly [Node
 }
 
 /** Moves the nodes that need attention to the front, where a long list does not hide them. */
-export function troubledFirst(nodes: readonly NodeRow[]): readonly NodeRow[] {
+export function unhealthyFirst(nodes: readonly NodeRow[]): readonly NodeRow[] {
   const isFine = ({ state }: NodeRow) => state === "alive";
   return nodes.toSorted((one, other) => Number(isFine(one)) - Number(isFine(other)));
 }
@@ -192,7 +192,7 @@ function byAddress(one: NodeRow, other: NodeRow): number {
   return one.addr.length - other.addr.length || compareText(one.addr, other.addr);
 }
 
-/** Of the reports of one death, the first is the best: a node that joins later knows no details. */
+/** Keeps the first report of each death, because a node that joins later knows no details. */
 function deathsOf(all: readonly Findings[], members: readonly MemberRecord[]): DeathReport[] {
   const living = new Set(members.filter(isReachable).map(({ nodeId }) => nodeId));
   const reports = all.flatMap(({ deaths = [] }) => deaths).filter((one) => !living.has(one.nodeId));
@@ -200,7 +200,7 @@ function deathsOf(all: readonly Findings[], members: readonly MemberRecord[]): D
   return [...first.values()].sort(newestFirst);
 }
 
-/** Every node logs a death, and may soon forget the line. Here each death stands once. */
+/** Lists each death once, although every node logs it and may soon forget the line. */
 function warningsOf(
   nodes: readonly NodeRow[],
   deaths: readonly DeathReport[],

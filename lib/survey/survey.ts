@@ -29,11 +29,14 @@ const SECOND_ROUND_MS = 900;
 /** A snapshot does not wait longer for slow nodes. Their answers go into the next one. */
 const PATIENCE_MS = 400;
 
-/** The nodes that list their links in one round: all together would be the square of the nodes. */
+/** How many nodes list their links in one round. The links of all nodes grow quadratically. */
 const LINK_REPORTS = 10;
 
-/** A node lists this many times its even share of the actors; more until the busy nodes are known. */
-const [SHARES, FIRST_SHARES] = [3, 10];
+/** A node lists this many times its even share of the actors. */
+const SHARES = 3;
+
+/** The same factor until the busy nodes are known. */
+const FIRST_SHARES = 10;
 
 const HISTORY_LENGTH = 60;
 
@@ -116,12 +119,14 @@ export class Survey {
         if (!known.has(nodeId)) this.#pollers.delete(nodeId);
       }
     }
-    return this.#snapshot ??= snapshotOf(members, this.#pollers, this.#options.query ?? {});
+    this.#snapshot ??= snapshotOf(members, this.#pollers, this.#options.query ?? {});
+    return this.#snapshot;
   }
 
   async #round(whom: "all" | "answering" = "all"): Promise<void> {
     const { totals, actors } = this.#current();
-    const round = this.#rounds++;
+    const round = this.#rounds;
+    this.#rounds++;
     if (round > 1 && this.history.push(totals) > HISTORY_LENGTH) this.history.shift();
     this.#roundAt = this.#clock.now();
     const members = this.#members.filter((one) =>
@@ -144,7 +149,8 @@ export class Survey {
   async #completeList(wanted: number): Promise<void> {
     const shown = Map.groupBy(this.#current().actors, ({ nodeId }) => nodeId);
     await Promise.all(this.#members.map(async (member) => {
-      const [poller, listed] = [this.#pollers.get(member.nodeId), shown.get(member.nodeId)?.length];
+      const poller = this.#pollers.get(member.nodeId);
+      const listed = shown.get(member.nodeId)?.length;
       if (poller?.findings === undefined || poller.problem !== undefined) return;
       const { actors, matched = 0, cpu } = poller.findings;
       if (listed !== actors.length || listed >= Math.min(wanted, matched)) return;

@@ -16,7 +16,7 @@ export const TROUBLE_QUERY: ReportQuery = { actors: 30, running: 200, folded: tr
 /** An actor is also hot with half of all calls, this rate, and this many times the rate of the next one. */
 const OUTLIER = { callsPerSecond: 25, times: 5 };
 
-/** What runs for longer is worth a look. */
+/** A call, job or step that runs longer than this is reported. */
 export const LONG_MS = 30_000;
 
 /** A few old streams are usual, as long as they are read. */
@@ -25,9 +25,9 @@ const MANY_STREAMS = 10;
 /** Older blocks are only in the log. */
 const BLOCK_SHOWN_MS = 300_000;
 
-/** One thing that is wrong, or looks wrong. */
+/** One problem, as `pulsing status --json` lists it under `troubles`. */
 export interface Trouble {
-  /** What kind of trouble it is, such as `"Hot actor"`. */
+  /** The kind of problem, such as `"Hot actor"`. */
   readonly title: string;
   readonly tone: "bad" | "warn";
   /** Who has it: `actor.method`, a queue, or the address of a node. */
@@ -44,7 +44,7 @@ export interface Trouble {
 }
 
 /**
- * Nodes come first, since their troubles cause others. Within a kind, the worst comes first.
+ * Nodes come first, since their problems cause others. Within a kind, the worst comes first.
  *
  * @param now Milliseconds since 1970.
  */
@@ -101,7 +101,8 @@ function lostNodes({ nodes, deaths }: Snapshot, now: number): Trouble[] {
 }
 
 function blockedLoops({ nodes, blocks }: Snapshot, now: number): Trouble[] {
-  const [title, lead] = ["Blocked loop", { kind: "log" } as const];
+  const title = "Blocked loop";
+  const lead = { kind: "log" } as const;
   // A start or a busy machine causes blocks in no actor. Only long and fresh ones count.
   const recent = recentBlocks(
     blocks.filter(({ at, actor, ms }) =>
@@ -186,7 +187,7 @@ function failedJobs({ queues, warnings }: Snapshot): Trouble[] {
   });
 }
 
-/** What runs on several nodes is one trouble, named after the oldest that is not usual. */
+/** Lists long-running work. The same work on several nodes is one entry, for its oldest case. */
 function longRunning({ running }: Snapshot): Trouble[] {
   const kinds = Map.groupBy(
     running,

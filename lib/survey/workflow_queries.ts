@@ -114,25 +114,25 @@ export function outlookOf({ kind, state, dueAt }: StepStatus, now: number): stri
   return `${verb[kind]} in ${age(Math.max(0, dueAt - now))}`;
 }
 
-/** Names the events that no wait has taken, which is how a misspelt one shows. */
+/** Names the events that no wait has taken, so that a misspelt name is noticed. */
 export function untakenIn({ untaken }: RunStatus): string | undefined {
   return untaken && `Sent, and not taken: ${untaken.map((name) => `"${name}"`).join(", ")}`;
 }
 
-/** What has gone wrong in a step, the oldest first. Attempts in a row that ended alike are one. */
-export function troublesOf({ state, history, error }: StepStatus): string[] {
-  const troubles: { text: string; times: number }[] = [];
-  for (const text of history.flatMap(troubleOf)) {
-    const last = troubles.at(-1);
+/** What has gone wrong in a step, the oldest first. Repeated failures share a line. */
+export function failuresOf({ state, history, error }: StepStatus): string[] {
+  const failures: { text: string; times: number }[] = [];
+  for (const text of history.flatMap(failureOf)) {
+    const last = failures.at(-1);
     if (last?.text === text) last.times++;
-    else troubles.push({ text, times: 1 });
+    else failures.push({ text, times: 1 });
   }
-  const lines = troubles.map(({ text, times }) => times > 1 ? `${text} (${times} times)` : text);
-  const isTold = state === "cancelled" || troubles.some(({ text }) => text === error);
+  const lines = failures.map(({ text, times }) => times > 1 ? `${text} (${times} times)` : text);
+  const isTold = state === "cancelled" || failures.some(({ text }) => text === error);
   return error === undefined || isTold ? lines : [...lines, error];
 }
 
-function troubleOf({ state, error }: AttemptStatus): string[] {
+function failureOf({ state, error }: AttemptStatus): string[] {
   if (state === "lost") return ["An attempt died with its process"];
   if (state === "interrupted") return ["An attempt was interrupted"];
   return error === undefined ? [] : [error];

@@ -26,8 +26,11 @@ import { errorLines } from "../text/trouble_lines.ts";
 /** The orders that need no measuring. */
 const PLAIN_SORTS: readonly ActorSort[] = ["name", "mailbox", "inFlight", "restarts"];
 
-/** How long the nodes measure for the other orders, and how many actors they list at most. */
-const [MEASURE_MS, MOST_MEASURED] = [2_000, 1_000];
+/** How long the nodes measure for the other orders. */
+const MEASURE_MS = 2_000;
+
+/** The most actors that the nodes list in those orders. */
+const MOST_MEASURED = 1_000;
 
 /** More errors would push the table off the screen. */
 const SHOWN_ERRORS = 10;
@@ -65,7 +68,8 @@ export const actors: Command = {
   async run(invocation) {
     const { args, words: [match = ""], output, terminal: { clock }, visit } = invocation;
     const sort = args.choice("sort", ACTOR_SORTS) ?? "name";
-    const [limit, isPlain] = [args.integer("limit", Infinity), PLAIN_SORTS.includes(sort)];
+    const limit = args.integer("limit", Infinity);
+    const isPlain = PLAIN_SORTS.includes(sort);
     await using visitor = await visit();
     const find = isPlain ? listed : measured;
     const { rows: found, matched, isComplete } = await find(visitor.system, invocation, sort);
@@ -141,7 +145,8 @@ function listsOf(
       }));
     } catch (error) {
       signal.throwIfAborted();
-      return void output.note(`The actors of ${addr} are missing: ${asError(error).message}`);
+      output.note(`The actors of ${addr} are missing: ${asError(error).message}`);
+      return undefined;
     }
   }));
 }

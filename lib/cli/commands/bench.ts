@@ -53,11 +53,9 @@ export const bench: Command = {
       throw new CommandError("usage", `Cannot measure "${words[0]}": name a method`);
     }
     const [name = SYSTEM_ACTOR_PATH, method = "ping", ...texts] = words;
-    const [values, node, { signal }] = [
-      texts.map((text) => parseValue(text)),
-      args.text("node"),
-      terminal,
-    ];
+    const values = texts.map((text) => parseValue(text));
+    const node = args.text("node");
+    const { signal } = terminal;
     const load = {
       concurrency: args.integer("concurrency", 16, 1, 10_000),
       durationMs: args.durationMs("duration", args.has("count") ? Infinity : 5_000),
@@ -78,7 +76,8 @@ export const bench: Command = {
 
 async function countItems(answer: unknown): Promise<number> {
   let items = 0;
-  if (isStream(answer)) { for await (const _ of answer) items++; }
+  if (!isStream(answer)) return items;
+  for await (const _ of answer) items++;
   return items;
 }
 
@@ -88,11 +87,15 @@ async function measure(
   load: Load,
   { clock, signal }: Terminal,
 ): Promise<Result> {
-  const [latencies, begunAt] = [new Latencies(), clock.now()];
-  let [started, errors, items] = [0, 0, 0];
+  const latencies = new Latencies();
+  const begunAt = clock.now();
+  let started = 0;
+  let errors = 0;
+  let items = 0;
   let firstError: PlainError | undefined;
   await Promise.all(Array.from({ length: load.concurrency }, async () => {
-    while (started++ < load.calls && clock.now() - begunAt < load.durationMs) {
+    while (started < load.calls && clock.now() - begunAt < load.durationMs) {
+      started++;
       const sentAt = clock.now();
       try {
         const received = await call();
@@ -100,12 +103,14 @@ async function measure(
         latencies.add(clock.now() - sentAt);
       } catch (error) {
         if (signal.aborted) return;
-        if (errors++ === 0) firstError = errorOf(error);
+        errors++;
+        firstError ??= errorOf(error);
         await sleep(clock, 1); // calls to a lost node fail at once, which would starve the event loop
       }
     }
   }));
-  const [{ count: calls, maxMs }, durationMs] = [latencies, clock.now() - begunAt];
+  const { count: calls, maxMs } = latencies;
+  const durationMs = clock.now() - begunAt;
   const [p50Ms = 0, p90Ms = 0, p99Ms = 0] = [0.5, 0.9, 0.99].map((share) =>
     latencies.percentileMs(share)
   );

@@ -96,10 +96,12 @@ function selection({ args, system, terminal: { signal } }: Found) {
 
 async function list(found: Found): Promise<void> {
   const { args, entities, output } = found;
-  let [listed, limit] = [0, args.integer("limit", Infinity)];
+  const limit = args.integer("limit", Infinity);
+  let listed = 0;
   for await (const key of entities.keys(selection(found))) {
     await output.result(key, () => [[shownKey(key)]]);
-    if (++listed === limit) break;
+    listed++;
+    if (listed === limit) break;
   }
   if (listed === 0 && !output.isJson) output.note("No keys.");
 }
@@ -133,11 +135,11 @@ async function exportTo(found: Found): Promise<void> {
   let done: TransferProgress = { entities: 0, bytes: 0 };
   {
     using progress = new Progress(found);
-    const onProgress = (now: TransferProgress) =>
-      progress.show(
-        described(done = now),
-        args.has("prefix") ? NaN : now.entities / (awake + asleep),
-      );
+    const onProgress = (now: TransferProgress) => {
+      done = now;
+      const share = args.has("prefix") ? NaN : now.entities / (awake + asleep);
+      progress.show(described(now), share);
+    };
     const chunks = entities.export({ ...selection(found), onProgress });
     if (path !== "-") await withFile("write", path, writeWhole(path, chunks));
     else for await (const chunk of chunks) await terminal.write(chunk);
@@ -148,7 +150,8 @@ async function exportTo(found: Found): Promise<void> {
 
 async function importFrom(found: Found): Promise<void> {
   const { args, system, entities, output, terminal } = found;
-  const [path = "", from] = [args.text("import"), args.text("from")];
+  const path = args.text("import") ?? "";
+  const from = args.text("from");
   await using file = path === "-" ? undefined : await withFile("read", path, openInput(path));
   const progress = new Progress(found);
   const result = await withFile(

@@ -59,7 +59,8 @@ async function follow(
   unseen(snapshot.warnings, seen);
   for (let alert = gapIn(snapshot);;) {
     await sleep(clock, survey.intervalMs, signal);
-    const [before, alertBefore] = [snapshot, alert];
+    const before = snapshot;
+    const alertBefore = alert;
     snapshot = await survey.complete();
     const fresh = unseen(snapshot.warnings, seen);
     await print(fresh, invocation);
@@ -70,7 +71,7 @@ async function follow(
   }
 }
 
-/** Returns the entries that are new, and adds them to `seen`. Equal ones are told apart by count. */
+/** Returns the entries that are new, and adds them to `seen`. Equal entries are counted. */
 function unseen(entries: readonly Entry[], seen: Set<string>): Entry[] {
   const counts = new Map<string, number>();
   const fresh = entries.filter((entry) => {

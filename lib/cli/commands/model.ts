@@ -46,8 +46,9 @@ export const model: Command = {
     }
     const { serveUpstream } = await loadOutsideCalls(() => import("../../openai/mod.ts"));
     await serveUntilSignal(invocation, await nodeOptions(invocation), async (system) => {
-      const onChange = (status: UpstreamStatus) =>
+      const onChange = (status: UpstreamStatus) => {
         void output.result({ addr: system.addr, ...status }, () => [lineOf(status)]);
+      };
       await serveUpstream({ url, apiKey, system, onChange, signal }); // it ends with the system
     });
   },

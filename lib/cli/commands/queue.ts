@@ -24,7 +24,7 @@ interface Found extends Invocation {
   readonly snapshot: Snapshot;
 }
 
-/** By their flags. */
+/** The actions, by the flag that chooses each. */
 const ACTIONS: Readonly<Record<string, (found: Found) => Promise<void>>> = {
   read,
   follow: read,
@@ -164,7 +164,9 @@ async function failed(found: Found): Promise<void> {
     found,
     (dead) => dead.list({ limit: limit + 1, order: "newest" }),
   );
-  const [isCut, now] = [jobs.splice(limit).length > 0, found.terminal.clock.wallTime()];
+  const isCut = jobs.length > limit;
+  if (isCut) jobs.length = limit;
+  const now = found.terminal.clock.wallTime();
   const columns: Column<typeof jobs[number]>[] = [
     { title: "JOB", rank: 0, cell: ({ jobId }) => jobId },
     { title: "GROUP", rank: 2, cell: ({ group }) => group },

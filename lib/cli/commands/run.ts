@@ -67,7 +67,8 @@ async function host(invocation: Invocation): Promise<void> {
   }
   const spawns = args.has("spawn") || args.has("no-spawn") ? wanted : undefined;
   await untilAborted(spawnExports(system, exports, spawns, (text) => output.note(text)), signal);
-  const [{ nodeId, addr = "" }, actors] = [system, hostedPaths(system)];
+  const { nodeId, addr = "" } = system;
+  const actors = hostedPaths(system);
   const names = actors.length > MAX_SHOWN_NAMES
     ? `${actors.length}`
     : actors.map(actorName).join(", ");
@@ -86,8 +87,9 @@ async function nodeOptions(invocation: Invocation): Promise<InitOptions> {
 }
 
 async function watch({ words, output, terminal: { clock, signal } }: Invocation): Promise<void> {
-  const onExit = () =>
-    signal.aborted || output.note("The node has ended. It starts again at the next change.");
+  const onExit = () => {
+    if (!signal.aborted) output.note("The node has ended. It starts again at the next change.");
+  };
   while (!signal.aborted) {
     const change = Promise.withResolvers<string>();
     using _sources = watchSources(words, change.resolve);

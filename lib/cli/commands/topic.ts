@@ -110,7 +110,8 @@ async function read(
     }
     missed = reader.missed;
     await output.value(message);
-    if (--left === 0) clock.defer(end.resolve); // not before the message counts as delivered
+    left--;
+    if (left === 0) clock.defer(end.resolve); // not before the message counts as delivered
   });
   await reader.start({ timeoutMs, signal });
   output.note(`Reading "${name}". Ctrl+C stops.`);

@@ -89,7 +89,8 @@ async function list(found: Found): Promise<void> {
   for await (const row of chosenRuns(found)) {
     if (output.isJson) await output.value(row);
     else rows.push(row);
-    if (++listed === limit) break;
+    listed++;
+    if (listed === limit) break;
   }
   if (output.isJson) return;
   await output.lines(runTable(rows, clock.wallTime(), output.width));
@@ -100,7 +101,8 @@ async function list(found: Found): Promise<void> {
 
 async function* chosenRuns(found: Found): AsyncGenerator<RunRow> {
   const { args, system, name, timeoutMs, terminal: { signal } } = found;
-  const [state, text] = [args.choice("state", RUN_STATES), args.text("prefix")];
+  const state = args.choice("state", RUN_STATES);
+  const text = args.text("prefix");
   const prefix = text === undefined ? undefined : parseKey(text);
   using progress = new Progress(found);
   let read = 0;
@@ -118,7 +120,8 @@ async function show(found: Found): Promise<void> {
 
 async function send(found: Found): Promise<void> {
   const { args, id, output, terminal } = found;
-  const [event = "", eventId] = [args.text("send"), args.text("event-id")];
+  const event = args.text("send") ?? "";
+  const eventId = args.text("event-id");
   const [value] = await wholeValuesOf(args.all("value"), terminal);
   const { waitingFor } = await statusOf(found);
   await runOf(found).send(event, value, eventId === undefined ? {} : { id: eventId });

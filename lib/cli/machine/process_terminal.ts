@@ -23,7 +23,9 @@ export async function runAsProcess(
     size: () =>
       stdout.isTTY ? { columns: stdout.columns || 80, rows: stdout.rows || 24 } : undefined,
     write: (text) => new Promise((resolve) => stdout.write(text, () => resolve())),
-    writeError: (text) => void stderr.write(text),
+    writeError(text) {
+      stderr.write(text);
+    },
     errorColumns: () => stderr.isTTY ? stderr.columns || 80 : undefined,
     input: () => process.stdin,
     readFile,

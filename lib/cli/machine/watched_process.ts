@@ -14,7 +14,7 @@ import process from "node:process";
 import { endsWithin, systemClock } from "../../world/clock.ts";
 import { systemEnvironment } from "../../world/environment.ts";
 
-/** Holds the pid of the watcher, so that processes which the node starts do not feel addressed. */
+/** The variable with the watcher's pid. By the pid, the node's own children know to ignore it. */
 const WATCHER = "PULSING_WATCHER";
 const SOURCE = /^[^.].*\.[cm]?[jt]sx?$/;
 /** Further folders are not watched. The nearest ones come first. */

@@ -72,7 +72,7 @@ export const ACTOR_RATES: readonly Column<ActorRow>[] = [
   figure("RUN TIME", 4, ({ handleMs }) => handleMs || undefined, duration),
 ];
 
-/** A column of numbers, in which zeros step back. */
+/** A column of numbers, in which zeros are dimmed. */
 export function figure<Row>(
   title: string,
   rank: number,

@@ -41,9 +41,9 @@ export function widthOf(span: Span): number {
 /** Shortens a line to a number of columns, with an ellipsis. */
 export function cut(line: Line, columns: number): Line {
   if (line.reduce((sum, span) => sum + widthOf(span), 0) <= columns) return line;
-  let room = columns - 1;
+  const fits = fitsInto(columns - 1);
   const spans = line.map((span) => {
-    const text = [...textOf(span)].filter((one) => (room -= widthOf(one)) >= 0).join("");
+    const text = [...textOf(span)].filter(fits).join("");
     return typeof span === "string" ? text : { ...span, text };
   });
   return [...spans, "…"];
@@ -52,10 +52,19 @@ export function cut(line: Line, columns: number): Line {
 /** Shortens a span to a number of columns, and keeps both of its ends. */
 export function cutInside(span: Span, columns: number): Line {
   if (widthOf(span) <= columns) return [span];
-  let room = Math.floor(columns / 2);
+  const room = Math.floor(columns / 2);
   const start = cut([span], columns - room);
-  const text = [...textOf(span)].reverse().filter((one) => (room -= widthOf(one)) >= 0).reverse();
+  const text = [...textOf(span)].reverse().filter(fitsInto(room)).reverse();
   return [...start, toned(typeof span === "string" ? undefined : span.tone, text.join(""))];
+}
+
+/** Returns a filter that accepts characters until they have filled a number of columns. */
+function fitsInto(columns: number): (character: string) => boolean {
+  let used = 0;
+  return (character) => {
+    used += widthOf(character);
+    return used <= columns;
+  };
 }
 
 /** Breaks a text at spaces. A word that is too long gets a line of its own. */

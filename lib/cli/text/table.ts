@@ -45,7 +45,7 @@ export function table<Row>(
   });
 }
 
-/** Cuts cells at their end, or in the middle if that keeps more of them apart. */
+/** Cuts cells at their end, or in the middle if more of them stay distinct that way. */
 function cutAll(cells: readonly Span[], width: number): readonly Line[] {
   if (cells.every((cell) => widthOf(cell) <= width)) return cells.map((cell) => [cell]);
   const distinct = (lines: Line[]) => new Set(lines.map((line) => line.map(textOf).join(""))).size;

@@ -2,7 +2,7 @@
 
 import type { ActorSort } from "../../survey/actor_rows.ts";
 import { count } from "../../survey/number_formats.ts";
-import { type Snapshot, troubledFirst } from "../../survey/snapshot.ts";
+import { type Snapshot, unhealthyFirst } from "../../survey/snapshot.ts";
 import { failingFirst } from "../../system/telemetry/listed_services.ts";
 import type { WindowSize } from "../terminal.ts";
 import {
@@ -42,7 +42,7 @@ export function topScreen(
   const above = [
     [...headline(snapshot), ` · ${count(callsPerSecond)} calls/s · `, errors],
     [toned("warn", alert ?? "")],
-    ...section(table([...NODE_COLUMNS, ...NODE_RATES], troubledFirst(nodes), columns), rows / 3),
+    ...section(table([...NODE_COLUMNS, ...NODE_RATES], unhealthyFirst(nodes), columns), rows / 3),
     ...troubles.length === 0 ? [] : shortened(troubles, Math.max(1, rows / 8)),
     ...section(queueTable(failingFirst(queues, ({ groups }) => groups), columns), rows / 6),
   ];

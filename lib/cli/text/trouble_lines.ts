@@ -8,7 +8,7 @@ import type { Trouble } from "../../survey/troubles.ts";
 import type { WarningReport } from "../../system/node_report.ts";
 import { type Line, toned } from "./style.ts";
 
-/** More troubles of one kind would push the others off the screen. */
+/** The most problems of one kind that are shown, so that the others stay on the screen. */
 const SHOWN_OF_A_KIND = 5;
 
 /** What needs attention: the worst of each kind, and the number of the others. */

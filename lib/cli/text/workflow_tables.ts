@@ -3,13 +3,13 @@
 import { shownKey } from "../../survey/entity_queries.ts";
 import { age, counted } from "../../survey/number_formats.ts";
 import {
+  failuresOf,
   outlookOf,
   RUN_TONES,
   type RunRow,
   type Span,
   stepLabel,
   timeTaken,
-  troublesOf,
   untakenIn,
   type WorkflowRow,
 } from "../../survey/workflow_queries.ts";
@@ -50,8 +50,8 @@ export function runReport(status: RunStatus, now: number, width: number): Line[]
   const [titles = [], ...rows] = table(columns, steps, width);
   const stepLines = steps.flatMap((step, at): Line[] => {
     const outlook = outlookOf(step, now);
-    const troubles = troublesOf(step).map((text) => ["  ", toned("bad", text)]);
-    return [rows[at] ?? [], ...troubles, ...outlook ? [["  ", toned("warn", outlook)]] : []];
+    const failures = failuresOf(step).map((text) => ["  ", toned("bad", text)]);
+    return [rows[at] ?? [], ...failures, ...outlook ? [["  ", toned("warn", outlook)]] : []];
   });
   return [
     [

@@ -53,7 +53,7 @@ export async function* answerChunks(source: AnswerSource): AsyncGenerator<Chunk>
   }
 }
 
-/** Whether the run comes to wait for one of the approvals, with `count` events, before `next`. */
+/** Whether the run, at `count` events, waits for one of the approvals before `next` resolves. */
 async function waitsFor(
   ids: readonly string[],
   count: number,

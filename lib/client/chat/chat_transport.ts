@@ -154,7 +154,8 @@ class Answers {
   }
 
   async resume(chatId: string, stopped?: AbortSignal): Promise<ReadableStream<never> | null> {
-    const [known, given] = [this.#last.get(chatId), this.#options.messages?.at(-1)];
+    const known = this.#last.get(chatId);
+    const given = this.#options.messages?.at(-1);
     const id = known?.id ?? (given?.role === "assistant" ? given.id : undefined);
     if (id === undefined) return null;
     const answer = this.#open(chatId, id);

@@ -92,7 +92,7 @@ export const CONNECTION_HEADER = "pulsing-connection";
 /** The longest WebSocket message or request body that a client sends. A frame may span several. */
 export const MAX_MESSAGE_BYTES = 262_144;
 
-/** Each side sees a WebSocket message only when it is whole. Short ones show life on a slow line. */
+/** Each side sees a WebSocket message only when it is whole. Short ones keep a slow link alive. */
 export const PIECE_BYTES = 32_768;
 
 const HEAD_BYTES = 9;
@@ -145,8 +145,12 @@ export class FrameReader {
     for (let at = 0; at < bytes.length;) {
       const hasHead = this.#filled === 0 && at + HEAD_BYTES <= bytes.length;
       const end = hasHead ? at + this.#lengthAt(bytes, at) : Infinity;
-      if (end > bytes.length) at += this.#collect(bytes.subarray(at));
-      else this.#deliver(bytes, at, at = end);
+      if (end > bytes.length) {
+        at += this.#collect(bytes.subarray(at));
+      } else {
+        this.#deliver(bytes, at, end);
+        at = end;
+      }
     }
   }
 
@@ -155,10 +159,13 @@ export class FrameReader {
     const part = this.#part;
     const taken = bytes.subarray(0, part.length - this.#filled);
     part.set(taken, this.#filled);
-    if ((this.#filled += taken.length) < part.length) return taken.length;
+    this.#filled += taken.length;
+    if (this.#filled < part.length) return taken.length;
     const length = this.#lengthAt(part, 0);
-    if (length > part.length) (this.#part = new Uint8Array(length)).set(part);
-    else {
+    if (length > part.length) {
+      this.#part = new Uint8Array(length);
+      this.#part.set(part);
+    } else {
       this.#part = new Uint8Array(HEAD_BYTES);
       this.#filled = 0;
       this.#deliver(part, 0, length);

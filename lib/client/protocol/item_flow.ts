@@ -127,7 +127,8 @@ export class ItemReceiver implements StreamSource<unknown> {
   cancel(): Promise<void> {
     const isOpen = !this.#end;
     this.#items = [];
-    this.end(this.#end = {});
+    this.#end = {};
+    this.end(this.#end);
     if (isOpen) this.#host.cancel();
     return Promise.resolve();
   }

@@ -30,7 +30,8 @@ let depth = 0;
  * @throws {PulsingRuntimeError} Kind `"not-encodable"`.
  */
 export function encode(value: unknown, detach?: DetachUpload): Uint8Array {
-  const isNested = depth++ > 0; // a getter of the value makes a call
+  const isNested = depth > 0; // a getter of the value makes a call
+  depth++;
   const writer = isNested ? new ByteWriter() : sharedWriter;
   try {
     const encoder = detach || isNested

@@ -20,10 +20,8 @@ export type Part = Html | string | number | false | undefined | readonly Part[];
 export function markup(template: TemplateStringsArray, ...parts: readonly Part[]): Html {
   let pieces = compact.get(template);
   if (pieces === undefined) {
-    compact.set(
-      template,
-      pieces = template.map((piece) => piece.replace(/(?<=>)\n\s*|\n\s*(?=<)/g, "")),
-    );
+    pieces = template.map((piece) => piece.replace(/(?<=>)\n\s*|\n\s*(?=<)/g, ""));
+    compact.set(template, pieces);
   }
   return new Html(pieces.reduce((text, piece, at) => text + textOf(parts[at - 1]) + piece));
 }

@@ -40,7 +40,7 @@ export function table<Row>(
   }</div>`;
 }
 
-/** A column of numbers. Zeros step back, and other values get the tone. */
+/** A column of numbers. Zeros are dimmed, and other values get the tone. */
 export function figure<Row>(
   title: Part,
   value: (row: Row) => number | undefined,
@@ -68,7 +68,7 @@ export function empty(text: Part): Html {
   return markup`<p class="empty">${text}</p>`;
 }
 
-/** Says below a list what it leaves out; nothing without a text. */
+/** A note below a list about what it leaves out. Without a text there is no note. */
 export function note(text: Part): Part {
   return text !== undefined && text !== false && markup`<p class="note">${text}</p>`;
 }
@@ -81,7 +81,7 @@ export function verbatim(text: string, maxLength: number = MAX_TEXT_LENGTH): Htm
   }</pre>`;
 }
 
-/** @param question Has to be confirmed first. For what cannot be undone. */
+/** @param question Asks the viewer to confirm an action that cannot be undone. */
 export function button(text: string, order: Order, question?: string): Html {
   return markup`<button data-action="steer" data-order="${JSON.stringify(order)}"
     data-question="${question}" class="${question !== undefined && "danger"}">${text}</button>`;
@@ -91,7 +91,7 @@ export function link(place: Partial<Place>, text: Part): Html {
   return markup`<a href="${linkTo(place)}">${text}</a>`;
 }
 
-/** The script fills it in, in the time zone of the viewer. */
+/** A time that the page's script formats in the viewer's time zone. */
 export function time(at: number): Html {
   return markup`<time data-at="${at}"></time>`;
 }

@@ -8,10 +8,10 @@ import { card, link, note, toned } from "../page/parts.ts";
 import { linkTo, type Place, placeOfRun } from "../place.ts";
 import type { Scene } from "../view.ts";
 
-/** So that many troubles of one kind do not push the others off the screen. */
+/** The most problems of one kind that are shown, so that the others stay on the screen. */
 const SHOWN_OF_A_KIND = 2;
 
-/** Nothing, if there are no troubles and everything was checked. */
+/** The list of problems, or `false` if there are none and everything was checked. */
 export function attention({ snapshot, system, place }: Scene): Part {
   const troubles = troublesIn(snapshot, hostOf(system).clock.wallTime());
   const unchecked = uncheckedIn(snapshot);

@@ -90,7 +90,7 @@ function subject(one: Running, place: Place): Part {
   ];
 }
 
-/** The place of its actor, its queue or its run. */
+/** The view of a running call's actor, queue or run. */
 function homeOf({ kind, actor }: Running): Partial<Place> {
   if (kind === "job") return { view: "queues", name: actor.slice("queue ".length) };
   return placeOfRun(actor) ?? { view: "actor", name: actor };

@@ -16,7 +16,7 @@ import type { Scene } from "../view.ts";
 
 const PAGE_JOBS = 20;
 
-/** Longer than other questions, since all dead letters are read. The script waits for 15 s. */
+/** A long timeout, since all dead letters are read. The page's script waits for 15 s. */
 const TIMEOUT_MS = 12_000;
 
 export async function failedJobs(scene: Scene): Promise<Html> {
@@ -70,7 +70,7 @@ function jobList(scene: Scene, next: readonly DeadJob<unknown>[], total = 0): Pa
   ];
 }
 
-/** One more than a page, which tells whether another page follows. */
+/** Reads one job more than a page holds, to find out whether another page follows. */
 async function nextJobs({ system, place }: Scene): Promise<DeadJob<unknown>[]> {
   const { clock, ended } = hostOf(system);
   using limit = timeLimit(clock, "list the failed jobs", { timeoutMs: TIMEOUT_MS, signal: ended });

@@ -6,12 +6,14 @@ import { type Html, markup } from "../page/html.ts";
 import { card } from "../page/parts.ts";
 import { linkTo } from "../place.ts";
 
-const [WIDTH, HEIGHT] = [340, 270];
+/** The size of the picture, in the units of its `viewBox`. */
+const WIDTH = 340;
+const HEIGHT = 270;
 
 /** More nodes are drawn as dots, without labels. */
 const MAX_LABELLED = 10;
 
-/** Of more links only a sample is drawn, and all that are congested. */
+/** Above this number of links, only a sample and the congested ones are drawn. */
 const MAX_LINES = 300;
 
 const KINDS = ["idle", "busy", "congested"] as const;
@@ -27,7 +29,8 @@ export function linkMap(nodes: readonly NodeRow[]): Html {
   const radius = nodes.length === 1 ? 0 : isCrowded ? 118 : 90;
   const spots = nodes.map((node, at) => {
     const angle = 2 * Math.PI * (at - (nodes.length % 2 === 0 ? 0.5 : 0)) / nodes.length;
-    const [x, y] = [(isCrowded ? 1 : 1.2) * Math.sin(angle), -Math.cos(angle)];
+    const x = (isCrowded ? 1 : 1.2) * Math.sin(angle);
+    const y = -Math.cos(angle);
     return { node, x: Math.round(10 * radius * x) / 10, y: Math.round(10 * radius * y) / 10 };
   });
   const isOneHost = new Set(nodes.map(({ addr }) => hostOf(addr))).size === 1;

@@ -2,7 +2,7 @@
 
 import { delayTone } from "../../survey/causes.ts";
 import { age, bytes, count, counted, duration, percent, sum } from "../../survey/number_formats.ts";
-import { type NodeRow, STATE_TONES, type Totals, troubledFirst } from "../../survey/snapshot.ts";
+import { type NodeRow, STATE_TONES, type Totals, unhealthyFirst } from "../../survey/snapshot.ts";
 import { TROUBLE_QUERY } from "../../survey/troubles.ts";
 import { type Html, markup } from "../page/html.ts";
 import { card, type Column, figure, link, table, toned } from "../page/parts.ts";
@@ -55,7 +55,7 @@ export const overview: View = {
       linkMap(nodes),
       card(
         "Members",
-        table(NODE_COLUMNS, troubledFirst(nodes), "No members."),
+        table(NODE_COLUMNS, unhealthyFirst(nodes), "No members."),
         counted(nodes.length, "node"),
       ),
     ];

@@ -8,7 +8,7 @@ import { card, type Column, figure, link, note, search, table, toned } from "../
 import type { Scene, View } from "../view.ts";
 import { failedJobs } from "./failed_jobs.ts";
 
-/** Asked of each node. It is more than a table shows, so that the sums of its rows are whole. */
+/** The names that each node lists: more than a table shows, so that its sums are complete. */
 const MAX_NAMES = 1_000;
 
 const QUEUE_COLUMNS: readonly Column<GroupRow>[] = [
@@ -63,7 +63,7 @@ export const queues: View = {
   },
 };
 
-/** A table that says what the reports have left out, and then does not call a name missing. */
+/** A table with a note if the reports were cut. In that case it calls no name missing. */
 function list<Row>(
   { snapshot, place }: Scene,
   columns: readonly Column<Row>[],

@@ -1,11 +1,11 @@
 /** The steps of a run on one axis of time, with a bar for each attempt. */
 
 import {
+  failuresOf,
   outlookOf,
   RUN_TONES,
   stepLabel,
   timeTaken,
-  troublesOf,
 } from "../../survey/workflow_queries.ts";
 import { counted } from "../../survey/number_formats.ts";
 import type { StepStatus } from "../../workflow/workflow_types.ts";
@@ -17,7 +17,7 @@ const PAUSE_SHARE = 0.3;
 /** Percent of the axis that a bar has at least. */
 const MIN_BAR = 0.8;
 
-/** Where each time at which something began or ended lies, from 0 to 1. */
+/** The position on the axis, from 0 to 1, of each start and end time. */
 export interface Axis {
   readonly places: ReadonlyMap<number, number>;
   readonly isShortened: boolean;
@@ -47,9 +47,10 @@ export function axisOf(steps: readonly StepStatus[], now: number): Axis {
   const busyMs = stretches.reduce((total, { ms, isBusy }) => total + (isBusy ? ms : 0), 0);
   const pauseMs = busyMs > 0 ? PAUSE_SHARE * busyMs : Infinity;
   let length = 0;
-  const places = stretches.map(({ to, ms, isBusy }) =>
-    [to, length += isBusy ? ms : Math.min(ms, pauseMs)] as const
-  );
+  const places = stretches.map(({ to, ms, isBusy }) => {
+    length += isBusy ? ms : Math.min(ms, pauseMs);
+    return [to, length] as const;
+  });
   return {
     places: new Map(places.map(([time, place]) => [time, place / (length || 1)])),
     isShortened: stretches.some(({ ms, isBusy }) => !isBusy && ms > pauseMs),
@@ -76,7 +77,7 @@ function row(step: StepStatus, { places }: Axis, now: number): Html {
     <span>${toned(`pill ${RUN_TONES[state]}`, state)}</span>
     <svg role="img" aria-label="${stepLabel(step)} on the timeline">${bars}</svg>
     <span class="number">${timeTaken(step, now)}</span>
-    ${troublesOf(step).map((text) => markup`<p class="bad">${text}</p>`)}
+    ${failuresOf(step).map((text) => markup`<p class="bad">${text}</p>`)}
     ${outlook && markup`<p class="warn">${outlook}</p>`}
   </div>`;
 }

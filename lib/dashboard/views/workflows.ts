@@ -33,7 +33,7 @@ import { linkTo } from "../place.ts";
 import type { Scene, View } from "../view.ts";
 import { timeline } from "./run_timeline.ts";
 
-/** Runs that one look reads. There is no index by state, so each of them costs a call. */
+/** The most runs that are read for one screen. Each costs a call: there is no index by state. */
 const MAX_RUNS = 300;
 const MAX_STEPS = 200;
 
@@ -58,7 +58,8 @@ export const workflows: View = {
 };
 
 async function runsCard(scene: Scene, name: string): Promise<Html> {
-  const [{ place }, now] = [scene, hostOf(scene.system).clock.wallTime()];
+  const { place } = scene;
+  const now = hostOf(scene.system).clock.wallTime();
   const { runs, isComplete } = await firstRuns(scene, name);
   const inState = (state: string) => runs.filter((run) => state === "" || run.state === state);
   const filters = (["", ...RUN_STATES] as const).map((state) => {
@@ -89,7 +90,8 @@ async function runsCard(scene: Scene, name: string): Promise<Html> {
 async function firstRuns({ system, place, timeoutMs }: Scene, name: string) {
   const { clock, ended } = hostOf(system);
   using limit = timeLimit(clock, "list the runs", { timeoutMs, signal: ended });
-  const [{ signal }, prefix] = [limit, parseKey(place.prefix)];
+  const { signal } = limit;
+  const prefix = parseKey(place.prefix);
   const runs: RunRow[] = [];
   try {
     for await (const run of runRows(system, name, { prefix, timeoutMs, signal })) {
@@ -108,7 +110,8 @@ async function runCard({ system, place: { name, key }, timeoutMs }: Scene): Prom
   await findWorkflow(system, name, { timeoutMs, signal: hostOf(system).ended });
   const run = workflow(name).at(parseKey(key), { system }).$with({ timeoutMs });
   const status = await run.status({ lastSteps: MAX_STEPS });
-  const [{ state, error, steps, stepCount }, now] = [status, hostOf(system).clock.wallTime()];
+  const { state, error, steps, stepCount } = status;
+  const now = hostOf(system).clock.wallTime();
   if (state === "not-started") return card(title, empty("There is no run with this id."));
   const body = [
     error !== undefined && markup`<p class="alert bad">${error}</p>`,

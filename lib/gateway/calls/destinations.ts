@@ -15,7 +15,7 @@ import { entity } from "../../entity/entity.ts";
 import { workflow } from "../../workflow/workflow.ts";
 import { callRun, publicStatus } from "./run_calls.ts";
 
-/** References and writers of each kind that are kept. Clients choose the names that match a `*`. */
+/** The most references or writers that are cached. With a `*`, clients can make up any number. */
 const MAX_KEPT = 1_024;
 
 /** The actors, topics and queues of one system. */
@@ -113,7 +113,7 @@ export class Destinations {
     let first: Promise<IteratorResult<unknown, undefined>> | undefined = messages.next();
     first.catch(() => {}); // `start` or `pull` reports it
     reader.onMessage(() => {}); // `start` asks for a callback
-    const stop = () => reader.stop().catch(() => {}); // nobody is left to tell
+    const stop = () => reader.stop().catch(() => {}); // the client has left
     signal.addEventListener("abort", () => queueMicrotask(stop)); // after the iterator has begun
     reader.onEvicted(() => {}); // the client is told, so there is nothing to log
     await reader.start({ signal });

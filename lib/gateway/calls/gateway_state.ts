@@ -48,8 +48,10 @@ export class GatewayState {
   #onIdle: (() => void) | undefined = undefined;
 
   constructor(app: HttpApp, system: ActorSystem, settings: GatewaySettings) {
-    const { limits } = this.settings = settings;
-    const { ended } = this.resources = hostOf(system).inRoom("http");
+    this.settings = settings;
+    this.resources = hostOf(system).inRoom("http");
+    const { limits } = settings;
+    const { ended } = this.resources;
     this.#app = app;
     this.#system = system;
     this.destinations = new Destinations(system, settings);

@@ -19,10 +19,10 @@ import type { Caller, GatewayState, Work } from "./gateway_state.ts";
 import type { ObservedWork } from "../../actor/call_observer.ts";
 import { CHANGES } from "../../actor/classes/methods.ts";
 
-/** Far more would overflow the stack, which would count as a failure of the actor. */
+/** The most arguments of a call. Far more would overflow the stack and fail the actor. */
 const MAX_ARGUMENTS = 256;
 
-/** Milliseconds after a deadline in which the system may still tell that nothing was handled. */
+/** Milliseconds after a deadline in which the system may still report that the call never ran. */
 const GRACE_MS = 5;
 
 /** What a client asks for. */
@@ -128,7 +128,8 @@ export class Operation<T extends Encoded> implements Work {
     onRefused: (error: HttpError) => void,
   ): Promise<void> {
     const { settings: { limits: { callTimeoutMs } }, resources: { clock } } = this.#gatewayState;
-    const [args, since] = [this.#streamArgs, this.#reauthorizingSince];
+    const args = this.#streamArgs;
+    const since = this.#reauthorizingSince;
     if (args === undefined || (since !== undefined && clock.now() - since < callTimeoutMs)) return;
     try {
       if (since !== undefined) throw new PulsingTimeoutError("allow", callTimeoutMs);
@@ -154,7 +155,8 @@ export class Operation<T extends Encoded> implements Work {
     this.#observed?.end(reason);
     if (this.#check) this.#gatewayState.abandoned.add(this.#request.caller.clientKey, this.#check);
     this.#end();
-    this.#outcome.reject(this.#failure = this.#gatewayState.report(reason, this.#request.target));
+    this.#failure = this.#gatewayState.report(reason, this.#request.target);
+    this.#outcome.reject(this.#failure);
     this.#call.cancel(reason);
     return reason;
   }
@@ -225,7 +227,9 @@ export class Operation<T extends Encoded> implements Work {
   async #checked<R>(check: () => Promise<R>): Promise<R> {
     this.checkWanted();
     try {
-      return await (this.#check = check());
+      const checking = check();
+      this.#check = checking;
+      return await checking;
     } finally {
       this.#check = undefined;
     }
@@ -267,7 +271,8 @@ export class Operation<T extends Encoded> implements Work {
       ? store.add(source, { userKey, target, encode }, args)
       : undefined;
     this.#items = stored?.stream.attach(0) ?? source;
-    const [items, streamId] = [this.#items, stored?.id];
+    const items = this.#items;
+    const streamId = stored?.id;
     return target.kind === "workflow"
       ? { items, streamId, idPrefix: "", position: firstIndexOf(args) }
       : { items, streamId, idPrefix: streamId && `${streamId}:`, position: 1 };

@@ -91,7 +91,7 @@ async function resultOf(run: WorkflowRun): Promise<unknown> {
   }
 }
 
-/** A run calls nobody while it answers, so these errors are about the call itself. */
+/** A run makes no other call while it answers, so these errors come from this call. */
 function refusalOf(error: unknown): HttpError | undefined {
   if (!isPulsingError(error)) return undefined;
   const { kind, message, retryable } = error;

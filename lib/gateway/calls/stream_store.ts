@@ -41,7 +41,9 @@ export class StreamStore {
     const { clock, random } = this.#resources;
     if (this.#streams.size >= maxResumableStreams) this.#makeRoom(origin.userKey);
     const id = randomId(random);
-    const onGone = () => void this.#streams.delete(id);
+    const onGone = () => {
+      this.#streams.delete(id);
+    };
     const stream = new ResumableStream(source, { clock, resumeMs, resumeBytes, onGone });
     const stored = { ...origin, id, args, stream };
     this.#streams.set(id, stored);

@@ -186,7 +186,8 @@ export class ConnectionCalls {
     const upload = this.#uploads.get(id);
     if (upload === undefined) return;
     const { maxUploadBytes } = this.#gatewayState.settings.limits;
-    if ((upload.call.uploadedBytes += item.length) <= maxUploadBytes) {
+    upload.call.uploadedBytes += item.length;
+    if (upload.call.uploadedBytes <= maxUploadBytes) {
       return upload.items.push(new Uint8Array(item)); // a view would keep its whole message
     }
     upload.items.end({

@@ -42,7 +42,8 @@ const decoder = new Decoder(DEFAULT_LIMITS, {
     if (!ACCEPTED.has(type)) refuse();
   },
   checkEntries(count) {
-    if ((comparisons += count ** 2) <= MAX_ENTRIES ** 2) return;
+    comparisons += count ** 2;
+    if (comparisons <= MAX_ENTRIES ** 2) return;
     throw badRequest("its maps and sets are too large, send lists instead");
   },
 });

@@ -57,7 +57,9 @@ async function* valuesOf(
 }
 
 function* valuesIn(lines: Iterator<string>, maxBytes: number): Generator<unknown> {
-  for (let line; !(line = readText(() => lines.next())).done;) {
+  while (true) {
+    const line = readText(() => lines.next());
+    if (line.done) return;
     if (line.value.length > maxBytes) throw overLimit(413, "maxBodyBytes", maxBytes);
     if (line.value.trim() !== "") yield checkShape(parseJson(line.value));
   }

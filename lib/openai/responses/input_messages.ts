@@ -36,7 +36,8 @@ export function messagesOf(input: readonly unknown[], resolve: ItemResolver): Ch
       continue;
     }
     if (turn === undefined || isNextTurn(item, turn)) {
-      messages.push(turn = { role: "assistant", content: "" });
+      turn = { role: "assistant", content: "" };
+      messages.push(turn);
     }
     addToTurn(turn, item, param);
   }
@@ -73,7 +74,8 @@ function addToTurn(turn: Turn, item: Fields, param: string): void {
       arguments: textOf(item, "arguments", param),
     };
     const id = textOf(item, "call_id", param);
-    (turn.tool_calls ??= []).push({ id, type: "function", function: called });
+    turn.tool_calls ??= [];
+    turn.tool_calls.push({ id, type: "function", function: called });
     turn.content ||= null;
   } else if (item["type"] === "reasoning") {
     const text = joined(item["content"], "text", `${param}.content`) ||

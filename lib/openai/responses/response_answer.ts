@@ -114,7 +114,10 @@ export class ResponseAnswer implements StreamFormat, WholeFormat {
 
   #addText(kind: TextKind, text: unknown, logprobs: readonly unknown[]): void {
     if (!isText(text) || text === "") return;
-    if (typeof this.#open?.source === "number") return void this.#late.push([kind, text, logprobs]);
+    if (typeof this.#open?.source === "number") {
+      this.#late.push([kind, text, logprobs]);
+      return;
+    }
     if (this.#open?.source !== kind) {
       this.#beginItem(textItem(kind, this.#parts.newId(), this.#emit));
     }
@@ -157,7 +160,8 @@ export class ResponseAnswer implements StreamFormat, WholeFormat {
 
   #event(type: string, fields: Fields): void {
     if (!this.#parts.request.chat.stream) return;
-    const data = event({ type, sequence_number: this.#sequence++, ...fields });
+    const data = event({ type, sequence_number: this.#sequence, ...fields });
+    this.#sequence++;
     this.#events += `event: ${type}\n${data}`;
   }
 

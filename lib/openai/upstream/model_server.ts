@@ -118,7 +118,8 @@ export class ModelServer {
   async #text(response: DirectAnswer, maxChars: number, signal: AbortSignal): Promise<string> {
     let whole = "";
     for await (const text of this.#texts(response, signal)) {
-      if ((whole += text).length > maxChars) break;
+      whole += text;
+      if (whole.length > maxChars) break;
     }
     return whole.slice(0, maxChars + 1);
   }

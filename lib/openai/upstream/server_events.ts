@@ -15,7 +15,9 @@ export function eventReader(): (text: string) => readonly string[] {
   const events: string[] = [];
   const parser = createParser({
     maxBufferSize: MAX_EVENT_CHARS,
-    onEvent: ({ data }) => void (data !== "" && events.push(data)),
+    onEvent({ data }) {
+      if (data !== "") events.push(data);
+    },
     onError({ type, field, value }) {
       // Older versions of llama.cpp send errors in a field of their own.
       if (field === "error") events.push(`{"error":${value}}`);

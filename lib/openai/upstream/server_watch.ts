@@ -31,13 +31,15 @@ export class ServerWatch implements Upstream {
   readonly #leaving = new Set<Offer>();
   readonly #stop = new AbortController();
   readonly #ended: AbortSignal;
-  #doubt = new AbortController();
+  /** Aborts when a request fails, which brings the next check forward. */
+  #recheck = new AbortController();
   #status: UpstreamStatus | undefined;
   #watching: Promise<void> = Promise.resolve();
 
   constructor(settings: UpstreamSettings) {
     const { system, url, apiKey } = settings;
-    const host = this.#host = hostOf(system).inRoom("http");
+    const host = hostOf(system).inRoom("http");
+    this.#host = host;
     this.#settings = settings;
     this.#warnings = new RateLimitedWarnings(host.clock, host.logger);
     this.#ended = AbortSignal.any([this.#stop.signal, host.draining]);
@@ -94,9 +96,9 @@ export class ServerWatch implements Upstream {
 
   /** Ends early if a request has failed since the last check began. */
   async #pause(delayMs: number): Promise<void> {
-    using either = linked(this.#ended, this.#doubt);
+    using either = linked(this.#ended, this.#recheck);
     await sleep(this.#host.clock, delayMs, either.signal).catch(() => {}); // see the next check
-    this.#doubt = new AbortController();
+    this.#recheck = new AbortController();
   }
 
   async #check(signal: AbortSignal): Promise<void> {
@@ -118,7 +120,8 @@ export class ServerWatch implements Upstream {
   async #ask(signal: AbortSignal): Promise<UpstreamStatus | undefined> {
     const { server } = this.#offerHost;
     const { checkTimeoutMs } = this.#settings;
-    const [progress, late] = [server.progress, new AbortController()];
+    const { progress } = server;
+    const late = new AbortController();
     const expire = () => late.abort(unavailable(`it has been silent for ${checkTimeoutMs} ms`));
     const timer = this.#host.clock.setTimer(expire, checkTimeoutMs);
     using either = linked(signal, late);
@@ -171,7 +174,7 @@ export class ServerWatch implements Upstream {
   }
 
   #onFailure(model: string, error: unknown): void {
-    this.#doubt.abort();
+    this.#recheck.abort();
     if (isRelayed(error)) return;
     const fields = { url: this.#settings.url, model, problem: asError(error).message };
     this.#warnings.warn("request", "a request to the model server failed", fields);
