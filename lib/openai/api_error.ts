@@ -46,6 +46,13 @@ function modelNotFound(name: string, why: string, headers: Record<string, string
   return new HttpError(404, "actor-not-found", message, fields);
 }
 
+/** 429: the user has as many open requests as one user may have. */
+export function tooManyOfUser(open: number): HttpError {
+  const message = `Cannot take the request: the user has ${open} open requests, which is ` +
+    'the limit "maxRequestsPerUser"; wait until one has ended';
+  return new HttpError(429, "limit-exceeded", message, { code: "rate_limit_exceeded" });
+}
+
 /** 500: the model broke its contract. The error has a cause, so that it is logged. */
 export function invalidAnswer(why: string): HttpError {
   const cause = new TypeError(`Cannot use the model's answer: ${why}`);

@@ -3,16 +3,16 @@
 import { BodyBudget } from "../http/body_budget.ts";
 import { type Context, type Hono, HttpApp, type RouteHandler } from "../http/http_app.ts";
 import { keepOpen } from "../http/long_response_settings.ts";
+import { Quota } from "../http/quota.ts";
 import { readJson } from "../http/request_body.ts";
 import { hostOf } from "../system/services/service_host.ts";
-import { errorBody } from "./api_error.ts";
+import { errorBody, tooManyOfUser } from "./api_error.ts";
 import { Catalog } from "./catalog.ts";
 import { type OpenaiLimits, type OpenaiOptions, settingsOf } from "./options.ts";
 import { chatOrder, embeddingOrder, type Order, responseOrder } from "./orders.ts";
 import { ItemCache } from "./responses/item_cache.ts";
 import { RoutedRequest, type Visit } from "./routed_request.ts";
 import { type ServedParts, ServedRequest } from "./served_request.ts";
-import { UserRequests } from "./user_requests.ts";
 
 /**
  * The class of the package `hono`, which documents it.
@@ -70,7 +70,7 @@ class OpenaiApp<User> {
   readonly #catalog: Catalog<User>;
   readonly #limits: OpenaiLimits;
   readonly #bodies: BodyBudget;
-  readonly #users: UserRequests;
+  readonly #users: Quota<string | undefined>;
   readonly #onUsage: ServedParts["onUsage"];
 
   constructor(options: OpenaiOptions<User>) {
@@ -80,7 +80,7 @@ class OpenaiApp<User> {
     this.#catalog = catalog;
     this.#limits = limits;
     this.#bodies = new BodyBudget(limits.maxPendingBodyBytes);
-    this.#users = new UserRequests(limits.maxRequestsPerUser);
+    this.#users = new Quota(limits.maxRequestsPerUser, tooManyOfUser);
     this.#onUsage = options.onUsage as ServedParts["onUsage"]; // its users come from `identify`
     this.http = new HttpApp(options, (error) => JSON.stringify(errorBody(error)), {
       hasRequestIds: true,
@@ -110,7 +110,7 @@ class OpenaiApp<User> {
   #serve(path: string, orderOf: (body: unknown, visit: Visit) => Order): void {
     this.#route("POST", path, async (visit, { req }) => {
       // A request counts while its body is read, so that one user cannot take all room for bodies.
-      const leave = this.#users.enter(visit.userKey);
+      const leave = this.#users.take(visit.userKey);
       let served: ServedRequest | undefined;
       try {
         const body = await readJson(req, this.#limits, hostOf(visit.system).clock, this.#bodies);

@@ -8,9 +8,9 @@
  */
 
 import { overLimit } from "../../http/http_error.ts";
+import { Quota } from "../../http/quota.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
 import type { GatewayLimits } from "../gateway_limits.ts";
-import { Quota } from "./quota.ts";
 
 /** Counts such checks by client. */
 export class AbandonedChecks {
@@ -22,7 +22,7 @@ export class AbandonedChecks {
   constructor(limits: GatewayLimits, resources: ServiceHost) {
     this.#limits = limits;
     this.#resources = resources;
-    this.#quota = new Quota(limits, "maxCalls");
+    this.#quota = Quota.of(limits, "maxCalls");
     resources.ended.addEventListener("abort", () => this.#running.forEach((forget) => forget()));
   }
 

@@ -3,6 +3,7 @@
 import { isPulsingError } from "../../errors.ts";
 import type { HttpApp, Identity } from "../../http/http_app.ts";
 import { HttpError, notHandled } from "../../http/http_error.ts";
+import { Quota } from "../../http/quota.ts";
 import { originOf } from "../../pending_connections.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
 import { hostOf, type ServiceHost } from "../../system/services/service_host.ts";
@@ -10,7 +11,6 @@ import type { Rule, Target } from "../exposure.ts";
 import type { GatewaySettings } from "../gateway_options.ts";
 import { AbandonedChecks } from "./abandoned_checks.ts";
 import { Destinations } from "./destinations.ts";
-import { Quota } from "./quota.ts";
 import { StreamStore } from "./stream_store.ts";
 
 /** Who makes a call. */
@@ -58,10 +58,10 @@ export class GatewayState {
     this.store = new StreamStore(settings, this.resources);
     this.abandoned = new AbandonedChecks(limits, this.resources);
     this.quotas = {
-      calls: new Quota(limits, "maxCalls"),
-      streams: new Quota(limits, "maxStreams"),
-      resumable: new Quota(limits, "maxResumableStreams"),
-      connections: new Quota(limits, "maxConnections"),
+      calls: Quota.of(limits, "maxCalls"),
+      streams: Quota.of(limits, "maxStreams"),
+      resumable: Quota.of(limits, "maxResumableStreams"),
+      connections: Quota.of(limits, "maxConnections"),
     };
     hostOf(system).onShutdown("finish", () => this.#drain());
     ended.addEventListener("abort", () => {
