@@ -8,6 +8,7 @@
 import { PulsingRuntimeError } from "../errors.ts";
 import { DEFAULT_BUCKET_BYTES } from "../fixed_limits.ts";
 import { integer, readOptions, withDefault } from "../options.ts";
+import { partitionPoint } from "../partition_point.ts";
 import { committedByAll, committedOffsets } from "./group_offsets.ts";
 import type {
   Backend,
@@ -106,16 +107,11 @@ class MemoryStorage implements VolatileStorage {
 
   close(): void {}
 
-  /** Finds the batch that contains an offset, or the first one behind it, by binary search. */
+  /** Finds the batch that contains an offset, or the first one after it. */
   #indexOf(offset: number): number {
-    let [low, high] = [this.#first, this.#batches.length];
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      const batch = this.#batches[middle];
-      if (batch !== undefined && batch.offset + batch.count <= offset) low = middle + 1;
-      else high = middle;
-    }
-    return low;
+    const isBefore = (batch: StoredBatch | undefined) =>
+      batch !== undefined && batch.offset + batch.count <= offset;
+    return partitionPoint(this.#batches, isBefore, this.#first);
   }
 
   /**

@@ -1,7 +1,8 @@
-/** The policy that sends all calls with the same key to the same actor. */
+/** The policy that sends all calls with the same key to the same actor, and its hash ring. */
 
 import { callback, integer, type OptionTable, readOptions, withDefault } from "../../options.ts";
-import { DEFAULT_VIRTUAL_NODES, HashRing } from "./hash_ring.ts";
+import { partitionPoint } from "../../partition_point.ts";
+import { compareHashes, type Hash64, murmurHash64A } from "./murmur_hash.ts";
 import type { Candidate, Policy, PolicyCall } from "./policies.ts";
 import { type TextOf, textReader } from "./call_text.ts";
 
@@ -26,6 +27,17 @@ export interface ConsistentHashOptions {
    */
   readonly virtualNodes?: number;
 }
+
+/** Points of one label on the ring; this number makes the shares of the owners about equal. */
+const DEFAULT_VIRTUAL_NODES = 160;
+
+const SEED = 4_193_360_111;
+
+interface Point extends Hash64 {
+  readonly label: string;
+}
+
+const encoder = new TextEncoder();
 
 const NAME = "ConsistentHashPolicy";
 const OPTIONS = {
@@ -99,4 +111,54 @@ export class ConsistentHashPolicy implements Policy {
     if (isSame) return this.#ring;
     return this.#ring = new HashRing(candidates.map(({ nodeId }) => nodeId), this.#virtualNodes);
   }
+}
+
+/**
+ * Assigns each key to one of a set of labels.
+ *
+ * Every label has several points on the ring: the hashes of `"<label>:<number>"`. A key belongs to
+ * the first point at or after its own hash, or to the very first point if there is none. So all
+ * nodes find the same owner for a key, whatever the order of the labels. If a label is removed,
+ * only its keys move, spread over the others. A new label gets keys from all others.
+ */
+export class HashRing {
+  /** The labels in the order in which they were given. */
+  readonly labels: readonly string[];
+  readonly #points: readonly Point[];
+
+  /**
+   * Creates a ring with `labels * virtualNodes` points.
+   *
+   * @param virtualNodes Number of points for each label, a positive integer.
+   */
+  constructor(labels: readonly string[], virtualNodes: number = DEFAULT_VIRTUAL_NODES) {
+    this.labels = [...labels];
+    this.#points = [...new Set(labels)]
+      .flatMap((label) => pointsOf(label, virtualNodes))
+      .sort(comparePoints);
+  }
+
+  /** The label that a key belongs to; `undefined` if there are no labels. */
+  owner(key: string): string | undefined {
+    const points = this.#points;
+    const hash = hashOf(key);
+    const index = partitionPoint(points, (point) => compareHashes(point, hash) < 0);
+    return (points[index] ?? points[0])?.label;
+  }
+}
+
+function pointsOf(label: string, virtualNodes: number): Point[] {
+  return Array.from({ length: virtualNodes }, (_, number) => {
+    const { high, low } = hashOf(`${label}:${number}`);
+    return { high, low, label };
+  });
+}
+
+function hashOf(text: string): Hash64 {
+  return murmurHash64A(encoder.encode(text), SEED);
+}
+
+/** Sorts by hash; points with the same hash are sorted by label. */
+function comparePoints(one: Point, other: Point): number {
+  return compareHashes(one, other) || (one.label < other.label ? -1 : 1);
 }

@@ -1,7 +1,8 @@
 /** The backend `"memory"`. Each node has the records of its own keys, which move with them. */
 
+import { SortedSet } from "../../service/sorted_set.ts";
 import type { MovedItem, MovedRecord } from "../protocol.ts";
-import { compareUtf8, SortedKeys } from "../sorted_keys.ts";
+import { compareUtf8, keysWithin } from "../sorted_keys.ts";
 import type {
   DueEntity,
   EntityRecord,
@@ -14,7 +15,7 @@ import type {
 interface Collection {
   readonly items: Map<number | string, Uint8Array>;
   /** Empty for a list. */
-  readonly order: SortedKeys;
+  readonly order: SortedSet<string>;
 }
 
 /** Records in a map. */
@@ -141,7 +142,7 @@ export class MemoryStorage implements EntityStorage {
 
 function apply(collections: Map<string, Collection>, change: ItemChange): void {
   const { items, order } = collections.get(change.collection) ??
-    { items: new Map(), order: new SortedKeys() };
+    { items: new Map(), order: new SortedSet(compareUtf8) };
   if (change.kind === "put") {
     if (typeof change.key === "string" && !items.has(change.key)) order.add(change.key);
     items.set(change.key, change.bytes);
@@ -158,7 +159,7 @@ function apply(collections: Map<string, Collection>, change: ItemChange): void {
 
 function* keysIn({ order }: Collection, query: ItemQuery): Generator<number | string> {
   if (query.kind === "entry") yield query.key;
-  else if (query.kind === "map") yield* order.within(query.prefix, query.after);
+  else if (query.kind === "map") yield* keysWithin(order, query.prefix, query.after);
   else for (let index = query.from; index < query.to; index++) yield index;
 }
 

@@ -1,5 +1,6 @@
 /** Finds the buckets of a reader that have fetched records, without looking at all of them. */
 
+import { partitionPoint } from "../../partition_point.ts";
 import type { BucketCursor } from "./bucket_cursor.ts";
 
 /** What the index needs of a cursor. */
@@ -58,12 +59,6 @@ export class FilledCursors<C extends Cursor = BucketCursor> {
 
   /** Where an index is in the list, or would be. */
   #placeOf(index: number): number {
-    let low = 0;
-    for (let high = this.#filled.length; low < high;) {
-      const middle = Math.floor((low + high) / 2);
-      if ((this.#filled[middle] ?? 0) < index) low = middle + 1;
-      else high = middle;
-    }
-    return low;
+    return partitionPoint(this.#filled, (filled) => filled < index);
   }
 }

@@ -1,19 +1,16 @@
 /** A sorted table in memory. */
 
+import { SortedSet } from "../../service/sorted_set.ts";
 import type { StateTable, TableChanges, TableRow } from "../storage.ts";
 import { LAST_KEY } from "./typed_rows.ts";
-
-/** A chunk with more keys is split, so an insert never moves more than these. */
-const CHUNK_KEYS = 512;
 
 /** Roughly what a row costs beside its characters. */
 const ROW_BYTES = 96;
 
-/** Keeps values in a map, and their keys in sorted chunks. */
+/** Keeps values in a map, and their keys in a sorted set. */
 export class MemoryTable implements StateTable {
   readonly #values = new Map<string, string>();
-  /** None of them is empty. */
-  readonly #chunks: string[][] = [];
+  readonly #keys = new SortedSet(compareKeys);
   #bytes = 0;
 
   /** Roughly the memory that it takes. */
@@ -27,16 +24,9 @@ export class MemoryTable implements StateTable {
 
   range(from: string, to: string, limit: number): TableRow[] {
     const rows: TableRow[] = [];
-    for (
-      let [chunk, index] = this.#placeOf(from);
-      chunk < this.#chunks.length;
-      chunk++, index = 0
-    ) {
-      const keys = this.#chunks[chunk] ?? [];
-      for (let key = keys[index]; key !== undefined; key = keys[++index]) {
-        if (key >= to || rows.length >= limit) return rows;
-        rows.push([key, this.#values.get(key) ?? ""]);
-      }
+    for (const key of this.#keys.from(from)) {
+      if (key >= to || rows.length >= limit) break;
+      rows.push([key, this.#values.get(key) ?? ""]);
     }
     return rows;
   }
@@ -55,30 +45,9 @@ export class MemoryTable implements StateTable {
       this.#bytes += costOf(key, value) - costOf(key, old);
       if (value !== undefined) {
         this.#values.set(key, value);
-        if (old === undefined) this.#insert(key);
-      } else if (this.#values.delete(key)) this.#remove(key);
+        if (old === undefined) this.#keys.add(key);
+      } else if (this.#values.delete(key)) this.#keys.delete(key);
     }
-  }
-
-  #insert(key: string): void {
-    const [chunk, index] = this.#placeOf(key);
-    const keys = this.#chunks[chunk] ??= [];
-    keys.splice(index, 0, key);
-    if (keys.length > CHUNK_KEYS) this.#chunks.splice(chunk + 1, 0, keys.splice(CHUNK_KEYS / 2));
-  }
-
-  #remove(key: string): void {
-    const [chunk, index] = this.#placeOf(key);
-    this.#chunks[chunk]?.splice(index, 1);
-    if (this.#chunks[chunk]?.length === 0) this.#chunks.splice(chunk, 1);
-  }
-
-  /** Where a key is, or belongs. */
-  #placeOf(key: string): [chunk: number, index: number] {
-    const chunks = this.#chunks;
-    const chunk = firstFrom(key, chunks.length - 1, (index) => chunks[index]?.at(-1));
-    const keys = chunks[chunk] ?? [];
-    return [chunk, firstFrom(key, keys.length, (index) => keys[index])];
   }
 }
 
@@ -86,13 +55,8 @@ function costOf(key: string, value: string | undefined): number {
   return value === undefined ? 0 : key.length + value.length + ROW_BYTES;
 }
 
-/** The first index whose key is not below the given one, by binary search. */
-function firstFrom(key: string, length: number, at: (index: number) => string | undefined): number {
-  let [low, high] = [0, length];
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if ((at(middle) ?? "") < key) low = middle + 1;
-    else high = middle;
-  }
-  return low;
+/** Keys are ASCII, so this is the order of their bytes. */
+function compareKeys(one: string, other: string): number {
+  if (one < other) return -1;
+  return one === other ? 0 : 1;
 }

@@ -1,6 +1,7 @@
 /** The batches of a topic that a reader may still need. */
 
 import { MAX_TOPIC_HISTORY, MAX_TOPIC_HISTORY_BYTES } from "../../fixed_limits.ts";
+import { partitionPoint } from "../../partition_point.ts";
 import type { BrokerBatch, PublishedBatch } from "../broker_protocol.ts";
 
 /** A batch, with the size of all batches before it. */
@@ -79,14 +80,6 @@ export class BatchLog {
 
   /** The index of the batch that contains a position, or of the first one behind it. */
   #indexOf(position: number): number {
-    let low = this.#gone;
-    let high = this.#batches.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      const { at, count } = this.#batches[middle] as LoggedBatch; // the index is valid
-      if (at + count > position) high = middle;
-      else low = middle + 1;
-    }
-    return low;
+    return partitionPoint(this.#batches, ({ at, count }) => at + count <= position, this.#gone);
   }
 }

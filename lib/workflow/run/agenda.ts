@@ -4,6 +4,8 @@
  * @module
  */
 
+import { partitionPoint } from "../../partition_point.ts";
+
 /** A sorted array: most items arrive in order, and are added at its end. */
 export class Agenda<T> {
   #items: { readonly rank: number; readonly item: T }[] = [];
@@ -41,13 +43,6 @@ export class Agenda<T> {
   }
 
   #after(rank: number): number {
-    let low = this.#head;
-    let high = this.#items.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if ((this.#items[middle]?.rank ?? Infinity) <= rank) low = middle + 1;
-      else high = middle;
-    }
-    return low;
+    return partitionPoint(this.#items, (one) => one.rank <= rank, this.#head);
   }
 }

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { HashRing } from "../../../../lib/cluster/policies/hash_ring.ts";
+import { HashRing } from "../../../../lib/cluster/policies/consistent_hash.ts";
 import { seededRandom, shuffled } from "../../../../lib/world/random.ts";
 import { test } from "../../../harness.ts";
 
