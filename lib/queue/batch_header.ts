@@ -19,7 +19,10 @@ import { toHex } from "../world/hex.ts";
 /** The length of a header. */
 export const HEADER_BYTES = 24;
 
-const [TIME_AT, SERIAL_AT] = [10, 16];
+/** Where the put time begins in a header. */
+const TIME_AT = 10;
+/** Where the serial begins in a header. */
+const SERIAL_AT = 16;
 
 /** Shared by all calls, so that a single put allocates nothing here. */
 const header: Uint8Array = new Uint8Array(HEADER_BYTES);

@@ -1,4 +1,4 @@
-/** The open log of a bucket: queues the calls of many users to one storage. */
+/** The open log of a bucket: runs the calls of all its users on one storage, one at a time. */
 
 import type { NodeId } from "../address.ts";
 import { isPulsingError, type PulsingError } from "../errors.ts";
@@ -95,7 +95,7 @@ export class BucketLog {
     return this.#refusal === undefined;
   }
 
-  /** The offset of the oldest record; 0 if the storage does not tell. */
+  /** The offset of the oldest record; 0 if the storage does not report it. */
   get start(): number {
     return this.#storage.upkeep?.start() ?? this.volatile?.start ?? 0;
   }
@@ -236,8 +236,8 @@ export class BucketLog {
   /**
    * Hands records in memory over to another node, one part per call.
    *
-   * With the last part the log stops to take calls. That includes those that are already waiting:
-   * whatever a writer was told is stored must be in the parts.
+   * With the last part the log stops taking calls, including those that are already waiting: every
+   * record that was confirmed to a writer must be in the parts.
    *
    * @param from The offset up to which the other node has the records.
    */
@@ -301,7 +301,7 @@ export class BucketLog {
   }
 
   /**
-   * Calls the storage once all earlier calls have ended. Notices when another node has opened it.
+   * Calls the storage once all earlier calls have ended. Detects a takeover by another node.
    */
   use<R>(work: (storage: BucketStorage) => R | Promise<R>): R | Promise<R> {
     return this.#mutex.run(() => {

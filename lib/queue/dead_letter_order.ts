@@ -24,7 +24,7 @@ export function newestOf<T extends DeadJobPlace>(
     .sort(compare).slice(0, limit);
 }
 
-/** Many jobs fail in one millisecond, so the place decides between those. */
+/** Orders the newest first. Many jobs fail in one millisecond, so their places break ties. */
 function compare(one: DeadJobPlace, other: DeadJobPlace): number {
   return other.failedAt - one.failedAt || other.offset - one.offset ||
     other.bucketId - one.bucketId ||

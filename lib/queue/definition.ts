@@ -11,7 +11,7 @@ import type { QueueRetention, QueueStorageOptions } from "../contracts/queue_opt
 export interface QueueDefinition extends QueueStorageOptions {
   readonly numBuckets?: number;
   readonly bucketColumn?: string;
-  /** What a bucket has told. It applies only to buckets that have none stored. */
+  /** The retention that a bucket has reported. It applies only to buckets that have none stored. */
   readonly retention?: QueueRetention | undefined;
   /** Whether a writer requests it: then {@link DEFAULT_DEFINITION} fills what is not set. */
   readonly isWritten?: true;

@@ -37,9 +37,9 @@ export interface TakeRequest extends HolderRequest {
   readonly leaseMs: number;
   /** Whether the holder can run a job alone; see {@link LeasedJob.isReserved}. */
   readonly canReserve?: boolean;
-  /** How many more jobs it wants; see {@link LeasedJob.isAhead}. Owners before 0.2.0 give none. */
+  /** How many jobs to prefetch; see {@link LeasedJob.isAhead}. Owners before 0.2.0 give none. */
   readonly ahead?: number;
-  /** Is stored in the same write. Owners before 0.2.0 ignore it. */
+  /** A report to store in the same write. Owners before 0.2.0 ignore it. */
   readonly report?: ReportRequest | undefined;
 }
 
@@ -62,8 +62,8 @@ export interface LeasedJob extends JobRecord {
    */
   readonly isReserved?: true | undefined;
   /**
-   * The job is beyond the `limit` of the request. If the holder falls silent before it has reported
-   * the job as `begun`, the attempt does not count.
+   * The job is prefetched: it is beyond the `limit` of the request. If the holder stops renewing it
+   * before it has reported the job as `begun`, the attempt does not count.
    */
   readonly isAhead?: true | undefined;
 }
@@ -100,7 +100,7 @@ export type JobOutcome =
 export interface ReportRequest extends HolderRequest {
   readonly outcomes: readonly (readonly [LeaseName, JobOutcome])[];
   readonly renewals: readonly LeaseName[];
-  /** Counts the attempts of jobs that are reserved, or were fetched ahead. */
+  /** Reserved or prefetched jobs that have begun, so that their attempts count. */
   readonly begun?: readonly LeaseName[];
 }
 

@@ -40,7 +40,9 @@ class MemoryStorage implements VolatileStorage {
   readonly upkeep: StorageUpkeep = {
     start: () => this.start,
     commits: () => this.groups,
-    forget: (name) => void this.groups.delete(name),
+    forget: (name) => {
+      this.groups.delete(name);
+    },
     trim: (offset) => this.#trim(offset),
     destroy: () => this.#trim(this.#end),
   };
@@ -83,7 +85,8 @@ class MemoryStorage implements VolatileStorage {
 
   read(offset: number, limits: ReadLimits): readonly StoredBatch[] {
     const found: StoredBatch[] = [];
-    let [records, bytes] = [0, 0];
+    let records = 0;
+    let bytes = 0;
     for (let index = this.#indexOf(offset); index < this.#batches.length; index++) {
       const batch = this.#batches[index];
       if (batch === undefined) continue;
@@ -132,7 +135,8 @@ class MemoryStorage implements VolatileStorage {
     for (;;) {
       const oldest = this.#batches[this.#first];
       if (oldest === undefined || oldest.offset + oldest.count > offset) break;
-      this.#batches[this.#first++] = undefined;
+      this.#batches[this.#first] = undefined;
+      this.#first++;
       this.#bytes -= oldest.bytes.length + BATCH_BYTES;
     }
     if (this.#first * 2 < this.#batches.length) return;

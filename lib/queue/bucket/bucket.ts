@@ -113,7 +113,7 @@ class Bucket {
       if (open === undefined) return UNKNOWN_QUEUE;
       this.#defined.notify();
       if (wasOpen && from !== undefined) await this.#ownership.merge(from);
-      // A bucket that was lost with its node learns the retention from those who know it.
+      // A bucket that was lost with its node gets its retention back from the handles that know it.
       const { served } = this.#ownership.owned;
       if (requested.retention && !served.retention && served.log.canDelete) {
         await served.retain(requested.retention);
@@ -208,7 +208,7 @@ class Bucket {
     );
   }
 
-  /** Gives out leases. */
+  /** Leases jobs to a worker or reader. */
   takeJobs(request: jobs.TakeRequest): Promise<jobs.TakeReply> {
     return this.#served.jobs.withGroup(request.group, (group) => group.take(request));
   }
@@ -327,7 +327,9 @@ class Bucket {
         this.#host.logger.error("a bucket cannot be given to its owner", {
           error,
         });
-      }).finally(() => this.#offering = undefined);
+      }).finally(() => {
+        this.#offering = undefined;
+      });
     }
   }
 

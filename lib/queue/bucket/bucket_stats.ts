@@ -10,7 +10,7 @@ import { groupsIn } from "../group_offsets.ts";
 import { ONE_BATCH } from "../batch_scan.ts";
 import type { ServedBucket } from "./served_bucket.ts";
 
-/** How long to wait for the age of a record. Stats matter most when the storage is in trouble. */
+/** How long to wait for the age of a record. Stats matter most when the storage has problems. */
 const AGE_MS = 1_000;
 
 /** Part of the protocol between nodes. Versions without jobs leave out what is optional. */

@@ -11,7 +11,7 @@ interface Sibling {
   remove(removal: Removal): Promise<boolean>;
 }
 
-/** Called by a bucket that is idle. Bucket 0 decides; the others only see to it that it is open. */
+/** Called by an idle bucket. Bucket 0 decides; the others only make sure that bucket 0 is open. */
 export async function removeIfIdle(
   { queue, bucketId }: BucketName,
   definition: QueueDefinition,
@@ -22,7 +22,10 @@ export async function removeIfIdle(
     const sibling = await find({ queue, bucketId });
     return (await sibling.attach(definition)).hasJobs ? sibling : undefined;
   };
-  if (bucketId !== 0) return void await open(0);
+  if (bucketId !== 0) {
+    await open(0);
+    return;
+  }
   const { numBuckets = 1, retention: { queueIdleMs: idleMs = Infinity } = {} } = definition;
   const isRemoved = await removeEverywhere(numBuckets, { idleMs }, async (bucketId, removal) => {
     return await (await open(bucketId))?.remove(removal) ?? false;

@@ -50,7 +50,9 @@ export class LogMerger {
     });
   }
 
-  /** Makes records of the dead letters that are not in the other log any more, so that none is lost. */
+  /**
+   * Turns dead letters whose records the other log has deleted into batches, so that none is lost.
+   */
   *#copiesBefore(start: number, logId: string): Generator<StoredBatch, void> {
     for (const { group } of progressRows(this.#state).values(Infinity)) {
       const rows = new GroupRows(this.#state, group);

@@ -40,7 +40,11 @@ export class NodeBuckets {
   /** Adds a bucket, until the result is disposed. */
   add(bucket: NodeBucket): Disposable {
     this.#buckets.add(bucket);
-    return { [Symbol.dispose]: () => void this.#buckets.delete(bucket) };
+    return {
+      [Symbol.dispose]: () => {
+        this.#buckets.delete(bucket);
+      },
+    };
   }
 
   /** Collects what the open buckets of this node know of a queue; empty if there are none. */

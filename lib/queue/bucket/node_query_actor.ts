@@ -85,7 +85,7 @@ const NODE: KeyedActor<typeof QueueNode> = {
   args: [],
 };
 
-/** The start of the actor of one node. */
+/** Remembers, for each system, that its node actor is being started. */
 class NodeStart {
   started: Promise<unknown> | undefined = undefined;
 }
@@ -94,7 +94,8 @@ class NodeStart {
 export async function startQueueNode(host: ServiceHost): Promise<void> {
   const start = host.service(NodeStart);
   try {
-    await (start.started ??= actorOn(host, host.nodeId, NODE));
+    start.started ??= actorOn(host, host.nodeId, NODE);
+    await start.started;
   } catch (error) {
     start.started = undefined;
     throw error;

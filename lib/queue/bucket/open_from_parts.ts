@@ -76,7 +76,12 @@ async function checkStorage(
   });
 }
 
-/** @param state Collects the state of jobs. Half of it would count open jobs as finished. */
+/**
+ * Copies a part into the log.
+ *
+ * @param state Collects the job state, which is written only once it is complete: with half of it,
+ * open jobs would count as finished.
+ */
 async function copyPart(log: BucketLog, part: BucketPart, state: Changes): Promise<void> {
   for (const batch of part.batches) await log.adopt(batch);
   for (const [group, offset] of part.groups) await log.commit(group, offset);

@@ -17,7 +17,7 @@ export interface OpenBucket {
   readonly definition: FullDefinition;
 }
 
-/** The id of every log that outlives its node: offsets in it stay valid for good. */
+/** The id of every log that outlives its node: its offsets never become invalid. */
 const LASTING = "lasting";
 
 /**
@@ -61,7 +61,8 @@ export async function openLog(
 }
 
 /**
- * The queue "x$state" and the job state of "x" have one name in a backend. The first to write has it.
+ * Checks that the queue "x$state" and the job state of queue "x" do not share a log. A backend
+ * stores both under one name, which belongs to the first that writes.
  *
  * @throws {TypeError} The other one has written. The storage is then closed.
  */

@@ -117,8 +117,9 @@ export class Ownership {
   /**
    * Serves the bucket again if a node has received all of its records, but failed to store them.
    *
-   * That node may have handed the bucket over itself meanwhile. Records in a shared storage need no
-   * owner to survive. There the closed log stays, to show a node with another storage what is missing.
+   * That node may have handed the bucket over itself meanwhile. A shared storage keeps its records
+   * without an owner, so its log stays closed. The end of that log lets a node with another storage
+   * detect that records are missing.
    */
   notTaken(by: NodeId): void {
     if (this.#successor === by && this.#open?.log.volatile !== undefined) this.#resume();
@@ -139,8 +140,10 @@ export class Ownership {
       this.#checkOwner(); // the owner may have changed while other nodes were asked
       if (this.open === undefined) {
         if (!isEnoughToOpen(known)) return undefined;
-        const opened = () => this.#opening = undefined;
-        await (this.#opening ??= runInBackground(() => this.#openBucket(known)).finally(opened));
+        this.#opening ??= runInBackground(() => this.#openBucket(known)).finally(() => {
+          this.#opening = undefined;
+        });
+        await this.#opening;
       }
     }
     const { log, definition } = this.owned;
@@ -211,7 +214,7 @@ export class Ownership {
     await this.#open?.log.close();
   }
 
-  /** The next part of the state of jobs, if that ends with this node. */
+  /** The next part of the job state, if that state is only in this node's memory. */
   #statePart({ log, definition }: OpenBucket, fromKey: string | undefined): BucketPart | undefined {
     const { memory } = log.state;
     const { limits, logger } = this.#host;
@@ -261,7 +264,8 @@ export class Ownership {
   /** Fills the gaps in the definition of the queue with what is requested. */
   async #define(requested: QueueDefinition): Promise<OwnedBucket> {
     const definition = await withStoredDefinition(this.owned, this.#name, requested);
-    return this.#open = { ...this.owned, definition };
+    this.#open = { ...this.owned, definition };
+    return this.#open;
   }
 
   get #owner(): NodeId {
@@ -278,7 +282,8 @@ export class Ownership {
       const complete = await withStoredDefinition(opened, this.#name, requested);
       const served = new ServedBucket(this.#host, this.#name, opened.log, this.#onIdle);
       await served.resume();
-      return this.#open = { ...opened, definition: complete, served };
+      this.#open = { ...opened, definition: complete, served };
+      return this.#open;
     } catch (error) {
       await opened.log.close();
       throw error;

@@ -17,7 +17,7 @@ import { bucketKey, type BucketName } from "../bucket_name.ts";
 const UNREACHABLE_MS = 3_000;
 const RETRY_MS = 100;
 
-/** How often a call may fail to a node that probably has nothing to tell. */
+/** How often a call may fail if its node probably does not have the bucket. */
 const UNLIKELY_TRIES = 3;
 
 /** The node that would own a bucket if this one had not joined, and no other one had died. */
@@ -42,7 +42,8 @@ export async function askUnlessSuspect<R>(
   ask: () => Promise<R | undefined>,
   likely?: NodeId,
 ): Promise<R | undefined> {
-  let [tries, isGivenUp] = [0, false];
+  let tries = 0;
+  let isGivenUp = false;
   const answer = retryWhileMember(host, nodeId, async () => {
     tries++;
     return isGivenUp ? undefined : await ask();

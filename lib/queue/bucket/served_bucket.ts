@@ -15,7 +15,7 @@ import { retentionIn, storeRetention } from "../upkeep/stored_retention.ts";
 import { startSweeper } from "../upkeep/sweeper.ts";
 import { figuresOf } from "./bucket_stats.ts";
 
-/** The metadata that tells a bucket from a removed one of the same name. */
+/** The metadata that distinguishes a bucket from a removed one of the same name. */
 const GENERATION = "$generation";
 
 /** The parts of an open bucket. They end when its log is closed. */
@@ -122,7 +122,7 @@ export class ServedBucket {
     });
   }
 
-  /** Sweeps with the stored retention, unless it does already. */
+  /** Starts a sweeper for the stored retention, unless one is running with the same rules. */
   #sweep(): void {
     const retention = retentionIn(this.log.commits);
     if (JSON.stringify(retention) === JSON.stringify(this.#retention) || this.log.ended.aborted) {

@@ -75,7 +75,9 @@ async function retryWhenFreed(
   signal: AbortSignal,
 ): Promise<PutReply> {
   using patience = abortAfter(target.clock, request.patienceMs, [signal]);
-  for (let [error, seen] = [refusal, commits];;) {
+  let error = refusal;
+  let seen = commits;
+  for (;;) {
     if (!isFull(error) || patience.signal.aborted) throw error;
     if (target.served().log.newCommits.count === seen) {
       await target.served().log.newCommits.wait(patience.signal);

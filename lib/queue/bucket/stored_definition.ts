@@ -1,8 +1,8 @@
 /**
  * The definition of a queue as each bucket stores it, beside its records.
  *
- * It outlives all nodes that know the queue. It is stored with `BucketLog.commit`, which takes
- * numbers only: of the bucket column there is a hash.
+ * It outlives all nodes that know the queue. It is stored with `BucketLog.commit`, which takes only
+ * numbers, so the bucket column is stored as a hash.
  *
  * @module
  */

@@ -12,8 +12,8 @@
  *   serves the bucket
  * ```
  *
- * The new owner stores each part before it asks for the next one. An answer that got lost costs
- * nothing but another question.
+ * The new owner stores each part before it asks for the next one. If an answer is lost, it asks
+ * again.
  *
  * The state of jobs follows the last records, in parts of its own: it no longer changes by then.
  *
@@ -91,7 +91,9 @@ export async function* takeOver(
   const refusals: unknown[] = [];
   const firsts: (BucketPart | undefined)[] = [];
   for (const [nodeId, owner] of found) {
-    const refused = (error: unknown) => void refusals.push(error);
+    const refused = (error: unknown): undefined => {
+      refusals.push(error);
+    };
     firsts.push(await next(nodeId, owner, 0).catch(refused));
   }
   for (const [index, [nodeId, owner]] of found.entries()) {

@@ -57,11 +57,14 @@ export interface BucketCall<R> {
 }
 
 /**
- * The first and the longest wait between two tries.
+ * The first wait between two tries. It doubles with each try.
  *
  * A bucket moves within milliseconds. It takes longer to notice that its owner is dead.
  */
-const [FIRST_RETRY_MS, LAST_RETRY_MS] = [5, 250];
+const FIRST_RETRY_MS = 5;
+
+/** The longest wait between two tries. */
+const LAST_RETRY_MS = 250;
 
 /**
  * How long to wait for a storage that a process outside of the cluster has open.
@@ -71,10 +74,12 @@ const [FIRST_RETRY_MS, LAST_RETRY_MS] = [5, 250];
  */
 const NON_MEMBER_MS = 5_000;
 
-/** Calls that begin in one turn of the event loop, to queues with more buckets than this. */
+/**
+ * How many calls may begin in one turn of the event loop, if a queue has more buckets than this.
+ */
 export const CALLS_PER_TURN = 64;
 
-/** All clients of a system share it. */
+/** Limits the calls to buckets in each turn of the event loop, for all clients of a system. */
 class CallQuota extends TurnQuota {
   constructor({ clock }: ServiceHost) {
     super(clock, CALLS_PER_TURN);
@@ -88,7 +93,7 @@ export class BucketClient {
   readonly #queue: KnownQueue;
   #bucket: FoundBucket | undefined = undefined;
   #finding: Promise<FoundBucket> | undefined = undefined;
-  /** The last generation of the bucket that an owner has told, and how often that has changed. */
+  /** The last generation of the bucket that an owner has reported, and how often it has changed. */
   #generation: number | undefined = undefined;
   #removals = 0;
 
@@ -128,14 +133,16 @@ export class BucketClient {
         bucket = this.#bucket ?? await untilAborted(this.#find(hint), either);
         return await call(bucket, mayBeDone);
       } catch (error) {
-        // While the bucket is not open anywhere, any retryable error may pass.
+        // While the bucket is not open anywhere, any retryable error may be temporary.
         const canWait = bucket === undefined && isPulsingError(error) && error.retryable;
         const effect = effectOfFailedCall(error) ?? (canWait ? "not-done" : undefined);
         if (effect === undefined) throw error;
-        // The shorter wait ends only with that error: an outage that follows gets the whole timeout.
-        const until = this.#isHeldByNonMember(error)
-          ? Math.min(deadline, (heldSince ??= clock.now()) + NON_MEMBER_MS)
-          : deadline;
+        let until = deadline;
+        if (this.#isHeldByNonMember(error)) {
+          // The shorter wait applies only to this error: a later outage gets the whole timeout.
+          heldSince ??= clock.now();
+          until = Math.min(deadline, heldSince + NON_MEMBER_MS);
+        }
         this.forget(bucket);
         mayBeDone ||= bucket !== undefined && effect === "maybe-done";
         hint = hint === undefined && isPulsingError(error, "not-owner") ? error.nodeId : undefined;
@@ -188,8 +195,10 @@ export class BucketClient {
   }
 
   #find(hint: NodeId | undefined): Promise<FoundBucket> {
-    const found = () => this.#finding = undefined;
-    return this.#finding ??= runInBackground(() => this.#attach(hint)).finally(found);
+    this.#finding ??= runInBackground(() => this.#attach(hint)).finally(() => {
+      this.#finding = undefined;
+    });
+    return this.#finding;
   }
 
   async #attach(hint: NodeId | undefined): Promise<FoundBucket> {
@@ -202,7 +211,8 @@ export class BucketClient {
     const { logId, generation = this.#generation } = attachment;
     if (generation !== (this.#generation ?? generation)) this.#removals++;
     this.#generation = generation;
-    return this.#bucket = { ...attachment, logId: `${logId} ${this.#removals}`, actor };
+    this.#bucket = { ...attachment, logId: `${logId} ${this.#removals}`, actor };
+    return this.#bucket;
   }
 }
 

@@ -1,4 +1,4 @@
-/** The position of one reader in one bucket, with the records that it has fetched ahead. */
+/** The position of one reader in one bucket, with the records that it has prefetched. */
 
 import { PulsingRuntimeError } from "../../errors.ts";
 import { MAX_FETCHED_BYTES, MAX_FETCHED_RECORDS } from "../../fixed_limits.ts";
@@ -51,7 +51,9 @@ export class BucketCursor {
 
   constructor(client: BucketClient, offset = 0) {
     this.#client = client;
-    this.#offset = this.#fetched = this.#encoded = offset;
+    this.#offset = offset;
+    this.#fetched = offset;
+    this.#encoded = offset;
   }
 
   get bucketId(): number {
@@ -72,10 +74,14 @@ export class BucketCursor {
   seek(offset: number): void {
     this.#moves++;
     this.#polling = undefined;
-    this.#offset = this.#fetched = this.#encoded = offset;
+    this.#offset = offset;
+    this.#fetched = offset;
+    this.#encoded = offset;
     this.#batches = [];
     this.#runs = [];
-    this.#next = this.#ready = this.#available = 0;
+    this.#next = 0;
+    this.#ready = 0;
+    this.#available = 0;
   }
 
   /**
@@ -97,7 +103,7 @@ export class BucketCursor {
     for (let [run] = this.#runs; run !== undefined && taken.length < count; [run] = this.#runs) {
       const { offset, records } = run;
       const end = Math.min(records.length, this.#next + count - taken.length);
-      while (this.#next < end) taken.push(records[this.#next++]);
+      for (; this.#next < end; this.#next++) taken.push(records[this.#next]);
       this.#offset = offset + end;
       if (end < records.length) break;
       this.#runs.shift();
@@ -110,10 +116,12 @@ export class BucketCursor {
 
   /** Fetches the records that the bucket has now. Calls at the same time share one request. */
   poll(options: Omit<Fetch, "wait">): Promise<void> {
+    if (this.#polling !== undefined) return this.#polling;
     const fetch = () => this.fetch({ ...options, wait: false });
-    const polling = this.#polling ??= runInBackground(fetch).finally(() => {
+    const polling: Promise<void> = runInBackground(fetch).finally(() => {
       if (this.#polling === polling) this.#polling = undefined;
     });
+    this.#polling = polling;
     return polling;
   }
 
@@ -134,7 +142,7 @@ export class BucketCursor {
     });
   }
 
-  /** Begins again if the log is another one: the old records were lost with their node. */
+  /** Starts over at offset 0 if the log has changed: the old records were lost with their node. */
   #follow({ logId }: FoundBucket): void {
     if (this.#logId !== undefined && this.#logId !== logId) this.seek(0);
     this.#logId = logId;
@@ -179,7 +187,7 @@ export class BucketCursor {
     const { queue, bucketId } = this.#client.name;
     return new PulsingRuntimeError(
       `Cannot decode record ${offset} of bucket ${bucketId} of queue "${queue}": ` +
-        `its bytes say nothing here, go on behind it with setOffset(${offset + 1}, ${bucketId})`,
+        `it is damaged or has unknown types, skip it with setOffset(${offset + 1}, ${bucketId})`,
       { kind: "not-decodable", cause },
     );
   }

@@ -12,7 +12,7 @@ import type { BucketCursor } from "./bucket_cursor.ts";
  */
 const FEW_BUCKETS = 16;
 
-/** How long they stay open while nobody waits. */
+/** How long the requests stay open while nobody waits. */
 const LINGER_MS = 1_000;
 
 type Waiter = Pick<PromiseWithResolvers<void>, "resolve" | "reject">;
@@ -25,7 +25,7 @@ export class BucketWatches {
   readonly #waiters = new Set<Waiter>();
   readonly #aborts: TurnQuota;
   #cursors: readonly BucketCursor[] = [];
-  /** Those of the cursors that have no request. */
+  /** The cursors that have no open request. */
   #unwatched = new Set<BucketCursor>();
   #skippedAt = -Infinity;
   #timer: Timer | undefined = undefined;
@@ -37,7 +37,7 @@ export class BucketWatches {
     this.#aborts = new TurnQuota(clock, CALLS_PER_TURN);
   }
 
-  /** Those of the buckets that do not send their next records without being asked. */
+  /** Returns the cursors that have no open request, and so must be polled. */
   unwatched(cursors: readonly BucketCursor[]): readonly BucketCursor[] {
     if (cursors === this.#cursors) return [...this.#unwatched];
     return cursors.filter((cursor) => !this.#requests.has(cursor));
@@ -96,9 +96,12 @@ export class BucketWatches {
   /** Leaves exactly one open request for each of these buckets that has no fetched records. */
   #watch(cursors: readonly BucketCursor[]): void {
     if (cursors !== this.#cursors) {
-      const kept = new Set(this.#cursors = cursors);
+      this.#cursors = cursors;
+      const kept = new Set(cursors);
       for (const [cursor, request] of this.#requests) {
-        if (!kept.has(cursor) && this.#requests.delete(cursor)) this.#abort(request);
+        if (kept.has(cursor)) continue;
+        this.#requests.delete(cursor);
+        this.#abort(request);
       }
       this.#unwatched = new Set(cursors.filter((cursor) => !this.#requests.has(cursor)));
     }
@@ -118,7 +121,7 @@ export class BucketWatches {
     this.#unwatched.delete(cursor);
     const end = (tell: (waiter: Waiter) => void) => {
       if (signal.aborted) return;
-      // One that waits for its abort can still bring records, so it wakes the waiters too.
+      // A request that is about to be aborted can still bring records, so it wakes the waiters too.
       if (this.#requests.get(cursor) === request) {
         this.#requests.delete(cursor);
         this.#unwatched.add(cursor);

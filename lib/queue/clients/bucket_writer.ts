@@ -12,7 +12,7 @@ import type { PutLabel } from "../job_messages.ts";
 import type { BucketClient, FoundBucket } from "./bucket_client.ts";
 import { type Batch, halvesOf, kindOf, labelsOf, type PendingPut } from "./outgoing_batch.ts";
 
-/** The size from which on a batch takes no more records. */
+/** A batch of this size takes no more records. */
 const BATCH_BYTES = 1_048_576;
 
 /** The share of its timeout that a batch may wait in a full bucket. The rest is for the answer. */
@@ -160,16 +160,16 @@ export class BucketWriter {
     };
     this.#sealed.push(this.#last);
     this.#puts = [];
-    this.#added =
-      this.#count =
-      this.#length =
-      this.#deadline =
-        0;
+    this.#added = 0;
+    this.#count = 0;
+    this.#length = 0;
+    this.#deadline = 0;
   }
 
   #writeHeader(bytes: Uint8Array): void {
     const { writerId, clock } = this.#options;
-    writeHeader(bytes, writerId, this.#serial++, clock.wallTime());
+    writeHeader(bytes, writerId, this.#serial, clock.wallTime());
+    this.#serial++;
   }
 
   async #send(): Promise<void> {
@@ -208,7 +208,8 @@ export class BucketWriter {
   }
 
   /**
-   * Buckets of this node answer without I/O, so a loop of puts would hold up timers and sockets.
+   * Returns a pause before the puts of a batch are answered, if one is due. Buckets of this node
+   * answer without I/O, so a loop of puts would hold up timers and sockets.
    *
    * Only the answer waits for the next turn. A batch that waited could be overtaken by a shutdown.
    */

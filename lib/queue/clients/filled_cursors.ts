@@ -27,7 +27,9 @@ export class FilledCursors<C extends Cursor = BucketCursor> {
     return false;
   }
 
-  /** The index of the next cursor with records, from `first` on and around the end; -1 for none. */
+  /**
+   * The index of the next cursor with records, from `first` on and wrapping around; -1 for none.
+   */
   next(first: number): number {
     const index = this.#from(first);
     return index < 0 ? this.#from(0) : index;
@@ -37,7 +39,8 @@ export class FilledCursors<C extends Cursor = BucketCursor> {
   several(first: number, most: number): number[] {
     const found: number[] = [];
     for (let index = this.next(first); index >= 0 && index !== found[0];) {
-      if (found.push(index) === most) break;
+      found.push(index);
+      if (found.length === most) break;
       index = this.next(index + 1);
     }
     return found.sort((one, other) => one - other);

@@ -20,12 +20,14 @@ export interface GroupBucketsOptions {
   readonly group: string;
   /** The id of the reader, different for each one. */
   readonly reader: string;
-  /** How long it keeps a bucket of another one's share while it neither commits nor reads on. */
+  /** How long it keeps a bucket of another reader's share, if it neither commits nor reads more. */
   readonly leaseMs: number;
   readonly host: ServiceHost;
 }
 
-/** How long a reader keeps a bucket of another one's share if it reads on without a commit. */
+/**
+ * How long a reader keeps a bucket of another reader's share, if it reads more without a commit.
+ */
 const OVERDUE_MS = 5_000;
 
 /** A bucket that this reader has. */
@@ -69,10 +71,11 @@ export class GroupBuckets implements ReaderBuckets {
   }
 
   get cursors(): readonly BucketCursor[] {
-    return this.#cursors ??= [...this.#held]
+    this.#cursors ??= [...this.#held]
       .filter(([bucketId, { isRecalled }]) => !isRecalled && !this.#surplus.has(bucketId))
       .sort(([one], [other]) => one - other)
       .map(([, { cursor }]) => cursor);
+    return this.#cursors;
   }
 
   /**
@@ -137,7 +140,9 @@ export class GroupBuckets implements ReaderBuckets {
   #leaveSurplus(): void {
     const surplus = new Set(this.#seats.surplus);
     for (const [bucketId, { timer }] of this.#surplus) {
-      if (!surplus.has(bucketId) && this.#surplus.delete(bucketId)) timer.cancel();
+      if (surplus.has(bucketId)) continue;
+      this.#surplus.delete(bucketId);
+      timer.cancel();
     }
     for (const bucketId of surplus) {
       const held = this.#held.get(bucketId);
@@ -150,7 +155,8 @@ export class GroupBuckets implements ReaderBuckets {
   /** Sets the time at which it leaves a bucket without a commit, unless an earlier one is set. */
   #leaveWithin(bucketId: number, ms: number): void {
     const { clock } = this.#options.host;
-    const [known, dueAt] = [this.#surplus.get(bucketId), clock.now() + ms];
+    const known = this.#surplus.get(bucketId);
+    const dueAt = clock.now() + ms;
     if (this.#ended.aborted || (known !== undefined && known.dueAt <= dueAt)) return;
     known?.timer.cancel();
     this.#surplus.set(bucketId, { dueAt, timer: clock.setTimer(() => this.#leave(bucketId), ms) });

@@ -2,11 +2,11 @@
  * The streams with which a reader belongs to its group.
  *
  * One stream from bucket 0 tells the reader its share. It then has a seat at each bucket of that
- * share: a stream on which the bucket grants itself. A bucket stays with a reader for as long as
+ * share: a stream on which the bucket sends its grants. A bucket stays with a reader for as long as
  * that reader keeps its seat.
  *
  * If the owner of bucket 0 is of a version without shares, the reader has a seat at all buckets,
- * and they divide themselves.
+ * and each bucket chooses its reader.
  *
  * @module
  */
@@ -112,15 +112,14 @@ export class GroupSeats {
 
   #sit(bucketId: number): void {
     const { group, reader, grantOf, onUpdate } = this.#reader;
-    const [left, isPlanned] = [new AbortController(), this.#isPlanned];
+    const left = new AbortController();
+    const isPlanned = this.#isPlanned;
     this.#seats.set(bucketId, { left, isPlanned });
     this.#unanswered.add(bucketId);
     this.#follow(bucketId, left.signal, async ({ actor }, signal) => {
-      for await (
-        const update of actor.$with({ signal }).attend(group, reader, grantOf(bucketId), {
-          isPlanned,
-        })
-      ) {
+      const grant = grantOf(bucketId);
+      const updates = actor.$with({ signal }).attend(group, reader, grant, { isPlanned });
+      for await (const update of updates) {
         if (signal.aborted) return;
         onUpdate(bucketId, update);
         this.#answered(bucketId);
@@ -129,7 +128,8 @@ export class GroupSeats {
   }
 
   #answered(bucketId: number): void {
-    if (this.#unanswered.delete(bucketId) && this.#unanswered.size === 0) this.#joined.resolve();
+    const wasUnanswered = this.#unanswered.delete(bucketId);
+    if (wasUnanswered && this.#unanswered.size === 0) this.#joined.resolve();
   }
 
   /** Reads a stream of a bucket until a signal aborts, and again when the bucket has moved. */

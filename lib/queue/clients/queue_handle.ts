@@ -37,7 +37,8 @@ export class QueueHandle implements KnownQueue {
   /** The client of a bucket. */
   bucket(bucketId: number): BucketClient {
     const name = { queue: this.queue, bucketId };
-    return this.#clients[bucketId] ??= new BucketClient(this.#host, name, this);
+    this.#clients[bucketId] ??= new BucketClient(this.#host, name, this);
+    return this.#clients[bucketId];
   }
 
   /** Opens bucket 0, which knows the definition of the queue as soon as any node does. */
@@ -113,7 +114,7 @@ export class QueueHandle implements KnownQueue {
   }
 }
 
-/** Turns an error about options, thrown by the bucket, into that of a local check. */
+/** Turns a bucket's error about options back into the `TypeError` or `RangeError` that it threw. */
 function asMisuse(error: unknown): unknown {
   if (!(error instanceof PulsingActorError)) return error;
   const { message, errorName } = error;

@@ -18,7 +18,10 @@ export function queueStatsOf(
     groups.set(name, before === undefined ? stats : sumOf(before, stats));
   }
   return {
-    ...{ queue, numBuckets, backend, retention },
+    queue,
+    numBuckets,
+    backend,
+    retention,
     records: buckets.reduce((sum, { start = 0, end }) => sum + end - start, 0),
     groups: Object.fromEntries(groups),
     buckets: Object.fromEntries(buckets.map(bucketStatsOf).entries()),

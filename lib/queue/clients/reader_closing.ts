@@ -56,7 +56,7 @@ export class ReaderClosing {
   commit(committed: Promise<void>): Promise<void> {
     const commit: Promise<void> = committed.finally(() => this.#commits.delete(commit));
     this.#commits.add(commit);
-    // At the end of a program nobody may be left who waits for it.
+    // At the end of a program, nothing may be left to handle its rejection.
     if (this.hasBegun) commit.catch(() => {});
     return commit;
   }

@@ -57,7 +57,8 @@ export class RecordLoops<T> {
 
   /** Removes a loop that has ended. */
   remove(loop: ScopedWork): void {
-    if (this.running.delete(loop) && this.running.size === 0) this.abandon();
+    const wasRunning = this.running.delete(loop);
+    if (wasRunning && this.running.size === 0) this.abandon();
   }
 
   /** Does not wait any longer for the loops that are running. */
@@ -93,7 +94,10 @@ class RecordLoop<T> implements AsyncIterableIterator<T, void>, ScopedWork {
 
   async next(): Promise<IteratorResult<T, void>> {
     if (this.#handling > 0) this.#handling--;
-    else if (this.#callers++ === 0) this.#loops.add(this);
+    else {
+      this.#callers++;
+      if (this.#callers === 1) this.#loops.add(this);
+    }
     let record: T | undefined;
     try {
       const pause = this.#loops.slice.step();
@@ -118,9 +122,10 @@ class RecordLoop<T> implements AsyncIterableIterator<T, void>, ScopedWork {
     return Promise.resolve({ done: true, value: undefined });
   }
 
-  /** A caller gets no more records. */
+  /** Notes that one caller gets no more records. */
   #leave(): void {
-    if (--this.#callers === 0) this.#loops.remove(this);
+    this.#callers--;
+    if (this.#callers === 0) this.#loops.remove(this);
   }
 
   /**
@@ -140,7 +145,7 @@ class RecordLoop<T> implements AsyncIterableIterator<T, void>, ScopedWork {
     };
   }
 
-  /** The code behind the loop is no part of it. */
+  /** Makes the result that ends the loop. The code after the loop no longer counts as its body. */
   #lastResult(): IteratorResult<T, void> {
     const leaveBody = () => leaveWork(this);
     return {

@@ -19,11 +19,8 @@ export async function remove(
   const { backend, numBuckets = backend === undefined ? 0 : 1 } = handle.definition;
   const removeOne = (bucketId: number, removal: Removal) =>
     handle.bucket(bucketId).runNew(`remove ${part}`.trim(), (actor) => actor.remove(removal));
-  for (
-    let tries = 0;
-    !await removeEverywhere(numBuckets, { group, idleMs: 0 }, removeOne);
-    tries++
-  ) {
+  for (let tries = 0;; tries++) {
+    if (await removeEverywhere(numBuckets, { group, idleMs: 0 }, removeOne)) return;
     const waitMs = WAITS_MS[tries];
     if (waitMs === undefined) {
       throw new PulsingRuntimeError(

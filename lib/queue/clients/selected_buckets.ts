@@ -21,8 +21,9 @@ export class SelectedBuckets implements ReaderBuckets {
   get cursors(): readonly BucketCursor[] {
     const { numBuckets } = this.#handle.definition;
     if (numBuckets === undefined) return [];
-    return this.#cursors ??= selectedBuckets(this.#handle.queue, this.#options, numBuckets)
+    this.#cursors ??= selectedBuckets(this.#handle.queue, this.#options, numBuckets)
       .map((bucketId) => new BucketCursor(this.#handle.bucket(bucketId)));
+    return this.#cursors;
   }
 
   /** @throws {RangeError} The queue is defined, and does not have a selected bucket. */

@@ -50,7 +50,7 @@ export class ShardedReader<T extends object> implements QueueReader<T> {
   readonly #host: ServiceHost;
   /** Offsets that were set before the queue was defined, by bucket; `undefined` stands for all. */
   readonly #startOffsets = new Map<number | undefined, number>();
-  /** Buckets that did not answer in that time, and have not answered since. */
+  /** Buckets that did not answer within {@link SLOW_BUCKET_MS}, and have not answered since. */
   readonly #late = new WeakSet<BucketCursor>();
   readonly #loops: RecordLoops<T>;
   readonly #end: ReaderClosing;
@@ -103,7 +103,9 @@ export class ShardedReader<T extends object> implements QueueReader<T> {
       // Check before records are taken: those are never given out again.
       signal?.throwIfAborted();
       if (this.#end.closed.aborted) return [];
-      (!isOnePoll && !this.#hasRecords ? draining : ended).throwIfAborted();
+      const hasWaitedForNothing = !isOnePoll && !this.#hasRecords;
+      const shutdown = hasWaitedForNothing ? draining : ended;
+      shutdown.throwIfAborted();
     }
     if (this.#buckets.areShared) this.#host.draining.throwIfAborted();
     const records = this.#take(limit);
@@ -115,7 +117,8 @@ export class ShardedReader<T extends object> implements QueueReader<T> {
     this.#check("take", options);
     if (this.#group === undefined) throw inNoGroup("take", this.queue);
     this.#host.draining.throwIfAborted();
-    const records = await (this.#taker ??= this.#openTaker()).take(options);
+    this.#taker ??= this.#openTaker();
+    const records = await this.#taker.take(options);
     this.#received(records.length);
     return records;
   }
@@ -214,7 +217,8 @@ export class ShardedReader<T extends object> implements QueueReader<T> {
 
   get #filled(): FilledCursors {
     const cursors = this.#cursors;
-    return this.#index.all === cursors ? this.#index : this.#index = new FilledCursors(cursors);
+    if (this.#index.all !== cursors) this.#index = new FilledCursors(cursors);
+    return this.#index;
   }
 
   get #hasRecords(): boolean {
@@ -224,8 +228,8 @@ export class ShardedReader<T extends object> implements QueueReader<T> {
   /**
    * Asks buckets once.
    *
-   * A slow bucket delays the records of the others by {@link SLOW_BUCKET_MS} once. After that they
-   * do not wait for it until it has answered.
+   * A slow bucket delays the records of the others by {@link SLOW_BUCKET_MS} once. After that,
+   * polls do not wait for it until it has answered.
    */
   async #poll(cursors: readonly BucketCursor[], over: AbortSignal): Promise<void> {
     const enough = new AbortController();

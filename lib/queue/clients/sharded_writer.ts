@@ -155,7 +155,8 @@ export class ShardedWriter<T extends object> implements QueueWriter<T> {
         if (share === undefined) {
           const bucket = this.#bucket(bucketId);
           bucket.begin(label);
-          shares.set(bucketId, share = { bucketId, bucket, mark: bucket.mark, offset: 0 });
+          share = { bucketId, bucket, mark: bucket.mark, offset: 0 };
+          shares.set(bucketId, share);
         }
         share.bucket.add(records[shareOfEach.length]);
         shareOfEach.push(share);
@@ -167,7 +168,11 @@ export class ShardedWriter<T extends object> implements QueueWriter<T> {
     await Promise.all([...shares.values()].map(async (share) => {
       share.offset = await share.bucket.put(timeoutMs, label);
     }));
-    return shareOfEach.map((share) => ({ bucketId: share.bucketId, offset: share.offset++ }));
+    return shareOfEach.map((share) => {
+      const { bucketId, offset } = share;
+      share.offset++;
+      return { bucketId, offset };
+    });
   }
 
   #bucketOf(record: T, jobId?: string): number {

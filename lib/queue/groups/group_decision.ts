@@ -25,7 +25,7 @@ export interface GroupState {
   readonly bucketId: number;
   /** The ids of the connected readers, sorted. */
   readonly readers: readonly string[];
-  /** Those of them that follow no share. */
+  /** The readers of versions without shares, which ask for all buckets. */
   readonly unplanned: readonly string[];
   /** The reader that has the bucket. */
   readonly holder: string | undefined;

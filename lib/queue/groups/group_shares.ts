@@ -53,7 +53,9 @@ export class GroupShares {
     }
   }
 
-  /** Dividing the buckets takes time for each reader, so those who leave together do it once. */
+  /**
+   * Removes a reader. Dividing the buckets is slow, so readers that leave together share one pass.
+   */
   async #leave(request: ShareRequest): Promise<void> {
     const { group, reader } = request;
     this.#leaving.set(group, (this.#leaving.get(group) ?? new Set<string>()).add(reader));

@@ -34,7 +34,7 @@ export function withoutReaders(
   return balanced(new Map(others.map(([other, share]) => [other, [...share]])), numBuckets);
 }
 
-/** Evens the shares out. Large ones keep the remainder, and give up what they got last. */
+/** Evens the shares out. The largest keep the extra buckets, and give up those they got last. */
 function balanced(shares: Map<string, number[]>, numBuckets: number): Shares {
   const largestFirst = [...shares.values()].sort((one, other) => other.length - one.length);
   const sizeOf = (rank: number) =>
@@ -44,7 +44,10 @@ function balanced(shares: Map<string, number[]>, numBuckets: number): Shares {
   for (const share of largestFirst) for (const bucketId of share) isTaken[bucketId] = 1;
   let free = -1;
   for (const [rank, share] of largestFirst.entries()) {
-    while (share.length < sizeOf(rank)) share.push(free = isTaken.indexOf(0, free + 1));
+    while (share.length < sizeOf(rank)) {
+      free = isTaken.indexOf(0, free + 1);
+      share.push(free);
+    }
   }
   return shares;
 }

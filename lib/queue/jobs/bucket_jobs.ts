@@ -22,8 +22,11 @@ import { type JobStore, writeState } from "./job_store.ts";
 import { putLabelled, undoUnfinishedPut } from "./labelled_put.ts";
 import { Labels } from "./labels.ts";
 
-/** How many rows one write deletes, and how long after a change it does. */
-const [TIDY_ROWS, TIDY_MS] = [1_024, 1_000];
+/** How many rows of each kind one cleanup deletes. */
+const TIDY_ROWS = 1_024;
+
+/** How long after a change the cleanup runs. */
+const TIDY_MS = 1_000;
 
 /** Above this size of the state in memory, traces are not stored: they must never fill it. */
 const MAX_TRACED_BYTES = MAX_JOB_STATE_BYTES / 16;
@@ -106,7 +109,7 @@ export class BucketJobs implements Disposable {
       this.#dropped.add(group, ledger?.unfinishedIn(first, to) ?? to - first);
     }
     if (groups.size > 0) return;
-    // Before the first worker, only an id or a delay tells a job from a record that may expire.
+    // Before the first worker, only records with an id or a delay are known to be jobs.
     const labels = this.#store?.labels.between(from, to, Infinity) ?? [];
     const jobs = labels.filter(({ jobId, dueAt }) => jobId ?? dueAt);
     this.#dropped.add(undefined, jobs.reduce((sum, { count }) => sum + count, 0));
@@ -165,7 +168,9 @@ export class BucketJobs implements Disposable {
   tidySoon(delayMs: number = TIDY_MS): void {
     const store = this.#store;
     if (store === undefined || this.#isEnded) return;
-    this.#tidying ??= this.#host.clock.setTimer(() => void this.#tidy(store), delayMs);
+    this.#tidying ??= this.#host.clock.setTimer(() => {
+      void this.#tidy(store);
+    }, delayMs);
   }
 
   [Symbol.dispose](): void {
@@ -177,7 +182,8 @@ export class BucketJobs implements Disposable {
 
   async #use<R>(step: (store: JobStore) => Promise<R>): Promise<R> {
     return await this.#log.use(async (storage) => {
-      const store = this.#store ??= await this.#openStore(storage);
+      this.#store ??= await this.#openStore(storage);
+      const store = this.#store;
       this.tidySoon();
       return await step(store);
     });
@@ -187,7 +193,11 @@ export class BucketJobs implements Disposable {
     const { clock, limits } = this.#host;
     const table = await this.#log.state.open();
     const store: JobStore = {
-      ...{ name: this.#name, log: this.#log, storage, table, labels: new Labels(table) },
+      name: this.#name,
+      log: this.#log,
+      storage,
+      table,
+      labels: new Labels(table),
       replyBytes: Math.min(MAX_FETCHED_BYTES, limits.maxMessageBytes / 4),
       now: () => Math.floor(clock.wallTime()),
       onDropped: (group, count) => this.#dropped.add(group, count),

@@ -8,7 +8,7 @@ import type { JobStore } from "./job_store.ts";
 
 const PAGE_LETTERS = 256;
 
-/** The rows of which a page of the newest letters is picked. Only those are sent. */
+/** How many rows are scanned for one page of the newest letters. Only the newest are sent. */
 const SCANNED_LETTERS = 2_048;
 
 /** Handles one page. Runs within `BucketLog.use`. */

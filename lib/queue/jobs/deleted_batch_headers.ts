@@ -35,7 +35,8 @@ export async function notesBefore(
       if (key >= periodOf(now - PERIOD_MS)) notes.set(key, [headerOf(bytes), offset]);
     }
   } catch (error) {
-    if (!isPulsingError(error, "storage-corrupt")) throw error; // damaged batches must end too
+    // Retention must be able to delete damaged batches too.
+    if (!isPulsingError(error, "storage-corrupt")) throw error;
   }
   return notes;
 }

@@ -1,4 +1,4 @@
-/** Tells of unfinished jobs that retention has deleted: in the log, and in the node's figures. */
+/** Reports unfinished jobs that retention has deleted, in the log and in the node's metrics. */
 
 import type { ServiceHost } from "../../system/services/service_host.ts";
 import { RateLimitedWarnings } from "../../world/rate_limited_warnings.ts";
@@ -40,10 +40,14 @@ export class DroppedJobs {
     return {
       add: (group, count) => {
         if (count === 0) return;
-        const total = tally.dropped += count;
+        tally.dropped += count;
+        const total = tally.dropped;
         tally.warnings.warn("dropped", MESSAGE, { queue, group, count, total });
       },
-      [Symbol.dispose]: () => void (--tally.buckets === 0 && this.#queues.delete(queue)),
+      [Symbol.dispose]: () => {
+        tally.buckets--;
+        if (tally.buckets === 0) this.#queues.delete(queue);
+      },
     };
   }
 }

@@ -5,14 +5,14 @@ import type { BucketLog } from "../bucket_log.ts";
 import type { GroupLedger } from "./group_ledger.ts";
 import type { JobStore } from "./job_store.ts";
 
-/** How many rows are read to tell waiting jobs from delayed ones. `lag` is exact beyond that too. */
+/** How many rows are read to split jobs into waiting and delayed. `lag` is always exact. */
 const MAX_COUNTED = 2_048;
 
 /** The numbers of a group, and where to find its oldest waiting record. */
 export interface GroupJobCounts extends Omit<GroupStats, "oldestAgeMs" | "isActive"> {
   /** The first waiting record that had no delay; the end of the log if there is none. */
   readonly firstWaiting: number;
-  /** Since when the oldest job is due that had a delay or was given back; else `Infinity`. */
+  /** The earliest due time of the due jobs that were delayed or given back; else `Infinity`. */
   readonly dueSince: number;
 }
 
@@ -35,11 +35,14 @@ export function backlogOf(
       dueSince: Infinity,
     };
   }
-  const [store, { rows, leases: { size: running }, progress: { pending, dead } }] = jobs;
+  const [store, ledger] = jobs;
+  const { pending, dead } = ledger.progress;
+  const running = ledger.leases.size;
   const now = store.now();
-  const due = rows.due(now, MAX_COUNTED);
+  const due = ledger.rows.due(now, MAX_COUNTED);
   let delayed = due.length < MAX_COUNTED ? pending - due.length : 0;
-  let [firstWaiting, dueSince] = [from, due[0]?.dueAt ?? Infinity];
+  let firstWaiting = from;
+  let dueSince = due[0]?.dueAt ?? Infinity;
   for (const { offset, count, dueAt } of store.labels.between(from, log.end, MAX_COUNTED)) {
     if (dueAt === undefined) continue;
     if (offset <= firstWaiting) firstWaiting = offset + count;

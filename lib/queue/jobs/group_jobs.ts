@@ -25,7 +25,7 @@ import { StartLimiter } from "./start_limiter.ts";
 
 const TICK_MS = 250;
 
-/** Due times are wall times, and the wall clock may jump. */
+/** The longest wait for a due job. Due times are wall times, and the wall clock may jump. */
 const LONGEST_SLEEP_MS = 60_000;
 
 /**
@@ -66,7 +66,10 @@ export class GroupJobs implements Disposable {
       yield watcher.isTold;
       while (!signal.aborted && log.isOpen) {
         if (watcher.isTold || !this.ledger.hasMore) await log.newRecords.wait(signal);
-        else yield watcher.isTold = true;
+        else {
+          watcher.isTold = true;
+          yield true;
+        }
       }
     } finally {
       if (this.#watchers.get(holder) === watcher) this.#watchers.delete(holder);
@@ -109,7 +112,11 @@ export class GroupJobs implements Disposable {
     if (this.#isEnded) return;
     const { clock } = this.#host;
     const { leases, dueAt } = this.ledger;
-    if (leases.size > 0) this.#ticker ??= clock.setTimer(() => void this.#tick(), TICK_MS);
+    if (leases.size > 0) {
+      this.#ticker ??= clock.setTimer(() => {
+        void this.#tick();
+      }, TICK_MS);
+    }
     this.#alarm?.cancel();
     const waitMs = dueAt - this.#store.now();
     if (waitMs > 0 && waitMs < Infinity && this.#watchers.size > 0) {
@@ -197,7 +204,7 @@ export class GroupJobs implements Disposable {
     this.#warnOfDead(expired);
   }
 
-  /** Workers log the dead letters of handlers that have thrown, but cannot log these. */
+  /** Logs interrupted jobs that became dead letters. Workers only log those whose handler threw. */
   #warnOfDead(interrupted: readonly Lease[]): void {
     const { name } = this.#store;
     for (const lease of interrupted) {

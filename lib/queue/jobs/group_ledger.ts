@@ -2,7 +2,7 @@
  * The state of each job of one group at one bucket. It has no timers.
  *
  * Each step collects its changes, writes them at once, and only then changes what is in memory. So
- * an attempt is stored before its worker hears of it. Steps run within `BucketLog.use`.
+ * an attempt is stored before its worker gets the job. Steps run within `BucketLog.use`.
  *
  * @module
  */
@@ -37,7 +37,7 @@ const READ_AHEAD: ReadLimits = { records: 1_024, bytes: 262_144 };
 /** How many records one step looks at. Most of them may be delayed. */
 const MAX_SCANNED = 1_024;
 
-/** Jobs that are fetched ahead leave this many leases to those that can begin at once. */
+/** Prefetching leaves this many leases to jobs that can begin at once. */
 const SPARE_LEASES = MAX_BUCKET_LEASES / 2;
 
 /** Gives out and ends the leases of a group. */
@@ -45,7 +45,9 @@ export class GroupLedger {
   readonly rows: GroupRows;
   readonly #store: JobStore;
   readonly #leases: Map<number, Lease>;
-  /** Two windows, so that a retried job does not discard what was read ahead. */
+  /**
+   * The caches for new jobs and for retried ones. With one, a retry would discard the read-ahead.
+   */
   readonly #ahead: RecordCache;
   readonly #behind: RecordCache;
   #progress: Progress;
@@ -89,8 +91,8 @@ export class GroupLedger {
   /**
    * Adds leases to a step. A repeated request gets those that it got before.
    *
-   * Only jobs straight from the log are fetched ahead, so each job loses its worker for free at most
-   * once. While other jobs are due, none is fetched ahead of them.
+   * Only jobs straight from the log are prefetched, so a job gets at most one uncounted attempt.
+   * Nothing is prefetched while delayed or retried jobs are due.
    */
   async take(step: Step, request: TakeRequest): Promise<LeasedJob[]> {
     const { holder, serial, attempts, leaseMs, canReserve } = request;
@@ -132,7 +134,7 @@ export class GroupLedger {
   /**
    * Adds to a step what follows from the end of a lease.
    *
-   * @param reported `undefined` if the holder has fallen silent.
+   * @param reported `undefined` if the lease has expired.
    */
   async settle(step: Step, lease: Lease, reported: JobOutcome | undefined): Promise<void> {
     const { offset, copy, jobId, attempt: attempts } = lease;
@@ -149,11 +151,15 @@ export class GroupLedger {
     else if (fate.kind === "pending") {
       const { attempt, dueAt } = fate;
       const hasRun = !lease.isReserved && (reported?.kind !== "unused" || "delayMs" in reported);
-      const isSuspect = reported === undefined ? true : hasRun ? undefined : lease.isSuspect;
+      const isStillSuspect = hasRun ? undefined : lease.isSuspect;
+      const isSuspect = reported === undefined ? true : isStillSuspect;
       return this.rows.addPending(step, { offset, copy, attempt, dueAt, isSuspect });
     }
     if (jobId !== undefined) labels.release(step.changes, jobId, offset, now);
-    if (fate.kind !== "dead") return copy && this.rows.removeCopy(step, offset);
+    if (fate.kind !== "dead") {
+      if (copy !== undefined) this.rows.removeCopy(step, offset);
+      return;
+    }
     const record = await this.#recordOf(lease);
     if (record === undefined) return;
     const row = { offset, jobId: jobIdOf(name.bucketId, record), putAt: record.putAt };
@@ -161,10 +167,10 @@ export class GroupLedger {
   }
 
   /**
-   * Stores a step. It writes even if nothing has changed, which a former owner cannot do.
+   * Stores a step. It writes even if nothing has changed, so that a former owner is refused.
    *
-   * The offset is a second write. A step that gives out leases leaves it to the next
-   * {@link GroupLedger.commit}, which follows while they run.
+   * Committing the group's offset is a second write. A step that gives out leases leaves it to the
+   * next {@link GroupLedger.commit}, which follows while those jobs run.
    */
   async finish({ changes, progress, begun, ended, isErasing }: Step): Promise<void> {
     // Deleting first lets the new rows take the same pages of a file.

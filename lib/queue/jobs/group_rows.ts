@@ -43,7 +43,7 @@ export interface OpenJob {
   readonly attempt: number;
   /** Set if it was a dead letter: its record is then read from the copy. */
   readonly copy?: Pick<DeadRow, "jobId" | "putAt"> | undefined;
-  /** Set if the worker of its last attempt fell silent. The job may have killed it. */
+  /** Set if the lease of its last attempt expired. The job may have killed its worker. */
   readonly isSuspect?: true | undefined;
 }
 
@@ -61,7 +61,7 @@ export interface Lease extends OpenJob {
   readonly leaseMs: number;
   /** Set while the job waits to run alone. `attempt` does not include the coming one. */
   readonly isReserved?: true | undefined;
-  /** Set until a job that was fetched ahead is known to have begun. `attempt` includes it. */
+  /** Set until a prefetched job is known to have begun. `attempt` includes the coming one. */
   readonly isAhead?: true | undefined;
 }
 

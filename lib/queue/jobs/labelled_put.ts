@@ -63,15 +63,18 @@ async function putOnce(
   { bytes }: RecordBatch,
   labels: readonly BatchLabel[],
 ): Promise<number[]> {
-  const [end, now] = [store.storage.end, store.now()];
+  const { end } = store.storage;
+  const now = store.now();
   const added = new Map<string, number>();
   const fresh: BatchLabel[] = [];
   const offsets = labels.map((label) => {
     const { jobId = "" } = label;
     const known = added.get(jobId) ?? store.labels.offsetOf(jobId, now);
     if (known !== undefined) return known;
-    added.set(jobId, end + fresh.length);
-    return end + fresh.push(label) - 1;
+    const offset = end + fresh.length;
+    added.set(jobId, offset);
+    fresh.push(label);
+    return offset;
   });
   if (fresh.length === 0) return offsets;
   const kept = fresh.length === labels.length ? bytes : withOnly(bytes, fresh);

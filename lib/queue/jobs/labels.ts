@@ -51,11 +51,14 @@ export class Labels {
 
   /** Like {@link Labels.of} for rising offsets, with one query for up to `pageSize` labels. */
   scan(pageSize: number): (offset: number) => Label | undefined {
-    let [page, index, isLast]: [Label[], number, boolean] = [[], 0, false];
+    let page: Label[] = [];
+    let index = 0;
+    let isLast = false;
     return (offset) => {
       for (;; index++) {
         if (index === page.length && !isLast) {
-          [page, index] = [this.#labels.values(pageSize, numberKey(offset)), 0];
+          page = this.#labels.values(pageSize, numberKey(offset));
+          index = 0;
           isLast = page.length < pageSize;
         }
         const label = page[index];
@@ -97,7 +100,8 @@ export class Labels {
 
   /** Notes that a job has ended, so that its id is free a day from now. */
   release(changes: Changes, jobId: string, offset: number, now: number): void {
-    const [key, freeAt] = [textKey(jobId), now + ID_MS];
+    const key = textKey(jobId);
+    const freeAt = now + ID_MS;
     if (this.#ids.get(key)?.offset !== offset) return;
     this.#ids.set(changes, key, { offset, freeAt });
     this.#expiries.set(changes, `${numberKey(freeAt)}/${key}`, [key, offset]);

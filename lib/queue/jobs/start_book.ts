@@ -1,27 +1,31 @@
 /**
  * Decides how many jobs of a group may start under a rate limit.
  *
- * The bucket cannot see when a job starts. So it notes the latest time at which that can have been:
+ * The bucket cannot see when a job starts, so it records the latest possible time of each start:
  *
  * - For an open permit, that is the time at which it runs out.
  * - Once the holder has said how many starts it has used, it is the time of that message.
  *
- * A permit is given only if it fits beside all notes of the last `perMs`. So the newest start of any
- * window has counted all others in that window.
+ * A permit is given only if it fits beside all starts recorded for the last `perMs`. So the newest
+ * start of any window has counted all others in that window.
  *
  * @module
  */
 
 import type { PermitReply, PermitRequest } from "../job_messages.ts";
 
-/** Above this `count`, times are rounded up to this part of the window. That bounds the notes. */
+/** Above this `count`, times are rounded up to this fraction of the window, to bound the list. */
 const GRAINS = 128;
 
-/** How early a permit is given, so that the way to the bucket and back is not lost time. */
+/** How early a permit is given, so that the round trip to the bucket wastes no time. */
 const AHEAD_MS = 200;
 
-/** How often a holder asks while open permits are in its way, which may end at any moment. */
-const [MIN_POLL_MS, MAX_POLL_MS, POLLS_PER_WINDOW] = [5, 1_000, 50];
+/** How often in a window a holder asks again while open permits block it: they may end any time. */
+const POLLS_PER_WINDOW = 50;
+/** The shortest wait between two such requests. */
+const MIN_POLL_MS = 5;
+/** The longest wait between two such requests. */
+const MAX_POLL_MS = 1_000;
 
 /** Starts that have happened by a time, or will have. This is a stored format. */
 export interface Starts {
@@ -39,7 +43,7 @@ export interface StartBook {
   readonly starts: readonly Starts[];
 }
 
-/** The notes after a request, which are the same list if nothing has changed, and the answer. */
+/** The starts after a request, which are the same list if nothing has changed, and the answer. */
 export type PermitDecision = readonly [readonly Starts[], Omit<PermitReply, "book">];
 
 /** Ends the holder's last permit, and gives it the next one. */
@@ -80,9 +84,11 @@ function withUsed(starts: Starts[], { used, count, perMs }: PermitRequest, now: 
 /** The first time from now on at which one more job may start. */
 function firstRoom(starts: Starts[], { count: limit, perMs }: PermitRequest, now: number): number {
   let newer = 0;
-  const last = starts.toSorted((one, other) => other.at - one.at)
-    .find(({ count }) => (newer += count) >= limit);
-  return last === undefined ? now : Math.max(now, last.at + perMs);
+  for (const { at, count } of starts.toSorted((one, other) => other.at - one.at)) {
+    newer += count;
+    if (newer >= limit) return Math.max(now, at + perMs);
+  }
+  return now;
 }
 
 function sum(starts: readonly Starts[]): number {

@@ -1,8 +1,8 @@
 /**
  * Keeps the rate limit of one group, at bucket 0. `start_book.ts` has the rule.
  *
- * A permit is stored before its holder hears of it, so the next owner knows of it. An owner counts
- * on its monotonic clock. Only the step from one owner to the next relies on wall clocks.
+ * A permit is stored before its holder gets it, so the next owner knows of it. An owner counts on
+ * its monotonic clock. Only the step from one owner to the next relies on wall clocks.
  *
  * @module
  */
@@ -23,9 +23,9 @@ export class StartLimiter {
   readonly #store: JobStore;
   readonly #rows: GroupRows;
   readonly #host: ServiceHost;
-  /** With the times of the monotonic clock. */
+  /** The recent starts, with times on the monotonic clock. */
   #book: StartBook | undefined = undefined;
-  /** When this owner began an empty book, as long as it takes that for the group's first one. */
+  /** When this owner began with an empty book; cleared once an earlier book is taken as lost. */
   #emptyAt: number | undefined = undefined;
 
   constructor(store: JobStore, rows: GroupRows, host: ServiceHost) {
@@ -37,7 +37,8 @@ export class StartLimiter {
   async permit(request: PermitRequest): Promise<PermitReply> {
     const { clock } = this.#host;
     const now = clock.now();
-    const { id, starts: before } = this.#book ??= this.#load(request, now);
+    this.#book ??= this.#load(request, now);
+    const { id, starts: before } = this.#book;
     const lost = this.#lostStarts(request, id, now);
     const [starts, reply] = decidePermit(lost ? [...before, lost] : before, request, now);
     if (starts !== before) {
@@ -60,7 +61,9 @@ export class StartLimiter {
     return { id: stored?.id ?? randomId(random), starts };
   }
 
-  /** A book in memory is lost with its node. The limit then counts as used up for one window. */
+  /**
+   * Returns starts that use up one window, if the book was in memory and may be lost with a node.
+   */
   #lostStarts(request: PermitRequest, id: string, now: number): Starts | undefined {
     const { group, count, perMs, validMs, book = id } = request;
     const { log, name: { queue } } = this.#store;

@@ -64,8 +64,9 @@ export async function claimSubjects(client: NatsClient, opening: BucketOpening):
     return new SubjectWriter(await StreamClient.open(client, plan, opening), writer, opening.clock);
   };
   const held = hold(client, opening, writer);
-  const [log, groups] = [await subjectOf("log"), await subjectOf("groups")];
-  // The owner of a full log is named only by its commits.
+  const log = await subjectOf("log");
+  const groups = await subjectOf("groups");
+  // If the log had no room for a claim, only the commits name the former owner.
   const former = (await groups.fetchLast())?.entry;
   if (former !== undefined) await expectFree(client, opening, former);
   await claim(log, opening, async ({ entry }) => {

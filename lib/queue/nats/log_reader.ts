@@ -22,7 +22,9 @@ export class LogReader {
   /** The batches from the one that contains an offset on. */
   async read(offset: number, limits: ReadLimits): Promise<StoredBatch[]> {
     const found: StoredBatch[] = [];
-    let [next, records, length] = [offset, 0, 0];
+    let next = offset;
+    let records = 0;
+    let length = 0;
     do {
       const message = await this.find(next);
       if (message === undefined) break;
@@ -70,6 +72,7 @@ export class LogReader {
   #remember(entry: Entry): void {
     this.#places.set(endOf(entry), entry.sequence + 1);
     if (this.#places.size <= MAX_PLACES) return;
-    for (const oldest of this.#places.keys()) return void this.#places.delete(oldest);
+    const [oldest] = this.#places.keys();
+    if (oldest !== undefined) this.#places.delete(oldest);
   }
 }

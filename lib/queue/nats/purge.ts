@@ -17,7 +17,8 @@ const MAX_DELETIONS = 1_024;
  */
 export async function purge(stream: StreamClient, before: number): Promise<Entry | undefined> {
   if (await stream.run(() => stream.purgeIfSafe(stream.plan.subject, before))) return undefined;
-  for (let [from, deleted] = [1, 0];; deleted++) {
+  let from = 1;
+  for (let deleted = 0;; deleted++) {
     const entry = (await stream.run(() => stream.next(from, "leader")))?.entry;
     if (entry === undefined || entry.sequence >= before) return undefined;
     if (deleted === MAX_DELETIONS) return entry;

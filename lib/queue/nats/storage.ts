@@ -45,7 +45,7 @@ const FAILURES: Readonly<Record<Exclude<Outcome, "stored">, StorageFailure>> = {
   late: {
     kind: "storage-failed",
     retryable: true,
-    state: "one before it, whose answer was lost, has been stored since, put it again",
+    state: "an earlier batch whose answer was lost has been stored since, put this one again",
   },
   unknown: {
     kind: "storage-failed",
@@ -154,10 +154,11 @@ class NatsStorage implements BucketStorage {
 
   close(): Promise<void> {
     const commits = this.#isDestroyed ? undefined : encodeCommits(this.#committed);
-    return this.#closing ??= this.#claim.release(commits).then(() => this.#client.close());
+    this.#closing ??= this.#claim.release(commits).then(() => this.#client.close());
+    return this.#closing;
   }
 
-  /** Reads skip what a limit of the stream or an administrator has deleted, with one warning. */
+  /** Warns once that a read has skipped records that a stream limit or an administrator deleted. */
   #noteGap(from: number, to: number): void {
     if (to <= from || this.#hasWarned) return;
     this.#hasWarned = true;
@@ -178,10 +179,12 @@ class NatsStorage implements BucketStorage {
   #setCommitted(committed: ReadonlyMap<string, number>): void {
     const { log, groups } = this.#claim;
     this.#committed = committed;
-    log.space.numWriters = groups.space.numWriters = committed.get("$numBuckets") ?? MAX_BUCKETS;
+    const numWriters = committed.get("$numBuckets") ?? MAX_BUCKETS;
+    log.space.numWriters = numWriters;
+    groups.space.numWriters = numWriters;
   }
 
-  /** The last message always stays, because it says where the log ends. */
+  /** Deletes the batches before an offset. The last message stays: it says where the log ends. */
   async #trim(offset: number): Promise<void> {
     const { log } = this.#claim;
     await this.#expectOwned("trim");
@@ -197,7 +200,10 @@ class NatsStorage implements BucketStorage {
     this.#start = endOf(kept);
   }
 
-  /** A purge would hide a last message that the server has not indexed; see `indexedLast`. */
+  /**
+   * Makes sure that the server has indexed the last message; `false` if there is no room for that.
+   * A purge would hide a last message that is not indexed; see `indexedLast`.
+   */
   async #indexLast(): Promise<boolean> {
     const { stream, last } = this.#claim.log;
     if (await stream.run(() => stream.indexedLast()) !== undefined) return true;
@@ -208,7 +214,7 @@ class NatsStorage implements BucketStorage {
     return await this.#addMarker();
   }
 
-  /** @returns Whether there was room for it. */
+  /** Appends a message without records; `false` if there was no room for it. */
   async #addMarker(): Promise<boolean> {
     return await unlessFull(this.#write("trim", this.#claim.log, NO_BYTES).then(() => true)) ??
       false;

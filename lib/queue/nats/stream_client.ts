@@ -20,7 +20,8 @@ export interface Message {
 export type Source = "leader" | "any";
 
 /**
- * Each request is made once. Callers repeat them with {@link StreamClient.run}.
+ * Reads the messages of one bucket. Each request is made once; callers retry with {@link
+ * StreamClient.run}.
  *
  * Behind a leaf node, a message is read directly, and the leader only says that there is none.
  */
@@ -63,7 +64,7 @@ export class StreamClient extends NatsStream<StreamPlan> {
   }
 
   /**
-   * The message that the server takes for the bucket's last one.
+   * The message that the server's index lists as the bucket's last one.
    *
    * After a full account has refused a message, NATS 2.9 finds none, until it stores the next one.
    */

@@ -11,14 +11,16 @@ import type { StreamNeeds } from "../../nats/stream_settings.ts";
 import { safeName } from "../bucket_file_path.ts";
 import type { BucketOpening } from "../storage.ts";
 
-/** The smallest limits for streams without records, in accounts that require a limit. */
-const [MIN_GROUPS_BYTES, MIN_STATE_BYTES] = [1_048_576, 8_388_608];
+/** The smallest size limit of a stream of commits, in accounts that require a limit. */
+const MIN_GROUPS_BYTES = 1_048_576;
+/** The smallest size limit of a stream of job state, in such accounts. */
+const MIN_STATE_BYTES = 8_388_608;
 /** What the commits get in addition, as a share of the limit for records. */
 const GROUPS_SHARE = 1 / 64;
 
 /** One stream, as one bucket uses it. */
 export interface StreamPlan extends StreamNeeds {
-  /** Only a stream of records gets `maxBytes` unasked. The others do if the account requires it. */
+  /** A stream of records always gets `maxBytes`. The others do only if the account requires it. */
   readonly holds: "records" | "state" | "commits";
 }
 

@@ -102,10 +102,12 @@ export class SubjectWriter {
    * second case the message may still arrive; the next call notices that.
    */
   publish(offset: number, count: number, bytes: Uint8Array): Promise<Outcome> {
-    const entry = { sequence: 0, writer: this.#writer, turn: ++this.#turn, offset, count };
+    this.#turn++;
+    const entry = { sequence: 0, writer: this.#writer, turn: this.#turn, offset, count };
     let tries = 0;
     return this.stream.run(async () => {
-      const isRepeated = tries++ > 0;
+      const isRepeated = tries > 0;
+      tries++;
       const outcome = (isRepeated ? await this.#outcomeOf(entry) : undefined) ??
         await this.#send(entry, bytes) ?? await this.#outcomeOf(entry) ??
         await this.#sendUnindexed(entry, bytes);
@@ -156,15 +158,17 @@ export class SubjectWriter {
     return next.turn === turn ? "stored" : "late";
   }
 
-  /** Handles a refusal although nothing follows the last message: the server may have lost that. */
+  /** Handles a refusal although no message follows the last one, which the server may have lost. */
   async #sendUnindexed(entry: Entry, bytes: Uint8Array): Promise<Outcome | undefined> {
     const { sequence } = this.#last;
     if (((await this.stream.indexedLast())?.entry.sequence ?? 0) >= sequence) return undefined;
     const { config, state } = await this.stream.info();
     const last = (await this.stream.last())?.entry.sequence ?? 0;
     if (last === sequence) return await this.#send(entry, bytes, state.last_seq);
-    const mayCatchUp = config.num_replicas > 1 && state.last_seq < sequence &&
-      this.#clock.now() < (this.#catchUpDeadline ??= this.#clock.now() + CATCH_UP_MS);
-    return last > sequence || mayCatchUp ? undefined : "unknown";
+    if (config.num_replicas > 1 && state.last_seq < sequence) {
+      this.#catchUpDeadline ??= this.#clock.now() + CATCH_UP_MS;
+      if (this.#clock.now() < this.#catchUpDeadline) return undefined;
+    }
+    return last > sequence ? undefined : "unknown";
   }
 }

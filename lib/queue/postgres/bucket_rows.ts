@@ -78,7 +78,9 @@ export class BucketRows {
         DELETE FROM ${this.#batches}
         WHERE bucket_id = (SELECT id FROM owned) AND end_offset > $5 AND end_offset <= $6
       ) SELECT id FROM owned`,
-      ...[from, to, size],
+      from,
+      to,
+      size,
     )]);
     if (result?.count !== 1) return false;
     this.#writes++;
@@ -102,7 +104,9 @@ export class BucketRows {
       `SELECT EXISTS (
         SELECT FROM ${this.#batches} WHERE bucket_id = $1 AND end_offset = $2 AND bytes = $3
       ) AS found FROM ${this.#buckets} WHERE id = $1 AND start_offset < $2`,
-      ...[this.#id, end, bytes],
+      this.#id,
+      end,
+      bytes,
     ]);
     return row?.found;
   }
@@ -116,7 +120,9 @@ export class BucketRows {
     return row?.lost ?? 0;
   }
 
-  /** The range of offsets is closed on both sides, so that no plan of the server reads far beyond it. */
+  /**
+   * Lists batches. The range is bounded on both sides, so that no query plan reads far beyond it.
+   */
   async #list<R extends BatchRow>(span: Span, columns: string): Promise<readonly R[] | undefined> {
     const later = `${this.#batches} WHERE bucket_id = $1 AND end_offset > $5`;
     const rows = await this.#holder.client.read<R>(this.#statement(
@@ -128,7 +134,9 @@ export class BucketRows {
         ORDER BY end_offset LIMIT ${MAX_BATCHES}
       ) l ON place = 1 OR total <= $7
       WHERE id = $1 AND holder = $2 AND claim = $3 AND writes = $4 ORDER BY "end"`,
-      ...[span.from, span.to, Math.floor(Math.min(span.bytes, Number.MAX_SAFE_INTEGER))],
+      span.from,
+      span.to,
+      Math.floor(Math.min(span.bytes, Number.MAX_SAFE_INTEGER)),
     ));
     return rows.length === 0 ? undefined : rows.filter(({ end }) => end !== null);
   }

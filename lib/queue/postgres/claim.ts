@@ -14,8 +14,8 @@
  * node A thaws, and sends write 9        nothing changes, and node A gets "not-owner"
  * ```
  *
- * The lock of the row orders a write and a claim that meet. A node that is not known to be gone keeps
- * its bucket until it closes it; see `holder.ts`.
+ * The row lock orders a concurrent write and claim. A node that is not known to be gone keeps its
+ * bucket until it closes it; see `holder.ts`.
  *
  * @module
  */
@@ -70,7 +70,12 @@ export async function claimBucket(
     `INSERT INTO ${schema}.queue_buckets AS b (key, queue, bucket, node, holder, claim)
       VALUES (sha256($1), $1, $2, $3, $4, $5) ON CONFLICT (key, bucket)
       DO UPDATE SET node = $3, holder = $4, claim = $5 WHERE b.holder = $6 AND b.claim = $7`,
-    ...[...name, nodeId, holder.id, claim, former?.holder, former?.claim],
+    ...name,
+    nodeId,
+    holder.id,
+    claim,
+    former?.holder,
+    former?.claim,
   ], find]);
   const row = results[1]?.rows[0] as unknown as BucketRow | undefined; // the columns of the table
   if (row?.holder === holder.id && row.claim === claim) return row;

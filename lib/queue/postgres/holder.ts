@@ -1,5 +1,5 @@
 /**
- * What the buckets of one node share: the client, their commits, and one sign of life.
+ * What the buckets of one node share: the client, their commits, and one heartbeat.
  *
  * Behind PgBouncer no lock lasts longer than a transaction. So a node renews a row that lists the
  * claims it holds. This only keeps two clusters from taking a bucket from each other over and over.
@@ -18,12 +18,12 @@ import type { BucketOpening } from "../storage.ts";
 import { type SharedCommits, sharedCommits } from "./shared_commits.ts";
 import { QUEUE_TABLES } from "./tables.ts";
 
-/** How often the sign of life is renewed within the time for which it lasts. */
+/** How many heartbeats are sent in the time for which one is valid. */
 const RENEWALS = 4;
 
 const holders = new Map<string, Holder>();
 
-/** It lives from the first claim of its node to the release of the last one. */
+/** Holds the claims of one node. It lives from the first claim to the release of the last one. */
 export class Holder {
   /** Never repeats, even if a failover has lost the newest rows. */
   readonly id: string = randomId(systemRandom);
@@ -63,26 +63,31 @@ export class Holder {
   /** Returns the number of a new claim, which must be released. */
   addClaim(): number {
     this.#users++;
-    this.#claims.add(++this.#lastClaim);
+    this.#lastClaim++;
+    this.#claims.add(this.#lastClaim);
     return this.#lastClaim;
   }
 
   /** Makes the tables if there are none, and shows all claims to other nodes. */
   async announce(): Promise<void> {
-    await (this.#prepared ??= this.#prepare().catch((error) => {
+    this.#prepared ??= this.#prepare().catch((error) => {
       this.#prepared = undefined;
       throw error;
-    }));
+    });
+    await this.#prepared;
     await this.#renewals.add();
   }
 
-  /** Never fails: a claim also ends with the next renewal, or for lack of one. */
+  /**
+   * Releases a claim. Never fails: a claim also ends with the next heartbeat, or when they stop.
+   */
   async release(claim: number): Promise<void> {
     this.#claims.delete(claim);
     if (this.#timer !== undefined) {
       await endsWithin(this.#clock, this.#renewals.add().catch(() => {}), this.#holdMs);
     }
-    if (--this.#users > 0) return;
+    this.#users--;
+    if (this.#users > 0) return;
     holders.delete(this.#key);
     this.#timer?.cancel();
     await this.client.close();
@@ -108,7 +113,9 @@ export class Holder {
       `INSERT INTO ${this.client.options.schema}.queue_holders
         VALUES ($1, $2, now() + $3 * interval '1 ms') ON CONFLICT (id)
         DO UPDATE SET claims = excluded.claims, held_until = excluded.held_until`,
-      ...[this.id, [...this.#claims], this.#holdMs],
+      this.id,
+      [...this.#claims],
+      this.#holdMs,
     ]], since);
   }
 }

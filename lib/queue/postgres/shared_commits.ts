@@ -26,7 +26,9 @@ export type SharedCommits = Batcher<BucketWrite, Outcome | RequestFailure>;
 /** One commit is prepared while another one waits for the disk. */
 const CONCURRENCY = 2;
 
-/** Makes the shared commits of a holder. A row that another session keeps locked fails only its own. */
+/**
+ * Makes the shared commits of a holder. A row that another session locks fails only its own write.
+ */
 export function sharedCommits(client: PostgresClient, holder: string, clock: Clock): SharedCommits {
   return new Batcher<BucketWrite, Outcome | RequestFailure>({
     clock,
@@ -62,7 +64,8 @@ async function commit(
     all.map(({ commits }) => commits),
   ]], since);
   const stored = new Set(result?.rows.map(({ claim }) => claim));
-  return ({ claim }) => stored.has(claim) ? "stored" : isRepeat ? "refused again" : "refused";
+  const refusal = isRepeat ? "refused again" : "refused";
+  return ({ claim }) => stored.has(claim) ? "stored" : refusal;
 }
 
 /** The ids of the buckets that no other transaction has locked. */

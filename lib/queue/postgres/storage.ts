@@ -112,11 +112,13 @@ class PostgresStorage implements BucketStorage {
     return this.#try("append to", async () => {
       const { length } = batch.bytes;
       if (this.#size + length > this.#maxBytes && !await this.#makeRoom(length)) return false;
-      const [end, size] = [this.#end + batch.count, this.#size + length];
+      const end = this.#end + batch.count;
+      const size = this.#size + length;
       const outcome = await this.#rows.write({ end, size, batch });
       if (outcome === "refused") return false;
       if (outcome === "refused again" && !await this.#wasStored(end, batch)) return false;
-      [this.#end, this.#size] = [end, size];
+      this.#end = end;
+      this.#size = size;
       return true;
     });
   }
@@ -153,7 +155,8 @@ class PostgresStorage implements BucketStorage {
   }
 
   close(): Promise<void> {
-    return this.#closing ??= this.#holder.release(this.#claim);
+    this.#closing ??= this.#holder.release(this.#claim);
+    return this.#closing;
   }
 
   async #commit(name: string, value: number | undefined): Promise<boolean> {
@@ -174,9 +177,11 @@ class PostgresStorage implements BucketStorage {
       const rows = await this.#rows.measure({ from: this.#start, to, bytes });
       if (rows === undefined) return false;
       const last = rows.findLast(({ end }) => end <= to);
-      const [start, size] = [last?.end ?? this.#start, this.#size - (last?.total ?? 0)];
+      const start = last?.end ?? this.#start;
+      const size = this.#size - (last?.total ?? 0);
       if (!await this.#rows.trim(this.#start, start, size)) return false;
-      [this.#start, this.#size] = [start, size];
+      this.#start = start;
+      this.#size = size;
       if (last === undefined || start === to || size <= keptBytes) return true;
     }
   }
@@ -187,13 +192,16 @@ class PostgresStorage implements BucketStorage {
    * @throws {PulsingRuntimeError} kind `"limit-exceeded"`: the batch still does not fit.
    */
   async #makeRoom(length: number): Promise<boolean> {
-    const [room, done] = [this.#maxBytes - length, committedByAll(this.#commits)];
+    const room = this.#maxBytes - length;
+    const done = committedByAll(this.#commits);
     if (room >= 0 && done > this.#start && !await this.#trim(done, room)) return false;
     if (this.#size <= room) return true;
     throw storageError("append to", this.#opening, noRoom("it", { canFit: room >= 0 }));
   }
 
-  /** After `"not-owner"` a writer puts its batch again, so that must be certain. */
+  /**
+   * Whether an earlier try stored a batch. Throws if unsure: after `"not-owner"` a writer resends.
+   */
   async #wasStored(end: number, batch: RecordBatch): Promise<boolean> {
     this.#isStale = true;
     const isStored = await this.#rows.has(end, batch).catch(() => undefined);
@@ -230,7 +238,9 @@ class PostgresStorage implements BucketStorage {
     throw storageError(verb, this.#opening, NOT_OWNER);
   }
 
-  /** A standby that was behind when it took over, or a restored backup, lacks confirmed writes. */
+  /**
+   * Logs confirmed writes that the server lacks, as after a failover or the restore of a backup.
+   */
   async #reportLoss(): Promise<void> {
     const writes = await this.#rows.lostWrites().catch(() => 0);
     if (writes <= 0) return;

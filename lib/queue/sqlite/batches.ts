@@ -82,7 +82,8 @@ export class SqliteBatches {
 
   /** The size of all batches. */
   get bytes(): number {
-    return this.#bytes ??= this.#bytesBefore(Number.MAX_SAFE_INTEGER);
+    this.#bytes ??= this.#bytesBefore(Number.MAX_SAFE_INTEGER);
+    return this.#bytes;
   }
 
   /** The last batch that begins at an offset or before it. */
@@ -126,8 +127,10 @@ export class SqliteBatches {
       this.#noteStart.run(START, start);
       return true;
     });
-    if (isOwner) [this.#start, this.#bytes] = [start, left];
-    return isOwner;
+    if (!isOwner) return false;
+    this.#start = start;
+    this.#bytes = left;
+    return true;
   }
 
   /** Deletes the batch that begins at an offset. */

@@ -15,7 +15,10 @@ export function simulatedFiles(stem: string, storage: SimulatedStorage): BucketF
   const path = `${stem}.sqlite`;
   const database = storage.openDatabase(path, memoryDatabase);
   let held: Disposable | undefined;
-  const lock = () => (held = storage.lock(path)) !== undefined;
+  const lock = () => {
+    held = storage.lock(path);
+    return held !== undefined;
+  };
   const close = () => {
     database.close();
     held?.[Symbol.dispose]();

@@ -61,7 +61,8 @@ export class SqliteTable {
   write(changes: TableChanges): boolean {
     return inTransaction(this.#database, () => {
       if (this.#selectEpoch.get(this.#epoch) === undefined) return false;
-      const [deleted, replaced]: [string[], string[]] = [[], []];
+      const deleted: string[] = [];
+      const replaced: string[] = [];
       for (const [key, value] of changes) {
         if (value === undefined) deleted.push(key);
         else replaced.push(key, value);
@@ -79,11 +80,15 @@ function inGroups(
   width: number,
   sql: (rows: number) => string,
 ): (values: readonly string[]) => void {
-  const [one, group] = [database.prepare(sql(1)), database.prepare(sql(GROUP_ROWS))];
+  const one = database.prepare(sql(1));
+  const group = database.prepare(sql(GROUP_ROWS));
   return (values) => {
     for (let at = 0; at < values.length;) {
       const isGroup = values.length - at >= GROUP_ROWS * width;
-      (isGroup ? group : one).run(...values.slice(at, at += isGroup ? GROUP_ROWS * width : width));
+      const statement = isGroup ? group : one;
+      const end = at + (isGroup ? GROUP_ROWS * width : width);
+      statement.run(...values.slice(at, end));
+      at = end;
     }
   };
 }

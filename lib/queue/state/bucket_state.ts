@@ -36,11 +36,17 @@ export class BucketState {
   async open(): Promise<StateTable> {
     if (this.#table !== undefined) return this.#table;
     await this.#storage.commit(HAS_STATE, 1); // also keeps a former owner from taking the log
-    if (this.#openLog === undefined) return this.#table = this.memory;
-    if (this.#storage.openStateTable) return this.#table = await this.#storage.openStateTable();
-    const table = new LoggedTable(this.#log ??= await this.#openLog(), this.memory);
+    this.#table = await this.#openTable();
+    return this.#table;
+  }
+
+  async #openTable(): Promise<StateTable> {
+    if (this.#openLog === undefined) return this.memory;
+    if (this.#storage.openStateTable) return await this.#storage.openStateTable();
+    this.#log ??= await this.#openLog();
+    const table = new LoggedTable(this.#log, this.memory);
     await table.replay();
-    return this.#table = table;
+    return table;
   }
 
   async flush(): Promise<void> {

@@ -13,9 +13,16 @@ import type { BucketStorage, StateTable, TableChanges, TableRow } from "../stora
 import type { MemoryTable } from "./memory_table.ts";
 import { keyAfter } from "./typed_rows.ts";
 
-const [FIRST, LAST] = [1, 2];
-/** Each part is a commit, so the leases of a thousand jobs fit into one. */
+/** The flag of the batch with which a write begins. */
+const FIRST = 1;
+/** The flag of the batch with which a write ends. */
+const LAST = 2;
+
+/**
+ * The size of a batch. Each one costs a commit, so it has room for the leases of a thousand jobs.
+ */
 const PART_BYTES = 262_144;
+/** How many bytes of rows a compaction writes at a time. */
 const PAGE_BYTES = 262_144;
 
 /** The group that commits where a replay begins. Backends may delete what all groups committed. */
@@ -41,11 +48,15 @@ export class LoggedTable implements StateTable {
 
   /** Reads the log into memory. */
   async replay(): Promise<void> {
-    let [decoder, text] = [new TextDecoder(), ""];
+    let decoder = new TextDecoder();
+    let text = "";
     for await (const { bytes } of batchesOf(this.#log, await this.#log.committed(REPLAY))) {
       const [flags = 0] = bytes;
       this.#cost += bytes.length + BATCH_COST;
-      if (flags & FIRST) [decoder, text] = [new TextDecoder(), ""];
+      if (flags & FIRST) {
+        decoder = new TextDecoder();
+        text = "";
+      }
       text += decoder.decode(bytes.subarray(1), { stream: !(flags & LAST) });
       if (!(flags & LAST)) continue;
       const changes: [string, string | null][] = JSON.parse(text);
@@ -67,7 +78,7 @@ export class LoggedTable implements StateTable {
     this.#rows.write(changes);
   }
 
-  /** A crash at any step is harmless: writing a row again does not change it. */
+  /** Writes all rows again, and deletes the older log. A crash at any step is harmless. */
   async #compact(): Promise<void> {
     const start = this.#log.end;
     this.#cost = 0;

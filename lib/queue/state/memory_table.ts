@@ -35,8 +35,11 @@ export class MemoryTable implements StateTable {
   page(from: string, maxBytes: number): TableRow[] {
     const rows = this.range(from, LAST_KEY, Math.ceil(maxBytes / ROW_BYTES));
     let bytes = 0;
-    const over = rows.findIndex(([key, value]) => (bytes += costOf(key, value)) > maxBytes);
-    return over < 0 ? rows : rows.slice(0, Math.max(1, over));
+    for (const [index, [key, value]] of rows.entries()) {
+      bytes += costOf(key, value);
+      if (bytes > maxBytes) return rows.slice(0, Math.max(1, index));
+    }
+    return rows;
   }
 
   write(changes: TableChanges): void {

@@ -10,7 +10,10 @@
 import type { BucketLog } from "../bucket_log.ts";
 import { committedOffsets, grantKeyOf, groupsIn } from "../group_offsets.ts";
 
-const [IDLE, USED] = ["$idle", "$used"];
+/** The name, or prefix, of the metadata with the start of an idle time. */
+const IDLE = "$idle";
+/** The name, or prefix, of the metadata with the usage at that time. */
+const USED = "$used";
 
 /** The metadata that says since when a group, or the bucket, is idle; 0 while it is not. */
 export function idleKeyOf(group?: string): string {

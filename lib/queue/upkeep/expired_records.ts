@@ -1,4 +1,4 @@
-/** Finds the records of a bucket that its retention lets go. */
+/** Finds the records of a bucket that its retention allows to delete. */
 
 import type { QueueRetention } from "../../contracts/queue_options.ts";
 import { putTimeOf } from "../batch_header.ts";
@@ -16,8 +16,10 @@ const MAX_READ = 1_024;
 /** Sizes are noted in steps of this share of `maxBytes`. */
 const SIZE_STEP = 1 / 64;
 
-/** Batches without a time that begin before this offset count as put at this time. */
-const [UNDATED_END, UNDATED_AT] = ["$undatedEnd", "$undatedAt"];
+/** The metadata with the offset before which batches without a time have been seen. */
+const UNDATED_END = "$undatedEnd";
+/** The metadata with the time that counts as the put time of those batches. */
+const UNDATED_AT = "$undatedAt";
 
 /** Follows one log under one retention. */
 export class ExpiredRecords {
@@ -71,25 +73,32 @@ export class ExpiredRecords {
 
   async #bySize(maxBytes: number): Promise<number> {
     const { start } = this.#log;
-    const parts = this.#parts = this.#parts.filter(({ end }) => end > start);
+    this.#parts = this.#parts.filter(({ end }) => end > start);
+    const parts = this.#parts;
     for await (const { offset, count, bytes } of this.#batches(parts.at(-1)?.end ?? start)) {
       let last = parts.at(-1);
       if (last === undefined || last.bytes >= maxBytes * SIZE_STEP) {
-        parts.push(last = { end: 0, bytes: 0 });
+        last = { end: 0, bytes: 0 };
+        parts.push(last);
       }
       last.end = offset + count;
       last.bytes += bytes.length;
     }
     // A part goes only if the newer ones fill the limit, so one large batch does not empty the log.
     let kept = 0;
-    return parts[parts.findLastIndex(({ bytes }) => (kept += bytes) >= maxBytes) - 1]?.end ?? 0;
+    for (const { end, bytes } of parts.toReversed()) {
+      if (kept >= maxBytes) return end;
+      kept += bytes;
+    }
+    return 0;
   }
 
   async *#batches(from: number): AsyncGenerator<StoredBatch, void> {
     let read = 0;
     for await (const batch of batchesOf(this.#log, from, READ_LIMITS)) {
       yield batch;
-      if (++read < MAX_READ) continue;
+      read++;
+      if (read < MAX_READ) continue;
       this.#isBehind = true;
       return;
     }

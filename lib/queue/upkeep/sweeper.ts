@@ -12,7 +12,12 @@ import type { BucketIdleness } from "./bucket_idleness.ts";
 import { ExpiredRecords } from "./expired_records.ts";
 import type { Removal } from "./queue_removal.ts";
 
-const [SHORTEST_MS, SIZE_MS, LONGEST_MS] = [50, 1_000, 60_000];
+/** The shortest interval between sweeps. */
+const SHORTEST_MS = 50;
+/** The longest interval with `maxBytes` or `deleteConsumed`, which any put or commit can affect. */
+const SIZE_MS = 1_000;
+/** The longest interval otherwise. */
+const LONGEST_MS = 60_000;
 
 /** The bucket that is swept. */
 export interface SweptBucket {

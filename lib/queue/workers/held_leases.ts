@@ -43,7 +43,7 @@ export class HeldJob {
   /** Whether the user has got it. If not, giving it back costs no attempt. */
   hasBegun = false;
   readonly #leases: HeldLeases;
-  /** Made on demand: it costs more than all else of a job, and most handlers never look at it. */
+  /** Made on demand: it is the most expensive part of a job, and most handlers never use it. */
   #controller: AbortController | undefined = undefined;
 
   constructor(leases: HeldLeases, leased: LeasedJob, serial: number, validUntil: number) {
@@ -60,7 +60,8 @@ export class HeldJob {
 
   /** Aborts when the lease is lost, or the attempt has timed out. */
   get lost(): AbortController {
-    return this.#controller ??= new AbortController();
+    this.#controller ??= new AbortController();
+    return this.#controller;
   }
 
   /** Gives it to the user; `false` if its lease has run out, and it was given back instead. */
@@ -94,7 +95,7 @@ export class HeldLeases {
   readonly #isNext: () => boolean;
   readonly #held = new Set<HeldJob>();
   readonly #reports: Report[] = [];
-  /** Jobs that were fetched ahead, until the bucket is told of their start or their end. */
+  /** Prefetched jobs, until the bucket is told of their start or their end. */
   readonly #uncounted = new Set<HeldJob>();
   /** The last job that was given back unused, until the bucket has answered. */
   #returning: HeldJob | undefined = undefined;
@@ -138,7 +139,7 @@ export class HeldLeases {
   /**
    * Adds the jobs that the request with this number, sent at this time, has taken.
    *
-   * @returns Those that were not fetched ahead.
+   * @returns The jobs that are not prefetched.
    */
   add({ jobs: leased, canPostpone }: TakeReply, serial: number, sentAt: number): HeldJob[] {
     const { leaseMs } = this.#channel.holder;
@@ -216,7 +217,9 @@ export class HeldLeases {
     this.#sending ??= runInBackground(() => this.#send());
   }
 
-  /** Outcomes that travel with a request for jobs share its write, and its wait for the disk. */
+  /**
+   * Sends outcomes with the next request for jobs if one is due, to share its write to the disk.
+   */
   #startSending(): Promise<void> {
     if (this.ahead.size === 0 && !this.#isNext()) return runInBackground(() => this.#send());
     return new Promise((resolve) => {
@@ -228,11 +231,18 @@ export class HeldLeases {
     });
   }
 
-  /** A worker asks in the turn after a job's end, unless it has jobs that it has fetched ahead. */
+  /**
+   * Sends the outcomes alone if no request for jobs takes them along within two turns. A worker
+   * asks in the turn after a job's end, unless it has prefetched jobs.
+   */
   #sendSoon(): void {
-    const [{ clock }, carry] = [this.#channel.holder.host, this.#carry];
+    const { clock } = this.#channel.holder.host;
+    const carry = this.#carry;
     if (carry === undefined || this.ahead.size > 0) return;
-    clock.defer(() => clock.defer(() => void (this.#carry === carry && carry())));
+    const sendIfWaiting = () => {
+      if (this.#carry === carry) carry();
+    };
+    clock.defer(() => clock.defer(sendIfWaiting));
   }
 
   async #send(first?: Send): Promise<void> {
@@ -265,11 +275,12 @@ export class HeldLeases {
     const request = {
       group,
       holder,
-      serial: this.#serial++,
+      serial: this.#serial,
       outcomes,
       renewals: renewed.map(({ name }) => name),
       begun: begun.map(({ name }) => name),
     };
+    this.#serial++;
     this.#isRenewalDue = false;
     const carried = await send?.(request);
     const [reply, sentAt] = carried?.[0] === undefined ? await this.#sendAlone(request) : carried;
@@ -302,7 +313,8 @@ export class HeldLeases {
 
   #tick(dueAt: number): void {
     const { holder, client } = this.#channel;
-    const [now, intervalMs] = [this.#now(), holder.leaseMs / RENEWALS];
+    const now = this.#now();
+    const intervalMs = holder.leaseMs / RENEWALS;
     // A late timer means that this thread was paused. The bucket may have been paused with it.
     const graceMs = now - dueAt > intervalMs / 2 ? Math.min(GRACE_MS, holder.leaseMs) : 0;
     const leftMs = Math.max(graceMs, holder.leaseMs - holder.keptMsAgo(client.name.bucketId));

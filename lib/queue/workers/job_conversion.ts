@@ -9,7 +9,9 @@ import type { HeldJob } from "./held_leases.ts";
 
 const MAX_TEXT_LENGTH = 2_000;
 const MAX_CAUSES = 4;
-/** What the stacks and causes of one error share. It must fit into the smallest message. */
+/**
+ * The total length of the stacks and causes of one error. It must fit into the smallest message.
+ */
 const MAX_DETAIL_LENGTH = 8_000;
 
 /** @throws {PulsingRuntimeError} kind `"not-decodable"`. */

@@ -39,7 +39,7 @@ export class JobFetcher {
     return this.#mayHaveJobs && !this.#isBusy;
   }
 
-  /** Whether an answer is expected: its first one, or that to a request or to returned jobs. */
+  /** Whether an answer is expected: the first one, or one to a request or to returned jobs. */
   get isAwaited(): boolean {
     return this.channel.failure === undefined && (!this.#isKnown || this.#isBusy);
   }
@@ -49,8 +49,8 @@ export class JobFetcher {
     return this.#asking;
   }
 
-  /** Makes it ready, since the news of a job may still be on its way. */
-  doubt(): void {
+  /** Assumes that the bucket has jobs, since its notice of a new job may still be on its way. */
+  assumeJobs(): void {
     this.#mayHaveJobs ||= this.#isKnown;
   }
 
@@ -76,7 +76,8 @@ export class JobFetcher {
     };
     this.#mayHaveJobs = false;
     if (!this.leases.carryWith(send)) startInBackground(send);
-    return this.#asking = promise;
+    this.#asking = promise;
+    return promise;
   }
 
   get #isBusy(): boolean {

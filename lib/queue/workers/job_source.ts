@@ -20,8 +20,10 @@ import { keepLeases, type KeptLeases } from "./lease_keeper.ts";
 const SLOW_BUCKET_MS = 250;
 const RETRY_MS = 1_000;
 
-/** How often and how long a worker asks one bucket again, so that its outcomes travel along. */
-const [STAY_REQUESTS, STAY_MS] = [64, 100];
+/** How many times in a row a worker asks one bucket, so that its outcomes go with the requests. */
+const STAY_REQUESTS = 64;
+/** How long a worker stays with one bucket at most. */
+const STAY_MS = 100;
 
 const GIVEN_BACK: JobOutcome = {
   kind: "retry",
@@ -32,7 +34,7 @@ const GIVEN_BACK: JobOutcome = {
 
 /** Asks the buckets that have jobs, in turn. */
 export class JobSource {
-  /** Jobs are fetched ahead only for a caller that notes here how long they take. */
+  /** Jobs are prefetched only for a caller that records here how long they take. */
   readonly pace: Pace = new Pace();
   readonly #handle: QueueHandle;
   readonly #holder: Holder;
@@ -52,7 +54,10 @@ export class JobSource {
   constructor(host: ServiceHost, handle: QueueHandle, terms: LeaseTerms | WorkTerms) {
     this.#handle = handle;
     this.#holder = {
-      ...{ ...terms, host, id: randomId(host.random), isWorker: "concurrency" in terms },
+      ...terms,
+      host,
+      id: randomId(host.random),
+      isWorker: "concurrency" in terms,
       ended: AbortSignal.any([this.#closed.signal, host.ended]),
       keptMsAgo: (bucketId) => this.#kept?.msAgo(bucketId) ?? Infinity,
       onFailure: (...failure) => this.#warn(...failure),
@@ -60,7 +65,7 @@ export class JobSource {
     this.#starting = runInBackground(() => this.#start(host));
   }
 
-  /** An error of a bucket that will not pass by itself, if there is one. */
+  /** An error of a bucket that a retry will not fix, if there is one. */
   get failure(): unknown {
     return this.#buckets.map(({ channel }) => channel.failure)
       .find((error) => error !== undefined && !(isPulsingError(error) && error.retryable));
@@ -94,8 +99,8 @@ export class JobSource {
   }
 
   /** Makes the next `take` ask even the buckets that are not known to have jobs. */
-  doubt(): void {
-    for (const bucket of this.#buckets) bucket.doubt();
+  assumeJobs(): void {
+    for (const bucket of this.#buckets) bucket.assumeJobs();
   }
 
   /**
@@ -147,7 +152,8 @@ export class JobSource {
   }
 
   async #start(host: ServiceHost): Promise<void> {
-    const [handle, holder] = [this.#handle, this.#holder];
+    const handle = this.#handle;
+    const holder = this.#holder;
     const { id, leaseMs, ended, host: { clock } } = holder;
     while (handle.definition.numBuckets === undefined && !ended.aborted) {
       await handle.defined(ended).catch(async (error) => {
@@ -176,14 +182,16 @@ export class JobSource {
     if (this.#staying()?.isReady) this.#turn--;
     else this.#stay = undefined;
     for (let step = 0; step < length && this.#arrived.length < limit && !signal.aborted; step++) {
-      const bucket = this.#buckets[this.#turn++ % length];
+      const bucket = this.#buckets[this.#turn % length];
+      this.#turn++;
       if (!bucket?.isReady) {
         this.#stay = undefined;
         continue;
       }
       if (this.#stay?.bucket === bucket) this.#stay.left--;
       else this.#stay = { bucket, until: clock.now() + STAY_MS, left: STAY_REQUESTS };
-      const [wanted, askedAt] = [{ limit: limit - this.#arrived.length, ahead }, clock.now()];
+      const wanted = { limit: limit - this.#arrived.length, ahead };
+      const askedAt = clock.now();
       await endsWithin(clock, bucket.ask(wanted, (jobs) => this.#accept(jobs)), SLOW_BUCKET_MS);
       this.pace.requestMs = clock.now() - askedAt;
     }

@@ -44,7 +44,8 @@ export class JobWorker<T> implements QueueWorker {
   constructor(options: JobWorkerOptions<T>) {
     this.queue = options.queue;
     this.#options = { ...options, timeouts: new Set() };
-    const { limits, draining } = this.#host = options.host;
+    this.#host = options.host;
+    const { limits, draining } = options.host;
     const work = options.host.onShutdown(
       "finish",
       () => this.#end({ timeoutMs: limits.shutdownTimeoutMs * SHUTDOWN_SHARE }),
@@ -86,7 +87,8 @@ export class JobWorker<T> implements QueueWorker {
 
   async #work(): Promise<void> {
     const { source } = this.#options;
-    const [closing, late] = [this.#closing.signal, this.#late.signal];
+    const closing = this.#closing.signal;
+    const late = this.#late.signal;
     while (!closing.aborted) {
       await this.#solos.opened(closing);
       for (const stop = AbortSignal.any([closing, this.#solos.closed]); !stop.aborted;) {

@@ -1,5 +1,5 @@
 /**
- * Jobs that a worker has fetched before it has room for them.
+ * Prefetched jobs: those that a worker has fetched before it has room for them.
  *
  * Each request for jobs is a commit. If jobs end much faster than that, the worker would spend its
  * time waiting. So it asks for a few milliseconds of work more, and gives back what it cannot begin.
@@ -10,16 +10,19 @@
 import type { Clock, Timer } from "../../world/clock.ts";
 import type { HeldJob } from "./held_leases.ts";
 
-/** How much work a worker fetches ahead, in time and in jobs. */
-const [WORK_MS, MAX_JOBS] = [20, 1_000];
+/** How many milliseconds of work a worker prefetches. */
+const WORK_MS = 20;
 
-/** How long such a job may wait for its start. */
+/** How many jobs a worker prefetches at most. */
+const MAX_JOBS = 1_000;
+
+/** How long a prefetched job may wait for its start. */
 const WAIT_MS = 100;
 
-/** How many jobs are fetched ahead for each one that has ended since the last request. */
+/** How many jobs are prefetched for each one that has ended since the last request. */
 const GROWTH = 4;
 
-/** Measures a worker, and decides how many jobs it fetches ahead. */
+/** Measures a worker, and decides how many jobs it prefetches. */
 export class Pace {
   /** How long the last request for jobs took. */
   requestMs = 0;
@@ -34,8 +37,10 @@ export class Pace {
 
   /** How many jobs to ask for beyond the free places. It begins a new measurement. */
   ahead(room: number): number {
-    const [jobs, meanMs] = [this.#jobs, this.#jobsMs / this.#jobs];
-    this.#jobs = this.#jobsMs = 0;
+    const jobs = this.#jobs;
+    const meanMs = this.#jobsMs / jobs;
+    this.#jobs = 0;
+    this.#jobsMs = 0;
     if (jobs === 0 || 2 * meanMs >= this.requestMs) return 0;
     return Math.min(MAX_JOBS, GROWTH * jobs, room * Math.floor(WORK_MS / meanMs));
   }

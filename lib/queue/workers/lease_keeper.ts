@@ -83,17 +83,21 @@ class LeaseKeeper {
     const intervalMs = Math.min(...holders.map(([{ leaseMs }]) => leaseMs)) / BEATS_PER_LEASE;
     this.#timer?.cancel();
     if (this.#host.ended.aborted) return;
-    this.#timer = this.#options.clock.setTimer(() => void this.#beat(), intervalMs);
+    this.#timer = this.#options.clock.setTimer(() => {
+      void this.#beat();
+    }, intervalMs);
     const access = this.#access();
     if (access !== undefined) this.#thread ??= this.#launch();
     (await this.#thread)?.beat({ intervalMs, access, holders });
   }
 
   async #launch(): Promise<KeeperThread | undefined> {
-    const onError = (error: unknown) => void this.#host.logger.warn(NOT_KEPT, { error });
-    return await workerLauncher().then((launcher) => launcher.launchKeeper?.(onError)).catch(
-      onError,
-    );
+    const onError = (error: unknown): undefined => {
+      this.#host.logger.warn(NOT_KEPT, { error });
+    };
+    return await workerLauncher()
+      .then((launcher) => launcher.launchKeeper?.(onError))
+      .catch(onError);
   }
 
   #access(): KeeperAccess | undefined {

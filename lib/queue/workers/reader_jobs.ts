@@ -29,7 +29,8 @@ export class ReaderJobs<T> implements JobTaker<T> {
 
   constructor(host: ServiceHost, handle: QueueHandle, terms: LeaseTerms) {
     const { clock, limits } = host;
-    const source = this.#source = new JobSource(host, handle, terms);
+    const source = new JobSource(host, handle, terms);
+    this.#source = source;
     this.#host = host;
     this.#handle = handle;
     this.#work = host.onShutdown("finish", async () => {
@@ -52,8 +53,10 @@ export class ReaderJobs<T> implements JobTaker<T> {
     const waitMs = timeoutMs || (isOneLook ? DEFAULT_TIMEOUT_MS : Infinity);
     using patience = abortAfter(clock, waitMs, [this.#closed.signal, draining, signal]);
     const givesUp = () => !source.isAwaited && (isOneLook || source.failure !== undefined);
-    if (isOneLook) source.doubt();
-    for (let jobs; (jobs = await source.take(limit, patience.signal, givesUp)).length > 0;) {
+    if (isOneLook) source.assumeJobs();
+    for (;;) {
+      const jobs = await source.take(limit, patience.signal, givesUp);
+      if (jobs.length === 0) break;
       const records = jobs.flatMap((job) => this.#recordOf(job) ?? []);
       if (records.length > 0) return records;
     }
@@ -69,7 +72,8 @@ export class ReaderJobs<T> implements JobTaker<T> {
 
   close(): Promise<void> {
     this.#closed.abort();
-    return this.#closing ??= this.#source.close().finally(() => this.#work[Symbol.dispose]());
+    this.#closing ??= this.#source.close().finally(() => this.#work[Symbol.dispose]());
+    return this.#closing;
   }
 
   /** A record that cannot be decoded becomes a dead letter. */
@@ -97,7 +101,8 @@ export class ReaderJobs<T> implements JobTaker<T> {
         "a job cannot be decoded, and is a dead letter",
         fields,
       );
-      return void job.settle({ kind: "fail", error: failureOf(error) });
+      void job.settle({ kind: "fail", error: failureOf(error) });
+      return undefined;
     }
   }
 

@@ -45,7 +45,10 @@ export class RunningJob {
       beganAt: this.#beganAt,
       detail: `job ${jobId}, attempt ${attempt}`,
       isCancelled: lost.signal.aborted,
-      cancel: (error) => lost.abort(this.#cancelledWith ??= error),
+      cancel: (error) => {
+        this.#cancelledWith ??= error;
+        lost.abort(this.#cancelledWith);
+      },
     };
   }
 }

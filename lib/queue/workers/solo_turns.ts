@@ -19,7 +19,7 @@ import { Notifier } from "../notifier.ts";
  */
 const PATIENCE_MS = 60_000;
 
-/** All workers of a system share it. */
+/** Gives jobs their turns to run alone. All workers of a system share it. */
 export class SoloTurns {
   readonly #clock: Clock;
   readonly #turns = new Mutex();
@@ -44,7 +44,8 @@ export class SoloTurns {
 
   /** Notes that a job has ended. */
   delete(job: object): void {
-    if (this.#running.delete(job) && this.#running.size === 0) this.#changes.notify();
+    const wasRunning = this.#running.delete(job);
+    if (wasRunning && this.#running.size === 0) this.#changes.notify();
   }
 
   /** Waits until other jobs may begin again, or the signal aborts. */

@@ -72,11 +72,18 @@ export class StartPermits {
     return {
       count,
       validMs: until - clock.now(),
-      use: () => clock.now() < until && ++used > 0,
+      use: () => {
+        if (clock.now() >= until) return false;
+        used++;
+        return true;
+      },
       [Symbol.dispose]: () => {
         this.#used = used;
         // A worker with room asks again in the next turn, and that request carries the number.
-        clock.defer(() => clock.defer(() => void this.report()));
+        const report = () => {
+          void this.report();
+        };
+        clock.defer(() => clock.defer(report));
       },
     };
   }
@@ -87,8 +94,9 @@ export class StartPermits {
     this.#used = undefined;
     const { id: holder, group } = this.#channel.holder;
     const terms = { ...this.#limit, group, holder, validMs: this.#validMs };
-    return this.#last = this.#last.then(async (): Promise<Answer<PermitReply>> => {
-      const request = { ...terms, serial: this.#serial++, wanted, used, book: this.#book };
+    this.#last = this.#last.then(async (): Promise<Answer<PermitReply>> => {
+      const request = { ...terms, serial: this.#serial, wanted, used, book: this.#book };
+      this.#serial++;
       const [reply, sentAt] = await this.#channel.call(
         (actor) => actor.permitStarts(request),
         "rateLimit",
@@ -96,5 +104,6 @@ export class StartPermits {
       this.#book = reply?.book;
       return [reply, sentAt];
     });
+    return this.#last;
   }
 }
