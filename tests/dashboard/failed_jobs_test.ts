@@ -16,7 +16,7 @@ function post(body: object): RequestInit {
   return { method: "POST", body: JSON.stringify(body) };
 }
 
-test("the page hid the newest failed jobs, and did not say that its list was cut", async () => {
+test("the page shows the newest failed jobs first, and says when its list is cut", async () => {
   await using at = await jobCluster("memory", { numBuckets: 3, bucketColumn: "to" }, 2);
   let isBroken = true;
   await at.run(
@@ -62,7 +62,7 @@ test("the page hid the newest failed jobs, and did not say that its list was cut
   assert.deepEqual(await at.run(at.queue.list()), ["q"]);
 });
 
-test("a late or missing count of failed jobs hid the buttons, or stood below the list", async () => {
+test("a late or missing count of failed jobs neither hides the buttons nor contradicts the list", async () => {
   await using system = await pul.actorSystem({ logger: pul.silentLogger });
   await (await Desk.spawn({ name: "desk", system })).fill("q", "bounced");
   const shown = async (key: string, groups: readonly object[]) => {
@@ -76,7 +76,7 @@ test("a late or missing count of failed jobs hid the buttons, or stood below the
   assert.doesNotMatch(await shown("typo", []), /Retry all/);
 });
 
-test("with --allow-calls, every local user could call actors", async () => {
+test("with --allow-calls, only the holder of the token can call actors", async () => {
   await using system = await pul.actorSystem({ addr: "127.0.0.1:0", logger: pul.silentLogger });
   await (await Desk.spawn({ name: "desk", system })).fill("q", "bounced");
   const pulsing = inThisProcess({ PULSING_SEEDS: system.addr! });

@@ -60,7 +60,7 @@ test("a list of an older node that is as long as it can be counts as cut", () =>
   }
 });
 
-test("the command said that a queue beyond the 200th did not exist, and cut its lists", async () => {
+test("the command finds a queue beyond the 200th, and lists all queues", async () => {
   for (const maxMessageBytes of [16_777_216, 65_536]) {
     await using system = await pul.actorSystem({
       addr: "127.0.0.1:0",
@@ -81,7 +81,7 @@ test("the command said that a queue beyond the 200th did not exist, and cut its 
   }
 });
 
-test("the command cut the failed jobs without a word", async () => {
+test("the command says when it cuts the list of failed jobs", async () => {
   await using system = await pul.actorSystem({ addr: "127.0.0.1:0", logger: pul.silentLogger });
   await (await Desk.spawn({ name: "desk", system })).fill("q", "bounced");
   await using reader = await system.queue.read("q", { group: "workers" });
@@ -108,7 +108,7 @@ test("the page says which queues and topics it leaves out, and its search finds 
   assert.doesNotMatch(found, /Not all|not shown/);
 });
 
-test("the page said that nothing runs, and that no queue matches, when it could not know", async () => {
+test("the page claims that nothing runs or no queue matches only when it knows", async () => {
   await using cluster = await TestCluster.start(1);
   const { system } = cluster.at(0);
   const whole = await cluster.run(new Survey(system, {}).complete());
@@ -126,7 +126,7 @@ test("the page said that nothing runs, and that no queue matches, when it could 
   }
 });
 
-test("older calls of actors with longer names hid those of an actor without a word", async () => {
+test("the page says when calls of actors with longer names may hide an actor's own", async () => {
   await using cluster = await TestCluster.start(1);
   for (const name of [...Array.from({ length: 50 }, (_, n) => `desk-${n}`), "desk"]) {
     const desk = await Desk.spawn({ name, system: cluster.at(0).system });
@@ -146,7 +146,7 @@ async function spawnHot(cluster: TestCluster, length: number): Promise<void> {
   }
 }
 
-test("the first screen did not say that more actors are troubled than it has read", async () => {
+test("the first screen says when more actors may have problems than it has read", async () => {
   await using cluster = await TestCluster.start(1, { logger: pul.silentLogger });
   await spawnHot(cluster, 29);
   for (const name of ["a", "b"]) await Desk.spawn({ name, system: cluster.at(0).system });

@@ -79,7 +79,7 @@ test("troubles are named with their actor and method or their node, and usual wo
   }
 });
 
-test("nodes with shorter delays pushed the worst one off the first screen", () => {
+test("the node with the longest delay comes first on the first screen", () => {
   const nodes = [600, 700, 4_000].map((loopDelayMs, at) => (
     { addr: `a:${at}`, state: "alive", findings: { process: { loopDelayMs } } }
   ));
@@ -98,7 +98,7 @@ test("the label of a run leads to its timeline, unless its id was shortened", ()
   for (const [label, key] of Object.entries(cases)) assert.equal(placeOfRun(label)?.key, key);
 });
 
-test("one short block put an empty list of blocked loops on the page", async () => {
+test("one short block puts no empty list of blocked loops on the page", async () => {
   for (const ms of [250, 900]) {
     const blocks = [{ at: NOW, ms, actor: "actors/pdf", isCertain: true }];
     const { text } = await log.render(Object({ snapshot: { ...CALM, blocks, deadLetters: [] } }));

@@ -54,7 +54,7 @@ for (const server of SERVERS) {
       assert.ok(about.deadlineMs! <= 9_000);
     });
 
-    test(`${title}: the tracestate of a call was lost`, async () => {
+    test(`${title}: a call keeps its tracestate`, async () => {
       await using site = await startSite({ actors: { desk: ["tracestate"] } }, server);
       await using cluster = await connect(site.url, { transport });
       const desk = await cluster.resolve<typeof Desk>("desk");

@@ -194,7 +194,7 @@ test("client: one that nobody waits for lets its process end when the gateway is
 });
 
 for (const farewell of ["close", "leave"] as const) {
-  test(`client: calls waited for ever for a peer that would ${farewell} after each welcome`, async () => {
+  test(`client: calls fail in time with a peer that would ${farewell} after each welcome`, async () => {
     await using peer = await startHastyPeer(farewell);
     await using cluster = await connect(peer.url, { transport: "http", reconnectMs: 200 });
     for (let round = 0; round < 2; round++) {

@@ -72,7 +72,7 @@ for (const proxy of PROXIES) {
     });
   }
   if (!isInstalled) continue;
-  test(`the 502 of ${proxy.program} ended an EventSource while the gateway restarted`, async () => {
+  test(`an EventSource behind ${proxy.program} outlasts a restart of the gateway`, async () => {
     await using front = await startProxy(proxy, `127.0.0.1:${await quietPort()}`);
     const answer = async (method: string, accept: string) => {
       const url = `http://${front.addr}/topics/news.html`;

@@ -42,7 +42,7 @@ test("gateway: while a token is late, a busy connection gets no items and makes 
   await eventually(() => connection.last.get(1)?.kind === Frame.end && site.counts.notes.length);
 });
 
-test("gateway: signs of life put off a token only as long as the moved bytes explain", async () => {
+test("gateway: heartbeats delay the check of a token only as long as the moved bytes explain", async () => {
   for (const pieces of [0, 3]) {
     await using late = await startLate(pieces);
     await eventually(() => late.connection.failure()?.status === 408);
