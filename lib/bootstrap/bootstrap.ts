@@ -164,7 +164,8 @@ export class Bootstrapper {
     const start = await this.#options.findStart(environment, wanted);
     if (start === undefined) return "nothing";
     if (this.#run?.isOpen && this.#run.launcher === start.launcher) return this.#run;
-    return this.#run = new BootstrapRetries(start, clock, until, this.#run);
+    this.#run = new BootstrapRetries(start, clock, until, this.#run);
+    return this.#run;
   }
 
   async #waitFor(

@@ -1,4 +1,4 @@
-/** `BootstrapRetries`: tries to start the global system while somebody waits for it. */
+/** `BootstrapRetries`: tries to start the global system for as long as a caller waits for it. */
 
 import { type Clock, endsWithin, sleep } from "../world/clock.ts";
 import { asError, isPulsingError } from "../errors.ts";
@@ -147,7 +147,8 @@ export class BootstrapRetries {
       if (system !== undefined) return system;
     } finally {
       done.abort();
-      if (--this.#waiting === 0) await this.#end(waitMs === 0 || signal.aborted);
+      this.#waiting--;
+      if (this.#waiting === 0) await this.#end(waitMs === 0 || signal.aborted);
     }
     // If the run has ended, the system may have started at the last moment.
     return this.#waiting === 0 ? await this.outcome : undefined;

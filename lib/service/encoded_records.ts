@@ -134,7 +134,7 @@ export function splitRecords(bytes: Uint8Array): Uint8Array[] {
 
 function addedByGetter(): PulsingRuntimeError {
   return new PulsingRuntimeError(
-    "Cannot encode record: a getter of another one adds it while that is being encoded",
+    "Cannot encode record: it is added by a getter of another record that is being encoded",
     { kind: "not-encodable" },
   );
 }

@@ -44,7 +44,7 @@ export function possibleOwners(host: ServiceHost): readonly NodeId[] {
  *
  * They come in groups. A node that has just joined knows few others, and learns of the rest while
  * it asks the first ones. Each group has the nodes that have become known since the group before.
- * A group that begins late is the last one: nodes that keep joining must not keep this one asking.
+ * A group that begins late is the last one, so that a stream of joining nodes cannot prolong this.
  */
 export function* otherOwners(host: ServiceHost): Generator<readonly NodeId[], void> {
   const asked = new Set([host.nodeId]);
@@ -167,11 +167,14 @@ class OwnersWatch {
   add(listener: (change: OwnersChange) => void): Disposable {
     const own = (change: OwnersChange) => listener(change); // the same function may be added twice
     this.#listeners.add(own);
-    if (this.#listeners.size === 1) this.#follow(this.#ended = new AbortController());
-    else this.#tellSoon();
+    if (this.#listeners.size === 1) {
+      this.#ended = new AbortController();
+      this.#follow(this.#ended);
+    } else this.#tellSoon();
     return {
       [Symbol.dispose]: () => {
-        if (this.#listeners.delete(own) && this.#listeners.size === 0) this.#ended.abort();
+        const wasListening = this.#listeners.delete(own);
+        if (wasListening && this.#listeners.size === 0) this.#ended.abort();
       },
     };
   }

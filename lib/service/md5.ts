@@ -96,7 +96,10 @@ function mix(bytes: Uint8Array, at: number): void {
   for (let index = 0; index < 16; index++, at += 4) {
     words[index] = bytes[at]! | bytes[at + 1]! << 8 | bytes[at + 2]! << 16 | bytes[at + 3]! << 24;
   }
-  let a = state[0]!, b = state[1]!, c = state[2]!, d = state[3]!;
+  let a = state[0]!;
+  let b = state[1]!;
+  let c = state[2]!;
+  let d = state[3]!;
   for (let i = 0; i < 16; i += 4) {
     a = rotated(a + (b & c | ~b & d) + words[i]! + SINES[i]!, 7) + b | 0;
     d = rotated(d + (a & b | ~a & c) + words[i + 1]! + SINES[i + 1]!, 12) + a | 0;

@@ -17,7 +17,10 @@ import { outsideCalls } from "../actor/current_call.ts";
  * @param body Must not throw or reject.
  */
 export function startInBackground(body: () => unknown): void {
-  queueMicrotask(() => void outsideCalls(body)); // no message is handled in a microtask of its own
+  // A microtask of its own, so that the body never runs while a message is being handled.
+  queueMicrotask(() => {
+    outsideCalls(body);
+  });
 }
 
 /**
@@ -33,5 +36,5 @@ export function runInBackground<R>(work: () => Promise<R>): Promise<R> {
 
 export { outsideCalls };
 
-/** A put or a publication is sent in the background, so it passes the gate of an entity before. */
+/** Puts and publications are sent in the background, so they must pass an entity's gate first. */
 export { currentGate } from "../actor/current_call.ts";

@@ -1,7 +1,8 @@
 /**
  * Tells whether the running code is a part of some work, such as the body of a loop over a queue.
  *
- * Whoever waits for the end of that work needs this: code inside of it would wait for itself.
+ * Code that waits for the end of that work needs this check: inside the work, it would wait for
+ * itself.
  *
  * @module
  */

@@ -52,19 +52,28 @@ export class ClusterParts {
     this.seed = seed;
     this.options = options;
     const clock = new ManualClock();
-    const time = this.time = new ClusterTime(clock, {
+    const time = new ClusterTime(clock, {
       mode: options.time ?? "calls",
       hangMs: options.hangMs ?? HANG_MS,
       where: () => `at ${clock.now()} ms of seed ${seed}`,
       enter: (loop) => outsideScopes(() => runAs(() => this.nodes.ownerInTurn, loop)),
     });
-    const stage = this.stage = new Stage(clock, time, options);
-    const history = this.history = new History(() => clock.now());
+    const stage = new Stage(clock, time, options);
+    const history = new History(() => clock.now());
+    this.time = time;
+    this.stage = stage;
+    this.history = history;
     const network = new VirtualNetwork(clock, derivedRandom(seed, PART.network));
     for (const [host, hosts] of Object.entries(names)) network.name(host, hosts);
     if (delay !== undefined) network.setConditions({ delay: checkDelay(delay) });
     this.nodes = new VirtualNodes({
-      ...{ seed, configure, stage, clock, time, network, history },
+      seed,
+      configure,
+      stage,
+      clock,
+      time,
+      network,
+      history,
       common: { isolate: "clone", environment: NO_VARIABLES, ...systemOptionsOf(options) },
       isRecorded: record,
       onStart: options.onStart,
@@ -106,12 +115,13 @@ export class ClusterParts {
 
   /** Ends the cluster; see `TestCluster[Symbol.asyncDispose]`. */
   dispose(): Promise<void> {
-    return this.#disposal ??= this.#shutDown().finally(() => {
+    this.#disposal ??= this.#shutDown().finally(() => {
       for (const node of this.nodes.all) node.kill();
       this.stage.isDisposed = true;
       this.stage.volume.close();
       this.#globals[Symbol.dispose]();
     });
+    return this.#disposal;
   }
 
   async #shutDown(): Promise<void> {
@@ -126,7 +136,9 @@ export class ClusterParts {
     }
     const stopped = this.nodes.all.filter(({ isUp }) => isUp).map((node) => node.shutDown());
     let isOver = false;
-    void Promise.allSettled(stopped).then(() => isOver = true);
+    void Promise.allSettled(stopped).then(() => {
+      isOver = true;
+    });
     await this.time.finish(() => isOver);
   }
 }

@@ -29,7 +29,7 @@ export interface Demand {
 /** What {@link ClusterTime} works with. */
 export interface ClusterTimeOptions {
   readonly mode: TimeMode;
-  /** How long time passes by itself. */
+  /** How long time may pass by itself before the test counts as hanging. */
   readonly hangMs: number;
   /** Tells the current time and the seed of the run, for error messages. */
   readonly where: () => string;
@@ -58,17 +58,23 @@ export class ClusterTime implements TimeControl {
     if (this.#waits.length === 0 && !this.demand?.size) throw error; // nobody else would see it
     if (this.#waits.length === 0) this.demand?.failAll(error);
   };
-  /** Asked before a hang. Tells whether it has skipped time that a pending call may be waiting for. */
+  /**
+   * Called before a hang is reported. Returns whether it has skipped time that a call may wait for.
+   */
   skipAhead: () => boolean = () => false;
   readonly #clock: ManualClock;
   readonly #enter: ClusterTimeOptions["enter"];
   /** The promises that the test has got for its waits. */
   readonly #pending = new Set<Promise<unknown>>();
-  /** Replaced at each change, by which the loop notices it. */
+  /**
+   * The explicit waits. The array is replaced at each change, which is how the loop detects one.
+   */
   #waits: readonly Wait[] = [];
   #loop: Promise<void> | undefined = undefined;
   #hangsAtMs: number;
-  /** Set by a skip. Until then, a wait is no hang but a reason to try the next skip. */
+  /**
+   * Set by a skip. Until this time, a call that still waits leads to another skip, not to a hang.
+   */
   #skipsUntilMs = 0;
   #isStalled = false;
   #isOver = false;
@@ -76,7 +82,8 @@ export class ClusterTime implements TimeControl {
   constructor(clock: ManualClock, { mode, hangMs, where, enter }: ClusterTimeOptions) {
     this.#clock = clock;
     this.mode = mode;
-    this.#hangsAtMs = this.hangMs = hangMs;
+    this.hangMs = hangMs;
+    this.#hangsAtMs = hangMs;
     this.where = where;
     this.#enter = enter;
   }
@@ -97,7 +104,9 @@ export class ClusterTime implements TimeControl {
 
   /** Lets time pass; see `TestCluster.advance`. */
   advance(ms: number): Promise<void> {
-    return this.#track(async () => void await this.#advance(() => false, ms));
+    return this.#track(async () => {
+      await this.#advance(() => false, ms);
+    });
   }
 
   /**
@@ -150,12 +159,16 @@ export class ClusterTime implements TimeControl {
 
   /** Lets time pass for the shutdown of the nodes, after {@link ClusterTime.end}. */
   async finish(isDone: () => boolean): Promise<void> {
-    await this.#enter(async () => void await this.#clock.advanceUntil(isDone, WITHIN_MS));
+    await this.#enter(async () => {
+      await this.#clock.advanceUntil(isDone, WITHIN_MS);
+    });
   }
 
   async #settled<T>(promise: PromiseLike<T>, withinMs: number): Promise<T> {
     let isPending = true;
-    const over = () => void (isPending = false);
+    const over = () => {
+      isPending = false;
+    };
     promise.then(over, over);
     if (await this.#advance(() => !isPending, withinMs)) return await promise;
     const state = `it took more than ${withinMs} ms, ${this.where()}${this.demand?.describe()}`;
@@ -226,7 +239,10 @@ export class ClusterTime implements TimeControl {
 
   #hang(): void {
     if (this.demand?.size && this.skipAhead()) this.#skipsUntilMs = this.now() + this.hangMs;
-    if (this.now() < this.#skipsUntilMs) return void (this.#hangsAtMs = this.now() + STRIDE_MS);
+    if (this.now() < this.#skipsUntilMs) {
+      this.#hangsAtMs = this.now() + STRIDE_MS;
+      return;
+    }
     this.#isStalled = true;
     const waited = this.demand?.describe() ||
       "; no call is pending, so it awaits a promise of its own, a long timer or real I/O";

@@ -1,4 +1,4 @@
-/** Whose code is running: that of a simulated node, of a scenario, or of neither. */
+/** Tracks who owns the running code: a simulated node, a scenario, or neither. */
 
 import type { ActorCell } from "../actor/cell/actor_cell.ts";
 import { currentEnvelope } from "../actor/current_call.ts";
@@ -19,7 +19,9 @@ export interface RunHooks {
   readonly sometimes: (name: string, condition: unknown) => void;
 }
 
-/** What the globals of the runtime stand for in some code. */
+/**
+ * The owner of simulated code, with the clock and random numbers that replace the globals in it.
+ */
 export interface Owner extends Place {
   /** Code of a node ends with the node. Code of the test goes on. */
   readonly side: "node" | "test";
@@ -29,7 +31,9 @@ export interface Owner extends Place {
   readonly random: Random;
   /** The system that stands in for the global one. */
   readonly system: () => ActorSystem | undefined;
-  /** Whether it does so even while a real global system runs, and for `init` and `shutdown`. */
+  /**
+   * Whether `system` stands in even while a real global system runs, and for `init` and `shutdown`.
+   */
   readonly isIsolated: boolean;
   /** `undefined` outside of `simulate`. */
   readonly run: RunHooks | undefined;

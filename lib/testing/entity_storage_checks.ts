@@ -16,8 +16,13 @@ import { sleep, systemClock } from "../world/clock.ts";
 /** One test. It gets two openings of the same empty storage, as two nodes would have them. */
 export type EntityStorageCheck = (one: EntityStorage, other: EntityStorage) => Promise<void>;
 
-/** The ids of collections. */
-const [LIST, MAP, OTHER] = ["1".repeat(32), "2".repeat(32), "f".repeat(32)];
+/** The id of the list that the checks use. */
+const LIST = "1".repeat(32);
+/** The id of the map that the checks use. */
+const MAP = "2".repeat(32);
+/** The id of a third collection, which changes to the other two must not affect. */
+const OTHER = "f".repeat(32);
+/** The methods of a storage that supports collections. */
 const ITEMS = ["commit", "readItems"] as const;
 /** In the order of their UTF-8 bytes, which is not that of JavaScript's `<`. */
 const ORDERED = ["", "\0", "%", "*", ">", "A", "a", "a\0", "a b", "a.b", "ab", "b", "\uffff", "😀"];
@@ -65,7 +70,8 @@ export const entityStorageChecks: Readonly<Record<string, EntityStorageCheck>> =
       const record = recordOf(length);
       const next = await one.store("a", record, revision) ?? 0;
       expect("that the revision has grown", next > revision, true);
-      await expectRecord(other, "a", { ...record, revision: revision = next });
+      revision = next;
+      await expectRecord(other, "a", { ...record, revision });
     }
     expect("the count", await other.count(), 1);
   },
@@ -399,7 +405,7 @@ async function expectRecord(
   if (storage.revision) expect("revision()", await storage.revision(key), expected?.revision ?? 0);
 }
 
-/** The list may lag, here by ten seconds. */
+/** Checks the list of due keys, which may lag by up to ten seconds. */
 async function expectDue(
   storage: EntityStorage,
   until: number,

@@ -16,7 +16,7 @@ import { isBunTest, print } from "./series/test_process.ts";
 import { realClock } from "./time/real_time.ts";
 
 const SHRINK_MS = 10_000;
-/** Leaves a second of the time after which `bun test` gives a test up. */
+/** One second less than the default timeout of `bun test`. */
 const BUN_TEST_MS = 4_000;
 const BUN_ADVICE = 'bun test ends a test after 5 s by default. Set "budgetMs" below its timeout.';
 const MAX_DIVERGENCES = 3;
@@ -119,7 +119,8 @@ class Series {
     const second = await this.#play(new SeedRun({ ...plan, purpose: "recording", twin: first }));
     const divergence = divergenceOf(first, second);
     if (divergence !== undefined) this.#divergences.push(divergence);
-    const [options, scenario] = [this.#options, this.#scenario];
+    const options = this.#options;
+    const scenario = this.#scenario;
     const endMs = realClock.now() + (options.shrinkMs ?? SHRINK_MS);
     const hasTime = () => divergence === undefined && realClock.now() < endMs && this.#hasTime();
     this.#explanation ??= await explain({ options, scenario, first, second, hasTime });
@@ -159,7 +160,7 @@ class Series {
     return realClock.now() + 2 * this.#lastRunMs < this.#startMs + budgetMs;
   }
 
-  /** Bun says no more than "timed out" when it drops a test. */
+  /** Warns before Bun's timeout, since Bun then reports no more than "timed out". */
   #warnOfBunLimit(): void {
     if (hasWarnedOfBun || !this.#isNearBunLimit || this.#failures.size > 0) return;
     hasWarnedOfBun = true;

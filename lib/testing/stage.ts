@@ -10,7 +10,7 @@ import { StoredTimers } from "./time/stored_timers.ts";
 import { Recorder } from "./trace/recorder.ts";
 import { Trace } from "./trace/trace.ts";
 
-/** Two runs are compared by their first so many messages. */
+/** How many messages are kept to compare two runs. */
 const MAX_TRAIL = 100_000;
 
 /** A message that an actor has handled. */
@@ -56,6 +56,7 @@ export class Stage {
 
   /** Counts a message that an actor handles. */
   count(text: string): void {
-    if (++this.handled <= MAX_TRAIL) this.trail.push({ atMs: this.clock.now(), text });
+    this.handled++;
+    if (this.handled <= MAX_TRAIL) this.trail.push({ atMs: this.clock.now(), text });
   }
 }

@@ -183,7 +183,7 @@ export class TestProbe {
     const before = this.#received.length;
     if (!await this.#wait(() => this.#received.length > before, forMs)) return;
     const { message } = this.#received[before] as ProbeMessage; // there are more than before
-    throw new Error(`Cannot see nothing: ${textOf(message)} came${this.#where}`);
+    throw new Error(`Cannot confirm that no message arrives: got ${textOf(message)}${this.#where}`);
   }
 
   /** Watches an actor, so that {@link TestProbe.expectTerminated} can wait for its end. */
@@ -224,7 +224,9 @@ export class TestProbe {
 
   #receiver(): Receiver {
     return {
-      onStart: (_id, context) => void (this.#context = context),
+      onStart: (_id, context) => {
+        this.#context = context;
+      },
       onTerminated: (notice) => this.#keep(this.#ended, notice),
       receive: (message, { caller: sender }) => {
         const entry = { message, sender, atMs: (this.#clock ?? systemClock).now() };
@@ -236,7 +238,8 @@ export class TestProbe {
   }
 
   #keep<T>(list: T[], entry: T): void {
-    if (list.push(entry) > MAX_KEPT) list.shift();
+    list.push(entry);
+    if (list.length > MAX_KEPT) list.shift();
     for (const wake of [...this.#wakers]) wake();
   }
 
@@ -260,7 +263,9 @@ export class TestProbe {
         timer.cancel();
         resolve(value);
       };
-      const look = () => void (isDone() && end(true));
+      const look = () => {
+        if (isDone()) end(true);
+      };
       const timer = systemClock.setTimer(() => end(isDone()), withinMs);
       this.#wakers.add(look);
       look();

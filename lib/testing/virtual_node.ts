@@ -117,10 +117,8 @@ export class VirtualNode implements ClusterNode {
     const machine = this.#boot();
     this.#state = "running";
     try {
-      const system = this.#system = await runAs(
-        machine.owner,
-        () => this.#cluster.startSystem(this, machine),
-      );
+      const system = await runAs(machine.owner, () => this.#cluster.startSystem(this, machine));
+      this.#system = system;
       machine.adoptSystem(system);
       this.lastSystem = system;
       if (this.#starts > 1) this.#trace("is up again, as a new process");
@@ -213,11 +211,13 @@ export class VirtualNode implements ClusterNode {
   #boot(): VirtualMachine {
     const { seed, stage } = this.#cluster;
     const clock = new NodeClock(this.#cluster.clock, () => this.#cluster.onTurn(this));
-    this.#clock = this.host.clock = clock;
+    this.host.clock = clock;
+    this.#clock = clock;
     this.#killed = Promise.withResolvers();
     const random = derivedRandom(seed, PART.application, this.index, this.#starts);
     const parts = { stage, lane: this.host.name, clock, disk: this.disk, random };
-    return this.#machine = new VirtualMachine(parts);
+    this.#machine = new VirtualMachine(parts);
+    return this.#machine;
   }
 
   #trace(text: string): void {

@@ -184,7 +184,8 @@ export class VirtualNodes {
 
   #beginTurn(node: VirtualNode): void {
     this.#recordActive();
-    this.#active = this.#inTurn = node;
+    this.#active = node;
+    this.#inTurn = node;
     this.#activeAtMs = this.#options.clock.now();
   }
 

@@ -69,11 +69,15 @@ export class MessageIterator<T> implements AsyncIterator<T, undefined> {
   async #next(): Promise<IteratorResult<T, undefined>> {
     this.#taken?.done();
     this.#taken = undefined;
-    await (this.#begun ??= this.#source.begin());
+    this.#begun ??= this.#source.begin();
+    await this.#begun;
     while (this.#offered === undefined && !this.#isOver) {
-      await new Promise<void>((wake) => this.#wake = wake);
+      await new Promise<void>((wake) => {
+        this.#wake = wake;
+      });
     }
-    const offered = this.#taken = this.#offered;
+    const offered = this.#offered;
+    this.#taken = offered;
     this.#offered = undefined;
     if (offered !== undefined) return { done: false, value: offered.message };
     await this.#source.end();

@@ -41,7 +41,7 @@ export class Reader<T> implements TopicReader<T>, InboxOwner {
   #missed = 0;
   /** The message that is being handled. It may come from before the last `start`. */
   #handling: Promise<boolean> | undefined = undefined;
-  /** The handling of the current message, while the node measures. */
+  /** The span of the current message, if the node has telemetry. */
   #work: ObservedWork | undefined = undefined;
   /** Set while the reader is started. */
   #running: Running | undefined = undefined;
@@ -128,7 +128,9 @@ export class Reader<T> implements TopicReader<T>, InboxOwner {
     return iterator;
   }
 
-  /** Not async: a message with synchronous callbacks only costs no promise. */
+  /**
+   * Passes a message to all callbacks. Not async, so that synchronous callbacks cost no promise.
+   */
   handle(message: unknown): boolean | Promise<boolean> {
     if (this.#handling !== undefined) return this.#handling.then(() => this.handle(message));
     const said = message as T; // the user declares the type of the topic
@@ -145,7 +147,10 @@ export class Reader<T> implements TopicReader<T>, InboxOwner {
     const handled = this.#work?.run(this.#handle.bind(this, said, callbacks, 0, false)) ??
       this.#handle(said, callbacks, 0, false);
     if (typeof handled === "boolean") return handled;
-    return this.#handling = handled.finally(() => this.#handling = undefined);
+    this.#handling = handled.finally(() => {
+      this.#handling = undefined;
+    });
+    return this.#handling;
   }
 
   missedMessages(count: number): void {
@@ -226,7 +231,7 @@ function evicted(topic: string, readerId: string, cause: EvictionCause): Pulsing
   const why = {
     "no-room": `it had no room for ${MAX_FAILURES} messages in a row, it is too slow`,
     "failures": `it failed to handle ${MAX_FAILURES} messages in a row`,
-    "refused": "a message could not be brought to this node, which may take only smaller ones",
+    "refused": "a message could not be delivered to this node, whose size limit may be lower",
   }[cause];
   return new PulsingRuntimeError(
     `Cannot go on reading topic "${topic}" as "${readerId}": ${why}; start it again to go on`,

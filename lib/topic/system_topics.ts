@@ -44,7 +44,7 @@ class SystemTopics implements Topics {
     host.onShutdown("finish", () => this.#endReaders());
   }
 
-  // deno-lint-ignore require-await -- what is wrong rejects
+  // deno-lint-ignore require-await -- wrong arguments must reject, not throw
   async write<T>(name: string, options: TopicWriteOptions = {}): Promise<TopicWriter<T>> {
     if (this.#host.ended.aborted) throw shutDown(name);
     const { writerId = this.#newId("writer") } = readOptions("write", options, WRITE_OPTIONS);
@@ -57,7 +57,7 @@ class SystemTopics implements Topics {
     });
   }
 
-  // deno-lint-ignore require-await -- what is wrong rejects
+  // deno-lint-ignore require-await -- wrong arguments must reject, not throw
   async read<T>(name: string, options: TopicReadOptions = {}): Promise<TopicReader<T>> {
     if (this.#host.draining.aborted) throw shutDown(name);
     const { readerId = this.#newId("reader"), outboxCapacity } = readOptions(

@@ -30,7 +30,7 @@ export function notAttached(topic: string): PulsingRuntimeError {
 
 /** The broker to which a session was attached has stopped. */
 export function brokerEnded(topic: string): PulsingRuntimeError {
-  const state = "it is another one's turn";
+  const state = "it has stopped, and another broker takes over";
   return new PulsingRuntimeError(`Cannot use broker of topic "${topic}": ${state}`, {
     kind: "no-instance",
     retryable: true,

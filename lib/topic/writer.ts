@@ -40,7 +40,8 @@ export class Writer<T> implements TopicWriter<T> {
   #pending = 0;
   #idle: PromiseWithResolvers<void> | undefined = undefined;
   readonly #onSettled = (): void => {
-    if (--this.#pending > 0) return;
+    this.#pending--;
+    if (this.#pending > 0) return;
     this.#idle?.resolve();
     this.#idle = undefined;
   };
@@ -67,7 +68,9 @@ export class Writer<T> implements TopicWriter<T> {
     return published;
   }
 
-  /** Not async, and with one reaction to the result: more took a tenth of the time of a message. */
+  /**
+   * Publishes a message. Not async, and with one `then`: more promises cost a tenth of the time.
+   */
   #publish(message: T, options: PublishOptions): Promise<PublishResult> {
     let result: Promise<PublishResult>;
     try {
@@ -97,7 +100,9 @@ export class Writer<T> implements TopicWriter<T> {
 
   async close(): Promise<void> {
     this.#isClosed = true;
-    if (this.#pending > 0) await (this.#idle ??= Promise.withResolvers()).promise;
+    if (this.#pending === 0) return;
+    this.#idle ??= Promise.withResolvers();
+    await this.#idle.promise;
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -38,7 +38,7 @@ test("a message above the limit of a reader's node cut the link to it again and 
   await reader.start();
   const writer = await one.topic.write(topic);
   await writer.publish(new Uint8Array(300_000));
-  assert.match((await evicted).message, /may take only smaller ones/);
+  assert.match((await evicted).message, /whose size limit may be lower/);
   await reader.start();
   assert.equal((await writer.publish("small", { mode: "wait-all" })).delivered, 1);
   assert.deepEqual(heard, ["small"]);

@@ -1,5 +1,5 @@
 /**
- * Decides which node is the seed of a cluster, without doing anything: pure functions.
+ * Pure functions that decide which node is the seed of a cluster.
  *
  * The seed is the node through which all others join. The log of seeds names it, with some other
  * members as fallbacks. This is how a node joins:

@@ -43,7 +43,9 @@ export async function joinWithin<T>(
   const { signal } = limit;
   for (;;) {
     try {
-      const joined = await attempt(signal, (error) => lastError = error);
+      const joined = await attempt(signal, (error) => {
+        lastError = error;
+      });
       if (joined !== undefined) return joined;
     } catch (error) {
       signal.throwIfAborted();

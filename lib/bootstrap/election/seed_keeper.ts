@@ -85,7 +85,8 @@ export class SeedKeeper implements AsyncDisposable {
   }
 
   async #doStep(signal: AbortSignal): Promise<void> {
-    const last = this.#last = await this.#log.last(signal);
+    const last = await this.#log.last(signal);
+    this.#last = last;
     const step = memberStep(last, this.#self, this.#newcomer.members());
     if (step.kind === "claim") await this.#log.add(step.record, signal);
     if (step.kind === "update") await this.#log.update(step.record, signal);

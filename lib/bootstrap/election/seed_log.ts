@@ -16,7 +16,8 @@ export interface SeedRecord {
 }
 
 /**
- * A store that all nodes of a cluster can reach. It must be able to write only if nobody else has.
+ * A store that all nodes of a cluster can reach. It must support a write that fails if the key
+ * exists.
  *
  * A node never overwrites the record of another one. It becomes the seed by adding a record with
  * the next number, which only one node can do. So there is always one valid record, without locks

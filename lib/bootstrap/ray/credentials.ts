@@ -57,11 +57,14 @@ export async function rayCertificates(
 
 async function readNamed(name: string, path: string, read: ReadText): Promise<string> {
   let cause: unknown;
-  const text = path === "" ? "" : await read(path).catch((error) => (cause = error, ""));
+  const text = path === "" ? "" : await read(path).catch((error) => {
+    cause = error;
+    return "";
+  });
   if (text.trim() !== "") return text;
   const why = cause === undefined ? "" : ` (${asError(cause).message})`;
   throw new PulsingRuntimeError(
-    `Cannot use ${name} with "${path}": the file is missing, empty or not to be read${why}`,
+    `Cannot use ${name} with "${path}": the file is missing, empty or unreadable${why}`,
     { kind: "unsupported", ...(cause !== undefined && { cause }) },
   );
 }

@@ -90,8 +90,12 @@ function readAnswer(stream: ClientHttp2Stream): Promise<Http2Answer> {
   return new Promise((resolve, reject) => {
     const headers: IncomingHttpHeaders = {};
     let body = new Uint8Array();
-    stream.on("response", (first) => void Object.assign(headers, first));
-    stream.on("trailers", (last) => void Object.assign(headers, last));
+    stream.on("response", (first) => {
+      Object.assign(headers, first);
+    });
+    stream.on("trailers", (last) => {
+      Object.assign(headers, last);
+    });
     stream.on("data", (part: Uint8Array) => {
       if (body.length + part.length > MAX_ANSWER_BYTES) {
         reject(tooLong());

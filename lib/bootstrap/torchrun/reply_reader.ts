@@ -79,7 +79,7 @@ export class ReplyReader implements ConnectionHandler {
 }
 
 function tooMuch(address: string): PulsingRuntimeError {
-  return new PulsingRuntimeError(`Cannot read from ${address}: it sends what nobody asked for`, {
+  return new PulsingRuntimeError(`Cannot read from ${address}: it sends more than was requested`, {
     kind: "protocol-violation",
     address,
   });

@@ -49,7 +49,7 @@ export interface TcpStoreOptions {
 /**
  * Connects to a store, and checks that it answers like one.
  *
- * Something else than a store may never answer, so the signal should have a time limit.
+ * A server that is not a store may never answer, so the signal should have a time limit.
  *
  * @returns The connection, which the caller must dispose.
  * @throws {PulsingRuntimeError} Kind `"node-unreachable"`, retryable: nothing listens there, or the
@@ -151,7 +151,7 @@ export class TcpStore implements Disposable {
   ): Promise<T> {
     this.#signal.throwIfAborted();
     if (this.#isWaiting) {
-      throw new TypeError(`Cannot ask the store for "${operation}": its last answer is not there`);
+      throw new TypeError(`Cannot ask the store for "${operation}": another request is pending`);
     }
     this.#isWaiting = true;
     this.#connection.write(requestOf(operation, ...fields));

@@ -60,7 +60,8 @@ export class JobFetcher {
     accept: (jobs: HeldJob[]) => void,
   ): Promise<void> {
     const { id: holder, group, attempts, leaseMs, isWorker } = this.channel.holder;
-    const serial = this.#serial++;
+    const serial = this.#serial;
+    this.#serial++;
     const request = { group, holder, serial, attempts, leaseMs, canReserve: isWorker, ...wanted };
     const { promise, resolve } = Promise.withResolvers<void>();
     const send = async (report?: ReportRequest) => {

@@ -37,10 +37,14 @@ export class SqliteVolume {
         if (this.#locks.get(path)?.holder.isKilled === false) return undefined;
         const lock = { holder: clock };
         this.#locks.set(path, lock);
-        const release = () => void (this.#locks.get(path) === lock && this.#locks.delete(path));
+        const release = () => {
+          if (this.#locks.get(path) === lock) this.#locks.delete(path);
+        };
         return { [Symbol.dispose]: release };
       },
-      breakLock: (path) => void this.#locks.delete(path),
+      breakLock: (path) => {
+        this.#locks.delete(path);
+      },
     };
   }
 

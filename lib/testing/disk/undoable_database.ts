@@ -9,7 +9,7 @@ export interface Command {
   readonly values: readonly unknown[];
 }
 
-/** Runs commands, and keeps those that were no queries, to rebuild an earlier state from them. */
+/** Runs commands, and logs all but queries, so that it can rebuild an earlier state. */
 export class UndoableDatabase {
   readonly #create: () => SqliteDatabase;
   readonly #statements = new Map<string, ReturnType<SqliteDatabase["prepare"]>>();
@@ -51,7 +51,9 @@ export class UndoableDatabase {
    * @returns Undoes it, and returns `true`, unless another write has followed.
    */
   markWrite(): () => boolean {
-    const [start, writes] = [this.#transactionStart, ++this.#writes];
+    const start = this.#transactionStart;
+    this.#writes++;
+    const writes = this.#writes;
     return () => {
       if (writes !== this.#writes) return false;
       this.close();

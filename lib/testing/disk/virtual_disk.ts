@@ -125,7 +125,7 @@ export class VirtualDisk implements NodeDisk {
     this.#willTear = false;
   }
 
-  /** Takes note of a write, which is the last one until the next. */
+  /** Records the latest write, which a crash may tear. */
   wrote(tear: Tear): void {
     this.#lastWrite = tear;
     this.onWrite?.();

@@ -144,7 +144,8 @@ function followStream(
     return entry.error === undefined && missing > 0 ? `${missing} items are missing` : undefined;
   }
   stream.last = entry;
-  const expected = stream.yielded[stream.taken++];
+  const expected = stream.yielded[stream.taken];
+  stream.taken++;
   return expected === entry.item ? undefined : `expected item ${expected ?? "none"}`;
 }
 

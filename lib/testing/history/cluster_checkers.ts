@@ -133,7 +133,10 @@ function contradictedMemberEnd(
 ): MemberEntry | undefined {
   const key = `${entry.node} ${entry.nodeId}`;
   members.set(key, entry);
-  if (isEnd(entry)) return void memberEnds.set(key, entry);
+  if (isEnd(entry)) {
+    memberEnds.set(key, entry);
+    return undefined;
+  }
   if (entry.status === "forgotten") {
     // The node does not know any more that the member needs a higher incarnation.
     if (runningIds.has(entry.nodeId)) memberEnds.delete(key);
@@ -190,7 +193,8 @@ function differences(
   what: string,
   part: (view: View) => Map<string, HistoryEntry>,
 ): readonly string[] {
-  const [here, there] = [part(one), part(other)];
+  const here = part(one);
+  const there = part(other);
   const onlyHere = [...here].filter(([key]) => !there.has(key)).map(([, entry]) => entry);
   const onlyThere = [...there].filter(([key]) => !here.has(key)).map(([, entry]) => entry);
   if (onlyHere.length + onlyThere.length === 0) return [];

@@ -190,7 +190,8 @@ export class History {
     if (!["read", "write", "compareAndSet"].includes(kind)) {
       throw new TypeError(`Cannot record "${kind}": expected read, write or compareAndSet`);
     }
-    const call = `${kind}-${++this.#operations}`;
+    this.#operations++;
+    const call = `${kind}-${this.#operations}`;
     this.add({ kind: "sent", call, from: "test", to, operation: structuredClone(operation) });
     try {
       const answer = await perform();

@@ -39,7 +39,7 @@ interface Step {
 }
 
 interface State {
-  /** Has the value: the operation that wrote it, or the initial one. */
+  /** What holds the current value: the operation that wrote it, or the initial state. */
   readonly holder: { readonly value: unknown };
   /** One bit for each slot of a pending operation that has taken effect. */
   readonly done: bigint;

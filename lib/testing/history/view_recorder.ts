@@ -1,4 +1,4 @@
-/** `ViewRecorder`: records how the members and names change that one node sees. */
+/** `ViewRecorder`: records changes in the members and names that one node sees. */
 
 import type { ActorId, ActorPath, NodeId } from "../../address.ts";
 import type { Member } from "../../cluster/membership/member.ts";

@@ -22,7 +22,7 @@ interface Message {
   readonly target: ActorTarget;
   readonly method: string | undefined;
   readonly payload: unknown;
-  /** Whether a target that follows a name passes it on, which has recorded it. */
+  /** Whether it is passed on by a target that follows a name. That target has recorded it. */
   readonly isPassedOn: boolean;
 }
 
@@ -68,7 +68,11 @@ export function wrapCell(machine: VirtualMachine, cell: ActorCell): void {
       begin(body);
     });
     runAs(owner, instantiate);
-    if (isRuntimeActor(cell)) return void runtimeActors.add(cell.label).add(cell.actorId);
+    if (isRuntimeActor(cell)) {
+      runtimeActors.add(cell.label);
+      runtimeActors.add(cell.actorId);
+      return;
+    }
     wrap(cell.runner, "handle", (inner) => (envelope) => handle(machine, owner, envelope, inner));
   });
   if (recorder === undefined) return;
@@ -197,7 +201,7 @@ function sourceOf(outcome: Outcome): ReplyStream<unknown>["source"] | undefined 
   return value instanceof ReplyStream ? value.source : undefined;
 }
 
-/** Reads nothing but the path of a target that follows a name: the rest makes it choose an actor. */
+/** Names a target. It reads only the path if there is one: other fields would resolve the name. */
 function nameOf(target: ActorTarget): string {
   if (target.path !== undefined) return shortPath(target.path);
   return `${target.className ?? "actor"}-${target.actorId.slice(0, 6)}`;

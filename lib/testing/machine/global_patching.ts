@@ -56,15 +56,18 @@ export function replaceImports(
   if (!("Bun" in globalThis)) return syncImports();
   const { mock } = Object(process.getBuiltinModule("bun:test")); // also outside of `bun test`
   for (const name of names) {
-    const [real, value] = [Reflect.get(module, name), Reflect.get(module, "default")?.[name]];
+    const real = Reflect.get(module, name);
+    const value = Reflect.get(module, "default")?.[name];
     if (real === undefined || behind.get(value) !== real) continue; // the test has mocked it
     const bind = (to: unknown) => mock.module(specifier, () => ({ [name]: to }));
     bind(value);
-    onRestore(() => Reflect.get(module, name) === value && bind(real));
+    onRestore(() => {
+      if (Reflect.get(module, name) === value) bind(real);
+    });
   }
 }
 
-/** On Deno the function does nothing, and before 2.8 it throws. */
+/** Updates the named imports of built-in modules. Deno ignores the call, and throws before 2.8. */
 function syncImports(): void {
   if (!("Deno" in globalThis)) modules.syncBuiltinESMExports();
 }

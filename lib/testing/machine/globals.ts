@@ -25,9 +25,10 @@ import { replaceTimers } from "./timers.ts";
 
 let users = 0;
 
-/** Replaces the globals, until all who have asked for that have disposed the result. */
+/** Replaces the globals, until every caller has disposed its result. */
 export function simulateGlobals(): Disposable {
-  if (users++ === 0) {
+  users++;
+  if (users === 1) {
     replaceTimers();
     replaceClocks();
     replaceChance();
@@ -40,7 +41,8 @@ export function simulateGlobals(): Disposable {
 }
 
 function release(): void {
-  if (--users > 0) return;
+  users--;
+  if (users > 0) return;
   restoreAll();
   setSimulatedCode(undefined);
   SimulatedTimer.forgetAll();
@@ -59,7 +61,9 @@ function replaceClocks(): void {
   });
   const { constructor } = Date.prototype;
   Date.prototype.constructor = Date; // libraries compare the two
-  onRestore(() => Date.prototype.constructor = constructor);
+  onRestore(() => {
+    Date.prototype.constructor = constructor;
+  });
 }
 
 function replaceChance(): void {

@@ -1,4 +1,4 @@
-/** What a simulated node cannot have: sockets are refused, and real files and threads are named. */
+/** Refuses sockets in simulated nodes, and warns when they use real files or threads. */
 
 import fs, * as fsByName from "node:fs";
 import fsPromises, * as fsPromisesByName from "node:fs/promises";
@@ -30,7 +30,7 @@ const ADVICE = {
 /** The warnings that this process has printed. */
 const warned = new Set<keyof typeof ADVICE>();
 
-/** Names real files and threads when a node uses them. They work, since a use may be harmless. */
+/** Warns when a node uses real files or threads. They still work, since a use may be harmless. */
 export function watchRealWork(): void {
   const watch = (object: object | undefined, names: string[], what: keyof typeof ADVICE) => {
     for (const name of names) {

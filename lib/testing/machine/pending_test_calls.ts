@@ -12,7 +12,7 @@ import type { Clock } from "../../world/clock.ts";
 import type { ClusterTime, Demand } from "../cluster_time.ts";
 
 const MAX_LISTED = 5;
-/** A call through a killed node takes so long to fail, which lets time pass in a loop of retries. */
+/** How long a call through a killed node takes to fail, so that time passes in a retry loop. */
 const REFUSAL_MS = 1;
 
 /** The node that a call goes through. */
@@ -64,7 +64,9 @@ export class PendingTestCalls implements Demand {
       if (node.isKilled || !this.#end(call)) return;
       this.answered++;
       resolve(value);
-    }, (error) => node.isKilled || onError(error));
+    }, (error) => {
+      if (!node.isKilled) onError(error);
+    });
     if (node.isKilled && this.#time.isOver) call.fail(killed(call));
     else if (node.isKilled) this.#clock.setTimer(() => call.fail(killed(call)), REFUSAL_MS);
     return promise;
@@ -72,7 +74,9 @@ export class PendingTestCalls implements Demand {
 
   /** Lets time pass while a promise is pending, without changing how it settles. */
   watch(node: CallingNode, what: string, promise: Promise<unknown>): void {
-    const end = () => void this.#end(call);
+    const end = () => {
+      this.#end(call);
+    };
     const call = this.#begin(node, what, end);
     promise.then(end, end);
   }

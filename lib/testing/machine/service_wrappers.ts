@@ -112,7 +112,9 @@ function wrapLoops(
       const step = machine.awaited(next);
       if (currentOwner()?.side !== "node") calls.watch(machine, what, step);
       if (recorder === undefined) return step;
-      step.then(({ done, value }) => done || recorder.received(caller, channel, value), () => {});
+      step.then(({ done, value }) => {
+        if (!done) recorder.received(caller, channel, value);
+      }, () => {});
       return step;
     });
     wrapEnds(machine, iterator, ["return"]);

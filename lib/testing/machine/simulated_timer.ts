@@ -8,7 +8,7 @@ import { captureScopes } from "../../world/async_scope.ts";
 import type { Clock, Timer } from "../../world/clock.ts";
 import { type Owner, runAs } from "../code_owner.ts";
 
-/** The runtimes take a longer delay as 1 ms, like one that is no positive number. */
+/** The longest delay. The runtimes treat a longer one, or one that is not positive, as 1 ms. */
 const LONGEST_MS = 2 ** 31 - 1;
 
 /** Which function has made a timer. */
@@ -81,7 +81,11 @@ export class SimulatedTimer implements Disposable {
   }
 
   [Symbol.toPrimitive](): number {
-    byNumber.set(this.#number ??= ++lastNumber, this);
+    if (this.#number === undefined) {
+      lastNumber++;
+      this.#number = lastNumber;
+    }
+    byNumber.set(this.#number, this);
     return this.#number;
   }
 

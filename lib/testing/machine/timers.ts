@@ -41,8 +41,11 @@ function replaceCallbackTimers(holder: object): void {
   }
   for (const name of CLEARS) {
     intercept(holder, name, {
-      apply: (real, self, args) =>
-        void (SimulatedTimer.of(args[0])?.close() ?? Reflect.apply(real, self, args)),
+      apply(real, self, args) {
+        const timer = SimulatedTimer.of(args[0]);
+        if (timer === undefined) Reflect.apply(real, self, args);
+        else timer.close();
+      },
     });
   }
 }

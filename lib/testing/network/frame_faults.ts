@@ -100,7 +100,8 @@ export class FrameFaults {
       return at + taken;
     }
     this.#length = this.#length * 256 + (bytes[at] as number); // the index is below the length
-    if (++this.#lengthSeen === LENGTH_BYTES) {
+    this.#lengthSeen++;
+    if (this.#lengthSeen === LENGTH_BYTES) {
       this.#left = this.#length;
       this.#lengthSeen = 0;
       this.#length = 0;

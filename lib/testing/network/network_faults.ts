@@ -153,7 +153,8 @@ export class NetworkFaults {
   }
 
   #route(from: number, to: number): Route {
-    const [sender, receiver] = [this.#nodeAt(from), this.#nodeAt(to)];
+    const sender = this.#nodeAt(from);
+    const receiver = this.#nodeAt(to);
     if (sender === receiver) {
       throw new RangeError(`Cannot use route ${from} -> ${to}: a node needs no network to itself`);
     }

@@ -152,8 +152,9 @@ export class Pipe {
   }
 
   /**
-   * Writes of one moment share a delay. How a link batches its frames depends on the order of
-   * microtasks, so otherwise an interceptor that only looks would change the run.
+   * Draws the arrival time of a write. Writes of one moment share a delay: how a link batches its
+   * frames depends on the order of microtasks, so an interceptor that only observes would otherwise
+   * change the run.
    */
   #draw(isRepeated: boolean): number {
     const now = this.#clock.now();
@@ -172,6 +173,7 @@ export class Pipe {
         segment.arrivesAtMs = Math.max(segment.arrivesAtMs, now + this.#delayMs);
       }
     }
-    return this.#latestMs = Math.max(this.#latestMs, now + this.#delayMs);
+    this.#latestMs = Math.max(this.#latestMs, now + this.#delayMs);
+    return this.#latestMs;
   }
 }

@@ -114,7 +114,8 @@ export class Route implements RouteConditions {
   /** Draws how much later a write arrives because TCP has to send it again, in milliseconds. */
   drawRetransmissionMs(): number {
     if (this.lossRate === 0) return 0;
-    const random = this.#retransmissions ??= seededRandom(this.#seed + 1);
+    this.#retransmissions ??= seededRandom(this.#seed + 1);
+    const random = this.#retransmissions;
     let losses = 0;
     while (losses < MAX_LOSSES && randomFraction(random) < this.lossRate) losses++;
     return RETRANSMISSION_MS * (2 ** losses - 1);
@@ -122,7 +123,8 @@ export class Route implements RouteConditions {
 
   /** Draws how many times a control frame arrives: 0, 1 or 2. */
   drawCopies(): number {
-    const random = this.#copies ??= seededRandom(this.#seed + 2);
+    this.#copies ??= seededRandom(this.#seed + 2);
+    const random = this.#copies;
     if (randomFraction(random) < this.lossRate) return 0;
     return randomFraction(random) < this.duplicateRate ? 2 : 1;
   }

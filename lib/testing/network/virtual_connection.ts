@@ -4,7 +4,7 @@ import type { Connection, ConnectionHandler } from "../../contracts/transport.ts
 import type { NodeClock } from "../time/node_clock.ts";
 import type { Pipe } from "./pipe.ts";
 
-/** From so many bytes on that the other side has not taken, the writer should wait. */
+/** A writer should wait once the other side has not taken this many bytes. */
 const HIGH_WATER_BYTES = 1_048_576;
 
 /** What a {@link VirtualConnection} is made of. */
@@ -12,7 +12,7 @@ export interface ConnectionOptions {
   readonly remoteAddress: string;
   /** The event loop of the node on this side. */
   readonly clock: NodeClock;
-  /** That of the node on the other side. */
+  /** The event loop of the node on the other side. */
   readonly peer: NodeClock;
   readonly incoming: Pipe;
   readonly outgoing: Pipe;

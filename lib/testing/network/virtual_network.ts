@@ -106,7 +106,10 @@ export class VirtualNetwork {
   /** The route from one host to another one. It is created if there is none. */
   route(from: VirtualHost, to: VirtualHost): Route {
     let routes = this.#routes.get(from);
-    if (routes === undefined) this.#routes.set(from, routes = new Map());
+    if (routes === undefined) {
+      routes = new Map();
+      this.#routes.set(from, routes);
+    }
     let route = routes.get(to);
     if (route === undefined) {
       // With a source for each route, a fault that shrinking removes leaves other routes as they were.
@@ -128,7 +131,10 @@ export class VirtualNetwork {
   }
 
   #listen(host: VirtualHost, options: ListenOptions): Listener {
-    const address = options.address.replace(/:0$/, () => `:${++this.#lastPort}`);
+    const address = options.address.replace(/:0$/, () => {
+      this.#lastPort++;
+      return `:${this.#lastPort}`;
+    });
     if (host.listeners.has(address)) {
       throw new PulsingRuntimeError(`Cannot listen on ${address}: the address is in use`, {
         kind: "listen-failed",
@@ -220,7 +226,9 @@ export class VirtualNetwork {
     const there = new Pipe(this.#clock, this.route(from, to), true);
     const back = new Pipe(this.#clock, this.route(to, from), false);
     const end = (host: VirtualHost, remoteAddress: string, incoming: Pipe, outgoing: Pipe) => {
-      const onOver = (over: VirtualConnection) => void host.connections.delete(over);
+      const onOver = (over: VirtualConnection) => {
+        host.connections.delete(over);
+      };
       const { clock } = host;
       const peer = (host === from ? to : from).clock;
       const one = new VirtualConnection({ remoteAddress, clock, peer, incoming, outgoing, onOver });

@@ -68,11 +68,7 @@ const PRINT_PATH: Readonly<Record<Runtime, readonly string[]>> = {
 const MAX_LINE_LENGTH = 65_536;
 
 /** The runtime that executes this file. */
-export const ownRuntime: Runtime = "Bun" in globalThis
-  ? "bun"
-  : "Deno" in globalThis
-  ? "deno"
-  : "node";
+export const ownRuntime: Runtime = detectRuntime();
 
 const commands = new Map<string, Promise<RuntimeCommand>>();
 
@@ -96,6 +92,11 @@ export function runtimeCommand(
   commands.set(wanted, found);
   found.catch(() => commands.delete(wanted)); // so that the next call tries again
   return found;
+}
+
+function detectRuntime(): Runtime {
+  if ("Bun" in globalThis) return "bun";
+  return "Deno" in globalThis ? "deno" : "node";
 }
 
 async function find(runtime: Runtime, wanted: string): Promise<RuntimeCommand> {
@@ -131,11 +132,12 @@ export class ChildProcess implements AsyncDisposable {
   readonly #child: Child;
 
   constructor({ command, script, args = [], env = {}, onLine }: ChildOptions) {
-    const child = this.#child = spawn(
+    const child = spawn(
       command.command,
       [...command.args, fileURLToPath(script), ...args],
       { stdio: ["ignore", "pipe", "pipe"], env: { ...process.env, ...env } },
     );
+    this.#child = child;
     readLines(child.stdout, (line) => onLine(line, "stdout"));
     readLines(child.stderr, (line) => onLine(line, "stderr"));
     this.ended = new Promise((resolve) => {

@@ -179,7 +179,8 @@ export class NodeProcess implements ProcessNode, AsyncDisposable {
 
   async #launch(onJoined: (report: NodeReport) => void): Promise<ChildProcess> {
     const { index, prepare } = this.#options;
-    [this.#state, this.#goal] = ["starting", undefined];
+    this.#state = "starting";
+    this.#goal = undefined;
     this.#lines.length = 0;
     const launch = await prepare().catch((error) => {
       this.#hasEnded("before it began");
@@ -191,11 +192,12 @@ export class NodeProcess implements ProcessNode, AsyncDisposable {
         kind: "shutdown",
       });
     }
-    return this.#child = launch(this.addr, (line, stream) => {
+    this.#child = launch(this.addr, (line, stream) => {
       const found = readReport(line);
       if (found !== undefined) onJoined(found.report);
       if (found?.before !== "") this.#print(found?.before ?? line, stream);
     });
+    return this.#child;
   }
 
   /**

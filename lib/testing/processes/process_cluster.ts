@@ -90,7 +90,9 @@ export class ProcessCluster implements AsyncDisposable {
     const { runtimes, signal } = options;
     const cluster = await ProcessCluster.#withoutProcesses(options);
     const end = () => cluster[Symbol.asyncDispose]();
-    const onAbort = () => void end(); // does not reject
+    const onAbort = () => {
+      void end(); // does not reject
+    };
     signal?.addEventListener("abort", onAbort, { once: true });
     try {
       signal?.throwIfAborted();
@@ -226,7 +228,11 @@ export class ProcessCluster implements AsyncDisposable {
     const settings = { cluster, seeds: [system.addr ?? ""], joinTimeoutMs: startTimeoutMs };
     const make = (index: number, runtime: Runtime) =>
       new NodeProcess({
-        ...{ index, runtime, clock: systemClock, startTimeoutMs, stopTimeoutMs },
+        index,
+        runtime,
+        clock: systemClock,
+        startTimeoutMs,
+        stopTimeoutMs,
         prepare: () => prepareLaunch(runtime, options, settings),
         output: (line, stream) =>
           output === undefined ? passOn(`[node ${index}] ${line}`, stream) : output(line, index),

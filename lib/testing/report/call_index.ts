@@ -71,7 +71,7 @@ export class CallIndex {
     return this.treeOf(call).flatMap((one) => this.ownEffectsOf(one));
   }
 
-  /** Leaves out what a call has changed in memory only, before a crash ended it. */
+  /** The effects of the call itself, without changes in memory that a crash has undone. */
   ownEffectsOf(call: TracedCall): Effect[] {
     const { begun, finished } = call;
     const restart = finished === undefined && begun !== undefined

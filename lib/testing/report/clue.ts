@@ -5,7 +5,7 @@ import { type Effect, textOf } from "./call_index.ts";
 
 const MAX_EFFECTS = 3;
 
-/** It states facts. It is no verdict, since a correct program may show the same pattern. */
+/** A pattern found in a run. It is not a verdict, since a correct program may show it too. */
 export interface Clue {
   readonly text: string;
   /** The actors, topics and queues that it has affected. */

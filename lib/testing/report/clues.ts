@@ -1,4 +1,4 @@
-/** Looks for the clues of a failed run, and chooses those that touch its failure. */
+/** Finds the clues of a failed run, and chooses those that are related to its failure. */
 
 import { changesText } from "../trace/fields.ts";
 import type { TracedCall } from "../trace/trace.ts";
@@ -42,7 +42,7 @@ export function cluesOf(
   return found.length > 0 ? found : chosen(overlappingCalls(run));
 }
 
-/** An actor has started again with other fields than its predecessor had. */
+/** Finds actors that restarted with other fields than they had before. */
 function* lostState(run: CallIndex): Generator<Clue> {
   for (const event of run.events) {
     const changes = changesText(event.start?.lost);
@@ -59,7 +59,7 @@ function* lostState(run: CallIndex): Generator<Clue> {
   }
 }
 
-/** A call has changed a field while another call that works on it was waiting. */
+/** Finds calls that changed a field while another call that uses it was waiting. */
 function* overlappingCalls(run: CallIndex): Generator<Clue> {
   const running = new Map<string, Set<TracedCall>>();
   for (const event of run.events) {

@@ -6,7 +6,7 @@ import { type Clue, effectsText } from "./clue.ts";
 import { seconds } from "./text_formatting.ts";
 
 /**
- * A call or a record was sent, but nobody has got it or an equal one since.
+ * Finds calls and records that were sent but never received, and never sent again.
  *
  * A recording does not show what is in a mailbox or a queue, so only a failed call counts as lost.
  *
@@ -37,7 +37,7 @@ export function* lostMessages(run: CallIndex, old: readonly TraceEvent[]): Gener
   }
 }
 
-/** A message of a topic has not reached a reader that had been opened before. */
+/** Finds messages of topics that did not reach a reader that was already open. */
 export function* missedMessages(run: CallIndex, old: readonly TraceEvent[]): Generator<Clue> {
   const keyOf = (reader: Place, event: TraceEvent) => `${nameOf(reader)} ${contentOf(event)}`;
   const received = new Set(
@@ -63,7 +63,7 @@ export function* missedMessages(run: CallIndex, old: readonly TraceEvent[]): Gen
   }
 }
 
-/** Makes the test whether an event sends a call or a record that may be lost. */
+/** Returns a predicate for events that send a call or a record that may be lost. */
 function lossTest(run: CallIndex): (event: TraceEvent) => boolean {
   const read = new Set(run.events.map(({ post }) => post?.role !== "send" && post?.channel));
   const delivered = new Set(run.deliveries.map(contentOf));

@@ -64,7 +64,8 @@ export class Relevance {
 }
 
 function readingMethods(runs: readonly CallIndex[]): Set<string> {
-  const [answering, writing] = [new Set<string>(), new Set<string>()];
+  const answering = new Set<string>();
+  const writing = new Set<string>();
   for (const run of runs) {
     for (const call of run.calls) {
       if (call.result?.startsWith("returns")) answering.add(methodOf(call));

@@ -18,7 +18,7 @@ const TOGETHER_MS = 50;
 
 type Reason = Pick<Clue, "text" | "events">;
 
-/** The same message has done the same thing twice, itself or through the calls that it made. */
+/** Finds messages that had the same effect twice, directly or through the calls that they made. */
 export function* repeatedEffects(run: CallIndex): Generator<Clue> {
   const earlier = new Map<string, TracedCall>();
   const explained = new Set<TracedCall>();
@@ -30,7 +30,8 @@ export function* repeatedEffects(run: CallIndex): Generator<Clue> {
     earlier.set(key, second);
     if (first === undefined || explained.has(second)) continue;
     const effects = mainEffects(run.effectsOf(first));
-    const [once, twice] = [repeatedIn(effects, again), repeatedIn(again, effects)];
+    const once = repeatedIn(effects, again);
+    const twice = repeatedIn(again, effects);
     const why = twice.length > 0 ? whyRepeated(run, first, second) : undefined;
     if (why === undefined) continue;
     for (const call of run.treeOf(second)) explained.add(call);
@@ -45,7 +46,7 @@ export function* repeatedEffects(run: CallIndex): Generator<Clue> {
   }
 }
 
-/** A change from the same value to the same value repeats nothing: the first one was undone. */
+/** The effects that `others` repeats. An identical change does not count: the first was undone. */
 function repeatedIn(effects: readonly Effect[], others: readonly Effect[]): Effect[] {
   return effects.filter(({ kind, call, subjects, text }) =>
     others.some((other) =>
@@ -56,7 +57,8 @@ function repeatedIn(effects: readonly Effect[], others: readonly Effect[]): Effe
 }
 
 function whyRepeated(run: CallIndex, first: TracedCall, second: TracedCall): Reason | undefined {
-  const [{ sent: before, settled }, { sent }] = [first, second];
+  const { sent: before, settled } = first;
+  const { sent } = second;
   if (before === undefined || sent === undefined) return undefined;
   const because = (text: string) => ({ text, events: [] });
   const delivery = redelivery(run, before, sent);
@@ -77,7 +79,7 @@ function whyRepeated(run: CallIndex, first: TracedCall, second: TracedCall): Rea
   return isImpatient ? because(`${nameOf(sent)} had no answer yet, and sent it again.`) : undefined;
 }
 
-/** Both calls follow the delivery of a record that was put only once. */
+/** Explains two calls that both follow a delivery of one record, which was put only once. */
 function redelivery(run: CallIndex, ...sends: readonly TraceEvent[]): Reason | undefined {
   const [first, second] = sends.map(({ lane, who, atMs }) =>
     run.deliveries.findLast((one) => one.lane === lane && one.who === who && one.atMs <= atMs)
@@ -91,16 +93,16 @@ function redelivery(run: CallIndex, ...sends: readonly TraceEvent[]): Reason | u
 }
 
 function sameRole(run: CallIndex, one: TraceEvent, other: TraceEvent): Reason {
-  const doubts = [doubtOf(run, one, other.lane), doubtOf(run, other, one.lane)].flat();
-  const sentences = doubts.map(({ atMs, lane, text }) =>
+  const suspicions = [suspicionOf(run, one, other.lane), suspicionOf(run, other, one.lane)].flat();
+  const sentences = suspicions.map(({ atMs, lane, text }) =>
     ` Since ${seconds(atMs)}, ${lane} ${text.replace("believes", "had believed")}.`
   );
   const text = `Two nodes did the same work: ${nameOf(one)} and ${nameOf(other)}.`;
-  return { text: text + sentences.join(""), events: doubts };
+  return { text: text + sentences.join(""), events: suspicions };
 }
 
 /** The belief of an event's node that another node is dead, if it had one at that time. */
-function doubtOf(run: CallIndex, { lane, atMs }: TraceEvent, other: string): TraceEvent[] {
+function suspicionOf(run: CallIndex, { lane, atMs }: TraceEvent, other: string): TraceEvent[] {
   const belief = run.events.findLast((one) =>
     one.kind === "member" && one.lane === lane && one.atMs <= atMs && one.text.includes(`${other} `)
   );

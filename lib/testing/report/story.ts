@@ -1,8 +1,8 @@
 /**
- * Tells the events of a run in a page of lines.
+ * Summarizes the events of a run in about one page.
  *
- * A call that went well takes one line, and repetitions that changed nothing are folded. If that is
- * still too long, the lines are kept that changed something, or lie close to a fault or to the end.
+ * A successful call takes one line, and repetitions that changed nothing are folded. If that is
+ * still too long, it keeps the lines that changed something, or are close to a fault or to the end.
  *
  * @module
  */
@@ -13,7 +13,7 @@ import type { Relevance } from "./relevance.ts";
 import { counted, seconds } from "./text_formatting.ts";
 
 const MAX_LINES = 60;
-/** So many nodes are named that share a belief. */
+/** How many of the nodes that share a belief are named. */
 const MAX_NAMED = 3;
 /** The last lines are never folded: they show what the failed check has seen. */
 const LAST_LINES = 6;

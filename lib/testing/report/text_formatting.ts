@@ -4,7 +4,7 @@ import { escapeControls } from "../../world/text_escaping.ts";
 
 /** The width of a report. Only its paths and commands are wider, so that they can be copied. */
 export const COLUMNS = 100;
-/** A line is broken so much earlier, if that keeps a pair of brackets together. */
+/** How many columns earlier a line may be broken, to keep a pair of brackets together. */
 const BRACKET_COLUMNS = 30;
 
 /** A time of the cluster: `1.250 s`. */
@@ -49,11 +49,16 @@ export function wrapped(line: string, indent: number): string {
 
 /** The last blank that fits, or a slightly earlier one that is within fewer brackets. */
 function bestBlank(line: string): number {
-  let [best, leastCost, depth] = [-1, Infinity, 0];
+  let best = -1;
+  let leastCost = Infinity;
+  let depth = 0;
   for (const { 0: mark, index } of line.slice(0, COLUMNS + 1).matchAll(/[ ()[\]{}]/g)) {
     if (mark !== " ") depth += "([{".includes(mark) ? 1 : -1;
     const cost = Math.max(0, depth) * BRACKET_COLUMNS - index;
-    if (mark === " " && cost < leastCost) [best, leastCost] = [index, cost];
+    if (mark === " " && cost < leastCost) {
+      best = index;
+      leastCost = cost;
+    }
   }
   return best;
 }

@@ -16,7 +16,7 @@ export interface Timeline {
   readonly schedule?: readonly string[];
 }
 
-/** Makes the page. All texts of the run stay texts in it. */
+/** Makes the page. All texts of the run are escaped. */
 export function timelinePage(timeline: Timeline): string {
   const { title, failure, clues = [], schedule = [] } = timeline;
   return `<!doctype html>
@@ -57,7 +57,15 @@ export function timelinePage(timeline: Timeline): string {
 function dataOf({ nodes, events }: Timeline): string {
   const ids = new Map(events.map((event, id) => [event, id]));
   const rows = events.map(({ atMs, lane, who, kind, text, isBad, state, check, ...links }, id) => ({
-    ...{ id, atMs, lane, who, kind, text, isBad: isBad || undefined, state, check },
+    id,
+    atMs,
+    lane,
+    who,
+    kind,
+    text,
+    isBad: isBad || undefined,
+    state,
+    check,
     source: links.source && ids.get(links.source),
     call: links.call?.number,
     method: links.call?.sent === events[id] ? links.call?.message.split("(")[0] : undefined,

@@ -41,7 +41,8 @@ function add(parent, tag, attributes = {}, text = "") {
 
 // Faults and checks pass the filters for text and node. A call passes with all its stages.
 function filtered() {
-  const [text, lane] = [$("search").value.toLowerCase(), $("lane").value];
+  const text = $("search").value.toLowerCase();
+  const lane = $("lane").value;
   const fits = (event) =>
     textOf(event).toLowerCase().includes(text) && (!lane || event.lane === lane);
   const calls = new Set(events.filter((event) => event.call && fits(event)).map((one) => one.call));
@@ -54,13 +55,21 @@ function filtered() {
 // Returns a function from any event, shown or not, to its horizontal position.
 function scaleOf(shown, width) {
   const place = (share) => 16 + Math.max(0, Math.min(1, share || 0)) * (width - 40);
-  const [first, last] = [shown[0].atMs, shown.at(-1).atMs];
+  const first = shown[0].atMs;
+  const last = shown.at(-1).atMs;
   if ($("scale").value === "time") return ({ atMs }) => place((atMs - first) / (last - first));
   // Events of one moment share a column if they are in different lanes.
   const columns = new Map();
-  let [start, end, moment, used] = [0, -1];
+  let start = 0;
+  let end = -1;
+  let moment;
+  let used;
   for (const event of shown) {
-    if (event.atMs !== moment) [start, moment, used] = [end + 1, event.atMs, new Map()];
+    if (event.atMs !== moment) {
+      start = end + 1;
+      moment = event.atMs;
+      used = new Map();
+    }
     const column = used.get(laneOf(event)) ?? start;
     used.set(laneOf(event), column + 1);
     columns.set(event.id, column);
@@ -83,7 +92,8 @@ function drawGrid(shown, x, width) {
 
 function drawSpans(x, width) {
   const span = (from, to, style) => {
-    const [lane, end] = [laneOf(from), to ? x(to) : width];
+    const lane = laneOf(from);
+    const end = to ? x(to) : width;
     const size = Math.min(22, heightOf(lane) - 4);
     const box = { x: x(from), y: middles.get(lane) - size / 2, width: end - x(from), height: size };
     add($("lanes"), "rect", { class: "span " + style, rx: 4, ...box });
@@ -98,7 +108,10 @@ function drawSpans(x, width) {
 
 function drawArrow(event, x) {
   const source = events[event.source];
-  const [x1, y1, x2, y2] = [x(source), middles.get(source.lane), x(event), middles.get(event.lane)];
+  const x1 = x(source);
+  const y1 = middles.get(source.lane);
+  const x2 = x(event);
+  const y2 = middles.get(event.lane);
   const bend = [(x1 + x2) / 2, (y1 + y2) / 2 - (y1 === y2 ? heightOf(event.lane) / 3 : 0)];
   const angle = Math.atan2(y2 - bend[1], x2 - bend[0]);
   const back = (by, turn) => [x2 - by * Math.cos(angle + turn), y2 - by * Math.sin(angle + turn)];
@@ -108,7 +121,8 @@ function drawArrow(event, x) {
 }
 
 function drawMark(event, x) {
-  const [at, y] = [x(event), middles.get(laneOf(event))];
+  const at = x(event);
+  const y = middles.get(laneOf(event));
   if (event.kind === "fault") {
     add($("lanes"), "path", { class: "moment fault", d: "M" + at + " 0V" + height });
   }
@@ -136,7 +150,8 @@ function drawLabels(shown, x, width) {
 function drawMethods(shown, x, width) {
   const free = new Map();
   for (const event of shown.filter((one) => one.method && heightOf(one.lane) > 40)) {
-    const [left, right] = [x(event) - 4, x(event) + event.method.length * 6];
+    const left = x(event) - 4;
+    const right = x(event) + event.method.length * 6;
     if (left < (free.get(event.lane) ?? 0) || right > width) continue;
     free.set(event.lane, right);
     add($("lanes"), "text", { class: "call", x: left, y: middles.get(event.lane) + 17 }, event.method);
@@ -213,8 +228,11 @@ for (const kind of [...new Set(events.map((event) => event.kind))].sort()) {
     turnTo(0);
   };
 }
-$("search").oninput = $("lane").oninput = () => turnTo(0);
-$("scale").oninput = $("zoom").oninput = globalThis.onresize = draw;
+$("search").oninput = () => turnTo(0);
+$("lane").oninput = () => turnTo(0);
+$("scale").oninput = draw;
+$("zoom").oninput = draw;
+globalThis.onresize = draw;
 $("earlier").onclick = () => turnTo(page + 1);
 $("later").onclick = () => turnTo(page - 1);
 $("theme").onclick = () => {

@@ -21,11 +21,11 @@ interface Output {
   readonly afterMs: number;
 }
 
-/** By method, what most of its calls send. Each is the example that was sent latest. */
+/** The messages that most calls of each method send. Each is the example that was sent latest. */
 type Habits = ReadonlyMap<string, readonly Output[]>;
 
 /**
- * A handler hangs, or a crash has ended its work halfway.
+ * Finds handlers that hang, or whose work a crash has ended halfway.
  *
  * @param whole The run before it was shrunk, whose calls show what a method usually sends.
  */
@@ -78,7 +78,7 @@ function habitsOf(run: CallIndex): Habits {
   }));
 }
 
-/** A retry does not count. */
+/** The messages that a call has sent, without retries. */
 function outputsOf(run: CallIndex, call: TracedCall): Output[] {
   const distinct = new Map(run.sentBy(call).map((sent) => [contentOf(sent), sent]));
   return [...Map.groupBy(distinct.values(), actionOf)].flatMap(([action, events]) =>

@@ -8,9 +8,10 @@ import type { SeedRun } from "./seed_run.ts";
 
 /** Says where two runs begin to differ; `undefined` if they are equal. */
 export function divergenceOf(one: SeedRun, other: SeedRun): string | undefined {
-  const [first, second] = [linesOf(one), linesOf(other)];
+  const first = linesOf(one);
+  const second = linesOf(other);
   const index = first.findIndex((line, at) => line !== second[at]);
-  if (index === -1) return undefined; // both end with their outcome, so neither is a mere beginning
+  if (index === -1) return undefined; // both end with their outcome, so neither is a prefix
   // A rejection may be reported a few events late, so one of the runs may have gone on for longer.
   const isAtEnd = [first, second].some((lines) =>
     index === lines.length - 1 || lines[index]?.endsWith(DISPOSED)

@@ -60,7 +60,9 @@ async function crashAtWrite(node: VirtualNode, forMs: number, scene: FaultScene)
   const { clock } = scene;
   const endMs = clock.now() + forMs;
   // In a later turn, so that the node can still act on the write: answer, for example.
-  const written = new Promise<void>((resolve) => node.disk.onWrite = () => clock.defer(resolve));
+  const written = new Promise<void>((resolve) => {
+    node.disk.onWrite = () => clock.defer(resolve);
+  });
   const hasWritten = await endsWithin(clock, written, forMs);
   node.disk.onWrite = undefined;
   if (!hasWritten || !node.isUp) return false;

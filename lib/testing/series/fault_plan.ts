@@ -53,7 +53,7 @@ export function planFaults(options: ChaosOptions, size: number, random: Random):
   const nodes = Array.from({ length: size }, (_, index) => index);
   return KINDS.flatMap((kind) => {
     const wanted = options[kind] ?? false;
-    const count = wanted === true ? 1 + randomInteger(random, 2) : wanted === false ? 0 : wanted;
+    const count = countOf(wanted, random);
     const slotMs = Math.floor(totalMs / checkOption("chaos", kind, count, countFrom(0)));
     return Array.from({ length: count }, (_, slot) => {
       const forMs = randomInteger(random, Math.min(slotMs, LONGEST_MS));
@@ -61,6 +61,12 @@ export function planFaults(options: ChaosOptions, size: number, random: Random):
       return { ...drawFault(kind, shuffled(random, nodes), spare, random), afterMs, forMs };
     });
   }).sort((one, other) => one.afterMs - other.afterMs);
+}
+
+/** How many faults an option asks for; `true` means one or two. */
+function countOf(wanted: boolean | number, random: Random): number {
+  if (wanted === true) return 1 + randomInteger(random, 2);
+  return wanted === false ? 0 : wanted;
 }
 
 /** Describes a fault for a report. */

@@ -22,7 +22,8 @@ export class UnhandledRejection extends Error {
 
 /** Watches until the result is disposed. */
 export function watchRejections(run: RunHooks): AsyncDisposable {
-  if (running.add(run).size === 1) process.on("unhandledRejection", onRejection);
+  running.add(run);
+  if (running.size === 1) process.on("unhandledRejection", onRejection);
   return {
     async [Symbol.asyncDispose]() {
       // The runtimes report a rejection up to one round of the event loop later.

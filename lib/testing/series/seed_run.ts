@@ -105,7 +105,7 @@ export class SeedRun {
     return this;
   }
 
-  /** A recording watches the promises of calls, and so handles their rejections. */
+  /** Repeats the twin's unhandled rejection. A recording watches promises, which handles theirs. */
   #repeatRejection(turn: number): void {
     const { twin } = this.plan;
     if (twin?.hasUnhandledRejection && turn > twin.#turns) {
@@ -123,7 +123,9 @@ export class SeedRun {
       always: (name, holds) => verdict.always(name, holds),
       check: (name, holds) => this.#keep(verdict.check(name, holds)),
       sometimes: this.#hooks.sometimes,
-      show: (history) => void (this.shown = history),
+      show: (history) => {
+        this.shown = history;
+      },
     };
   }
 
@@ -139,7 +141,10 @@ export class SeedRun {
     this.verdict.stage = stage;
     stage.run = this.#hooks;
     time.onStep = () => {
-      if (this.verdict.failure === undefined) this.#repeatRejection(++this.#turns);
+      if (this.verdict.failure === undefined) {
+        this.#turns++;
+        this.#repeatRejection(this.#turns);
+      }
       if (purpose === "recording") lookForFileWork(stage);
       this.verdict.inspect();
     };
@@ -147,7 +152,9 @@ export class SeedRun {
     time.onHang = (error) => {
       if (stage.calls.size > 0) return this.verdict.fail(error);
       this.#grace?.cancel();
-      this.#grace = realClock.setTimer(() => time.isStalled && this.verdict.fail(error), GRACE_MS);
+      this.#grace = realClock.setTimer(() => {
+        if (time.isStalled) this.verdict.fail(error);
+      }, GRACE_MS);
     };
     await parts.start(size);
     return cluster;
@@ -157,7 +164,8 @@ export class SeedRun {
     const { parts, clock } = this.#scene;
     const random = derivedRandom(this.plan.seed, PART.chaos, this.#planned.faults);
     const ends = planFaults(options, parts.nodes.all.length, random).map(async (fault) => {
-      const number = ++this.#planned.faults;
+      this.#planned.faults++;
+      const number = this.#planned.faults;
       if (this.plan.only?.faults.includes(number) === false) return;
       await sleep(clock, fault.afterMs);
       this.faults.push({ ...fault, number, atMs: clock.now() });
@@ -177,7 +185,8 @@ export class SeedRun {
     checkArgument("step", step, callback);
     const slotMs = forMs / checkArgument("count", count, countFrom(1));
     const ends = Array.from({ length: count }, async (_, slot) => {
-      const number = ++this.#planned.steps;
+      this.#planned.steps++;
+      const number = this.#planned.steps;
       if (this.plan.only?.steps.includes(number) === false) return;
       const random = derivedRandom(this.plan.seed, PART.step, number);
       await sleep(clock, Math.floor(slot * slotMs) + randomInteger(random, slotMs));
@@ -216,7 +225,8 @@ export class SeedRun {
       const last = this.#scenes.at(-1);
       const scene = last?.parts.stage.isDisposed && !this.#isOver ? undefined : last;
       const system = () => scene?.parts.nodes.systemNear(preferred);
-      const [stage, clock] = [scene?.parts.stage, scene?.clock];
+      const stage = scene?.parts.stage;
+      const clock = scene?.clock;
       // A scenario that names its systems itself may use the real global one beside them.
       const isIsolated = who !== "test" || scene?.parts.options.onStart !== undefined;
       const place = { side: "test", lane: "test", who, isIsolated } as const;

@@ -2,7 +2,7 @@
 
 import type { Schedule } from "./replay_schedule.ts";
 
-/** So many of the last faults are each tried alone. */
+/** How many of the last faults are each tried alone. */
 const MAX_ALONE = 16;
 const NOTHING: Schedule = { faults: [], steps: [] };
 
@@ -35,7 +35,8 @@ export async function shrink(
     const smaller = { ...(base ?? schedule), [part]: kept };
     const key = `${smaller.faults} ${smaller.steps}`;
     if (kept.length === schedule[part].length || tried.has(key)) return false;
-    if ((isLate ||= !hasTime())) return false;
+    isLate ||= !hasTime();
+    if (isLate) return false;
     tried.add(key);
     if (await fails(smaller)) schedule = smaller;
     return schedule === smaller;

@@ -22,7 +22,7 @@ export interface Failure {
 export class Verdict {
   /** For each name of `sometimes`, whether it was true. */
   readonly reached: Map<string, boolean> = new Map();
-  /** That of the cluster which was started last. */
+  /** The stage of the cluster that was started last. */
   stage: Stage | undefined = undefined;
   readonly #failed = Promise.withResolvers<void>();
   readonly #invariants: (readonly [name: string, holds: () => unknown])[] = [];

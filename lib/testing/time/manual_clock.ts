@@ -195,7 +195,8 @@ export class ManualClock implements Clock {
   }
 
   #nextDeferred(): () => void {
-    const callback = this.#deferred[this.#taken++] as () => void; // the caller checks for one
+    const callback = this.#deferred[this.#taken] as () => void; // the caller checks for one
+    this.#taken++;
     if (this.#taken === this.#deferred.length) {
       this.#deferred = [];
       this.#taken = 0;

@@ -15,7 +15,8 @@ let queued = 0;
 /** Waits until all promise callbacks have run, and this package has loaded what it imports late. */
 export function nextTurn(): Promise<void> {
   return new Promise((resolve) => {
-    if (waiting.push(resolve) <= queued) return;
+    waiting.push(resolve);
+    if (waiting.length <= queued) return;
     for (let turn = 0; turn < TURNS_AT_ONCE; turn++) realClock.defer(onTurn);
     queued += TURNS_AT_ONCE;
   });

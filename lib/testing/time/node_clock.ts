@@ -119,7 +119,10 @@ export class NodeClock implements Clock {
   }
 
   #fired(timer: NodeTimer): void {
-    if (this.#isHeld) return void this.#lateTimers.push(timer);
+    if (this.#isHeld) {
+      this.#lateTimers.push(timer);
+      return;
+    }
     this.#timers.delete(timer);
     this.#onTurn();
     timer.callback();
@@ -127,7 +130,10 @@ export class NodeClock implements Clock {
 
   #do(work: Work, waiting: Work[]): void {
     if (this.#isKilled) return;
-    if (this.#isHeld) return void waiting.push(work);
+    if (this.#isHeld) {
+      waiting.push(work);
+      return;
+    }
     this.#onTurn();
     work();
   }
@@ -140,7 +146,10 @@ export class NodeClock implements Clock {
   /** Does one piece of late work, and the rest in later turns of the shared clock. */
   #catchUp(): void {
     const work = this.#isFrozen || this.#stall ? undefined : this.#nextLate();
-    if (work === undefined) return void (this.#isThawing = false);
+    if (work === undefined) {
+      this.#isThawing = false;
+      return;
+    }
     this.#clock.defer(this.#goOn);
     this.#onTurn();
     work();

@@ -6,7 +6,7 @@ const { setImmediate: immediate, setTimeout: timeout, clearTimeout: clear } = gl
 
 let isReal = false;
 
-/** Has the runtime's functions as they were when this module was loaded. */
+/** A clock that uses the runtime's functions as they were when this module was loaded. */
 export const realClock: Clock = {
   now: performance.now.bind(performance),
   wallTime: Date.now,
@@ -14,7 +14,9 @@ export const realClock: Clock = {
     const handle = withRealTimers(() => timeout(callback, delayMs));
     return { cancel: () => clear(handle) };
   },
-  defer: (callback) => void withRealTimers(() => immediate(callback)),
+  defer(callback) {
+    withRealTimers(() => immediate(callback));
+  },
 };
 
 /** Calls an original timer function of the runtime. On Deno, even those ask the simulation. */

@@ -3,11 +3,11 @@
 import { WORKFLOW_PREFIX } from "../../entity/key.ts";
 import { checkSpan, type ManualClock } from "./manual_clock.ts";
 
-/** Time passes as usual this close to a timer. A workflow with a running step is never further. */
+/** The clock does not jump when a timer is this close. A running step always has such a timer. */
 const NEAR_MS = 4_100;
 /** The time between two jumps, in which the nodes find the timer and run it. */
 export const STRIDE_MS = 2_050;
-/** A timer that is this late waits for something else than time, such as a node. */
+/** A timer that is this late is waiting for something other than time, such as a node. */
 const OVERDUE_MS = 60_000;
 
 /** When the entities of a cluster, and so its workflows, have their next timers. */

@@ -50,7 +50,8 @@ export class TimerHeap {
 
   /** Creates a timer and adds it. */
   add(dueMs: number, callback: () => void): HeapTimer {
-    const timer = new HeapTimer(this, dueMs, this.#created++, callback);
+    const timer = new HeapTimer(this, dueMs, this.#created, callback);
+    this.#created++;
     this.#rise(timer, this.#timers.length);
     return timer;
   }

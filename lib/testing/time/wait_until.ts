@@ -91,7 +91,7 @@ const UNTIL_OPTIONS: OptionTable<UntilOptions> = {
   withinMs: MS,
   what: anything,
   stepMs: typed(
-    range("more than 0 ms, or the wait would not get on", (ms) => ms > 0 && ms < Infinity),
+    range("more than 0 ms, or time would never pass", (ms) => ms > 0 && ms < Infinity),
   ),
   signal: anything,
 };

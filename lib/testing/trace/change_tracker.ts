@@ -10,7 +10,7 @@
 import { changesOf, changesText, type Fields, fieldsOf, mergedChanges } from "./fields.ts";
 import { type Place, remember, type Trace } from "./trace.ts";
 
-/** For so many microtasks after a wait, its end is expected to reach the code that awaits it. */
+/** For how many microtasks after a wait the fields are watched, until the awaiting code has run. */
 const FOLLOWED_MICROTASKS = 24;
 
 /** An actor whose fields are recorded. */
@@ -33,8 +33,9 @@ export interface Author extends Place {
 /** Records how the actors of one cluster start and change. */
 export class ChangeTracker {
   readonly #trace: Trace;
-  /** By the key of an actor, its last fields, and the last that were no work in progress. */
+  /** The latest fields of each actor, by its key. */
   readonly #latest = new Map<string, Fields>();
+  /** The latest fields of each actor that no unfinished call had changed. */
   readonly #settled = new Map<string, Fields>();
 
   constructor(trace: Trace) {
@@ -44,7 +45,8 @@ export class ChangeTracker {
   /** Records that an actor is ready for messages, after a spawn or a restart. */
   started(place: Place, actor: ShownActor): void {
     const fields = fieldsOf(actor.object ?? {});
-    const [latest, settled] = [this.#latest.get(actor.key), this.#settled.get(actor.key)];
+    const latest = this.#latest.get(actor.key);
+    const settled = this.#settled.get(actor.key);
     const undone = latest ? changesOf(latest, fields) : [];
     const lost = settled && undone.length > 0 ? changesOf(settled, fields) : [];
     Object.assign(actor, { fields, author: place });
@@ -55,7 +57,7 @@ export class ChangeTracker {
     this.#trace.add(place, { kind: "state", text, start, isDetail: values === "" });
   }
 
-  /** Some code is running, or has just run. What has changed since the last look is its work. */
+  /** Credits all changes since the last comparison to code that is running, or has just run. */
   running(author: Author | undefined): void {
     if (author?.actor === undefined) return;
     if (author.call !== undefined) author.actor.author = author;
@@ -90,7 +92,8 @@ export class ChangeTracker {
   #look(actor: ShownActor): void {
     const { fields: before, author } = actor;
     if (before === undefined || author === undefined) return;
-    const fields = actor.fields = fieldsOf(actor.object ?? {});
+    const fields = fieldsOf(actor.object ?? {});
+    actor.fields = fields;
     const changes = changesOf(before, fields);
     if (changes.length === 0) return;
     const call = author.call?.finished === undefined ? author.call : undefined;

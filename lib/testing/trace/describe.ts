@@ -76,7 +76,10 @@ function listOf<T>(
   textOf: (item: T) => string,
 ): string {
   const texts: string[] = [];
-  for (const item of items) if (texts.push(textOf(item)) === MAX_ITEMS) break;
+  for (const item of items) {
+    texts.push(textOf(item));
+    if (texts.length === MAX_ITEMS) break;
+  }
   const more = ("size" in items ? items.size : items.length) - texts.length;
   return texts.join(", ") + (more > 0 ? `, … ${more} more` : "");
 }

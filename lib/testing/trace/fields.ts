@@ -33,9 +33,12 @@ export function fieldsOf(actor: object): Fields {
 /** Lists the fields that differ. */
 export function changesOf(before: Fields, after: Fields, prefix = ""): Change[] {
   return [...new Set([...before.keys(), ...after.keys()])].flatMap((name) => {
-    const [old, now, field] = [before.get(name), after.get(name), prefix + name];
+    const old = before.get(name);
+    const now = after.get(name);
+    const field = prefix + name;
     if (old?.parts && now?.parts) return changesOf(old.parts, now.parts, field);
-    const [from, to] = [old?.text ?? "undefined", now?.text ?? "undefined"];
+    const from = old?.text ?? "undefined";
+    const to = now?.text ?? "undefined";
     return from === to ? [] : [{ field, from, to }];
   });
 }

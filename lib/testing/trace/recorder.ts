@@ -45,17 +45,23 @@ export class Recorder {
     place: Place,
     what: Pick<TracedCall, "kind" | "target" | "message" | "parent" | "sender">,
   ): TracedCall {
-    const call: TracedCall = { number: ++this.#calls, ...what };
+    this.#calls++;
+    const call: TracedCall = { number: this.#calls, ...what };
     const key = `${what.target}.${what.message}`;
     call.sent = this.trace.add(place, { kind: "call", call, text: `calls #${call.number} ${key}` });
-    if (!this.#underWay.get(key)?.push(call)) remember(this.#underWay, key, [call]);
+    const underWay = this.#underWay.get(key);
+    if (underWay === undefined) remember(this.#underWay, key, [call]);
+    else underWay.push(call);
     return call;
   }
 
   /** Records that an actor begins to handle a message. */
   begun(place: Place, message: string, departure: Departure | undefined): TracedCall {
-    const call = this.#take(place.who, message, departure) ??
-      { number: ++this.#calls, target: place.who, message, parent: undefined };
+    let call = this.#take(place.who, message, departure);
+    if (call === undefined) {
+      this.#calls++;
+      call = { number: this.#calls, target: place.who, message, parent: undefined };
+    }
     const text = `begins #${call.number} ${message}`;
     call.begun = this.trace.add(place, { kind: "call", call, text, source: call.sent });
     return call;
@@ -93,7 +99,8 @@ export class Recorder {
 
   /** Records that a reader gets a message or a record. */
   received(place: Place, { kind, name }: Channel, value: unknown): void {
-    const [channel, message] = [`${kind} "${name}"`, describe(value)];
+    const channel = `${kind} "${name}"`;
+    const message = describe(value);
     const source = this.#posted.get(channel + message);
     const text = `receives ${message} from ${channel}`;
     this.trace.add(place, { kind, text, source, post: { channel, role: "receive", message } });

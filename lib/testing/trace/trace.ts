@@ -121,7 +121,8 @@ export class Trace {
   ): TraceEvent | undefined {
     if (this.#closedAtMs !== undefined) return undefined;
     const event = { atMs: this.#now(), lane, who, cause, ...what };
-    if (this.#events.push(event) > MAX_EVENTS) this.#events = this.#events.slice(MAX_EVENTS / 2);
+    this.#events.push(event);
+    if (this.#events.length > MAX_EVENTS) this.#events = this.#events.slice(MAX_EVENTS / 2);
     return event;
   }
 
@@ -133,5 +134,6 @@ export class Trace {
 
 /** Sets an entry of a map that must not grow with the length of a run. */
 export function remember<V>(map: Map<string, V>, key: string, value: V): void {
-  if (map.set(key, value).size > MAX_REMEMBERED) map.delete(map.keys().next().value ?? key);
+  map.set(key, value);
+  if (map.size > MAX_REMEMBERED) map.delete(map.keys().next().value ?? key);
 }

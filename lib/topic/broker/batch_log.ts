@@ -71,7 +71,8 @@ export class BatchLog {
       const isHistory = this.#end - batch.at <= MAX_TOPIC_HISTORY &&
         this.#bytes - batch.bytesBefore <= MAX_TOPIC_HISTORY_BYTES;
       if (isNeeded || isHistory) break;
-      batch = this.#batches[++this.#gone];
+      this.#gone++;
+      batch = this.#batches[this.#gone];
     }
     if (this.#gone * 2 <= this.#batches.length) return;
     this.#batches = this.#batches.slice(this.#gone); // not each time: it is a copy

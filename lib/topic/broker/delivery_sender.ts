@@ -13,7 +13,7 @@ export type DeliveryReceiver = ActorContext["self"];
 /** The waits before each new try to reach a session. After the last one it counts as lost. */
 const RETRY_MS: readonly number[] = [50, 100, 200, 400];
 
-/** The content of an empty delivery: every session accepts it that can be reached. */
+/** The content of an empty delivery, which every reachable session accepts. */
 const EMPTY: Pick<Delivery, "end" | "batches" | "missed" | "outcomes" | "evicted" | "isLast"> = {
   end: 0,
   batches: [],
@@ -60,7 +60,8 @@ export class DeliverySender {
   send(): Promise<void> {
     if (this.#isSending) return this.#sending;
     this.#isSending = true;
-    return this.#sending = this.#sendAll();
+    this.#sending = this.#sendAll();
+    return this.#sending;
   }
 
   /** Stops sending. */

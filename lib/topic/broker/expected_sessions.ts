@@ -35,7 +35,7 @@ export class ExpectedSessions {
     this.#lost.add(session);
   }
 
-  /** A session is attached. */
+  /** Notes that a session is attached. */
   come(session: string): void {
     this.#lost.delete(session);
   }
@@ -47,7 +47,7 @@ export class ExpectedSessions {
     else this.#moving.delete(broker);
   }
 
-  /** Stops to expect sessions. */
+  /** Stops expecting sessions. */
   clear(): void {
     this.#moving.clear();
     this.#lost.clear();

@@ -79,11 +79,9 @@ export class FanOut {
   attach({ session, readers, before }: Attachment<unknown>, now: number): SessionState {
     const { start, end } = this.#log;
     const isBack = before?.broker === this.id;
-    const next = before === undefined
-      ? end
-      : isBack
-      ? Math.max(start, before.received)
-      : this.#log.since(now - HISTORY_MS);
+    let next = end;
+    if (isBack) next = Math.max(start, before.received);
+    else if (before !== undefined) next = this.#log.since(now - HISTORY_MS);
     const state = this.sessions.open(session, next);
     if (isBack) state.next = next;
     const keys = new Set(readers.map(({ key }) => key));
@@ -91,7 +89,8 @@ export class FanOut {
     for (const reader of readers) {
       const { key, handled } = reader;
       if (state.subscribers.has(key)) continue;
-      const from = handled === undefined ? end : isBack ? Math.max(start, handled) : next;
+      let from = end;
+      if (handled !== undefined) from = isBack ? Math.max(start, handled) : next;
       const subscriber = subscriberOf(reader, from);
       state.subscribers.set(key, subscriber);
       this.#awaited.expect(subscriber, from);

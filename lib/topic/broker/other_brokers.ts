@@ -1,5 +1,5 @@
 /**
- * Contacts the brokers of the same topic on other nodes, before a new broker serves anybody.
+ * Contacts the brokers of the same topic on other nodes, before a new broker accepts sessions.
  *
  * A node that has just joined may not know yet which node owns a topic, and the former owner may
  * not know the new node. Through the contact each learns of the other's members. Then the readers

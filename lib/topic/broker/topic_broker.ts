@@ -140,7 +140,7 @@ class Broker {
     const state = this.#stateOf(session);
     if (this.#isEnding) throw this.#notOwner();
     const reply = this.#fanOut.publish(state, batches, isForced, this.#host.clock.now());
-    outsideCalls(this.#sendAll); // at once: the readers come before the write of the answer
+    outsideCalls(this.#sendAll); // at once, so that the deliveries are written before the answer
     return reply;
   }
 
@@ -181,11 +181,13 @@ class Broker {
   }
 
   get #context(): ActorContext {
-    return this.#startContext ??= context();
+    this.#startContext ??= context();
+    return this.#startContext;
   }
 
   get #host(): ServiceHost {
-    return this.#ownHost ??= hostOf(this.#context.system).inRoom("topic");
+    this.#ownHost ??= hostOf(this.#context.system).inRoom("topic");
+    return this.#ownHost;
   }
 
   async #meetOthers(): Promise<void> {

@@ -11,7 +11,10 @@ import { Backoff } from "../../world/backoff.ts";
 /** How long a broker may take to answer before the session looks for it again. */
 export const ANSWER_MS = 5_000;
 
-const [FIND_AGAIN_MIN_MS, FIND_AGAIN_MAX_MS] = [10, 500];
+/** The first wait before the search is repeated. It doubles with each try. */
+const FIND_AGAIN_MIN_MS = 10;
+/** The longest wait before the search is repeated. */
+const FIND_AGAIN_MAX_MS = 500;
 /** When to warn about a long search: by then a dead node should be declared dead. */
 const LONG_SEARCH_MS = 30_000;
 
@@ -59,7 +62,8 @@ export class BrokerFinder {
   }
 
   #report(searchedMs: number, error: unknown): void {
-    const [message, fields] = ["the broker of a topic is not found", { topic: this.#topic, error }];
+    const message = "the broker of a topic is not found";
+    const fields = { topic: this.#topic, error };
     if (searchedMs < LONG_SEARCH_MS) this.#host.logger.debug(message, fields);
     else this.#warnings.warn("broker", message, fields);
   }

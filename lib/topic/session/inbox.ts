@@ -21,8 +21,8 @@ const MAX_REMEMBERED_FAILURES = 64;
 /**
  * After how many messages of a batch the broker is told of the reader's progress.
  *
- * Publishers wait for free room for one second at most, so it must hear of it in time. A report
- * after each message would cost async callbacks a quarter of their rate.
+ * Publishers wait at most one second for free room, so the broker must learn of it in time. A
+ * report after each message would cost async callbacks a quarter of their rate.
  */
 const REPORTED_MESSAGES = 8;
 
@@ -120,12 +120,14 @@ export class Inbox {
    * at the end.
    */
   run(onProgress: () => void): Promise<void> {
-    return this.#idle = this.#run(onProgress);
+    this.#idle = this.#run(onProgress);
+    return this.#idle;
   }
 
   async #run(onProgress: () => void): Promise<void> {
     for (let batch = this.#batches.shift(); batch !== undefined; batch = this.#batches.shift()) {
-      const at = this.#at = { broker: batch.broker, position: batch.at };
+      const at = { broker: batch.broker, position: batch.at };
+      this.#at = at;
       for (let index = 0; index < batch.count && !this.#isStopped; index++) {
         const handled = this.#handle(batch, index);
         const isFailed = typeof handled === "boolean" ? handled : await handled;
@@ -153,6 +155,7 @@ export class Inbox {
     this.failed.push({ broker: batch.broker, at: batch.at + index });
     this.#failures.add(batch.idOf(index));
     if (this.#failures.size <= MAX_REMEMBERED_FAILURES) return;
-    for (const oldest of this.#failures) return void this.#failures.delete(oldest);
+    const [oldest] = this.#failures;
+    if (oldest !== undefined) this.#failures.delete(oldest);
   }
 }

@@ -87,7 +87,8 @@ export class ReaderChanges {
   }
 
   async #settle(sending: () => Promise<void>): Promise<void> {
-    const [joining, leaving] = [[...this.#joining], this.#leaving];
+    const joining = [...this.#joining];
+    const leaving = this.#leaving;
     const sent = sending();
     this.#known = sent.catch(() => {});
     try {

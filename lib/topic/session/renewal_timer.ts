@@ -20,9 +20,12 @@ export class RenewalTimer {
 
   /** Sets whether the call is needed from now on. */
   set(isNeeded: boolean): void {
-    if (!isNeeded) this.#timer?.cancel();
-    if (!isNeeded) this.#timer = undefined;
-    else this.#timer ??= this.#clock.setTimer(() => this.#end(), RENEW_MS);
+    if (isNeeded) {
+      this.#timer ??= this.#clock.setTimer(() => this.#end(), RENEW_MS);
+      return;
+    }
+    this.#timer?.cancel();
+    this.#timer = undefined;
   }
 
   #end(): void {

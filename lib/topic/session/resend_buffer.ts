@@ -99,9 +99,11 @@ export class ResendBuffer {
       throw tooMany(this.#topic, this.#waiting, bytes);
     }
     this.#encode(message, writerId);
-    const batch = this.#filling ??= this.#begin(writerId);
+    this.#filling ??= this.#begin(writerId);
+    const batch = this.#filling;
     const isLimited = mode !== "fire-and-forget" || timeoutMs !== undefined || signal !== undefined;
-    const publication = new Publication(++this.#seq, mode, timeoutMs ?? PUBLISH_TIMEOUT_MS);
+    this.#seq++;
+    const publication = new Publication(this.#seq, mode, timeoutMs ?? PUBLISH_TIMEOUT_MS);
     batch.publications.push(publication);
     this.#waiting++;
     if (publication.isAwaited) this.#awaited.set(publication.seq, publication);
@@ -112,11 +114,13 @@ export class ResendBuffer {
   /** The next batches to send. A large one is sent alone. */
   next(): readonly OutgoingBatch[] {
     this.#seal();
+    const batches = this.#unsent.slice(0, SENT_BATCHES);
     let bytes = 0;
-    const isOver = ({ sealed }: OutgoingBatch) =>
-      (bytes += sealed?.bytes.length ?? 0) > this.#sentBytes;
-    const over = this.#unsent.slice(0, SENT_BATCHES).findIndex(isOver);
-    return this.#unsent.slice(0, over < 0 ? SENT_BATCHES : Math.max(1, over));
+    for (const [index, { sealed }] of batches.entries()) {
+      bytes += sealed?.bytes.length ?? 0;
+      if (bytes > this.#sentBytes) return batches.slice(0, Math.max(1, index));
+    }
+    return batches;
   }
 
   /** Fails batches that no broker will ever accept, since they are too large. */

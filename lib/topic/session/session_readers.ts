@@ -158,6 +158,7 @@ export class SessionReaders {
   #remember(session: string, seq: number): void {
     this.#lastSeqs.set(session, seq);
     if (this.#lastSeqs.size <= MAX_TOPIC_PUBLISHERS) return;
-    for (const oldest of this.#lastSeqs.keys()) return void this.#lastSeqs.delete(oldest);
+    const [oldest] = this.#lastSeqs.keys();
+    if (oldest !== undefined) this.#lastSeqs.delete(oldest);
   }
 }

@@ -57,7 +57,9 @@ export class TopicSession {
     this.#renewal = new RenewalTimer(this.#host.clock, () => this.#renew());
     const { clock, logger, limits: { maxMessageBytes } } = this.#host;
     this.#warnings = new RateLimitedWarnings(clock, logger);
-    const giveUp = (late: Publication) => void this.#giveUp(late);
+    const giveUp = (late: Publication) => {
+      void this.#giveUp(late);
+    };
     this.#buffer = new ResendBuffer({ topic, clock, maxMessageBytes, giveUp });
   }
 
@@ -127,7 +129,8 @@ export class TopicSession {
 
   /** Ends a session that is not used. */
   retire(): void {
-    const [broker, receiver] = [this.#broker, this.#receiver];
+    const broker = this.#broker;
+    const receiver = this.#receiver;
     this.#onEnd(); // later users get a new session
     startInBackground(async () => {
       await broker?.detach().catch(() => {}); // the broker may be gone
@@ -180,7 +183,8 @@ export class TopicSession {
 
   async #connect(): Promise<BrokerClient | undefined> {
     try {
-      const receiver = this.#receiver ??= await this.#openReceiver();
+      this.#receiver ??= await this.#openReceiver();
+      const receiver = this.#receiver;
       const attach = (found: BrokerProxy) => this.#attach(found, receiver);
       const successor = this.#successor;
       this.#successor = undefined;

@@ -50,7 +50,7 @@ test("TestProbe.expectNothing fails at the first message, but ignores earlier on
   void probe.ref.tell("now");
   await assert.rejects(
     probe.expectNothing({ forMs: 1_000 }),
-    /Cannot see nothing: "now" came, at [0-9.]+ ms of seed 1$/,
+    /Cannot confirm that no message arrives: got "now", at [0-9.]+ ms of seed 1$/,
   );
   await assert.rejects(probe.expectNothing({} as never), TypeError);
   await assert.rejects(probe.expectNothing({ forMs: NaN }), RangeError);
