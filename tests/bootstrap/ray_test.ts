@@ -118,7 +118,7 @@ test("a dead seed has one successor among many newcomers", async () => {
   await Promise.all(systems.map((system) => system.shutdown()));
 });
 
-test("a first node that listened on every interface was found by its own machine only", async () => {
+test("a first node that listens on every interface can be found from other machines", async () => {
   await using head = await FakeGcs.start();
   const options = { environment: environmentOf(head), logger: pul.silentLogger };
   await pul.initInsideRay({ ...options, addr: "0.0.0.0:0" });
@@ -216,7 +216,7 @@ test("an abort ends the start with its reason, before and while it joins", async
   assert.equal(pul.isInitialized(), false);
 });
 
-test("who gave up a start ended it for others as well, who had said nothing of it", async () => {
+test("a caller that gives up a start does not end it for the others", async () => {
   await using head = await FakeGcs.start({ fault: "unavailable" });
   const environment = environmentOf(head);
   const giveUp = new AbortController();

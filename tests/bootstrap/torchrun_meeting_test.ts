@@ -157,7 +157,7 @@ test("ranks wait for a store that comes late", async () => {
   await together(starting, assertOneCluster);
 });
 
-test("a bootstrap right after a shutdown was ended together with the one before", async () => {
+test("a bootstrap right after a shutdown is not ended by that shutdown", async () => {
   await using store = await FakeTcpStore.start();
   const bootstrap = (rank: number) => {
     const environment = environmentOf(rank, store.port);

@@ -13,7 +13,7 @@ const CASES: Record<string, { deadly: number[]; queues?: string[] } & pul.QueueW
 };
 
 for (const [name, { deadly, queues = ["q"], ...terms }] of Object.entries(CASES)) {
-  test(`a job that killed its worker took the healthy jobs along: ${name}`, async () => {
+  test(`a job that kills its worker does not make healthy jobs dead letters: ${name}`, async () => {
     await using at = await jobCluster("sqlite");
     const { cluster, run, storage } = at;
     const options = { ...storage, ...terms, numBuckets: 1, concurrency: 4, leaseMs: 600 };

@@ -19,7 +19,7 @@ for (const backend of JOB_BACKENDS) {
   });
 }
 
-test("nothing is fetched ahead with one attempt, under a rate limit, or for slow jobs", async () => {
+test("nothing is prefetched with one attempt, under a rate limit, or for slow jobs", async () => {
   const cases: [pul.QueueWorkOptions, lastsMs: number][] = [
     [{ attempts: 1 }, 0],
     [{ rateLimit: { count: 1_000, perMs: 1 } }, 0],
@@ -33,7 +33,7 @@ test("nothing is fetched ahead with one attempt, under a rate limit, or for slow
   }
 });
 
-test("jobs that were fetched ahead go to other workers when a job hangs, or at close", async () => {
+test("prefetched jobs go to other workers when a job hangs, or at close", async () => {
   for (const isClosed of [false, true]) {
     await using at = await farWorker("memory", 100);
     const worker = await at.work((id) => id === 10 && (isClosed ? worker.close() : never()));
@@ -46,7 +46,7 @@ test("jobs that were fetched ahead go to other workers when a job hangs, or at c
   }
 });
 
-test("new jobs overtook those that were given back after a job blocked the event loop", async () => {
+test("new jobs do not overtake those that are given back after a job blocks the event loop", async () => {
   await using folder = await temporaryFolder();
   await using system = await pul.actorSystem({ logger: pul.silentLogger });
   const writer = await system.queue.write("q", { storagePath: folder.path, numBuckets: 1 });
@@ -62,7 +62,7 @@ test("new jobs overtook those that were given back after a job blocked the event
 });
 
 for (const [livesMs, attempts] of [[0, [1, 1, 2]], [200, [1, 2]]] as const) {
-  test(`a job that was fetched ahead kills its worker after ${livesMs} ms, and dies alone`, async () => {
+  test(`a prefetched job kills its worker after ${livesMs} ms, and dies alone`, async () => {
     await using at = await farWorker("sqlite", 40);
     const deadly = () => at.runs.filter((one) => one.startsWith("10/"));
     for (let kills = 0; kills < attempts.length; kills++) {
@@ -80,7 +80,7 @@ for (const [livesMs, attempts] of [[0, [1, 1, 2]], [200, [1, 2]]] as const) {
   });
 }
 
-test("a worker fetches ahead what it does in 20 ms, and begins with little", () => {
+test("a worker prefetches 20 ms of work, and begins with little", () => {
   const cases = [
     { jobs: 0, ms: 0, room: 8, ahead: 0 },
     { jobs: 8, ms: 0, room: 8, ahead: 32 },

@@ -7,7 +7,7 @@ import { sleep } from "../../lib/world/clock.ts";
 import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
 
-test("a put failed with the shutdown of another node, which was asked to spawn its bucket", async () => {
+test("a put survives the shutdown of the node that is asked to spawn its bucket", async () => {
   await using cluster = await TestCluster.start(2, { logger: pul.silentLogger, record: false });
   const [own, other] = [cluster.at(0).system, cluster.at(1).system];
   const { node, clock } = hostOf(other);

@@ -62,7 +62,7 @@ else {
     await outlivesNodes({ backend: "nats", backendOptions: { servers: server.address } });
   });
 
-  test('the queue "x$state" was mixed with the job state of "x"', async () => {
+  test('the queue "x$state" is never mixed with the job state of "x"', async () => {
     await using server = await NatsProcess.start();
     await using system = await pul.actorSystem({ logger: pul.silentLogger });
     const options = { backend: "nats", backendOptions: { servers: server.address }, numBuckets: 1 };
@@ -82,7 +82,7 @@ else {
   });
 }
 
-test("records of nodes that run in different folders were in different files", async () => {
+test("nodes that run in different folders store a queue in the same files", async () => {
   await using folder = await temporaryFolder();
   const home = process.cwd();
   const homes = ["one", "two"].map((name) => join(folder.path, name));
@@ -101,7 +101,7 @@ test("records of nodes that run in different folders were in different files", a
   }
 });
 
-test("files stayed locked by a program that was refused their queue", async () => {
+test("a program that is refused a queue leaves none of its files locked", async () => {
   await using folder = await temporaryFolder();
   const options: Options = { storagePath: folder.path, bucketColumn: "user" };
   const first = await pul.actorSystem();
@@ -137,7 +137,7 @@ test("a program that is no member is refused the files of a living one", async (
   assert.equal((await readAll(owner, "orders")).length, 501);
 });
 
-test("an outage got only the short wait for a program that is no member", async () => {
+test("an outage gets the whole timeout, also after a wait for a program that is no member", async () => {
   let skippedMs = 0;
   const clock = { ...systemClock, now: () => systemClock.now() + skippedMs };
   const failures = [
@@ -157,7 +157,7 @@ test("an outage got only the short wait for a program that is no member", async 
   );
 });
 
-test("a queue that was opened as another one kept its files from all others", async () => {
+test("opening a queue with conflicting options leaves its files free for others", async () => {
   await using folder = await temporaryFolder();
   const options: Options = { backend: "sqlite", storagePath: folder.path };
   const first = await pul.actorSystem();
@@ -193,7 +193,7 @@ function ownDisks(): pul.Backend {
   };
 }
 
-test("a bucket went on empty on a node that does not reach the files of the one before", async () => {
+test("a bucket does not open empty on a node that cannot reach its files", async () => {
   pul.registerBackend("own disks", ownDisks());
   await using all = await NamedNodes.start(1, { random: pul.seededRandom(1) });
   const options = { backend: "own disks", numBuckets: 8 };

@@ -68,7 +68,7 @@ async function office(slowness: { appendMs?: number; readMs?: number }) {
 
 const settled = (promise: Promise<unknown>) => promise.catch((error: Error) => error.message);
 
-test("a client that gave up failed the puts of others, which were stored and put again", async () => {
+test("a client that gives up does not fail the puts of others", async () => {
   await using at = await office({ appendMs: 100 });
   const given = new AbortController();
   const one = settled(at.desk.$with({ signal: given.signal }).put(1));
@@ -79,7 +79,7 @@ test("a client that gave up failed the puts of others, which were stored and put
   assert.equal((await at.all.soon(at.writer.stats())).buckets[0]?.end, 2);
 });
 
-test("a client that gave up failed the gets of others", async () => {
+test("a client that gives up does not fail the gets of others", async () => {
   await using at = await office({ readMs: 100 });
   await at.all.soon(at.writer.put([{ id: 1 }, { id: 2 }]));
   const given = new AbortController();
@@ -90,7 +90,7 @@ test("a client that gave up failed the gets of others", async () => {
   assert.deepEqual(await at.all.soon(Promise.all([one, other])), ["enough", [2]]);
 });
 
-test("a flush never ended while others were putting", async () => {
+test("a flush ends while others keep putting", async () => {
   await using at = await office({ appendMs: 5 });
   let isDone = false;
   const first = at.writer.put({ id: 0 });
@@ -104,7 +104,7 @@ test("a flush never ended while others were putting", async () => {
   await at.all.soon(Promise.all([flush, ...puts]));
 });
 
-test("a put was stored whose signal had aborted before", async () => {
+test("a put whose signal has already aborted is not stored", async () => {
   await using system = await pul.actorSystem();
   const writer = await system.queue.write("q");
   const signal = AbortSignal.abort(new Error("enough"));
@@ -129,7 +129,7 @@ test("opening a queue and reading its stats end with a signal", async () => {
   await assert.rejects(queue.read("q", { signal: 5 as never }), TypeError);
 });
 
-test("a writer kept the deadline of the call that woke it, and waited for ever after it", async () => {
+test("a writer does not inherit the deadline of the call that wakes it", async () => {
   await using at = await office({ appendMs: 20 });
   const puts = [at.desk.$with({ timeoutMs: 100 }).put(0)];
   for (let n = 1; n < 30; n++) {

@@ -73,7 +73,7 @@ class Jobs implements AsyncDisposable {
 }
 
 for (const [how, end] of Object.entries(endings)) {
-  test(`a reader gave its bucket away while the body of its loop was working, when ${how}`, async () => {
+  test(`a reader keeps its bucket while the body of its loop works, when ${how}`, async () => {
     for (const index of [0, 1]) {
       await using jobs = await Jobs.start();
       const { all, nodes } = jobs;
@@ -97,7 +97,7 @@ for (const [how, end] of Object.entries(endings)) {
     }
   });
 
-  test(`a reader was waited for by the body of its own loop, when ${how}`, async () => {
+  test(`the body of a loop does not wait for its own reader, when ${how}`, async () => {
     await using jobs = await Jobs.start();
     const reader = await jobs.open();
     const loop = async () => {
@@ -118,7 +118,7 @@ for (const [how, end] of Object.entries(endings)) {
     assert.equal(await jobs.next(jobs.nodes[1]), 3);
   });
 
-  test(`a commit right behind a loop came too late, when ${how}`, async () => {
+  test(`a commit right after a loop still counts, when ${how}`, async () => {
     await using jobs = await Jobs.start();
     const reader = await jobs.open();
     const next = jobs.nodes[1].queue.read<Job>("jobs", { group: "workers" });
@@ -135,7 +135,7 @@ for (const [how, end] of Object.entries(endings)) {
     assert.equal(job?.id, 2);
   });
 
-  test(`a body that never ended held a reader up for ever, when ${how}`, async () => {
+  test(`a body that never ends holds a reader up only for a limited time, when ${how}`, async () => {
     await using jobs = await Jobs.start();
     const reader = await jobs.open();
     const started = Promise.withResolvers<void>();
@@ -155,7 +155,7 @@ for (const [how, end] of Object.entries(endings)) {
   });
 }
 
-test("a loop that was left held up the end of its reader", async () => {
+test("a loop that was left does not hold up the end of its reader", async () => {
   await using jobs = await Jobs.start();
   const reader = await jobs.open();
   const take = async (end: () => void) => {
@@ -179,7 +179,7 @@ test("a loop that was left held up the end of its reader", async () => {
   assert.equal(await jobs.next(), 3);
 });
 
-test("a reader waited for one of the loops that share an iterator, and not for the others", async () => {
+test("a reader waits for all loops that share an iterator", async () => {
   await using jobs = await Jobs.start();
   const reader = await jobs.open();
   const iterator = reader[Symbol.asyncIterator]();
@@ -197,7 +197,7 @@ test("a reader waited for one of the loops that share an iterator, and not for t
   await Promise.all(lanes);
 });
 
-test("a job that was got before its reader was closed could not be committed any more", async () => {
+test("a job that was read before its reader closed can still be committed", async () => {
   await using jobs = await Jobs.start();
   for (const isTaken of [false, true]) {
     const reader = await jobs.open();
@@ -211,7 +211,7 @@ test("a job that was got before its reader was closed could not be committed any
   assert.equal(await jobs.next(), 2);
 });
 
-test("a commit that nobody awaited at the end of a program was an unhandled error", async () => {
+test("a commit that nobody awaits at the end of a program is no unhandled rejection", async () => {
   await using jobs = await Jobs.start();
   const reader = await jobs.open();
   await jobs.all.soon(reader.get({ limit: 1 }));
@@ -221,7 +221,7 @@ test("a commit that nobody awaited at the end of a program was an unhandled erro
   await jobs.all.clock.advance(1_000);
 });
 
-test("the other buckets of a reader waited for the body that works on a record of one", async () => {
+test("a closing reader gives its idle buckets back without waiting for a running body", async () => {
   await using all = await NamedNodes.start(1);
   const { queue } = all.at(0);
   const writer = await all.soon(queue.write("jobs", { numBuckets: 4 }));
@@ -247,7 +247,7 @@ test("the other buckets of a reader waited for the body that works on a record o
   await work;
 });
 
-test("calls that were running when their system shut down could not use queues", async () => {
+test("calls that are running when their system shuts down can still use queues", async () => {
   await using jobs = await Jobs.start();
   const [system] = jobs.nodes;
   const { all } = jobs;
@@ -277,7 +277,7 @@ test("calls that were running when their system shut down could not use queues",
   assert.equal(await jobs.next(jobs.nodes[1]), 4);
 });
 
-test("puts and commits failed when their node shut down and had given its buckets away", async () => {
+test("puts and commits succeed after their node has handed its buckets over to shut down", async () => {
   await using jobs = await Jobs.start();
   const { all, nodes: [system, other] } = jobs;
   const [writer, reader] = [await all.soon(system.queue.write<Job>("jobs")), await jobs.open()];
@@ -295,7 +295,7 @@ test("puts and commits failed when their node shut down and had given its bucket
   assert.deepEqual((await all.soon(late.get())).map(({ id }) => id), [1, 2, 3, 4, 5]);
 });
 
-test("a call that closed a reader was taken for the body of its loop, over a link made there", async () => {
+test("a call that closes a reader waits for its loop, even over a link that the loop has opened", async () => {
   const start = (seeds: string[] = []) =>
     pul.actorSystem({ addr: "127.0.0.1:0", seeds, logger: pul.silentLogger });
   await using system = await start();

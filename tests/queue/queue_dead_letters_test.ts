@@ -27,7 +27,7 @@ test("retryAfter gives a job up, chooses its delay, or leaves it to the backoff"
   assert.equal((await at.workers()).delayed, 2);
 });
 
-test("a corrected job was dropped, since its removed dead letter kept the id", async () => {
+test("removing a dead letter frees its id for a corrected job", async () => {
   await using at = await jobCluster("memory");
   const put = (to: string) => at.run(at.writer.put({ to }, { jobId: "a", delayMs: -1 }));
   const reader = await at.reader();
@@ -38,14 +38,14 @@ test("a corrected job was dropped, since its removed dead letter kept the id", a
   assert.deepEqual((await at.run(reader.take())).map(({ value }) => value.to), ["right"]);
 });
 
-test("a queue that no node had open looked empty", async () => {
+test("a queue that no node has open is an error, not an empty queue", async () => {
   await using at = await jobCluster("memory");
   const unknown = { kind: "actor-not-found", message: /storage options/ };
   await assert.rejects(at.run(at.queue.stats("other")), unknown);
   await assert.rejects(at.run(at.queue.deadLetters("other")), unknown);
 });
 
-test("a job that was interrupted in its last attempt died without a warning", async () => {
+test("a job that is interrupted in its last attempt becomes a dead letter with a warning", async () => {
   const warnings: string[] = [];
   const logger = { ...pul.silentLogger, warn: (message: string) => void warnings.push(message) };
   await using cluster = await TestCluster.start(1, { logger });
@@ -113,7 +113,7 @@ test("the newest dead letters are found when an answer cannot hold all of them",
   assert.deepEqual(newest.map(({ jobId }) => jobId), ids.reverse().slice(0, 6));
 });
 
-test("a dead letter had lost the stack and the causes of its error", async () => {
+test("a dead letter keeps the stack and the causes of its error", async () => {
   await using at = await jobCluster("sqlite");
   const refused = Object.assign(new Error("refused"), { code: "ECONNREFUSED" });
   const circle = new Error("circle");

@@ -118,7 +118,7 @@ test("only readers of a group can commit", async () => {
   await assert.rejects(cluster.run(reader.commit()), { name: "TypeError", message: /no group/ });
 });
 
-test("a reader that joined took a bucket from a long job, which then ran twice", async () => {
+test("a reader that joins does not take a bucket from a long job", async () => {
   await using cluster = await TestCluster.start(1);
   await cluster.run((await queue(cluster)).put(numbered(40)));
   const busy = await groupOf(cluster, 0);
@@ -129,7 +129,7 @@ test("a reader that joined took a bucket from a long job, which then ran twice",
   await cluster.until(() => other.bucketIds.length === 2);
 });
 
-test("a reader that neither committed nor read on kept all buckets for ever", async () => {
+test("a reader that neither commits nor reads more loses the buckets of other shares", async () => {
   await using cluster = await TestCluster.start(1);
   await cluster.run((await queue(cluster)).put(numbered(40)));
   for (const [options, keptMs] of [[{}, 30_000], [{ leaseMs: 90_000 }, 90_000]] as const) {
@@ -145,7 +145,7 @@ test("a reader that neither committed nor read on kept all buckets for ever", as
   }
 });
 
-test("a reader got no bucket any more when it could not be noted once who has it", async () => {
+test("a reader gets its bucket even if storing the grant fails once", async () => {
   let isBroken = false;
   const groups = new Map<string, number>();
   pul.registerBackend("broken", async (bucket) => ({

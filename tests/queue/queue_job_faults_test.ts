@@ -69,7 +69,7 @@ test("delays and dead letters of both sides outlast a partition in memory", asyn
   ], 2]);
 });
 
-test("jobs and their errors did not fit into small messages, and the worker was stuck", async () => {
+test("jobs and their errors fit into small messages", async () => {
   const limits = { maxMessageBytes: 65_536 };
   await using cluster = await TestCluster.start(2, {
     limits,
@@ -88,7 +88,7 @@ test("jobs and their errors did not fit into small messages, and the worker was 
   assert.deepEqual(letters.map(({ error }) => error.name), ids.map(() => "Error"));
 });
 
-test("the leases of a blocked worker counted as kept at an owner that was cut off", async () => {
+test("the leases of a blocked worker do not count as renewed at an owner that is cut off", async () => {
   await using at = await jobCluster("memory", { numBuckets: 8 }, 2);
   const { system } = at.cluster.at(0);
   await at.run(at.writer.put(numbered(80)));

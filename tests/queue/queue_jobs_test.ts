@@ -82,7 +82,7 @@ for (const backend of ["memory", "sqlite"] as const) {
   });
 }
 
-test("the end of a quick job counted for a slow one that was still running", async () => {
+test("the end of a quick job does not commit a slow one that is still running", async () => {
   await using at = await jobCluster("memory");
   await at.run(at.writer.put(numbered(3)));
   const reader = await at.reader();
@@ -102,7 +102,7 @@ test("the end of a quick job counted for a slow one that was still running", asy
   assert.deepEqual(attemptsOf(await at.run(next.take({ wait: true }))), ["1/3"]);
 });
 
-test("a reader could not go back to a record that had failed", async () => {
+test("a reader can go back to a record that has failed", async () => {
   await using at = await jobCluster("memory");
   await at.run(at.writer.put(numbered(3)));
   const reader = await at.reader();
@@ -253,7 +253,7 @@ test("wrong options of jobs are refused by their names", async () => {
   await assert.rejects((await at.reader({ group: undefined })).take(), /no group/);
 });
 
-test("a worker that waited for the first writer was late when bucket 0 had moved", async () => {
+test("a worker that waits for the first writer starts promptly after bucket 0 has moved", async () => {
   await using at = await jobCluster("memory");
   const names = [..."abcdef"];
   let done = 0;

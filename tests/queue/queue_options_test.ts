@@ -79,7 +79,7 @@ test("a queue that is opened as another one is an error, also from another node"
   }
 });
 
-test("a writer that says nothing of a queue was refused as one that wants another", async () => {
+test("a writer without options accepts the queue as it is", async () => {
   await using all = await NamedNodes.start(2);
   await all.soon(all.at(0).queue.write("q", { numBuckets: 8, bucketColumn: "user" }));
   const writer = await all.soon(all.at(1).queue.write("q"));
@@ -89,7 +89,7 @@ test("a writer that says nothing of a queue was refused as one that wants anothe
   await assert.rejects(writer.put({ id: 1 }), { message: /partition column "user"/ });
 });
 
-test("a reader refused the options with which its queue was opened for writing", async () => {
+test("a reader accepts the options with which its queue was opened for writing", async () => {
   await using folder = await temporaryFolder();
   await using all = await NamedNodes.start(2);
   const choices: readonly pul.QueueWriteOptions[] = [
@@ -114,7 +114,7 @@ test("a reader refused the options with which its queue was opened for writing",
   }
 });
 
-test("a reader with other options than its queue was not told what differs", async () => {
+test("a reader with other options than its queue is told what differs", async () => {
   await using folder = await temporaryFolder();
   await using all = await NamedNodes.start(2);
   const options = { numBuckets: 2, bucketColumn: "user" };
@@ -142,7 +142,7 @@ test("a reader with other options than its queue was not told what differs", asy
   assert.match((await all.soon(next)).message, /column "id": its column is "user"/);
 });
 
-test("a reader of files that nobody has open did not notice another bucket column", async () => {
+test("a reader detects another bucket column in files that nobody has open", async () => {
   await using folder = await temporaryFolder();
   const options = { storagePath: folder.path, bucketColumn: "user", numBuckets: 2 };
   const first = await pul.actorSystem();
@@ -174,7 +174,7 @@ test("a reader may be there before the first writer, and takes the queue as that
   assert.deepEqual(grouped.bucketIds, [0, 1, 2, 3, 4, 5]);
 });
 
-test("a queue with a folder kept its records in memory", async () => {
+test("a queue with a folder stores its records in files", async () => {
   await using folder = await temporaryFolder();
   await using system = await pul.actorSystem();
   const writer = await system.queue.write("q", { storagePath: folder.path });
@@ -185,7 +185,7 @@ test("a queue with a folder kept its records in memory", async () => {
   });
 });
 
-test("a writer's records were not durable at their put when a reader had opened the queue", async () => {
+test("a writer's durability holds even if a reader has opened the queue first", async () => {
   const calls: string[] = [];
   pul.registerBackend("flushed", () => ({
     end: 0,

@@ -10,7 +10,7 @@ import { eventually, test } from "../harness.ts";
 import { stuck } from "./stuck_storage.ts";
 import { hostOf } from "../../lib/system/services/service_host.ts";
 
-test("two first writers made one queue with two numbers of buckets", async () => {
+test("two first writers agree on one number of buckets", async () => {
   await using system = await pul.actorSystem();
   await system.queue.read("q", { backend: "memory" });
   const opened = await Promise.allSettled([4, 8].map((numBuckets) => {
@@ -19,7 +19,7 @@ test("two first writers made one queue with two numbers of buckets", async () =>
   assert.deepEqual(opened.map(({ status }) => status), ["fulfilled", "rejected"]);
 });
 
-test("of what both sides of a partition had stored only as much was kept as fits in one bucket", async () => {
+test("a merge after a partition keeps the records of both sides, even beyond the size limit", async () => {
   await using cluster = await TestCluster.start(4, { seed: 9 });
   const options = { numBuckets: 1, backendOptions: { maxBytes: 10_000 } };
   const record = (n: number) => ({ id: "one", n, data: "x".repeat(1_000) });
@@ -39,7 +39,7 @@ test("of what both sides of a partition had stored only as much was kept as fits
   assert.deepEqual(numbers, [0, 1, 2, 3, 4, 5, 6, 10, 11, 12, 13, 14, 15, 16]);
 });
 
-test("a node that used a queue as soon as it had joined began some of its buckets anew", async () => {
+test("a node that uses a queue right after joining finds its existing buckets", async () => {
   await using cluster = await TestCluster.start(4, { seed: 1 });
   const records = Array.from({ length: 100 }, (_, id) => ({ id }));
   const open = (index: number) =>
@@ -52,7 +52,7 @@ test("a node that used a queue as soon as it had joined began some of its bucket
   }
 });
 
-test("nodes that joined through different seeds at the same time both began a bucket", async () => {
+test("nodes that join through different seeds at the same time do not both create a bucket", async () => {
   const transport = pul.memory(new pul.MemoryNetwork(pul.systemClock));
   const start = (port: number, ...seeds: string[]) =>
     pul.actorSystem({ addr: `127.0.0.1:${port}`, transport, seeds, logger: pul.silentLogger });
@@ -70,7 +70,7 @@ test("nodes that joined through different seeds at the same time both began a bu
   await Promise.all(places.map(({ system }) => system.shutdown()));
 });
 
-test("a commit that came while its bucket was given to another node counted here and not there", async () => {
+test("a commit during a handover either moves with the bucket or is refused", async () => {
   await using system = await pul.actorSystem();
   await (await system.queue.write("q", { numBuckets: 1 })).put({ id: 1 });
   const { name } = bucketActor({ queue: "q", bucketId: 0 });
@@ -85,7 +85,7 @@ test("a commit that came while its bucket was given to another node counted here
   }
 });
 
-test("a bucket that opened only after its system had shut down was never closed", async () => {
+test("a bucket that opens only after its system has shut down is closed", async () => {
   const [opening, open, closed] = Array.from({ length: 3 }, () => Promise.withResolvers<void>());
   pul.registerBackend("slow", async (bucket) => {
     opening!.resolve();

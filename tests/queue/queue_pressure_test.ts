@@ -58,7 +58,7 @@ test("a put into a full file waits for a commit as well, and who comes later rea
   assert.ok(length > 0 && length <= count, `${length}`);
 });
 
-test("a group that had read and not yet committed lost records of a full bucket", async () => {
+test("a full bucket keeps the records that a group has read but not committed", async () => {
   await using all = await NamedNodes.start(1);
   const writer = await all.soon(all.at(0).queue.write("q", small));
   const [one, other] = [
@@ -126,7 +126,7 @@ test("puts that nobody awaits are bounded, and those that were taken are stored"
   assert.equal((await writer.stats()).buckets[0]?.end, 12 - refused.length);
 });
 
-test("a record above what links take kept its bucket from all other nodes", async () => {
+test("a record above the size limit of links is refused, so that its bucket can move", async () => {
   await using all = await NamedNodes.start(2, { limits: { maxMessageBytes: 20_000 } });
   for (const system of [all.at(0), all.at(1)]) {
     const writer = await all.soon(system.queue.write("q", { numBuckets: 1 }));
@@ -216,7 +216,7 @@ test("a reader that nobody has closed does not go on when its system has shut do
 });
 
 // The first one: from the second put that takes time on, the actor expects it.
-test("the first put that a storage refused after a while failed instead of waiting for room", async () => {
+test("a put that a storage refuses asynchronously waits for room", async () => {
   let tries = 0;
   pul.registerBackend("slow to refuse", async (bucket) => ({
     ...await stuck(bucket),
@@ -240,7 +240,7 @@ test("the first put that a storage refused after a while failed instead of waiti
   assert.equal((await put).bucketId, 0);
 });
 
-test("a put missed the commit that made room while the storage was refusing it", async () => {
+test("a put notices a commit that makes room while the storage is refusing it", async () => {
   const full = Promise.withResolvers<void>();
   let isFull = true;
   pul.registerBackend("full for a while", async (bucket) => ({

@@ -6,7 +6,7 @@ import * as pul from "../../mod.ts";
 import { NamedNodes } from "../cluster/named_nodes.ts";
 import { test } from "../harness.ts";
 
-test("a record that cannot be decoded took those of other buckets with it", async () => {
+test("a record that cannot be decoded does not affect the records of other buckets", async () => {
   await using system = await pul.actorSystem();
   const writer = await system.queue.write("q", { numBuckets: 2 });
   const bad = new pul.ZeroCopyDescriptor({ buffers: [new Uint8Array(4)], checksum: 1 });
@@ -29,7 +29,7 @@ test("a record that cannot be decoded took those of other buckets with it", asyn
   await reader.commit();
 });
 
-test("a reader that was told where to begin before the first writer began at 0", async () => {
+test("an offset that is set before the first writer is where the reader begins", async () => {
   await using system = await pul.actorSystem();
   for (const choice of [{}, { group: "g" }]) {
     const name = Object.keys(choice).join() || "no group";
@@ -41,7 +41,7 @@ test("a reader that was told where to begin before the first writer began at 0",
   }
 });
 
-test("small records were refused because they travelled together, by links that take less", async () => {
+test("small records are not refused because together they exceed the limit of a link", async () => {
   await using all = await NamedNodes.start(2, { limits: { maxMessageBytes: 20_000 } });
   const writer = await all.soon(all.at(0).queue.write("q", { numBuckets: 4 }));
   const records = Array.from({ length: 400 }, (_, id) => ({ id, data: "x".repeat(1_000) }));

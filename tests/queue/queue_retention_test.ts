@@ -34,7 +34,7 @@ for (const backend of ["memory", "sqlite"] as const) {
     assert.deepEqual((await run(queue.stats("q"))).retention, { deleteConsumed: true });
   });
 
-  test(`${backend}: a group that was gone for good stopped a full queue`, async () => {
+  test(`${backend}: a group that is gone does not block a full queue for ever`, async () => {
     await using at = await jobCluster(backend, { backendOptions: { maxBytes: 100_000 } });
     const { queue, writer, run } = at;
     const groups = async () => Object.keys((await run(queue.stats("q"))).groups).sort();
@@ -93,7 +93,7 @@ test("a backend without upkeep says what it lacks", async () => {
   await assert.rejects(at.run(at.queue.remove("q")), lack);
 });
 
-test("a put whose answer was lost was stored again after retention had deleted it", async () => {
+test("a put whose answer is lost is not stored again after retention has deleted it", async () => {
   await using at = await jobCluster("memory");
   const { cluster, run } = at;
   const first = await run(at.queue.write("short", { numBuckets: 1, retention: { maxAgeMs: 400 } }));
@@ -109,7 +109,7 @@ test("a put whose answer was lost was stored again after retention had deleted i
 });
 
 for (const backend of ["memory", "sqlite"] as const) {
-  test(`${backend}: retention deleted unfinished jobs without a word`, async () => {
+  test(`${backend}: retention warns when it deletes unfinished jobs`, async () => {
     await using at = await jobCluster(backend, { retention: { maxAgeMs: 4_000 } });
     const { cluster, writer, run } = at;
     const dropped = async () => {

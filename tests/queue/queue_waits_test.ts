@@ -7,7 +7,7 @@ import { NamedNodes } from "../cluster/named_nodes.ts";
 import { test } from "../harness.ts";
 import { stuck } from "./stuck_storage.ts";
 
-test("a reader that had records waited for a bucket that did not answer", async () => {
+test("a reader that has records does not wait for a bucket that does not answer", async () => {
   let reads = 0;
   pul.registerBackend("stuck after one read", async (opening) => {
     const bucket = await stuck(opening);
@@ -40,7 +40,7 @@ test("a reader that had records waited for a bucket that did not answer", async 
   await all.soon(reader.close());
 });
 
-test("a reader waited half a minute for a bucket that did not answer, whatever its time and signal", async () => {
+test("a reader's timeout and signal end its wait for a bucket that does not answer", async () => {
   pul.registerBackend("stuck", stuck);
   await using all = await NamedNodes.start(1);
   const options = { backend: "stuck", numBuckets: 1 };
@@ -61,7 +61,7 @@ test("a reader waited half a minute for a bucket that did not answer, whatever i
   assert.ok(all.clock.now() - before < 2_000, `${all.clock.now() - before} ms`);
 });
 
-test("a reader waited for the owner of a bucket to be found after its time was over", async () => {
+test("a reader stops waiting for the owner of a bucket when its time is over", async () => {
   await using cluster = await TestCluster.start(2, { seed: 3 });
   const writer = await cluster.run(cluster.at(0).system.queue.write("q", { numBuckets: 8 }));
   const { buckets } = await cluster.run(writer.stats());
@@ -73,7 +73,7 @@ test("a reader waited for the owner of a bucket to be found after its time was o
   assert.ok(cluster.now() - before < 1_000, `${cluster.now() - before} ms`);
 });
 
-test("a get brought only a part when a node was busy for 50 ms; one that is frozen delays it once", async () => {
+test("a get waits for a node that is busy for 50 ms, and only once for one that is frozen", async () => {
   await using cluster = await TestCluster.start(2, { seed: 3 });
   const { queue } = cluster.at(0).system;
   const writer = await cluster.run(queue.write("q", { numBuckets: 8 }));
@@ -96,7 +96,7 @@ test("a get brought only a part when a node was busy for 50 ms; one that is froz
   assert.ok(cluster.now() - before < 500, `${cluster.now() - before} ms`);
 });
 
-test("a commit took no notice of its time and signal", async () => {
+test("a commit ends with its timeout and its signal", async () => {
   pul.registerBackend("stuck", stuck);
   await using all = await NamedNodes.start(1);
   const options = { backend: "stuck", numBuckets: 1 };
@@ -108,7 +108,7 @@ test("a commit took no notice of its time and signal", async () => {
   await assert.rejects(reader.commit({ signal: AbortSignal.abort(new Error("no")) }), /no/);
 });
 
-test("a storage that never answered was waited for without an end", async () => {
+test("the wait for a storage that never answers has a limit", async () => {
   const never = () => new Promise<never>(() => {});
   const silent: Readonly<Record<string, pul.Backend>> = {
     put: async (bucket) => ({ ...await stuck(bucket), append: never }),
@@ -129,7 +129,7 @@ test("a storage that never answered was waited for without an end", async () => 
   }
 });
 
-test("a reader of a group went on looking for it after its system was shut down", async () => {
+test("a reader stops looking for its group when its system shuts down", async () => {
   await using all = await NamedNodes.start(1);
   await all.soon(all.at(0).queue.write("q"));
   await all.soon(all.at(0).queue.read("q", { group: "g" }));
@@ -138,7 +138,7 @@ test("a reader of a group went on looking for it after its system was shut down"
   assert.deepEqual(all.logged.filter(([level]) => level === "warn"), []);
 });
 
-test("a record that came in the moment of an abort was given to nobody", async () => {
+test("a record that arrives at the moment of an abort is not lost", async () => {
   await using system = await pul.actorSystem();
   const writer = await system.queue.write("q", { numBuckets: 1 });
   await using reader = await system.queue.read("q", { group: "g" });

@@ -25,7 +25,7 @@ const BATCH = { count: 1, bytes: new Uint8Array(10) };
 const GONE = { kind: "storage-failed", message: /bucket_0.sqlite" was deleted or replaced/ };
 
 for (const fate of ["deleted", "replaced"]) {
-  test(`a write was confirmed although the file of its bucket was ${fate}`, async () => {
+  test(`a write is refused if the file of its bucket was ${fate}`, async () => {
     for (const durability of ["flush", "always"] as const) {
       await using folder = await temporaryFolder();
       const file = `${folder.path}/q/bucket_0.sqlite`;
@@ -97,7 +97,7 @@ const DELETERS: Record<string, (file: string) => void> = {
 };
 
 for (const [who, deleteWal] of Object.entries(DELETERS)) {
-  test(`records were written to a "-wal" file that ${who} had deleted`, async () => {
+  test(`no record is lost after ${who} has deleted the "-wal" file`, async () => {
     await using folder = await temporaryFolder();
     const [live, crashed] = [`${folder.path}/live`, `${folder.path}/crashed`];
     const file = `${live}/q/bucket_0.sqlite`;

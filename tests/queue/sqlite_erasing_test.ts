@@ -19,7 +19,7 @@ function hasSecret(folder: string): boolean {
 
 // A small file is rebuilt, and a large one is erased in place.
 for (const [size, keptBytes] of [["small", 10], ["large", 3_000_000]] as const) {
-  test(`deleted records and dead letters stayed in a ${size} file`, async () => {
+  test(`deleted records and dead letters are erased from a ${size} file`, async () => {
     await using folder = await temporaryFolder();
     await using system = await pul.actorSystem({ logger: pul.silentLogger });
     const options = { storagePath: folder.path, numBuckets: 1 };

@@ -45,7 +45,7 @@ for (const mistake of isLong ? MISTAKES : [IN_MANUAL]) {
   );
 }
 
-test("bank: the mended one passes, and recording changes no byte of its history", async () => {
+test("bank: the fixed one passes, and recording changes no byte of its history", async () => {
   using _ = simulateGlobals();
   const historyOf = async (seed: number, purpose: "first" | "recording") => {
     const run = await new SeedRun({ seed, purpose }).play((_, run) => bankScenario(run, new Set()));

@@ -178,7 +178,7 @@ test("a log that does not answer fails the start in time, and tells why", async 
   assert.equal(cluster.now(), 10_000);
 });
 
-test("a log that had not answered once was never looked at again", async () => {
+test("a log that has failed to answer once is read again", async () => {
   const log = new SharedLog();
   await using cluster = await TestCluster.start(2, log.options);
   log.isSilent = true;

@@ -83,7 +83,7 @@ test("a bucket in memory is lost with its node, and goes on with the next owner"
   assert.deepEqual(sorted(read), upTo(200).slice(100));
 });
 
-test("a queue forgot what it is when the node of its first bucket was lost", async () => {
+test("a queue keeps its definition when the node of its first bucket is lost", async () => {
   await using cluster = await TestCluster.start(3, { seed: 5 });
   const first = ownerOf(hostOf(cluster.at(0).system), bucketKey({ queue: "q", bucketId: 0 }));
   const index = cluster.nodes.findIndex(({ system }) => system.nodeId === first);
@@ -112,7 +112,7 @@ function losses(): { readonly lost: pul.LogFields[]; readonly logger: pul.Logger
   return { lost, logger: { ...silentLogger, warn } };
 }
 
-test("a node that left dropped the records of its buckets in memory", async () => {
+test("a node that leaves hands over the records of its buckets in memory", async () => {
   const { lost, logger } = losses();
   await using cluster = await TestCluster.start(3, { seed: 7, logger });
   const [gone, next, last] = cluster.systems;
@@ -142,7 +142,7 @@ test("a node that left dropped the records of its buckets in memory", async () =
   assert.deepEqual(lost, []);
 });
 
-test("records in memory were dropped without a word when no node was left to take them", async () => {
+test("a node warns when no other one is left to take its records in memory", async () => {
   const { lost, logger } = losses();
   await using cluster = await TestCluster.start(1, { seed: 7, logger });
   const { queue } = cluster.at(0).system;
@@ -159,7 +159,7 @@ test("records in memory were dropped without a word when no node was left to tak
   assert.deepEqual(lost, [{ records: 73, queues: { read: 3, unread: 70 } }]);
 });
 
-test("nodes that left all at once waited for each other to take their buckets", async () => {
+test("nodes that all leave at once do not wait for each other to take their buckets", async () => {
   const { lost, logger } = losses();
   await using cluster = await TestCluster.start(4, { seed: 7, logger });
   const writer = await cluster.run(cluster.at(0).system.queue.write<Numbered>("q"));
@@ -170,7 +170,7 @@ test("nodes that left all at once waited for each other to take their buckets", 
   assert.equal(lost.reduce((sum, { records }) => sum + Number(records), 0), 100);
 });
 
-test("two nodes that left at once took each other for owners, and both lost their records", async () => {
+test("two nodes that leave at once hand their records to a node that stays", async () => {
   for (let seed = 1; seed <= repetitions({ short: 30, long: 150 }); seed++) { // it was one in a hundred
     const { lost, logger } = losses();
     await using cluster = await TestCluster.start(4, { seed, logger });
@@ -183,7 +183,7 @@ test("two nodes that left at once took each other for owners, and both lost thei
   }
 });
 
-test("a node that could not reach the next owners of its buckets did not end in time", async () => {
+test("a node ends in time even if it cannot reach the next owners of its buckets", async () => {
   const { lost, logger } = losses();
   const limits = { shutdownTimeoutMs: 1_000 };
   await using cluster = await TestCluster.start(2, { seed: 7, logger, limits });
@@ -219,7 +219,7 @@ test("buckets in memory that both sides of a partition opened become one when it
   }
 });
 
-test("records of a partition into three were served by nobody when their bucket moved on at the heal", async () => {
+test("records of a partition into three are served when their bucket moves at the heal", async () => {
   for (const seed of [196, 220, 230]) {
     await using cluster = await TestCluster.start(4, { seed });
     const writers: pul.QueueWriter<Numbered>[] = [];
@@ -309,7 +309,7 @@ test("a group goes on when the owner of its buckets was frozen and has them agai
 });
 
 for (const end of ["kill", "stop"] as const) {
-  test(`buckets were not found for as long as nodes joined every 2 s and ended by ${end}`, async () => {
+  test(`buckets are found while nodes join every 2 s and end by ${end}`, async () => {
     await using cluster = await TestCluster.start(2, { logger: silentLogger, record: false });
     const { system } = cluster.at(0);
     const isOnLivingNodes = (queue: string) =>

@@ -131,7 +131,7 @@ test("readers that are cut off at full speed miss nothing that fits in an outbox
   }
 });
 
-test("a best-effort message waited five seconds more than it may for a broker that stood still", async () => {
+test("a best-effort message keeps its timeout while its broker stands still", async () => {
   await using all = await start(3);
   const { cluster, publish, owner } = all;
   const broker = owner(0);
@@ -160,7 +160,7 @@ async function startMany() {
   return { cluster, topics, [Symbol.asyncDispose]: dispose };
 }
 
-test("the first message of a node that had just joined reached nobody", async () => {
+test("the first message of a node that has just joined reaches the readers", async () => {
   await using all = await startMany();
   const { cluster, topics } = all;
   const { system } = await cluster.add();
@@ -172,7 +172,7 @@ test("the first message of a node that had just joined reached nobody", async ()
   assert.deepEqual(delivered, topics.map(() => 1));
 });
 
-test("a broker whose readers had just gone could not tell the next one that they come", async () => {
+test("a broker whose readers have just left tells the next broker to expect them", async () => {
   await using all = await startMany();
   const { cluster, topics } = all;
   const ownerOfTopic = (topic: string) => ownerOf(hostOf(cluster.at(0).system), topicKey(topic));
@@ -192,7 +192,7 @@ test("a broker whose readers had just gone could not tell the next one that they
   assert.deepEqual(await findAll(), moved.map(() => undefined));
 });
 
-test("a node that was shut down while its readers began looked after their broker ever after", async () => {
+test("a node that shuts down while its readers start stops checking their broker", async () => {
   const belongings = new Belongings();
   let clock = systemClock;
   const configure = (options: InitOptions, index: number): InitOptions => {

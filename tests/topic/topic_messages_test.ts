@@ -6,7 +6,7 @@ import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
 import { hostOf } from "../../lib/system/services/service_host.ts";
 
-test("small messages were refused, and readers evicted, where links take little at once", async () => {
+test("small messages arrive, and no reader is evicted, where links take little at once", async () => {
   const limits = { maxMessageBytes: 100_000, chunkThresholdBytes: 65_536 };
   const options = { addr: "127.0.0.1:0", limits, logger: pul.silentLogger };
   await using one = await pul.actorSystem(options);
@@ -24,7 +24,7 @@ test("small messages were refused, and readers evicted, where links take little 
   await eventually(() => count === 600);
 });
 
-test("a message above the limit of a reader's node cut the link to it again and again", async () => {
+test("a message above the limit of a reader's node does not cut the link to it", async () => {
   const options = { addr: "127.0.0.1:0", logger: pul.silentLogger };
   const limits = { maxMessageBytes: 200_000, chunkThresholdBytes: 65_536 };
   await using one = await pul.actorSystem(options);
@@ -44,7 +44,7 @@ test("a message above the limit of a reader's node cut the link to it again and 
   assert.deepEqual(heard, ["small"]);
 });
 
-test("a message that could not be decoded evicted the readers of all nodes", async () => {
+test("a message that cannot be decoded evicts no reader", async () => {
   const options = { addr: "127.0.0.1:0", logger: pul.silentLogger };
   await using one = await pul.actorSystem(options);
   await using two = await pul.actorSystem({ ...options, seeds: [`${one.addr}`] });

@@ -8,7 +8,7 @@ import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
 import { hostOf } from "../../lib/system/services/service_host.ts";
 
-test("a reader that was stopped and started handled two messages at the same time", async () => {
+test("a reader that is stopped and started handles one message at a time", async () => {
   await using system = await pul.actorSystem();
   const writer = await system.topic.write("events");
   const reader = await system.topic.read<number>("events");
@@ -31,7 +31,7 @@ test("a reader that was stopped and started handled two messages at the same tim
   assert.deepEqual(calls, ["1 begins", "1 ends", "2 begins", "2 ends"]);
 });
 
-test("the first of two messages that were asked for at once never came", async () => {
+test("two messages that are asked for at once both arrive", async () => {
   await using system = await pul.actorSystem();
   const writer = await system.topic.write("events");
   const reader = await system.topic.read<number>("events");
@@ -43,7 +43,7 @@ test("the first of two messages that were asked for at once never came", async (
   await loop.return?.();
 });
 
-test("a reader that was stopped while its node came to the broker was counted for ever", async () => {
+test("a reader that is stopped while its node attaches to the broker is not counted", async () => {
   await using system = await pul.actorSystem();
   for (let turns = 0; turns < 60; turns++) {
     const reader = await system.topic.read(`stopped after ${turns}`);
@@ -58,7 +58,7 @@ test("a reader that was stopped while its node came to the broker was counted fo
   }
 });
 
-test("a reader that kept working was evicted because it never had nothing to do", async () => {
+test("a reader that keeps working is not evicted, even if it is never idle", async () => {
   let clock = systemClock;
   const configure = (options: pul.InitOptions) => {
     clock = options.clock ?? clock;
@@ -81,7 +81,7 @@ test("a reader that kept working was evicted because it never had nothing to do"
   await cluster.until(() => handled === 200, { withinMs: 60_000 });
 });
 
-test("the only reader of a node was evicted for what it missed and had missed nothing", async () => {
+test("the only reader of a node counts the missed messages for which it is evicted", async () => {
   await using system = await pul.actorSystem({ logger: pul.silentLogger });
   const reader = await system.topic.read("events", { outboxCapacity: 1 });
   const gate = Promise.withResolvers<void>();
@@ -98,7 +98,7 @@ test("the only reader of a node was evicted for what it missed and had missed no
   assert.ok(reader.missed >= 3);
 });
 
-test("who waited for a topic's broker could not stop waiting", async () => {
+test("a caller can stop waiting for a topic's broker", async () => {
   await using cluster = await TestCluster.start(2);
   const [first, second] = cluster.systems as [pul.ActorSystem, pul.ActorSystem];
   const names = Array.from({ length: 100 }, (_, index) => `news ${index}`);
@@ -124,7 +124,7 @@ test("who waited for a topic's broker could not stop waiting", async () => {
   assert.equal((await cluster.run(writer.stats())).subscriberCount, 1);
 });
 
-test("the only reader of a node was evicted before it got what it had room for", async () => {
+test("the only reader of a node gets what it has room for before it is evicted", async () => {
   const options = { addr: "127.0.0.1:0", logger: pul.silentLogger };
   await using one = await pul.actorSystem(options);
   await using two = await pul.actorSystem({ ...options, seeds: [`${one.addr}`] });

@@ -257,7 +257,7 @@ test("stop and shutdown end the loops of a reader", async () => {
   assert.equal(await loops[1], "over");
 });
 
-test("a message to a system that is shut down failed as an actor that was not spawned", async () => {
+test("a message to a system that is shut down fails with kind shutdown", async () => {
   const system = await quiet();
   const writer = await system.topic.write("events");
   await system.shutdown();
@@ -454,7 +454,7 @@ test("a message is encoded once, however many readers and nodes there are", asyn
   for (const { seen } of await Promise.all(readers)) assert.deepEqual(seen, [{ once: 1 }]);
 });
 
-test("a program with a class TopicBroker of its own had no topics", async () => {
+test("a program with its own class TopicBroker can use topics", async () => {
   const Own = pul.remote(
     class TopicBroker {
       name(): string {

@@ -177,7 +177,7 @@ test("shutdown ends a bootstrap in the background, also between two tries", asyn
   assert.deepEqual(setup.logger.lines.map(([level]) => level), ["warn"]);
 });
 
-test("a bootstrap in the background kept its process alive for ten minutes without a warning", async () => {
+test("a bootstrap in the background warns that it keeps the process alive", async () => {
   const setup = new Setup(() => Promise.reject(late()));
   assert.equal(await setup.bootstrapper.bootstrap(), null);
   assert.match(String(setup.logger.lines[0]?.[1]), /tried for ten minutes or until shutdown/);
@@ -221,7 +221,7 @@ test("bootstrap outside of Ray and torchrun returns false at once, and reports w
   assert.equal(pul.isInitialized(), false);
 });
 
-test("bootstrap with torchrun: true did not report which variable is missing", async () => {
+test("bootstrap with torchrun: true reports which variable is missing", async () => {
   assert.equal(await pul.bootstrap({ torchrun: true, waitTimeoutMs: 60_000 }), false);
   assert.match(
     `${pul.bootstrap.lastReport?.error}`,

@@ -29,7 +29,7 @@ test("SharedStart: a caller that gives up ends only its wait, and the last one c
   assert.equal(ended, true, "nothing is left of it");
 });
 
-test("SharedStart: each start that failed left a listener on the shutdown signal", async () => {
+test("SharedStart: a start that fails leaves no listener on the shutdown signal", async () => {
   const signal = shutdownSignal();
   const [listen, forget] = [signal.addEventListener, signal.removeEventListener];
   const listeners = new Set<unknown>();

@@ -5,7 +5,7 @@ import { ManualClock } from "../../../lib/testing/time/manual_clock.ts";
 import { test } from "../../harness.ts";
 import { runStages, STAGE_TIMEOUT_MS } from "./stages.ts";
 
-test("a check whose stage hung or failed gave no verdict", async () => {
+test("a check ends with a verdict when one of its stages hangs or fails", async () => {
   const runs = {
     "no end after": () => new Promise(() => {}),
     "broken": () => Promise.reject(new Error("broken")),

@@ -8,7 +8,7 @@ import type * as pul from "../../../mod.ts";
 import { test } from "../../harness.ts";
 import { temporaryFolder } from "../../temporary_folder.ts";
 
-test("a commit to a bucket that had just been closed failed, instead of going to the next owner", async () => {
+test("a commit to a bucket that has just closed fails with not-owner, so that it is retried", async () => {
   await using folder = await temporaryFolder();
   const [name, nodeId] = [{ queue: "q", bucketId: 0 }, "1".repeat(32)];
   const storage = await openSqliteBucket({
@@ -21,7 +21,7 @@ test("a commit to a bucket that had just been closed failed, instead of going to
   await closed;
 });
 
-test("records that another node had taken over, or all groups had read, were reported as lost", async () => {
+test("records that another node has taken over, or all groups have read, do not count as lost", async () => {
   const [name, nodeId] = [{ queue: "q", bucketId: 0 }, "1".repeat(32)];
   const storage = await openMemoryBucket({
     ...{ ...name, nodeId, isGone: () => false, storagePath: undefined, durability: "flush" },
@@ -44,7 +44,7 @@ test("records that another node had taken over, or all groups had read, were rep
   assert.equal(log.unread, 35);
 });
 
-test("records were there twice when two nodes merged their logs into one at the same time", async () => {
+test("two logs that are merged into one at the same time duplicate no record", async () => {
   const [name, nodeId] = [{ queue: "q", bucketId: 0 }, "1".repeat(32)];
   const storage = await openMemoryBucket({
     ...{ ...name, nodeId, isGone: () => false, storagePath: undefined, durability: "flush" },

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { TestCluster } from "../../../lib/testing/mod.ts";
 import { test } from "../../harness.ts";
 
-test("nodes of a program that imports only the testing entry point had no queues and topics", async () => {
+test("nodes have queues and topics in a program that imports only the testing entry point", async () => {
   await using cluster = await TestCluster.start(1);
   const { queue, topic } = cluster.at(0).system;
   const writer = await cluster.run(queue.write("orders"));

@@ -411,7 +411,7 @@ test("TestCluster refuses options that it sets itself", async () => {
   }
 });
 
-test("TestCluster: a fault on a route that does not exist was noted in the history", async () => {
+test("TestCluster: a fault on a route that does not exist leaves no note in the history", async () => {
   await using cluster = await TestCluster.start(1);
   assert.throws(() => cluster.heal(0, 9), RangeError);
   assert.throws(() => cluster.unclog(0, 0), RangeError);

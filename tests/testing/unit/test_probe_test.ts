@@ -148,7 +148,7 @@ test("isSameValue compares values by their contents", () => {
   for (const [one, other] of different) assert.ok(!isSameValue(one, other), String(one));
 });
 
-test("a probe accepted a reference to another actor as the expected one", async () => {
+test("a probe does not accept a reference to another actor as the expected one", async () => {
   await using system = await pul.actorSystem();
   const spawn = () => system.spawnClass(class Idle {});
   const [one, other] = [await spawn(), await spawn()];

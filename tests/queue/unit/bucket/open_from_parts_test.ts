@@ -37,7 +37,7 @@ async function open({ start, logId }: BucketPart): Promise<OpenBucket> {
   };
 }
 
-test("records that were deleted while their bucket moved shifted the offsets of the next ones", async () => {
+test("records keep their offsets if earlier ones are deleted while their bucket moves", async () => {
   const parts = async function* () {
     yield [FORMER, part(3, 2)] as const;
     yield [FORMER, part(9, 4)] as const; // the former owner deleted records in between
@@ -50,7 +50,7 @@ test("records that were deleted while their bucket moved shifted the offsets of 
   assert.deepEqual([log.end, await log.committed("g")], [14, 13]);
 });
 
-test("after half a handover a group had committed beyond the end, and skipped new jobs", async () => {
+test("after half a handover, no group has committed beyond the end of the log", async () => {
   const { log: former } = await open(part(0, 1));
   for (let batches = 0; batches < 3; batches++) await former.append(new Uint8Array(400_000), 10);
   for (const name of ["g", "$note"]) await former.commit(name, 25);

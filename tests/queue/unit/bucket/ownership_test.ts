@@ -5,7 +5,7 @@ import { TestCluster } from "../../../../lib/testing/mod.ts";
 import { test } from "../../../harness.ts";
 import { hostOf } from "../../../../lib/system/services/service_host.ts";
 
-test("a bucket that its next owner received and failed to store was never offered again", async () => {
+test("a bucket is offered again if its next owner receives it but fails to store it", async () => {
   await using cluster = await TestCluster.start(1);
   const { system } = cluster.at(0);
   const noOther = () => Promise.resolve(undefined);

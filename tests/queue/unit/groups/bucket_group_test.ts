@@ -25,7 +25,7 @@ function slowNotes(clock: ManualClock): BucketStorage {
   };
 }
 
-test("a reader that joined again right after its link was lost got no more records", async () => {
+test("a reader that joins again right after losing its link still gets records", async () => {
   const clock = new ManualClock();
   const name = { queue: "q", bucketId: 0 };
   const options = { id: "log", name, nodeId: "1".repeat(32), maxMessageBytes: 1_000_000 };

@@ -55,7 +55,7 @@ test("when a reader leaves, the next one gets its bucket at once", () => {
   ]);
 });
 
-test("a bucket was taken from its reader although the reader that should get it had left", () => {
+test("a reader keeps its bucket if the reader that should get it has left", () => {
   const events = [join("b"), join("a"), left("a"), LATE];
   assert.deepEqual(story({ ...NEW, bucketId: 0 }, ...events), [
     ["b granted"],

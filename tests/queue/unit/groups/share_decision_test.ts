@@ -7,7 +7,7 @@ import {
 } from "../../../../lib/queue/groups/share_decision.ts";
 import { test } from "../../../harness.ts";
 
-test("a reader that joined or left moved more buckets than it had to", () => {
+test("a reader that joins or leaves moves as few buckets as possible", () => {
   const toggles = fc.array(fc.constantFrom(..."abcdef"), { maxLength: 20 });
   fc.assert(fc.property(fc.integer({ min: 1, max: 13 }), toggles, (count, readers) => {
     let shares: Shares = new Map();

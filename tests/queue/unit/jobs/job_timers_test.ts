@@ -9,7 +9,7 @@ import { type Clock, systemClock, type Timer } from "../../../../lib/world/clock
 import { test } from "../../../harness.ts";
 import { jobCluster } from "../../job_cluster.ts";
 
-test("the timeout of a job that hung kept the process alive after its shutdown", async () => {
+test("the timeout of a hanging job does not keep the process alive after its shutdown", async () => {
   const timeoutMs = 3_456_789;
   const timeouts = new Set<Timer>();
   const clock: Clock = {
@@ -32,7 +32,7 @@ test("the timeout of a job that hung kept the process alive after its shutdown",
   assert.equal(timeouts.size, 0);
 });
 
-test("a job that was postponed and timed out ran again at once, under an older owner", async () => {
+test("under an older owner, a job that is postponed and times out still waits for its delay", async () => {
   await using at = await jobCluster("memory");
   const host = hostOf(at.cluster.at(0).system);
   const holder = { host, leaseMs: 60_000, ended: host.ended };

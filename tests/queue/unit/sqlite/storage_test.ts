@@ -226,7 +226,7 @@ test("a bucket that has reached maxBytes refuses whole batches, and can still be
   await larger.close();
 });
 
-test("a full bucket did not delete what all groups had committed, and stayed full for ever", async () => {
+test("a full bucket deletes what all groups have committed", async () => {
   await using folder = await temporaryFolder();
   const backendOptions = { maxBytes: 200_000 };
   const storage = await open(folder.path, { backendOptions });
@@ -373,7 +373,7 @@ onSmallDisk("a read-only disk is an error that says so", async (folder, disk) =>
   await storage.close();
 });
 
-test("a bucket could be locked although its open files had been deleted", async () => {
+test("a bucket cannot be locked after its open files were deleted", async () => {
   await using folder = await temporaryFolder();
   const stem = `${folder.path}/queue/bucket_0`;
   const owner = new SqliteFiles(stem);

@@ -66,7 +66,7 @@ test("a write that is cut off changes nothing in a logged table", async () => {
   assert.deepEqual((await replayed(log)).range("", LAST_KEY, 9), [["c", "3"]]);
 });
 
-test("the ids of finished jobs filled the table of a queue without retention", () => {
+test("the ids of finished jobs are deleted, even in a queue without retention", () => {
   const table = new MemoryTable();
   const labels = new Labels(table);
   for (const days of [0, 1, 2]) {

@@ -7,7 +7,7 @@ import { systemClock } from "../../../../lib/world/clock.ts";
 import { silentLogger } from "../../../../lib/world/logger.ts";
 import { test } from "../../../harness.ts";
 
-test("a queue or group that was used under an owner without jobs still counted as idle", async () => {
+test("a queue or group that was used under an owner without jobs does not count as idle", async () => {
   const [name, nodeId] = [{ queue: "q", bucketId: 0 }, "1".repeat(32)];
   const storage = await openMemoryBucket({
     ...{ ...name, nodeId, isGone: () => false, storagePath: undefined, durability: "flush" },

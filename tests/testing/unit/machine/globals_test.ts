@@ -31,7 +31,7 @@ class Ordinary {
   }
 }
 
-test("timers, clocks and random numbers of actors escaped the simulation", async () => {
+test("timers, clocks and random numbers of actors are simulated", async () => {
   const look = async (seed: number) => {
     await using cluster = await TestCluster.start(1, { seed });
     return await (await cluster.at(0).system.spawnClass(Ordinary)).look();
@@ -117,7 +117,7 @@ test("a node that uses the real network fails the run, even if it catches the er
   assert.equal(connections, 0);
 });
 
-test("named imports of node:timers stayed on the real clock", async () => {
+test("named imports of node:timers use the simulated clock", async () => {
   const real = Number(setTimeout(() => assert.fail("it was cleared"), 170_000));
   await using _ = await TestCluster.start(1, {
     async onStart() {
@@ -140,7 +140,7 @@ test("named imports of node:timers stayed on the real clock", async () => {
   });
 });
 
-test("a cluster overruled the mocks that the test had set before", async () => {
+test("a cluster respects the mocks that the test has set before", async () => {
   const real = { fetch, random: Math.random };
   const onStart = async () => {
     assert.equal(await (await fetch("data:,real")).text(), "mocked");
@@ -156,7 +156,7 @@ test("a cluster overruled the mocks that the test had set before", async () => {
   }
 });
 
-test("init on a node started the real global system, and nodes used that of other tests", async () => {
+test("init on a node returns the system of that node, never the real global one", async () => {
   await using cluster = await TestCluster.start(1, {
     async onStart({ system }) {
       assert.ok(pul.isInitialized() && await pul.init() === system && pul.getSystem() === system);

@@ -3,7 +3,7 @@ import { simulate, TestCluster } from "../../../../lib/testing/mod.ts";
 import { test } from "../../../harness.ts";
 import { counterFrom, onStart, PATIENT, pause, reportOf, unwrapped } from "../counter.ts";
 
-test("a plain await of a call, a stream, a queue or a topic never ended", async () => {
+test("a plain await of a call, a stream, a queue or a topic lets time pass", async () => {
   await using cluster = await TestCluster.start(2, { onStart });
   const counter = await counterFrom(cluster.at(1));
   assert.equal(await counter.add(2), 2);
@@ -28,7 +28,7 @@ test('with time: "manual" a pending call lets no time pass', async () => {
   assert.equal(await cluster.run(answer), 1);
 });
 
-test("two waits at once, or a restart within a run, were refused", async () => {
+test("two waits can run at once, and a restart can run within a wait", async () => {
   await using cluster = await TestCluster.start(2);
   const start = cluster.now();
   const ends = [30, 10].map((ms) => cluster.advance(ms).then(() => cluster.now() - start));
@@ -37,7 +37,7 @@ test("two waits at once, or a restart within a run, were refused", async () => {
   assert.equal(cluster.at(0).name, "node-0.2");
 });
 
-test("what the test had begun through a killed node never settled", async () => {
+test("what the test has begun through a node settles when that node is killed", async () => {
   await using cluster = await TestCluster.start(2, { onStart });
   const { system } = cluster.at(1);
   const counter = await counterFrom(cluster.at(1));
@@ -55,7 +55,7 @@ test("what the test had begun through a killed node never settled", async () => 
   }
 });
 
-test("a call by name failed right after its node was restarted", async () => {
+test("a call by name succeeds right after its node is restarted", async () => {
   await using cluster = await TestCluster.start(2, { onStart });
   const counter = await counterFrom(cluster.at(1));
   await counter.add(1);

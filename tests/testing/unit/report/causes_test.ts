@@ -234,7 +234,7 @@ async function startClerk(cluster: TestCluster, jobMs: number) {
 }
 
 for (const [claim, show, words] of FALSE_CLAIMS) {
-  test(`the report claimed that ${claim}`, async () => {
+  test(`the report does not claim that ${claim}`, async () => {
     const report = await reportAfter(show);
     assert.doesNotMatch(cluesIn(report).join("\n"), words, report);
   });
@@ -249,7 +249,7 @@ test("the report names a job that was never delivered after a fault", async () =
   assert.match(cluesIn(report).join("\n"), clue, report);
 });
 
-test("the report called a tell lost that waited in a mailbox", async () => {
+test("the report does not call a tell lost that waits in a mailbox", async () => {
   for (const isKilled of [false, true]) {
     const report = await reportOf(async (run) => {
       const cluster = await run.start(2);
@@ -269,7 +269,7 @@ test("the report called a tell lost that waited in a mailbox", async () => {
   }
 });
 
-test("a change was credited to the call that finished next, not to the one that made it", async () => {
+test("a change is credited to the call that made it, not to the one that finishes next", async () => {
   class Echo {
     echo(): void {}
     async *later(): AsyncGenerator<number> {
@@ -320,7 +320,7 @@ test("a change was credited to the call that finished next, not to the one that 
   }
 });
 
-test("a change by a loop over a queue was credited to a call that was only waiting", async () => {
+test("a change by a loop over a queue is not credited to a call that is only waiting", async () => {
   class Tally {
     count = 0;
     async onStart(): Promise<void> {

@@ -6,7 +6,7 @@ import { test } from "../../../harness.ts";
 import { temporaryFolder } from "../../../temporary_folder.ts";
 import { counterFrom, onStart, reportOf } from "../counter.ts";
 
-test("an interceptor that only looked changed the run", async () => {
+test("an interceptor that only observes does not change the run", async () => {
   const endOf = async (interceptor?: Interceptor) => {
     await using cluster = await TestCluster.start(3, { onStart });
     if (interceptor) { for (const system of cluster.systems) system.use(interceptor); }
@@ -21,7 +21,7 @@ test("an interceptor that only looked changed the run", async () => {
   assert.equal(await endOf(async (call, next) => call.traceparent && await next()), await endOf());
 });
 
-test("the report named no call, stream, message or log line", async () => {
+test("the report names calls, streams, messages and log lines", async () => {
   await using folder = await temporaryFolder();
   const report = await reportOf(async (run) => {
     const cluster = await run.start(2, { onStart });
@@ -45,7 +45,7 @@ test("the report named no call, stream, message or log line", async () => {
   assert.doesNotMatch(readFileSync(/Timeline: (.*)/.exec(report)![1]!, "utf8"), /<b>/);
 });
 
-test("of two equal calls, the one that was cut off was shown as handled", async () => {
+test("of two equal calls, the one that is cut off is not shown as handled", async () => {
   const report = await reportOf(async (run) => {
     const cluster = await run.start(3, { onStart });
     const [, cutOff, other] = await Promise.all(cluster.nodes.map(counterFrom));

@@ -124,7 +124,7 @@ test("mistakes of a scenario do not look like a pass", async () => {
   }
 });
 
-test("a check that counts on all steps was shrunk to an empty schedule", async () => {
+test("a check that depends on all steps is not shrunk to an empty schedule", async () => {
   const report = await reportOf(async (run) => {
     const cluster = await run.start(1, { onStart });
     const add = async (amount: number) => await (await counterFrom(cluster.at(0))).add(amount);
@@ -149,7 +149,7 @@ else {
     assert.equal(process.listenerCount("unhandledRejection"), listeners);
   });
 
-  test("a forgotten call that failed was called not repeatable, and not shown", async () => {
+  test("a forgotten call that fails counts as repeatable, and is shown", async () => {
     const report = await reportOf(async (run) => {
       const cluster = await run.start(2, { onStart });
       const counter = (await counterFrom(cluster.at(1))).$with({ timeoutMs: 50 });

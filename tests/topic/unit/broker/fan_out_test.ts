@@ -95,7 +95,7 @@ for (const [name, [mode, failed, delivered, failures]] of Object.entries(decisio
   });
 }
 
-test("FanOut: outcomes of a thousand messages were one delivery, which small links refused", () => {
+test("FanOut: the outcomes of a thousand messages are split into deliveries that fit small links", () => {
   const fanOut = new FanOut("b");
   const state = attach(fanOut, "s");
   for (let seq = 1; seq <= 1_000; seq++) fanOut.publish(state, [batch(seq, "wait-all")], false, 0);
@@ -162,7 +162,7 @@ test("FanOut: publishers that wait are answered when the readers of the last bro
   assert.equal(fanOut.next(come("u", "c", HISTORY_MS + 1), false)?.batches.length, undefined);
 });
 
-test("FanOut: publishers were answered without the last broker's readers when new ones had begun", () => {
+test("FanOut: publishers wait for the last broker's readers, even after new readers have begun", () => {
   const fanOut = new FanOut("new");
   fanOut.gather({ broker: "old", listeners: 1 });
   const one = attach(fanOut, "s", reader("new"));

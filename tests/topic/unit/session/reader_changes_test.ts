@@ -20,7 +20,7 @@ function startReaders(...ids: readonly string[]) {
   return { readers, changes, joined };
 }
 
-test("a message that a stopped reader had not handled counted as handled", async () => {
+test("a message that a stopped reader has not handled does not count as handled", async () => {
   const { readers, changes, joined: [one, other] } = startReaders("one", "other");
   const fanOut = new FanOut("b");
   let state = fanOut.attach({ session: "s", desk: undefined, nodeId: "n", readers: [] }, 0);
@@ -45,7 +45,7 @@ test("a message that a stopped reader had not handled counted as handled", async
   assert.deepEqual(state.outcomes.map(({ failedSubscribers }) => failedSubscribers), [["one"]]);
 });
 
-test("the start of a reader was pending for ever if it was stopped while no broker could be reached", async () => {
+test("the start of a reader settles if it is stopped while no broker can be reached", async () => {
   const { changes, joined: [one] } = startReaders("one");
   const answer = Promise.withResolvers<never>();
   const sending = changes.sendAll(() => answer.promise);

@@ -62,7 +62,7 @@ test("ResendBuffer: a full buffer refuses messages at once, until a broker has a
   await Promise.allSettled(waiting);
 });
 
-test("small messages were refused together with a large one that was published with them", () => {
+test("small messages are not refused together with a large one that is published with them", () => {
   const buffer = bufferAt(new ManualClock(), 1_000);
   for (const length of [10, 10, 900, 10, 400, 400]) {
     void buffer.add("x".repeat(length), undefined, {});
@@ -78,7 +78,7 @@ test("small messages were refused together with a large one that was published w
   );
 });
 
-test("a message was corrupted when one of its getters published another one", () => {
+test("a message stays intact when one of its getters publishes another one", () => {
   const buffer = bufferAt(new ManualClock());
   void buffer.add("first", undefined, {});
   const message = {
@@ -92,7 +92,7 @@ test("a message was corrupted when one of its getters published another one", ()
   assert.deepEqual(records, ["first", { inner: 1 }]);
 });
 
-test("messages published after thirty seconds without a broker were neither sent nor refused", async () => {
+test("messages that are published after thirty seconds without a broker are sent or refused", async () => {
   const clock = new ManualClock();
   const buffer = bufferAt(clock);
   const first = buffer.add("first", undefined, {});
@@ -104,7 +104,7 @@ test("messages published after thirty seconds without a broker were neither sent
   assert.deepEqual(numbersOf(buffer), [2]);
 });
 
-test("a message was kept although its publisher no longer waited for readers", async () => {
+test("a message is dropped once its publisher no longer waits for readers", async () => {
   const clock = new ManualClock();
   const buffer = bufferAt(clock);
   const abort = new AbortController();
@@ -121,7 +121,7 @@ test("a message was kept although its publisher no longer waited for readers", a
   assert.equal(clock.pendingTimers, 0);
 });
 
-test("ResendBuffer: half a gigabyte was accepted while there was no broker", async () => {
+test("ResendBuffer: the bytes that wait for a broker are bounded", async () => {
   const buffer = bufferAt(new ManualClock());
   const large = new Uint8Array(MAX_WAITING_PUBLICATION_BYTES / 4);
   const waiting = Array.from({ length: 4 }, () => buffer.add(large, undefined, {}));
