@@ -251,7 +251,10 @@ export class SqliteFiles implements Disposable {
   /** The lock files, beginning with the one that counts. */
   #lockPaths(): [string, ...string[]] {
     const paths: [string, ...string[]] = [this.#lockPath];
-    for (let next; existsSync(next = `${this.#lockPath}${paths.length}`);) paths.unshift(next);
-    return paths;
+    for (;;) {
+      const next = `${this.#lockPath}${paths.length}`;
+      if (!existsSync(next)) return paths;
+      paths.unshift(next);
+    }
   }
 }
