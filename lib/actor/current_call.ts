@@ -116,7 +116,8 @@ export class Sender {
 
   /** Aborts when the sender gives up, or the caller of the message that it handles. */
   get signal(): AbortSignal | undefined {
-    const [own, outer] = [this.#options?.signal, outerCall(this.from)?.signal];
+    const own = this.#options?.signal;
+    const outer = outerCall(this.from)?.signal;
     return own && outer ? AbortSignal.any([own, outer]) : own ?? outer;
   }
 

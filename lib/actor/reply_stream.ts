@@ -212,12 +212,17 @@ class WebSource<T> implements StreamSource<T> {
   }
 
   async pull(): Promise<IteratorResult<T, undefined>> {
-    const reader = this.#reader ??= this.stream.getReader();
+    this.#reader ??= this.stream.getReader();
+    const reader = this.#reader;
     this.#reads++;
     try {
       return await reader.read() as IteratorResult<T, undefined>; // no value comes with `done`
     } finally {
-      if (--this.#reads === 0) this.#reader = void reader.releaseLock();
+      this.#reads--;
+      if (this.#reads === 0) {
+        reader.releaseLock();
+        this.#reader = undefined;
+      }
     }
   }
 
@@ -287,8 +292,12 @@ export class StreamEnd {
 
   /** Calls back at the end, or at once after it. */
   when(callback: () => void): void {
-    if (this.#isReached) callback();
-    else (this.#callbacks ??= []).push(callback);
+    if (this.#isReached) {
+      callback();
+    } else {
+      this.#callbacks ??= [];
+      this.#callbacks.push(callback);
+    }
   }
 
   /** Marks the stream as ended. Idempotent. */
@@ -336,7 +345,9 @@ export class AbortableSource<T> implements StreamSource<T> {
   readonly #iterator: AsyncIterator<T, undefined>;
   readonly #stream: ReplyStream<T>;
   readonly #signal: AbortSignal;
-  readonly #onAbort = (): void => void this.#stream.cancel(this.#signal.reason);
+  readonly #onAbort = (): void => {
+    void this.#stream.cancel(this.#signal.reason);
+  };
 
   constructor(stream: ReplyStream<T>, signal: AbortSignal) {
     this.#stream = stream;

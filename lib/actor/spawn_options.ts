@@ -150,7 +150,8 @@ export function cellOptionsOf(
 ): SpawnCellOptions {
   if (definition === undefined || !isEmpty(options)) return checked(options, definition);
   // To check them each time takes a fifth of a spawn on Bun (`bench/local_bench.ts`).
-  return definition.spawnDefaults ??= Object.freeze(checked(options, definition));
+  definition.spawnDefaults ??= Object.freeze(checked(options, definition));
+  return definition.spawnDefaults;
 }
 
 function isEmpty(options: object): boolean {

@@ -33,7 +33,9 @@ export class ChangeNotifier {
   /** Adds a listener; the returned function removes it. */
   listen(listener: ChangeListener): () => void {
     this.#listeners.add(listener);
-    return () => void this.#listeners.delete(listener);
+    return () => {
+      this.#listeners.delete(listener);
+    };
   }
 
   /**

@@ -107,17 +107,19 @@ export class Cluster {
     this.#random = random;
     this.#settings = settings;
     this.#warnings = new RateLimitedWarnings(node.clock, node.logger);
-    const changes = this.#changes = new ChangeNotifier(node.clock);
+    const changes = new ChangeNotifier(node.clock);
+    this.#changes = changes;
     const { signal } = this.#left;
     const names = new NameLookup({ changes, signal, view: () => this.#view });
     this.names = names;
-    const initialSync = this.#initialSync = new InitialSync({
+    const initialSync = new InitialSync({
       clock: node.clock,
       links,
       changes,
       askAll: (nodeId) => this.#driver.handle((view, now) => view.askAll(nodeId, now)),
       hasToldAll: (nodeId) => this.#view.hasToldAll(nodeId),
     });
+    this.#initialSync = initialSync;
     this.#joining = new Joining({
       node,
       links,
@@ -129,7 +131,8 @@ export class Cluster {
       nodesAt: (address) => membersAt(this.members(), address).map(({ nodeId }) => nodeId),
       isReachable: (nodeId) => isReachable(this.#view.member(nodeId)),
     });
-    const reach = this.#reach = new ReachWarnings(node.clock, node.logger, settings);
+    const reach = new ReachWarnings(node.clock, node.logger, settings);
+    this.#reach = reach;
     this.#driver = new ViewDriver(this.#newView(), {
       node,
       links,
@@ -393,7 +396,9 @@ export class Cluster {
     if (this.#createView !== undefined) return this.#createView();
     const { nodeId, limits, clock, address } = this.#node;
     const self = memberOf(firstRecord(nodeId, address), "alive");
-    const [settings, random, now] = [this.#settings, this.#random, clock.now()];
+    const settings = this.#settings;
+    const random = this.#random;
+    const now = clock.now();
     const silenceOf = (nodeId: NodeId) => this.#links.get(nodeId)?.silentMs;
     const options = { self, limits, settings, random, now, silenceOf };
     switch (this.role) {

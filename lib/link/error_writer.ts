@@ -58,7 +58,9 @@ export class ErrorWriter {
     }
     const bytes = this.#refusals.get(error);
     if (bytes === undefined) {
-      const keep = (body: Uint8Array) => void this.#refusals.set(error, copyBytes(body));
+      const keep = (body: Uint8Array) => {
+        this.#refusals.set(error, copyBytes(body));
+      };
       return this.#encode(kind, error, writeHead, keep);
     }
     const mark = outbox.begin(kind);

@@ -57,7 +57,8 @@ export class FrameReceiver {
     this.#parts = parts;
     const { host, link, writer, bodies, streams, ids } = parts;
     const { load } = link;
-    const names = this.#names = new ReceivedNames(host.limits);
+    const names = new ReceivedNames(host.limits);
+    this.#names = names;
     const order = this.#order;
     this.#bulk = new BulkReceiver(host.limits, (bytes) => writer.taken(bytes));
     this.#calls = new CallReceiver({ host, link, writer, bodies, load, ids, names, order });

@@ -32,7 +32,8 @@ export class FrameWriter {
     const { outbox, names, hooks, limits } = parts;
     this.#outbox = outbox;
     this.#names = names;
-    const bodies = this.#bodies = new BodyWriter(parts);
+    const bodies = new BodyWriter(parts);
+    this.#bodies = bodies;
     this.#errors = new ErrorWriter({ outbox, bodies, hooks, limits });
   }
 

@@ -92,30 +92,37 @@ export class Link implements StreamLink, KeptLink {
     this.#peerName = peerName;
     this.#heardAt = clock.now();
     this.load = new InboundLoad(limits.maxHeldBytes);
-    const outbox = this.#outbox = new Outbox(connection, () => this.#onRoom());
-    const bulk = this.#bulk = new BulkSender({ ...host, outbox });
-    const backlog = this.#backlog = new Backlog(outbox, bulk, limits);
+    const outbox = new Outbox(connection, () => this.#onRoom());
+    this.#outbox = outbox;
+    const bulk = new BulkSender({ ...host, outbox });
+    this.#bulk = bulk;
+    const backlog = new Backlog(outbox, bulk, limits);
+    this.#backlog = backlog;
     const isCalling = () => this.#calls.size + backlog.size > 0;
     this.#backpressure = new Backpressure(connection, outbox, limits, isCalling);
     const ids = new LinkIds(isDialler);
-    const streams = this.#streams = new StreamTable(this, peer.window, ids);
+    const streams = new StreamTable(this, peer.window, ids);
+    this.#streams = streams;
     const hooks = codecHooks(host, connection, peer, streams);
     const names = new SentNames(limits, outbox);
     const writerParts = { outbox, names, bulk, backlog, streams, hooks, limits, counters };
-    const writer = this.writer = new FrameWriter(writerParts);
+    const writer = new FrameWriter(writerParts);
+    this.writer = writer;
     const bodies = new BodyReader(new Decoder(limits, hooks), streams);
-    const goodbye = this.#goodbye = new Goodbye({
+    const goodbye = new Goodbye({
       clock,
       sendGoodbye: () => writer.bare(FrameKind.goodbye),
       whenIdle: (callback) => backlog.whenEmpty(() => bulk.whenIdle(callback)),
       end: () => this.#end(),
     });
+    this.#goodbye = goodbye;
     const parts = { host, link: this, writer, bodies, ids };
-    const calls = this.#calls = new CallSender({
+    const calls = new CallSender({
       ...parts,
       closedError: () => this.#lost("it was closed", { kind: "node-unreachable" }),
       unsentError: () => this.#lost("it ended before the message was sent"),
     });
+    this.#calls = calls;
     this.#receiver = new FrameReceiver({ ...parts, streams, calls, bulk, goodbye });
   }
 

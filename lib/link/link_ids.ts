@@ -13,7 +13,8 @@ export class LinkIds {
 
   /** Returns an id that no call or stream of this link has had. */
   next(): number {
-    return this.#last += 2;
+    this.#last += 2;
+    return this.#last;
   }
 
   /** Whether an id is one of those that the peer uses. */

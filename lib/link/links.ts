@@ -84,7 +84,7 @@ export class Links {
     const { signal } = this.#abort;
     this.#refusedPeers = new RefusedPeers(host.warnings, host.logger);
     this.#pending = new PendingConnections(limits.maxHandshakes, () => this.#warnCrowded());
-    const dialler = this.#dialler = new Dialler({
+    const dialler = new Dialler({
       host,
       signal,
       existingLink: ({ address, expects }) =>
@@ -92,13 +92,15 @@ export class Links {
       open: (connection, introduction, signal) =>
         this.#open(connection, true, introduction, signal),
     });
-    const nodeDialler = this.#nodeDialler = new NodeDialler({
+    this.#dialler = dialler;
+    const nodeDialler = new NodeDialler({
       host,
       dialler,
       signal,
       linkTo: (nodeId) => this.get(nodeId),
       dialAddress: (address) => this.dial(address),
     });
+    this.#nodeDialler = nodeDialler;
     this.#admission = new Admission({
       nodeId: host.nodeId,
       limits,

@@ -58,7 +58,10 @@ export class ReadTurns {
 
   /** Reads something that has arrived, now or after what waits for later turns. */
   arrived(read: () => void): void {
-    if (this.#later.length > 0) return void this.#later.push(read);
+    if (this.#later.length > 0) {
+      this.#later.push(read);
+      return;
+    }
     if (this.#nextTurn === undefined) this.#cost = 0;
     read();
     if (this.#cost < LIGHT_TURN_COST || this.#isEnded) return;

@@ -67,7 +67,10 @@ export class RemoteWatches {
   watch(actor: RemoteActor, watcher: Watcher): void {
     const { nodeId, actorId, address } = actor;
     const known = this.#byNode.get(nodeId)?.get(actorId);
-    if (known !== undefined) return void known.watchers.set(watcher.watcherId, watcher);
+    if (known !== undefined) {
+      known.watchers.set(watcher.watcherId, watcher);
+      return;
+    }
     const watchers = new Map([[watcher.watcherId, watcher]]);
     const watched: WatchedActor = { actor, watchers, unwatchedBefore: this.#unwatched };
     if (this.#host.standing(nodeId) === "gone") {
@@ -111,7 +114,10 @@ export class RemoteWatches {
       return false;
     }
     let refused = this.#refused.get(nodeId);
-    if (refused === undefined) this.#refused.set(nodeId, refused = new Set());
+    if (refused === undefined) {
+      refused = new Set();
+      this.#refused.set(nodeId, refused);
+    }
     return refused.add(actorId).size === 1;
   }
 
@@ -161,7 +167,10 @@ export class RemoteWatches {
   #add(one: WatchedActor): void {
     const { nodeId, actorId } = one.actor;
     let watched = this.#byNode.get(nodeId);
-    if (watched === undefined) this.#byNode.set(nodeId, watched = new Map());
+    if (watched === undefined) {
+      watched = new Map();
+      this.#byNode.set(nodeId, watched);
+    }
     watched.set(actorId, one);
     this.#size++;
   }

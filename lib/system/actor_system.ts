@@ -112,9 +112,11 @@ export class ActorSystem implements AsyncDisposable {
     const options = { ...given, logger: log.logger };
     const nodeOptions = threads instanceof Workers ? options : undefined;
     const plan = { options, nodeOptions, network, threads, log, system: this };
-    const parts = this.#parts = new NodeParts(plan);
+    const parts = new NodeParts(plan);
+    this.#parts = parts;
     const { node, cluster } = parts;
-    this.nodeId = log.nodeId = node.nodeId;
+    log.nodeId = node.nodeId;
+    this.nodeId = node.nodeId;
     this.#node = node;
     this.#cluster = cluster;
     this.#lifecycle = new NodeLifecycle(parts, options, threads);
@@ -514,7 +516,9 @@ export class ActorSystem implements AsyncDisposable {
   async #join(signal: AbortSignal): Promise<void> {
     if (!this.#lifecycle.hasNodesToJoin) return;
     signal.throwIfAborted();
-    const end = () => void this.shutdown();
+    const end = () => {
+      void this.shutdown();
+    };
     signal.addEventListener("abort", end);
     try {
       await this.#lifecycle.join();

@@ -30,14 +30,16 @@ export class MeetingPointClient {
   #joined: Promise<AsyncDisposable> | undefined = undefined;
 
   constructor(point: MeetingPoint, newcomer: Omit<Newcomer, "signal">) {
-    const ended = this.#ended = new AbortController();
+    const ended = new AbortController();
+    this.#ended = ended;
     this.#point = point;
     this.#newcomer = { ...newcomer, signal: ended.signal };
   }
 
   /** @throws What the meeting point throws. */
   async join(): Promise<void> {
-    await (this.#joined = this.#point.join(this.#newcomer));
+    this.#joined = this.#point.join(this.#newcomer);
+    await this.#joined;
   }
 
   /**

@@ -33,7 +33,9 @@ export class NodeDrain {
     this.#own = new ThreadShutdown(services, allLinks, shutdownTimeoutMs);
     this.deadline = this.#own.deadline;
     const keptMs = Math.min(HAND_OVER.share * shutdownTimeoutMs, HAND_OVER.mostMs);
-    const handOver = () => void this.#handOver();
+    const handOver = () => {
+      void this.#handOver();
+    };
     this.#handOverTimer = node.clock.setTimer(handOver, shutdownTimeoutMs - keptMs);
   }
 
@@ -73,6 +75,7 @@ export class NodeDrain {
 
   #handOver(): Promise<unknown> | undefined {
     this.#handOverTimer.cancel();
-    return this.#handingOver ??= this.#parts.services.runPhase("hand-over", this.deadline.hookMs);
+    this.#handingOver ??= this.#parts.services.runPhase("hand-over", this.deadline.hookMs);
+    return this.#handingOver;
   }
 }

@@ -111,7 +111,9 @@ export class Recent<T> {
 
   add(item: T): void {
     const kindOf = this.#kindOf;
-    if (this.#items.push([++this.#counter.cursor, item]) <= this.#capacity) return;
+    this.#counter.cursor++;
+    this.#items.push([this.#counter.cursor, item]);
+    if (this.#items.length <= this.#capacity) return;
     if (kindOf === undefined) this.#items.shift();
     else this.#items = shorten(this.#items, this.#capacity, ([, one]) => kindOf(one));
   }
@@ -131,7 +133,8 @@ export function shorten<T>(items: readonly T[], most: number, kindOf: (item: T) 
   const ranked = items.map((item, at) => ({ item, at, later: 0 })).reverse();
   for (const one of ranked) {
     const kind = kindOf(one.item);
-    counts.set(kind, one.later = (counts.get(kind) ?? 0) + 1);
+    one.later = (counts.get(kind) ?? 0) + 1;
+    counts.set(kind, one.later);
   }
   return ranked.sort((one, other) => one.later - other.later).slice(0, most)
     .sort((one, other) => one.at - other.at).map(({ item }) => item);
@@ -198,7 +201,8 @@ export class NodeLog {
     const { everyMs } = LONG_BLOCK;
     const isAlike = (one: BlockReport) => causeOf(one) === causeOf(block);
     const times = this.#since(this.#blocks, everyMs).filter(isAlike).length;
-    const logged = this.#loggedBlocks = this.#since(this.#loggedBlocks, everyMs);
+    const logged = this.#since(this.#loggedBlocks, everyMs);
+    this.#loggedBlocks = logged;
     if (!isLongBlock(block, times)) return;
     if (logged.some(isAlike) || logged.length >= BLOCKS.most) return;
     logged.push(block);

@@ -59,22 +59,27 @@ export class NodeParts<N extends Network = Network> {
   #monitor: Promise<NodeMonitor> | undefined = undefined;
 
   constructor(plan: NodePlan<N>) {
-    const { options, nodeOptions, network, threads, system } = this.#plan = plan;
+    this.#plan = plan;
+    const { options, nodeOptions, network, threads, system } = plan;
     const monitor = () => this.monitor();
-    const node = this.node = this.#localNode(plan);
-    const spawning = this.spawning = new Spawning(node);
+    const node = this.#localNode(plan);
+    this.node = node;
+    const spawning = new Spawning(node);
+    this.spawning = spawning;
     const members = () => this.cluster.members();
     this.#observed = observe({ node, spawning, threads, members, monitor }); // the uptime begins here
-    const watches = this.watches = new RemoteWatches({
+    const watches = new RemoteWatches({
       links: () => this.links,
       standing: (nodeId) => this.cluster.standing(nodeId),
     });
+    this.watches = watches;
     const side = new RemoteTargetHost(node, watches, () => this.links);
-    const refs = this.refs = new RefTable(
+    const refs = new RefTable(
       node,
       () => threads.remoteTargetNode(side),
       (actor) => threads.targetOf(actor),
     );
+    this.refs = refs;
     const scrape = async () => (await monitor()).scrape();
     this.network = network({ options, node, refs, watches, threads, scrape, log: plan.log });
     const { links, cluster } = this.network;
@@ -83,7 +88,8 @@ export class NodeParts<N extends Network = Network> {
     const { random, logger } = options;
     const nodeEvents = (signal: AbortSignal) => this.resolver.nodeEvents(signal);
     const parts = { system, node, refs, cluster, random, logger, nodeOptions, nodeEvents };
-    const host = this.services = new ServiceHost(parts);
+    const host = new ServiceHost(parts);
+    this.services = host;
     threads.open({ node, refs, spawning, cluster, options, system, host });
     this.resolver = new Resolver(node, refs, cluster, (id) => threads.has(id));
   }
@@ -91,7 +97,7 @@ export class NodeParts<N extends Network = Network> {
   /** Loads and makes the monitor of the node at its first use. */
   monitor(): Promise<NodeMonitor> {
     const { log, threads, options: { telemetry } } = this.#plan;
-    return this.#monitor ??= monitorCode.load().then(({ openMonitor }) =>
+    this.#monitor ??= monitorCode.load().then(({ openMonitor }) =>
       openMonitor({
         node: this.node,
         host: this.services,
@@ -102,6 +108,7 @@ export class NodeParts<N extends Network = Network> {
         measureWorkers: (record) => threads.measure?.(record),
       })
     );
+    return this.#monitor;
   }
 
   /** Ends the monitor, if there is one. A failure to load it was reported to whoever asked. */

@@ -97,7 +97,10 @@ export class Placement {
     for (let nodeId = this.#next(tried); nodeId !== undefined; nodeId = this.#next(tried)) {
       tried.add(nodeId);
       let refusal: unknown;
-      const onRefused = (error: Error) => Promise.reject(refusal = error);
+      const onRefused = (error: Error) => {
+        refusal = error;
+        return Promise.reject(error);
+      };
       try {
         const left = { ...wait, timeoutMs: Math.max(0, deadline - clock.now()) };
         return await this.#ask(nodeId, request, left, onRefused);

@@ -36,7 +36,8 @@ export class ThreadShutdown {
    * @param timeoutMs How long the shutdown may take.
    */
   constructor(host: ServiceHost, links: readonly Link[], timeoutMs: number) {
-    const { node } = this.#host = host;
+    const { node } = host;
+    this.#host = host;
     this.#node = node;
     this.deadline = new ShutdownDeadline(node.clock, timeoutMs);
     node.drain(this.deadline);

@@ -138,7 +138,8 @@ export class ByteReader {
       return keys[slot];
     }
     this.position = start;
-    const key = keys[slot] = this.string(length); // first, so that a throw leaves the slot intact
+    const key = this.string(length); // first, so that a throw leaves the slot intact
+    keys[slot] = key;
     for (; same <= length; same++) keyBytes[at + same] = bytes[start - 1 + same] as number; // in range
     return key;
   }
@@ -153,7 +154,8 @@ export class ByteReader {
   get #view(): DataView {
     if (this.#lastView !== undefined) return this.#lastView;
     const { buffer, byteOffset, byteLength } = this.#bytes;
-    return this.#lastView = new DataView(buffer, byteOffset, byteLength);
+    this.#lastView = new DataView(buffer, byteOffset, byteLength);
+    return this.#lastView;
   }
 
   /** Skips some bytes and returns the position of the first. */

@@ -248,9 +248,10 @@ export class Decoder {
     const buffer = this.#buffers[index];
     // Each buffer once and in order: one that is used many times could multiply the memory it
     // takes.
-    if (index !== this.#claimed++ || buffer === undefined || buffer.length !== length) {
+    if (index !== this.#claimed || buffer === undefined || buffer.length !== length) {
       throw malformed("a buffer is missing or has another length");
     }
+    this.#claimed++;
     return this.#remember(toView(kind, buffer));
   }
 
@@ -294,7 +295,9 @@ export class Decoder {
     const count = this.#listLength();
     for (let index = 0; index < count; index++) items.push(this.#value());
     this.#depth--;
-    return this.#seen[number] = make(items);
+    const made = make(items);
+    this.#seen[number] = made;
+    return made;
   }
 
   #listLength(): number {
@@ -331,7 +334,8 @@ export class Decoder {
   }
 
   #deeper(): void {
-    if (++this.#depth > this.#limits.maxDepth) throw malformed("it is nested too deeply");
+    this.#depth++;
+    if (this.#depth > this.#limits.maxDepth) throw malformed("it is nested too deeply");
   }
 
   #checkCount(count: number): void {

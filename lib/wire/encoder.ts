@@ -150,7 +150,8 @@ export class Encoder {
 
   #object(value: object): void {
     if (this.#isKnown(value)) return;
-    if (++this.#depth > this.#limits.maxDepth) {
+    this.#depth++;
+    if (this.#depth > this.#limits.maxDepth) {
       throw this.#refuse(`more than ${this.#limits.maxDepth} levels`, "flatten the value");
     }
     if (Array.isArray(value)) this.#array(value);
@@ -357,7 +358,8 @@ export class Encoder {
     if (!this.#isOutOfBand || source.length < this.#outOfBandFrom) {
       return writeBuffer(this.#writer, kind, source);
     }
-    const buffers = this.#buffers ??= [];
+    this.#buffers ??= [];
+    const buffers = this.#buffers;
     const isKnown = kind !== NODE_BUFFER || this.#hooks?.hasValueForms === true;
     const view = isKnown ? kind : UINT8_VIEW;
     writeOutOfBand(this.#writer, view, buffers.push(source) - 1, source.length);

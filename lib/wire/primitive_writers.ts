@@ -84,14 +84,26 @@ function writeLongString(writer: ByteWriter, text: string): void {
   // head is as long as the longest possible string needs.
   writer.reserve(text.length * 3 + 5);
   const start = writer.position;
-  const header = text.length * 3 < 0x100 ? 2 : text.length * 3 < 0x1_0000 ? 3 : 5;
+  const header = stringHeaderBytes(text.length * 3);
   const target = writer.bytes.subarray(start + header);
   const { written } = textEncoder.encodeInto(text, target);
-  writer.bytes[start] = header === 2 ? 0xd9 : header === 3 ? 0xda : 0xdb;
-  if (header === 2) writer.bytes[start + 1] = written;
-  else if (header === 3) writer.view.setUint16(start + 1, written);
-  else writer.view.setUint32(start + 1, written);
+  if (header === 2) {
+    writer.bytes[start] = 0xd9;
+    writer.bytes[start + 1] = written;
+  } else if (header === 3) {
+    writer.bytes[start] = 0xda;
+    writer.view.setUint16(start + 1, written);
+  } else {
+    writer.bytes[start] = 0xdb;
+    writer.view.setUint32(start + 1, written);
+  }
   writer.position = start + header + written;
+}
+
+/** The size of the MessagePack header (str 8, 16 or 32) for a string of this many bytes. */
+function stringHeaderBytes(length: number): number {
+  if (length < 0x100) return 2;
+  return length < 0x1_0000 ? 3 : 5;
 }
 
 /** Writes an extension whose content is one float64. */

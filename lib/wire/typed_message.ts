@@ -142,7 +142,8 @@ export class Message {
     const { form, body } = this.#content;
     if (form === "bytes") return body;
     if (form === "stream") throw this.#isNot("payload", "a stream, read stream() instead");
-    return this.#encoded ??= loadedCodec().encode(body);
+    this.#encoded ??= loadedCodec().encode(body);
+    return this.#encoded;
   }
 
   /**

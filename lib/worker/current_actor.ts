@@ -15,11 +15,11 @@ import type { ActorId } from "../address.ts";
 const WORD_BYTES = 4;
 const DIGITS = 2 * WORD_BYTES;
 
-/**
- * The two words: the last 8 digits of the id of the current actor, or 0; and how many actors the
- * worker had when the last one returned.
- */
-const [CURRENT, ACTORS] = [0, 1];
+/** The index of the word with the last 8 digits of the current actor's id, or 0 if none runs. */
+const CURRENT = 0;
+
+/** The index of the word with the number of actors that the worker had when the last returned. */
+const ACTORS = 1;
 
 /** Names the actor whose code a worker runs; the worker writes it, the node reads it. */
 export class CurrentActor {

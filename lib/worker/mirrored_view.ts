@@ -32,7 +32,8 @@ export class MirroredView implements ClusterView {
   }
 
   get members(): readonly MemberRecord[] {
-    return this.#list ??= [...this.#members.values()];
+    this.#list ??= [...this.#members.values()];
+    return this.#list;
   }
 
   get revision(): number {

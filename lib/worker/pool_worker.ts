@@ -68,7 +68,8 @@ export class PoolWorker implements WorkerLoad, LaunchedThread {
     this.onSend = parts.onSend;
     this.thread = thread;
     this.#parts = parts;
-    const link = this.link = parts.link(this);
+    const link = parts.link(this);
+    this.link = link;
     this.watches = new ThreadWatches({
       limit: link.limits.watches,
       watch: ({ actorId }) => link.watch(actorId),
@@ -124,13 +125,14 @@ export class PoolWorker implements WorkerLoad, LaunchedThread {
 
   /** Resolves when its event loop turns; calls at the same time share one probe. */
   answered(): Promise<void> {
-    return this.#answer ??= new Promise((resolve) =>
+    this.#answer ??= new Promise((resolve) =>
       this.thread.probe(() => {
         this.#answer = undefined;
         this.isLate = false;
         resolve();
       })
     );
+    return this.#answer;
   }
 
   /** Sends a request to the worker itself, not to an actor in it. */

@@ -47,7 +47,10 @@ export class ThreadWatches {
    */
   watch(actor: RemoteActor, watcher: Watcher): void {
     const known = this.#watched.get(actor.actorId);
-    if (known !== undefined) return void known.watchers.set(watcher.watcherId, watcher);
+    if (known !== undefined) {
+      known.watchers.set(watcher.watcherId, watcher);
+      return;
+    }
     if (this.#watched.size >= this.#link.limit) throw tooMany(this.#link.limit);
     const watchers = new Map([[watcher.watcherId, watcher]]);
     this.#watched.set(actor.actorId, { actor, watchers });

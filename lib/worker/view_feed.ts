@@ -95,7 +95,9 @@ export class ViewFeed {
   #schedule(): void {
     if (this.#isScheduled) return;
     this.#isScheduled = true;
-    this.#clock.defer(() => void this.#sendChanges());
+    this.#clock.defer(() => {
+      this.#sendChanges();
+    });
   }
 
   async #sendChanges(): Promise<void> {

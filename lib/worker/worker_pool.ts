@@ -115,7 +115,8 @@ export class WorkerPool {
    * `"limit-exceeded"`: `limits.maxStuckWorkers`; kind `"shutdown"`.
    */
   async assign(actorId: ActorId, actor: RelayedActor, signal: AbortSignal): Promise<PoolWorker> {
-    const launcher = await (this.#launcher ??= this.#host.launcher());
+    this.#launcher ??= this.#host.launcher();
+    const launcher = await this.#launcher;
     const { max = Math.max(1, launcher.cores - 1) } = this.#host;
     for (;;) {
       signal.throwIfAborted();
@@ -214,7 +215,8 @@ export class WorkerPool {
 
   #start(launcher: WorkerLauncher): PoolWorker {
     const host = this.#host;
-    const id = workerId(this.#nodePrefix, ++this.#started);
+    this.#started++;
+    const id = workerId(this.#nodePrefix, this.#started);
     const current = new CurrentActor();
     const thread = this.#launch(launcher, id, current);
     const worker = new PoolWorker(id, thread, {

@@ -35,7 +35,9 @@ const loading = new Set<Promise<unknown>>();
  */
 export function loadOutsideCalls<M>(load: () => Promise<M>): Promise<M> {
   const loaded = outside(load).catch(explain);
-  const forget = () => void loading.delete(loaded);
+  const forget = () => {
+    loading.delete(loaded);
+  };
   loading.add(loaded);
   loaded.then(forget, forget);
   return loaded;
@@ -141,7 +143,10 @@ const quickCopies = new WeakMap<object, object>();
 function quickToCopy(record: object | undefined): object | undefined {
   if (!record || !isBare(record)) return record;
   let copy = quickCopies.get(record);
-  if (copy === undefined) quickCopies.set(record, copy = { ...record });
+  if (copy === undefined) {
+    copy = { ...record };
+    quickCopies.set(record, copy);
+  }
   return copy;
 }
 
@@ -155,7 +160,8 @@ function isBare(record: object): boolean {
  * The slot is not a public API of Deno. Where it is missing or has changed, scopes are only slower.
  */
 export function isUsableSlot(slot: ContextSlot): boolean {
-  const [own, other] = [new SlotStorage<number>(slot), new AsyncLocalStorage<number>()];
+  const own = new SlotStorage<number>(slot);
+  const other = new AsyncLocalStorage<number>();
   const hasBoth = () => own.getStore() === 1 && other.getStore() === 2;
   try {
     return own.run(1, () => other.run(2, hasBoth)) && other.run(2, () => own.run(1, hasBoth)) &&

@@ -33,7 +33,8 @@ export class Backoff {
 
   /** The next pause in milliseconds. With a jitter, each call draws exactly one random number. */
   next(): number {
-    const pauseMs = backoffMs(this.#firstMs, this.#longestMs, this.#failures++);
+    const pauseMs = backoffMs(this.#firstMs, this.#longestMs, this.#failures);
+    this.#failures++;
     if (this.#jitter === undefined) return pauseMs;
     const { random, share } = this.#jitter;
     return pauseMs * (1 - share + share * randomFraction(random));

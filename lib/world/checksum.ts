@@ -13,6 +13,7 @@ let zlib: typeof import("node:zlib") | undefined;
  */
 export function checksumOf(parts: readonly Uint8Array[]): number {
   // Loaded at the first use: it takes some milliseconds, and most programs need no checksum.
-  const { crc32 } = zlib ??= globalThis.process.getBuiltinModule("node:zlib");
+  zlib ??= globalThis.process.getBuiltinModule("node:zlib");
+  const { crc32 } = zlib;
   return parts.reduce((sum, bytes) => crc32(bytes, sum), 0);
 }

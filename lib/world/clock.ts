@@ -66,7 +66,9 @@ export const systemClock: Clock = {
     const handle = setTimeout(callback, Math.max(0, delayMs));
     return { cancel: () => clearTimeout(handle) };
   },
-  defer: (callback) => void setImmediate(callback),
+  defer: (callback) => {
+    setImmediate(callback);
+  },
 };
 
 /** The clock of the machine, with short timers that do not keep the process alive. */
@@ -85,7 +87,10 @@ function setLongTimer(callback: () => void, delayMs: number): Timer {
   const step = (): ReturnType<typeof setTimeout> => {
     const stepMs = Math.min(left, LONGEST_TIMEOUT_MS);
     left -= stepMs;
-    return setTimeout(() => left > 0 ? handle = step() : callback(), stepMs);
+    return setTimeout(() => {
+      if (left > 0) handle = step();
+      else callback();
+    }, stepMs);
   };
   let handle = step();
   return { cancel: () => clearTimeout(handle) };

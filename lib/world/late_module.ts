@@ -21,6 +21,10 @@ export class LateModule<M> {
 
   /** Imports the module, unless it is there. Those who wait for it go on in their order. */
   async load(): Promise<M> {
-    return this.loaded ??= await (this.#loading ??= loadOutsideCalls(this.#load));
+    if (this.loaded === undefined) {
+      this.#loading ??= loadOutsideCalls(this.#load);
+      this.loaded = await this.#loading;
+    }
+    return this.loaded;
   }
 }

@@ -50,7 +50,10 @@ export const systemRandom: Random = createSystemRandom();
 export function seededRandom(seed: number): Random {
   // sfc32, seeded by splitmix32. The first numbers are dropped: they are alike for similar seeds.
   const mix = splitmix32(seed);
-  let a = mix(), b = mix(), c = mix(), counter = 1;
+  let a = mix();
+  let b = mix();
+  let c = mix();
+  let counter = 1;
   const next = () => {
     const sum = (a + b + counter) | 0;
     counter = (counter + 1) | 0;

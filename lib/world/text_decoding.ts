@@ -54,11 +54,14 @@ export class LineDecoder {
     const from = Math.max(0, this.#length - 1); // half of a UTF-16 line feed may be there
     const bytes = this.#append(chunk);
     if (bytes.length < HEAD_BYTES && this.#encoding === undefined) return;
-    const encoding = this.#encoding ??= encodingOf(bytes);
+    this.#encoding ??= encodingOf(bytes);
+    const encoding = this.#encoding;
     let start = 0;
     for (let end = lineEnd(bytes, from, encoding); end > 0;) {
-      yield decode(bytes.subarray(start, end), encoding, ++this.#line).replace(/\r?\n$/, "");
-      end = lineEnd(bytes, start = end, encoding);
+      this.#line++;
+      yield decode(bytes.subarray(start, end), encoding, this.#line).replace(/\r?\n$/, "");
+      start = end;
+      end = lineEnd(bytes, start, encoding);
     }
     if (start > 0) this.#length = bytes.copyWithin(0, start).length - start;
   }
@@ -78,7 +81,8 @@ export class LineDecoder {
       this.#rest = larger;
     }
     this.#rest.set(chunk, this.#length);
-    return this.#rest.subarray(0, this.#length = length);
+    this.#length = length;
+    return this.#rest.subarray(0, length);
   }
 }
 

@@ -25,13 +25,15 @@ export class TimeSlice {
   /** Resolves in the next turn; `undefined` while this turn has time left. */
   pause(): Promise<void> | undefined {
     const now = this.#clock.now();
-    const { pausesAt, next } = this.#turn ??= { pausesAt: now + SLICE_MS, next: this.#nextTurn() };
+    this.#turn ??= { pausesAt: now + SLICE_MS, next: this.#nextTurn() };
+    const { pausesAt, next } = this.#turn;
     return now < pausesAt ? undefined : next;
   }
 
   /** Like {@link TimeSlice.pause}, for work that comes in many small steps. */
   step(count = 1): Promise<void> | undefined {
-    if ((this.#steps += count) < STEPS_PER_LOOK) return undefined;
+    this.#steps += count;
+    if (this.#steps < STEPS_PER_LOOK) return undefined;
     const pause = this.pause();
     if (pause === undefined) this.#steps = 0;
     return pause;
@@ -70,10 +72,14 @@ export class TurnQuota {
   /** Resolves in the turn of one more step; `undefined` if that is this turn. */
   step(): Promise<void> | undefined {
     if (this.#steps === this.#perTurn && this.#clock.now() === this.#countsSince) this.#steps = 0;
-    const turn = Math.floor(this.#steps++ / this.#perTurn);
+    const turn = Math.floor(this.#steps / this.#perTurn);
+    this.#steps++;
     // Not from the first step on, so that single steps do not each pay for a callback.
     if (this.#countsSince === undefined && 2 * this.#steps > this.#perTurn) this.#awaitTurn();
-    return turn === 0 ? undefined : (this.#turns[turn - 1] ??= Promise.withResolvers()).promise;
+    if (turn === 0) return undefined;
+    const resolvers = this.#turns[turn - 1] ?? Promise.withResolvers<void>();
+    this.#turns[turn - 1] = resolvers;
+    return resolvers.promise;
   }
 
   #awaitTurn(): void {

@@ -63,11 +63,20 @@ export async function answerOnSocket(socket: Duplex, response: Response): Promis
 async function shortBodyOf({ body }: Response): Promise<Uint8Array | undefined> {
   if (body === null) return new Uint8Array();
   const reader = body.getReader();
-  const cancel = () => void reader.cancel().catch(() => {}); // it may have failed by itself
+  const cancel = () => {
+    reader.cancel().catch(() => {}); // it may have failed by itself
+  };
   let isLate = false;
-  const timer = setTimeout(() => (isLate = true, cancel()), REFUSAL_TIMEOUT_MS);
+  const timer = setTimeout(() => {
+    isLate = true;
+    cancel();
+  }, REFUSAL_TIMEOUT_MS);
   async function* chunks(): AsyncGenerator<Uint8Array> {
-    for (let next; !(next = await reader.read()).done;) yield next.value;
+    for (;;) {
+      const next = await reader.read();
+      if (next.done) return;
+      yield next.value;
+    }
   }
   try {
     const bytes = await readBody(chunks());
@@ -86,12 +95,14 @@ async function answer(
   const body = await readBody(incoming);
   if (body === undefined) {
     outgoing.writeHead(413);
-    return void outgoing.end();
+    outgoing.end();
+    return;
   }
   const request = toRequest(incoming, body.length > 0 ? body : null);
   if (request === undefined) {
     outgoing.writeHead(400);
-    return void outgoing.end();
+    outgoing.end();
+    return;
   }
   const response = await handler(request);
   response.headers.forEach((value, name) => outgoing.appendHeader(name, value));

@@ -55,7 +55,8 @@ export class HttpSockets {
   async #load(): Promise<WebServer> {
     checkHandOver("node:http");
     const { serveWeb } = await loadOutsideCalls(() => import("./web_server.ts"));
-    return this.#server ??= serveWeb(this.#options, (socket) => this.#known.get(socket));
+    this.#server ??= serveWeb(this.#options, (socket) => this.#known.get(socket));
+    return this.#server;
   }
 }
 

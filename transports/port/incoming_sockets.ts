@@ -118,7 +118,10 @@ export class IncomingSockets {
       onAccepted();
       return this.#options.accept(new SocketConnection(socket, { remoteAddress, trust }));
     }
-    if (incoming.isTunnel) return void incoming.socket.destroy();
+    if (incoming.isTunnel) {
+      incoming.socket.destroy();
+      return;
+    }
     const onTunnel = (tunnel: Duplex) =>
       this.#identify({ socket: tunnel, isTunnel: true, remoteAddress, onAccepted });
     this.#httpSockets.take(socket, { trust, onIdentified, onAccepted, onTunnel });

@@ -54,8 +54,12 @@ export class WebApplication {
     const { socket } = incoming;
     const connection = this.#begin(incoming);
     outgoing.once("finish", () => {
-      if (--connection.requests > 0 || socket.destroyed) return;
-      if (this.#isClosed) return void socket.end();
+      connection.requests--;
+      if (connection.requests > 0 || socket.destroyed) return;
+      if (this.#isClosed) {
+        socket.end();
+        return;
+      }
       connection.idleTimer = setTimeout(() => socket.destroy(), this.#application.idleTimeoutMs);
     });
     void exchange(this.#application, incoming, outgoing, connection.remoteAddress);
@@ -67,12 +71,16 @@ export class WebApplication {
     const request = toRequest(incoming, null);
     if (request === undefined) return refuse(socket, "400 Bad Request");
     const accepted: OnOpen[] = [];
-    const acceptWebSocket = (onOpen: OnOpen) => (accepted.push(onOpen), new Response());
+    const acceptWebSocket = (onOpen: OnOpen) => {
+      accepted.push(onOpen);
+      return new Response();
+    };
     try {
       const response = await this.#application.fetch(request, { remoteAddress, acceptWebSocket });
       const [onOpen] = accepted;
       if (onOpen === undefined) return await answerOnSocket(socket, response);
-      const server = await (this.#upgrades ??= makeUpgradeServer());
+      this.#upgrades ??= makeUpgradeServer();
+      const server = await this.#upgrades;
       server.handleUpgrade(incoming, socket, head, (upgraded) => open(upgraded, onOpen));
     } catch (error) {
       this.#application.onError(error);

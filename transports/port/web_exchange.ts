@@ -26,7 +26,10 @@ export async function exchange(
   const body = hasBody(incoming) ? bodyOf(incoming, application.idleTimeoutMs) : undefined;
   try {
     const request = toRequest(incoming, body?.stream ?? null, left.signal);
-    if (request === undefined) return void outgoing.writeHead(400).end();
+    if (request === undefined) {
+      outgoing.writeHead(400).end();
+      return;
+    }
     const response = await application.fetch(request, { remoteAddress });
     // The request is passed on to keep it alive: on Node, the signal of a collected one never aborts.
     await respond(response, outgoing, request);
@@ -61,11 +64,15 @@ function bodyOf(
         incoming.pause();
         controller.enqueue(new Uint8Array(bytes));
       };
-      const onEnd = () => (stop(), controller.close());
-      const onClose = abort = () => {
+      const onEnd = () => {
+        stop();
+        controller.close();
+      };
+      const onClose = () => {
         stop();
         controller.error(new DOMException("The request has ended", "AbortError"));
       };
+      abort = onClose;
       stop = () => {
         abort = undefined;
         clearTimeout(timer);
@@ -93,7 +100,9 @@ async function respond(
   outgoing.statusCode = response.status;
   response.headers.forEach((value, name) => outgoing.appendHeader(name, value));
   const reader = response.body?.getReader();
-  const cancel = () => void reader?.cancel().catch(() => {}); // nobody is left to tell
+  const cancel = () => {
+    reader?.cancel().catch(() => {}); // the client has gone, so a failure concerns nobody
+  };
   // The head leaves with the first chunk, unless that takes a while.
   const late = Promise.withResolvers<false>();
   const head = setImmediate(() => {

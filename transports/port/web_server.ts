@@ -55,7 +55,9 @@ export function serveWeb(
     void (applicationFor(request) ?? nodes).upgrade(request, socket, head);
   });
   return {
-    take: (socket) => void http.emit("connection", socket),
+    take: (socket) => {
+      http.emit("connection", socket);
+    },
     close: async () => {
       nodes.close();
       if (application !== undefined) await application.close();

@@ -55,7 +55,10 @@ export function acceptUpgrades(
     };
     server ??= makeUpgradeServer();
     server.then((server) => {
-      if (isClosed) return void socket.destroy();
+      if (isClosed) {
+        socket.destroy();
+        return;
+      }
       server.handleUpgrade(request, socket, head, (upgraded) => {
         unidentified.add(upgraded);
         identify(upgraded, end, { ...options, accept }, () => unidentified.delete(upgraded));

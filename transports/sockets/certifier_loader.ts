@@ -16,10 +16,11 @@ let loaded: Promise<Certifier> | undefined;
  * it derives its key on another thread meanwhile.
  */
 export function loadCertifier(): Promise<Certifier> {
-  return loaded ??= load().catch((error) => {
+  loaded ??= load().catch((error) => {
     loaded = undefined;
     throw error;
   });
+  return loaded;
 }
 
 async function load(): Promise<Certifier> {

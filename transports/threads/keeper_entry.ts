@@ -41,7 +41,9 @@ export async function launchKeeper(onError: (error: unknown) => void): Promise<K
   return {
     beat: (heartbeat) => worker.postMessage(heartbeat),
     async stop() {
-      const timer = setTimeout(() => void worker.terminate(), STOP_MS);
+      const timer = setTimeout(() => {
+        void worker.terminate();
+      }, STOP_MS);
       worker.ref();
       worker.postMessage("stop");
       await ended;
@@ -80,14 +82,15 @@ class Keeper {
     if (missed < MISSED_BEATS || access === undefined) return;
     this.#blockedAt = performance.now();
     this.#standingIn ??= this.#standIn(access)
-      .catch((error) =>
-        void (this.#relieved.signal.aborted || parentPort?.postMessage(String(error)))
-      )
+      .catch((error) => {
+        if (!this.#relieved.signal.aborted) parentPort?.postMessage(String(error));
+      })
       .finally(() => this.#standingIn = undefined);
   }
 
   async #standIn(access: KeeperAccess): Promise<void> {
-    const { signal } = this.#relieved = new AbortController();
+    this.#relieved = new AbortController();
+    const { signal } = this.#relieved;
     const { standIn } = await loadOutsideCalls(() =>
       import("../../lib/queue/workers/keeper_renewals.ts")
     );

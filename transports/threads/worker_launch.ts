@@ -64,7 +64,9 @@ class Thread implements WorkerThread {
     let failure: Pick<ThreadEnd, "error"> = {};
     worker.on("error", (error: unknown) => failure = { error: asError(error) });
     // Deferred, so that the last messages of the thread are handled first.
-    worker.on("exit", (exitCode) => void setImmediate(() => onEnd({ ...failure, exitCode })));
+    worker.on("exit", (exitCode) => {
+      setImmediate(() => onEnd({ ...failure, exitCode }));
+    });
     worker.on("message", () => {
       for (const answer of this.#answers.splice(0)) answer();
     });
@@ -88,7 +90,9 @@ class Thread implements WorkerThread {
 
 function join(one: LaunchedThread, other: LaunchedThread): void {
   const { port1, port2 } = new MessageChannel();
-  const [near, far] = [one.thread as Thread, other.thread as Thread]; // both were launched here
+  // Both were launched here.
+  const near = one.thread as Thread;
+  const far = other.thread as Thread;
   near.link(other.id, port1, "dialler");
   far.link(one.id, port2, "listener");
   // Deno leaves a port open here if its thread has just ended; for a sent one this does nothing.

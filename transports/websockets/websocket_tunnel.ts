@@ -44,7 +44,10 @@ export function tunnelOf(connection: Connection): Duplex {
     },
     onDrain,
     onClose: (error) => {
-      if (error !== undefined) return void tunnel.destroy(error);
+      if (error !== undefined) {
+        tunnel.destroy(error);
+        return;
+      }
       tunnel.push(null);
       onDrain();
     },

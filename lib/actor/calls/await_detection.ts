@@ -90,10 +90,14 @@ export function beginWait(from: Envelope): Wait {
 export function observeWait<T>(run: () => Promise<T>): Promise<T> {
   if (currentEnvelope() === undefined) return run();
   const outer = begun;
-  const own: typeof begun = begun = { wait: undefined };
+  const own: typeof begun = { wait: undefined };
+  begun = own;
   try {
     const promise = run();
-    return own.wait === undefined ? promise : own.wait.promise = ObservedPromise.of(promise);
+    if (own.wait === undefined) return promise;
+    const observed = ObservedPromise.of(promise);
+    own.wait.promise = observed;
+    return observed;
   } finally {
     begun = outer;
   }

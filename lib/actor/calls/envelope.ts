@@ -112,7 +112,12 @@ export class Envelope {
 
   /** Identifies the message in this process. */
   get serial(): number {
-    return this.#state.serial ||= ++lastSerial;
+    const state = this.#state;
+    if (state.serial === 0) {
+      lastSerial++;
+      state.serial = lastSerial;
+    }
+    return state.serial;
   }
 
   /** The actors on other nodes that wait for the answer, the nearest first. */
@@ -127,7 +132,8 @@ export class Envelope {
 
   /** The call chain that the message belongs to; begins one if there is none. */
   get chain(): TraceChain {
-    return this.#chain ??= new TraceChain();
+    this.#chain ??= new TraceChain();
+    return this.#chain;
   }
 
   set chain(chain: TraceChain) {
@@ -146,7 +152,9 @@ export class Envelope {
 
   /** The position of the message in its call chain. */
   tracePoint(random: Random): TracePoint {
-    return this.#state.point ??= this.chain.point(random);
+    const state = this.#state;
+    state.point ??= this.chain.point(random);
+    return state.point;
   }
 
   /** Sets the position of the message, and so the trace of the calls that its handler makes. */
@@ -236,7 +244,8 @@ export class Envelope {
   /** Why the caller has given up. */
   get reason(): unknown {
     const state = this.#rare;
-    return state?.makeReason === undefined ? state?.reason : state.reason ??= state.makeReason();
+    if (state?.makeReason !== undefined) state.reason ??= state.makeReason();
+    return state?.reason;
   }
 
   /** Aborts when the caller gives up. Created on first use. */
@@ -259,8 +268,12 @@ export class Envelope {
    */
   whenCancelled(callback: (reason: unknown) => void): () => void {
     const state = this.#state;
-    if (state.onCancel === undefined && state.moreOnCancel === undefined) state.onCancel = callback;
-    else (state.moreOnCancel ??= new Set()).add(callback);
+    if (state.onCancel === undefined && state.moreOnCancel === undefined) {
+      state.onCancel = callback;
+    } else {
+      state.moreOnCancel ??= new Set();
+      state.moreOnCancel.add(callback);
+    }
     return () => {
       if (state.onCancel === callback) state.onCancel = undefined;
       else state.moreOnCancel?.delete(callback);
@@ -300,7 +313,7 @@ export class Envelope {
   }
 
   get #state(): RareState {
-    return this.#rare ??= {
+    this.#rare ??= {
       isAbandoned: false,
       serial: 0,
       deadline: 0,
@@ -315,6 +328,7 @@ export class Envelope {
       headers: undefined,
       observed: undefined,
     };
+    return this.#rare;
   }
 
   /** Answers with a value. */

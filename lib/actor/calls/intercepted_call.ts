@@ -134,7 +134,8 @@ class LazyTrace {
   }
 
   read(): string {
-    return this.text ??= this.#make();
+    this.text ??= this.#make();
+    return this.text;
   }
 }
 

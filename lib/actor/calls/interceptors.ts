@@ -48,7 +48,9 @@ export class Interceptors {
     // Wrapped, so that an interceptor that was added twice can be removed once.
     const added: Interceptor = (call, next) => interceptor(call, next);
     this.#list = [...this.#list, added];
-    return () => void (this.#list = this.#list.filter((one) => one !== added));
+    return () => {
+      this.#list = this.#list.filter((one) => one !== added);
+    };
   }
 
   /**

@@ -48,7 +48,8 @@ export class TraceChain {
   /** Draws the position for a new message. */
   point(source: Random): TracePoint {
     const random = source.traces ?? source;
-    const trace = this.#trace ??= [random.next(), random.next(), random.next(), nonZero(random)];
+    this.#trace ??= [random.next(), random.next(), random.next(), nonZero(random)];
+    const trace = this.#trace;
     const span = [random.next(), nonZero(random)] as const;
     const { flags = SAMPLED, state } = this.origin ?? {};
     return state === undefined ? { trace, span, flags } : { trace, span, flags, state };

@@ -95,7 +95,8 @@ export class ActorCell extends GatedTarget implements ActorTarget, Inbox, Runnab
 
   /** A reference to this actor. */
   get ref(): ActorRef {
-    return this.#ref ??= new ActorRef(this);
+    this.#ref ??= new ActorRef(this);
+    return this.#ref;
   }
 
   /** `undefined` unless the actor is an entity. */
@@ -119,7 +120,8 @@ export class ActorCell extends GatedTarget implements ActorTarget, Inbox, Runnab
 
   /** Restarts, children and watches. */
   get lifecycle(): ActorLifecycle {
-    return this.#lifecycle ??= new ActorLifecycle(this, undefined, undefined);
+    this.#lifecycle ??= new ActorLifecycle(this, undefined, undefined);
+    return this.#lifecycle;
   }
 
   /** How often the actor has been restarted. */
@@ -219,7 +221,9 @@ export class ActorCell extends GatedTarget implements ActorTarget, Inbox, Runnab
   tellLater(delayMs: number, method: string, args: unknown[]): Timer {
     if (this.#state === "stopped") return NO_TIMER; // code of a stopped actor may still run
     // An actor that repeats its work in this way would otherwise export one endless trace.
-    const tell = () => void this.tell(method, args);
+    const tell = () => {
+      void this.tell(method, args);
+    };
     return this.#runner.delay(delayMs, () => this.#apart(tell, `delayed ${method}`));
   }
 

@@ -84,11 +84,13 @@ export class ActorLifecycle {
   }
 
   get children(): Children {
-    return this.#children ??= new Children();
+    this.#children ??= new Children();
+    return this.#children;
   }
 
   get watches(): Watches {
-    return this.#watches ??= new Watches(this.#cell);
+    this.#watches ??= new Watches(this.#cell);
+    return this.#watches;
   }
 
   /** The handlers that wait for the start or the stop of the actor. */
@@ -203,12 +205,14 @@ export class ActorLifecycle {
    * @throws {PulsingRuntimeError} kind `"call-cycle"`: the stop waits for that very handler.
    */
   stop(reason?: TerminationReason, waiter?: Envelope): Promise<void> {
-    const stopped = this.#stopped ??= this.#stop(reason ?? "stopped", undefined);
+    this.#stopped ??= this.#stop(reason ?? "stopped", undefined);
+    const stopped = this.#stopped;
     if (waiter === undefined) return stopped;
     const wait = beginWait(waiter);
     const broken = unlessInCycle(stopped, wait, this.#cell);
     if (broken !== undefined) return broken;
-    (this.#waits ??= []).push(wait);
+    this.#waits ??= [];
+    this.#waits.push(wait);
     return stopped;
   }
 
@@ -248,7 +252,8 @@ export class ActorLifecycle {
 
   /** Creates the user's object and calls `onStart`. Returns no promise if that has succeeded. */
   #startRunner(): Promise<void> | undefined {
-    const started = (this.#start = new ActorStart(this.#cell)).run();
+    this.#start = new ActorStart(this.#cell);
+    const started = this.#start.run();
     if (started !== undefined) return this.#awaitStart(started);
     this.#hasStarted = true;
     this.#start = undefined;

@@ -154,7 +154,8 @@ export class ActorRunner {
   /** Calls `run` after a delay, unless the object has ended by then. */
   delay(delayMs: number, run: () => void): Timer {
     const { node, label } = this.cell;
-    return (this.#timers ??= new DelayedTimers()).add(node, label, delayMs, run);
+    this.#timers ??= new DelayedTimers();
+    return this.#timers.add(node, label, delayMs, run);
   }
 
   /** Whether a notice waits for `onTerminated`. */
@@ -166,7 +167,8 @@ export class ActorRunner {
   addSignal(notice: Terminated): void {
     const signal = new Envelope(undefined, notice);
     signal.cell = this.cell;
-    (this.#signals ??= new Mailbox(Infinity, 0)).push(signal); // at most one for each watch
+    this.#signals ??= new Mailbox(Infinity, 0);
+    this.#signals.push(signal); // at most one for each watch
   }
 
   /** Removes and returns the oldest notice. Notices are handled before messages. */
@@ -200,7 +202,8 @@ export class ActorRunner {
   handleSignal(signal: Envelope): void {
     const body = this.#body as ActorBody; // a running actor has one
     const notice = signal.payload as Terminated; // set by `addSignal`
-    const running = this.#running ??= new RunningCalls();
+    this.#running ??= new RunningCalls();
+    const running = this.#running;
     running.add(signal, this.cell.node.loop.now);
     const hook = runAcrossTurns(signal, async () => {
       if (typeof body.hooks.onTerminated === "function") await body.hooks.onTerminated(notice);
@@ -367,9 +370,13 @@ export class ActorRunner {
       if (!this.#hasHandledMessage) this.handledMessage(envelope);
       return envelope.done();
     }
-    const running = this.#running ??= new RunningCalls();
+    this.#running ??= new RunningCalls();
+    const running = this.#running;
     const stream = new LocalStream(this, envelope, iterator);
-    if (!envelope.wantsReply) return void stream.cancel();
+    if (!envelope.wantsReply) {
+      void stream.cancel();
+      return;
+    }
     running.addStream(envelope, stream, this.cell.node.loop.now);
     envelope.succeed(new ReplyStream(stream));
   }
@@ -379,7 +386,8 @@ export class ActorRunner {
    */
   #addRunning(envelope: Envelope): RunningCalls | undefined {
     if (this.#body === undefined) return undefined;
-    const running = this.#running ??= new RunningCalls();
+    this.#running ??= new RunningCalls();
+    const running = this.#running;
     running.add(envelope, this.cell.node.loop.now);
     return running;
   }
@@ -396,7 +404,10 @@ export class ActorRunner {
   ): void {
     void Promise.resolve(result).then((value) => {
       this.#resumed(envelope);
-      if (!running?.has(envelope)) return void closeLateStream(this.cell, envelope, value);
+      if (!running?.has(envelope)) {
+        closeLateStream(this.cell, envelope, value);
+        return;
+      }
       try {
         this.#succeed(envelope, value);
       } catch (error) {

@@ -53,7 +53,8 @@ export class ActorStart {
   }
 
   get #outcome(): PromiseWithResolvers<unknown> {
-    return this.#resolvers ??= Promise.withResolvers();
+    this.#resolvers ??= Promise.withResolvers();
+    return this.#resolvers;
   }
 
   #runHook(): Promise<unknown> | undefined {

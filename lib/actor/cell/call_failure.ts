@@ -33,7 +33,8 @@ export function noteError(
 ): void {
   if (isCallersError(envelope, error)) return;
   const { name, errorName = name, message }: Error & { errorName?: string | undefined } = failure;
-  const [at, { method }] = [cell.node.clock.wallTime(), envelope];
+  const at = cell.node.clock.wallTime();
+  const { method } = envelope;
   const whole = `${errorName}: ${message}`;
   const isShort = whole.length <= MAX_ERROR_LENGTH;
   const text = isShort ? whole : [...whole.slice(0, MAX_ERROR_LENGTH - 1), "…"].join("");

@@ -116,7 +116,8 @@ export class LoopWatch {
   }
 
   stop(): void {
-    this.#isStopped = this.isResting = true;
+    this.#isStopped = true;
+    this.isResting = true;
     this.#timer?.cancel();
     this.#dueAt = Infinity;
   }
@@ -128,15 +129,18 @@ export class LoopWatch {
     // Until the timer was due, the thread may have been idle.
     const ms = now - (isCertain ? this.#readAt : Math.max(this.#readAt, this.#dueAt));
     const by = this.#current ?? suspect;
-    this.now = Math.floor(this.#readAt = now);
-    if (++this.#readings >= READINGS && this.#timer && !this.onBusy) this.isResting = true;
+    this.#readAt = now;
+    this.now = Math.floor(now);
+    this.#readings++;
+    if (this.#readings >= READINGS && this.#timer && !this.onBusy) this.isResting = true;
     if (by !== undefined && (isCertain || ms > 0)) this.onBusy?.(by, ms);
     if (ms < BLOCK_MS) return;
     this.#onBlock({ ms, by, isCertain, ...(this.#cpuLap && { cpuMs: this.#cpuLap() }) });
   }
 
   #setTimer(timers: Clock): void {
-    this.#dueAt = (this.#readAt = this.#clock.now()) + PERIOD_MS;
+    this.#readAt = this.#clock.now();
+    this.#dueAt = this.#readAt + PERIOD_MS;
     this.#timer = outsideScopes(() => timers.setTimer(() => this.#tick(timers), PERIOD_MS));
   }
 
@@ -157,6 +161,7 @@ function laps(read: () => number): () => number {
   let last = read();
   return () => {
     const before = last;
-    return Math.round((last = read()) - before);
+    last = read();
+    return Math.round(last - before);
   };
 }

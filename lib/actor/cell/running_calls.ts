@@ -90,14 +90,16 @@ export class RunningCalls {
     if (this.#streams.size > 0) this.#streams.delete(envelope);
     if (this.#excluded.size > 0) this.#excluded.delete(envelope);
     if (!this.#envelopes.delete(envelope)) return false;
-    if (++this.#removals > RENEW_AFTER + 4 * this.size) this.#renew();
+    this.#removals++;
+    if (this.#removals > RENEW_AFTER + 4 * this.size) this.#renew();
     if (this.#envelopes.size === 0) this.#resolveIdle();
     return true;
   }
 
   /** Resolves when all calls have ended. */
   whenIdle(): Promise<void> {
-    return (this.#idle ??= Promise.withResolvers()).promise;
+    this.#idle ??= Promise.withResolvers();
+    return this.#idle.promise;
   }
 
   /** Fails the stream of a call, if it has one. */

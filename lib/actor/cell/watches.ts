@@ -25,7 +25,8 @@ export class Watches {
 
   /** Has a watcher told of this actor's end. */
   addWatcher(watcher: Watcher): void {
-    (this.#watchers ??= new Map()).set(watcher.watcherId, watcher);
+    this.#watchers ??= new Map();
+    this.#watchers.set(watcher.watcherId, watcher);
   }
 
   /** Undoes {@link Watches.addWatcher}. */
@@ -49,7 +50,8 @@ export class Watches {
   watch(target: ActorTarget): void {
     const { state, label, node } = this.#cell;
     if (state === "stopped" || this.isWatching(target.actorId)) return;
-    const watched = this.#watched ??= new Map();
+    this.#watched ??= new Map();
+    const watched = this.#watched;
     if (watched.size >= node.limits.watches) throw tooManyWatches(label);
     target.watch(this.#cell); // first: it may throw
     watched.set(target.actorId, target);

@@ -116,7 +116,8 @@ export function replacementOf(declared: Method, replacement: unknown): Method {
   let method = replacements.get(replacement);
   if (method?.name !== declared.name) {
     const body = replacement as Method["body"]; // checked to be a function
-    replacements.set(body, method = { name: declared.name, body, form: formOf(body) });
+    method = { name: declared.name, body, form: formOf(body) };
+    replacements.set(body, method);
   }
   return method;
 }

@@ -113,7 +113,8 @@ class LazySource<T> implements StreamSource<T> {
   }
 
   open(): Promise<StreamSource<T>> {
-    return this.#opening ??= this.#open();
+    this.#opening ??= this.#open();
+    return this.#opening;
   }
 
   pull(): Promise<IteratorResult<T, undefined>> {
@@ -143,7 +144,8 @@ class LazySource<T> implements StreamSource<T> {
         { kind: "unsupported", ...(this.#method !== undefined && { method: this.#method }) },
       );
     }
-    return this.#source = source as StreamSource<T>; // the type of the items is not checked
+    this.#source = source as StreamSource<T>; // the type of the items is not checked
+    return this.#source;
   }
 }
 

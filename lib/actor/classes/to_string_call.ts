@@ -40,6 +40,7 @@ export class TextCall extends String implements PromiseLike<unknown> {
   }
 
   #send(): Promise<unknown> {
-    return this.#reply ??= this.#ask();
+    this.#reply ??= this.#ask();
+    return this.#reply;
   }
 }

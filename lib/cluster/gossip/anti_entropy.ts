@@ -68,7 +68,8 @@ export class AntiEntropy {
     const ours = this.digest();
     const messages: ClusterMessage[] = [];
     for (let bucket = 0; bucket < BUCKETS; bucket++) {
-      const [one, two] = [2 * bucket, 2 * bucket + 1];
+      const one = 2 * bucket;
+      const two = 2 * bucket + 1;
       if (ours[one] === theirs[one] && ours[two] === theirs[two]) continue;
       messages.push({ kind: "summary", bucket, rows: this.#rows(bucket) });
     }

@@ -96,6 +96,7 @@ function countsIn({ records, entities }: Readonly<Record<string, unknown>>): InM
 }
 
 function hasChanged(before: number | undefined, now: number | undefined, least: number): boolean {
-  const [from, to] = [before ?? 0, now ?? 0];
+  const from = before ?? 0;
+  const to = now ?? 0;
   return Math.abs(to - from) >= Math.max(least, from * ANNOUNCED_CHANGE);
 }

@@ -84,7 +84,8 @@ export class Registry {
 
   /** Adds an actor of this node. */
   register(registration: Registration): RegistryEntry {
-    const version = ++this.#version;
+    this.#version++;
+    const version = this.#version;
     const entry = { ...registration, nodeId: this.#self, version, state: "live" } as const;
     this.#merge(this.#namesOf(this.#self), entry);
     return entry;
@@ -95,7 +96,8 @@ export class Registry {
     const names = this.#namesOf(this.#self);
     const entry = names.get(path);
     if (entry?.actorId !== actorId) return undefined;
-    const stopped = { ...entry, version: ++this.#version, state: "stopped" } as const;
+    this.#version++;
+    const stopped = { ...entry, version: this.#version, state: "stopped" } as const;
     this.#merge(names, stopped);
     return stopped;
   }
@@ -184,7 +186,10 @@ export class Registry {
 
   #namesOf(owner: NodeId): OwnedNames {
     let names = this.#owners.get(owner);
-    if (names === undefined) this.#owners.set(owner, names = new OwnedNames(owner));
+    if (names === undefined) {
+      names = new OwnedNames(owner);
+      this.#owners.set(owner, names);
+    }
     return names;
   }
 

@@ -82,7 +82,9 @@ export class UpdateQueue {
   }
 
   #sentTimes(sends: number): Map<string, Update> {
-    return this.#bySends[sends] ??= new Map();
+    const updates = this.#bySends[sends] ?? new Map<string, Update>();
+    this.#bySends[sends] = updates;
+    return updates;
   }
 }
 

@@ -111,7 +111,10 @@ export class SeedDials implements Disposable {
       this.#failures.delete(target);
     } catch (thrown) {
       if (this.#disposed.signal.aborted) return;
-      if (isRejected(thrown, "self")) return void this.#failures.delete(target);
+      if (isRejected(thrown, "self")) {
+        this.#failures.delete(target);
+        return;
+      }
       const error = asError(thrown);
       refusing.failed(seed, error);
       // The error of a dial that was cut off by the deadline says less than the one before it.

@@ -62,7 +62,11 @@ export class SeedProbing {
 
   async #probe(): Promise<void> {
     const { node, links, signal, refusing } = this.#options;
-    const candidate = this.#next() ?? (await this.#newRound(), this.#next());
+    let candidate = this.#next();
+    if (candidate === undefined) {
+      await this.#newRound();
+      candidate = this.#next();
+    }
     if (candidate === undefined) return;
     const { seed, address, target } = candidate;
     try {

@@ -63,7 +63,8 @@ export class Membership {
 
   /** All members, this node included; the same array until something changes. */
   get all(): readonly MemberRecord[] {
-    return this.#all ??= [...this.#members.values()];
+    this.#all ??= [...this.#members.values()];
+    return this.#all;
   }
 
   /** Rises with every change. */
@@ -247,7 +248,10 @@ export class Membership {
 
   #add(update: MemberUpdate, now: number): MemberUpdate | undefined {
     if (!isReachable(update)) return undefined; // an unknown member need not be remembered as gone
-    if (this.#members.size >= this.#maxMembers) return void this.#ignored++;
+    if (this.#members.size >= this.#maxMembers) {
+      this.#ignored++;
+      return undefined;
+    }
     this.#set(update, now);
     return update;
   }

@@ -214,7 +214,8 @@ export class Prober {
     if (isFull || this.#helperProbesOf(from) >= MAX_HELPER_PROBES_PER_NODE) return;
     const { probeIntervalMs, probeTimeoutMs } = this.#settings;
     const endsAt = now + Math.floor((probeIntervalMs - probeTimeoutMs) * HELPER_TIME_SHARE);
-    this.#helperProbes.set(++this.#seq, { from, seq, target, endsAt });
+    this.#seq++;
+    this.#helperProbes.set(this.#seq, { from, seq, target, endsAt });
     this.#host.send(target, { kind: "probe", seq: this.#seq });
   }
 
@@ -262,7 +263,8 @@ export class Prober {
     const isFinal = reason === "final";
     const endsAt = now + this.#scaled(isFinal ? lastProbeMs : probeIntervalMs);
     const askAt = now + this.#scaled(probeTimeoutMs);
-    const seq = ++this.#seq;
+    this.#seq++;
+    const seq = this.#seq;
     const helpers = new Set<NodeId>();
     const probe = { target, reason, askAt, endsAt, failure: undefined, asked: 0, helpers };
     this.#probes.set(seq, probe);

@@ -56,7 +56,8 @@ export class SharedAddresses {
   heard(nodeId: NodeId, now: number): void {
     const newcomer = this.#newcomers.get(nodeId);
     if (newcomer === undefined || now - newcomer.since < this.#overlapMs) return;
-    const [member, other] = [this.#membership.get(nodeId), this.#membership.get(newcomer.nodeId)];
+    const member = this.#membership.get(nodeId);
+    const other = this.#membership.get(newcomer.nodeId);
     if (member?.status !== "alive" || other?.status !== "alive") return;
     this.#newcomers.delete(nodeId);
     if (member.addr === other.addr && !this.#shared.has(member.addr)) this.#noteShared(member.addr);

@@ -84,7 +84,8 @@ export class Suspicion {
   extend(now: number): boolean {
     if (this.#isExtended || !this.isExpired) return false;
     this.postpone(now + this.#bounds.minMs);
-    return this.#isExtended = true;
+    this.#isExtended = true;
+    return true;
   }
 
   /** Sets the end of a suspect that would otherwise be dead; a pending postponement is kept. */

@@ -170,7 +170,8 @@ export class CacheAwarePolicy implements Policy {
     const chosen = this.#choose(rated);
     if (chosen === undefined) return undefined;
     chosen.history.tree.insert(text);
-    chosen.history.lastChoice = ++this.#choices;
+    this.#choices++;
+    chosen.history.lastChoice = this.#choices;
     return chosen.candidate;
   }
 

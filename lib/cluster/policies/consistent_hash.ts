@@ -109,7 +109,8 @@ export class ConsistentHashPolicy implements Policy {
     const isSame = labels.length === candidates.length &&
       candidates.every(({ nodeId }, index) => labels[index] === nodeId);
     if (isSame) return this.#ring;
-    return this.#ring = new HashRing(candidates.map(({ nodeId }) => nodeId), this.#virtualNodes);
+    this.#ring = new HashRing(candidates.map(({ nodeId }) => nodeId), this.#virtualNodes);
+    return this.#ring;
   }
 }
 

@@ -38,8 +38,10 @@ function blockAt(bytes: Uint8Array, at: number): Hash64 {
 }
 
 function wordAt(bytes: Uint8Array, at: number): number {
-  const [a = 0, b = 0] = [bytes[at], bytes[at + 1]];
-  const [c = 0, d = 0] = [bytes[at + 2], bytes[at + 3]];
+  const a = bytes[at] ?? 0;
+  const b = bytes[at + 1] ?? 0;
+  const c = bytes[at + 2] ?? 0;
+  const d = bytes[at + 3] ?? 0;
   return (a | b << 8 | c << 16 | d << 24) >>> 0;
 }
 
@@ -54,8 +56,10 @@ function folded({ high, low }: Hash64): Hash64 {
 
 /** The lower 64 bits of `value * FACTOR`, calculated in parts of 16 bits, which are exact. */
 function scaled({ high, low }: Hash64): Hash64 {
-  const [a1, a0] = [low >>> 16, low & 0xffff];
-  const [b1, b0] = [FACTOR.low >>> 16, FACTOR.low & 0xffff];
+  const a1 = low >>> 16;
+  const a0 = low & 0xffff;
+  const b1 = FACTOR.low >>> 16;
+  const b0 = FACTOR.low & 0xffff;
   const bottom = a0 * b0;
   const middle = a0 * b1 + a1 * b0 + (bottom >>> 16);
   const carried = a1 * b1 + Math.floor(middle / 0x1_0000);

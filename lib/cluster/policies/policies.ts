@@ -94,7 +94,9 @@ export class RoundRobinPolicy implements Policy {
   /** Chooses the next candidate. */
   choose<C extends Candidate>(candidates: readonly C[]): C | undefined {
     if (candidates.length === 0) return undefined;
-    return candidates[this.#turn++ % candidates.length];
+    const chosen = candidates[this.#turn % candidates.length];
+    this.#turn++;
+    return chosen;
   }
 }
 
@@ -170,7 +172,8 @@ export class PowerOfTwoPolicy implements Policy {
     const first = randomInteger(this.#random, length);
     // Any other place: 1 to length - 1 steps after the first one, around the end.
     const second = (first + 1 + randomInteger(this.#random, length - 1)) % length;
-    const [one, other] = [candidates[first], candidates[second]];
+    const one = candidates[first];
+    const other = candidates[second];
     return (other?.inFlight ?? 0) < (one?.inFlight ?? 0) ? other : one;
   }
 }
@@ -188,7 +191,10 @@ export class Policies {
   choose<C extends Candidate>(path: ActorPath, candidates: readonly C[]): C | undefined {
     if (candidates.length < 2) return candidates[0];
     let policy = this.#byPath.get(path);
-    if (policy === undefined) this.#byPath.set(path, policy = new RoundRobinPolicy());
+    if (policy === undefined) {
+      policy = new RoundRobinPolicy();
+      this.#byPath.set(path, policy);
+    }
     return policy.choose(candidates);
   }
 

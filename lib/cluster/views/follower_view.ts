@@ -154,7 +154,8 @@ export class FollowerView extends ViewTables implements ClusterView {
     }
     const known = this.member(head.nodeId);
     const members = known?.status === "suspect" ? [this.self, known] : [this.self];
-    this.#send({ kind: "probe", seq: ++this.#seq, members });
+    this.#seq++;
+    this.#send({ kind: "probe", seq: this.#seq, members });
   }
 
   /** Starts a comparison with the head. */

@@ -195,7 +195,8 @@ export class HeadView extends ViewTables implements ClusterView {
    * names and its load, but not which status the head has given to members.
    */
   #sendUpdates(): void {
-    const [updates, sender] = [listsOf(this.#updates), this.#sender];
+    const updates = listsOf(this.#updates);
+    const sender = this.#sender;
     this.#sender = undefined;
     if (this.#updates.length === 0) return;
     this.#updates = [];

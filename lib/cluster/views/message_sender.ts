@@ -71,7 +71,8 @@ export class MessageSender {
       const pause = this.#sendPart() === "more" ? this.#slice.pause() : undefined;
       if (pause === undefined) continue;
       this.#isPaused = true;
-      return void pause.then(() => this.#sendForSlice());
+      void pause.then(() => this.#sendForSlice());
+      return;
     }
   }
 

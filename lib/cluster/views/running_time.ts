@@ -43,7 +43,8 @@ export class RunningTime {
    */
   nextTimerAt(dueAt: number): number {
     this.#dueAt = Math.max(dueAt, this.#now);
-    return this.#timerAt = this.#dueAt + this.#pausedMs;
+    this.#timerAt = this.#dueAt + this.#pausedMs;
+    return this.#timerAt;
   }
 
   /**

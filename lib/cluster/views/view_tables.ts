@@ -146,7 +146,8 @@ export abstract class ViewTables {
 
   withdrawNames(most: number): boolean {
     const { registry, self: { nodeId } } = this;
-    const withdrawn = this.#withdrawn ??= new WithdrawnNames(nodeId, registry.changed);
+    this.#withdrawn ??= new WithdrawnNames(nodeId, registry.changed);
+    const withdrawn = this.#withdrawn;
     // A node keeps no stopped entries of its own, so the table is empty in the end.
     const own = registry.of(nodeId);
     for (const entry of [...own?.entries().take(most) ?? []]) {
@@ -222,7 +223,8 @@ export abstract class ViewTables {
   /** Declares a suspect dead whose time has ended; later, if its data still arrives. */
   declareDeadIfSilent(nodeId: NodeId, now: number): MemberRecord | undefined {
     if (!this.reachability.isHeard(nodeId)) return this.membership.declareDead(nodeId, now);
-    return void this.membership.postponeDeath(nodeId, now);
+    this.membership.postponeDeath(nodeId, now);
+    return undefined;
   }
 
   /** Declares a member dead at whose address another node answers, unless both may be alive. */
@@ -254,7 +256,8 @@ export abstract class ViewTables {
       else unknownOwners.add(owner);
     }
     this.#unknownOwners = unknownOwners;
-    const [members, entries] = [this.membership.takeIgnored(), this.registry.takeIgnored()];
+    const members = this.membership.takeIgnored();
+    const entries = this.registry.takeIgnored();
     if (members + entries > 0) this.#ignored = { members, entries };
   }
 }

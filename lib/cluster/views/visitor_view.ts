@@ -49,7 +49,8 @@ export class VisitorView extends ViewTables implements ClusterView {
   }
 
   receive(from: NodeId, value: unknown, now: number): void {
-    const [message, answer] = [readMessage(value), this.#answers.get(from)];
+    const message = readMessage(value);
+    const answer = this.#answers.get(from);
     if (message === undefined || answer === undefined) return;
     for (const entry of message.entries ?? []) {
       if (isReachable(this.member(entry.nodeId))) this.registry.merge(entry);

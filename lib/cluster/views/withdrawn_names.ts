@@ -35,7 +35,8 @@ export class WithdrawnNames {
   }
 
   add(registration: Registration): void {
-    const version = ++this.#revision;
+    this.#revision++;
+    const version = this.#revision;
     const { path } = registration;
     this.#entries.set(path, { ...registration, nodeId: this.#nodeId, version, state: "live" });
     this.#changed.add(path);

@@ -147,14 +147,17 @@ export class BulkSender {
    */
   send(message: BulkMessage): BulkTransfer {
     const onSettled: Sending["onSettled"] = [];
+    this.#lastId++;
     const sending: Sending = {
-      id: ++this.#lastId,
+      id: this.#lastId,
       content: message.content,
       sentPieces: 0,
       sentOfNext: 0,
       bytesLeft: message.lengths.reduce((sum, length) => sum + length, 0),
       onSettled,
-      whenSettled: (callback) => void onSettled.push(callback),
+      whenSettled: (callback) => {
+        onSettled.push(callback);
+      },
       drop: () => this.#drop(sending),
     };
     this.#queuedBytes += sending.bytesLeft;

@@ -7,8 +7,11 @@ import { backoffMs } from "../../world/backoff.ts";
 import type { Clock } from "../../world/clock.ts";
 import type { CallHead } from "./call_head.ts";
 
-/** The shortest and the longest time between two attempts, in milliseconds. */
-const [FIRST_RETRY_MS, LONGEST_RETRY_MS] = [5, 500];
+/** The pause before the first retry, in milliseconds. */
+const FIRST_RETRY_MS = 5;
+
+/** The longest pause between two attempts, in milliseconds. */
+const LONGEST_RETRY_MS = 500;
 
 /** Whether the actor that is asked waits for the answer itself. */
 export function isWaiting({ target, waiting }: CallHead): boolean {

@@ -180,7 +180,8 @@ function readHeaders(head: HeadReader): CallHeaders {
   let room = MAX_HEADER_LENGTH;
   for (let left = countUpTo(head, MAX_HEADERS); left > 0; left--) {
     const name = readText(head, room);
-    const text = readText(head, room -= name.length);
+    room -= name.length;
+    const text = readText(head, room);
     room -= text.length;
     headers[name] = text;
   }

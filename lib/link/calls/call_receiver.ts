@@ -87,7 +87,10 @@ export class CallReceiver implements ReplyLink {
   answer(callId: number, value: unknown): void {
     const { link, writer } = this.#parts;
     this.#calls.take(callId);
-    if (!link.isUp) return void cancelStream(value);
+    if (!link.isUp) {
+      cancelStream(value);
+      return;
+    }
     try {
       writer.reply(callId, value);
     } catch (error) {
@@ -167,7 +170,10 @@ export class CallReceiver implements ReplyLink {
       return call.release();
     }
     const cell = host.cellWithId(target);
-    if (cell !== undefined) return void cell.post(call);
+    if (cell !== undefined) {
+      cell.post(call);
+      return;
+    }
     const { error } = host.endOf(target);
     this.#refuse(target, call, actorStopped(target, host.nodeId, error));
   }

@@ -4,7 +4,11 @@
  * @module
  */
 
-const [FIRST_SLOTS, MOST_SLOTS] = [16, 4_096];
+/** The number of slots in a new table. */
+const FIRST_SLOTS = 16;
+
+/** The number of slots at which a table stops growing. */
+const MOST_SLOTS = 4_096;
 
 /** Marks an empty slot. */
 const NO_ID = -1;
@@ -35,7 +39,8 @@ export class CallTable<T> {
 
   /** Adds a call whose id is not in the table. */
   add(id: number, call: T): void {
-    if (2 * ++this.#size > this.#slots.length && this.#slots.length < MOST_SLOTS) {
+    this.#size++;
+    if (2 * this.#size > this.#slots.length && this.#slots.length < MOST_SLOTS) {
       for (const [id, call] of this.#renew(4 * this.#slots.length)) this.#place(id, call);
     }
     this.#place(id, call);
@@ -71,7 +76,10 @@ export class CallTable<T> {
 
   #place(id: number, call: T): void {
     const slot = this.#slotOf(id);
-    if (this.#ids[slot] !== NO_ID) return void this.#others.set(id, call);
+    if (this.#ids[slot] !== NO_ID) {
+      this.#others.set(id, call);
+      return;
+    }
     this.#ids[slot] = id;
     this.#slots[slot] = call;
   }

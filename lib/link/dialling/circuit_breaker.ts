@@ -157,7 +157,8 @@ export class CircuitBreakers {
   }
 
   #removeOldest(): void {
-    for (const oldest of this.#failing.keys()) return void this.#failing.delete(oldest);
+    const [oldest] = this.#failing.keys();
+    if (oldest !== undefined) this.#failing.delete(oldest);
   }
 }
 

@@ -31,7 +31,9 @@ export class Dials {
     const opening = startOutsideCalls(dial);
     this.#underWay.set(nodeId, { opening, waiting: 0 });
     // One microtask later than the messages that wait, so that a later call cannot overtake them.
-    const done = () => void this.#underWay.delete(nodeId);
+    const done = () => {
+      this.#underWay.delete(nodeId);
+    };
     opening.then(() => queueMicrotask(done), done);
     return opening;
   }

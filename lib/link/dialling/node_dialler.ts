@@ -60,7 +60,9 @@ export class NodeDialler {
 
   /** See {@link Links.probe}. */
   probe(nodeId: NodeId, address: string | undefined): Link | Promise<Link> {
-    return this.#linkTo(nodeId, address, () => void this.#breakers.probed(nodeId));
+    return this.#linkTo(nodeId, address, () => {
+      this.#breakers.probed(nodeId);
+    });
   }
 
   /** See {@link Links.waitForDial}. */
@@ -143,8 +145,9 @@ export class NodeDialler {
       return await dialler.dial({ address: wildcard, expects: nodeId });
     } catch (error) {
       while (host.standing(nodeId) === "member" && host.clock.now() < deadline) {
-        const [link, address = wildcard] = [linkTo(nodeId), host.addressOf(nodeId)];
+        const link = linkTo(nodeId);
         if (link !== undefined) return link;
+        const address = host.addressOf(nodeId) ?? wildcard;
         if (!isWildcardAddress(address)) return await dialler.dial({ address, expects: nodeId });
         await sleep(host.clock, LOCATING_STEP_MS, signal);
       }

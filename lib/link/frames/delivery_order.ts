@@ -55,7 +55,8 @@ export class DeliveryOrder {
   reserve(laneName: string, bulkId: number): void {
     let lane = this.#lanes.get(laneName);
     if (lane === undefined) {
-      this.#lanes.set(laneName, lane = { name: laneName, entries: [], done: 0 });
+      lane = { name: laneName, entries: [], done: 0 };
+      this.#lanes.set(laneName, lane);
     }
     const entry = { lane, isBulk: true, deliver: undefined };
     lane.entries.push(entry);

@@ -65,9 +65,11 @@ export class HeadReader {
   /** Reads UTF-8 of a length in bytes. */
   text(length: number): string {
     if (length > this.end - this.position) throw truncated();
-    const reader = this.#texts ??= new ByteReader();
-    reader.begin(this.bytes, this.position, this.position += length);
-    return reader.string(length);
+    const start = this.position;
+    this.position += length;
+    this.#texts ??= new ByteReader();
+    this.#texts.begin(this.bytes, start, this.position);
+    return this.#texts.string(length);
   }
 
   /** Returns a view of all remaining bytes, not a copy. */

@@ -127,7 +127,8 @@ export class Outbox {
    */
   begin(kind: FrameKind): number {
     if (this.#isInBurst && kind !== FrameKind.item) this.hurry(); // only items wait that long
-    if (this.#depth++ > 0) {
+    this.#depth++;
+    if (this.#depth > 1) {
       this.#outer.push(this.writer);
       this.writer = new ByteWriter();
     }
@@ -154,7 +155,8 @@ export class Outbox {
 
   /** Counts a call whose frame has ended. */
   countCall(): void {
-    if (++this.#calls === HEAD_START_CALLS) this.flush();
+    this.#calls++;
+    if (this.#calls === HEAD_START_CALLS) this.flush();
   }
 
   /** Lets the next write wait some microtasks for another item of a stream. */
@@ -235,7 +237,8 @@ export class Outbox {
 
   /** Returns to the frame around the current one, or appends the nested ones to the outermost. */
   #leaveFrame(): void {
-    if (--this.#depth > 0) {
+    this.#depth--;
+    if (this.#depth > 0) {
       if (this.writer.pending > 0) this.#nested.push(this.writer.take());
       this.writer = this.#outer.pop() as ByteWriter; // there is one for each frame around
     } else if (this.#nested.length > 0) {

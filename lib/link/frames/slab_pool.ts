@@ -111,7 +111,8 @@ export class SlabPool {
   /** Frees all unused slabs. */
   clear(): void {
     this.#spare.clear();
-    this.#spareBytes = this.#unusedBytes = 0;
+    this.#spareBytes = 0;
+    this.#unusedBytes = 0;
   }
 
   /** Frees slabs of other lengths while the pool is full, for instance after a burst of those. */
@@ -136,7 +137,10 @@ export class SlabPool {
     if (length < whole / 2) return new Uint8Array(HEAD_ROOM + length);
     while (whole < length) whole = Math.min(2 * whole, this.#longBytes);
     let spare = this.#spare.get(HEAD_ROOM + whole);
-    if (spare === undefined) this.#spare.set(HEAD_ROOM + whole, spare = []);
+    if (spare === undefined) {
+      spare = [];
+      this.#spare.set(HEAD_ROOM + whole, spare);
+    }
     const slab = spare.pop();
     if (slab === undefined) return new Uint8Array(HEAD_ROOM + whole);
     this.#subtractSpare(slab.length);

@@ -105,7 +105,8 @@ class LinkOpening implements ConnectionHandler, FrameSink {
     this.#reject = reject;
     const { limits, clock } = options.host;
     this.#magicSeen = options.isDialler ? MAGIC.length : 0;
-    const reader = this.#reader = new FrameReader(this, limits.maxHandshakeBytes);
+    const reader = new FrameReader(this, limits.maxHandshakeBytes);
+    this.#reader = reader;
     const { connection, hasOtherLinks } = options;
     const isReadPaused = () => this.#link?.isReadPaused === true;
     this.#turns = new ReadTurns({ clock, connection, reader, hasOtherLinks, isReadPaused });
@@ -185,7 +186,9 @@ class LinkOpening implements ConnectionHandler, FrameSink {
       const frames = this.#magicSeen < MAGIC.length ? this.#skipMagic(bytes) : bytes;
       const taken = this.#reader.push(frames);
       if (taken === frames.length) return frames === bytes && this.#reader.canRelease;
-      this.#turns.putBack(() => void this.#read(frames.subarray(taken)));
+      this.#turns.putBack(() => {
+        this.#read(frames.subarray(taken));
+      });
     } catch (error) {
       if (this.#link === undefined) this.#fail(this.#readError(asError(error)));
       else this.#link.abort(asError(error));
@@ -320,7 +323,9 @@ class LinkOpening implements ConnectionHandler, FrameSink {
   #skipMagic(bytes: Uint8Array): Uint8Array {
     let offset = 0;
     while (this.#magicSeen < MAGIC.length && offset < bytes.length) {
-      if (bytes[offset++] !== MAGIC[this.#magicSeen++]) throw this.#notPulsing();
+      if (bytes[offset] !== MAGIC[this.#magicSeen]) throw this.#notPulsing();
+      offset++;
+      this.#magicSeen++;
     }
     return bytes.subarray(offset);
   }

@@ -63,7 +63,8 @@ export class NodeCertificates {
    */
   async current(): Promise<Credentials> {
     if (this.#issued !== undefined && this.#isFresh(this.#issued)) return this.#issued.credentials;
-    return await (this.#issuing ??= this.#issue().finally(() => this.#issuing = undefined));
+    this.#issuing ??= this.#issue().finally(() => this.#issuing = undefined);
+    return await this.#issuing;
   }
 
   /** After the clock was set back, the certificate may not be valid yet and is also replaced. */
@@ -75,7 +76,8 @@ export class NodeCertificates {
   async #issue(): Promise<Credentials> {
     const { nodeId, clock, logger, certify, authoritySeeds, formerSeeds = [] } = this.#options;
     const at = clock.wallTime();
-    const [notBefore, notAfter] = [at - BACKDATED_MS, at + VALID_MS];
+    const notBefore = at - BACKDATED_MS;
+    const notAfter = at + VALID_MS;
     try {
       const seeds = { authoritySeeds, ...(formerSeeds.length > 0 && { formerSeeds }) };
       const credentials = await certify({ nodeId, ...seeds, notBefore, notAfter });

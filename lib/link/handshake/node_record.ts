@@ -103,7 +103,9 @@ function optionalFieldsIn(fields: object): OptionalFields | undefined {
   for (const name in OPTIONAL_FIELDS) {
     const isValid = OPTIONAL_FIELDS[name as OptionalField] as (value: unknown) => boolean;
     const value = (fields as Record<string, unknown>)[name]; // checked next
-    if (isValid(value)) (found ??= {})[name] = value;
+    if (!isValid(value)) continue;
+    found ??= {};
+    found[name] = value;
   }
   return found as OptionalFields | undefined; // each was checked
 }

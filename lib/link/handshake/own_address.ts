@@ -29,12 +29,14 @@ export class OwnAddress {
    * @returns The address to tell from now on; `undefined` if the current one stays.
    */
   seenAs(seen: string, current: string | undefined): string | undefined {
-    const bound = this.#bound ??= current;
+    this.#bound ??= current;
+    const bound = this.#bound;
     if (!isOtherFamily(bound, seen)) return betterAddress(bound, current, seen);
     const host = seen === "::1" ? "127.0.0.1" : this.#ipv4Beside(seen);
     if (host !== undefined) return betterAddress(bound, current, host);
     if (this.#hasWarned || !isWildcardAddress(current ?? "")) return undefined;
     this.#hasWarned = true;
-    return void this.#logger.warn(IPV4_ONLY, { addr: bound, seenAs: seen });
+    this.#logger.warn(IPV4_ONLY, { addr: bound, seenAs: seen });
+    return undefined;
   }
 }

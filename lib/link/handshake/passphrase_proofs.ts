@@ -82,7 +82,8 @@ let loaded: Cryptography | undefined;
 
 /** Loads the module that derives secrets. */
 export async function loadCryptography(): Promise<Cryptography> {
-  return loaded ??= await loadOutsideCalls(() => import("./passphrase.ts"));
+  loaded ??= await loadOutsideCalls(() => import("./passphrase.ts"));
+  return loaded;
 }
 
 /**

@@ -79,7 +79,8 @@ export function betterAddress(
   current: string | undefined,
   host: string,
 ): string | undefined {
-  const [listens, tells] = [hostPortOf(bound), hostPortOf(current)];
+  const listens = hostPortOf(bound);
+  const tells = hostPortOf(current);
   if (listens === undefined || tells === undefined || !isWildcardHost(listens.host)) {
     return undefined;
   }

@@ -73,7 +73,7 @@ export class ClusterNetwork implements Network {
     const { node, links, cluster, host: { transport, certificates } } = this;
     // Made before it is needed: a failure is to fail the start, not the first link.
     if (certificates !== undefined) await certificates.current();
-    const listener = this.#listener = await transport.listen({
+    const listener = await transport.listen({
       address: addr,
       accept: (connection) => links.accept(connection),
       http: (request) =>
@@ -85,6 +85,7 @@ export class ClusterNetwork implements Network {
       ...(certificates && { credentials: () => certificates.current() }),
       maxPending: limits.maxHandshakes,
     });
+    this.#listener = listener;
     if (VARIABLES.some((name) => isHidden(environment, `PULSING_${name}`))) {
       logger.warn(
         "Deno hides PULSING_* variables, so a passphrase or token in them is ignored: " +

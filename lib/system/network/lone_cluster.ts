@@ -31,7 +31,8 @@ export class LoneCluster implements NodeCluster {
     this.ownRecord = firstRecord(nodeId, undefined);
     this.linkDown = linkDown;
     this.#members = [memberOf(this.ownRecord, "alive")];
-    const changes = this.#changes = new ChangeNotifier(clock);
+    const changes = new ChangeNotifier(clock);
+    this.#changes = changes;
     this.names = new NameLookup({ changes, signal: this.#left.signal, view: () => this });
   }
 

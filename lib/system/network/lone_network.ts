@@ -91,7 +91,8 @@ class LateLinks implements NodeLinks {
   }
 
   async #makeAndOpen(nodeId: NodeId, address: string | undefined): Promise<Link> {
-    const links = await (this.#making ??= this.#make());
+    this.#making ??= this.#make();
+    const links = await this.#making;
     if (this.#isClosed) {
       const text = "Cannot link to another node: this one is shut down";
       throw new PulsingRuntimeError(text, { kind: "shutdown" });

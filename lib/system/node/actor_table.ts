@@ -77,7 +77,8 @@ export class ActorTable {
     if (notice.reason === "stopped") return; // also the answer for actors that nobody remembers
     this.#ends.set(notice.id, notice);
     if (this.#ends.size <= this.#maxEnds) return;
-    this.#ends.delete((this.#oldestEnds ??= this.#ends.keys()).next().value);
+    this.#oldestEnds ??= this.#ends.keys();
+    this.#ends.delete(this.#oldestEnds.next().value);
   }
 
   /** How an actor ended, if that is remembered. */

@@ -276,7 +276,8 @@ export class LocalNode implements CellNode {
     let cell: ActorCell | undefined;
     try {
       this.#check(options);
-      return cell = await this.#start(actorId, makeBody, options);
+      cell = await this.#start(actorId, makeBody, options);
+      return cell;
     } finally {
       if (cell === undefined || !isServed(cell)) this.#options.onUnused?.(actorId);
     }

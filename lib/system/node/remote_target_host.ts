@@ -51,6 +51,7 @@ export class RemoteTargetHost implements RemoteTargetNode {
   }
 
   get #links(): NodeLinks {
-    return this.#cachedLinks ??= this.#getLinks();
+    this.#cachedLinks ??= this.#getLinks();
+    return this.#cachedLinks;
   }
 }

@@ -39,7 +39,8 @@ export class ShutdownDeadline implements StopTime {
   constructor(clock: Clock, timeoutMs: number) {
     this.#clock = clock;
     this.#lastMomentMs = Math.min(LAST_MOMENT.share * timeoutMs, LAST_MOMENT.mostMs);
-    this.#callsEndAt = this.#endsAt = clock.now() + timeoutMs;
+    this.#endsAt = clock.now() + timeoutMs;
+    this.#callsEndAt = this.#endsAt;
   }
 
   /** The time for running calls and streams to end by themselves. */

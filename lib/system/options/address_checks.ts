@@ -61,7 +61,8 @@ export function checkMeetingPoint(options: InitOptions): void {
   const { meetingPoint, seeds = [], headAddr, isHeadNode, joinTimeoutMs } = options;
   if (meetingPoint === undefined) return;
   if (seeds.length > 0 || headAddr !== undefined || isHeadNode) {
-    const other = seeds.length > 0 ? "seeds" : isHeadNode ? "isHeadNode" : "headAddr";
+    const headOption = isHeadNode ? "isHeadNode" : "headAddr";
+    const other = seeds.length > 0 ? "seeds" : headOption;
     throw new TypeError(
       `Cannot set both "meetingPoint" and "${other}": each says where the others are`,
     );

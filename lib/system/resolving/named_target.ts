@@ -77,7 +77,8 @@ export class NamedTarget extends GatedTarget implements ActorTarget {
     this.#resolver = resolver;
     this.#query = query;
     this.identity = actor?.actorId ?? query.path;
-    this.#current = this.#last = actor && resolver.targetOf(actor);
+    this.#last = actor && resolver.targetOf(actor);
+    this.#current = this.#last;
     this.#revision = resolver.revision;
     machineOf(resolver.clock)?.adoptTarget(this);
   }
@@ -112,7 +113,8 @@ export class NamedTarget extends GatedTarget implements ActorTarget {
   get instance(): ActorTarget {
     const current = this.#keepOrChoose(undefined, NOBODY) ?? this.#last;
     if (current === undefined) throw noInstance(this.#query.path, this.#query.steps);
-    return this.#last = current;
+    this.#last = current;
+    return current;
   }
 
   askNow(
@@ -279,7 +281,8 @@ export class NamedTarget extends GatedTarget implements ActorTarget {
     if (chosen === undefined && current !== undefined && this.#isServed(current, tried)) {
       return current;
     }
-    return this.#current = chosen;
+    this.#current = chosen;
+    return chosen;
   }
 
   /** Whether an actor has lost its name only because its node shuts down: it still serves calls. */

@@ -89,10 +89,11 @@ export class Resolver implements Resolving {
 
   /** Reports the nodes of the cluster until the actors of the runtime stop, which need that. */
   nodeEvents(signal: AbortSignal): AsyncIterable<InstanceEvent> {
-    const [resolver, node] = [this, this.#node];
+    const node = this.#node;
+    const currentRevision = () => this.revision;
     const source: InstanceSource = {
       get revision() {
-        return resolver.revision;
+        return currentRevision();
       },
       get isOver() {
         return node.isClosed;

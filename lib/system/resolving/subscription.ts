@@ -195,7 +195,8 @@ class InstanceReader implements AsyncIterator<InstanceEvent, undefined> {
   /** Waits until something has changed, the signal aborts or the reader leaves. */
   async #nextChange(): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>();
-    const wake = this.#wake = () => resolve();
+    const wake = () => resolve();
+    this.#wake = wake;
     const forget = this.#source.onChange(wake);
     this.#signal?.addEventListener("abort", wake, { once: true });
     try {

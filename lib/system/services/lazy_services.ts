@@ -84,5 +84,6 @@ async function serviceOf<S extends object>(
 }
 
 async function loaded<S>(service: LazyService<S>): Promise<(host: ServiceHost) => S> {
-  return service.make ??= await service.load();
+  service.make ??= await service.load();
+  return service.make;
 }

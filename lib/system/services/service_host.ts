@@ -171,7 +171,10 @@ export class ServiceHost {
   service<S>(kind: new (host: ServiceHost) => S): S {
     const { services } = this.#registry;
     let service = services.get(kind) as S | undefined; // it was made from `kind`
-    if (service === undefined) services.set(kind, service = new kind(this.#root));
+    if (service === undefined) {
+      service = new kind(this.#root);
+      services.set(kind, service);
+    }
     return service;
   }
 
@@ -256,5 +259,9 @@ export function onEachNode(listener: (host: ServiceHost) => unknown): Disposable
 
 function added<T>(set: Set<T>, item: T): Disposable {
   set.add(item);
-  return { [Symbol.dispose]: () => void set.delete(item) };
+  return {
+    [Symbol.dispose]: () => {
+      set.delete(item);
+    },
+  };
 }

@@ -77,7 +77,10 @@ export class ActorList {
 
   #tallyOf(cell: ActorCell): ActorTally {
     let tally = this.#tallies.get(cell);
-    if (tally === undefined) this.#tallies.set(cell, tally = new ActorTally());
+    if (tally === undefined) {
+      tally = new ActorTally();
+      this.#tallies.set(cell, tally);
+    }
     return tally;
   }
 

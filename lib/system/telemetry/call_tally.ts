@@ -37,12 +37,11 @@ export class CallTally implements CallFigures {
     this.errorsPerSecond = this.#errors * 1_000 / periodMs;
     if (this.#calls > 0) this.waitMs = this.#waitMs / this.#calls;
     if (this.#handled > 0) this.handleMs = this.#handleMs / this.#handled;
-    this.#calls =
-      this.#errors =
-      this.#handled =
-      this.#waitMs =
-      this.#handleMs =
-        0;
+    this.#calls = 0;
+    this.#errors = 0;
+    this.#handled = 0;
+    this.#waitMs = 0;
+    this.#handleMs = 0;
   }
 }
 
@@ -67,10 +66,9 @@ export class ActorTally extends CallTally {
   override close(periodMs: number): void {
     super.close(periodMs);
     const times = [...this.#busyMs].sort(([, one], [, other]) => other - one);
-    this.busy = Math.min(
-      1,
-      times.reduce((sum, [, ms]) => sum + ms, 0) / (this.#totalMs += periodMs),
-    );
+    const busyMs = times.reduce((sum, [, ms]) => sum + ms, 0);
+    this.#totalMs += periodMs;
+    this.busy = Math.min(1, busyMs / this.#totalMs);
     this.busiestMethod = times[0]?.[0];
     const kept = Math.exp(-periodMs / FADE_MS);
     this.#totalMs *= kept;

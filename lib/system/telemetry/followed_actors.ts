@@ -46,6 +46,7 @@ export class FollowedActors {
     if (following === undefined) return false;
     const second = Math.floor(now / 1_000);
     if (following.second !== second) Object.assign(following, { second, calls: 0 });
-    return following.calls++ < CALLS_PER_SECOND;
+    following.calls++;
+    return following.calls <= CALLS_PER_SECOND;
   }
 }

@@ -25,9 +25,13 @@ export function listServices(
     items.filter(({ name }) => name.includes(service))
       .sort((one, other) => Number(other.name === service) - Number(one.name === service));
   const first = <T extends Named>(items: readonly T[], room = { bytes: maxBytes }) =>
-    items.slice(0, names).filter(({ name }) => (room.bytes -= FIGURE_BYTES + 3 * name.length) >= 0);
+    items.slice(0, names).filter(({ name }) => {
+      room.bytes -= FIGURE_BYTES + 3 * name.length;
+      return room.bytes >= 0;
+    });
   const queues = matching(failingFirst(all.queues, ({ groups }) => groups));
-  const [topics, entities] = [matching(all.topics), matching(all.entities)];
+  const topics = matching(all.topics);
+  const entities = matching(all.entities);
   const groupRoom = { bytes: maxBytes };
   const listed = {
     queues: first(queues).map((queue) => (

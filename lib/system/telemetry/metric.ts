@@ -91,7 +91,10 @@ export class Family implements Reading {
     const key = JSON.stringify(labels);
     const known = this.#series.get(key);
     if (known !== undefined) return known;
-    if (this.#series.size >= MAX_SERIES) return this.#overflow ??= this.#begin(OVERFLOW);
+    if (this.#series.size >= MAX_SERIES) {
+      this.#overflow ??= this.#begin(OVERFLOW);
+      return this.#overflow;
+    }
     const series = this.#begin(labels);
     this.#series.set(key, series);
     return series;

@@ -165,7 +165,8 @@ export class NodeMonitor implements MeasurementSink {
   #renewLease(now: number): ActorList {
     this.#checkLease(now);
     this.#reportedAt = now;
-    const actors = this.#actors ??= new ActorList(this.#parts.node);
+    this.#actors ??= new ActorList(this.#parts.node);
+    const actors = this.#actors;
     this.#update();
     return actors;
   }

@@ -50,7 +50,8 @@ export class ApiTracing implements Tracing {
   }
 
   start({ name, kind, parent, attributes, link }: SpanStart): OpenSpan {
-    const tracer = this.#tracer ??= api.trace.getTracer(SCOPE);
+    this.#tracer ??= api.trace.getTracer(SCOPE);
+    const tracer = this.#tracer;
     const outer = contextOf(parent);
     const given = Object.entries(attributes).filter(([, value]) => value !== undefined);
     const links = link === undefined ? [] : [{ context: spanContextOf(link) }];
@@ -66,7 +67,9 @@ export class ApiTracing implements Tracing {
     return {
       point,
       run: (body) => api.context.with(inner, body),
-      set: (attribute, value) => void span.setAttribute(attribute, value),
+      set: (attribute, value) => {
+        span.setAttribute(attribute, value);
+      },
       rename(method, original) {
         span.updateName(method).setAttribute("rpc.method", method);
         if (method === OTHER) span.setAttribute("rpc.method_original", original);

@@ -31,7 +31,10 @@ function linesOf(name: string, { bounds }: Metric, { labels, value, counts }: Se
   if (bounds === undefined) return `${name}${own} ${value}\n`;
   const bucket = `${name}_bucket{${[...pairs, "le"].join(",")}`;
   let count = 0;
-  const buckets = counts.map((own, at) => `${bucket}="${bounds[at] ?? "+Inf"}"} ${count += own}\n`);
+  const buckets = counts.map((own, at) => {
+    count += own;
+    return `${bucket}="${bounds[at] ?? "+Inf"}"} ${count}\n`;
+  });
   return `${buckets.join("")}${name}_sum${own} ${value}\n${name}_count${own} ${count}\n`;
 }
 

@@ -96,9 +96,14 @@ export class RunningList {
 
   #describe(found: Found, alike: number, now: number, asks: OpenAsks): RunningReport {
     const { kind, key, actor, method, beganAt, envelope, stream, detail, isCancelled } = found;
-    const id = this.#ids.get(key) ?? `${this.#host.nodeId.slice(0, 8)}-${++this.#lastId}`;
-    this.#ids.set(key, id);
-    const [caller, user] = [envelope?.callerRef, envelope?.userJson];
+    let id = this.#ids.get(key);
+    if (id === undefined) {
+      this.#lastId++;
+      id = `${this.#host.nodeId.slice(0, 8)}-${this.#lastId}`;
+      this.#ids.set(key, id);
+    }
+    const caller = envelope?.callerRef;
+    const user = envelope?.userJson;
     const awaited = kind === "job" ? asks.ofJob(beganAt) : envelope && asks.of(envelope);
     return {
       id,
@@ -134,8 +139,11 @@ function unreadOn(links: Iterable<Link>): Record<NodeId, number[]> {
   for (const link of links) {
     for (const { id, unreadClass } of link.openStreams().read) {
       if (unreadClass === undefined || isRuntimeClass(unreadClass)) continue;
-      if (room-- === 0) return unread;
-      (unread[link.nodeId] ??= []).push(id);
+      if (room === 0) return unread;
+      room--;
+      const ids = unread[link.nodeId] ?? [];
+      ids.push(id);
+      unread[link.nodeId] = ids;
     }
   }
   return unread;

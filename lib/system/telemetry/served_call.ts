@@ -70,8 +70,10 @@ export class ServedCall implements ObservedCall {
     const { runner, node } = cell;
     const { span, arrivedAt } = this.#how;
     if (cell !== this.#callee) span?.set("pulsing.actor.id", cell.actorId);
-    this.#callee = this.#cell = cell;
-    const waitMs = (this.#beganAt = node.clock.now()) - arrivedAt;
+    this.#cell = cell;
+    this.#callee = cell;
+    this.#beganAt = node.clock.now();
+    const waitMs = this.#beganAt - arrivedAt;
     if (runner.isInWorker) this.#relay(waitMs);
     if (span === undefined) return runner.handle(this.#envelope);
     span.set("pulsing.wait.duration", waitMs / 1_000);

@@ -112,7 +112,8 @@ export function classStates(cells: Iterable<ActorCell>): Map<string, ClassState>
     const { className = "Actor", mailboxLength, runner } = cell;
     let state = classes.get(className);
     if (state === undefined) {
-      classes.set(className, state = { actors: 0, waiting: 0, longest: 0, running: 0, streams: 0 });
+      state = { actors: 0, waiting: 0, longest: 0, running: 0, streams: 0 };
+      classes.set(className, state);
     }
     state.actors++;
     state.waiting += mailboxLength;

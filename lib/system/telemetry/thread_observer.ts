@@ -112,7 +112,11 @@ export class ThreadObserver implements CallObserver {
       return { kind: "answered", className, method, durationMs, error };
     });
     try {
-      const sent = send(options, onRefused && ((error) => (end(error), onRefused(error))));
+      const endAndRefuse: typeof onRefused = onRefused && ((error) => {
+        end(error);
+        return onRefused(error);
+      });
+      const sent = send(options, endAndRefuse);
       if (kind === "ask") return endAtAnswer(sent, end);
       sent.then(() => end(), end);
       return sent;
@@ -278,7 +282,8 @@ function workSpan(
     return tracing.start({ name: work.name, kind: "SERVER", parent, attributes });
   }
   if (work.kind === "step") {
-    const [name, { attributes }] = [`step ${work.workflow}/${work.name}`, work];
+    const name = `step ${work.workflow}/${work.name}`;
+    const { attributes } = work;
     return tracing.start({ name, kind: "INTERNAL", parent: given, attributes });
   }
   if (work.kind === "receive") return undefined;

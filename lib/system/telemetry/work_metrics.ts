@@ -115,11 +115,17 @@ export class WorkMetrics {
     const { waitMs, handleMs, isStream, error } = call;
     const { served, waited, handled } = this.#rpc;
     const set = this.#methods.get(call.className, call.method, rpcAttributes, call);
-    const whole = failed(served, set, error) ?? (set.served ??= served.series(set.labels));
+    let whole = failed(served, set, error);
+    if (whole === undefined) {
+      set.served ??= served.series(set.labels);
+      whole = set.served;
+    }
     whole.add((waitMs + (handleMs ?? 0)) / 1_000);
-    (set.waited ??= waited.series(set.labels)).add(waitMs / 1_000);
+    set.waited ??= waited.series(set.labels);
+    set.waited.add(waitMs / 1_000);
     if (handleMs === undefined || isStream) return;
-    (set.handled ??= handled.series(set.labels)).add(handleMs / 1_000);
+    set.handled ??= handled.series(set.labels);
+    set.handled.add(handleMs / 1_000);
   }
 
   #answered(call: AnsweredCall): void {
@@ -132,7 +138,12 @@ export class WorkMetrics {
     const { sending, processing, sent, consumed } = this.#messaging;
     const set = this.#work[service][kind].get(name, group, messagingAttributes, work);
     const counter = kind === "send" ? sent : consumed;
-    (failed(counter, set, error) ?? (set.messages ??= counter.series(set.labels))).add(count);
+    let series = failed(counter, set, error);
+    if (series === undefined) {
+      set.messages ??= counter.series(set.labels);
+      series = set.messages;
+    }
+    series.add(count);
     if (kind !== "receive") addDuration(kind === "send" ? sending : processing, set, work);
   }
 }
@@ -149,7 +160,11 @@ function sourceOfError(work: Measurement): typeof SOURCES[number] | undefined {
 }
 
 function addDuration(family: Family, set: SeriesSet, work: AnsweredCall | FinishedWork): void {
-  const series = failed(family, set, work.error) ?? (set.duration ??= family.series(set.labels));
+  let series = failed(family, set, work.error);
+  if (series === undefined) {
+    set.duration ??= family.series(set.labels);
+    series = set.duration;
+  }
   series.add(work.durationMs / 1_000);
 }
 
@@ -172,7 +187,10 @@ class SeriesCache {
     const known = sets?.get(inner);
     if (known !== undefined) return known;
     const set = { labels: labelsOf(subject) };
-    if (this.#size++ < MAX_SERIES) this.#sets.set(outer, (sets ?? new Map()).set(inner, set));
+    if (this.#size < MAX_SERIES) {
+      this.#sets.set(outer, (sets ?? new Map()).set(inner, set));
+      this.#size++;
+    }
     return set;
   }
 }

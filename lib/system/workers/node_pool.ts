@@ -29,8 +29,10 @@ export class NodePool {
 
   constructor(workers: Workers, parts: ThreadParts, nodePrefix: string) {
     this.#workers = workers;
-    const { node, cluster, options } = this.#parts = parts;
-    const feed = this.feed = new ViewFeed(node.clock, cluster);
+    this.#parts = parts;
+    const { node, cluster, options } = parts;
+    const feed = new ViewFeed(node.clock, cluster);
+    this.feed = feed;
     const { nodeId, clock, limits, logger } = node;
     this.pool = new WorkerPool({
       clock,

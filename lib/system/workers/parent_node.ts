@@ -102,7 +102,10 @@ export class ParentNode implements OtherThreads {
   }
 
   onNamed(cell: ActorCell, metadata: Metadata): void | Promise<void> {
-    if (this.#placed.has(cell.actorId)) return void this.#placed.set(cell.actorId, metadata);
+    if (this.#placed.has(cell.actorId)) {
+      this.#placed.set(cell.actorId, metadata);
+      return;
+    }
     cell.watch(this.#watcher);
     return this.#ask("started", [cell.actorId, metadata]);
   }
@@ -202,7 +205,8 @@ export class ParentNode implements OtherThreads {
   }
 
   get #routes(): WorkerRoutes {
-    return this.#openRoutes ??= this.#makeRoutes();
+    this.#openRoutes ??= this.#makeRoutes();
+    return this.#openRoutes;
   }
 
   #makeRoutes(): WorkerRoutes {
@@ -229,7 +233,9 @@ export class ParentNode implements OtherThreads {
         await this.#parts.node.cellWithId(actorId)?.stop(reason, currentEnvelope());
       },
       kill: (actorId) => this.#parts.node.cellWithId(actorId)?.kill(),
-      observe: (what) => void (this.#observing = this.#observe(what)),
+      observe: (what) => {
+        this.#observing = this.#observe(what);
+      },
       lost: (workerId) => this.#routes.lost(workerId),
       finishWork: async (timeoutMs) => await this.#beginShutdown(timeoutMs).finishWork(),
       end: async () => {
@@ -243,7 +249,10 @@ export class ParentNode implements OtherThreads {
   async #observe(what: Parameters<WorkerRequests["observe"]>[0]): Promise<void> {
     await this.#observing;
     const { node } = this.#parts;
-    if (what === "nothing") return node.observer = undefined;
+    if (what === "nothing") {
+      node.observer = undefined;
+      return;
+    }
     try {
       const code = await loadOutsideCalls(() => import("../telemetry/worker_observer.ts"));
       node.observer = await code.workerObserver({
@@ -257,7 +266,8 @@ export class ParentNode implements OtherThreads {
   }
 
   #beginShutdown(timeoutMs: number): ThreadShutdown {
-    return this.#shutdown ??= new ThreadShutdown(this.#parts.host, this.links, timeoutMs);
+    this.#shutdown ??= new ThreadShutdown(this.#parts.host, this.links, timeoutMs);
+    return this.#shutdown;
   }
 
   async #spawn(

@@ -181,7 +181,8 @@ export class Workers implements OtherThreads {
   }
 
   get #nodePrefix(): string {
-    return this.#drawnPrefix ??= newNodePrefix(this.#parts.node.random);
+    this.#drawnPrefix ??= newNodePrefix(this.#parts.node.random);
+    return this.#drawnPrefix;
   }
 
   get #parts(): ThreadParts {
@@ -192,7 +193,8 @@ export class Workers implements OtherThreads {
   async #open(): Promise<NodePool> {
     const { NodePool, shutDown } = await poolCode.load();
     if (this.#isShuttingDown) throw shutDown();
-    return this.#nodePool ??= new NodePool(this, this.#parts, this.#nodePrefix);
+    this.#nodePool ??= new NodePool(this, this.#parts, this.#nodePrefix);
+    return this.#nodePool;
   }
 
   /** What references to the actors that were spawned in a worker use. */
