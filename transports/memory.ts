@@ -317,7 +317,7 @@ function sizeOf(piece: Piece): number {
 }
 
 function unknownName(address: string): PulsingRuntimeError {
-  return new PulsingRuntimeError(`Cannot look up ${address}: nobody knows the name`, {
+  return new PulsingRuntimeError(`Cannot look up ${address}: the host name is unknown`, {
     kind: "node-unreachable",
     retryable: true,
     address,

@@ -111,7 +111,7 @@ export class Behavior<M = unknown> implements Receiver {
    */
   receive(_message: unknown, _context: CellContext): never {
     throw new TypeError(
-      "Cannot run behavior: it is a recipe without state, spawn it or what its receiver() makes",
+      "Cannot run behavior: it is only a definition, spawn it or the result of its receiver()",
     );
   }
 }
@@ -396,10 +396,10 @@ class Reply {
 
   give(value: unknown): void {
     if (this.#state === "given") {
-      throw new TypeError("Cannot reply to the message: it has its reply already");
+      throw new TypeError("Cannot reply to the message: a reply was already given");
     }
     if (this.#state === "closed") {
-      throw new TypeError("Cannot reply to the message: the behavior is done with it");
+      throw new TypeError("Cannot reply to the message: its handler has already returned");
     }
     this.#state = "given";
     this.value = isPromise(value) ? Promise.resolve(value) : value; // calls its `then` only once
@@ -428,7 +428,7 @@ function isPromise(value: unknown): value is Promise<unknown> {
 
 function noAction(value: unknown): TypeError {
   return new TypeError(
-    `Cannot take the action of the behavior: ${describe(value)} is none, return "same", ` +
+    `Cannot use the handler's result: ${describe(value)} is not an action, return "same", ` +
       '"next(state)", "become(behavior)" or "stop()"',
   );
 }

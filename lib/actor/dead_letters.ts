@@ -171,7 +171,7 @@ class LetterReader {
 
 function tooManyReads(): PulsingRuntimeError {
   return new PulsingRuntimeError(
-    `Cannot read dead letters: ${MAX_WAITING_READS} reads wait already, await them first`,
+    `Cannot read dead letters: ${MAX_WAITING_READS} reads are already pending, await them first`,
     { kind: "limit-exceeded", retryable: true },
   );
 }

@@ -81,7 +81,7 @@ export class DelayedTimers {
 
 function tooManyTimers(actor: string): PulsingRuntimeError {
   return new PulsingRuntimeError(
-    `Cannot delay call to actor "${actor}": too many wait for their time`,
+    `Cannot delay call to actor "${actor}": too many delayed calls are pending`,
     { kind: "limit-exceeded", retryable: true, actor },
   );
 }

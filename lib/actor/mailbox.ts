@@ -119,7 +119,7 @@ export class Mailbox {
 }
 
 const FULL: Readonly<Record<MailboxOverflow, string>> = {
-  "wait": "its mailbox and the places of waiting senders are full, await earlier messages first " +
+  "wait": "its mailbox is full and too many senders are waiting, await earlier messages first " +
     '(option "mailboxCapacity", limit "mailboxWaiters")',
   "reject": 'its mailbox is full (option "mailboxCapacity")',
   "drop-oldest": "its mailbox is full, and a newer message took the place of this one " +

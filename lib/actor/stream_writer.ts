@@ -190,7 +190,9 @@ class ItemQueue<T> implements StreamSink<T> {
 
   /** Called when the writer is gone without having ended the stream. */
   abandon(): void {
-    this.end(closedError(`Cannot read stream ${this.#label}: its writer left before its end`));
+    this.end(
+      closedError(`Cannot read stream ${this.#label}: its writer was dropped without being closed`),
+    );
   }
 
   /** Called when the reader is gone. A read that still comes gets `failure`. */

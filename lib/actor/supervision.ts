@@ -102,9 +102,9 @@ export interface Supervision {
 /** The checks of the options, for the tables of spawns and classes. */
 export const SUPERVISION_OPTIONS: OptionTable<SupervisionOptions> = {
   restartPolicy: orNull(oneOf("never", "on-failure", "on_failure", "always")),
-  maxRestarts: range("an integer from 0 on", (n) => n === Infinity || integer(0).accepts(n)),
+  maxRestarts: range("a non-negative integer", (n) => n === Infinity || integer(0).accepts(n)),
   restartWindowMs: positive,
-  minBackoffMs: range("a finite number from 0 on", (n) => n >= 0 && n < Infinity),
+  minBackoffMs: range("a finite non-negative number", (n) => n >= 0 && n < Infinity),
   maxBackoffMs: duration,
   restartOn: orNull(callback),
 };

@@ -186,7 +186,7 @@ export class Backlog {
 
 function limitReached(limit: keyof Limits, value: number): PulsingRuntimeError {
   return new PulsingRuntimeError(
-    `Cannot send message: those that wait for room on the link have reached the limit "${limit}" ` +
+    `Cannot send message: the messages queued on the link have reached the limit "${limit}" ` +
       `of ${value}, await earlier ones first`,
     { kind: "limit-exceeded", retryable: true },
   );

@@ -80,7 +80,7 @@ export class StreamLoad {
 /** The error for a message that arrives while the load of its link is full. */
 export function loadIsFull(what: "call" | "stream item"): PulsingRuntimeError {
   return new PulsingRuntimeError(
-    `Cannot take ${what}: what came before over the same link and still waits is too much, ` +
+    `Cannot take ${what}: too many earlier messages of this link are still unhandled, ` +
       'await earlier messages first (limit "maxHeldBytes")',
     { kind: "limit-exceeded", retryable: true },
   );

@@ -174,7 +174,7 @@ export class Links {
 
   /** Logs that the transport closed a connection because this node could not serve it. */
   unserved(error: Error): void {
-    this.#host.warnings.warn("unserved", "incoming connection not served", { error });
+    this.#host.warnings.warn("unserved", "could not serve an incoming connection", { error });
   }
 
   /**

@@ -426,7 +426,7 @@ function end(ending: GlobalSystem): Promise<void> {
 
 function shutDownMeanwhile(): PulsingRuntimeError {
   return new PulsingRuntimeError(
-    "Cannot initialize the global system: it is shut down meanwhile",
+    "Cannot initialize the global system: it was shut down while it was starting",
     { kind: "shutdown" },
   );
 }

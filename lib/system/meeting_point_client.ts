@@ -16,7 +16,7 @@ export async function meetNode(links: Links, nodeId: NodeId, address: string): P
       throw error;
     }
     throw new PulsingRuntimeError(
-      `Cannot meet node ${nodeId}: another program listens at ${address} by now`,
+      `Cannot meet node ${nodeId}: another program now listens at ${address}`,
       { kind: "node-unreachable", retryable: true, nodeId, address, cause: error },
     );
   }
@@ -54,9 +54,11 @@ export class MeetingPointClient {
         kind: "shutdown",
       }),
     );
-    const left = this.#dispose().catch((error) => logger.warn("meeting point not left", { error }));
+    const left = this.#dispose().catch((error) =>
+      logger.warn("could not leave the meeting point", { error })
+    );
     if (await endsWithin(clock, left, timeoutMs)) return;
-    logger.warn("meeting point not left", { error: `no answer within ${timeoutMs} ms` });
+    logger.warn("could not leave the meeting point", { error: `no answer within ${timeoutMs} ms` });
   }
 
   async #dispose(): Promise<void> {

@@ -244,7 +244,7 @@ function blockWarning(block: BlockReport): string {
   const start = "the event loop was blocked";
   if (!isStarved(block)) {
     const guess = block.isCertain ? "" : ", probably";
-    return `${start}${guess} by this code: give long computing to a worker`;
+    return `${start}${guess} by this code: move long computations to a worker`;
   }
   return block.isCertain
     ? `${start} in this code, with little CPU time: it waits synchronously, or the machine is overloaded`

@@ -144,7 +144,7 @@ export class Placement {
     const ref = await (from === undefined ? ask() : this.#askDuring(from, ask));
     if (ref instanceof ActorRef) return ref;
     throw new PulsingRuntimeError(
-      `Cannot spawn class "${request.className}": node ${nodeId} gave no actor`,
+      `Cannot spawn class "${request.className}": node ${nodeId} did not return an actor`,
       { kind: "spawn-failed", nodeId },
     );
   }
@@ -221,7 +221,7 @@ function unknownClass(
 
 function nodeNotFound(nodeId: NodeId): PulsingRuntimeError {
   return new PulsingRuntimeError(
-    `Cannot spawn on node "${nodeId}": it is no member that can be reached`,
+    `Cannot spawn on node "${nodeId}": it is not a reachable member of the cluster`,
     { kind: "node-not-found", retryable: true, nodeId },
   );
 }

@@ -150,7 +150,9 @@ function makerOf(actor: unknown): () => Receiver {
     if (made instanceof Behavior) return made.receiver();
     if (isReceiver(made)) return made;
     discardPromise(made);
-    throw new TypeError("Cannot spawn actor: what the function made has no receive method");
+    throw new TypeError(
+      "Cannot spawn actor: the object that the function returned has no receive method",
+    );
   };
 }
 
@@ -166,7 +168,7 @@ function checkRestartable(
   }
   if (typeof actor === "function" || actor instanceof Behavior) return;
   throw new TypeError(
-    "Cannot spawn actor: one that is to be restarted must be made anew, pass a function that " +
+    "Cannot spawn actor: a restart needs a new object, pass a function that " +
       "makes it",
   );
 }

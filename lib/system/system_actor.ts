@@ -228,7 +228,7 @@ export function observe(
       const { className, options = {} } = request ?? {}; // another node may send anything
       if (typeof className !== "string" || typeof options !== "object" || options === null) {
         throw new TypeError(
-          "Cannot spawn actor: the request names no class, or its options are none",
+          "Cannot spawn actor: the request needs a class name and an object of options",
         );
       }
       const definition = definitionNamed(className) ?? await lateDefinition(className, nodeId);
@@ -272,7 +272,7 @@ async function lateDefinition(name: string, nodeId: NodeId): Promise<RemoteClass
 
 function shutsDown(className: string, nodeId: NodeId): PulsingRuntimeError {
   return new PulsingRuntimeError(
-    `Cannot spawn class "${className}" on node ${nodeId}: the node shuts down`,
+    `Cannot spawn class "${className}" on node ${nodeId}: the node is shutting down`,
     { kind: "node-unreachable", retryable: true, nodeId },
   );
 }

@@ -96,7 +96,7 @@ export class ByteReader {
       case 0xd3:
         return exactly(this.#view.getBigInt64(this.#skip(8)));
       default:
-        throw malformed(`byte ${head} begins no value`);
+        throw malformed(`byte ${head} does not begin a value`);
     }
   }
 

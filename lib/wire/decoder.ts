@@ -151,7 +151,9 @@ export class Decoder {
     this.#deeper();
     for (let index = 0; index < length; index++) {
       const key = this.#reader.shortKey() ?? this.#value();
-      if (typeof key !== "string" && typeof key !== "number") throw malformed("a key is no text");
+      if (typeof key !== "string" && typeof key !== "number") {
+        throw malformed("a key is not a string");
+      }
       if (key === "__proto__") throw malformed('a key is "__proto__"');
       record[key] = this.#value();
     }
@@ -218,7 +220,7 @@ export class Decoder {
   #back(): unknown {
     const number = this.#reader.float64();
     if (!Number.isInteger(number) || number < 0 || number >= this.#objects) {
-      throw malformed("a back reference leads nowhere");
+      throw malformed("a back reference has no target");
     }
     return this.#seen[number];
   }
@@ -307,7 +309,9 @@ export class Decoder {
       : head === 0xdc
       ? this.#reader.uint16()
       : head & 0x0f;
-    if (head < 0xdc && (head & 0xf0) !== 0x90) throw malformed("an extension holds no list");
+    if (head < 0xdc && (head & 0xf0) !== 0x90) {
+      throw malformed("an extension does not contain a list");
+    }
     this.#checkCount(count);
     this.#deeper();
     return count;
@@ -347,7 +351,7 @@ const NO_BUFFERS: readonly Uint8Array[] = Object.freeze([]);
 
 function toRegExp(source: unknown, flags: unknown): RegExp {
   if (typeof source !== "string" || typeof flags !== "string") {
-    throw malformed("a regular expression is no text");
+    throw malformed("the source or flags of a regular expression are not strings");
   }
   try {
     return new RegExp(source, flags);

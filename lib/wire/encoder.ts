@@ -352,7 +352,7 @@ export class Encoder {
     if (kind < 0) throw this.#refuse("a buffer of an unknown kind", "send a typed array");
     const whole = value instanceof ArrayBuffer ? value : value.buffer;
     if (whole instanceof ArrayBuffer && whole.detached) {
-      throw this.#refuse("a detached buffer", "it was given away before");
+      throw this.#refuse("a detached buffer", "it has already been transferred");
     }
     const source = new Uint8Array(whole, isView(value) ? value.byteOffset : 0, value.byteLength);
     if (!this.#isOutOfBand || source.length < this.#outOfBandFrom) {

@@ -85,7 +85,7 @@ export function checkLayout({ dtype, shape, strides }: BufferLayout, bytes: numb
   if (typeof dtype !== "string" || !Object.hasOwn(ITEM_BYTES, dtype)) {
     const known = Object.keys(ITEM_BYTES).join(", ");
     throw new TypeError(
-      `Cannot describe buffers: dtype "${shownValue(dtype)}" is none of ${known}`,
+      `Cannot describe buffers: dtype "${shownValue(dtype)}" is not one of ${known}`,
     );
   }
   const item = ITEM_BYTES[dtype];
@@ -112,7 +112,7 @@ function checkIntegers(what: string, list: readonly number[], least: number): vo
     list.every((number) => Number.isSafeInteger(number) && number >= least);
   if (isGood) return;
   throw new TypeError(
-    `Cannot describe buffers: ${what} "${shownValue(list)}" is no list of up to ` +
+    `Cannot describe buffers: ${what} "${shownValue(list)}" is not a list of up to ` +
       `${MAX_DIMENSIONS} integers${least === 0 ? " from 0 on" : ""}`,
   );
 }

@@ -144,10 +144,12 @@ export function detachTransferred(parts: readonly Uint8Array[]): readonly Outgoi
 function checkBuffer(buffer: unknown, index: number, listed: ReadonlySet<unknown>): void {
   if (!(buffer instanceof ArrayBuffer)) {
     const isShared = buffer instanceof SharedArrayBuffer;
-    throw notTransferable(index, isShared ? "it is shared memory" : "it is no ArrayBuffer");
+    throw notTransferable(index, isShared ? "it is shared memory" : "it is not an ArrayBuffer");
   }
   if (listed.has(buffer)) throw notTransferable(index, "it is listed twice");
-  if (buffer.detached) throw notTransferable(index, "it is detached, given away before");
+  if (buffer.detached) {
+    throw notTransferable(index, "it is detached, it has already been transferred");
+  }
   if (buffer.resizable) throw notTransferable(index, "it is resizable");
 }
 

@@ -16,7 +16,7 @@ export function toView(kind: number, bytes: Uint8Array): unknown {
   if (View === undefined) throw malformed("a buffer is of an unknown kind");
   if (kind === UINT8_VIEW) return bytes;
   const size = View.BYTES_PER_ELEMENT ?? 1;
-  if (bytes.length % size !== 0) throw malformed("a typed array has a broken element");
+  if (bytes.length % size !== 0) throw malformed("a typed array ends in the middle of an element");
   // A copy is needed if an ArrayBuffer would be longer than its content, or if elements do not
   // align.
   const isUsable = kind === BARE_BUFFER

@@ -81,7 +81,7 @@ export class Message {
       throw new TypeError(`Cannot make message: its type is a ${typeof type}, expected a text`);
     }
     if (content.form === "bytes" && !(content.body instanceof Uint8Array)) {
-      throw new TypeError(`Cannot make message "${type}": its payload is no Uint8Array`);
+      throw new TypeError(`Cannot make message "${type}": its payload is not a Uint8Array`);
     }
     this.type = type;
     this.#content = content;
@@ -171,10 +171,13 @@ export class Message {
     try {
       return JSON.parse(textDecoder.decode(payload));
     } catch (cause) {
-      throw new PulsingRuntimeError(`Cannot read message "${this.type}": its bytes are no JSON`, {
-        kind: "not-decodable",
-        cause,
-      });
+      throw new PulsingRuntimeError(
+        `Cannot read message "${this.type}": its bytes are not valid JSON`,
+        {
+          kind: "not-decodable",
+          cause,
+        },
+      );
     }
   }
 
@@ -191,7 +194,7 @@ export class Message {
    */
   stream(): MessageStream {
     const { form, body } = this.#content;
-    if (form !== "stream") throw this.#isNot("stream", "no stream, read payload or unpack()");
+    if (form !== "stream") throw this.#isNot("stream", "not a stream, read payload or unpack()");
     if (this.#isTaken) {
       throw new PulsingRuntimeError(
         `Cannot read stream of message "${this.type}": it was taken already`,

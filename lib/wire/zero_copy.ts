@@ -210,7 +210,9 @@ function checkOptions({ buffers, transport, checksum }: ZeroCopyOptions): void {
     );
   }
   if (transport !== undefined && typeof transport !== "string") {
-    throw new TypeError(`Cannot describe buffers: transport "${shownValue(transport)}" is no text`);
+    throw new TypeError(
+      `Cannot describe buffers: transport "${shownValue(transport)}" is not a string`,
+    );
   }
   if (checksum === undefined || checksum === true) return;
   if (Number.isInteger(checksum) && checksum >= 0 && checksum < 2 ** 32) return;

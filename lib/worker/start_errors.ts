@@ -19,7 +19,7 @@ export function lostAtStart(error: unknown): PulsingRuntimeError {
 /** No worker can take an actor, and no other one may be started. */
 export function allStuck(count: number): PulsingRuntimeError {
   return new PulsingRuntimeError(
-    `Cannot start worker: all ${count} compute for actors that were killed, end such loops or ` +
+    `Cannot start worker: all ${count} are still running code of killed actors, end such loops or ` +
       "restart the process, or raise limits.maxStuckWorkers",
     { kind: "limit-exceeded", retryable: true },
   );

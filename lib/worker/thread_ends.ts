@@ -75,7 +75,9 @@ export class ThreadEnds {
       actors: listed([...relayed.keys()], labelOf),
     });
     this.#givenUp.set(id, worker);
-    worker.link.abort(threadEnded(id, new Error(`Cannot kill actor "${killed}": it computed on`)));
+    worker.link.abort(
+      threadEnded(id, new Error(`Cannot kill actor "${killed}": its code kept running`)),
+    );
     if (this.#endsBusyThreads) thread.terminate();
     // A busy thread that is terminated on Deno computes on, and its end is not reported.
     else thread.probe(() => thread.terminate());
@@ -141,12 +143,12 @@ export class ThreadEnds {
   }
 }
 
-const GIVEN_UP = "a worker was given up: it computes for an actor that was killed";
+const GIVEN_UP = "a worker was abandoned: it is still running the code of a killed actor";
 
 const STILL_COMPUTES = "and takes a core until it ends by itself, since this runtime cannot end it";
 
 const CANNOT_BE_ENDED =
-  "a worker computes and this runtime cannot end it: at worst it takes a core until the process ends";
+  "a worker is busy and this runtime cannot end it: at worst it takes a core until the process ends";
 
 /** How many actors a log line names. */
 const MAX_LISTED = 8;

@@ -81,7 +81,7 @@ export class WorkerMonitor {
     const { limits, logger, labelOf } = this.#host;
     const forMs = limits.workerProbeMs * limits.workerSilentProbes;
     const { id, actors, runningActor } = worker;
-    logger.warn("a worker gives no sign of life: it computes, its actors wait", {
+    logger.warn("a worker is not responding: its thread is busy, so its actors have to wait", {
       worker: id,
       forMs,
       actors,

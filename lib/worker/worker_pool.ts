@@ -237,7 +237,9 @@ export class WorkerPool {
   #launch(launcher: WorkerLauncher, id: WorkerId, current: CurrentActor): WorkerThread {
     const { settings } = this.#host;
     try {
-      if (this.#started > MAX_WORKERS) throw new RangeError("Cannot number worker: too many were");
+      if (this.#started > MAX_WORKERS) {
+        throw new RangeError("Cannot start worker: all worker ids of this node have been used");
+      }
       const onEnd = (end: ThreadEnd) => this.threads.ended(id, end);
       return launcher.launch(settings(id, current.memory), onEnd);
     } catch (error) {

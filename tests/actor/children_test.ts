@@ -148,7 +148,7 @@ test("a parent without a policy goes on, and its child's end is logged", async (
   await node.clock.advance(BACKOFF_MS);
   assert.equal(await parent.incr(), 2);
   assert.deepEqual(node.complaints, [
-    "a child failed for good and its parent does not watch it",
+    "a child failed permanently and its parent does not watch it",
   ]);
 });
 

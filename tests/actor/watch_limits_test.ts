@@ -119,7 +119,7 @@ test("watches above the limit of the other node are refused for now, and both no
   assert.equal(near.links.get(far.node.nodeId), link, "the link was cut");
   assert.deepEqual([near.watches.size, watchersOf(cells)], [4, [1, 1, 0, 0]]);
   assert.deepEqual(both.warnings(), [
-    ["watch refused: the other node takes no more of this one"],
+    ["watch refused: the other node's limit of watches is reached"],
     ["watch refused: the peer watches too many actors"],
   ]);
   assert.equal(await pumped(clock, refs[3]!.asType(Subject).ping()), "pong");

@@ -194,7 +194,7 @@ test("news that cannot be sent is logged and harms neither the node nor the link
   await one.spawn({ receive: () => "short" }, { name: "short" });
   await one.spawn({ receive: () => "long" }, { name: Array(4).fill("l".repeat(60)).join("/") });
   await town.clock.advance(1_000);
-  assert.ok(logged.includes("news not sent"), String(logged));
+  assert.ok(logged.includes("could not send a cluster update"), String(logged));
   assertJoined(other, 2);
   assert.equal(town.systems[1]!.allNamedActors()[0]?.path, "actors/short");
 });

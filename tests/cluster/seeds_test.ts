@@ -67,7 +67,7 @@ test("join-failed names each seed: one unknown, one refused at all of its addres
   const seeds = ["unknown:1", "empty:1", "b:1", "a:1"];
   const { outcome } = await timeOut(town, town.start("a:1", { seeds, joinTimeoutMs: 1_000 }));
   assert.ok(pul.isPulsingError(outcome, "join-failed"), String(outcome));
-  assert.match(outcome.message, /unknown:1 \(Cannot look up unknown:1: nobody knows the name\)/);
+  assert.match(outcome.message, /unknown:1 \(Cannot look up unknown:1: the host name is unknown\)/);
   assert.match(
     outcome.message,
     /empty:1 \(Cannot reach node at [cde]:1: [^)]*, and 2 more of its addresses failed\)/,

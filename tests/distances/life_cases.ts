@@ -95,7 +95,7 @@ export const LIFE_CASES: readonly Case[] = [
     },
     get expected() {
       const interrupted = new pul.PulsingRuntimeError(
-        `Cannot finish the call to actor "${anId}": it was killed while it worked on it`,
+        `Cannot finish the call to actor "${anId}": it was killed while handling the call`,
         { kind: "call-interrupted", retryable: true, actor: anId, nodeId: anId },
       );
       return [interrupted, stopped(), stopped()];

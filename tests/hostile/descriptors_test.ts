@@ -60,9 +60,9 @@ const WRONG: Readonly<Record<string, readonly [readonly unknown[], RegExp]>> = {
     [1, BUFFERS, "float32", [2 ** 50, 2 ** 50, 2 ** 50]],
     /they have 8 bytes/,
   ],
-  "a shape that is no list": [[1, BUFFERS, "float32", { length: 1 }], /is no list/],
+  "a shape that is no list": [[1, BUFFERS, "float32", { length: 1 }], /is not a list/],
   "a type of element that nobody knows": [[1, BUFFERS, "float33"], /dtype "float33"/],
-  "a type of element that is no text": [[1, BUFFERS, { a: 1 }], /is none of/],
+  "a type of element that is no text": [[1, BUFFERS, { a: 1 }], /is not one of/],
   "strides beyond the end": [
     [1, BUFFERS, "float32", [2], [8]],
     /expected bytes 0 to 12 for shape \[2\] with strides \[8\]/,
@@ -74,7 +74,7 @@ const WRONG: Readonly<Record<string, readonly [readonly unknown[], RegExp]>> = {
   ],
   "a checksum that is no number": [[...GOOD.slice(0, 6), "crc"], /neither true nor a CRC-32/],
   "a checksum to be computed": [[...GOOD.slice(0, 6), true], /expected true/],
-  "a transport that is no text": [[1, BUFFERS, "int8", [8], undefined, 9], /is no text/],
+  "a transport that is no text": [[1, BUFFERS, "int8", [8], undefined, 9], /is not a string/],
 };
 
 for (const [name, [fields, message]] of Object.entries(WRONG)) {

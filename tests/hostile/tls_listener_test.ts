@@ -112,7 +112,7 @@ test("TLS without a certificate is refused, and so is an older TLS", async () =>
   await using at = await arena();
   const nobody = await speakTls(at.addr, { ALPNProtocols: ["pulsing/1"] });
   assert.equal(nobody.heard[4], FrameKind.reject);
-  assert.match(String.fromCharCode(...nobody.heard), /shows no certificate/);
+  assert.match(String.fromCharCode(...nobody.heard), /presented no certificate/);
   const old = await speakTls(at.addr, { maxVersion: "TLSv1.2" });
   assert.deepEqual([old.isSecured, old.heard], [false, []]);
   await assertLetsIn(at);

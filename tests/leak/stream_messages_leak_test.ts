@@ -41,7 +41,7 @@ test("a read that waits fails when the writer was collected before its end", asy
   assert.deepEqual(await items.next(), { done: false, value: 1 });
   const error = await failure(items.next());
   assert.ok(isPulsingError(error, "stream-closed"));
-  assert.match(error.message, /its writer left before its end/);
+  assert.match(error.message, /its writer was dropped without being closed/);
 });
 
 test("a loop that waits keeps its stream although nobody else does", async () => {

@@ -148,8 +148,8 @@ test("a machine that was starved of CPU was blamed on the computing of an actor"
   const cases: [ms: number, cpuMs: number | undefined, isCertain: boolean, RegExp][] = [
     [2_000, 30, false, /little CPU time: the machine is overloaded, or this code waits/],
     [600, 30, true, /in this code, with little CPU time: it waits synchronously, or the machine/],
-    [2_000, 1_900, false, /probably by this code: give long computing/],
-    [600, 300, true, /blocked by this code: give long computing/],
+    [2_000, 1_900, false, /probably by this code: move long computations/],
+    [600, 300, true, /blocked by this code: move long computations/],
     [9_000, 500, true, /blocked by this code/], // too long on any machine
     [2_000, undefined, false, /probably by this code/],
   ];

@@ -66,7 +66,7 @@ test("spawnNamedFactory and spawning restart what a function makes", async () =>
 
 test("an instance with a restart policy is refused: it cannot be made again", async () => {
   await using system = await pul.actorSystem();
-  const wanted = /must be made anew, pass a function/;
+  const wanted = /a restart needs a new object, pass a function/;
   await assert.rejects(system.spawnNamed("tally", new Tally(), onFailure.options), wanted);
   const spawning = system.spawning().name("tally").supervision(onFailure);
   await assert.rejects(spawning.spawn(new Tally()), TypeError);

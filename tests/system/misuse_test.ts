@@ -31,7 +31,7 @@ test("async functions where sync ones are expected fail what they were asked, an
   const options = { name: "f", restartPolicy: "on-failure", maxRestarts: 0, restartOn } as const;
   const failing = await system.spawnClass(Failing, options);
   const rejections = await unhandled(async () => {
-    await assert.rejects(lazy.ask(1), /something else than one of the candidates/);
+    await assert.rejects(lazy.ask(1), /not one of the candidates/);
     await assert.rejects(system.spawn(wrong as never), /has no receive/);
     await assert.rejects(failing.fail(), /on purpose/);
     await assert.rejects(failing.fail(), { kind: "actor-stopped" }); // it counted as a failure

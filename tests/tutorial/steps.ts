@@ -36,7 +36,7 @@ export function isShown(printed: { stdout: string; stderr: string }, shown: stri
   const log = lines.filter((line) => line.startsWith("pulsing "));
   // A busy machine can hold any process for seconds, and a node then says so.
   const stderr = printed.stderr.replace(/^\S+Z (?=pulsing )/gm, "").replace(
-    /^pulsing warn: (this node did nothing for so long|the event loop was blocked).*\n?/gm,
+    /^pulsing warn: (this node was blocked for so long|the event loop was blocked).*\n?/gm,
     "",
   );
   return matches(printed.stdout, lines.filter((line) => !log.includes(line))) &&

@@ -49,7 +49,7 @@ test("stuck worker: when too many are stuck a spawn says so, and what to do", as
 test("stuck worker: others that live with a killed endless loop go on in another worker", async () => {
   const { said, logged } = await run("among others");
   assert.deepEqual(said, ["node-lost node-lost", "1", "down"]);
-  const givenUp = logged.filter((line) => line.includes("a worker was given up"));
+  const givenUp = logged.filter((line) => line.includes("a worker was abandoned"));
   assert.equal(givenUp.length, 1);
   assert.match(givenUp[0]!, /killed="actors\/cpu"/);
 });

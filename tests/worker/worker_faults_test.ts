@@ -244,7 +244,7 @@ test("worker faults: a worker that computes is reported once, and nothing fails"
   await using _ = system;
   const core = (await system.resolve("system/core")).asType(pul.SystemActor);
   const actor = await Fragile.spawn({ system, placement });
-  const silent = () => lines.filter((line) => line.includes("no sign of life"));
+  const silent = () => lines.filter((line) => line.includes("is not responding"));
   await using job = await longJob();
   const spinning = actor.spin(job.folder);
   const queued = actor.incr();
@@ -282,7 +282,7 @@ for (const how of ["spin", "spinLater"] as const) {
     const other = await Fragile.spawn({ system, placement, name: "other" });
     await using job = await longJob();
     const spinning = actor[how](job.folder);
-    await eventually(() => lines.some((line) => line.includes("no sign of life")));
+    await eventually(() => lines.some((line) => line.includes("is not responding")));
     const waiting = other.incr().catch((error: unknown) => error);
     system.kill("other");
     assert.ok(pul.isPulsingError(await waiting));
@@ -300,7 +300,7 @@ test("worker faults: the kill of who made it in the worker cost an actor its lon
   const actor = (await maker.another()).asType(Fragile);
   await using job = await longJob();
   const spinning = actor.spinLater(job.folder);
-  await eventually(() => lines.some((line) => line.includes("no sign of life")));
+  await eventually(() => lines.some((line) => line.includes("is not responding")));
   system.kill("maker");
   await job.end();
   assert.equal(await spinning, "done");

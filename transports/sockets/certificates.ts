@@ -151,7 +151,7 @@ async function authorityOf(seed: Uint8Array): Promise<Authority> {
  */
 async function publicKeyOf(key: Key): Promise<Uint8Array<ArrayBuffer>> {
   const { x } = await crypto.subtle.exportKey("jwk", key);
-  if (x === undefined) throw new TypeError("Cannot make an authority: its key has no public half");
+  if (x === undefined) throw new TypeError("Cannot make an authority: its key has no public part");
   return new Uint8Array(Buffer.from(x, "base64url"));
 }
 

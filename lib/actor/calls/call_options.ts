@@ -77,7 +77,7 @@ export interface CallWait {
 const OPTIONS = {
   timeoutMs: duration,
   signal: abortSignal,
-  headers: check("texts by name", (value) => isObject(value) && !Array.isArray(value)),
+  headers: check("an object of strings", (value) => isObject(value) && !Array.isArray(value)),
   traceparent: text,
 } satisfies OptionTable<CallOptions>;
 

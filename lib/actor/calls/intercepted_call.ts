@@ -204,7 +204,9 @@ export class Call implements InterceptedCall {
     checkOptions("next", changes, CHANGE_OPTIONS);
     const { payload = this.payload, headers } = changes;
     if (headers !== undefined && this.direction === "incoming") {
-      throw new TypeError("Cannot change the headers of an incoming call: they have travelled");
+      throw new TypeError(
+        "Cannot change the headers of an incoming call: only outgoing headers can be changed",
+      );
     }
     if (this.method !== undefined && !Array.isArray(payload)) {
       throw new TypeError(`Cannot change the arguments of "${this.method}": expected a list`);

@@ -125,7 +125,7 @@ function step(
   let isUsed = false;
   // Async, so that the interceptor gets every error of the call as a rejection.
   return interceptor(call, async (changes) => {
-    if (isUsed) throw new TypeError("Cannot call next again: the call has gone on already");
+    if (isUsed) throw new TypeError("Cannot call next again: an interceptor may call it only once");
     isUsed = true;
     const next = changes !== undefined && call instanceof Call ? call.changed(changes) : call;
     return await step(list, index + 1, next, last);

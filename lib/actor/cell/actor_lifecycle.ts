@@ -239,7 +239,7 @@ export class ActorLifecycle {
     if (failure === undefined || this.watches.isWatching(child)) return;
     const { node, label, state } = this.#cell;
     if (this.canRestart && state === "running") return this.#restart("failure", failure);
-    node.logger.error("a child failed for good and its parent does not watch it", {
+    node.logger.error("a child failed permanently and its parent does not watch it", {
       actor: label,
       child,
       error: failure,

@@ -94,7 +94,7 @@ export function callInterrupted(
   cause?: Error,
 ): PulsingRuntimeError {
   return new PulsingRuntimeError(
-    `Cannot finish the call to actor "${actor}": it ${why} while it worked on it`,
+    `Cannot finish the call to actor "${actor}": it ${why} while handling the call`,
     {
       kind: "call-interrupted",
       retryable: true,

@@ -89,7 +89,7 @@ export class Watches {
 
 function tooManyWatches(label: string): PulsingRuntimeError {
   return new PulsingRuntimeError(
-    `Cannot watch from actor "${label}": it watches too many already, unwatch some first`,
+    `Cannot watch from actor "${label}": it already watches too many actors, unwatch some first`,
     { kind: "limit-exceeded", actor: label },
   );
 }

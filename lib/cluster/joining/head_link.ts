@@ -66,7 +66,7 @@ export class HeadLink {
   async open(timeoutMs: number): Promise<void> {
     const { node: { logger } } = this.#options;
     const first = timeoutMs > 0 ? await this.#linkWithin(timeoutMs) : undefined;
-    this.#keep(first).catch((error) => logger.debug("looking for the head was ended", { error }));
+    this.#keep(first).catch((error) => logger.debug("stopped looking for the head", { error }));
   }
 
   async #keep(first: Link | undefined): Promise<never> {

@@ -93,14 +93,14 @@ export class InitialSync {
 
 function notTold(timeoutMs: number): PulsingRuntimeError {
   return new PulsingRuntimeError(
-    `Cannot join the cluster: no linked node has told what it knows within ${timeoutMs} ms`,
+    `Cannot join the cluster: no linked node sent its members and names within ${timeoutMs} ms`,
     { kind: "join-failed", retryable: true },
   );
 }
 
 function lostTooEarly(nodeId: NodeId): PulsingRuntimeError {
   return new PulsingRuntimeError(
-    `Cannot join through node ${nodeId}: the link ended before it had told what it knows`,
+    `Cannot join through node ${nodeId}: the link ended before the node had sent its members and names`,
     { kind: "node-lost", retryable: true, nodeId },
   );
 }

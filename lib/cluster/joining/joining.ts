@@ -71,7 +71,7 @@ export class Joining {
 
   #inBackground(work: () => Promise<never>): void {
     const { logger } = this.#options.node;
-    work().catch((error) => logger.debug("looking at seeds was ended", { error }));
+    work().catch((error) => logger.debug("stopped probing the seeds", { error }));
   }
 
   async #linkWithin(seeds: readonly string[], timeoutMs: number): Promise<void> {

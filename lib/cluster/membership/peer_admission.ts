@@ -20,7 +20,7 @@ export function judgePeer(
   if (theirs > MAX_INCARNATION) {
     return {
       reason: "protocol",
-      message: "the dialling node has an incarnation above the highest",
+      message: "the dialling node has an incarnation above the maximum",
     };
   }
   if (member === undefined || member.incarnation < theirs) return undefined;

@@ -32,7 +32,7 @@ function plainText(policy: string, option: string, { method, payload }: PolicyCa
   if (typeof value === "number" || typeof value === "bigint") return String(value);
   if (method === undefined && value === undefined) {
     throw new TypeError(
-      `Cannot choose an instance with ${policy}: there is no call to take a text from, ` +
+      `Cannot choose an instance with ${policy}: there is no call to derive a string from, ` +
         `choose for each call or pass "${option}"`,
     );
   }

@@ -47,7 +47,7 @@ export class MemberLog {
   unlinked(nodeId: NodeId, error: unknown): void {
     if (this.#unlinked.has(nodeId)) return;
     this.#unlinked.add(nodeId);
-    this.#logger.debug("a member cannot be linked", { nodeId, error });
+    this.#logger.debug("cannot link to a member", { nodeId, error });
   }
 
   /** A node is linked. */

@@ -90,7 +90,10 @@ export class MessageSender {
     try {
       link.control(part);
     } catch (error) {
-      this.#warnings.warn("not sent", "news not sent", { nodeId: link.nodeId, error });
+      this.#warnings.warn("not sent", "could not send a cluster update", {
+        nodeId: link.nodeId,
+        error,
+      });
     }
   }
 }

@@ -15,7 +15,7 @@ const FAILING_INTERVALS = 5;
 const SHARED = "several nodes have one address, so they are reached only over links that they " +
   'have dialled: give each a port of its own, and set "advertise" to where others can dial it';
 
-const UNREACHABLE = "a member is alive but cannot be reached from here: open the way to its " +
+const UNREACHABLE = "a member is alive but cannot be reached from here: allow connections to its " +
   'address, or set its "advertise" to one that this node can dial';
 
 /** Warns once of each member and of each shared address; of many, only of one a minute. */

@@ -134,8 +134,8 @@ export class ViewDriver<V extends ClusterView> {
 
   #warnOfPause(lateMs: number): void {
     if (lateMs < LONG_PAUSE_MS || this.#options.links.all.length === 0) return;
-    const text = "this node did nothing for so long that others may take it for dead: " +
-      "give long computing to a worker";
+    const text = "this node was blocked for so long that others may declare it dead: " +
+      "move long computations to a worker";
     this.#warnings.warn("stall", text, { ms: Math.round(lateMs) });
   }
 
@@ -150,7 +150,8 @@ export class ViewDriver<V extends ClusterView> {
     for (const addr of view.takeSharedAddresses?.() ?? []) this.#options.reach.shared(view, addr);
     const ignored = view.takeIgnored();
     if (ignored === undefined) return;
-    const text = "news ignored for want of room: raise maxMembers or maxRegistryEntries";
+    const text =
+      "cluster updates ignored because a table is full: raise maxMembers or maxRegistryEntries";
     this.#options.node.logger.warn(text, { ...ignored });
   }
 

@@ -202,7 +202,10 @@ function readText(head: HeadReader, room: number): string {
 function countUpTo(head: HeadReader, most: number): number {
   const count = head.varint();
   if (count <= most) return count;
-  throw new PulsingRuntimeError(`Cannot read call: it has ${count} parts where ${most} may be`, {
-    kind: "protocol-violation",
-  });
+  throw new PulsingRuntimeError(
+    `Cannot read call: it has ${count} parts, above the limit of ${most}`,
+    {
+      kind: "protocol-violation",
+    },
+  );
 }

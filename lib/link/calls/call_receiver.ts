@@ -64,7 +64,7 @@ export class CallReceiver implements ReplyLink {
     const callId = head.varint();
     if (!this.#parts.ids.isPeers(callId) || this.#calls.get(callId) !== undefined) {
       throw new PulsingRuntimeError(
-        `Cannot take call ${callId}: the peer cannot have made it now`,
+        `Cannot take call ${callId}: its id is not valid for a new call from this peer`,
         {
           kind: "protocol-violation",
         },
@@ -196,7 +196,7 @@ function cancelStream(value: unknown): void {
 }
 
 function noArguments(method: string): PulsingRuntimeError {
-  return new PulsingRuntimeError(`Cannot call method "${method}": its arguments are no list`, {
+  return new PulsingRuntimeError(`Cannot call method "${method}": its arguments are not a list`, {
     kind: "invalid-message",
     method,
   });

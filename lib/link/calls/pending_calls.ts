@@ -95,7 +95,7 @@ function withPath(path: ActorPath, error: Error): Error {
 /** The error for a call above `limits.maxPendingCalls`, on either side. */
 export function tooManyCalls(): PulsingRuntimeError {
   return new PulsingRuntimeError(
-    "Cannot send call: too many on this link wait for their answer, await earlier ones first " +
+    "Cannot send call: too many calls on this link are unanswered, await earlier ones first " +
       '(limit "maxPendingCalls")',
     { kind: "limit-exceeded", retryable: true },
   );

@@ -12,7 +12,7 @@ export function faultOf({ actorId, nodeId, address, path }: RefRecord): string |
   if (!isId(actorId)) return "the actor id is not 32 hex digits";
   if (!isId(nodeId)) return "the node id is not 32 hex digits";
   if (address !== undefined && !isAddress(address)) return 'the address is not "host:port"';
-  if (path !== undefined && !isPath(path)) return "the path breaks the grammar";
+  if (path !== undefined && !isPath(path)) return "the path is malformed";
   return undefined;
 }
 

@@ -159,7 +159,7 @@ export class NodeDialler {
   #linkToSuccessor(address: string): void {
     this.#parts.dialAddress(address).catch((error) => {
       const { logger } = this.#parts.host;
-      logger.debug("node that came after another not met", { address, error });
+      logger.debug("could not link to the node that took over an address", { address, error });
     });
   }
 }

@@ -71,5 +71,9 @@ export function refuseConfirm(ours: NodeId, theirs: Hello, link: OpenLink): Reje
 }
 
 function duplicate(nodeId: NodeId): Rejection {
-  return { reason: "duplicate", message: "the nodes are linked, or the other dial stays", nodeId };
+  return {
+    reason: "duplicate",
+    message: "the nodes are already linked, or the dial in the other direction wins",
+    nodeId,
+  };
 }

@@ -16,7 +16,7 @@ const REJECTIONS: Readonly<Record<TrustFault, Rejection>> = Object.freeze({
   },
   "no-certificate": {
     reason: "passphrase",
-    message: "the dialling node shows no certificate of its own, set its passphrase",
+    message: "the dialling node presented no certificate of its own, set its passphrase",
   },
   "other-authority": WRONG_PASSPHRASE,
   expired: {

@@ -236,14 +236,14 @@ export function cancelUnread(streams: readonly InboundStream[]): void {
 
 function readTooLate(): PulsingRuntimeError {
   return new PulsingRuntimeError(
-    "Cannot read stream: the call that brought it was over before, begin to read it within the call",
+    "Cannot read stream: the call that brought it has ended, start reading during the call",
     { kind: "stream-closed" },
   );
 }
 
 function tooManyReads(): PulsingRuntimeError {
   return new PulsingRuntimeError(
-    `Cannot read stream: ${MAX_WAITING_READS} reads wait for items already, await them first`,
+    `Cannot read stream: ${MAX_WAITING_READS} reads are already pending, await them first`,
     { kind: "limit-exceeded", retryable: true },
   );
 }

@@ -68,7 +68,7 @@ export class StreamTable {
     if (this.#inbound.size >= this.#link.limits.maxStreams) throw tooMany();
     if (!this.#ids.isPeers(id) || this.#inbound.has(id)) {
       throw new PulsingRuntimeError(
-        `Cannot open stream ${id}: the peer cannot have opened it now`,
+        `Cannot open stream ${id}: its id is not valid for a new stream from this peer`,
         {
           kind: "protocol-violation",
         },

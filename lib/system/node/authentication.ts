@@ -32,7 +32,7 @@ export async function createAuthentication(
   const passphrases = { passphrase, accepted, cluster };
   if ([passphrase, ...accepted].some((text) => text.trimEnd().length < SHORT_LENGTH)) {
     logger.warn(
-      "a short passphrase can be guessed by who reaches the port: take a long random one",
+      "a short passphrase can be guessed by anyone who reaches the port: use a long random one",
     );
   }
   if (transport.loadCertifier === undefined) {

@@ -95,7 +95,7 @@ export function nodeLinksHost(parts: LinkedParts): LinksHost {
     onTerminated: (link, end) => watches.terminated(link.nodeId, end),
     onUnwatched: (link, actorId) => {
       if (!watches.refused(link, actorId)) return;
-      const text = "watch refused: the other node takes no more of this one";
+      const text = "watch refused: the other node's limit of watches is reached";
       warnings.warn("watch refused there", text, { nodeId: link.nodeId, actorId });
     },
     onControl: (link, message) => cluster().receive(link, message),

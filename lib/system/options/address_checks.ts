@@ -64,12 +64,12 @@ export function checkMeetingPoint(options: InitOptions): void {
     const headOption = isHeadNode ? "isHeadNode" : "headAddr";
     const other = seeds.length > 0 ? "seeds" : headOption;
     throw new TypeError(
-      `Cannot set both "meetingPoint" and "${other}": each says where the others are`,
+      `Cannot set both "meetingPoint" and "${other}": they are alternative ways to find the cluster`,
     );
   }
   if (joinTimeoutMs !== 0) return;
   throw new TypeError(
-    'Cannot set option "joinTimeoutMs" to 0 with "meetingPoint": a node that meets others there ' +
-      "never starts alone by accident",
+    'Cannot set option "joinTimeoutMs" to 0 with "meetingPoint": a node with a meeting point ' +
+      "must wait for its answer, so that it never starts alone by accident",
   );
 }

@@ -28,7 +28,7 @@ export function zeroCopyVariables(environment: Environment, logger: Logger): Zer
     if (text === "") return fallback;
     const value = parse(text);
     if (value === undefined) {
-      logger.warn("variable of the environment ignored", { name, text, using: fallback });
+      logger.warn("environment variable ignored", { name, text, using: fallback });
     }
     return value ?? fallback;
   };
@@ -49,7 +49,7 @@ export function zeroCopyVariables(environment: Environment, logger: Logger): Zer
 function atLeast(bytes: number, logger: Logger): number {
   if (bytes >= MIN_CHUNK_BYTES) return bytes;
   const fields = { name: CHUNK_BYTES, text: String(bytes), using: MIN_CHUNK_BYTES };
-  logger.warn("variable of the environment raised to its minimum", fields);
+  logger.warn("environment variable raised to its minimum", fields);
   return MIN_CHUNK_BYTES;
 }
 

@@ -334,7 +334,7 @@ export function chooseBy<C extends Candidate>(
   const chosen = policy.choose(Object.freeze([...choices]), call); // frozen: it must not change it
   if (chosen === undefined || choices.includes(chosen)) return chosen;
   discardPromise(chosen);
-  throw new TypeError("Cannot use policy: it chose something else than one of the candidates");
+  throw new TypeError("Cannot use policy: its choice is not one of the candidates");
 }
 
 /** The error for a message to a name that no actor has. Nothing was sent. */

@@ -80,7 +80,7 @@ export class WaitingCalls {
 
 function tooMany(path: ActorPath, maxCalls: number): PulsingRuntimeError {
   return new PulsingRuntimeError(
-    `Cannot call "${path}": no actor has the name, and ${maxCalls} calls wait for names already`,
+    `Cannot call "${path}": no actor has the name, and ${maxCalls} calls are already waiting for names`,
     { kind: "limit-exceeded", retryable: true, actor: path },
   );
 }

@@ -6,7 +6,7 @@ import { RANKS } from "./actor_list.ts";
 
 const MAX_TEXT_LENGTH = 1_024;
 
-const COUNT = check("an integer from 0 on", (one) => Number.isInteger(one) && Number(one) >= 0);
+const COUNT = check("a non-negative integer", (one) => Number.isInteger(one) && Number(one) >= 0);
 const TEXT = check(
   `a text of at most ${MAX_TEXT_LENGTH} characters`,
   (one) => isText(one) && one.length <= MAX_TEXT_LENGTH,

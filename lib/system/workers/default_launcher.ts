@@ -23,7 +23,10 @@ export function setWorkerLauncher(loadLauncher: () => Promise<WorkerLauncher>): 
  */
 export async function workerLauncher(): Promise<WorkerLauncher> {
   if (load !== undefined) return await load();
-  throw new PulsingRuntimeError("Cannot start worker: nothing to start threads with", {
-    kind: "unsupported",
-  });
+  throw new PulsingRuntimeError(
+    "Cannot start worker: no thread launcher is set, import the package through its main entry point",
+    {
+      kind: "unsupported",
+    },
+  );
 }

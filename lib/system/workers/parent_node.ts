@@ -145,9 +145,12 @@ export class ParentNode implements OtherThreads {
       wait,
     );
     if (ref instanceof ActorRef) return ref;
-    throw new PulsingRuntimeError(`Cannot spawn class "${name}": the node gave no actor`, {
-      kind: "spawn-failed",
-    });
+    throw new PulsingRuntimeError(
+      `Cannot spawn class "${name}": the node did not return an actor`,
+      {
+        kind: "spawn-failed",
+      },
+    );
   }
 
   has(actorId: ActorId): Promise<boolean> {
@@ -399,12 +402,12 @@ const MAIN_GUARD = "put what starts the program behind if (import.meta.main)";
 
 const STILL_IMPORTED =
   "a module is still being imported by a worker, and what is spawned from it " +
-  "waits: its top level may await what never comes";
+  "waits: its top-level await may never settle";
 
 /** The module is also the program: in each worker it would start the next worker. */
 function spawnedByImport(className: string): PulsingRuntimeError {
   return new PulsingRuntimeError(
-    `Cannot spawn class "${className}" in a worker: a module does so while a worker imports it, ${MAIN_GUARD}`,
+    `Cannot spawn class "${className}" in a worker: the spawn comes from a module that a worker is importing, ${MAIN_GUARD}`,
     { kind: "unsupported" },
   );
 }

@@ -226,7 +226,7 @@ function orderOf(
 ): SpawnOrder {
   if (module === undefined) {
     throw new TypeError(
-      `Cannot spawn class "${name}" in a worker: it does not say where it comes from, declare it ` +
+      `Cannot spawn class "${name}" in a worker: its module is not known, declare it ` +
         `with remote(${name}, { module: import.meta.url })`,
     );
   }

@@ -168,7 +168,7 @@ export class VirtualNetwork {
         if (signal?.aborted) return reject(signal.reason);
         const addresses = this.#addressesOf(address);
         if (addresses.length > 0) resolve(addresses);
-        else reject(unreachable(`Cannot look up ${address}: nobody knows the name`, address));
+        else reject(unreachable(`Cannot look up ${address}: the host name is unknown`, address));
       });
     });
   }

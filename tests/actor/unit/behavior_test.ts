@@ -162,7 +162,7 @@ for (const form of ["sync", "async"] as const) {
     );
     await assert.rejects(ref.ask("twice"), {
       errorName: "TypeError",
-      message: /its reply already/,
+      message: /a reply was already given/,
     });
     assert.equal(await ref.ask("once"), "first");
   });
@@ -317,7 +317,7 @@ test("a handler gets a method call on a proxy as a message", async () => {
 test("a behaviour itself refuses messages, and become refuses other values", () => {
   const behavior: pul.Receiver = counter(0);
   const context = {} as pul.CellContext;
-  assert.throws(() => behavior.receive(1, context), /Cannot run behavior: it is a recipe/);
+  assert.throws(() => behavior.receive(1, context), /Cannot run behavior: it is only a definition/);
   assert.throws(() => become({} as Behavior), TypeError);
 });
 

@@ -137,7 +137,7 @@ test("disposing a writer gives the reader an error unless the stream was closed"
   }
   const items = cut.stream[Symbol.asyncIterator]();
   assert.equal((await items.next()).value, 1);
-  await assert.rejects(items.next(), /its writer left before its end/);
+  await assert.rejects(items.next(), /its writer was dropped without being closed/);
   assert.deepEqual(await Array.fromAsync(whole.stream), []);
 });
 

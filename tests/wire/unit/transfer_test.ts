@@ -83,8 +83,8 @@ const REFUSED: Readonly<Record<string, readonly [readonly unknown[], RegExp]>> =
     /buffer 0: it is resizable/,
   ],
   "shared memory": [[new SharedArrayBuffer(8)], /buffer 0: it is shared memory/],
-  "a typed array in the place of its buffer": [[new Uint8Array(8)], /it is no ArrayBuffer/],
-  "nothing": [[undefined], /it is no ArrayBuffer/],
+  "a typed array in the place of its buffer": [[new Uint8Array(8)], /it is not an ArrayBuffer/],
+  "nothing": [[undefined], /it is not an ArrayBuffer/],
 };
 
 for (const [name, [buffers, message]] of Object.entries(REFUSED)) {

@@ -34,7 +34,7 @@ const REFUSED: readonly (readonly [what: string, value: unknown, advice: RegExp]
     /"next"/,
   ],
   ["a key that is none", JSON.parse('{"__proto__": 1}'), /rename it/],
-  ["a detached buffer", detached(), /given away before/],
+  ["a detached buffer", detached(), /already been transferred/],
   ["a proxy object of a Date", new Proxy(new Date(0), {}), /see the cause/],
   ["a revoked proxy object", revoked(), /see the cause/],
   ["an object whose getter throws", thrower(), /see the cause/],

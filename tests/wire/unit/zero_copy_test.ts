@@ -205,7 +205,7 @@ test("ZeroCopyDescriptor refuses malformed options", () => {
     [{ buffers: [] }, /one or more buffers/],
     [{ buffers: bytes }, /one or more buffers/],
     [{ buffers: [[1, 2]] }, /one or more buffers/],
-    [{ buffers: [bytes], transport: 7 }, /transport "7" is no text/],
+    [{ buffers: [bytes], transport: 7 }, /transport "7" is not a string/],
     [{ buffers: [bytes], checksum: -1 }, /checksum "-1"/],
     [{ buffers: [bytes], checksum: "crc" }, /checksum "crc"/],
     [{ buffers: [bytes], dtype: "text" }, /dtype "text"/],

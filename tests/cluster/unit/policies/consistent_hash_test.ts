@@ -36,8 +36,8 @@ test("ConsistentHashPolicy uses the first argument of a method or the message as
 test("ConsistentHashPolicy explains the error for a call without a key", () => {
   const policy = new ConsistentHashPolicy();
   const cases: readonly (readonly [PolicyCall | undefined, RegExp])[] = [
-    [undefined, /there is no call to take a text from, .*pass "keyOf"/],
-    [{}, /there is no call to take a text from/],
+    [undefined, /there is no call to derive a string from, .*pass "keyOf"/],
+    [{}, /there is no call to derive a string from/],
     [{ payload: { id: 1 } }, /the message is an object, pass "keyOf"/],
     [{ payload: ["a"] }, /the message is an object/],
     [{ payload: null }, /the message is null/],

@@ -51,7 +51,7 @@ for (const [name, text] of BAD) {
     assert.deepEqual(read, { mode: "auto", limits: DEFAULTS });
     assert.equal(logger.lines.length, 1);
     const [level, message, fields] = logger.lines[0]!;
-    assert.deepEqual([level, message], ["warn", "variable of the environment ignored"]);
+    assert.deepEqual([level, message], ["warn", "environment variable ignored"]);
     assert.deepEqual([fields?.name, fields?.text], [name, text]);
   });
 }
@@ -64,7 +64,7 @@ for (const text of ["1", "4095"]) {
     assert.deepEqual(logger.lines, [
       [
         "warn",
-        "variable of the environment raised to its minimum",
+        "environment variable raised to its minimum",
         { name: CHUNK, text, using: 4_096 },
       ],
     ]);
