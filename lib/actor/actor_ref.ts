@@ -38,7 +38,8 @@ export interface ActorOperations {
    * Sends a message; resolves when the mailbox has it, or the link when the actor is on another
    * node.
    *
-   * @param onRefused As for an ask, so that both are resent in order. A target may reject instead.
+   * @param onRefused The same as for `ask`, so that refused asks and tells are resent in order. A
+   *   target may reject instead.
    */
   tell(
     method: string | undefined,
@@ -68,9 +69,12 @@ export interface ActorTarget extends ActorOperations {
   readonly address: string | undefined;
   /** The name under which the actor's class was declared, if it was. */
   readonly className: string | undefined;
-  /** The actor behind a name at this moment; set on targets that follow a name. */
+  /** The actor that has the name at this moment. Set on targets that follow a name. */
   readonly instance?: ActorTarget;
-  /** By what references are equal, if not by `actorId`; set on targets that follow a name. */
+  /**
+   * The value by which references are compared, in place of `actorId`. Set on targets that follow a
+   * name.
+   */
   readonly identity?: string;
   /** The key as JSON; set on targets that follow the key of an entity. */
   readonly entityKey?: string;

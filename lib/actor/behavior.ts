@@ -19,7 +19,7 @@ export interface BehaviorContext<System = unknown> extends CellContext<System> {
    * caller gets the error. For a `tell` the reply is dropped.
    *
    * @param value A value, a promise, or a generator for a stream.
-   * @throws {TypeError} The message has its reply already, or its handler has returned.
+   * @throws {TypeError} A reply was already given, or the handler has returned.
    */
   reply(value: unknown): void;
 }
@@ -55,11 +55,12 @@ interface RunningBehavior<M> {
   readonly setState: (state: unknown) => void;
 }
 
-/** Starts a behaviour. Assigned inside of the class, because it calls a private method. */
+/** Starts a behaviour. Assigned inside the class, because it calls a private method. */
 let startBehavior: <M>(behavior: Behavior<M>) => RunningBehavior<M>;
 
 /**
- * A recipe for actors. It can be spawned many times, and each actor has its own state.
+ * The definition of an actor as a function. It can be spawned many times, and each actor has its
+ * own state.
  *
  * Make one with {@link stateful} or {@link stateless}. Its actors handle one message at a time: the
  * next one starts when the handler has returned and the reply is complete. If the handler throws,

@@ -1,8 +1,8 @@
 /**
  * The hooks through which calls are measured and traced.
  *
- * A node has no observer until something asks for metrics or traces. Without one, each hook is one
- * test of a field. An observer never changes the order or the outcome of calls.
+ * A node has no observer until something asks for metrics or traces. Without one, each hook costs a
+ * single check of a field. An observer never changes the order or the outcome of calls.
  *
  * @module
  */
@@ -25,8 +25,8 @@ export interface CallObserver {
   /** A message arrives at a mailbox. The observer may set `envelope.observed`. */
   arrived(cell: ActorCell, envelope: Envelope): void;
   /**
-   * A message has reached the node, and waits outside of a mailbox. It is observed from now on,
-   * however many mailboxes it arrives at.
+   * Called for a message that has reached the node but waits outside a mailbox. It is observed from
+   * now on, even if it passes through several mailboxes.
    */
   held(callee: Callee, envelope: Envelope): void;
   /**
@@ -35,7 +35,7 @@ export interface CallObserver {
    * @param name The name of a root span to run it in.
    */
   apart<R>(body: () => R, name?: string): R;
-  /** For code that sends a message later, from the callback of another. `undefined` without traces. */
+  /** Captures the active trace, for a message that is sent later. `undefined` if traces are off. */
   scope(): TraceScope | undefined;
   /** Runs `send`, which sends a message to another node or thread. */
   send<R>(
@@ -61,7 +61,7 @@ export interface SentCall {
   readonly onRefused?: OnRefused | undefined;
 }
 
-/** Sending to a queue or topic, or working on what came from one. */
+/** The work of sending to a queue or topic, or of processing a message from one. */
 export interface MessagingWork {
   readonly kind: "send" | "receive" | "process";
   readonly service: "queue" | "topic";
@@ -79,7 +79,7 @@ export interface RequestWork {
   readonly kind: "request";
   /** The name of the span; it must not contain ids. */
   readonly name: string;
-  /** As the client has sent it, with its `tracestate`. */
+  /** The `traceparent` that the client sent, with its `tracestate`. */
   readonly traceparent?: string | undefined;
 }
 
@@ -89,9 +89,9 @@ export interface StepWork {
   readonly workflow: string;
   /** The name of the step, without its count. */
   readonly name: string;
-  /** Of the call that has started the run. */
+  /** The `traceparent` of the call that started the run. */
   readonly traceparent: string | undefined;
-  /** For the span only. */
+  /** Attributes of the span. Metrics do not use them. */
   readonly attributes: Readonly<Record<string, string | number>>;
 }
 
@@ -106,7 +106,7 @@ export interface RunChange {
 
 /** Work that is measured, and that is a span if traces are on. */
 export interface ObservedWork {
-  /** To be stored with what is sent; `undefined` unless traces are on. */
+  /** The trace context to store with a message that is sent; `undefined` if traces are off. */
   readonly traceparent: string | undefined;
   /** Runs code whose calls and spans are children of this work. */
   run<R>(body: () => R): R;

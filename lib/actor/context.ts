@@ -106,7 +106,7 @@ export interface CellContext<System = unknown> extends EntityContext {
       & { readonly args: Readonly<ConstructorParameters<C>> },
   ): Promise<ActorProxy<InstanceType<C>>>;
   /**
-   * Has `onTerminated` called when an actor has ended, on any node.
+   * Watches an actor on any node: `onTerminated` is called when it has ended.
    *
    * It is also called for an actor that had ended before. Watching an actor twice has the same
    * effect as watching it once. A restart of this actor ends all its watches.
@@ -269,7 +269,8 @@ class MessageContext implements CellContext {
   }
 
   /**
-   * Throws when the object that the code belongs to has ended: it must not act for its successor.
+   * Throws if the calling code belongs to an object that has ended, so that it cannot act on behalf
+   * of its replacement.
    */
   #checkNotEnded(): void {
     if (this.#envelope.isAbandoned) throw this.#envelope.reason;

@@ -15,7 +15,7 @@ import type { Watcher } from "./termination_notice.ts";
 
 const scope = new AsyncScope<Envelope | undefined>();
 let current: Envelope | undefined;
-/** False until an entity has run, so that other programs pay only for this test. */
+/** False until an entity has run, so that other programs only pay for checking this flag. */
 let hasGates = false;
 
 /** Returns the message that the running code handles, if there is one. */
@@ -26,7 +26,7 @@ export function currentEnvelope(): Envelope | undefined {
 /**
  * Whether a message is being handled, so that somebody may wait for what its handler does.
  *
- * Nobody waits for code outside of actors, for hooks, and for what goes on after an answer.
+ * Nobody waits for code outside actors, for hooks, or for work that continues after the answer.
  *
  * @param envelope The current message of the code.
  */
@@ -36,9 +36,9 @@ export function isRunningCall(envelope: Envelope | undefined): boolean {
 }
 
 /**
- * Makes a message the current one until {@link leaveTurn}, but not for the work that starts there.
+ * Makes a message the current one until {@link leaveTurn}. Async work does not inherit it.
  *
- * This is for the runtime's own steps, such as a log entry or the begin of a restart. The user's
+ * This is for the runtime's own steps, such as a log entry or the start of a restart. The user's
  * code runs in {@link runAcrossTurns}.
  *
  * @returns The argument for {@link leaveTurn}.
@@ -54,7 +54,7 @@ export function leaveTurn(previous: Envelope | undefined): void {
   current = previous;
 }
 
-/** Runs code with a message, or with none. That also holds for all work that the code starts. */
+/** Runs code with a current message, or with none. All async work that it starts inherits that. */
 export function runAcrossTurns<A extends unknown[], R>(
   envelope: Envelope | undefined,
   body: (...args: A) => R,
@@ -74,7 +74,7 @@ export function outsideCalls<R>(body: () => R): R {
   return scope.runOutside(body);
 }
 
-/** Runs code in the trace of the moment at which the scope was taken. */
+/** Runs code in the trace that was active when the scope was captured. */
 export type TraceScope = <R>(body: () => R) => R;
 
 /** What a {@link Sender} needs of its node. */
@@ -84,7 +84,7 @@ export interface SenderNode {
 }
 
 /**
- * Notes who makes a call now, for a call that has to wait or may be sent again.
+ * Captures the sender of a call that has to wait or may be sent again.
  *
  * @param options The options of the call. Its timeout begins now.
  */
@@ -95,8 +95,8 @@ export function captureSender(node: SenderNode, options?: CallOptions): Sender {
 /**
  * The message, trace and deadline of the code that has made a call.
  *
- * The reason to send the call at last can arrive while an unrelated message is being handled. The
- * call still belongs to its own sender.
+ * A delayed call may finally be sent while an unrelated message is being handled. It still belongs
+ * to its original sender.
  */
 export class Sender {
   /** The message that the sender was handling; `undefined` if the sender is not an actor. */
@@ -132,12 +132,15 @@ export class Sender {
     return timeoutMs === Infinity ? this.#options : { ...this.#options, timeoutMs };
   }
 
-  /** Sends the call for its sender. It has passed the gate of an entity already. */
+  /**
+   * Sends the call on behalf of its sender. The call has already passed the output gate of an
+   * entity.
+   */
   run<R>(send: () => R): R {
     return this.resume(() => withoutGate(send));
   }
 
-  /** Runs code as the sender would. Its calls are new ones, which have to pass the gate. */
+  /** Runs code on behalf of the sender. Its calls are new, so they have to pass the output gate. */
   resume<R>(body: () => R): R {
     const run = () => runAcrossTurns(this.from, body);
     return this.#trace === undefined ? run() : this.#trace(run);
@@ -165,7 +168,10 @@ export function withoutGate<R>(send: () => R): R {
   }
 }
 
-/** The base of every target that delivers messages. It holds back those of an entity at its gate. */
+/**
+ * The base class of targets that deliver messages. It passes an entity's messages through its
+ * {@link OutputGate}.
+ */
 export abstract class GatedTarget implements ActorOperations {
   ask(
     method: string | undefined,

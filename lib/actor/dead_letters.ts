@@ -6,7 +6,7 @@ import { MAX_WAITING_READS } from "../fixed_limits.ts";
 import type { ActorRef } from "./actor_ref.ts";
 import type { Envelope } from "./calls/envelope.ts";
 
-/** More than the report of a node remembers. */
+/** How many dead letters of a burst `onLetter` sees. This is more than a node's report keeps. */
 const SHOWN_OF_BURST = 1_024;
 
 /**
@@ -66,7 +66,7 @@ export class DeadLetters implements AsyncIterable<DeadLetter> {
    * Made by the system; see `system.deadLetters`.
    *
    * @param capacity Dead letters that are kept for each iteration.
-   * @param onLetter Sees the dead letters; of a burst, at least the last 1 024.
+   * @param onLetter Called with each dead letter, or with at least the last 1 024 of a burst.
    */
   constructor(capacity: number, onLetter?: (letter: DeadLetter) => void) {
     this.#onLetter = onLetter;
@@ -162,7 +162,7 @@ class LetterReader {
     this.end();
   }
 
-  /** Ends the iteration after what it has not read. */
+  /** Ends the iteration once it has read the remaining letters. */
   end(): void {
     this.#isOver = true;
     for (const waiting of this.#waiting.splice(0)) waiting({ done: true, value: undefined });

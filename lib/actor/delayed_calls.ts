@@ -10,9 +10,9 @@ import { captureSender, type SenderNode } from "./current_call.ts";
 /**
  * A proxy of the actor itself whose calls are sent after a delay.
  *
- * Each call returns a timer; when it is cancelled, the call is not made. Calls that are still due
- * when the actor stops or restarts are not made either. Like a `tell`, such a call gives no answer,
- * and errors are only logged.
+ * Each call returns a timer; when it is cancelled, the call is not made. Calls that are still
+ * pending when the actor stops or restarts are not made either. Like a `tell`, such a call gives no
+ * answer, and errors are only logged.
  *
  * @typeParam T The class of the actor. Without it every method name is accepted.
  * @category Calls
@@ -47,8 +47,8 @@ export class DelayedTimers {
   /**
    * Runs a function after a delay.
    *
-   * @throws {PulsingRuntimeError} kind `"limit-exceeded"`: `limits.delayedCalls` calls are due
-   * already.
+   * @throws {PulsingRuntimeError} kind `"limit-exceeded"`: `limits.delayedCalls` calls are already
+   *   pending.
    */
   add(
     node: SenderNode & { readonly limits: Limits },

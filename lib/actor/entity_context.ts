@@ -46,7 +46,7 @@ export interface EntityTimer extends Pick<ScheduleOptions, "everyMs" | "cron" | 
   readonly name: string;
   /** The method that it calls. */
   readonly method: string;
-  /** Its next run, in milliseconds since 1970. After a failure that is the next try. */
+  /** Its next run, in milliseconds since 1970. After a failure it is the time of the retry. */
   readonly dueAt: number;
 }
 
@@ -101,7 +101,7 @@ export interface EntityContext {
   /**
    * Deletes the entity, with its state, collections and timers, when the running call has succeeded.
    *
-   * The instance then ends with its streams, and the next call starts afresh.
+   * The instance then ends with its streams, and the next call starts with the initial state.
    *
    * @throws {PulsingRuntimeError} Kind `"unsupported"`: in `onStart`, or the backend or a host is too old.
    */
@@ -118,7 +118,7 @@ export interface OutputGate {
 
 /** What the cell of an entity has beyond other cells. */
 export interface EntityScope extends EntityContext {
-  /** Leads to the key, so it outlives the instance. */
+  /** A reference to the entity's key, which stays valid after this instance has ended. */
   readonly self: ActorRef;
   readonly gate: OutputGate;
   /** Logs a warning about the entity, at most once a minute for each message and class. */

@@ -12,8 +12,8 @@ interface ToolFields {
 /**
  * Makes `structuredClone` and `postMessage` refuse an object.
  *
- * They copy only public fields, and the mistake would show only when somebody uses the copy. But
- * they refuse symbols, and the error names the symbol.
+ * Both copy only public fields, which would give a broken copy that fails later. They refuse
+ * symbols, though, and their error message contains the description of the symbol.
  *
  * @param why A symbol whose name completes "… could not be cloned".
  */
@@ -29,8 +29,8 @@ export function compareBy(object: object, id: string): void {
 /**
  * Sets how all instances of a class look.
  *
- * `console.log` prints them as `String` does. Vue and lodash neither wrap nor copy them, as they do
- * with objects whose tag is `Object`.
+ * `console.log` prints them as `String` does. Vue and lodash leave them alone, since they wrap or
+ * copy only objects whose tag is `Object`.
  */
 export function showAs(prototype: object, tag: string): void {
   Object.defineProperty(prototype, Symbol.toStringTag, { value: tag });

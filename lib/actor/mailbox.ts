@@ -11,15 +11,13 @@ import type { Envelope } from "./calls/envelope.ts";
  */
 export type MailboxOverflow =
   /**
-   * Its sender waits for a free place. Beyond `limits.mailboxWaiters` waiting senders, as
+   * Its sender waits for room. Once `limits.mailboxWaiters` senders wait, this acts like
    * `"reject"`.
    */
   | "wait"
   /** It is refused: its sender gets a `"mailbox-full"` error. */
   | "reject"
-  /**
-   * The oldest message is refused instead: the sender of that one gets a `"mailbox-full"` error.
-   */
+  /** The oldest message is refused instead, and its sender gets a `"mailbox-full"` error. */
   | "drop-oldest";
 
 /** Shared by all mailboxes that have never held a message. */
@@ -88,7 +86,7 @@ export class Mailbox {
     return envelope;
   }
 
-  /** Returns all envelopes, and leaves them where they are. */
+  /** Returns all envelopes without removing them. */
   peek(): readonly Envelope[] {
     const all: Envelope[] = [];
     const mask = this.#slots.length - 1;

@@ -5,7 +5,7 @@ import type { ActorHooks } from "./actor_interfaces.ts";
 import { hasHook } from "./classes/methods.ts";
 
 const MAX_ENTRIES = 32;
-/** The length of a name or a value. */
+/** The maximum length of a name or a value. */
 export const MAX_TEXT = 256;
 
 /** Strings by name. */

@@ -154,7 +154,10 @@ export class ReplyStream<T> implements AsyncIterable<T>, AsyncDisposable {
     await this.cancel();
   }
 
-  /** Made on first use. From then on every read goes through it, so its lock holds for all. */
+  /**
+   * The stream as a web stream, created on first use. From then on every read goes through it, so
+   * its lock applies to all of them.
+   */
   get #web(): ReadableStream<T> {
     const source = this.#source instanceof WebSource ? this.#source : new WebSource(this.#source);
     this.#source = source;
@@ -179,7 +182,7 @@ const STREAM_METHODS = [
 ] as const;
 
 /**
- * Makes the methods of a stream for the promise of a call that may be answered with one.
+ * Creates the stream methods for the promise of a call whose answer may be a stream.
  *
  * @param streamOf Returns the stream of such a promise, the same one each time.
  */
@@ -226,7 +229,10 @@ class WebSource<T> implements StreamSource<T> {
     }
   }
 
-  /** A locked web stream refuses to be cancelled, but the producer must end all the same. */
+  /**
+   * Cancels the source directly: a locked web stream refuses to be cancelled, but the producer must
+   * still end.
+   */
   cancel(reason?: unknown): Promise<void> {
     return this.#source.cancel(reason);
   }

@@ -106,7 +106,7 @@ export type SpawnArguments<C extends ActorClass, Options> = [] extends Construct
 export interface SpawnCellOptions extends CellOptions {
   /** Whether the name is announced to other nodes. */
   readonly isPublic: boolean;
-  /** Set for an actor of the runtime that is needed while all others stop. */
+  /** Set for a runtime actor that must keep running while the other actors stop. */
   readonly isNeededToStop?: true;
   /** Makes the cell, for an actor that needs a subclass. */
   readonly makeCell?: (actorId: ActorId) => ActorCell;
@@ -149,7 +149,7 @@ export function cellOptionsOf(
   definition: SpawnedClass | undefined,
 ): SpawnCellOptions {
   if (definition === undefined || !isEmpty(options)) return checked(options, definition);
-  // To check them each time takes a fifth of a spawn on Bun (`bench/local_bench.ts`).
+  // Checking them each time takes a fifth of the time of a spawn on Bun (`bench/local_bench.ts`).
   definition.spawnDefaults ??= Object.freeze(checked(options, definition));
   return definition.spawnDefaults;
 }

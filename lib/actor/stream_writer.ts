@@ -195,7 +195,7 @@ class ItemQueue<T> implements StreamSink<T> {
     );
   }
 
-  /** Called when the reader is gone. A read that still comes gets `failure`. */
+  /** Called when the reader is gone. Any later read gets `failure`. */
   leave(failure?: { readonly error: unknown }): void {
     if (this.#state === "left") return;
     this.#state = "left";

@@ -49,11 +49,12 @@ export interface SupervisionOptions {
    */
   readonly restartPolicy?: RestartPolicy | "on_failure";
   /**
-   * Restarts after failures in a row. At the next failure in this row the actor stops for good.
+   * The number of restarts allowed after consecutive failures. One more failure stops the actor
+   * permanently.
    *
-   * The row ends when the actor has handled a message without failing. If this option is not set,
-   * only failed starts count (the constructor and `onStart`): after 3 restarts the fourth failure
-   * stops the actor. So no request can end an actor for good unless you set a limit.
+   * The count is reset when the actor has handled a message without failing. If this option is not
+   * set, only failed starts count (the constructor and `onStart`): after 3 restarts the fourth
+   * failure stops the actor. So no request can end an actor permanently unless you set a limit.
    *
    * @default 3, for failed starts only
    */
@@ -66,7 +67,7 @@ export interface SupervisionOptions {
    */
   readonly restartWindowMs?: number;
   /**
-   * Milliseconds before the first restart of a row. Each further one waits twice as long, ± 20 %.
+   * Milliseconds before the first restart. Each consecutive restart waits twice as long, ± 20 %.
    *
    * @default 100
    */
@@ -132,17 +133,17 @@ export type RestartDecision =
 
 const JITTER = 0.2;
 
-/** After so many doublings every backoff has reached its cap. */
+/** After this many doublings every backoff has reached its cap. */
 const MAX_DOUBLINGS = 1_023;
 
 /**
  * Decides whether an actor restarts.
  *
  * @param spec The restart policy.
- * @param cause Why it needs a new object. A cause that does not count ends the row of failures.
- * @param restarts The times of earlier restarts in this row, on the same clock as `now`.
+ * @param cause Why it needs a new object. A cause that does not count resets the count of failures.
+ * @param restarts The times of the earlier consecutive restarts, on the same clock as `now`.
  * @param now The current time.
- * @param random Draws the jitter.
+ * @param random The source of the jitter.
  */
 export function decideRestart(
   spec: Supervision,
@@ -166,7 +167,7 @@ export function decideRestart(
  *
  * @param spec The shortest and the longest wait.
  * @param earlier The number of earlier restarts that still count.
- * @param random Draws the jitter of ± 20 %.
+ * @param random The source of the jitter of ± 20 %.
  */
 export function backoffMs(
   { minBackoffMs, maxBackoffMs }: Pick<Supervision, "minBackoffMs" | "maxBackoffMs">,
@@ -202,7 +203,7 @@ export function resolveSupervision(
   return { restartPolicy, ...limits, restartOn: merged.restartOn ?? isFailure };
 }
 
-/** Takes the supervision options that are set out of those of a spawn or a class. */
+/** Picks the supervision options from those of a spawn or a class, and checks them. */
 function checked(all: SupervisionOptions): SupervisionOptions {
   const own = Object.keys(SUPERVISION_OPTIONS).map((name) => [name, Reflect.get(all, name)]);
   return readOptions("", Object.fromEntries(own), SUPERVISION_OPTIONS);
@@ -215,7 +216,7 @@ function hasOptions(options: SupervisionOptions): boolean {
     options.maxBackoffMs !== undefined || options.restartOn !== undefined;
 }
 
-/** A `PulsingBusinessError` is a deliberate answer of the actor. */
+/** The default of `restartOn`. A `PulsingBusinessError` is a deliberate answer, not a failure. */
 function isFailure(error: unknown): boolean {
   return !isPulsingError(error, "business");
 }

@@ -18,7 +18,7 @@ import type { QueueRecord, RecordPlace } from "./queues.ts";
 export interface Job extends RecordPlace {
   /** The id that it was put with, or else `"<bucketId>:<offset>"`. */
   readonly jobId: string;
-  /** The number of this attempt, from 1. It repeats after an attempt that did not count. */
+  /** The number of this attempt, from 1. The number repeats after an attempt that did not count. */
   readonly attempt: number;
   /**
    * When it was put, in milliseconds since 1970 on the writer's clock; `undefined` if the writer was
@@ -34,13 +34,13 @@ export interface Job extends RecordPlace {
    * `retryAfter` may call it too. The last delay counts, and a call after the attempt does nothing.
    *
    * @param delayMs From the end of the attempt. A negative delay counts as 0.
-   * @throws {RangeError} The delay is endless or not a number.
+   * @throws {RangeError} The delay is infinite or not a number.
    */
   postpone(delayMs: number): void;
 }
 
 /**
- * Does a job. Returning finishes it, and throwing gives it back for another attempt.
+ * Handles a job. Returning finishes it, and throwing gives it back for another attempt.
  *
  * @typeParam T The type of the records.
  * @category Jobs
@@ -76,19 +76,21 @@ export interface TakenRecord<T> extends Job {
  */
 export interface LeaseOptions {
   /**
-   * The maximum number of attempts, including the first. One whose worker is lost counts too,
-   * unless the job was fetched ahead and its start was not reported yet. With 1, none is.
+   * The maximum number of attempts, including the first.
+   *
+   * An attempt whose worker is lost counts too, unless the job was prefetched and its start was not
+   * reported yet. Prefetching is off with `attempts: 1`.
    *
    * @default 5
    */
   readonly attempts?: number;
   /**
-   * How long a job stays with a worker that has fallen silent, in milliseconds, at least 100.
+   * How long a job stays with a worker that has stopped responding, in milliseconds, at least 100.
    *
    * It does not limit how long a job runs: the lease renews itself.
    *
-   * Records from `get` and `for await` have no lease. This is how long their reader has to commit
-   * them once another reader should get their bucket.
+   * Records from `get` and `for await` have no lease. For them, this is the time that a reader has
+   * to commit before its bucket moves to another reader.
    *
    * @default 30 000
    */
@@ -108,7 +110,7 @@ export interface RateLimit {
 }
 
 /**
- * Options of a worker. It takes those of a writer too, so that both can use one object.
+ * Options of a worker. A writer's options are accepted too, so both can share one object.
  *
  * @category Jobs
  */
@@ -148,14 +150,14 @@ export interface QueueWorkOptions extends QueueWriteOptions, LeaseOptions {
   /**
    * How long an attempt may run, in milliseconds.
    *
-   * After that time `job.signal` aborts, and the attempt fails with a `PulsingTimeoutError`. Its
-   * place in `concurrency` is free, even if the handler never returns.
+   * After that time `job.signal` aborts, and the attempt fails with a `PulsingTimeoutError`. It no
+   * longer counts against `concurrency`, even if the handler never returns.
    *
    * @default Infinity
    */
   readonly timeoutMs?: number | undefined;
   /**
-   * Bounds the starts of the whole group, on all nodes together. Each attempt is a start.
+   * Limits how many jobs the whole group starts, on all nodes together. Each attempt counts.
    *
    * Give all workers of the group the same limit: the starts of a worker without one are not
    * counted. With the backend `"memory"`, each side of a partition has a limit of its own.
@@ -224,7 +226,7 @@ export interface DeadJob<T> extends RecordPlace {
 }
 
 /**
- * Where a dead letter stands among the newest. A {@link DeadJob} is one.
+ * A position in the list of newest dead letters. Any {@link DeadJob} can serve as one.
  *
  * @category Jobs
  */
@@ -243,12 +245,12 @@ export interface DeadJobListOptions {
    */
   readonly limit?: number;
   /**
-   * `"id"` is by bucket, group and id. `"newest"` takes time in proportion to all dead letters.
+   * `"id"` sorts by bucket, group and id. `"newest"` takes time in proportion to all dead letters.
    *
    * @default "id"
    */
   readonly order?: "id" | "newest";
-  /** For `"newest"`: the last letter of the page before. It need not exist any more. */
+  /** For `"newest"`: the last dead letter of the previous page. It need not exist any more. */
   readonly after?: DeadJobPlace | undefined;
   /** Ends the reading; `list` then rejects with its reason. */
   readonly signal?: AbortSignal | undefined;
@@ -261,7 +263,7 @@ export interface DeadJobListOptions {
  */
 export interface QueueDeadLetterOptions extends QueueStorageOptions {
   /**
-   * The group whose dead letters are meant.
+   * The group whose dead letters are opened.
    *
    * @default all groups
    */
@@ -280,7 +282,7 @@ export interface QueueDeadLetters<T extends object = QueueRecord>
   extends AsyncIterable<DeadJob<T>> {
   /** Returns the first dead letters, 1 000 by default. */
   list(options?: DeadJobListOptions): Promise<DeadJob<T>[]>;
-  /** Sends a job back to its group, to begin with attempt 1; `false` if it is no dead letter. */
+  /** Sends a job back to its group, to begin with attempt 1; `false` if it is not a dead letter. */
   retry(jobId: string): Promise<boolean>;
   /** Deletes a dead letter and frees its id; `false` if there is none with this id. */
   remove(jobId: string): Promise<boolean>;

@@ -24,7 +24,10 @@ export interface Heartbeat {
   readonly intervalMs: number;
   /** `undefined` while there is no other node to connect to. */
   readonly access: KeeperAccess | undefined;
-  /** Each holder, with shared memory for the wall time at which each bucket last kept its leases. */
+  /**
+   * Each holder, with shared memory that holds the wall time of its last lease renewal in each
+   * bucket.
+   */
   readonly holders: readonly (readonly [holder: LeaseHolder, keptAt: SharedArrayBuffer])[];
 }
 

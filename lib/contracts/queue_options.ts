@@ -29,8 +29,8 @@ export interface QueueStorageOptions {
   /**
    * The folder for the files of `"sqlite"`. All nodes of the queue must be able to reach it.
    *
-   * A relative path starts at the folder in which the program runs that creates the queue, wherever
-   * the other programs run.
+   * A relative path is resolved against the working directory of the program that creates the
+   * queue, wherever the other programs run.
    *
    * @default "queue_storage"
    */
@@ -52,7 +52,7 @@ export interface QueueStorageOptions {
    * and the timeouts and client options that `docs/nats.md` lists. `"postgres"` knows `url`,
    * `schema`, and the others of `docs/postgres.md`.
    *
-   * They are not compared with those of others that use the queue.
+   * These options are not compared with those that other users of the queue pass.
    */
   readonly backendOptions?: Readonly<Record<string, unknown>>;
 }
@@ -82,7 +82,8 @@ export interface QueueRetention {
  */
 export interface QueueWriteOptions extends QueueStorageOptions {
   /**
-   * The column whose text decides on the bucket. Records with equal texts stay in order.
+   * The column whose value, as a string, determines the bucket. Records with equal values stay in
+   * order.
    *
    * Pass it again when you reopen a queue that files or a NATS server have kept.
    *
@@ -116,8 +117,7 @@ export interface QueueWriteOptions extends QueueStorageOptions {
 /**
  * Options to open a queue for reading. Without a choice of buckets, the reader reads all.
  *
- * The options that the queue was opened with for writing are valid here as well. If the queue has
- * others, opening it fails.
+ * A writer's options are accepted here as well. If they differ from the queue's, opening it fails.
  *
  * @category Queues
  */
@@ -129,7 +129,7 @@ export interface QueueReadOptions extends QueueStorageOptions, LeaseOptions {
    */
   readonly numBuckets?: number;
   /**
-   * The column that decides on the bucket of a record.
+   * The column that determines the bucket of a record.
    *
    * @default what the queue has
    */
@@ -187,7 +187,9 @@ export interface QueuePutOptions extends QueueWaitOptions {
    * place of the first record.
    */
   readonly jobId?: string | undefined;
-  /** Keeps the record from workers and from `take` for so many milliseconds, but not from `get`. */
+  /**
+   * Hides the record from workers and `take` for this many milliseconds. `get` still returns it.
+   */
   readonly delayMs?: number | undefined;
 }
 

@@ -2,7 +2,7 @@
  * The contract of queues, as programs use them.
  *
  * A queue is a log of records that every node of a cluster can write and read. It is divided into
- * buckets. The text in one column of a record decides on its bucket, where the record gets an
+ * buckets. The value in one column of a record determines its bucket, where the record gets an
  * offset. Reading removes nothing: each reader has its own position, or shares that of its group.
  *
  * @module
@@ -54,7 +54,7 @@ export interface RecordPlace {
  * @category Queues
  */
 export interface GroupStats {
-  /** Records that it has not finished or committed: the sum of the next three. */
+  /** Records that it has not finished or committed: the sum of the next three fields. */
   readonly lag: number;
   /** Records that could begin now. */
   readonly waiting: number;
@@ -64,7 +64,9 @@ export interface GroupStats {
   readonly running: number;
   /** Dead letters. */
   readonly dead: number;
-  /** For how many milliseconds the oldest waiting record has waited, if there is one with a time. */
+  /**
+   * How long the oldest waiting record has waited, in milliseconds. Absent if none has a timestamp.
+   */
   readonly oldestAgeMs: number | undefined;
   /** Whether it has a reader or a worker. */
   readonly isActive: boolean;
@@ -82,9 +84,9 @@ export interface BucketStats {
   readonly end: number;
   /** Puts that wait for their turn, or for room. */
   readonly waiting: number;
-  /** The offset of the oldest record; absent if the owner is of a version without jobs. */
+  /** The offset of the oldest record; absent if the owner runs a version without jobs. */
   readonly start?: number;
-  /** The groups by their names; absent if the owner is of a version without jobs. */
+  /** The groups by their names; absent if the owner runs a version without jobs. */
   readonly groups?: Readonly<Record<string, GroupStats>>;
 }
 
@@ -96,7 +98,7 @@ export interface BucketStats {
 export interface QueueStats {
   /** The name of the queue. */
   readonly queue: string;
-  /** The column that decides on the bucket; absent before the first writer. */
+  /** The column that determines the bucket; absent before the first writer. */
   readonly bucketColumn?: string;
   /** How many buckets the queue has. */
   readonly numBuckets: number;
@@ -117,7 +119,7 @@ export interface QueueStats {
  *
  * The records that one writer puts into one bucket keep their order. A record whose `put` has
  * resolved is stored exactly once, even if its bucket moved or its owner was lost meanwhile: the
- * writer then looks whether the record is there before it sends it again.
+ * writer then checks whether the record is there before it sends it again.
  *
  * @typeParam T The type of the records.
  * @category Queues
@@ -217,7 +219,7 @@ export interface QueueReader<T extends object = QueueRecord>
    */
   get(options?: QueueGetOptions): Promise<T[]>;
   /**
-   * Takes records as jobs: each has a lease, and is finished or given back by itself.
+   * Takes records as jobs: each has a lease, and is finished or given back individually.
    *
    * They come from all buckets, as those of a worker do. Do not use `get` in the same group at the
    * same time: it would return them too. Closing the reader gives back those without an outcome.
@@ -320,7 +322,8 @@ export interface Queues {
    *
    * @typeParam T The type of the records. It is not checked.
    * @param name The name of the queue. If it has no writer yet, the worker waits for one.
-   * @param handler Does a job. If it throws, the job is retried, and in the end is a dead letter.
+   * @param handler Handles a job. If it throws, the job is retried, and finally becomes a dead
+   *   letter.
    * @param options The group, and how jobs are run.
    * @throws {TypeError | RangeError} An option is wrong.
    *
@@ -364,7 +367,7 @@ export interface Queues {
    *
    * @param options Where it is stored, if no node has it open.
    * @throws {PulsingRuntimeError} Kind `"storage-in-use"`: a group has members, or a reader waits.
-   * Kind `"unsupported"`: the backend cannot delete, or an owner is of a version without jobs.
+   *   Kind `"unsupported"`: the backend cannot delete, or an owner runs a version without jobs.
    */
   remove(name: string, options?: QueueStorageOptions): Promise<void>;
   /**

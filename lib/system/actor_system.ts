@@ -396,7 +396,10 @@ export class ActorSystem implements AsyncDisposable {
     return observeWait(() => this.#stop(name));
   }
 
-  /** Not an async function, whose frame would take a third of the memory of a stop that waits. */
+  /**
+   * Stops an actor. It is not async, since the frame would take a third of the memory of a waiting
+   * stop.
+   */
   #stop(name: string): Promise<void> {
     try {
       const cell = this.#cellOf(name);
@@ -512,7 +515,7 @@ export class ActorSystem implements AsyncDisposable {
     });
   }
 
-  /** Joins the cluster, if the options say how; an abort meanwhile shuts the system down. */
+  /** Joins the cluster, if the options name one. An abort during the join shuts the system down. */
   async #join(signal: AbortSignal): Promise<void> {
     if (!this.#lifecycle.hasNodesToJoin) return;
     signal.throwIfAborted();

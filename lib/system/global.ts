@@ -115,8 +115,8 @@ export function init(options?: InitOptions): Promise<ActorSystem> {
 /**
  * Shuts the global system down, if there is one; see {@link ActorSystem.shutdown}.
  *
- * Call it before the process ends. The other nodes then know at once that this one has left. Else
- * they keep it in their lists for some seconds, until it counts as dead.
+ * Call it before the process ends. The other nodes then know at once that this one has left.
+ * Otherwise they keep it in their lists for some seconds, until it counts as dead.
  *
  * @throws {PulsingRuntimeError} Kind `"unsupported"`: this is a worker, which cannot end its node.
  * @category Getting started
@@ -378,7 +378,7 @@ export function context(): ActorContext {
 function startGlobal(options: InitOptions): Promise<ActorSystem> {
   const onShutdown = () => {
     const { system, ending } = started;
-    // Else it did not start, or `shutdown` has done it.
+    // Otherwise the system did not start, or `shutdown` has already done this.
     if (system !== undefined && ending === undefined) announceShutdown();
     void end(started);
   };
@@ -396,7 +396,10 @@ function startGlobal(options: InitOptions): Promise<ActorSystem> {
   return starting;
 }
 
-/** Adds the variables only here: a second `init` is compared with the program's own options. */
+/**
+ * Starts the system with the environment variables applied. They are added only here, because a
+ * second `init` is compared with the program's own options.
+ */
 async function startFilled(
   options: InitOptions,
   onShutdown: () => void,

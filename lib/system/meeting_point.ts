@@ -78,7 +78,8 @@ export interface Newcomer {
    */
   changed(timeoutMs: number, signal?: AbortSignal): Promise<void>;
   /**
-   * Links it to one other node, and to no different node that has taken over the address.
+   * Links the node to another one. A different node that has taken over the address is not
+   * accepted.
    *
    * @param nodeId The id of the other node.
    * @param addr `host:port` of the other node.

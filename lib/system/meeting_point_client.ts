@@ -45,7 +45,8 @@ export class MeetingPointClient {
   /**
    * Aborts a join that is still going on, then disposes what the join returned.
    *
-   * @param timeoutMs How long to wait for the meeting point, in milliseconds; later is a warning.
+   * @param timeoutMs How long to wait for the meeting point, in milliseconds. A timeout is logged
+   *   as a warning.
    */
   async leave(timeoutMs: number): Promise<void> {
     const { clock, logger } = this.#newcomer;

@@ -33,7 +33,9 @@ export class MountedBody implements ActorBody {
   }
 }
 
-/** Only objects with start hooks are delayed; others are available at once. */
+/**
+ * Returns hooks that wait for the constructor. Objects without start hooks are available at once.
+ */
 function hooksLater(hooks: ActorHooks): ActorHooks {
   const has = (name: keyof ActorHooks) => hasHook(hooks, name);
   if (!has("onStart") && typeof hooks.metadata !== "function") return hooks;

@@ -1,8 +1,9 @@
 /**
  * What a system needs to reach other nodes.
  *
- * A system with an address has a `ClusterNetwork`. One without has a `LoneNetwork`, and starts
- * without the code of links, handshakes and gossip, which is more than that of local actors.
+ * A system with an address has a `ClusterNetwork`. A system without an address has a `LoneNetwork`,
+ * and does not load the code for links, handshakes and gossip, which is larger than the code for
+ * local actors.
  *
  * @module
  */
@@ -58,7 +59,7 @@ export interface Network {
   /**
    * Listens, if the options have an address.
    *
-   * @param readiness What health checks are told.
+   * @param readiness Returns the state that health checks report.
    * @throws The address cannot be bound, or no certificate can be made.
    */
   listen(readiness: () => Readiness): Promise<void> | undefined;

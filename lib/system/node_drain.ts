@@ -7,15 +7,15 @@ import { ThreadShutdown } from "./thread_shutdown.ts";
 import type { OtherThreads } from "./workers/other_threads.ts";
 
 /**
- * The part of the time that is kept for what other nodes take over, and the most of it.
+ * The time reserved for handing data over to other nodes: a share of the timeout, and a maximum.
  *
- * They begin with it even if calls are still running, because records in memory would be lost.
+ * The hand-over starts then even if calls are still running, or records in memory would be lost.
  */
 const HAND_OVER = { share: 0.5, mostMs: 5_000 };
 
 /** Ends the work of a node, then its actors. */
 export class NodeDrain {
-  /** All steps share it. */
+  /** The deadline that all steps share. */
   readonly deadline: ShutdownDeadline;
   readonly #parts: NodeParts;
   readonly #threads: OtherThreads;

@@ -48,7 +48,7 @@ export class NodeLifecycle {
     const run = async () => {
       const hasStarted = this.#readiness !== "joining"; // else its failure to start would be shown
       await system.shutdown();
-      // Code that waits for the same shutdown can still do a last thing.
+      // Give other code that awaits the same shutdown a chance to run.
       if (hasStarted) await new Promise<void>((resolve) => clock.defer(resolve));
     };
     this.#lastWork = beforeTermination({ run, ends: "always" });

@@ -38,7 +38,7 @@ export interface CandidateNode {
  */
 const COUNTED_MS = 10_000;
 
-/** Whether recent spawns are not included in what their node reports. */
+/** Whether recent spawns have to be added, because their node has not reported them yet. */
 export function isCounted(recent: RecentSpawns, reported: number, now: number): boolean {
   return recent.reported === reported && now - recent.since < COUNTED_MS;
 }
@@ -65,7 +65,10 @@ export function countSpawn(
   return { ...recent, count: recent.count + 1 };
 }
 
-/** The node with the fewest actors, alive ones before suspects; a random one of equals. */
+/**
+ * Returns the node with the fewest actors, preferring alive nodes to suspects. Ties are broken at
+ * random.
+ */
 export function leastLoaded(
   candidates: readonly CandidateNode[],
   random: Random,

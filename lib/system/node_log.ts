@@ -1,4 +1,4 @@
-/** The log of a node: where each entry comes from, its JSON form, and the latest trouble. */
+/** The log of a node: where each entry comes from, its JSON form, and the latest problems. */
 
 import { formatTraceparent, type TracePoint } from "../actor/calls/trace_chain.ts";
 import { currentEnvelope } from "../actor/current_call.ts";
@@ -31,8 +31,10 @@ const MAX_CAUSES = 4;
 const DEATHS = { most: 100, keptMs: 86_400_000 };
 const BLOCKS = { most: 20, keptMs: 3_600_000 };
 /**
- * When a block is worth a warning. A short one that comes once may be the machine's doing, and so
- * may a longer one whose cause is a guess. One cause is logged once in `everyMs`.
+ * The thresholds at which a blocked event loop is logged.
+ *
+ * A single short block may be caused by the machine, and so may a longer one whose cause is only a
+ * guess. Each cause is logged at most once in `everyMs`.
  */
 const LONG_BLOCK = { certainMs: 500, guessedMs: 2_000, repeats: 3, everyMs: 60_000 };
 
@@ -92,7 +94,7 @@ export function logActiveSpan(read: () => TracePoint | undefined): void {
   activeSpan = read;
 }
 
-/** The last items of a series, each with a number that rises. */
+/** The most recent items of a series, each with an increasing sequence number. */
 export class Recent<T> {
   readonly #capacity: number;
   readonly #counter: { cursor: number };
@@ -140,7 +142,7 @@ export function shorten<T>(items: readonly T[], most: number, kindOf: (item: T) 
     .sort((one, other) => one.at - other.at).map(({ item }) => item);
 }
 
-/** Passes the entries of a node to its logger, and remembers the latest trouble. */
+/** Passes the entries of a node to its logger, and remembers the latest problems. */
 export class NodeLog {
   /** Set once the node has an id. */
   nodeId: NodeId | undefined = undefined;
@@ -192,7 +194,7 @@ export class NodeLog {
     return this.#since(this.#blocks, BLOCKS.keptMs);
   }
 
-  /** Remembers a block, and warns if the user's code has made a long one. */
+  /** Records a block of the event loop, and warns if the user's code caused a long one. */
   addBlock(found: Omit<BlockReport, "at">, whose: "user" | "runtime"): void {
     const block = { at: this.#clock.wallTime(), ...found };
     const { ms, actor, method = "receive", cpuMs } = block;
@@ -219,7 +221,7 @@ export class NodeLog {
     return items.filter(({ at }) => now - at < ms);
   }
 
-  /** Keeps texts only: an error could keep any amount of memory alive. */
+  /** Records an entry as text only, since an error could keep any amount of memory alive. */
   #remember({ level, message, fields = {} }: LogEntry): void {
     if (level !== "warn" && level !== "error") return;
     this.counts[level]++;
@@ -229,13 +231,15 @@ export class NodeLog {
   }
 }
 
-/** Whether a block that has happened some times is worth a person's attention. */
+/** Whether a block that has happened this many times deserves a warning. */
 export function isLongBlock({ ms, isCertain }: BlockReport, times: number): boolean {
   const { certainMs, guessedMs, repeats } = LONG_BLOCK;
   return times >= repeats || ms >= (isCertain ? certainMs : guessedMs);
 }
 
-/** Whether computing cannot explain a block: the process has got no CPU, or has waited. */
+/**
+ * Whether a block used too little CPU time to be computation: the process was starved or waiting.
+ */
 export function isStarved({ ms, cpuMs = Infinity }: BlockReport): boolean {
   return cpuMs < Math.min(ms / 2, LONG_BLOCK.certainMs);
 }
@@ -272,7 +276,7 @@ function formatJson(entry: LogEntry): string {
   const time = new Date(systemClock.wallTime()).toISOString();
   const head = { time, level, message };
   const origin = { room, node, actor, trace_id: traceId, span_id: spanId };
-  // Log stores expect one type for a field.
+  // Log stores expect each field to always have the same type.
   const error = typeof fields?.["error"] === "string"
     ? { error: { message: fields["error"] } }
     : {};
@@ -299,12 +303,18 @@ function replace(this: object, name: string, value: unknown): unknown {
   return value instanceof Map || value instanceof Set ? [...value] : value;
 }
 
-/** The `toJSON` of a user's error may leave out secrets, so it is respected. */
+/**
+ * Whether an error lacks a `toJSON` of the user's. If it has one, that is used, since it may leave
+ * out secrets.
+ */
 function hasNoOwnJson(value: unknown): value is Error {
   return value instanceof Error && (isPulsingError(value) || !("toJSON" in value));
 }
 
-/** Takes only simple fields of foreign errors: libraries add objects such as sockets to them. */
+/**
+ * Returns the JSON form of an error. Only simple fields are taken, since libraries attach objects
+ * such as sockets.
+ */
 function errorJson(error: Error, causes: number): object {
   const { name, message, cause } = error;
   const simple = Object.entries(error).filter(([, value]) =>

@@ -111,7 +111,7 @@ export class NodeParts<N extends Network = Network> {
     return this.#monitor;
   }
 
-  /** Ends the monitor, if there is one. A failure to load it was reported to whoever asked. */
+  /** Ends the monitor, if there is one. A failure to load it has already been reported. */
   closeMonitor(): Promise<void> | undefined {
     return this.#monitor?.then((monitor) => monitor.close(), () => {});
   }
@@ -146,7 +146,10 @@ export class NodeParts<N extends Network = Network> {
   }
 }
 
-/** Calls to actors of the runtime may take as long as a reader waits, so they get no timeout. */
+/**
+ * Applies the default timeout. Calls to runtime actors get none, since they may last as long as a
+ * reader waits.
+ */
 function defaultTimeout(timeoutMs: number): WithTimeout {
   return ({ path, className }, options) => {
     const isOfRuntime = path === SYSTEM_ACTOR_PATH ||
@@ -155,7 +158,10 @@ function defaultTimeout(timeoutMs: number): WithTimeout {
   };
 }
 
-/** The actors of the runtime are always at work, so a guess would often name them. */
+/**
+ * Logs a block. Runtime actors are always active, so they are named only if they are the certain
+ * cause.
+ */
 function noteBlock(log: NodeLog, { ms, by, isCertain, cpuMs }: Block): void {
   const isOfRuntime = by?.cell instanceof ActorCell && isRuntimeActor(by.cell);
   const named = isOfRuntime && !isCertain ? undefined : by;

@@ -1,5 +1,5 @@
 /**
- * What a node tells the tools that watch it: the question and the answer of `SystemActor.report`.
+ * What a node reports to monitoring tools: the query and the result of `SystemActor.report`.
  *
  * A report is plain data of bounded size. It has no arguments or results of calls. Times named `at`
  * are milliseconds since 1970 on the clock of the reporting node.
@@ -121,11 +121,14 @@ export interface ReportQuery {
   readonly names?: number;
   /** Lists only queues, topics and classes of entities whose name contains this text. */
   readonly service?: string;
-  /** The `cursor` of an earlier report: leaves out the warnings, letters and calls that it had. */
+  /**
+   * Leaves out the warnings, dead letters and calls of an earlier report. Pass that report's
+   * `cursor`.
+   */
   readonly after?: number;
   /**
-   * The path or id of an actor. For 20 seconds the node records up to 10 of its calls a second,
-   * and the calls that these lead to. Ask all nodes, and ask again to go on.
+   * The path or id of an actor. For 20 seconds the node records up to 10 of its calls a second, and
+   * the calls that these lead to. Send the query to all nodes, and repeat it to keep following.
    */
   readonly follow?: string;
 }
@@ -350,30 +353,36 @@ export interface NodeReport extends ServiceFigures {
   readonly actors: readonly ActorReport[];
   /** How many actors match the query. */
   readonly matched: number;
-  /** How many names match the query but are not listed. Older nodes list 200, and do not say. */
+  /** How many matching names are not listed. Absent from older nodes, which list up to 200. */
   readonly omitted?: Readonly<Record<keyof ServiceFigures | "groups", number>>;
   /** Empty unless the query asks for them. */
   readonly links: readonly LinkReport[];
-  /** The oldest of those that match the query, the oldest first. */
+  /** The longest-running work that matches the query, the oldest first. */
   readonly running: readonly RunningReport[];
-  /** How many the list would have without its limit; 0 unless the query asks for some. */
+  /** How long `running` would be without its limit; 0 unless the query asks for that list. */
   readonly runningCount: number;
   /**
-   * By the producing node, the ids of up to 1000 streams for whose next item nothing on this node
-   * waits. Absent unless the query has `running`, which may be 0.
+   * The ids of up to 1000 streams that this node is not currently reading, grouped by the producing
+   * node. Absent unless the query has `running`, which may be 0.
    */
   readonly unread?: Readonly<Record<NodeId, readonly number[]>>;
-  /** Up to 20 of the last hour, the oldest first. */
+  /** Up to 20 blocks of the event loop in the last hour, the oldest first. */
   readonly blocks: readonly BlockReport[];
   /** The last 100 members that died within a day and have not come back, the oldest first. */
   readonly deaths: readonly DeathReport[];
-  /** Up to 50, the oldest first. The most frequent message makes room for a new one. */
+  /**
+   * Up to 50 warnings, the oldest first. When the list is full, the most frequent message is
+   * dropped.
+   */
   readonly warnings: readonly WarningReport[];
   /** The warnings and errors since the start of the node. */
   readonly warningCount: number;
-  /** The last 50, the oldest first. */
+  /** The last 50 dead letters, the oldest first. */
   readonly deadLetters: readonly DeadLetterReport[];
-  /** The last 200, in the order of their ends; empty unless the query follows an actor. */
+  /**
+   * The last 200 followed calls, in the order in which they ended. Empty unless the query has
+   * `follow`.
+   */
   readonly followed: readonly FollowedCall[];
   /** For {@link ReportQuery.after}. */
   readonly cursor: number;

@@ -106,7 +106,8 @@ export class Placement {
         return await this.#ask(nodeId, request, left, onRefused);
       } catch (error) {
         if (clock.now() >= deadline) throw error;
-        // The start of the actor may fail with the same kind. Only after a refusal nothing has run.
+        // The actor's start may fail with the same kind of error. Only a refusal proves that
+        // nothing has run.
         if (error === refusal && isActorGone(error)) {
           logger.debug("a node that was chosen for an actor is gone", { nodeId, error });
         } else if (isUnknownClass(error, nodeId)) withoutClass.set(nodeId, error);
@@ -150,10 +151,10 @@ export class Placement {
   }
 
   /**
-   * Asks for a handler.
+   * Sends the request on behalf of a handler, so that call cycles can be detected.
    *
-   * The other node is told which actors wait for the spawn. Whether the handler awaits it shows a
-   * turn later.
+   * The other node is told which actors wait for the spawn. Whether the handler awaits the spawn is
+   * known only one turn later.
    */
   async #askDuring<R>(from: Envelope, ask: () => Promise<R>): Promise<R> {
     const begun = beginWait(from);
@@ -161,7 +162,10 @@ export class Placement {
     return await runAcrossTurns(isAwaited(begun) ? from : unawaited(from), ask);
   }
 
-  /** Counts failing spawns as well: else a node that fails fast would attract all further ones. */
+  /**
+   * Counts a spawn, even if it fails. Otherwise a node that fails fast would attract all further
+   * spawns.
+   */
   #countSpawn(nodeId: NodeId): void {
     const now = this.#node.clock.now();
     for (const [other, recent] of this.#recentSpawns) {

@@ -75,7 +75,7 @@ export class Spawning {
     return actorId === undefined ? this.#paced(started) : started; // a link paces its requests
   }
 
-  /** Keeps a loop that awaits one spawn after the other from holding up timers and sockets. */
+  /** Paces spawns, so that a loop of awaited spawns does not starve timers and sockets. */
   #paced(started: ActorCell | Promise<ActorCell>): ActorCell | Promise<ActorCell> {
     const pause = this.#node.dispatcher.countStep();
     return pause === undefined ? started : Promise.all([started, pause]).then(([cell]) => cell);
@@ -101,7 +101,7 @@ export class Spawning {
     return this.#node.spawn(() => new MountedBody(body), cellOptions);
   }
 
-  /** Allows an actor of the runtime to start while a shutdown stops those of users. */
+  /** Allows an actor of the runtime to start while a shutdown is stopping the user's actors. */
   #evenLate(actor: unknown, options: SpawnCellOptions): SpawnCellOptions {
     if (!this.#node.isStopping || !isDeclaredRuntimeActor(actor)) return options;
     return { ...options, isNeededToStop: true };
@@ -173,7 +173,7 @@ function checkRestartable(
   );
 }
 
-/** Uses `new` where it can: on Bun, the spawn row of `bench/local_bench.ts` is faster with it. */
+/** Calls a factory, with `new` where possible. That is faster on Bun (`bench/local_bench.ts`). */
 function construct(cls: ActorClass, args: readonly unknown[]): object {
   if (args.length > 0) return Reflect.construct(cls, args);
   return new (cls as new () => object)(); // an abstract class throws in both cases

@@ -42,7 +42,7 @@ export interface ObservedNode {
   readonly nodeId: NodeId;
   /** `host:port` of the node; `undefined` if it does not listen. */
   readonly address: string | undefined;
-  /** The current time in milliseconds since 1970, for people. */
+  /** The current time in milliseconds since 1970, for display. */
   wallTimeMs(): number;
   /** What the node has counted. */
   metrics(): NodeMetrics;
@@ -90,12 +90,12 @@ export class SystemActor {
     this.#node = node;
   }
 
-  /** Answers with the id of the node, and its time in milliseconds since 1970 for people. */
+  /** Answers with the id of the node and its wall time, in milliseconds since 1970. */
   ping(): { readonly nodeId: NodeId; readonly wallTimeMs: number } {
     return { nodeId: this.#node.nodeId, wallTimeMs: this.#node.wallTimeMs() };
   }
 
-  /** Reports the node as healthy: it is, if it answers. */
+  /** Reports the node as healthy. Any node that answers counts as healthy. */
   health(): { readonly status: "healthy"; readonly actors: number; readonly uptimeMs: number } {
     const { actors, uptimeMs } = this.#node.metrics();
     return { status: "healthy", actors, uptimeMs };
@@ -144,7 +144,8 @@ export class SystemActor {
    * Cancels a call, stream, job or step that a report has listed as running.
    *
    * Its signal aborts, and a caller or reader gets an error of the kind `"cancelled"`. Code that
-   * ignores the signal goes on. The attempt of a step fails at once, that of a job when it ends.
+   * ignores the signal goes on. A step's attempt fails at once. A job's attempt fails when its
+   * handler ends.
    *
    * @param id The `id` in the report.
    * @returns `false` if it is not running any more.

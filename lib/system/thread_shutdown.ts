@@ -21,7 +21,7 @@ import type { ServiceHost } from "./services/service_host.ts";
 
 /** Ends the work of one thread, then its actors. */
 export class ThreadShutdown {
-  /** All actors of the thread share it. */
+  /** The deadline that all actors of the thread share. */
   readonly deadline: ShutdownDeadline;
   readonly #host: ServiceHost;
   readonly #node: LocalNode;
@@ -90,7 +90,9 @@ export class ThreadShutdown {
     await this.#node.close();
   }
 
-  /** A stop logs the calls that it gives up, but ends streams silently. */
+  /**
+   * Warns about open streams. Stopping an actor logs abandoned calls, but ends streams silently.
+   */
   #warnOfOpenStreams(): void {
     let streams = 0;
     for (const cell of this.#node.cells()) {
@@ -120,7 +122,10 @@ export class ThreadShutdown {
   }
 }
 
-/** The cheaper test comes first: this is asked of every actor within one turn. */
+/**
+ * Whether a user's actor has work. The cheaper test comes first, since all actors are checked in
+ * one turn.
+ */
 function isBusyUserActor(cell: ActorCell): boolean {
   return cell.inFlight > 0 && !isRuntimeActor(cell);
 }

@@ -1,5 +1,5 @@
 /**
- * The parts of a node's report that lead to the cause of a trouble.
+ * The parts of a node's report that help to find the cause of a problem.
  *
  * Times named `at` are milliseconds since 1970 on the clock of the reporting node.
  *
@@ -34,14 +34,15 @@ export interface RunningReport {
   /** The user of the call chain as JSON, cut to 300 characters. */
   readonly user?: string | undefined;
   /**
-   * Another actor, or the reader of a stream; absent if it awaits nothing that the node knows.
+   * What it waits for: another actor, or the reader of its stream. Absent if the node does not
+   * know.
    *
    * For a job it is a guess, and begins with "perhaps".
    */
   readonly waitsFor?: string | undefined;
   /**
-   * Set if a stream is read on another node. Until its window is full, only that node knows whether
-   * it waits for its reader, and has its id in `unread`.
+   * The node that reads the stream, if that is another node. Until the window is full, only that
+   * node knows whether the reader is idle. It then lists the stream's id in `unread`.
    */
   readonly reader?: { readonly nodeId: NodeId; readonly streamId: number } | undefined;
   /** The items of a stream, the id and attempt of a job, or the messages that a call holds up. */
@@ -66,14 +67,14 @@ export interface BlockReport {
   readonly actor?: string | undefined;
   /** As in {@link RunningReport.method}. */
   readonly method?: string | undefined;
-  /** `true` if this code was timed; `false` if it was only the first to go on after the block. */
+  /** `true` if this code was timed; `false` if it was merely the first to run after the block. */
   readonly isCertain: boolean;
   /** The CPU time of the process in the block and shortly before it; absent in a simulation. */
   readonly cpuMs?: number | undefined;
 }
 
 /**
- * A member that has died, and what it had last told about itself.
+ * A member that has died, and what it last reported about itself.
  *
  * @category Monitoring
  */
@@ -84,7 +85,7 @@ export interface DeathReport {
   readonly nodeId: NodeId;
   /** Its address. */
   readonly addr: string;
-  /** What was lost, for people, such as `about 120 records in memory; actors/cart`. */
+  /** What was lost, as readable text, such as `about 120 records in memory; actors/cart`. */
   readonly lost: string;
 }
 

@@ -57,7 +57,10 @@ export function dialFailures(error: unknown): readonly unknown[] {
   return cause instanceof AggregateError ? cause.errors : [];
 }
 
-/** Released nodes give this reason only in words. */
+/**
+ * Whether the cluster refused the visitor because it has a head. Older nodes say so only in the
+ * message.
+ */
 function wantsFollower(error: unknown): boolean {
   return isRejected(error, "cluster") && String(error).endsWith("by a head");
 }

@@ -2,7 +2,9 @@
 
 import { nextTick } from "node:process";
 
-/** From within a microtask: calls back when none is left, before any timer or I/O. */
+/**
+ * Calls back once the microtask queue is empty, before any timer or I/O. Call it from a microtask.
+ */
 export function afterMicrotasks(callback: () => void): void {
   nextTick(callback);
 }

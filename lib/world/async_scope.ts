@@ -26,8 +26,8 @@ const loading = new Set<Promise<unknown>>();
 /**
  * Imports a module outside of the current call.
  *
- * Every dynamic import needs this because of a fault of Deno, seen with 2.9.6: after an import
- * within a call, events of unrelated sockets run in the scope of that call.
+ * Every dynamic import needs this because of a bug in Deno, seen with 2.9.6: after an import within
+ * a call, events of unrelated sockets run in the scope of that call.
  *
  * @param load Calls `import()`.
  * @throws {PulsingRuntimeError} kind `"unsupported"`: the runtime is too old for the module; kind
@@ -53,7 +53,9 @@ function explain(error: unknown): never {
   throw oldRuntimeError(`load ${lacking ?? "a part of the package"}`) ?? error;
 }
 
-/** Resolves when the imports under way have ended, if any is. Simulated time waits for that. */
+/**
+ * Resolves when the pending imports have ended, if there are any. Simulated time waits for this.
+ */
 export function pendingImports(): Promise<unknown> | undefined {
   return loading.size === 0 ? undefined : Promise.allSettled(loading);
 }
@@ -137,8 +139,10 @@ class SlotStorage<T> implements Storage<T> {
 const quickCopies = new WeakMap<object, object>();
 
 /**
+ * Returns a version of a record that is fast to copy.
+ *
  * Deno's own records have no prototype, and V8 takes 500 ns to copy such an object. All calls that
- * arrive on a socket begin from one of them. A record never changes, so it is converted once.
+ * arrive on a socket start from one of them. A record never changes, so it is converted once.
  */
 function quickToCopy(record: object | undefined): object | undefined {
   if (!record || !isBare(record)) return record;

@@ -1,5 +1,5 @@
 /**
- * The pauses between the tries of something that keeps failing.
+ * Exponential backoff: the pauses between attempts at something that keeps failing.
  *
  * ```ts ignore
  * const backoff = new Backoff(10, 1_000);
@@ -11,10 +11,10 @@
 
 import { type Random, randomFraction } from "./random.ts";
 
-/** Shortens each pause by chance, so that many who failed together do not try again together. */
+/** Shortens each pause at random, so that callers that failed together do not retry together. */
 export interface Jitter {
   readonly random: Random;
-  /** The part of a pause that is left to chance: 1 gives 0 to 100 % of it, 0.5 gives 50 to 100 %. */
+  /** The random share of a pause: 1 gives 0 to 100 % of the pause, 0.5 gives 50 to 100 %. */
   readonly share: number;
 }
 
@@ -47,7 +47,7 @@ export class Backoff {
 }
 
 /**
- * The same pauses, for code that stores the count itself.
+ * Computes the pause that {@link Backoff} would, for code that stores the count itself.
  *
  * @param earlier How many pauses came before this one.
  */

@@ -2,7 +2,7 @@
  * The only file that reads the time and sets timers.
  *
  * All other code gets a {@link Clock} as a parameter, so a test can run a whole cluster on a clock
- * that it moves by hand.
+ * that it advances manually.
  *
  * @module
  */
@@ -145,7 +145,7 @@ export interface TimeLimit extends Disposable {
 }
 
 /**
- * Returns a signal that aborts after a time, or with the first of some others.
+ * Returns a signal that aborts after a timeout, or as soon as one of the given signals does.
  *
  * @param reason Makes the reason for the timeout; absent: an `AbortError`.
  */

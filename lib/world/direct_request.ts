@@ -1,5 +1,5 @@
 /**
- * One HTTP request that goes to its URL and nowhere else.
+ * An HTTP request that goes straight to its URL, never through a proxy.
  *
  * `fetch` cannot promise that: on Deno and Bun it obeys `HTTP_PROXY`, even for 127.0.0.1.
  *
@@ -26,8 +26,8 @@ export interface DirectAnswer extends AsyncIterable<Uint8Array> {
 /**
  * Resolves with the head of the answer. A redirect is not followed.
  *
- * Each request has its own connection. Servers close idle ones, and a request that meets such a
- * close would look like a crash.
+ * Each request has its own connection. Servers close idle connections, and reusing one at that
+ * moment would look like a crash.
  */
 export function sendDirectly(
   url: string,

@@ -40,7 +40,9 @@ export function isHidden(environment: Environment, variable: string): boolean {
   return environment === systemEnvironment && !isGranted({ name: "env", variable });
 }
 
-/** Ends the message of an error about a variable that seems not to be set. */
+/**
+ * Returns a hint for the end of an error message if Deno hides the variable that seems to be unset.
+ */
 export function hintIfHidden(environment: Environment, variable: string): string {
   return isHidden(environment, variable) ? `; Deno hides ${variable} without --allow-env` : "";
 }

@@ -1,9 +1,14 @@
-/** Tells the iterators of collections, which are data, from generators, which are streams. */
+/**
+ * Distinguishes the iterators of collections, which are data, from generators, which are streams.
+ */
 
 /** The prototype that all iterators of the language have in common. */
 const ITERATOR: unknown = Object.getPrototypeOf(Object.getPrototypeOf([].values()));
 
-/** The prototype of what `map`, `filter` and the like make of an iterator; old browsers have none. */
+/**
+ * The prototype of the iterators that `map`, `filter` and similar helpers return. Old browsers lack
+ * it.
+ */
 const HELPER: unknown = "map" in [].values()
   ? Object.getPrototypeOf([].values().map(String))
   : undefined;
@@ -11,9 +16,9 @@ const HELPER: unknown = "map" in [].values()
 /**
  * Whether a value is an iterator of a `Map`, a `Set`, a list, a text or the like.
  *
- * So are the iterators that `map`, `filter` and the like make of any iterator. Generators, cursors
- * of databases and iterators that a class of the user implements are none: they may have no end, or
- * hold something open until `return` is called.
+ * The results of iterator helpers such as `map` and `filter` count as well. Generators, database
+ * cursors and the user's own iterator classes do not: they may be endless, or hold something open
+ * until `return` is called.
  */
 export function isCollectionIterator(value: object): value is IteratorObject<unknown> {
   const prototype: unknown = Object.getPrototypeOf(value);

@@ -3,13 +3,13 @@
 import { loadOutsideCalls } from "./async_scope.ts";
 
 /**
- * Imports a module once, and has it at hand afterwards.
+ * Imports a module once, and gives synchronous access to it afterwards.
  *
  * Even a repeated `import()` takes real time. Here only the first use does, so a simulation that
  * has loaded the module before it begins stays repeatable.
  */
 export class LateModule<M> {
-  /** `undefined` until the module is there. Code that has imported it in another way may set it. */
+  /** The module; `undefined` until it is loaded. Code that imported it another way may set this. */
   loaded: M | undefined = undefined;
   readonly #load: () => Promise<M>;
   #loading: Promise<M> | undefined = undefined;
@@ -19,7 +19,7 @@ export class LateModule<M> {
     this.#load = load;
   }
 
-  /** Imports the module, unless it is there. Those who wait for it go on in their order. */
+  /** Imports the module unless it is loaded. Callers resume in the order in which they called. */
   async load(): Promise<M> {
     if (this.loaded === undefined) {
       this.#loading ??= loadOutsideCalls(this.#load);

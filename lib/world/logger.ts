@@ -77,13 +77,15 @@ export interface Logger {
   error(message: string, fields?: LogFields): void;
 }
 
-/** Loggers that show errors with their place by themselves. */
+/** Loggers that print errors with their source location without any help. */
 const selfSufficient = new WeakSet<Logger>();
 
-/** The loggers of this package take entries with their origin. */
+/** The write functions of this package's loggers, which take entries together with their origin. */
 const writers = new WeakMap<Logger, (entry: LogEntry) => void>();
 
-/** Where the running code belongs. Calls are known only to higher rooms. */
+/**
+ * Returns the origin of the running code. A higher layer sets it, since this one knows no calls.
+ */
 let originOfCode = (): LogOrigin => ({});
 
 const LEVELS: readonly LogLevel[] = ["debug", "info", "warn", "error", "silent"];
@@ -150,7 +152,9 @@ export function lineLogger(levels: LogLevels, format: (entry: LogEntry) => strin
   });
 }
 
-/** The index of the lowest level by room; that of all other rooms has the key `undefined`. */
+/**
+ * Returns the index of the lowest logged level for each room. The default has the key `undefined`.
+ */
 function parseLevels(text: string): Map<string | undefined, number> {
   const parts = String(text).toLowerCase().replace(/\s/g, "").split(",").filter(Boolean);
   return new Map(parts.map((part) => {
@@ -175,7 +179,7 @@ export function loggerOf(write: (entry: LogEntry) => void, room?: LogRoom): Logg
   return showsErrors(logger);
 }
 
-/** The same log for the entries of one room. */
+/** Returns a logger that marks its entries with a room. */
 export function inRoom(logger: Logger, room: LogRoom): Logger {
   const write = writers.get(logger);
   return write === undefined ? logger : loggerOf(write, room);
@@ -188,17 +192,18 @@ export function writeEntry(logger: Logger, entry: LogEntry): void {
   else logger[entry.level](entry.message, entry.fields);
 }
 
-/** Marks a logger that needs no help of {@link completeLogger}. */
+/** Marks a logger that prints errors itself, so that {@link completeLogger} does not wrap it. */
 export function showsErrors(logger: Logger): Logger {
   selfSufficient.add(logger);
   return logger;
 }
 
 /**
- * Makes a logger of the user show errors, even if all it does is to print its fields as JSON.
+ * Wraps a user's logger so that errors are readable even if it only prints its fields as JSON.
  *
- * The JSON of errors has their message, and the field `at` says where they were thrown. A logger
- * that throws, for example at a bigint, gets the entry once more with its fields as texts.
+ * The JSON form of an error then contains its message, and the field `at` says where it was thrown.
+ * If the logger throws, for example on a bigint, it gets the entry again with all fields as
+ * strings.
  */
 export function completeLogger(logger: Logger): Logger {
   if (selfSufficient.has(logger)) return logger;
@@ -217,7 +222,7 @@ export function completeLogger(logger: Logger): Logger {
   });
 }
 
-/** Adds to fields with an error the place where it was thrown, if that is known. */
+/** Adds the field `at`, the place where the error in the fields was thrown, if that is known. */
 export function withPlace(fields: LogFields | undefined): LogFields | undefined {
   const { error } = fields ?? {};
   const at = error instanceof Error ? placeOf(error) : undefined;
@@ -230,7 +235,8 @@ function completeFields(fields: LogFields): LogFields {
   makeReadable(error);
   const hasPlace = errorClassName(error) !== "PulsingRuntimeError"; // else no code of the user threw
   if (!hasPlace || "at" in fields) return fields;
-  // Read only by a logger that prints the entry: the runtimes write a stack at its first use.
+  // A getter, because the runtimes format a stack on first use. Only a logger that prints the entry
+  // pays for that.
   return Object.defineProperty({ ...fields }, "at", {
     get: () => placeOf(error),
     enumerable: true,
@@ -266,7 +272,7 @@ function writeAsText(
   }
 }
 
-/** @param time `undefined` for a terminal, whose reader knows the time and the node. */
+/** @param time `undefined` for a terminal, where the time and the node are left out. */
 export function formatLine(entry: LogEntry, time: number | undefined): string {
   const { level, message, fields = {}, room, nodeId: node, actor, traceId, spanId } = entry;
   const { error } = fields;
@@ -282,7 +288,7 @@ export function formatLine(entry: LogEntry, time: number | undefined): string {
   return `${when}pulsing ${level}: ${message}${shown.join("")}${origin.join("")}`;
 }
 
-/** Never throws, since a field may contain any value that was thrown. */
+/** Formats the value of a field. It never throws, even for an arbitrary thrown value. */
 export function formatValue(value: unknown, first: (value: unknown) => string = describe): string {
   for (const format of [first, String]) {
     try {

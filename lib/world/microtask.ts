@@ -12,7 +12,7 @@ export function inMicrotask(callback: () => void): void {
 }
 
 /**
- * Like `Promise.reject`, but rejects when the caller has had the time to add a handler.
+ * Like `Promise.reject`, but rejects only after the caller has had time to add a handler.
  *
  * Deno keeps a list of rejected promises without a handler, and searches it whenever one gets its
  * handler. For 100 000 rejections in one turn that takes seconds.
@@ -21,7 +21,9 @@ export function rejectSoon(error: unknown): Promise<never> {
   return new Promise((_, reject) => inMicrotask(() => reject(error)));
 }
 
-/** From within a microtask: resolves when none is left, before any timer or I/O. */
+/**
+ * Resolves once the microtask queue is empty, before any timer or I/O. Call it from a microtask.
+ */
 export function microtasksDone(): Promise<void> {
   // The global is loaded on first use; importing "node:process" would slow every start on Deno.
   return new Promise((resolve) => globalThis.process.nextTick(resolve));

@@ -1,13 +1,15 @@
 /** The `Buffer` class of Node, in runtimes that have it. */
 
-/** What is used of the class. */
+/** The parts of the class that are used here. */
 interface BufferClass {
   readonly prototype: Uint8Array;
-  /** Makes a `Buffer` of memory, which is not copied. */
+  /** Makes a `Buffer` over existing memory, without copying. */
   from(memory: ArrayBuffer, byteOffset: number, length: number): Uint8Array;
 }
 
-/** Not imported, because browsers do not have the module. Deno loads it when it is first read. */
+/**
+ * `Buffer` is read from the globals, because browsers lack the module. Deno loads it on first use.
+ */
 const globals = globalThis as { readonly Buffer?: BufferClass };
 
 let NodeBuffer: BufferClass | undefined;
@@ -22,6 +24,6 @@ export function isNodeBuffer(bytes: object): boolean {
 export function toNodeBuffer(bytes: Uint8Array): Uint8Array {
   NodeBuffer ??= globals.Buffer;
   if (NodeBuffer === undefined) return bytes;
-  // No message has shared memory.
+  // A message never contains shared memory.
   return NodeBuffer.from(bytes.buffer as ArrayBuffer, bytes.byteOffset, bytes.length);
 }

@@ -1,4 +1,4 @@
-/** Warnings about faults that other machines can cause as often as they like. */
+/** Rate-limited warnings, for problems that other machines can trigger as often as they like. */
 
 import type { Clock } from "./clock.ts";
 import type { LogFields, Logger } from "./logger.ts";
@@ -8,7 +8,7 @@ const WARN_EVERY_MS = 60_000;
 
 interface LastWarning {
   readonly quietUntil: number;
-  /** How many warnings of the kind were suppressed since. */
+  /** How many warnings of the kind were suppressed since the last logged one. */
   suppressed: number;
 }
 

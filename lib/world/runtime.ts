@@ -5,13 +5,16 @@ import { PulsingRuntimeError } from "../errors.ts";
 /** The first versions on which every part works, by the name in `navigator.userAgent`. */
 const OLDEST: Readonly<Record<string, string>> = { "Deno": "2.9", "Bun": "1.4", "Node.js": "24" };
 
-/** More descriptors than a failed opening gives back: a bucket in SQLite has five. */
+/**
+ * How many descriptors {@link isOutOfFiles} tries to open. This is more than a failed operation
+ * releases: a bucket in SQLite has five.
+ */
 const SPARE_DESCRIPTORS = 8;
 
-/** What is wrong if {@link isOutOfFiles}, and what to do. */
+/** The problem and the advice to report when {@link isOutOfFiles} is true. */
 export const OUT_OF_FILES = 'the process has too many open files, raise its limit ("ulimit -n")';
 
-/** Something that Deno allows with a flag. */
+/** A permission that Deno grants with a flag. */
 export type Permission =
   | { readonly name: "env"; readonly variable?: string }
   | { readonly name: "net"; readonly host: string }
@@ -109,7 +112,7 @@ export function isErrorStreamTerminal(): boolean {
 /** The CPU time of all threads of the process so far. It needs no permission. */
 export function cpuTimeMs(): number {
   const globals = Object(globalThis);
-  // As above, Deno's own function spares the loading of `process`.
+  // As above, Deno's own function avoids loading `process`.
   const { user, system } = globals.Deno?.cpuUsage?.() ?? globals.process.cpuUsage();
   return (user + system) / 1_000;
 }

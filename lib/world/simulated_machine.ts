@@ -1,8 +1,8 @@
 /**
  * What the parts of a node see of a simulation. They find it with `machineOf(clock)`.
  *
- * Parts hand themselves over once, when they are made, and the simulator wraps their methods. So a
- * call on a real machine pays nothing for the simulator, not even a check.
+ * Each part registers itself once, when it is created, and the simulator wraps its methods. So on a
+ * real machine a call pays nothing for the simulator, not even a check.
  *
  * @module
  */
@@ -13,9 +13,13 @@ export interface SimulatedMachine {
   readonly isKilled: boolean;
   /** Takes the place of the file system. */
   readonly storage: SimulatedStorage;
-  /** Takes a new `ActorTarget`. Calls through it are recorded, and fail if the node is killed. */
+  /**
+   * Registers a new `ActorTarget`. Calls through it are recorded, and fail if the node is killed.
+   */
   adoptTarget(target: object): void;
-  /** Does the same for the queues or topics of the node. Returns what to use in their place. */
+  /**
+   * Registers the queues or topics of the node in the same way. Returns the wrapper to use instead.
+   */
   adoptService<S extends object>(kind: "queue" | "topic", service: S): S;
   /** Begins an operation. If the test awaits it, time passes meanwhile and a kill fails it. */
   perform<R>(what: () => string, begin: () => R): R;
@@ -26,7 +30,7 @@ export interface SimulatedMachine {
 /**
  * SQLite databases and locks. All nodes see the same paths, like the processes of one machine.
  *
- * Writes suffer the faults of the node's disk.
+ * Writes are subject to the faults of the node's disk.
  */
 export interface SimulatedStorage {
   /**

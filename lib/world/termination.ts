@@ -15,7 +15,7 @@ const EXIT_CODES = { SIGTERM: 143, SIGINT: 130 } as const;
 type Signal = keyof typeof EXIT_CODES;
 
 /**
- * Signals that follow the first one more closely are the same request, in milliseconds.
+ * Signals within this many milliseconds of the first one count as the same request.
  *
  * A launcher may send a signal both to a process and to its process group, and `npx` and
  * `deno task` pass on a Ctrl+C that the terminal has sent to the process as well.
@@ -27,7 +27,7 @@ export interface LastWork {
   /** Must not reject. */
   run(): Promise<void>;
   /**
-   * What the work does about the end of the process.
+   * Which signals start the work, and whether the process ends afterwards.
    *
    * - `"always"`: SIGTERM and Ctrl+C begin it, and the process ends after it. A second signal ends
    *   the process at once.
@@ -58,7 +58,9 @@ export function beforeTermination(work: LastWork): Disposable {
   };
 }
 
-/** Listens to those signals for which there is work, unless one has come: then it is needed. */
+/**
+ * Listens to the signals that have work. Once a signal has arrived, the listeners stay in place.
+ */
 function listen(): void {
   if (firstAt !== undefined) return;
   for (const signal of ["SIGTERM", "SIGINT"] as const) {

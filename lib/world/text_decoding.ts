@@ -1,7 +1,7 @@
 /**
  * Reads text as people save it: UTF-8 or UTF-16, with or without a byte order mark.
  *
- * Bytes that are not valid text are refused with their line. They are never replaced.
+ * Invalid bytes cause an error that names their line. They are never replaced.
  *
  * @module
  */
@@ -10,7 +10,7 @@ type Encoding = "utf-8" | "utf-16le" | "utf-16be";
 
 const LINE_FEED = 0x0a;
 
-/** The bytes that tell the encoding. */
+/** The number of leading bytes that determine the encoding. */
 const HEAD_BYTES = 2;
 
 const STRICT = { fatal: true };
@@ -44,7 +44,7 @@ export class LineDecoder {
   #length = 0;
   #line = 0;
 
-  /** The size of the line that has not ended yet. Whoever reads from strangers bounds it. */
+  /** The size of the unfinished line. Callers that read untrusted input must limit it. */
   get pendingBytes(): number {
     return this.#length;
   }
@@ -86,7 +86,10 @@ export class LineDecoder {
   }
 }
 
-/** Without a mark, UTF-16 shows in the zero byte of its first character, as that of JSON does. */
+/**
+ * Detects the encoding. Without a byte order mark, a zero byte in the first character means UTF-16,
+ * as in JSON.
+ */
 function encodingOf([first, second]: Uint8Array): Encoding {
   if (second === undefined) return "utf-8";
   if (first === 0xff && second === 0xfe || first !== 0 && second === 0) return "utf-16le";

@@ -1,4 +1,4 @@
-/** Makes text harmless for a terminal and for a log of lines. */
+/** Escapes text so that it is safe to print to a terminal or a line-based log. */
 
 /** Control characters, line separators, and what changes the direction of the text after it. */
 const UNSAFE = /[\p{Cc}\u2028-\u202e\u2066-\u2069]/gu;

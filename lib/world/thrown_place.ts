@@ -26,7 +26,7 @@ export function placeOf(error: Error, own: readonly string[] = OWN_FOLDERS): str
   const frames = [...`${thrown.stack}`.matchAll(FRAME)].map(([, frame = ""]) => frame)
     .filter((frame) => !RUNTIME_FRAME.test(frame));
   const place = frames.find((frame) => !own.some((folder) => frame.includes(folder)));
-  // A timeout, for example, was made by the runtime: its first frame says nothing.
+  // An error that the runtime created, such as a timeout, has no useful first frame.
   return place ?? (family === undefined ? frames[0] : undefined);
 }
 

@@ -5,7 +5,7 @@ import type { Clock } from "./clock.ts";
 /** Milliseconds for which the work may hold the event loop. */
 const SLICE_MS = 5;
 
-/** Steps between two looks at the clock, each of which costs as much as an item of a stream. */
+/** The number of steps between two clock readings. A reading costs as much as a stream item. */
 const STEPS_PER_LOOK = 64;
 
 /**
@@ -41,7 +41,7 @@ export class TimeSlice {
 
   #nextTurn(): Promise<void> {
     const next = new Promise<void>((resolve) => this.#clock.defer(resolve));
-    // Right before the work that waits, so that no new work overtakes it.
+    // This runs right before the waiting work resumes, so that no new work overtakes it.
     void next.then(() => this.#turn = undefined);
     return next;
   }
@@ -50,31 +50,34 @@ export class TimeSlice {
 /**
  * Spreads steps that are all begun at once over several turns of the event loop.
  *
- * A {@link TimeSlice} cannot do that: such steps all ask before the first one has taken any time.
- * Here too, nothing waits on a clock that stands still.
+ * A {@link TimeSlice} cannot do that, because all such steps check it before the first has taken
+ * any time. As with a time slice, nothing waits while the clock stands still.
  */
 export class TurnQuota {
   readonly #clock: Clock;
   readonly #perTurn: number;
-  /** One for each later turn that has steps. */
+  /** One promise for each later turn that has steps waiting. */
   readonly #turns: PromiseWithResolvers<void>[] = [];
   /** The steps of this turn and of the later ones. */
   #steps = 0;
   /** When the end of this turn was requested; `undefined` if it was not. */
   #countsSince: number | undefined = undefined;
 
-  /** @param perTurn The most steps of one turn. Half as many never wait, unless others do. */
+  /**
+   * @param perTurn The most steps in one turn. Up to half of that never wait, unless others already
+   *   do.
+   */
   constructor(clock: Clock, perTurn: number) {
     this.#clock = clock;
     this.#perTurn = perTurn;
   }
 
-  /** Resolves in the turn of one more step; `undefined` if that is this turn. */
+  /** Counts a step, and resolves in the turn in which it may run; `undefined` if it may run now. */
   step(): Promise<void> | undefined {
     if (this.#steps === this.#perTurn && this.#clock.now() === this.#countsSince) this.#steps = 0;
     const turn = Math.floor(this.#steps / this.#perTurn);
     this.#steps++;
-    // Not from the first step on, so that single steps do not each pay for a callback.
+    // Only from half of the quota on, so that isolated steps do not each pay for a callback.
     if (this.#countsSince === undefined && 2 * this.#steps > this.#perTurn) this.#awaitTurn();
     if (turn === 0) return undefined;
     const resolvers = this.#turns[turn - 1] ?? Promise.withResolvers<void>();

@@ -24,8 +24,8 @@ export interface WaitingActor {
  *
  * The first one handles the message, the second one waits for the first one's answer, and so on. An
  * actor that sent a `tell` does not wait, so the sequence ends there. Interleaved actors are left
- * out, because they handle other messages meanwhile. An actor that starts or stops is also followed
- * to those that wait for that.
+ * out, because they handle other messages meanwhile. For an actor that is starting or stopping, the
+ * handlers that wait for the start or stop are yielded as well.
  *
  * @param follows Whether a wait for a start or a stop counts.
  * @param includesAll Whether interleaved actors are yielded, too.
@@ -60,16 +60,16 @@ export interface SequentialActor {
   readonly label: string;
   /** Whether the actor handles other messages while it waits, if its options say so. */
   readonly canInterleave: boolean;
-  /** Whether the actor is handling the call with a serial. */
+  /** Whether the actor is handling the call with this serial. */
   isHandling(serial: number): boolean;
 }
 
 /**
  * Fails an ask if the called actor is itself waiting for the answer, here or on another node.
  *
- * What the handlers do not await is no cycle. They return soon in that case, so the check runs in a
- * later turn of the event loop. A handler that keeps working for longer cannot be told from one
- * that waits, unless the last ask, the spawn or the stop in the cycle shows it.
+ * An ask that the handler does not await is not a cycle. Such a handler returns soon, so the check
+ * runs in a later turn of the event loop. A handler that keeps working for longer looks like one
+ * that waits, unless it is known whether the last ask, spawn or stop in the cycle is awaited.
  */
 export function breakCycle(ask: Envelope, actor: SequentialActor): void {
   const waiting = (follows: (wait: Wait) => boolean) =>
@@ -89,12 +89,12 @@ export function breakCycle(ask: Envelope, actor: SequentialActor): void {
 
 /** An actor whose stop waits for its handlers. */
 export interface StoppingActor extends SequentialActor {
-  /** Whether the actor works on a call or a hook with a serial. */
+  /** Whether the actor is running the call or hook with this serial. */
   isWorkingOn(serial: number): boolean;
 }
 
 /**
- * Finds out whether a stop waits for a handler that waits for the stop.
+ * Detects a deadlock in which a stop waits for a handler that itself waits for the stop.
  *
  * @param stopped Settles when the actor has stopped.
  * @param wait The wait of the handler.
@@ -121,7 +121,7 @@ export function unlessInCycle(
   });
 }
 
-/** Whether a handler awaits a start or a stop; otherwise the callback runs when it begins to. */
+/** Whether a handler awaits a start or a stop. If not, the callback runs once it does. */
 function isAwaitedNow(wait: Wait, callback: () => void): boolean {
   if (isAwaited(wait)) return true;
   wait.promise?.whenAwaited(callback);

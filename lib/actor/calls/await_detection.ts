@@ -59,7 +59,7 @@ export function isAwaited({ promise }: Wait): boolean {
   return promise === undefined || promise.isAwaited;
 }
 
-/** The message of a handler that does not wait for what it asks next. */
+/** Returns a stand-in for a message, for asks that its handler makes but does not await. */
 export function unawaited(from: Envelope): Envelope {
   const message = new Envelope(undefined, undefined);
   message.cell = from.cell;
@@ -85,7 +85,8 @@ export function beginWait(from: Envelope): Wait {
 /**
  * Calls a function that starts or stops an actor, and returns its promise.
  *
- * If a handler calls it and has to wait, the promise shows whether it does.
+ * If a handler calls it and has to wait, the returned promise records whether the handler awaits
+ * it.
  */
 export function observeWait<T>(run: () => Promise<T>): Promise<T> {
   if (currentEnvelope() === undefined) return run();

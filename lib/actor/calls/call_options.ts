@@ -45,7 +45,7 @@ export interface CallOptions {
   /**
    * The W3C `traceparent` of the operation that this call belongs to.
    *
-   * That can be the one of an HTTP request. A malformed value is ignored.
+   * For example, pass the header of an HTTP request. A malformed value is ignored.
    *
    * @default the trace of the message that is being handled, or a new one
    */
@@ -84,8 +84,8 @@ const OPTIONS = {
 /**
  * Milliseconds that a call may take beyond the deadline of the message whose handler made it.
  *
- * At that deadline the message is cancelled, and the call with it. A call times out by itself only
- * if the message has been answered before.
+ * At that deadline the message is cancelled, and the call with it. So the call reaches its own
+ * timeout only if the message was answered earlier.
  */
 const GRACE_MS = 10;
 
@@ -131,7 +131,8 @@ export function withCallOptions(
         const { path, actorId, nodeId } = target;
         giveUp(new PulsingTimeoutError(operation, waitMs, { actor: path ?? actorId, nodeId }));
       },
-      // Sending took time. A late timer would let the calls of the handler time out before this one.
+      // Sending took some time, so compute the delay again. If this timer fired late, the calls
+      // that the handler makes would time out before this call does.
       Math.max(0, waitMs - Math.floor(clock.now() - now)),
     );
     const finish = () => {
@@ -153,8 +154,8 @@ export function withCallOptions(
 /**
  * Adds the default timeout of a system to the options of a call.
  *
- * It does not apply to a call that has a timeout, or the deadline of the message during whose
- * handling it is made.
+ * The default does not apply if the call has its own timeout, or inherits the deadline of the
+ * message that is being handled.
  */
 export function withDefaultTimeout(
   options: CallOptions | undefined,

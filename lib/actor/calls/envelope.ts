@@ -21,7 +21,10 @@ interface RareState {
   /** Makes `reason` when it is first read. */
   makeReason: (() => Error) | undefined;
   controller: AbortController | undefined;
-  /** The first callback for a cancel. A set for it took a tenth of a call to a worker. */
+  /**
+   * The first cancel callback. Creating a set for it took a tenth of the time of a call to a
+   * worker.
+   */
   onCancel: OnCancel | undefined;
   moreOnCancel: Set<OnCancel> | undefined;
   point: TracePoint | undefined;
@@ -29,7 +32,7 @@ interface RareState {
   observed: ObservedCall | undefined;
 }
 
-/** Carries the notes of one observer for the next, which removes it. */
+/** The header in which one observer passes notes to the next. The receiving observer removes it. */
 export const NOTES_HEADER = ":observed";
 
 let lastSerial = 0;
@@ -140,7 +143,7 @@ export class Envelope {
     this.#chain = chain;
   }
 
-  /** Whether the message continues a chain, or its own has been looked at. */
+  /** Whether the message has a chain: it continues one, or its own was created on first use. */
   get hasChain(): boolean {
     return this.#chain !== undefined;
   }
@@ -181,7 +184,10 @@ export class Envelope {
     if (headers !== undefined || this.#rare !== undefined) this.#state.headers = headers;
   }
 
-  /** The headers for the user's code. A thread without an observer has not removed the notes. */
+  /**
+   * The headers that the user's code sees: without {@link NOTES_HEADER}, which remains on a thread
+   * that has no observer.
+   */
   get shownHeaders(): CallHeaders | undefined {
     const { headers } = this;
     if (headers?.[NOTES_HEADER] === undefined) return headers;
@@ -200,7 +206,7 @@ export class Envelope {
   }
 
   /**
-   * Adapts the message to its answer.
+   * Updates the deadline and the cancellation of the message once it is answered.
    *
    * A deadline applies only to the opening of a stream, so it is removed. When the consumer of the
    * stream leaves, calls made by the producer are cancelled.
@@ -217,7 +223,7 @@ export class Envelope {
     return false;
   }
 
-  /** Runs a callback once the sender waits for the answer; at once if it may do so. */
+  /** Runs a callback once the sender awaits the answer, or at once if it may already be waiting. */
   whenAwaited(callback: () => void): void {
     callback();
   }
@@ -258,7 +264,7 @@ export class Envelope {
     return state.controller.signal;
   }
 
-  /** Tells a sender that waits for a place in the mailbox that it has one, or why it gets none. */
+  /** Notifies a sender that waits for room in the mailbox: its message was accepted or refused. */
   accepted(_refusal?: Error): void {}
 
   /**
@@ -302,7 +308,7 @@ export class Envelope {
   /**
    * Marks the object that handles the message as ended.
    *
-   * @param error Called only if anybody looks: an error with its stack costs more than a whole stop.
+   * @param error Creates the error on demand, since capturing a stack costs more than a whole stop.
    */
   abandon(error: () => Error): void {
     const state = this.#state;

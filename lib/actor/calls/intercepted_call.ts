@@ -219,7 +219,7 @@ export class Call implements InterceptedCall {
 const CHANGE_OPTIONS = { payload: anything, headers: anything } satisfies OptionTable<CallChanges>;
 const NO_HEADERS: CallHeaders = Object.freeze({});
 
-/** Returns `undefined` for a malformed `traceparent`, which the standard requires to ignore. */
+/** Returns `undefined` for a malformed `traceparent`, which the standard says to ignore. */
 function wellFormed(traceparent: string | undefined): string | undefined {
   if (traceparent === undefined || parseTraceparent(traceparent) === undefined) return undefined;
   return traceparent;

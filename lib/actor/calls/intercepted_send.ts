@@ -29,7 +29,7 @@ export interface InterceptedMessage {
 /**
  * Asks through the interceptors. The deadline and the signal of the call also limit their work.
  *
- * @param send Sends the message as the interceptors have left it.
+ * @param send Sends the message with the changes of the interceptors.
  */
 export function askThrough(
   { interceptors, observer, clock, random, target }: InterceptedTarget,
@@ -70,7 +70,7 @@ async function asAnswer(answer: Promise<unknown>): Promise<unknown> {
 /**
  * Tells through the interceptors.
  *
- * @param send Sends the message as the interceptors have left it.
+ * @param send Sends the message with the changes of the interceptors.
  */
 export function tellThrough(
   { interceptors, observer, random, target }: InterceptedTarget,
@@ -82,7 +82,9 @@ export function tellThrough(
   return tellPromise(interceptors.run(call, last).then(() => {}));
 }
 
-/** Lets interceptors see the span that is active, so that reading the trace begins no new one. */
+/**
+ * Passes the active span to the interceptors, so that reading the trace does not start a new one.
+ */
 function traced(
   message: InterceptedMessage,
   observer: InterceptedTarget["observer"],

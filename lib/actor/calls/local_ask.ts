@@ -9,7 +9,7 @@ import { ObservedPromise } from "./await_detection.ts";
 export class LocalAsk extends Envelope {
   #resolve: ((value: unknown) => void) | undefined = undefined;
   #reject: ((error: unknown) => void) | undefined = undefined;
-  /** Not in a subclass: V8 slows down code that sees more than four classes of envelopes. */
+  /** A field, not a subclass: V8 slows down code that sees more than four classes of envelopes. */
   readonly #onRefused: OnRefused | undefined;
   /** Settles with the answer. */
   reply: Promise<unknown>;
@@ -28,7 +28,7 @@ export class LocalAsk extends Envelope {
     return true;
   }
 
-  /** Must be called before the sender gets `reply`, which it replaces. */
+  /** Replaces `reply`, so it must be called before the sender gets that promise. */
   override whenAwaited(callback: () => void): void {
     const observed = ObservedPromise.of(this.reply);
     observed.whenAwaited(callback);

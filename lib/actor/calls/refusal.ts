@@ -15,7 +15,7 @@ import { rejectSoon } from "../../world/microtask.ts";
  */
 export type OnRefused = (error: Error) => Promise<unknown>;
 
-/** Rejects a call that no actor handled, or has `onRefused` answer it. */
+/** Rejects a call that no actor handled, or lets `onRefused` answer it. */
 export function refused(error: Error, onRefused: OnRefused | undefined): Promise<unknown> {
   return onRefused === undefined ? rejectSoon(error) : onRefused(error);
 }

@@ -5,7 +5,10 @@ import type { OnRefused } from "./refusal.ts";
 
 /** A tell whose sender waits for a place in the mailbox. */
 export class WaitingTell extends Envelope {
-  /** Also rejects, by way of a rejected promise: there can be 65 536 of these in a mailbox. */
+  /**
+   * Resolves `taken`, or rejects it when given a rejected promise. Not keeping `reject` saves
+   * memory: a mailbox can hold 65 536 waiting tells.
+   */
   #resolve: ((outcome?: Promise<void>) => void) | undefined = undefined;
   /** Settles when the message has a place or was refused. */
   readonly taken: Promise<void> = new Promise((resolve) => this.#resolve = resolve);
@@ -23,8 +26,8 @@ export class WaitingTell extends Envelope {
 /**
  * Marks the promise of a tell so that its rejection is not reported as unhandled.
  *
- * Code that awaits the promise still gets the rejection. A message that reached the node of the
- * actor, but no actor, is a dead letter there.
+ * Code that awaits the promise still gets the rejection. A message that reaches the actor's node
+ * but is not handled becomes a dead letter there.
  */
 export function tellPromise(sent: Promise<void>): Promise<void> {
   sent.catch(ignore);
@@ -36,7 +39,7 @@ export function failedTell(error: unknown): Promise<void> {
   return tellPromise(Promise.reject(error));
 }
 
-/** Returns the promise of a tell that no mailbox has taken, or has `onRefused` send it elsewhere. */
+/** Returns the promise of a refused tell, or lets `onRefused` send the message elsewhere. */
 export function refusedTell(error: Error, onRefused: OnRefused | undefined): Promise<void> {
   return onRefused === undefined ? failedTell(error) : tellPromise(onRefused(error).then(ignore));
 }

@@ -1,7 +1,7 @@
 /**
  * Trace chains: a call together with all calls that it led to, on any node.
  *
- * A chain is a trace of W3C Trace Context, and each message of it is a span. Ids are drawn only
+ * A chain is a trace of W3C Trace Context, and each message of it is a span. Ids are generated only
  * when something reads them or the message leaves the node. So a local call costs nothing extra.
  *
  * @module
@@ -45,7 +45,7 @@ export class TraceChain {
     this.origin = origin;
   }
 
-  /** Draws the position for a new message. */
+  /** Generates the position of a new message. */
   point(source: Random): TracePoint {
     const random = source.traces ?? source;
     this.#trace ??= [random.next(), random.next(), random.next(), nonZero(random)];
@@ -66,20 +66,21 @@ export function formatTraceparent({ trace, span, flags }: TracePoint): string {
 /**
  * Formats a position with its state, for the options and records that carry it within a cluster.
  *
- * The text is a `traceparent` of a later version. The standard has parsers skip the further parts of
- * those, so older nodes continue the trace without its state. Never show it to other systems.
+ * The text has the form of a `traceparent` of a later version. The standard tells parsers to skip
+ * the extra parts of such a value, so older nodes continue the trace without its state. Never pass
+ * it to other systems.
  */
 export function formatTraceContext(point: TracePoint): string {
   const text = formatTraceparent(point);
   return point.state === undefined ? text : `${WITH_STATE}${text.slice(2)}-${point.state}`;
 }
 
-/** The trace that an HTTP request continues, as by {@link formatTraceContext}. */
+/** Returns the trace that an HTTP request continues, in the form of {@link formatTraceContext}. */
 export function traceContextOf(headers: Headers): string | undefined {
   return joinTraceContext(headers.get("traceparent") ?? "", headers.get("tracestate"));
 }
 
-/** The same for a `traceparent` and a `tracestate` that have come in another way. */
+/** Like {@link traceContextOf}, for a `traceparent` and a `tracestate` from another source. */
 export function joinTraceContext(
   parent: string | undefined,
   state: string | null,
@@ -88,7 +89,7 @@ export function joinTraceContext(
   return point && formatTraceContext(withTracestate(point, state));
 }
 
-/** Adds a `tracestate` header, unless it is malformed. A long one loses whole members. */
+/** Adds a `tracestate` header, unless it is malformed. A long header is cut between its members. */
 export function withTracestate(point: TracePoint, text: string | null | undefined): TracePoint {
   if (!text) return point;
   const members = text.split(",").map((member) => member.trim()).filter(Boolean);
@@ -125,7 +126,7 @@ function word(value: number): string {
   return value.toString(16).padStart(8, "0");
 }
 
-/** Draws a part of an id. Ids must not be all zeros. */
+/** Generates a non-zero part of an id, since ids must not be all zeros. */
 function nonZero(random: Random): number {
   return random.next() || 1;
 }

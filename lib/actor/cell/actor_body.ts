@@ -83,7 +83,7 @@ export class ClassBody implements ActorBody {
     return [...new Set([...this.#methods.keys(), ...fields])].sort();
   }
 
-  /** Callers reach the same function as `this.method()` does. */
+  /** Returns the function that `this.method()` would call now, which may be a replacement. */
   #current(declared: Method): Method {
     const current = this.#instance[declared.name];
     return current === declared.body ? declared : replacementOf(declared, current);
@@ -171,14 +171,16 @@ export class ReceiverBody implements ActorBody {
   }
 }
 
-/** Replaces the context when `receive` cannot see it, since making one takes a sixth of a tell. */
+/**
+ * Passed when `receive` cannot read its context. Creating one takes a sixth of the time of a tell.
+ */
 const NO_CONTEXT = undefined as unknown as CellContext; // never read
 
 /** Matches the beginning of a function that has no parameter or a single simple one. */
 const ONE_PARAMETER =
   /^(?:async\b)?\s*(?:function\b)?\s*\*?\s*[\w$]*\s*\(?\s*[\w$]*\s*\)?\s*(?:=>|\{)/;
 
-/** Whether a function may read a second argument. When this is unclear, it may. */
+/** Whether a function may read a second argument; `true` if that is unclear. */
 function takesSecond(body: Method["body"]): boolean {
   if (body.length > 1) return true;
   const source = Function.prototype.toString.call(body);

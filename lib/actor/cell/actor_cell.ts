@@ -49,13 +49,16 @@ export class ActorCell extends GatedTarget implements ActorTarget, Inbox, Runnab
   readonly className: string | undefined;
   /** When it was spawned, in whole milliseconds on the node's clock. */
   readonly spawnedAt: number;
-  /** Kept only for restarts: it holds the arguments of the constructor. */
+  /**
+   * Creates the user's object. Kept only if the actor can restart, since it retains the
+   * constructor's arguments.
+   */
   #makeBody: (() => ActorBody) | undefined;
   #startSignal: AbortSignal | undefined;
   readonly #mailbox: Mailbox;
   #runner: ActorRunner;
   #state: CellState = "starting";
-  /** Whether the dispatcher has a turn for the actor in its list. */
+  /** Whether the dispatcher has scheduled a turn for the actor. */
   #isScheduled = false;
   // Created on first use, which keeps spawning cheap.
   #lifecycle: ActorLifecycle | undefined = undefined;
@@ -129,7 +132,7 @@ export class ActorCell extends GatedTarget implements ActorTarget, Inbox, Runnab
     return this.#lifecycle?.restartCount ?? 0;
   }
 
-  /** The same, plus the restarts of its instance within a worker. */
+  /** {@link ActorCell.restartCount} plus the restarts of its instance within a worker. */
   get totalRestarts(): number {
     return this.restartCount + (this.#lifecycle?.restartsInWorker ?? 0);
   }
@@ -174,7 +177,7 @@ export class ActorCell extends GatedTarget implements ActorTarget, Inbox, Runnab
     return this.#runner.isRunning(serial) || this.#isInStart && this.#runner.isHook(serial);
   }
 
-  /** Whether the actor works on a call or a hook with this serial. */
+  /** Whether the actor is running the call or hook with this serial. */
   isWorkingOn(serial: number): boolean {
     return this.#runner.isRunning(serial) || this.#runner.isHook(serial);
   }
@@ -220,7 +223,8 @@ export class ActorCell extends GatedTarget implements ActorTarget, Inbox, Runnab
   /** Sends the actor a message after a delay, unless it has stopped or restarted by then. */
   tellLater(delayMs: number, method: string, args: unknown[]): Timer {
     if (this.#state === "stopped") return NO_TIMER; // code of a stopped actor may still run
-    // An actor that repeats its work in this way would otherwise export one endless trace.
+    // Start a new trace. Otherwise an actor that repeats its work this way would export one endless
+    // trace.
     const tell = () => {
       void this.tell(method, args);
     };
@@ -268,7 +272,7 @@ export class ActorCell extends GatedTarget implements ActorTarget, Inbox, Runnab
     return undefined;
   }
 
-  /** Empties the mailbox. The caller answers for the messages from now on. */
+  /** Empties the mailbox. The caller becomes responsible for answering the messages. */
   takeQueued(): readonly Envelope[] {
     return this.#mailbox.drain();
   }
@@ -296,7 +300,7 @@ export class ActorCell extends GatedTarget implements ActorTarget, Inbox, Runnab
     return handled;
   }
 
-  /** Runs a message whose turn has come, and times it unless the watch of the loop rests. */
+  /** Runs a message whose turn has come, and times it unless the {@link LoopWatch} is resting. */
   handle(envelope: Envelope): void {
     const { loop } = this.node;
     if (loop.isResting) this.#handle(envelope);
@@ -317,8 +321,8 @@ export class ActorCell extends GatedTarget implements ActorTarget, Inbox, Runnab
   /**
    * Waits for the calls and streams that are running.
    *
-   * @returns Resolves when they may have ended: call it again then. `undefined` if there is nothing
-   * to wait for, and no message either that the actor is about to handle.
+   * @returns Resolves when they may have ended, so call this method again to check. `undefined` if
+   *   nothing is running and no message is about to be handled.
    */
   whenIdle(): Promise<void> | undefined {
     if (this.#runner.runningCalls > 0) return this.#runner.whenIdle();
@@ -371,8 +375,8 @@ export class ActorCell extends GatedTarget implements ActorTarget, Inbox, Runnab
    *
    * @param waiter The message whose handler waits for the stop.
    * @returns Resolves when the actor has ended and its name is free.
-   * @throws {PulsingRuntimeError} kind `"call-cycle"`: the stop waits for that very handler. The
-   * actor stops nevertheless.
+   * @throws {PulsingRuntimeError} kind `"call-cycle"`: the stop waits for that same handler. The
+   *   actor stops anyway.
    */
   stop(reason?: TerminationReason, waiter?: Envelope): Promise<void> {
     if (this.#state === "stopped") return SETTLED;
@@ -454,7 +458,7 @@ export class ActorCell extends GatedTarget implements ActorTarget, Inbox, Runnab
     return notice ?? { id, nodeId, reason: "stopped", ...(path !== undefined && { path }) };
   }
 
-  /** A turn runs in the trace of whichever message has woken the dispatcher. */
+  /** Runs `onTerminated` in its own trace, not in that of the message that woke the dispatcher. */
   #handleSignal(signal: Envelope): void {
     const hook = { cell: this, method: "onTerminated" };
     this.node.loop.run(hook, () => this.#apart(() => this.#runner.handleSignal(signal)));

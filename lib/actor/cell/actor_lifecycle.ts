@@ -51,7 +51,7 @@ interface Ending {
  * cheaper.
  */
 export class ActorLifecycle {
-  /** Restarts that the worker of the actor has made. They do not concern the policy here. */
+  /** Restarts made inside the actor's worker. They do not count against the policy on the node. */
   restartsInWorker = 0;
   readonly #cell: ActorCell;
   /** `undefined` without a restart policy. */
@@ -65,7 +65,7 @@ export class ActorLifecycle {
   /** Resolves when the actor has ended; `undefined` until it is stopped. */
   #stopped: Promise<void> | undefined = undefined;
   #abortOnStop: (() => void) | undefined = undefined;
-  /** Set when no restart is left. A later stop does not change it. */
+  /** Why the actor ends, set when no restart is left. A later stop does not change it. */
   #ending: Ending | undefined = undefined;
   #notice: Terminated | undefined = undefined;
   // Created on first use: many actors have a lifecycle only for their hooks.
@@ -202,7 +202,7 @@ export class ActorLifecycle {
    * Stops the actor. Its children stop first.
    *
    * @param waiter The message whose handler waits for the stop.
-   * @throws {PulsingRuntimeError} kind `"call-cycle"`: the stop waits for that very handler.
+   * @throws {PulsingRuntimeError} kind `"call-cycle"`: the stop waits for that same handler.
    */
   stop(reason?: TerminationReason, waiter?: Envelope): Promise<void> {
     this.#stopped ??= this.#stop(reason ?? "stopped", undefined);
@@ -348,7 +348,9 @@ export class ActorLifecycle {
     return this.children.stop(childReason, this.#cell.runner.hookEnvelope);
   }
 
-  /** A hook that returns no promise needs no timer, and so stops in a fraction of the time. */
+  /**
+   * Calls `onStop`. A synchronous hook needs no timer, which makes the stop several times faster.
+   */
   #runOnStop(reason: TerminationReason): Promise<unknown> | undefined {
     const { state, hooks, runner } = this.#cell;
     const isDue = this.#hasStarted && state !== "stopped" && typeof hooks?.onStop === "function";
@@ -375,7 +377,7 @@ export class ActorLifecycle {
     runner.interruptCalls("was stopped"); // in a worker they still run
   }
 
-  /** Not an async function, whose frame would double the memory that a waiting stop takes. */
+  /** Runs the stop. It is not async, since the frame would double the memory of a waiting stop. */
   #stop(reason: TerminationReason, failure: Error | undefined): Promise<void> {
     this.#cell.enter("stopping");
     this.#restarts?.endBackoff();

@@ -7,7 +7,7 @@ import type { ActorCell } from "./actor_cell.ts";
 
 const NO_RESTARTS: readonly number[] = Object.freeze([]);
 
-/** The steps of a restart, which the lifecycle of the actor takes. */
+/** The steps of a restart, implemented by the actor's lifecycle. */
 export interface RestartSteps {
   /** Ends the user's object. */
   end(failure: Error | undefined): Promise<void>;
@@ -15,7 +15,7 @@ export interface RestartSteps {
   start(): Promise<void> | undefined;
   /** Called when no restart is left. */
   giveUp(failure: Error | undefined): void;
-  /** Called when the restart is over, whatever came of it. */
+  /** Called when the restart is over, whatever its outcome. */
   onOver(): void;
 }
 
@@ -27,7 +27,9 @@ export class ActorRestarts {
   current: Promise<void> | undefined = undefined;
   readonly policy: Supervision;
   readonly #cell: ActorCell;
-  /** The times of the restarts that count towards `maxRestarts`: those after failures in a row. */
+  /**
+   * The times of the restarts that count towards `maxRestarts`: those after consecutive failures.
+   */
   #times: readonly number[] = NO_RESTARTS;
   #endBackoff: (() => void) | undefined = undefined;
 

@@ -71,7 +71,7 @@ export class ActorRunner {
     return running > 0 && (this.isSequential || running >= this.cell.node.limits.runningCalls);
   }
 
-  /** Whether a message could begin that need not wait for the current one. */
+  /** Whether another message may start while the current ones are still running. */
   get hasRoom(): boolean {
     return !this.#isHeld && this.runningCalls < this.cell.node.limits.runningCalls;
   }
@@ -86,7 +86,7 @@ export class ActorRunner {
     return this.#running?.size ?? 0;
   }
 
-  /** The same as a list. */
+  /** The calls and streams that have not ended, as a list. */
   get running(): readonly RunningCall[] {
     return this.#running?.list() ?? [];
   }
@@ -104,8 +104,8 @@ export class ActorRunner {
   /**
    * Notes that the object has handled a message without failing.
    *
-   * @param message Omitted for an error that is no failure. For an object in a worker only answers
-   * count, since a told message may still end the worker.
+   * @param message Omitted for an error that does not count as a failure. In a worker only answered
+   *   messages count, since a tell may still crash the worker.
    */
   handledMessage(message?: Envelope): void {
     this.#hasHandledMessage ||= !this.isInWorker || message?.wantsReply === true;
@@ -349,7 +349,7 @@ export class ActorRunner {
     envelope.done();
   }
 
-  /** Answers with an object. Errors of its getters are thrown before the answer is sent. */
+  /** Answers with an object. If one of its getters throws, no answer is sent. */
   #answer(envelope: Envelope, result: object): void {
     // A thenable or an iterable may begin its work when it is opened, so that needs the context.
     if (isThenable(result)) {
@@ -434,12 +434,17 @@ export class ActorRunner {
   }
 }
 
-/** A closure in its place would take a third of a tell on Bun. */
+/**
+ * Calls the method of a message. A closure instead would take a third of the time of a tell on Bun.
+ */
 function runMethod(body: ActorBody, method: Method, envelope: Envelope): unknown {
   return body.run(method, envelope);
 }
 
-/** A function of its own, so that other hooks do not pay for its closure: 5 % of a spawn. */
+/**
+ * Runs and times a hook. It is separate so that other hooks skip its closure, which costs 5 % of a
+ * spawn.
+ */
 function timeHook<A>(
   { cell, hookEnvelope }: ActorRunner,
   method: string,
@@ -456,9 +461,10 @@ function adopt(thenable: PromiseLike<unknown>): Promise<unknown> {
 }
 
 /**
- * The iterator of a collection that answers a bare message, for which it is a stream.
+ * Returns the iterator if a raw message was answered with a collection's iterator, which is sent as
+ * a stream.
  *
- * The answer of a method has a type that says more: there it is an iterator.
+ * This does not apply to methods: their return type promises the caller an iterator.
  */
 function messageIterator({ method }: Envelope, result: object): Iterator<unknown> | undefined {
   return method === undefined && isCollectionIterator(result) ? result : undefined;

@@ -17,7 +17,7 @@ import type { MailboxOverflow } from "../mailbox.ts";
 import type { Supervision } from "../supervision.ts";
 import type { CallObserver } from "../call_observer.ts";
 
-/** Copies a value. The list of a call's arguments is copied faster, since it has only items. */
+/** Copies a value. An argument list is copied faster, since it has no extra properties. */
 export type Clone = (value: unknown, role?: "arguments") => unknown;
 
 /** Counters of a node since its start. */
@@ -38,13 +38,13 @@ export type WithTimeout = (
   options: CallOptions | undefined,
 ) => CallOptions | undefined;
 
-/** How long the parts of a stop may take from now on, in milliseconds. */
+/** The time that each part of a stop may take from now on, in milliseconds. */
 export interface StopTime {
-  /** The calls that are running. */
+  /** The time for running calls. */
   readonly callsMs: number;
-  /** A hook. */
+  /** The time for a hook. */
   readonly hookMs: number;
-  /** Calls and hooks together, if the actor lives in a worker. */
+  /** The time for calls and hooks together, if the actor lives in a worker. */
   readonly workerMs: number;
 }
 
@@ -67,7 +67,7 @@ export interface CellNode {
   readonly observer?: CallObserver | undefined;
   /** Adds the default timeout of the system to a call; absent without one. */
   readonly withTimeout?: WithTimeout | undefined;
-  /** Limits the stop of an actor. */
+  /** The time limits for stopping an actor. */
   readonly stopTime: StopTime;
   /** The time in whole milliseconds, read at most once in a turn of the event loop. */
   readonly roughTime: number;

@@ -7,7 +7,7 @@ import { inMicrotask } from "../../world/microtask.ts";
 import { TimeSlice, TurnQuota } from "../../world/time_slice.ts";
 import { outsideCalls } from "../current_call.ts";
 
-/** Stops that end in one turn of the event loop. */
+/** The maximum number of stops that complete in one turn of the event loop. */
 const ENDS_PER_TURN = 1_024;
 
 /** Something that handles messages in turns. */
@@ -31,7 +31,7 @@ export interface Runnable {
  * timers, even if each message comes from a promise that the previous one resolved.
  */
 export class Dispatcher {
-  /** Paces the ends of actors, which can be stopped by the ten thousand. */
+  /** Spreads stops over several turns, since tens of thousands of actors may stop at once. */
   readonly ends: TurnQuota;
   readonly #clock: Clock;
   readonly #logger: Logger;

@@ -79,7 +79,9 @@ export function tellLocally(
   return waiting.taken;
 }
 
-/** Like {@link askLocally}, through interceptors. Other calls do not pay for its closure. */
+/**
+ * Like {@link askLocally}, through interceptors. Separate, so that other calls allocate no closure.
+ */
 export function askIntercepted(
   target: Inbox & ActorTarget,
   interceptors: Interceptors,
@@ -136,7 +138,7 @@ class CopyFailure {
   }
 }
 
-/** A function of its own, because `try` would keep the functions above from being inlined. */
+/** Copies a message. Separate, because `try` would keep the functions above from being inlined. */
 function copyOf(clone: Clone, method: string | undefined, payload: unknown): unknown {
   try {
     return clone(payload, method === undefined ? undefined : "arguments");

@@ -1,9 +1,9 @@
 /**
- * Finds out when the event loop is held up, and by whom.
+ * Detects when the event loop is blocked, and by which code.
  *
- * The user's code is timed from its start to its first `await`. A timer shows all other delays. No
- * runtime tells who has run after an `await`, so such a delay is put down to the first code that is
- * seen after it, as a guess.
+ * The user's code is timed from its start to its first `await`. A timer detects all other delays.
+ * No runtime reports which code ran after an `await`, so such a delay is attributed, as a guess, to
+ * the first code that is seen after it.
  *
  * @module
  */
@@ -13,14 +13,16 @@ import type { Clock, Timer } from "../../world/clock.ts";
 
 /** The delay of the timer whose lateness is measured, in milliseconds. */
 export const PERIOD_MS = 100;
-/** How long the timer goes on after the last work, which may continue after an `await`. */
+/** How long the timer keeps running after the last work, which may continue after an `await`. */
 const LINGER_MS = 10_000;
-/** Readings of the clock in one period while nobody looks. Together they take about 0.1 ms. */
+/**
+ * The most clock readings in one period while no observer is set. Together they take about 0.1 ms.
+ */
 const READINGS = 1_000;
 /** The shortest time that counts as a block, in milliseconds. */
 const BLOCK_MS = 200;
 
-/** Names code that runs. A message to an actor is one. */
+/** Identifies running code, such as the handler of a message. */
 export interface Activity {
   readonly cell: { readonly label: string } | undefined;
   readonly method: string | undefined;
@@ -30,7 +32,7 @@ export interface Activity {
 export interface Block {
   readonly ms: number;
   readonly by: Activity | undefined;
-  /** Whether `by` was timed, and is no guess. */
+  /** Whether `by` was measured rather than guessed. */
   readonly isCertain: boolean;
   /** The CPU time of the process since the last timer or block; absent if it is not read. */
   readonly cpuMs?: number;
@@ -38,11 +40,11 @@ export interface Block {
 
 /** Times the work of one thread, at a cost that does not grow with the rate of calls. */
 export class LoopWatch {
-  /** While this holds, callers skip {@link LoopWatch.time} and {@link LoopWatch.resumed}. */
+  /** While true, callers skip {@link LoopWatch.time} and {@link LoopWatch.resumed}. */
   isResting = false;
-  /** The last reading of the clock, in whole milliseconds. It is about a period old at most. */
+  /** The last reading of the clock, in whole milliseconds. It is at most about one period old. */
   now = 0;
-  /** While this is set, all work is timed. */
+  /** Called with the time that each activity took. While it is set, all work is timed. */
   onBusy: ((by: Activity, ms: number) => void) | undefined = undefined;
   /** Called with the lateness of each timer. */
   onDelay: ((delayMs: number) => void) | undefined = undefined;
@@ -60,7 +62,7 @@ export class LoopWatch {
 
   /**
    * @param timers Sets timers that keep no process alive; absent where time is simulated.
-   * @param cpuTimeMs Reads the CPU time of the process; absent there too.
+   * @param cpuTimeMs Reads the CPU time of the process; absent in simulations.
    */
   constructor(
     clock: Clock,
@@ -79,7 +81,7 @@ export class LoopWatch {
     return Math.max(0, this.#clock.now() - this.#dueAt);
   }
 
-  /** Runs code, and times it unless the watch rests. */
+  /** Runs code, and times it unless the watch is resting. */
   run<R>(by: Activity, body: () => R): R {
     return this.isResting ? body() : this.time(by, body);
   }
@@ -87,7 +89,7 @@ export class LoopWatch {
   /**
    * Runs code, and credits its time to an activity.
    *
-   * @param cause What has led to it, and so has run just before.
+   * @param cause The activity that led to this one, and so ran just before it.
    */
   time<R>(by: Activity, body: () => R, cause?: Activity): R {
     const outer = this.#current;
@@ -156,7 +158,7 @@ export class LoopWatch {
   }
 }
 
-/** Returns a function that says how much a reading has grown since its last call. */
+/** Returns a function that returns how much a reading has grown since its last call. */
 function laps(read: () => number): () => number {
   let last = read();
   return () => {

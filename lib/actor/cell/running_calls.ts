@@ -14,14 +14,14 @@ const RENEW_AFTER = 512;
 /** A call or a stream that has not ended. */
 export interface RunningCall {
   readonly envelope: Envelope;
-  /** On the clock of the node; see `LoopWatch.now`. */
+  /** When it began, on the node's clock; see `LoopWatch.now`. */
   readonly beganAt: number;
   readonly stream: LocalStream | undefined;
 }
 
 /** The async calls and streams of one actor that have not ended. */
 export class RunningCalls {
-  /** With the time at which each has begun. */
+  /** The messages of the calls, each with the time at which it began. */
   #envelopes = new Map<Envelope, number>();
   #removals = 0;
   readonly #streams = new Map<Envelope, LocalStream>();
@@ -148,8 +148,10 @@ export class RunningCalls {
   }
 
   /**
-   * In V8 the discarded storage of an old, busy map keeps finished calls alive until a full
-   * collection. That took a quarter of the time of async calls. A new map has no such past.
+   * Replaces the map of calls with a copy.
+   *
+   * In V8 the discarded storage of a long-lived, busy map keeps finished calls alive until a full
+   * garbage collection. That took a quarter of the time of async calls.
    */
   #renew(): void {
     this.#envelopes = new Map(this.#envelopes);

@@ -1,4 +1,4 @@
-/** Who is told when an actor ends, and which actors it watches itself. */
+/** The watchers of an actor, and the actors that it watches itself. */
 
 import type { ActorId, ActorPath } from "../../address.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
@@ -23,7 +23,7 @@ export class Watches {
     return (this.#watchers?.size ?? 0) + (this.#watched?.size ?? 0);
   }
 
-  /** Has a watcher told of this actor's end. */
+  /** Adds a watcher, which is notified when this actor ends. */
   addWatcher(watcher: Watcher): void {
     this.#watchers ??= new Map();
     this.#watchers.set(watcher.watcherId, watcher);
@@ -43,7 +43,7 @@ export class Watches {
   }
 
   /**
-   * Has this actor told of another actor's end.
+   * Makes this actor watch another one.
    *
    * @throws {PulsingRuntimeError} kind `"limit-exceeded"`: it watches `limits.watches` actors.
    */

@@ -68,7 +68,10 @@ export function hasHook(owner: object | undefined, name: string): boolean {
   return name !== "metadata" || !hasParameters(owner, name);
 }
 
-/** Also looks at the functions that a member hides: a wrapper seldom declares their parameters. */
+/**
+ * Whether a member declares parameters. Overridden functions count too, since a wrapper seldom
+ * declares the parameters of the function that it wraps.
+ */
 function hasParameters(owner: object, name: string): boolean {
   for (let level: object | null = owner; level !== null; level = Object.getPrototypeOf(level)) {
     const value: unknown = Object.getOwnPropertyDescriptor(level, name)?.value;
@@ -109,7 +112,7 @@ export function methodsOf(cls: abstract new (...args: never[]) => object): Metho
 /**
  * The method for a function that has taken the place of a declared one, such as a wrapper or a mock.
  *
- * It has a form of its own: the wrapper of a synchronous method may be async.
+ * The replacement has its own form: the wrapper of a synchronous method may be async.
  */
 export function replacementOf(declared: Method, replacement: unknown): Method {
   if (typeof replacement !== "function") return declared;

@@ -102,8 +102,8 @@ export type ProxyMethod<F> = F extends (...args: infer A) => infer R
   ? (<T>() => T extends F ? 1 : 2) extends (<T>() => T extends (...args: A) => R ? 1 : 2)
     ? (...args: A) => Answer<R>
   : F extends {
-    // With fewer than four overloads the first one fills the other places. The intersection below
-    // contains it only once.
+    // With fewer than four overloads the first one fills the remaining slots. The intersection
+    // below contains it only once.
     (this: unknown, ...args: infer A1): infer R1;
     (this: unknown, ...args: infer A2): infer R2;
     (this: unknown, ...args: infer A3): infer R3;
@@ -143,10 +143,12 @@ export type ActorProxy<T> =
 // deno-lint-ignore no-explicit-any -- an untyped proxy is the place where nothing is known
 export type AnyProxy = { readonly [method: string]: any } & ProxyOperations<AnyProxy>;
 
-/** Also found on the proxies of another copy of this package. */
+/** The key under which a proxy has its reference. Other copies of this package use the same key. */
 const PROXIED = Symbol.for("@pulsing/core/proxied");
 const OPTIONS = Symbol("options");
-/** Names that an untyped proxy does not take for methods: JavaScript and test tools call them. */
+/**
+ * Names that an untyped proxy does not treat as methods, since JavaScript and test tools use them.
+ */
 const BUILT_IN_NAMES: ReadonlySet<string> = new Set([
   ...Object.getOwnPropertyNames(Object.prototype),
   "then",
@@ -160,8 +162,8 @@ type ProxyConstructor = new (ref: ActorRef, options?: CallOptions) => ProxyBase;
 const classes = new WeakMap<MethodTable, ProxyConstructor>();
 
 class ProxyBase {
-  // Not private: tools compare and copy only public fields, and if a tool wraps the proxy into an
-  // ES proxy, the methods below are called on that.
+  // Not private: tools compare and copy only public fields. And if a tool wraps the proxy in an ES
+  // proxy, the methods below get that wrapper as `this`.
   readonly $ref: ActorRef;
   readonly [OPTIONS]: CallOptions | undefined;
 
@@ -187,7 +189,7 @@ class ProxyBase {
     return anyProxy(this.$ref, this[OPTIONS]);
   }
 
-  /** Names the class and the actor. Unlike `toString` it is never a method of the actor. */
+  /** Returns a text with the class and the actor. Unlike `toString`, it never calls the actor. */
   [Symbol.toPrimitive](): string {
     return `${this.constructor.name}(${this.$ref})`;
   }
@@ -333,7 +335,7 @@ function anyMethod(target: ActorTarget, name: string, options?: CallOptions): un
   return Object.assign(call, { then });
 }
 
-/** What a private name of an untyped proxy is: it throws when it is called or awaited. */
+/** Returns the value of a private name on an untyped proxy. It throws when called or awaited. */
 function privateMember(name: string): unknown {
   const refuse = () => {
     throw new TypeError(`Cannot call "${name}": names that start with "_" are private`);

@@ -81,7 +81,7 @@ export interface RemoteClassDefinition {
   readonly methods: MethodTable;
   /** The options of all its actors, unless a spawn overrides them. */
   readonly options: Omit<ClassOptions, "name">;
-  /** The checked options of a spawn without options; set by the first one. */
+  /** The checked options of a spawn without options; cached by the first such spawn. */
   spawnDefaults: SpawnCellOptions | undefined;
 }
 
@@ -126,7 +126,7 @@ export function defineClass(cls: ActorClass, options: ClassOptions = {}): Remote
 /**
  * Returns the definition of a class; one that was not declared has the options of its base class.
  *
- * Other nodes can only spawn classes that were declared themselves.
+ * Other nodes can spawn a class only if that class itself was declared.
  */
 export function definitionOf(cls: ActorClass): RemoteClassDefinition {
   return definitions.get(cls) ?? describeClass(cls, inheritedOptions(cls));
@@ -142,7 +142,7 @@ export function definitionNamed(name: string, module?: string): RemoteClassDefin
 }
 
 /**
- * Checks that a name leads to this class and not to another one of the same name.
+ * Checks that the name of a class resolves to this class, not to another with the same name.
  *
  * @param module The module that declares the class; absent: the class that other nodes get.
  * @throws {TypeError} Another class has the name.

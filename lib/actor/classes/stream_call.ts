@@ -75,7 +75,8 @@ export function makeIterable(reply: Promise<unknown>): AnyCall {
 /**
  * Gives the promise of a call all methods of a stream.
  *
- * The proxy of an entity can have the types of a class that is not loaded, so any call may be one.
+ * The proxy of an entity may be typed with a class that is not loaded, so any of its calls may
+ * return a stream.
  */
 export function makeStreamLike(reply: Promise<unknown>): AnyCall {
   return Object.assign(reply, STREAM_METHODS) as AnyCall; // these make it iterable too

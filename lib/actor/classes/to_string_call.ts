@@ -11,8 +11,8 @@ export const TEXT_METHODS: ReadonlySet<string> = new Set([
 /**
  * The result of such a method on the proxy of an actor that has a method of that name.
  *
- * It cannot be known whether a tool prints the proxy or a program calls the actor. So the result is
- * the text of the proxy, and the call is sent when the result is awaited.
+ * There is no way to know whether a tool is printing the proxy or a program is calling the actor.
+ * So the result converts to the text of the proxy, and the call is sent only when it is awaited.
  */
 export class TextCall extends String implements PromiseLike<unknown> {
   readonly #ask: () => Promise<unknown>;

@@ -25,7 +25,7 @@ import type { NodeBasics } from "../../actor/cell/cell_node.ts";
 
 export { createAuthentication } from "../node/authentication.ts";
 
-/** The variables that decide who reaches a node, and whom it reaches. */
+/** The environment variables that control access to a node and the nodes that it joins. */
 const VARIABLES = ["PASSPHRASE", "METRICS_TOKEN", "ADDR", "ADVERTISE", "SEEDS"];
 
 /** Listens, joins, and keeps the node linked to the other members. */
@@ -71,7 +71,7 @@ export class ClusterNetwork implements Network {
     const { addr, advertise, limits, http, environment, logger } = this.#options;
     if (addr === undefined) return;
     const { node, links, cluster, host: { transport, certificates } } = this;
-    // Made before it is needed: a failure is to fail the start, not the first link.
+    // Create the certificate now, so that a failure fails the start and not the first link.
     if (certificates !== undefined) await certificates.current();
     const listener = await transport.listen({
       address: addr,
@@ -144,7 +144,7 @@ export class ClusterNetwork implements Network {
     await cluster.learn(joinTimeoutMs);
   }
 
-  /** What is told about the node over HTTP. */
+  /** The state that the HTTP endpoints report. */
   #state(): Omit<NodeState, "readiness"> {
     const { node, cluster } = this;
     const { nodeId, address: addr, size: actors } = node;
@@ -177,7 +177,7 @@ function linksHost(
   });
 }
 
-/** The node as its cluster sees it, with the log of that room. */
+/** Returns the node as the cluster sees it, with a logger for the cluster's entries. */
 function clusterNode(node: LocalNode): NodeBasics {
   const { nodeId, clock, limits, random } = node;
   return {

@@ -1,4 +1,4 @@
-/** The members and names that a system without an address knows: itself, and its own. */
+/** The cluster view of a system without an address: only the node itself and its own names. */
 
 import type { ActorCell } from "../../actor/cell/actor_cell.ts";
 import type { CellNode } from "../../actor/cell/cell_node.ts";
@@ -14,7 +14,7 @@ import type { Link } from "../../link/link.ts";
 import type { NodeStanding } from "../../link/remote_watches.ts";
 import type { NodeCluster } from "../network.ts";
 
-/** A cluster of one node. Its methods mean what those of `Cluster` mean. */
+/** A cluster of one node. The methods have the same meaning as those of `Cluster`. */
 export class LoneCluster implements NodeCluster {
   readonly role: undefined = undefined;
   readonly names: NameLookup;
@@ -130,7 +130,7 @@ export class LoneCluster implements NodeCluster {
     this.changedLocally();
   }
 
-  // The rest is about other members. A node that this one dials does not become one.
+  // The remaining methods concern other members. Dialling a node does not make it a member.
 
   actorsOf(): number {
     return 0;

@@ -17,7 +17,7 @@ import type { LateModule } from "../../world/late_module.ts";
 import type { Network, NetworkAccess, NetworkParts, NodeLinks } from "../network.ts";
 import { LoneCluster } from "./lone_cluster.ts";
 
-/** Neither listens nor joins, and dials when a reference asks for it. */
+/** A network that neither listens nor joins, and dials only when a reference needs a link. */
 export class LoneNetwork implements Network {
   readonly cluster: LoneCluster;
   readonly links: LateLinks;
@@ -50,7 +50,7 @@ class LateLinks implements NodeLinks {
   readonly limits: Limits;
   readonly copy: (message: unknown) => unknown;
   readonly #make: () => Promise<Links>;
-  /** The dials that began before the links were there. They keep order and bound of messages. */
+  /** Dials that began before the links existed. They keep their messages ordered and bounded. */
   readonly #firstDials: Dials;
   #making: Promise<Links> | undefined = undefined;
   #links: Links | undefined = undefined;

@@ -11,10 +11,12 @@ export class ActorTable {
   readonly #byPath = new Map<ActorPath, ActorCell>();
   /** The named actors that only this node knows: those spawned with `public: false`. */
   readonly #private = new Set<ActorCell>();
-  /** The oldest first. */
+  /** How recent actors ended, the oldest first. */
   readonly #ends = new Map<ActorId, Terminated>();
   readonly #maxEnds: number;
-  /** Kept, because a new iterator would step over all deleted entries again. */
+  /**
+   * An iterator over `#ends`. It is reused because a new one would skip all deleted entries again.
+   */
   #oldestEnds: Iterator<ActorId> | undefined = undefined;
 
   /** @param maxEnds How many ended actors to remember: `limits.rememberedEnds`. */

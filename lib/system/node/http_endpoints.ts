@@ -9,14 +9,14 @@ const NODE_PATHS: ReadonlySet<string> = new Set(["/health", "/ready", "/metrics"
 
 /** Whether a node wants new work. */
 export type Readiness =
-  /** It looks for the other nodes. */
+  /** It is looking for the other nodes. */
   | "joining"
-  /** It has joined them, or needs nobody. */
+  /** It has joined them, or runs alone. */
   | "ready"
-  /** It only finishes what it is doing. */
+  /** It is shutting down, and only finishes running work. */
   | "shutting down";
 
-/** What a node tells about itself over HTTP. */
+/** What a node reports about itself over HTTP. */
 export interface NodeState {
   readonly nodeId: NodeId;
   readonly addr: string | undefined;
@@ -30,7 +30,7 @@ export interface NodeState {
 /** The metrics of a node, and who may read them. */
 export interface MetricsEndpoint {
   readonly token: string | undefined;
-  /** Whether nobody may read them if there is no token. */
+  /** Whether the metrics are refused to everyone if no token is set. */
   readonly isPrivate: boolean;
   scrape(): Promise<string>;
 }
@@ -93,7 +93,7 @@ async function answerScrape(
   return new Response(await scrape(), { headers });
 }
 
-/** Takes the same time wherever the two differ. */
+/** Compares tokens in constant time. */
 function isToken(shown: string, token: string): boolean {
   let difference = shown.length ^ token.length;
   for (let at = 0; at < shown.length; at++) {

@@ -34,7 +34,7 @@ import { type Block, LoopWatch } from "../../actor/cell/loop_watch.ts";
 import type { InMemory } from "../../cluster/gossip/loads.ts";
 import type { CallObserver } from "../../actor/call_observer.ts";
 
-/** Stops that a shutdown begins together. Each takes memory until it ends. */
+/** How many stops a shutdown begins at once. Each one uses memory until it ends. */
 const STOPS_AT_ONCE = 256;
 
 /** What a {@link LocalNode} is made of. */
@@ -60,7 +60,7 @@ export interface LocalNodeOptions {
    * Only workers have this: their node knows which names are free.
    */
   readonly reserve?: (actorId: ActorId, options: SpawnCellOptions) => Promise<void>;
-  /** Called when an actor did not start for which a name was reserved. */
+  /** Called when a name was reserved for an actor that then did not start. */
   onUnused?(actorId: ActorId): void;
   /** Announces a public actor that has started; callers find it once this has settled. */
   onNamed(cell: ActorCell, metadata: Metadata): void | Promise<void>;
@@ -89,7 +89,10 @@ export class LocalNode implements CellNode {
   readonly random: Random;
   readonly dispatcher: Dispatcher;
   readonly loop: LoopWatch;
-  /** Count what only the memory of this node has, so that others can say what its death has lost. */
+  /**
+   * Functions that count data held only in this node's memory, so that other nodes can report what
+   * was lost if it dies.
+   */
   readonly inMemory: Set<() => InMemory> = new Set();
   readonly system: unknown;
   readonly deadLetters: DeadLetters;
@@ -152,7 +155,7 @@ export class LocalNode implements CellNode {
     return this.#stopTime;
   }
 
-  /** Whether the node shuts down, and takes no new work of others. */
+  /** Whether the node is shutting down, and so accepts no new work from others. */
   get isDraining(): boolean {
     return this.#isDraining;
   }
@@ -358,7 +361,10 @@ export class LocalNode implements CellNode {
     return stopAll(cells.filter(isStopped));
   }
 
-  /** Does not wait for one group before the next: a hook may wait for the stop of any other actor. */
+  /**
+   * Stops actors in groups. It does not wait between groups, since a hook may wait for the stop of
+   * any other actor.
+   */
   async #stopInTurns(
     cells: readonly ActorCell[],
     isStopped: (cell: ActorCell) => boolean,
@@ -440,7 +446,7 @@ function isServed({ state }: ActorCell): boolean {
   return state === "running" || state === "restarting";
 }
 
-/** Names the node, because the caller may be on another one. */
+/** The error for a name in use. It names the node, because the caller may be on another one. */
 function alreadyExists(path: ActorPath, nodeId: NodeId): PulsingRuntimeError {
   return new PulsingRuntimeError(
     `Cannot spawn actor "${path}": it already exists on node ${nodeId}, stop it first or choose ` +

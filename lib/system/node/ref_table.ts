@@ -16,7 +16,10 @@ import type { RefRecord } from "../../wire/codec.ts";
 import type { LocalNode } from "./local_node.ts";
 import { MessageCopier } from "./message_copier.ts";
 
-/** Both ids of a reference to an entity. Its record has the key in place of the class name. */
+/**
+ * The actor id and node id in the record of an entity reference, which has the key in place of the
+ * class name.
+ */
 export const ENTITY_ID = "00000000000000000000000000000000";
 
 let attachEntity: ((record: RefRecord, system: unknown) => unknown) | undefined;

@@ -13,10 +13,12 @@
 import type { StopTime } from "../../actor/cell/cell_node.ts";
 import type { Clock } from "../../world/clock.ts";
 
-/** A stop in a worker waits once for its calls, once for its hook, and for the way there. */
+/**
+ * A stop in a worker gets a multiple of the timeout: for its calls, its hook, and the round trip.
+ */
 const WORKER_STOP_FACTOR = 3;
 
-/** The part of the timeout that hooks get if calls have taken all of it, and the most of it. */
+/** The grace period for hooks when calls have used up the timeout: a share of it, and a maximum. */
 const LAST_MOMENT = { share: 0.2, mostMs: 400 };
 
 /** The time for the stop of a single actor: each part of it has the whole timeout. */
@@ -65,8 +67,8 @@ export class ShutdownDeadline implements StopTime {
   /**
    * To be called when the actors begin to stop.
    *
-   * If calls have taken all of the time, hooks get a last moment. Half of it is for short calls that
-   * have only just arrived.
+   * If calls have used up the time, hooks get a short grace period. Half of it is for short calls
+   * that have only just arrived.
    */
   beginStop(): void {
     const now = this.#clock.now();

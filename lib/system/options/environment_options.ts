@@ -58,7 +58,10 @@ export function withVariables(options: InitOptions): InitOptions {
   return filled;
 }
 
-/** Names the variable in the error, since its author may not know the options of the program. */
+/**
+ * Checks that a node has an address if a variable requires one. The error names the variable, since
+ * whoever set it may not know the program's options.
+ */
 function checkStandalone({ advertise, seeds }: VariableOptions): void {
   if (advertise === undefined && seeds === undefined) return;
   const name = seeds === undefined ? "PULSING_ADVERTISE" : "PULSING_SEEDS";

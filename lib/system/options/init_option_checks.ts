@@ -33,7 +33,7 @@ import type { SystemOptions } from "./system_options.ts";
 import { ZERO_COPY_MODES, zeroCopyVariables } from "./zero_copy_options.ts";
 import { variableLogger } from "../node_log.ts";
 
-/** The name is part of every handshake. */
+/** The maximum length of a cluster name, which is sent in every handshake. */
 const LONGEST_CLUSTER_NAME = 256;
 
 const INIT_OPTIONS = {
@@ -136,7 +136,8 @@ function isSameValue(one: unknown, other: unknown): boolean {
 }
 
 /**
- * Arrays and plain objects are compared by content, one level deep; all other objects by identity.
+ * Whether a value is an array or a plain object. These are compared by content, one level deep, and
+ * other objects by identity.
  */
 function isPlain(value: unknown): value is Record<string, unknown> {
   if (typeof value !== "object" || value === null) return false;
@@ -151,7 +152,10 @@ function checkToken(token: unknown): string | undefined {
   );
 }
 
-/** The limits of the options, checked alone, so that an error is not about a variable. */
+/**
+ * Returns the limits that the options set. They are checked on their own, so that an error never
+ * blames an environment variable.
+ */
 function overridesOf(limits: Partial<Limits> = {}): Partial<Limits> {
   resolveLimits(limits);
   return Object.fromEntries(Object.entries(limits).filter(([, value]) => value !== undefined));

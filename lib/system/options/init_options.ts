@@ -34,12 +34,12 @@ export interface InitOptions {
    *
    * A node behind an HTTP proxy is given as `wss://host/path` or `ws://host/path`.
    *
-   * `init` waits until one of them has told the members and names that it knows, for
-   * `joinTimeoutMs` at most. A host name may stand for
-   * several nodes or for a load balancer: it is looked up at each attempt, and all its addresses
-   * are tried. The list may contain this node's own address, so all nodes can share one list.
+   * `init` waits until one of them has sent its members and names, for `joinTimeoutMs` at most. A
+   * host name may stand for several nodes or for a load balancer: it is looked up at each attempt,
+   * and all its addresses are tried. The list may contain this node's own address, so all nodes can
+   * share one list.
    *
-   * A running node dials those of these addresses at which it knows no member, one every
+   * A running node keeps dialling the seeds at which it knows no member, one every
    * `gossip.seedProbeIntervalMs`. So it finds seeds that start later, and partitions heal.
    *
    * @default none: the node is the first of its cluster
@@ -48,14 +48,14 @@ export interface InitOptions {
   /**
    * Finds the other nodes when their addresses are not known in advance. It replaces `seeds`.
    *
-   * `init` resolves when another node has told the members and names that it knows, or when the
-   * node is the first of its cluster.
+   * `init` resolves when another node has sent its members and names, or when the node is the first
+   * of its cluster.
    *
    * @default none
    */
   readonly meetingPoint?: MeetingPoint;
   /**
-   * Makes this node the head of its cluster. A cluster with a head does without gossip.
+   * Makes this node the head of its cluster. A cluster with a head does not use gossip.
    *
    * The head knows all members and names, and tells its followers about each change. Followers are
    * the nodes that have its address in `headAddr`. A cluster has one head.
@@ -66,10 +66,10 @@ export interface InitOptions {
   /**
    * Address of the head, `host:port` or a URL as in `seeds`. It makes this node a follower.
    *
-   * `init` waits until the head has told the members and names that it knows, for `joinTimeoutMs`
-   * at most. While the head is away, a
-   * follower goes on with the members and names that it knows. It reconnects as soon as a head
-   * answers at the address, the same one or a new one. A host name is looked up at each attempt.
+   * `init` waits until the head has sent its members and names, for `joinTimeoutMs` at most. While
+   * the head is unreachable, a follower keeps using the members and names that it knows. It
+   * reconnects as soon as a head answers at the address, the same one or a new one. A host name is
+   * looked up at each attempt.
    *
    * @default none
    */
@@ -77,8 +77,8 @@ export interface InitOptions {
   /**
    * Address at which other nodes reach this one, `host:port`, if it is not the one in `addr`.
    *
-   * Set it behind NAT and in containers with mapped ports. A node on `0.0.0.0` can do without:
-   * other nodes then use the host under which they see it.
+   * Set it behind NAT and in containers with mapped ports. A node on `0.0.0.0` does not need it:
+   * other nodes use the host that they see it connect from.
    *
    * Behind an HTTP proxy it is the URL that the proxy passes to `/pulsing` on this node, such as
    * `wss://example.com/cluster/a`. Each node needs an address of its own.
@@ -95,28 +95,27 @@ export interface InitOptions {
   /**
    * Secret of the cluster. It encrypts all links, and keeps out nodes that do not know it.
    *
-   * Take a long random text, the same on all nodes. It is never sent. **Without a passphrase every
+   * Use a long random string, the same on all nodes. It is never sent. **Without a passphrase every
    * host that reaches the port can call every actor.**
    *
-   * - Over TCP and WebSocket, nodes speak only TLS 1.3 with each other. Each node makes itself a
-   *   certificate that requires the passphrase, and accepts no other certificates. Both sides of a
-   *   link also prove inside it that they know the passphrase.
+   * - Over TCP and WebSocket, nodes speak only TLS 1.3 with each other. Each node creates its own
+   *   certificate from the passphrase, and accepts no other certificates. Both sides of a link also
+   *   prove inside it that they know the passphrase.
    * - A transport that cannot encrypt gets the proof alone, and the log says so.
-   * - `GET /health` and `GET /ready` are answered to everybody, over HTTP and HTTPS.
+   * - `GET /health` and `GET /ready` are open to everybody, over HTTP and HTTPS.
    * - Whoever reaches the port can get the certificate, and test passphrases against it on a
    *   machine of their own, at 0.05 s and 16 MiB for each. A long random passphrase withstands
    *   that.
    *
    * The start takes 0.2 s longer. The clocks of the machines may differ by an hour at most, because
-   * certificates are valid for a limited time. Texts that look the same are the same (Unicode NFC),
-   * line breaks at the end do not count, and `""` means no passphrase.
+   * certificates are valid for a limited time. The passphrase is normalized (Unicode NFC), trailing
+   * line breaks are ignored, and `""` means no passphrase.
    *
    * @default none
    */
   readonly passphrase?: string;
   /**
-   * Second passphrase that other nodes may prove. It serves to change the passphrase without a
-   * pause.
+   * A second passphrase to accept from other nodes, for changing the passphrase without downtime.
    *
    * A node always proves its own `passphrase`, and two nodes link when each accepts what the other
    * one proves. To change the passphrase, restart all nodes one by one, in three rounds. Finish
@@ -147,9 +146,9 @@ export interface InitOptions {
   /**
    * Deadline in milliseconds of calls that set no `timeoutMs`.
    *
-   * It keeps an actor that hangs from holding its callers for ever. For a stream it limits the time
-   * until the stream opens. A call that an actor makes within a deadline has what is left of that
-   * one. `$with({ timeoutMs: Infinity })` makes a call without a deadline.
+   * It keeps an actor that hangs from holding its callers forever. For a stream it limits the time
+   * until the stream opens. If an actor makes a call while handling a message with a deadline, the
+   * call gets the remaining time. `$with({ timeoutMs: Infinity })` makes a call without a deadline.
    *
    * @default Infinity: calls wait as long as the actor and the link to its node last
    */
@@ -178,7 +177,8 @@ export interface InitOptions {
    */
   readonly mailboxCapacity?: number;
   /**
-   * Most worker threads that this process runs, for actors with `placement: "worker"`.
+   * The maximum number of worker threads that this process runs, for actors with
+   * `placement: "worker"`.
    *
    * A thread starts when it is needed, and then stays. Threads that are busy with a killed actor do
    * not count; see `limits.maxStuckWorkers`.
@@ -196,7 +196,7 @@ export interface InitOptions {
    */
   readonly isolate?: "reference" | "clone";
   /**
-   * Receives what the runtime has to report and no caller waits for, such as a lost link.
+   * Receives the runtime's log entries: events that no caller is told about, such as a lost link.
    *
    * @default warnings and errors go to the standard error stream; the variables `PULSING_LOG` and
    * `PULSING_LOG_FORMAT` choose other levels, or JSON
@@ -237,14 +237,14 @@ export interface InitOptions {
    */
   readonly zeroCopy?: ZeroCopyMode;
   /**
-   * Where the `PULSING_…` variables are read, once, when the system is made. A `Map` of texts will
-   * do.
+   * Where the `PULSING_…` variables are read, once, when the system is made. It can be a `Map` of
+   * strings.
    *
    * @default the environment of the process, as far as the process may read it
    */
   readonly environment?: Environment;
   /**
-   * How nodes detect failures and spread news: a preset, or settings to change.
+   * How nodes detect failures and spread updates: a preset, or settings to change.
    *
    * `"local"` is for nodes of one machine, `"lan"` for one network, `"wan"` for several sites. Give
    * all nodes of a cluster the same value. See {@link ClusterSettings} for the settings.
@@ -255,8 +255,8 @@ export interface InitOptions {
   /**
    * Answers HTTP requests on the port of the node: a gateway, or any other fetch handler.
    *
-   * `/health`, `/ready`, `/metrics` and `/pulsing` stay the node's. The handler is open to everybody
-   * who reaches the port, also with a `passphrase`. It needs `addr`.
+   * `/health`, `/ready`, `/metrics` and `/pulsing` are still served by the node. The handler is
+   * open to everybody who reaches the port, also with a `passphrase`. It needs `addr`.
    *
    * @default other paths are answered with 404
    */

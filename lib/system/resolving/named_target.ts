@@ -38,9 +38,9 @@ interface Attempt {
   readonly onRefused: OnRefused | undefined;
   /** The actors that have refused the message. */
   readonly tried: ReadonlySet<ActorId>;
-  /** The error of the last of them. */
+  /** The error of the last actor that refused the message. */
   readonly refusal: Error | undefined;
-  /** Those of them whose node could not be reached. Unlike stopped actors, they may come back. */
+  /** The tried actors whose node was unreachable. Unlike stopped actors, they may come back. */
   readonly unreached: ReadonlySet<ActorId>;
   /** Whether this is the first attempt, at the time of the call. */
   readonly isFirst: boolean;
@@ -49,10 +49,10 @@ interface Attempt {
 /**
  * Sends messages to one actor of the name. When that actor is gone, it switches to another one.
  *
- * A message is sent to another actor only if certainly no actor has handled it. A call that may
- * have been handled fails with a retryable error, and the next call finds the new actor. A tell to
- * another node is lost if the actor is gone by the time it arrives; later messages go to the new
- * actor as soon as this node knows of it.
+ * A message is sent to another actor only if it is certain that no actor has handled it. A call
+ * that may have been handled fails with a retryable error, and the next call finds the new actor. A
+ * tell to another node is lost if the actor is gone by the time it arrives; later messages go to
+ * the new actor as soon as this node knows of it.
  *
  * If no actor has the name, a call with a deadline waits for one. It does not wait for an actor that
  * has the name but cannot be reached: later calls would overtake it once the link is back.
@@ -266,8 +266,8 @@ export class NamedTarget extends GatedTarget implements ActorTarget {
   }
 
   /**
-   * The current actor while it has the name and was not tried; else another one, which is current
-   * then.
+   * Returns the current actor if it still has the name and was not tried. Otherwise chooses a new
+   * current actor.
    */
   #keepOrChoose(
     call: PolicyCall | undefined,
@@ -285,7 +285,10 @@ export class NamedTarget extends GatedTarget implements ActorTarget {
     return chosen;
   }
 
-  /** Whether an actor has lost its name only because its node shuts down: it still serves calls. */
+  /**
+   * Whether an actor still serves calls, having lost its name only because its node is shutting
+   * down.
+   */
   #isServed({ actorId, nodeId }: ActorTarget, tried: ReadonlySet<ActorId>): boolean {
     return !tried.has(actorId) && this.#resolver.isDraining(nodeId);
   }
@@ -353,7 +356,10 @@ export function noInstance(
 
 const NOBODY: ReadonlySet<ActorId> = new Set();
 
-/** Whether an actor was only out of reach. It is gone if another node listens in place of its own. */
+/**
+ * Whether an actor was merely unreachable. It is gone if another node has taken over its node's
+ * address.
+ */
 function mayComeBack(refusal: Error): boolean {
   const isReplaced = "reason" in refusal && refusal.reason === "other-node";
   return causeOfFailedCall(refusal) === "unreached" && !isReplaced;

@@ -87,7 +87,10 @@ export class Resolver implements Resolving {
     return this.#node.isDraining || this.#node.isClosed;
   }
 
-  /** Reports the nodes of the cluster until the actors of the runtime stop, which need that. */
+  /**
+   * Reports nodes as they come and go. It continues until the runtime's actors stop, since they
+   * depend on it.
+   */
   nodeEvents(signal: AbortSignal): AsyncIterable<InstanceEvent> {
     const node = this.#node;
     const currentRevision = () => this.revision;
@@ -123,13 +126,14 @@ export class Resolver implements Resolving {
     return this.#node.clock;
   }
 
-  /** Knows the trace of the running code, for later attempts of its call. */
+  /** The node's observer, which captures the trace of a call for its later attempts. */
   get observer(): CallObserver | undefined {
     return this.#node.observer;
   }
 
   /**
-   * What an actor gets of a message that has waited, or that another actor has refused.
+   * Returns the payload to deliver for a message that has waited, or that another actor has
+   * refused.
    *
    * @param copy The message as it was when it began to wait; `undefined` if it has not waited.
    * @throws {PulsingRuntimeError} Kind `"not-encodable"`: it needs a copy, and cannot be copied.
@@ -146,7 +150,9 @@ export class Resolver implements Resolving {
     return this.#cluster.isDraining(nodeId);
   }
 
-  /** Calls back at each change of {@link Resolver.revision}; the result ends that. */
+  /**
+   * Calls back at each change of {@link Resolver.revision}; returns a function that unsubscribes.
+   */
   onChange(wake: () => void): () => void {
     return this.#cluster.onChange(wake);
   }
@@ -163,8 +169,8 @@ export class Resolver implements Resolving {
   /**
    * The calls that were sent by name.
    *
-   * `undefined` until a program uses a policy of its own: the usual ones do not look at the load,
-   * and counting takes a third of the time of a call within one node.
+   * `undefined` until a program uses a policy of its own: the default policies ignore the load, and
+   * counting takes a third of the time of a call within one node.
    */
   get inFlight(): InFlightCalls | undefined {
     return this.#inFlight;
@@ -246,7 +252,7 @@ export class Resolver implements Resolving {
     return { actorId: nodeId, nodeId, path: SYSTEM_ACTOR_PATH, address, className: "SystemActor" };
   }
 
-  /** Finds an actor of a name, each in turn, and waits for one if the request says so. */
+  /** Finds an actor of a name, in round-robin order, and waits for one if the request says so. */
   async #find(path: ActorPath, request: ResolveRequest): Promise<RemoteActor> {
     const { nodeId = this.#node.nodeId } = request;
     if (path === SYSTEM_ACTOR_PATH) {

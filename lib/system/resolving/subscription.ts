@@ -78,11 +78,11 @@ export interface InstanceSource {
   instances(path: ActorPath): readonly LocatedActor[];
   /** A reference to one actor. */
   refTo(actor: LocatedActor): ActorRef;
-  /** Calls back at each change; the result ends that. */
+  /** Calls back at each change; returns a function that unsubscribes. */
   onChange(wake: () => void): () => void;
 }
 
-/** An actor, as far as {@link difference} looks at it. */
+/** The fields of an actor that {@link difference} uses. */
 interface Identified {
   readonly actorId: ActorId;
 }
@@ -156,7 +156,9 @@ class InstanceReader implements AsyncIterator<InstanceEvent, undefined> {
     }
   }
 
-  /** The events that lead to one revision. Stops early when the revision changes meanwhile. */
+  /**
+   * Yields the events that bring the reader up to a revision. Stops early if the revision changes.
+   */
   *#eventsOf(revision: number): Generator<InstanceEvent, void> {
     const { gone, come } = difference(this.#reported, this.#source.instances(this.#path));
     for (const instance of gone) {

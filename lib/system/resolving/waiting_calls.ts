@@ -23,7 +23,7 @@ export interface WaitingCallsOptions {
 export interface WaitingCall {
   readonly path: ActorPath;
   readonly payload: unknown;
-  /** Says how long the call may wait. */
+  /** The sender, whose deadline and signal limit the wait. */
   readonly sender: Sender;
 }
 
@@ -68,7 +68,10 @@ export class WaitingCalls {
     }
   }
 
-  /** An actor of this node may take a message that cannot be copied. */
+  /**
+   * Copies a payload. A failure is not yet an error, since an actor of this node may take the
+   * original.
+   */
   #copyOf(payload: unknown): unknown {
     try {
       return this.#options.copy(payload);

@@ -1,5 +1,5 @@
 /**
- * What stands between a system and the services on it: queues, topics, entities and HTTP apps.
+ * The interface between a system and the services on it: queues, topics, entities and HTTP apps.
  *
  * A service gets the host in its constructor. Only public entry points, which are given a system,
  * look it up with {@link hostOf}.
@@ -38,7 +38,9 @@ export interface HostedSystem {
 export type ShutdownPhase =
   /** Once, right after `draining` has aborted: finish work, such as the body of a reader's loop. */
   | "finish"
-  /** Again and again, since calls and hooks still send: wait for messages that may be repeated. */
+  /**
+   * Repeatedly, since calls and hooks can still send: wait for messages that may have to be resent.
+   */
   | "deliver"
   /**
    * Once, before the actors of the runtime stop: give other nodes what would be lost. The node is
@@ -90,7 +92,7 @@ class Registry {
 }
 
 const hosts = new WeakMap<HostedSystem, ServiceHost>();
-/** Weak, because a simulated node that is killed never shuts down. */
+/** The running nodes. They are held weakly, because a killed simulated node never shuts down. */
 const nodes = new Set<WeakRef<ServiceHost>>();
 const nodeListeners = new Set<(host: ServiceHost) => unknown>();
 
@@ -119,9 +121,9 @@ export class ServiceHost {
   /** Aborts when no call may go on, which ends all waits of services. */
   readonly ended: AbortSignal;
   /**
-   * Reports when nodes come and go, and first once for each that is there already.
+   * Reports when nodes come and go, starting with one event for each existing node.
    *
-   * Unlike a subscription of users it goes on while running calls finish.
+   * Unlike a user's subscription, it continues while running calls finish during a shutdown.
    */
   readonly nodeEvents: (signal: AbortSignal) => AsyncIterable<unknown>;
   readonly #root: ServiceHost;
@@ -183,7 +185,10 @@ export class ServiceHost {
     return added(this.#registry.tasks, { phase, run });
   }
 
-  /** Adds a source of figures, until the result is disposed. Those of one name are added up. */
+  /**
+   * Adds a source of figures, until the result is disposed. Figures with the same name are added
+   * up.
+   */
   addFigures(read: ReadFigures): Disposable {
     return added(this.#registry.figures, read);
   }
@@ -193,7 +198,9 @@ export class ServiceHost {
     return this.#registry.figures;
   }
 
-  /** Work that is no call of an actor. It adds itself for as long as it runs. */
+  /**
+   * Running work other than actor calls, such as jobs. It is listed here for as long as it runs.
+   */
   get running(): Set<{ describe(): RunningWork }> {
     return this.#registry.running;
   }

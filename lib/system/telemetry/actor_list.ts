@@ -10,7 +10,9 @@ import { loadOf } from "./actor_load.ts";
 import { ActorTally, CallTally } from "./call_tally.ts";
 import type { HandledCall } from "./measurement.ts";
 
-/** Reports that follow each other more closely, such as those of several viewers, share rates. */
+/**
+ * Reports within this many milliseconds of each other share their rates, as with several viewers.
+ */
 const MIN_PERIOD_MS = 500;
 /** The longest list of actors, or of running calls. */
 export const MAX_LISTED = 1_000;
@@ -34,7 +36,7 @@ export const RANKS: Readonly<Record<Sort, (cell: ActorCell, figures: ActorTally)
   name: (cell) => cell.path ?? (cell.entity ? `\ufffe${cell.label}` : "\uffff"), // anonymous ones last
 };
 
-/** Counts calls by actor. The count of an actor ends with the actor. */
+/** Counts calls by actor. An actor's count is dropped when the actor ends. */
 export class ActorList {
   readonly #node: LocalNode;
   readonly #total = new CallTally();
@@ -97,7 +99,7 @@ export function isMatch(cell: ActorCell, { match, runtime }: ReportQuery): boole
   return !match || [cell.label, cell.className, cell.actorId].some((text) => text?.includes(match));
 }
 
-/** Keeps the items with the lowest ranks; of equal ones, the earliest. */
+/** Keeps the items with the lowest ranks. Among equal ranks, the earliest are kept. */
 class First<T> {
   offered = 0;
   readonly #limit: number;

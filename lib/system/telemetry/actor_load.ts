@@ -2,16 +2,19 @@
 
 import type { ActorReport } from "../node_report.ts";
 
-/** An actor is hot from this many waiting messages on, or from this share of its thread's time. */
+/**
+ * The number of waiting messages, and the share of its thread's time, at which an actor is
+ * overloaded.
+ */
 export const HOT: { readonly mailbox: number; readonly busy: number } = { mailbox: 20, busy: 0.25 };
 
-/** An actor is failing from this share of its calls on. */
+/** The share of failed calls at which an actor counts as failing. */
 const FAILING_SHARE = 0.25;
 
-/** More than the calls of any actor. */
+/** The load added to a failing or overloaded actor. It exceeds the calls of any actor. */
 const TROUBLED = 1e9;
 
-/** Released nodes report only some of them. */
+/** The figures of an actor. Older nodes report only some of them. */
 type Figures = Partial<Pick<ActorReport, "callsPerSecond" | "errorsPerSecond" | "busy">>;
 
 /** Whether so many of an actor's calls fail that it needs attention. */
@@ -29,7 +32,10 @@ export function isTroubled(figures: Figures, mailboxDepth: number): boolean {
   return isFailing(figures) || isOverloaded(figures, mailboxDepth);
 }
 
-/** Calls in flight plus calls a second. Troubled actors come first, so that no cut list hides them. */
+/**
+ * Returns calls in flight plus calls per second. Failing and overloaded actors rank highest, so
+ * that a truncated list still shows them.
+ */
 export function loadOf(figures: Figures, inFlight: number, mailboxDepth: number): number {
   const bonus = isTroubled(figures, mailboxDepth) ? TROUBLED : 0;
   return bonus + inFlight + (figures.callsPerSecond ?? 0);

@@ -1,11 +1,13 @@
-/** What an observer tells the next one about a call, in a header that the next one removes. */
+/**
+ * Notes about a call that one observer passes to the next, in a header that the receiver removes.
+ */
 
 import { withUser } from "../../actor/calls/call_user.ts";
 import { type CallHeaders, type Envelope, NOTES_HEADER } from "../../actor/calls/envelope.ts";
 
 const FORM = /^(\d{0,15}) (\d{0,2}) ([0-9a-f]{16}|)$/;
 
-/** The position of a call below a followed one. */
+/** The position of a call in the tree of calls that a followed call caused. */
 export interface FollowMark {
   /** 0 for a call of the followed actor itself. */
   readonly depth: number;

@@ -31,7 +31,7 @@ export class CallTally implements CallFigures {
     this.#handleMs += handleMs;
   }
 
-  /** Ends a period. One without calls leaves the mean times as they are. */
+  /** Ends a period. A period without calls leaves the mean times unchanged. */
   close(periodMs: number): void {
     this.callsPerSecond = this.#calls * 1_000 / periodMs;
     this.errorsPerSecond = this.#errors * 1_000 / periodMs;
@@ -45,16 +45,21 @@ export class CallTally implements CallFigures {
   }
 }
 
-/** Callers choose the names of methods, so their number needs a bound. */
+/**
+ * The most methods counted for one actor. Callers choose the names, so the number needs a bound.
+ */
 const MAX_METHODS = 64;
-/** Busy time fades with this time constant, so that work which comes every few seconds shows. */
+/**
+ * The time constant with which busy time decays, long enough to show work that recurs every few
+ * seconds.
+ */
 const FADE_MS = 10_000;
 
 /** The calls of one actor, and the time for which they have kept the thread busy. */
 export class ActorTally extends CallTally {
   busy = 0;
   busiestMethod: string | undefined = undefined;
-  /** The times by method, and the time that they are a part of. Both fade. */
+  /** The busy time by method, and the total time that it is a share of. Both decay. */
   readonly #busyMs = new Map<string, number>();
   #totalMs = 0;
 

@@ -6,7 +6,7 @@
 
 const FOLLOW_MS = 20_000;
 const CALLS_PER_SECOND = 10;
-/** One more replaces the actor that was asked for least recently. */
+/** The most actors that are followed. One more replaces the least recently requested. */
 const MAX_FOLLOWED = 16;
 
 interface Following {
@@ -23,7 +23,7 @@ export class FollowedActors {
     return this.#actors.size === 0;
   }
 
-  /** Begins to follow an actor, or goes on. */
+  /** Starts or continues following an actor. */
   follow(actor: string, now: number): void {
     const known = this.#actors.get(actor);
     this.#actors.delete(actor);

@@ -4,7 +4,7 @@ import type { NodeReport, QueueFigures, ReportQuery, ServiceFigures } from "../n
 
 const DEFAULT_NAMES = 200;
 
-/** At most what the figures of one name take in a message. */
+/** An upper bound for the bytes that the figures of one name take in a message. */
 const FIGURE_BYTES = 96;
 
 interface Named {
@@ -12,7 +12,8 @@ interface Named {
 }
 
 /**
- * The exact name of the query comes first, then what has failed jobs, then what lags.
+ * Lists the services that fit: an exact match of the query first, then those with failed jobs, then
+ * those that lag.
  *
  * @param maxBytes The room for each of the three lists.
  */

@@ -71,7 +71,10 @@ export function fullName({ className = "Actor", method = "receive" }: MethodName
   return method === OTHER ? OTHER : `${className}/${method}`.slice(0, MAX_NAME_LENGTH);
 }
 
-/** Callers choose the names of methods that do not exist, so these must not become labels. */
+/**
+ * Returns the method name to use as a label. Unknown methods are left out, since callers can choose
+ * any name.
+ */
 export function knownMethod(method: string | undefined, error: unknown): string | undefined {
   return isPulsingError(error, "method-not-found") && error.method === method ? OTHER : method;
 }

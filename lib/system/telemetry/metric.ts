@@ -1,6 +1,9 @@
 /** Metrics and their series, described once for Prometheus and OpenTelemetry. */
 
-/** Series of one metric. Further ones are added up in one series with {@link OVERFLOW}. */
+/**
+ * The most series of one metric. Further series are merged into one with the label
+ * {@link OVERFLOW}.
+ */
 export const MAX_SERIES = 500;
 
 const OVERFLOW: Labels = { "otel.metric.overflow": "true" };
@@ -14,13 +17,15 @@ export interface Metric {
   readonly name: string;
   readonly type: "counter" | "gauge" | "histogram";
   readonly help: string;
-  /** One in braces only says what is counted, and is no part of the name in Prometheus. */
+  /**
+   * The unit. A unit in braces only says what is counted, and is not part of the Prometheus name.
+   */
   readonly unit?: "s" | "By" | "{message}";
   /** Set for a gauge that OpenTelemetry's conventions define as an up-down counter. */
   readonly isAdditive?: boolean;
   /** The upper bounds of the buckets of a histogram. */
   readonly bounds?: readonly number[];
-  /** Set where Prometheus has a usual name of its own. */
+  /** Set where Prometheus has its own conventional name. */
   readonly prometheusName?: string;
 }
 
@@ -37,9 +42,9 @@ export type Recorder = (value: number, labels: Labels) => void;
 export interface Instruments {
   recorder(metric: Metric): Recorder;
   /**
-   * Has `read` called at each export, until the result is disposed.
+   * Calls `read` at each export, until the result is disposed.
    *
-   * @param nodeId Tells the series of this node from those of others in the process.
+   * @param nodeId Distinguishes the series of this node from those of others in the process.
    */
   observe(metrics: readonly Metric[], read: () => readonly Reading[], nodeId: string): Disposable;
 }

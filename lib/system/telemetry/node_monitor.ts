@@ -7,7 +7,7 @@
  *         those of workers, in batches ──┘        └─► ActorList ───► SystemActor.report
  * ```
  *
- * Nothing of this folder is loaded until somebody asks.
+ * Nothing in this folder is loaded until reports, metrics or traces are requested.
  *
  * @module
  */
@@ -202,7 +202,10 @@ export class NodeMonitor implements MeasurementSink {
     this.#work.loopDelay.series().add(delayMs / 1_000);
   }
 
-  /** Blocks count too, since the node has them from before the first report. */
+  /**
+   * Returns the longest recent delay. Blocks count too, since they are recorded even before the
+   * first report.
+   */
   #longestDelay(now: number): number {
     const { log, node: { clock, loop } } = this.#parts;
     const blocks = log.blocks().filter(({ at }) => clock.wallTime() - at < DELAY_SHOWN_MS);

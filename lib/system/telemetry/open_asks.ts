@@ -1,4 +1,4 @@
-/** Says what running code waits for, from the asks that have no answer yet. */
+/** Works out what running code waits for, from the asks that have no answer yet. */
 
 import type { Envelope } from "../../actor/calls/envelope.ts";
 import { LocalAsk } from "../../actor/calls/local_ask.ts";
@@ -9,7 +9,7 @@ import { shortText } from "../node_log.ts";
 import { isRuntimeActor, isRuntimeClass } from "../services/runtime_actor_marks.ts";
 import type { ServiceHost } from "../services/service_host.ts";
 
-/** How many of the actors that one call waits for are named. */
+/** The most actors that are named as what one call waits for. */
 const MAX_NAMED = 3;
 
 /** The asks of one node at one moment, by their sender. */
@@ -30,18 +30,19 @@ export class OpenAsks {
     for (const link of links) this.#readLink(link, addresses.get(link.nodeId) ?? link.nodeId);
   }
 
-  /** The actors that have not answered what the handler of a message has asked them. */
+  /** Describes the actors that a message's handler has asked and that have not answered yet. */
   of(envelope: Envelope): string | undefined {
     return named([...this.#ofMessages.get(envelope) ?? []]);
   }
 
   /**
-   * A guess, from the asks of all code outside of actors that are not known to be older than the job.
+   * Guesses what a job waits for, from the asks made outside actors that may be younger than the
+   * job.
    *
-   * The calls of a job have no sender. With one, each of them would cost more.
+   * The calls of a job record no sender, because that would make each of them slower.
    */
   ofJob(beganAt: number): string | undefined {
-    // The recorded start of a call can be one period of the loop's watch too early.
+    // The recorded start of a call can be one period of the `LoopWatch` too early.
     const later = [...this.#ofOthers].filter(([, at]) => at + PERIOD_MS >= beganAt);
     const text = named(later.map(([name]) => name));
     return text && `perhaps ${text}`;

@@ -113,7 +113,7 @@ export class ApiInstruments implements Instruments {
     let gauges = new Map<string, Point>();
     const collect: api.BatchObservableCallback = (result) => {
       const points = pointsOf(source?.() ?? [], nodeId);
-      // An SDK repeats the last value of a series for ever, also that of a node which has ended.
+      // An SDK repeats the last value of a series forever, even for a node that has ended.
       const ended = [...gauges].filter(([key]) => !points.has(key))
         .map(([, point]) => ({ ...point, value: 0 }));
       for (const { metric, value, labels } of [...points.values(), ...ended]) {
@@ -161,7 +161,10 @@ function pointsOf(readings: readonly Reading[], nodeId: string): Map<string, Poi
   );
 }
 
-/** The nodes of a process share one series of its memory and CPU time, or sums would be wrong. */
+/**
+ * Whether a metric is per node. Memory and CPU time have one series per process, or sums would be
+ * wrong.
+ */
 function isOfNode({ name }: Metric): boolean {
   return !name.startsWith("process.");
 }
@@ -182,7 +185,10 @@ function pointOf(span: api.Span | undefined): TracePoint | undefined {
   return point && withTracestate(point, traceState?.serialize());
 }
 
-/** The active context is kept, with its baggage, only if it is that of the parent. */
+/**
+ * Returns the context for a parent. The active context and its baggage are kept only if they belong
+ * to it.
+ */
 function contextOf(parent: TracePoint | undefined): api.Context {
   if (parent === undefined) return api.ROOT_CONTEXT;
   const remote = spanContextOf(parent);

@@ -1,4 +1,4 @@
-/** Checks the question for a report, which may come from any node. */
+/** Checks a report query, which may come from any node. */
 
 import type { ReportQuery } from "../node_report.ts";
 import { boolean, check, checkOption, isText, oneOf, type OptionTable } from "../../options.ts";
@@ -27,7 +27,7 @@ const FIELDS: OptionTable<ReportQuery> = {
 };
 
 /**
- * Unknown fields are ignored, so that newer tools can ask older nodes.
+ * Checks a query. Unknown fields are ignored, so that newer tools can ask older nodes.
  *
  * @throws {TypeError} A known field has a wrong value.
  */

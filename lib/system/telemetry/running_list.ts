@@ -21,7 +21,7 @@ import { OpenAsks } from "./open_asks.ts";
 
 const NOTHING = { running: [], runningCount: 0 } as const;
 
-/** Something that runs. `key` is the same object for as long as it does. */
+/** A piece of running work. `key` stays the same object for as long as it runs. */
 interface Found extends Omit<RunningWork, "kind"> {
   readonly kind: RunningReport["kind"];
   readonly key: object;
@@ -122,7 +122,7 @@ export class RunningList {
   }
 }
 
-/** Where the streams are read that leave this node. */
+/** Finds the nodes that read this node's outgoing streams. */
 function readersOn(links: Iterable<Link>): ReadonlyMap<LocalStream, RunningReport["reader"]> {
   const readers = new Map<LocalStream, RunningReport["reader"]>();
   for (const link of links) {
@@ -149,7 +149,10 @@ function unreadOn(links: Iterable<Link>): Record<NodeId, number[]> {
   return unread;
 }
 
-/** Cancelled code may never return. It gets a row of its own, so that it hides no living calls. */
+/**
+ * Returns the key by which similar work is grouped. Cancelled code may never return, so it is
+ * grouped separately and cannot hide live calls.
+ */
 function likenessOf({ kind, isCancelled, method, actor }: Found): string {
   return `${kind} ${isCancelled} ${method} ${actor}`;
 }

@@ -12,7 +12,10 @@ import { type FollowMark, withNotes } from "./call_notes.ts";
 import { errorType, fullName, knownMethod, type Measurement } from "./measurement.ts";
 import type { OpenSpan } from "./tracer_contract.ts";
 
-/** Actors that tell each other in a circle would be followed forever. */
+/**
+ * The maximum depth of followed calls. Actors that tell each other in a circle would otherwise be
+ * followed forever.
+ */
 const MAX_FOLLOW_DEPTH = 32;
 
 /** Takes the measurements of a thread. */
@@ -24,7 +27,7 @@ export interface MeasurementSink {
 
 /** How a message is observed. */
 export interface Observation {
-  /** `undefined` for actors of the runtime, which only hand the trace and the mark on. */
+  /** `undefined` for runtime actors, which only pass on the trace and the follow mark. */
   readonly sink: MeasurementSink | undefined;
   readonly span: OpenSpan | undefined;
   readonly mark: FollowMark | undefined;
@@ -37,7 +40,7 @@ export class ServedCall implements ObservedCall {
   readonly #envelope: Envelope;
   readonly #how: Observation;
   readonly #followId: string | undefined;
-  /** The method at the arrival. That of an entity's timer is filled in later. */
+  /** The method when the message arrived. For an entity's timer it is filled in later. */
   readonly #firstMethod: string | undefined;
   #callee: Callee;
   /** Set when the handling begins. */
@@ -94,7 +97,7 @@ export class ServedCall implements ObservedCall {
     if (this.#isOver) return;
     this.#isOver = true;
     const envelope = this.#envelope;
-    // To leave a stream early is a normal way to end it.
+    // Leaving a stream early is a normal way to end it.
     if (envelope.isCancelled && !this.#isStream) this.failed(envelope.reason);
     const { span, sink } = this.#how;
     if (span !== undefined) this.#endSpan(span);
@@ -112,7 +115,7 @@ export class ServedCall implements ObservedCall {
     span.end(this.#error);
   }
 
-  /** The worker measures the call, since only it knows when the handling begins. */
+  /** Leaves the measuring to the worker, since only it knows when the handling begins. */
   #relay(waitMs: number): void {
     this.#isRelayed = true;
     const envelope = this.#envelope;
@@ -165,7 +168,10 @@ export class ServedCall implements ObservedCall {
   }
 }
 
-/** A generator runs in the context of whoever pulls it, so each step has to enter the span. */
+/**
+ * Wraps a producer so that each step enters the span. A generator otherwise runs in the context of
+ * its consumer.
+ */
 function producerIn(span: OpenSpan, producer: Producer): Producer {
   const steps = {
     next: () => span.run(() => producer.next()),

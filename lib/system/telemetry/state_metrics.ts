@@ -104,7 +104,7 @@ export function readState(state: NodeState): Reading[] {
   });
 }
 
-/** Walks over all actors once. Running totals would cost time with every message. */
+/** Sums up the actors by class in one pass. Running totals would cost time with every message. */
 export function classStates(cells: Iterable<ActorCell>): Map<string, ClassState> {
   const classes = new Map<string, ClassState>();
   for (const cell of cells) {

@@ -192,14 +192,20 @@ export class ThreadObserver implements CallObserver {
   }
 }
 
-/** Only its own node knows whose an actor without class and name is. */
+/**
+ * Whether a call goes to a user's actor. For an actor without class and name, only its own node
+ * knows.
+ */
 function isOfUser({ target: { path, className }, options }: SentCall): boolean {
-  // The host of entities has their class name, but only calls with a key are for one of them.
+  // The actor that hosts entities has their class name, but only calls with a key go to an entity.
   if (path?.startsWith("system/")) return options?.headers?.[":key"] !== undefined;
   return className === undefined ? path !== undefined : !isRuntimeClass(className);
 }
 
-/** Returns a new promise, so that a rejection which the caller ignores is still reported. */
+/**
+ * Ends the measurement when the answer arrives. Returns a new promise, so that a rejection that the
+ * caller ignores is still reported.
+ */
 function endAtAnswer<R>(answer: Promise<R>, end: (error?: unknown) => void): Promise<R> {
   return answer.then((value) => {
     if (value instanceof ReplyStream) whenStreamEnds(value, end);
@@ -298,7 +304,10 @@ function workSpan(
   });
 }
 
-/** Prefers the span of the HTTP server, unless the client has named another trace. */
+/**
+ * Returns the parent of a request's span: the HTTP server's span, unless the client named another
+ * trace.
+ */
 function requestParent(
   given: TracePoint | undefined,
   server: TracePoint | undefined,
@@ -308,7 +317,10 @@ function requestParent(
   return given.trace.join() === server?.trace.join() ? { ...given, ...server } : given;
 }
 
-/** A thread without an SDK has no active span, but its messages still carry their trace. */
+/**
+ * Returns the parent for a new span. A thread without an SDK has no active span, but its messages
+ * still carry a trace.
+ */
 function currentParent(tracing: Tracing): TracePoint | undefined {
   return tracing.active() ?? currentEnvelope()?.chain.origin;
 }

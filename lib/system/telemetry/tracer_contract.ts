@@ -16,7 +16,9 @@ export interface SpanStart {
 
 /** A span that has begun. */
 export interface OpenSpan {
-  /** The parent of its children. In a thread without an SDK this is its own parent. */
+  /**
+   * The position that child spans use as their parent. Without an SDK it is this span's own parent.
+   */
   readonly point: TracePoint | undefined;
   /** Runs code with the span as the active one. */
   run<R>(body: () => R): R;
@@ -34,10 +36,10 @@ export interface OpenSpan {
 export interface Tracing {
   /** The span of the running code. */
   active(): TracePoint | undefined;
-  /** The same, unless it has ended. */
+  /** The span of the running code, unless it has ended. */
   recording(): TracePoint | undefined;
   scope(): TraceScope;
   start(start: SpanStart): OpenSpan;
-  /** Records nothing, and hands its parent on to its children. */
+  /** Returns a span that records nothing and passes its parent on to its children. */
   pass(parent: TracePoint | undefined): OpenSpan;
 }

@@ -22,10 +22,10 @@ import {
 
 /** The buckets that OpenTelemetry advises for calls and messages, in seconds. */
 const STANDARD = [0.005, 0.01, 0.025, 0.05, 0.075, 0.1, 0.25, 0.5, 0.75, 1, 2.5, 5, 7.5, 10];
-/** Most methods take far less than the first standard bucket. */
+/** Finer buckets, since most methods take far less than the first standard bucket. */
 const FINE = [0.00001, 0.0001, 0.0005, 0.001, 0.005, 0.01, 0.05, 0.1, 0.5, 1, 5, 10, 60];
 
-/** Steps call models and people wait for runs, from milliseconds to a month. */
+/** Buckets for steps and runs, which take from milliseconds to a month. */
 const LONG = [0.01, 0.1, 0.5, 1, 5, 15, 60, 300, 3_600, 86_400, 604_800, 2_592_000];
 
 /** The labels of `pulsing.errors`. The list is closed, so that each series can begin at zero. */
@@ -148,7 +148,7 @@ export class WorkMetrics {
   }
 }
 
-/** A business error is an answer of the program, not a failure. */
+/** Returns the source label for an error. A business error is an answer, so it does not count. */
 function sourceOfError(work: Measurement): typeof SOURCES[number] | undefined {
   if (work.kind === "unreached") return work.kind;
   if (work.kind === "run") return work.state === "failed" ? work.kind : undefined;

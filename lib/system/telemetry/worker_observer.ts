@@ -37,12 +37,15 @@ class Batches implements MeasurementSink {
     this.#options = options;
   }
 
-  /** The node chooses the calls to follow. */
+  /** Never follows a call, since the node chooses which calls to follow. */
   onArrival(): boolean {
     return false;
   }
 
-  /** Looks at the time itself, because timers do not fire while the worker computes. */
+  /**
+   * Adds a measurement. It checks the time itself, because timers do not fire while the worker is
+   * busy.
+   */
   record(measurement: Measurement, now: number): void {
     const isFull = this.#batch.push(measurement) >= BATCH_SIZE;
     if (isFull || now - this.#sentAt >= BATCH_MS) this.#send();

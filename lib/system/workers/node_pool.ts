@@ -73,7 +73,7 @@ export class NodePool {
     order: SpawnOrder,
   ): Promise<StartedInstance> {
     const worker = await this.pool.assign(actorId, actor, signal);
-    // At once, so that the next actor does not get a worker that computes for this one.
+    // Do this at once, so that the next actor is not placed in a worker that is busy with this one.
     const kill = () => {
       worker.relayed.delete(actorId);
       worker.kill(actorId); // it may have started meanwhile

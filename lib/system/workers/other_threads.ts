@@ -40,9 +40,9 @@ export interface ThreadParts {
 
 /** How many workers a node has. */
 export interface WorkerCounts {
-  /** All threads that run, also those that were given up. */
+  /** All running threads, including abandoned ones. */
   readonly workers: number;
-  /** Those of them that do not answer, because they compute. */
+  /** The threads that are too busy to answer. */
   readonly silentWorkers: number;
 }
 
@@ -52,7 +52,7 @@ export interface OtherThreads {
   readonly nodeId?: NodeId;
   /** Takes the parts of the system; called once, before anything else. */
   open(parts: ThreadParts): void;
-  /** Draws the id of a new actor of this thread; absent: a random one. */
+  /** Generates the id of a new actor of this thread; absent: a random one. */
   readonly newId?: () => ActorId;
   /** In a worker: reserves a public name on the node; see `LocalNodeOptions`. */
   readonly reserve?: (actorId: ActorId, options: SpawnCellOptions) => Promise<void>;
@@ -72,7 +72,7 @@ export interface OtherThreads {
   remoteTargetNode(own: RemoteTargetNode): RemoteTargetNode;
   /** Where a reference to an actor in another thread sends to; `undefined` when there is none. */
   targetOf(actor: RemoteActor): ActorTarget | undefined;
-  /** What takes messages of other nodes to an actor in another thread. */
+  /** Returns the receiver that forwards messages from other nodes to an actor in another thread. */
   addressee(actorId: ActorId): Addressee | undefined;
   /**
    * Spawns an actor in a worker.
@@ -92,7 +92,9 @@ export interface OtherThreads {
   /** Kills an actor of another thread, by name or id. */
   kill(name: string): void;
   readonly counts: WorkerCounts;
-  /** On the node: has the workers send their measurements to `record`, or stop measuring. */
+  /**
+   * On the node: tells the workers to send their measurements to `record`, or to stop measuring.
+   */
   measure?(record: ((measurement: Measurement) => void) | undefined): void;
   /**
    * In a worker, refuses what only the node itself can do; elsewhere it does nothing.

@@ -404,7 +404,9 @@ const STILL_IMPORTED =
   "a module is still being imported by a worker, and what is spawned from it " +
   "waits: its top-level await may never settle";
 
-/** The module is also the program: in each worker it would start the next worker. */
+/**
+ * The error for a module that spawns while it is imported. Each worker would start another worker.
+ */
 function spawnedByImport(className: string): PulsingRuntimeError {
   return new PulsingRuntimeError(
     `Cannot spawn class "${className}" in a worker: the spawn comes from a module that a worker is importing, ${MAIN_GUARD}`,

@@ -105,8 +105,10 @@ export class WorkerRequestHandler {
   }
 
   /**
-   * An actor that was restarted in another worker is always called through its cell: messages that
-   * wait there must stay ahead of later ones.
+   * Finds where a worker should send its calls to an actor.
+   *
+   * An actor that was restarted in another worker is always called through its cell, so that
+   * messages waiting there stay ahead of later ones.
    */
   #locate(actorId: ActorId): string | undefined {
     const cell = this.#parts.node.cellWithId(actorId);

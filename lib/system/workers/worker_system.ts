@@ -33,10 +33,13 @@ export function beginWorker(settings: WorkerSettings, host: WorkerHost): void {
   parent.connect();
 }
 
-/** Sends log lines to the logger of the node, with the places of errors that come without stack. */
+/**
+ * Forwards log entries to the node's logger. Errors travel without a stack, so their location is
+ * added.
+ */
 function forwardingLogger(parent: ParentNode): Logger {
   return loggerOf((entry) => {
-    // Each call that fails leaves a debug line: to read its stack would take longer than the call.
+    // Every failed call logs a debug entry, and reading its stack would take longer than the call.
     const fields = entry.level === "debug" ? entry.fields : withPlace(entry.fields);
     parent.log({ ...currentOrigin(), ...entry, fields });
   });

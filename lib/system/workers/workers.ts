@@ -102,7 +102,7 @@ export class Workers implements OtherThreads {
   async spawnInWorker(cls: SpawnedClass, options: AnyClassSpawnOptions): Promise<ActorRef> {
     const order = orderOf(cls, options);
     const { supervision, ...cellOptions } = cellOptionsOf(options, cls);
-    // The cell in the worker decides about restarts after errors, this one after the loss of a
+    // The cell in the worker handles restarts after errors. This cell handles the loss of the
     // worker.
     const onlyLoss = supervision && { ...supervision, restartOn: () => false };
     const start = async (id: ActorId, actor: RelayedActor, signal: AbortSignal) =>
@@ -140,7 +140,7 @@ export class Workers implements OtherThreads {
   }
 
   finishWork(timeoutMs: number): Promise<unknown> | undefined {
-    // Nobody waits for killed actors, and a worker that computes for them does not answer.
+    // Killed actors are not waited for, and a worker that is busy with their code would not answer.
     const asked = this.running.filter((worker) => !(worker.isSilent && worker.runsOnlyKilled));
     if (asked.length === 0) return undefined;
     const finished = asked.map((worker) => worker.ask("finishWork", [timeoutMs]).catch(() => {}));
@@ -238,7 +238,10 @@ function orderOf(
   );
 }
 
-/** A thread uses the machine's clock, so a simulation with workers would not be repeatable. */
+/**
+ * Whether the system has a custom clock. Threads use the real clock, so a simulation with workers
+ * would not be repeatable.
+ */
 function hasOwnClock(nodeId: NodeId): PulsingRuntimeError {
   return new PulsingRuntimeError(
     "Cannot spawn actor in a worker: its system has a clock of its own, which a thread cannot share",
