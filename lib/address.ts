@@ -132,7 +132,7 @@ export function pathOfName(name: string): ActorPath {
  * The path under which a name is looked up. Unlike {@link pathOfName} it allows `system/…`.
  *
  * @param name A name such as `"counter"` or a path such as `"system/core"`.
- * @throws {TypeError} The name is malformed or no text.
+ * @throws {TypeError} The name is malformed or not a string.
  */
 export function lookupPath(name: string): ActorPath {
   if (typeof name !== "string") {

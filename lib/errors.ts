@@ -29,20 +29,20 @@
  * | `"actor-exists"`         | an actor of the node has the name already                    |
  * | `"actor-stopped"`        | the actor has ended                                          |
  * | `"call-interrupted"`     | the actor ended or restarted during the call                 |
- * | `"call-cycle"`           | the actor waits for the answer to this very call             |
+ * | `"call-cycle"`           | the actor waits for the answer to this same call             |
  * | `"spawn-failed"`         | a worker could not start, or could not import the class      |
  * | `"class-not-registered"` | the other node or the worker does not know the class         |
  * | `"method-not-found"`     | the actor has no public method of this name                  |
- * | `"invalid-message"`      | an actor of a class got a message that is no method call     |
+ * | `"invalid-message"`      | an actor of a class got a message that is not a method call  |
  * | `"mailbox-full"`         | the mailbox of the actor has no room                         |
  * | `"limit-exceeded"`       | a bound was reached; the message names it                    |
- * | `"node-not-found"`       | the node is no reachable member                              |
+ * | `"node-not-found"`       | the node is not a reachable member                            |
  * | `"node-unreachable"`     | there is no link to the node; nothing was sent               |
  * | `"node-lost"`            | the link or the worker was lost; the call may have run       |
  * | `"no-instance"`          | no actor has the name now                                    |
  * | `"join-failed"`          | no seed answered in time, or the head did not                |
  * | `"listen-failed"`        | the node cannot listen on its address                        |
- * | `"handshake-failed"`     | the other side refuses this node, or is no Pulsing node      |
+ * | `"handshake-failed"`     | the other side refuses this node, or is not a Pulsing node    |
  * | `"protocol-violation"`   | the other side sent bytes that break the protocol            |
  * | `"not-encodable"`        | a value cannot be sent or stored; the message names it       |
  * | `"not-decodable"`        | a message or record cannot be read here                      |
@@ -299,7 +299,8 @@ export class PulsingActorError extends PulsingError {
 }
 
 /**
- * The actor refuses a request. Throw it for expected refusals, which are no failure of the actor.
+ * The actor refuses a request. Throw it for expected refusals, which are not a failure of the
+ * actor.
  *
  * By default it does not restart the actor. The caller gets the code and the details, also from
  * another node.
@@ -334,7 +335,7 @@ export class PulsingBusinessError extends PulsingActorError {
    * Makes the error.
    *
    * @param code Says which refusal it is.
-   * @param message The reason, for people.
+   * @param message The reason, as readable text.
    * @param details Data for the caller. A caller on another node gets it only if it can be encoded.
    */
   constructor(code: number | string, message: string, details?: unknown) {
@@ -428,7 +429,7 @@ export class PulsingTimeoutError extends PulsingActorError {
 }
 
 /**
- * The actor never does what was asked.
+ * The actor does not support the operation.
  *
  * @category Errors
  *

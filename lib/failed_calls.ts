@@ -5,27 +5,27 @@ import { type ErrorKind, isPulsingError } from "./errors.ts";
 /** What a kind says about the call that failed with it. */
 interface KindFacts {
   /**
-   * Why the call failed. It may have run if it was `"cut-off"`, and has not in the other cases.
+   * Why the call failed. It may have run if it was `"cut-off"`, and has not run in the other cases.
    *
-   * - `"gone"`: the actor that it was sent to is no more.
-   * - `"unreached"`: there was no way to the actor's node.
+   * - `"gone"`: the actor that it was sent to no longer exists.
+   * - `"unreached"`: the actor's node could not be reached.
    * - `"nobody"`: there was no actor or node to send it to.
    * - `"moved"`: another node has the bucket, topic or entity.
-   * - `"declined"`: it was turned down, and would be elsewhere too or must not go elsewhere.
+   * - `"declined"`: it was rejected, and sending it elsewhere would not help or is not allowed.
    * - `"cut-off"`: the actor or the link ended before the answer.
    */
   readonly cause: "gone" | "unreached" | "nobody" | "moved" | "declined" | "cut-off";
-  /** Whether clients of a gateway take the kind as a promise that their request did nothing. */
+  /** Whether gateway clients may rely on this kind to mean that their request had no effect. */
   readonly isRefusal: boolean;
 }
 
 /**
  * The kinds that decide whether a call is sent again. The other kinds say nothing about that.
  *
- * Three questions are asked of this table, and they differ because their askers do:
+ * The table has three users, each with its own question:
  *
- * - A name resends a call to another of its actors ({@link isActorGone}). That helps only if the
- *   chosen actor is missing. It does not help if there was nobody to choose.
+ * - A reference by name resends a call to another of its actors ({@link isActorGone}). That helps
+ *   only if the chosen actor is missing. It does not help if there was nobody to choose.
  * - A queue looks for the owner of a bucket until a deadline ({@link effectOfFailedCall}), so it
  *   also outlasts a time without an owner. It repeats calls that were cut off as well, because a
  *   bucket recognizes what it has done before.
@@ -59,7 +59,9 @@ export function isActorGone(error: unknown): error is Error {
   return cause === "gone" || cause === "unreached";
 }
 
-/** What a failed call may have done; `undefined` if it is no use to look for its receiver again. */
+/**
+ * What a failed call may have done; `undefined` if looking for its receiver again would not help.
+ */
 export function effectOfFailedCall(error: unknown): "not-done" | "maybe-done" | undefined {
   const cause = causeOfFailedCall(error);
   if (cause === undefined || cause === "declined") return undefined;

@@ -16,7 +16,7 @@ export const GOODBYE_MS = 1_000;
 /**
  * Items that a written stream buffers for its reader, unless its options say otherwise.
  *
- * Above it `write` waits. It is no limit of a system, because a stream exists before it is known
+ * Above it `write` waits. It is not a per-system limit, because a stream exists before it is known
  * where it is sent. It is small, because a link adds the window of its reader.
  */
 export const DEFAULT_STREAM_BUFFER = 32;
@@ -49,7 +49,7 @@ export const MAX_WAITING_ACTORS = 64;
 /**
  * Characters of all headers of one call together, names included, in UTF-16 units.
  *
- * Above it the call fails with a `RangeError` before it is sent. Headers are for small marks, not
+ * Above it the call fails with a `RangeError` before it is sent. Headers are for small values, not
  * for data: every node on the way holds them. Like {@link MAX_WAITING_ACTORS} it is part of the
  * protocol; a peer that sends more is disconnected before the headers are decoded.
  */
@@ -79,7 +79,7 @@ export const MAX_TOPIC_OUTBOX_BYTES = 67_108_864;
  */
 export const MAX_TOPIC_HISTORY = 1_024;
 
-/** Bytes of the messages that {@link MAX_TOPIC_HISTORY} is about. */
+/** The limit in bytes that goes with {@link MAX_TOPIC_HISTORY}. */
 export const MAX_TOPIC_HISTORY_BYTES = 1_048_576;
 
 /**
@@ -90,7 +90,7 @@ export const MAX_TOPIC_HISTORY_BYTES = 1_048_576;
 export const MAX_WAITING_PUBLICATIONS = 16_384;
 
 /**
- * Bytes of the messages that {@link MAX_WAITING_PUBLICATIONS} is about.
+ * The limit in bytes that goes with {@link MAX_WAITING_PUBLICATIONS}.
  *
  * Above it `publish` fails in the same way. While fewer bytes wait, one message of any size passes.
  */
@@ -103,7 +103,7 @@ export const MAX_IDLE_TOPICS = 1_024;
  * Publishing nodes of one topic whose last message a reader's node remembers.
  *
  * It needs them to drop messages that come twice after the loss of a broker. Above it the oldest
- * one is forgotten. As many as a cluster has members.
+ * one is forgotten. The limit matches the number of members that a cluster can have.
  */
 export const MAX_TOPIC_PUBLISHERS = 10_000;
 
@@ -141,12 +141,12 @@ export const MAX_WAITING_PUT_BYTES = 67_108_864;
 export const MAX_BUCKET_WAITERS = 8_192;
 
 /**
- * Records that one read fetches ahead from each bucket.
+ * Records that one read prefetches from each bucket.
  *
  * Further records stay in the bucket. The first batch is always fetched as a whole.
  */
 export const MAX_FETCHED_RECORDS = 4_096;
-/** Bytes of the records that {@link MAX_FETCHED_RECORDS} is about. */
+/** The limit in bytes that goes with {@link MAX_FETCHED_RECORDS}. */
 export const MAX_FETCHED_BYTES = 1_048_576;
 
 /** Jobs of one group that run at a time in one bucket. Further ones wait until a lease ends. */

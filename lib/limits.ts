@@ -11,8 +11,8 @@ import { integer, readOptions } from "./options.ts";
 /**
  * The bounds of one system, for the option `limits`.
  *
- * All are positive integers. What fails at a bound fails with kind `"limit-exceeded"`, unless the
- * text names another kind.
+ * All are positive integers. An operation that exceeds a bound fails with kind `"limit-exceeded"`,
+ * unless the description names another kind.
  *
  * @category Systems
  */
@@ -49,7 +49,7 @@ export interface Limits {
    */
   readonly runningCalls: number;
   /**
-   * Delayed calls of one actor to itself that wait for their time.
+   * Delayed calls of one actor to itself that may be pending.
    *
    * Above it `context().delayed` fails, retryable.
    *
@@ -112,7 +112,7 @@ export interface Limits {
   /**
    * Size from which message bodies and buffers are sent in chunks, in bytes.
    *
-   * Small messages can pass what is sent in chunks.
+   * Small messages can overtake a message that is sent in chunks.
    *
    * @default 65_536 (64 KiB), or the variable `PULSING_ZEROCOPY_STREAM_THRESHOLD`
    */
@@ -137,8 +137,8 @@ export interface Limits {
   /**
    * Bytes of memory that a node keeps for the next copies of large buffers.
    *
-   * More is freed. So is what no copy has needed for `linkIdleMs`, and everything when the last
-   * link ends.
+   * Memory above the limit is freed. So is memory that was unused for `linkIdleMs`, and all of it
+   * when the last link ends.
    *
    * @default 134_217_728 (128 MiB)
    */
@@ -231,11 +231,11 @@ export interface Limits {
    */
   readonly handshakeTimeoutMs: number;
   /**
-   * Connections that are no links yet.
+   * Connections that are not links yet.
    *
-   * So many may wait for their first bytes, HTTP connections included, and so many may be in the
-   * handshake. One more closes the oldest connection of the address that has the most. A flood from
-   * one address therefore keeps out no others, and nodes at that address can still join.
+   * This many may wait for their first bytes, HTTP connections included, and this many may be in
+   * the handshake. One more closes the oldest connection of the address that has the most. A flood
+   * from one address therefore does not keep out others, and nodes at that address can still join.
    *
    * @default 1_024
    */
@@ -285,7 +285,7 @@ export interface Limits {
    */
   readonly reconnectMaxMs: number;
   /**
-   * Silence after which the other side of a link is asked for a sign of life, in milliseconds.
+   * Silence after which the other side of a link is pinged, in milliseconds.
    *
    * One timer checks all links of a node this often. A link on which nothing is pending is skipped
    * while its node is a member, because members are probed anyway.
@@ -297,7 +297,7 @@ export interface Limits {
    * Silence after which a link counts as lost, in milliseconds, while something is pending on it.
    *
    * Everything pending on it then fails with `"node-lost"`, up to one `linkIdleMs` later. A link to
-   * a node that is no member counts as if something were always pending. Must be above
+   * a node that is not a member counts as if something were always pending. Must be above
    * `linkIdleMs`.
    *
    * @default 15_000
@@ -310,19 +310,20 @@ export interface Limits {
    */
   readonly maxLinks: number;
   /**
-   * How often the workers of a process are asked for a sign of life, in milliseconds.
+   * How often the workers of a process are probed, in milliseconds.
    *
-   * They are only asked while somebody waits for one of them.
+   * They are only probed while somebody waits for one of them.
    *
    * @default 1_000
    */
   readonly workerProbeMs: number;
   /**
-   * Unanswered questions in a row after which a worker counts as silent: its thread is computing.
+   * Consecutive unanswered probes after which a worker counts as silent, because its thread is
+   * busy.
    *
    * A silent worker causes a warning, and new actors go to other workers. Nothing fails, since work
-   * may take minutes. The worker is given up, with all its actors, only if it computes for an actor
-   * that was killed.
+   * may take minutes. The worker is abandoned, with all its actors, only if it is running the code
+   * of a killed actor.
    *
    * @default 10
    */
@@ -364,7 +365,7 @@ export interface Limits {
    */
   readonly maxRegistryEntries: number;
   /**
-   * Bytes of one gossip message. Further news goes into the next messages.
+   * Bytes of one gossip message. Further updates go into the next messages.
    *
    * @default 65_536 (64 KiB)
    */
@@ -443,7 +444,7 @@ export function resolveLimits(overrides: Partial<Limits> = {}): Limits {
  * Replaces defaults by overrides; `undefined` counts as absent.
  *
  * @param what What one of the values is called in errors, for example `"limit"`.
- * @throws {TypeError} The overrides are no plain object, or a name is not among the defaults.
+ * @throws {TypeError} The overrides are not a plain object, or a name is not among the defaults.
  * @throws {RangeError} A value is not a positive integer.
  */
 export function overridden<T extends object>(what: string, overrides: unknown, defaults: T): T {

@@ -117,14 +117,14 @@ export function checkOption<V, T>(what: string, name: string, value: V, check: C
   throw wrongOption(what, name, value, check);
 }
 
-/** Like {@link checkOption}, for an argument that has a place instead of a name. */
+/** Like {@link checkOption}, for a positional argument. */
 export function checkArgument<V, T>(name: string, value: V, check: Check<T>): V & T {
   if (check.accepts(value)) return value as V & T; // the check says so
   const message = `Cannot use ${shown(value)} as "${name}": expected ${check.expected}`;
   throw new (check.errorFor?.(value) ?? TypeError)(message);
 }
 
-/** Makes a check of one's own. `expected` completes "expected …". */
+/** Makes a custom check. `expected` completes "expected …". */
 export function check<T = unknown>(expected: string, accepts: Check["accepts"]): Check<T> {
   return { expected, accepts };
 }
@@ -159,7 +159,7 @@ export const abortSignal: Check<AbortSignal> = {
   accepts: (value) => value instanceof AbortSignal,
 };
 
-/** Milliseconds from 0 on, with fractions and `Infinity`. */
+/** A non-negative number of milliseconds. Fractions and `Infinity` are allowed. */
 export const duration: Check<number> = /* @__PURE__ */ number(0);
 
 /** A number above 0, with fractions and `Infinity`. */
@@ -176,7 +176,7 @@ export function integer(least: number, most: number = Infinity): Check<number> {
   return range(expected, (n) => Number.isSafeInteger(n) && n >= least && n <= most);
 }
 
-/** Makes a check of numbers of one's own. It throws a `RangeError`, also for other types. */
+/** Makes a custom check for numbers. It throws a `RangeError`, even for a value of another type. */
 export function range(expected: string, holds: (value: number) => boolean): Check<number> {
   const accepts = (value: unknown) => typeof value === "number" && holds(value);
   return { expected, accepts, errorFor: () => RangeError };
@@ -222,7 +222,7 @@ export function isObject(value: unknown): value is Readonly<Record<string, unkno
   return typeof value === "object" && value !== null;
 }
 
-/** Whether a value is a safe integer from 0 on. */
+/** Whether a value is a non-negative safe integer. */
 export function isCount(value: unknown): value is number {
   return Number.isSafeInteger(value) && Number(value) >= 0;
 }
@@ -245,7 +245,9 @@ function span(least: number, most: number): string {
   return most === Infinity ? `from ${least} on` : `from ${least} to ${most}`;
 }
 
-/** A value in a message. The contents of objects stay out: they may be long or secret. */
+/**
+ * Formats a value for a message. The contents of objects are left out: they may be long or secret.
+ */
 function shown(value: unknown): string {
   if (isText(value)) return `"${value.length > 200 ? `${value.slice(0, 200)}…` : value}"`;
   if (typeof value === "function") return "a function";

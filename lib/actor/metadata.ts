@@ -61,8 +61,8 @@ export function metadataOfMethod(hooks: ActorHooks | undefined): Metadata | Prom
 function checked(metadata: unknown, actor: string): Metadata {
   if (isStringRecord(metadata)) return { ...metadata };
   const error = new TypeError(
-    "Cannot read metadata: expected an object of strings; metadata() without parameters is a hook, " +
-      "so give an ordinary method another name",
+    "Cannot read metadata: expected an object of strings; metadata() without parameters is " +
+      "a hook, so give an ordinary method another name",
   );
   throw asActorError(error, actor);
 }

@@ -3,7 +3,7 @@
 import type { ActorPath } from "../address.ts";
 import type { Clock } from "../world/clock.ts";
 
-/** Hears of a change. `paths` is `undefined` if members or any name may have changed. */
+/** Called at a change. `paths` is `undefined` if members or any name may have changed. */
 export type ChangeListener = (paths?: readonly ActorPath[]) => void;
 
 /** Calls listeners at every change. */

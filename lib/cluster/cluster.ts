@@ -1,7 +1,7 @@
 /**
  * The cluster part of one node: keeps its view of members and names up to date.
  *
- * The way of a message from another node:
+ * The path of a message from another node:
  *
  * ```text
  * link ─► Cluster.receive ─► ViewDriver.handle ─► GossipView.receive
@@ -54,7 +54,7 @@ import type { Deaths } from "./views/member_log.ts";
 import { ReachWarnings } from "./views/reach_warnings.ts";
 import { ViewDriver } from "./views/view_driver.ts";
 
-/** Names that a shutdown withdraws between two looks at the clock. */
+/** How many names a shutdown withdraws between two clock readings. */
 const WITHDRAWALS_AT_ONCE = 1_024;
 
 /** What the cluster part of a node is made of. */
@@ -69,7 +69,7 @@ export interface ClusterOptions {
   readonly view?: () => ClusterView;
   /** The number of actors on this node. */
   actors(): number;
-  /** What only the memory of this node has. */
+  /** Counts the data that only this node has, in its memory. */
   inMemory(): InMemory;
   readonly deaths: Deaths;
   /** A member has died or left. */
@@ -207,7 +207,7 @@ export class Cluster {
     return this.#view.member(nodeId)?.addr || undefined; // empty if it does not listen
   }
 
-  /** Whether a node shuts down, and only finishes what it is doing. */
+  /** Whether a node is shutting down, and only finishes running work. */
   isDraining(nodeId: NodeId): boolean {
     return this.#view.member(nodeId)?.isDraining === true;
   }
@@ -229,7 +229,7 @@ export class Cluster {
     return this.#view.instances(path);
   }
 
-  /** Starts to exchange news with other nodes, when the address of this node is known. */
+  /** Starts exchanging updates with other nodes, once the address of this node is known. */
   start(): void {
     this.#driver.start(this.#newView());
   }
@@ -259,7 +259,7 @@ export class Cluster {
   }
 
   /**
-   * Tells the others that this node only finishes what it is doing.
+   * Tells the others that this node is shutting down, and only finishes running work.
    *
    * They do not find its actors by name any more. This node still does, and so do its workers.
    */
@@ -269,7 +269,7 @@ export class Cluster {
   }
 
   /**
-   * Joins the cluster through seeds. One that tells what it knows is enough.
+   * Joins the cluster through seeds. It is enough that one of them sends its members and names.
    *
    * @param seeds `host:port` each; the address of this node is ignored.
    * @param timeoutMs How long to try; with 0 this returns at once and the node keeps trying.
@@ -284,7 +284,8 @@ export class Cluster {
    * Joins as a follower of a head, and links to the head again whenever it is lost.
    *
    * @param headAddr `host:port`; a host name is looked up at each try.
-   * @param timeoutMs How long to wait for what the head knows; with 0 this returns at once.
+   * @param timeoutMs How long to wait for the head's members and names; with 0 this returns at
+   *   once.
    * @throws {PulsingRuntimeError} kind `"join-failed"`, with the last error.
    */
   joinHead(headAddr: string, timeoutMs: number): Promise<void> {
@@ -304,7 +305,7 @@ export class Cluster {
   /**
    * Waits for the members and names that linked members know; at once if there are none.
    *
-   * @throws {PulsingRuntimeError} kind `"join-failed"`: no member has told them in time.
+   * @throws {PulsingRuntimeError} kind `"join-failed"`: no member has sent them in time.
    */
   learn(timeoutMs: number): Promise<void> {
     return this.#initialSync.ofAnyLinked(timeoutMs, this.#left.signal);
@@ -328,12 +329,12 @@ export class Cluster {
     this.#driver.handle((view, now) => view.refute(incarnation, now));
   }
 
-  /** Handles that a node could not be dialled. */
+  /** Called when a node could not be dialled. */
   dialFailed(nodeId: NodeId, error: Error): void {
     if (!this.#left.signal.aborted) this.#reach.dialFailed(this.#view, nodeId, error);
   }
 
-  /** Handles that a link is up. */
+  /** Called when a link is up. */
   linkUp(link: Link): void {
     this.#reach.linked(link.nodeId);
     const peer = peerOf(link);
@@ -343,7 +344,7 @@ export class Cluster {
     this.#changes.notify(); // joining waits for links, also to members that were known before
   }
 
-  /** Handles that a link has ended. */
+  /** Called when a link has ended. */
   linkDown(link: Link, error: Error): void {
     this.#links.down(link);
     const isReplaced = this.#links.get(link.nodeId) !== undefined;

@@ -45,12 +45,12 @@ export interface ClusterSettings {
    * `suspicionMultiplier - 2` other members have confirmed the suspicion, and longer otherwise.
    */
   readonly suspicionMultiplier: number;
-  /** How many times longer this is for a suspicion that no other member has confirmed. */
+  /** How many times longer that time is if no other member has confirmed the suspicion. */
   readonly suspicionMaxMultiplier: number;
   /** At the end of that time, how long a suspect has to answer one last probe, in milliseconds. */
   readonly lastProbeMs: number;
   /**
-   * How many times longer a node waits at most when it seems to be slow itself.
+   * The most by which a node multiplies its waits when it seems to be slow itself.
    *
    * It then probes less often, and waits longer for answers. With 1 it never does.
    */
@@ -60,11 +60,11 @@ export interface ClusterSettings {
    * of a pause is subtracted from all timeouts of this node.
    */
   readonly stallThresholdMs: number;
-  /** Time between two rounds of gossip while there is something to tell, in milliseconds. */
+  /** Time between two rounds of gossip while there is something to send, in milliseconds. */
   readonly gossipIntervalMs: number;
   /** Number of members that a node sends gossip to in one round. */
   readonly gossipFanout: number;
-  /** Each piece of news is sent `retransmitMultiplier * ceil(log10(members + 1))` times. */
+  /** Each update is sent `retransmitMultiplier * ceil(log10(members + 1))` times. */
   readonly retransmitMultiplier: number;
   /** Time between two comparisons with a member, in milliseconds; they find what gossip missed. */
   readonly pushPullIntervalMs: number;

@@ -1,5 +1,5 @@
 /**
- * Keeps a {@link VisitorView} up to date: asks one member again and again, and another if it fails.
+ * Keeps a {@link VisitorView} up to date by polling one member, and another if that one fails.
  *
  * @module
  */
@@ -17,7 +17,7 @@ import type { VisitorView } from "./views/visitor_view.ts";
 
 const ASK_INTERVAL_MS = 1_000;
 
-/** The answer grows with the cluster, so a large one is asked less often. */
+/** The size at which a cluster is polled less often, since the answer grows with the cluster. */
 const LARGE_CLUSTER = { perMemberMs: 30, maxMs: 3_000 };
 
 /** The next address is tried after this time, while those before it may still answer. */
@@ -125,7 +125,7 @@ export class VisitorPolling {
     this.#informant ??= link;
   }
 
-  /** Returns whether the member has told everything in time. */
+  /** Returns whether the member has sent its complete state in time. */
   async #ask(link: Link, timeoutMs: number, signal: AbortSignal): Promise<boolean> {
     if (!link.isOpen) return false;
     const { view, cluster } = this.#options;

@@ -9,7 +9,7 @@ import { PulsingRuntimeError } from "../errors.ts";
  * @category Transports
  */
 export interface Credentials {
-  /** The certificate of this node, as PEM text. One of its authority may follow. */
+  /** The certificate of this node, as PEM text. A certificate of its authority may follow it. */
   readonly certificate: string;
   /** The private key of the certificate, as PEM text. It never leaves this process. */
   readonly privateKey: string;
@@ -75,8 +75,8 @@ export type Trust =
 /**
  * Why a connection cannot become a link: its certificate is not trusted, or only one side encrypts.
  *
- * `"plain"` means that the connection is not encrypted and this node requires it; `"encrypted"`
- * that it is, and this node has no credentials.
+ * `"plain"`: the connection is not encrypted, but this node requires encryption. `"encrypted"`: the
+ * connection is encrypted, but this node has no credentials.
  *
  * @category Transports
  */

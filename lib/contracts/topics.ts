@@ -4,7 +4,7 @@
  * Every reader of a topic gets every message, and the messages of one node in the order in which
  * they were published. A topic has a broker: an actor on a node that all members agree on. It
  * starts with the first writer or reader, and moves when members come and go. Writers and readers
- * find it without help.
+ * find it automatically.
  *
  * @module
  */
@@ -16,13 +16,13 @@ import type { PulsingRuntimeError } from "../errors.ts";
  *
  * - `"fire-and-forget"`: until the broker has the message. If you do not await `publish`, its
  *   rejection is not reported as unhandled.
- * - `"best-effort"`: until all readers have handled the message or failed. When the time is over it
- *   resolves, and late readers count as failed. If the broker does not say even that, it rejects
- *   half a second later.
- * - `"wait-all"`: until all readers have handled the message or failed. When the time is over it
- *   rejects. Do not await it in a callback of the same topic: it would wait for that callback.
- * - `"wait-any"`: until one reader has handled the message, or all have failed. When the time is
- *   over it rejects.
+ * - `"best-effort"`: until all readers have handled the message or failed. At the timeout it
+ *   resolves, and late readers count as failed. If the broker does not answer at all, it rejects
+ *   half a second after the timeout.
+ * - `"wait-all"`: until all readers have handled the message or failed. At the timeout it rejects.
+ *   Do not await it in a callback of the same topic: it would wait for that callback.
+ * - `"wait-any"`: until one reader has handled the message, or all have failed. At the timeout it
+ *   rejects.
  *
  * @category Topics
  */
@@ -127,7 +127,7 @@ export interface TopicWriteOptions {
  */
 export interface TopicReadOptions {
   /**
-   * The id of the reader in results. Readers with equal ids still get every message each.
+   * The id of the reader in results. Readers with equal ids each still get every message.
    *
    * @default "reader_" and 8 hex digits
    */
@@ -168,7 +168,7 @@ export interface TopicWriter<T = unknown> extends AsyncDisposable {
    * @param message Any value that can be encoded. References to actors cannot.
    * @param options What to wait for, and how long.
    * @returns How many readers got it.
-   * @throws {PulsingTimeoutError} The time is over. Readers may still get the message.
+   * @throws {PulsingTimeoutError} The timeout has passed. Readers may still get the message.
    * @throws {PulsingRuntimeError} In every mode. Kind `"not-encodable"`. Kind `"limit-exceeded"`,
    * retryable: too many messages of this node wait to be published, or 64 MiB of them.
    */
@@ -238,7 +238,7 @@ export interface TopicReader<T = unknown> extends AsyncDisposable, AsyncIterable
   /** Ends the subscription and all loops; no further message is handled. Idempotent. */
   stop(): Promise<void>;
   /**
-   * Gives one message after the other; the next one only after the loop's body is done.
+   * Yields the messages one at a time. The next one comes only after the loop's body is done.
    *
    * Starts the reader if necessary. Leaving the loop stops it, unless it has callbacks or other
    * loops.

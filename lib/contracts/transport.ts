@@ -60,7 +60,7 @@ export interface ConnectionHandler {
  * @category Transports
  */
 export interface Connection {
-  /** The other end, for log lines, for example `"127.0.0.1:41234"`. It identifies nobody. */
+  /** The other end, for log lines, for example `"127.0.0.1:41234"`. It is not an identity. */
   readonly remoteAddress: string;
   /**
    * The result of checking the other side's certificate. Absent if the connection is not encrypted.
@@ -79,8 +79,8 @@ export interface Connection {
    *
    * Call it once, synchronously after `dial` has resolved or within `accept`.
    *
-   * @param highWaterBytes Bytes in the send buffer from which `write` returns `false`. Absent: the
-   * transport decides.
+   * @param highWaterBytes The size of the send buffer at which `write` returns `false`. Absent: the
+   *   transport decides.
    */
   start(handler: ConnectionHandler, highWaterBytes?: number): void;
   /**
@@ -143,7 +143,7 @@ export interface ListenOptions {
   readonly http?: (request: Request) => Response | Promise<Response>;
   /** Answers the requests for its paths instead of `http`. A transport without HTTP ignores it. */
   readonly application?: HttpApplication;
-  /** How long a new connection may take until its magic number, TLS included, in milliseconds. */
+  /** How long a new connection may take to send its magic number, TLS included, in milliseconds. */
   readonly handshakeTimeoutMs: number;
   /**
    * Returns the credentials for an encrypted connection; called for each one. Absent: there are
@@ -220,8 +220,8 @@ export interface Transport {
    *
    * @param address `host:port`, or a `ws://` or `wss://` URL if the options of a node have one.
    * @throws {PulsingRuntimeError} Kind `"node-unreachable"`, retryable, with the cause. Kind
-   * `"handshake-failed"`: the credentials require TLS, and the other side does not speak it or is
-   * no Pulsing node.
+   *   `"handshake-failed"`: the credentials require TLS, and the other side does not speak it or is
+   *   not a Pulsing node.
    */
   dial(address: string, options?: DialOptions): Promise<Connection>;
   /**

@@ -19,9 +19,12 @@ import type { Connection } from "./transport.ts";
 
 /** What a worker gets when it starts; plain data, which is copied to its thread. */
 export interface WorkerSettings {
-  /** Also the beginning of its actors' ids; see `lib/worker/worker_id.ts`. */
+  /**
+   * The id of the worker, which is also the prefix of its actors' ids; see
+   * `lib/worker/worker_id.ts`.
+   */
   readonly workerId: string;
-  /** Where it notes which actor's code it runs; see `lib/worker/current_actor.ts`. */
+  /** Shared memory in which it notes the running actor; see `lib/worker/current_actor.ts`. */
   readonly currentActor: SharedArrayBuffer;
   /** The node that the worker is a part of. */
   readonly nodeId: NodeId;
@@ -34,7 +37,7 @@ export interface WorkerSettings {
   readonly callTimeoutMs: number | undefined;
 }
 
-/** The two ends of a channel; each draws call ids that the other one does not use. */
+/** The two ends of a channel. Each uses call ids that the other one does not. */
 export type PeerSide = "dialler" | "listener";
 
 /** What the thread of a worker provides to the code in it. */
@@ -50,7 +53,7 @@ export interface WorkerHost {
 /** One running thread, as the node's thread sees it. */
 export interface WorkerThread {
   readonly connection: Connection;
-  /** Calls back when the event loop of the thread turns; not while the thread computes. */
+  /** Calls back when the thread's event loop turns, which it does not while the thread is busy. */
   probe(onAnswer: () => void): void;
   /** Ends the thread by force; see {@link WorkerLauncher.endsBusyThreads}. */
   terminate(): void;
@@ -67,7 +70,9 @@ export interface ThreadEnd {
 export interface WorkerLauncher {
   /** How many cores the machine has. */
   readonly cores: number;
-  /** Whether {@link WorkerThread.terminate} ends a thread that computes; on Deno it computes on. */
+  /**
+   * Whether {@link WorkerThread.terminate} ends a busy thread. On Deno the thread keeps running.
+   */
   readonly endsBusyThreads: boolean;
   /**
    * Starts a thread.

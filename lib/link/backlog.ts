@@ -1,8 +1,9 @@
 /**
  * The calls that wait for room on their link.
  *
- * They wait encoded, so their senders may change the arguments, and their size is known. They wait
- * outside of the connection, so they can be taken back, and answers and gossip pass them.
+ * They are stored encoded, so their senders may change the arguments, and their size is known. They
+ * are stored outside the connection, so they can be cancelled, and answers and gossip can overtake
+ * them.
  *
  * @module
  */
@@ -12,7 +13,7 @@ import type { Limits } from "../limits.ts";
 import type { BulkSender, BulkTransfer } from "./bulk/sender.ts";
 import type { Outbox } from "./frames/outbox.ts";
 
-/** An ask or a tell of which nothing was sent. */
+/** An encoded ask or tell that has not been sent yet. */
 export interface EncodedCall {
   /** The actor that it is for. */
   readonly target: string;
@@ -22,7 +23,10 @@ export interface EncodedCall {
   send(): BulkTransfer | undefined;
 }
 
-/** A call on its way through the backlog. Its sender keeps this until the answer, without bytes. */
+/**
+ * A handle for a call in the backlog. The sender keeps it until the answer, but it releases the
+ * call's bytes once they are sent.
+ */
 class Ticket implements BulkTransfer {
   isWithheld = true;
   /** The rest of a large call that has left the backlog. */
@@ -51,14 +55,17 @@ class Ticket implements BulkTransfer {
 /**
  * Keeps the calls for which a link has no room, and sends them in their order.
  *
- * Small and large calls each have `limits.outboxCapacityBytes` of room. A small call passes the
+ * Small and large calls each have `limits.outboxCapacityBytes` of room. A small call bypasses the
  * backlog if there is room for it and no call to its actor waits.
  */
 export class Backlog {
   readonly #outbox: Outbox;
   readonly #bulk: BulkSender;
   readonly #limits: Limits;
-  /** Bytes of frames below which small calls go on. From here up, a drain is sure to come. */
+  /**
+   * The number of buffered bytes below which small calls resume. At or above it, a drain event is
+   * certain to come.
+   */
   readonly #resumeBytes: number;
   readonly #calls = new Map<Ticket, EncodedCall>();
   /** The number of waiting calls for each actor. */
@@ -93,7 +100,7 @@ export class Backlog {
     return this.#calls.size > 0 || this.#isBulkFull;
   }
 
-  /** The error for one more call, if no more may wait. */
+  /** Returns the error for a new call if the backlog is full. */
   refusal(): PulsingRuntimeError | undefined {
     const { maxPendingCalls, maxHeldBytes } = this.#limits;
     if (this.#calls.size >= maxPendingCalls) {
@@ -139,7 +146,8 @@ export class Backlog {
 
   #hasRoomFor({ isLarge }: EncodedCall): boolean {
     if (!isLarge) return this.#outbox.frameBytes < this.#resumeBytes;
-    // One is always on its way: large answers could otherwise take all the room for ever.
+    // One large call may always be in progress. Otherwise large answers could take all the room
+    // forever.
     return this.#leaving === 0 || !this.#isBulkFull;
   }
 
@@ -173,7 +181,7 @@ export class Backlog {
     else this.#targets.set(target, count);
   }
 
-  /** Not at once: the caller may be in the middle of a frame or a chunk. */
+  /** Calls `pump` later, since the caller may be in the middle of a frame or a chunk. */
   #pumpSoon(): void {
     if (this.#isScheduled) return;
     this.#isScheduled = true;

@@ -45,9 +45,9 @@ export class Backpressure {
   /**
    * Stops reading when `outboxCapacityBytes` or more wait to be sent.
    *
-   * Otherwise a peer that asks and does not read the answers would fill the memory of this node.
-   * A node that calls the peer reads on up to `maxHeldBytes`: the peer may have stopped reading
-   * until its own answers are taken, and both would wait for ever.
+   * Otherwise a peer that asks and does not read the answers would fill the memory of this node. A
+   * node with calls of its own to the peer keeps reading up to `maxHeldBytes`: the peer may have
+   * stopped reading until its own answers are taken, and both would wait forever.
    */
   pauseReadIfFull(): void {
     if (!this.#outbox.isBlocked) return;

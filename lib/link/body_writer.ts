@@ -1,4 +1,4 @@
-/** Encodes the values in the frames of one link, and sends those that are large apart. */
+/** Encodes the values in the frames of one link, and sends large ones separately. */
 
 import { PulsingRuntimeError } from "../errors.ts";
 import type { Limits } from "../limits.ts";
@@ -209,7 +209,10 @@ export class BodyWriter {
 /** Where the fields of a frame begin: behind its length and its kind. */
 const FIELDS_OFFSET = LENGTH_BYTES + 1;
 
-/** The results for short bodies, by their bytes, so that calls and tokens do not allocate them. */
+/**
+ * Cached results for short bodies, by length, so that calls and stream items need not allocate
+ * them.
+ */
 const SENT_SHORT: readonly Sent[] = Array.from(
   { length: 64 },
   (_, bytes) => ({ bytes, transfer: undefined }),
@@ -217,7 +220,7 @@ const SENT_SHORT: readonly Sent[] = Array.from(
 
 const NO_BUFFERS: readonly Uint8Array[] = Object.freeze([]);
 
-/** Not retryable: the call was handled. */
+/** The error for an answer that cannot be sent. It is not retryable, since the call was handled. */
 function noRoomForAnswer(): PulsingRuntimeError {
   return new PulsingRuntimeError(
     "Cannot send answer: too many bytes wait to be sent to the node that called, " +

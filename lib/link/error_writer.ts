@@ -15,7 +15,7 @@ const SHORT_MESSAGE = 10_000;
 /** Bytes of an error, and characters of its message, when the link has no room for answers. */
 const LEAST_ERROR = 1_000;
 
-/** What is left out first. */
+/** The parts of an error that are dropped first when it is too large. */
 const LEFT_OUT = { details: undefined, cause: undefined, errors: undefined, stack: undefined };
 
 /** Gets the bytes of an error, which are valid only during the call. */
@@ -34,7 +34,10 @@ export class ErrorWriter {
   readonly #parts: ErrorWriterParts;
   readonly #hooks: CodecHooks;
   readonly #encoder: Encoder;
-  /** The bytes of refusals: a stop refuses up to 65 536 calls with one error, in one turn. */
+  /**
+   * The encoded form of refusals, cached because a stop refuses up to 65 536 calls with one error
+   * in one turn.
+   */
   readonly #refusals = new WeakMap<Error, Uint8Array>();
 
   constructor(parts: ErrorWriterParts) {
@@ -112,7 +115,9 @@ export class ErrorWriter {
   }
 }
 
-/** The hooks for errors, in whose details nobody would read a stream. */
+/**
+ * Returns codec hooks that refuse streams, since nobody would read a stream in an error's details.
+ */
 function withoutStreams(hooks: CodecHooks): CodecHooks {
   return {
     ...hooks,

@@ -80,7 +80,7 @@ export class FrameWriter {
     this.#name(FrameKind.unwatch, target);
   }
 
-  /** Refuses a watch of the peer, which has as many as it may. */
+  /** Refuses a watch, because the peer has reached its limit. */
   unwatched(target: string): void {
     this.#name(FrameKind.unwatched, target);
   }

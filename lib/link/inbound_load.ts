@@ -18,7 +18,7 @@ export class InboundLoad {
   readonly #limit: number;
   #bytes = 0;
 
-  /** @param limit Bytes from which on the link takes no more messages. */
+  /** @param limit The number of bytes at which the link stops taking messages. */
   constructor(limit: number) {
     this.#limit = limit;
   }

@@ -1,8 +1,8 @@
 /**
  * Detects links whose peer does not answer, with one timer for all links of a node.
  *
- * A link is left alone while nothing is pending on it and the cluster part probes its node: a node
- * with hundreds of links would otherwise ping each of them to learn what the probes tell already.
+ * A link is not pinged while nothing is pending on it and the cluster part probes its node: a node
+ * with hundreds of links would otherwise ping each of them to learn what the probes already show.
  *
  * @module
  */
@@ -44,7 +44,7 @@ export class Silence {
     this.#ms = isNeeded ? silentMs + linkIdleMs : 0;
     if (!isNeeded) return "none";
     if (silentMs >= linkTimeoutMs) return "give-up";
-    // A side that has sent nothing shows with a ping that it is alive: on a slow link the peer's
+    // A side that has sent nothing sends a ping to show that it is alive. On a slow link the peer's
     // own ping, and so the answer to it, may wait behind megabytes.
     return hasSentNothing || silentMs >= linkIdleMs ? "ping" : "none";
   }

@@ -35,7 +35,7 @@ export interface LinkHost {
   readonly nodeId: NodeId;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Logs what a peer can cause as often as it likes. */
+  /** Rate-limits the warnings that a peer can trigger as often as it likes. */
   readonly warnings: RateLimitedWarnings;
   readonly limits: Limits;
   readonly random: Random;

@@ -1,6 +1,9 @@
 /** The ids of the calls and streams of one link. */
 
-/** Ids that the two sides of a link never both use: odd ones for the dialler, even ones else. */
+/**
+ * Generates ids that never collide between the two sides: odd for the dialler, even for the
+ * listener.
+ */
 export class LinkIds {
   readonly #isDialler: boolean;
   #last: number;

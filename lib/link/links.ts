@@ -43,7 +43,7 @@ export interface LinksHost extends LinkHost {
   introduce(): Introduction;
   /** Returns why to refuse a node for what membership knows of it, for instance its death. */
   judge(theirs: Introduction): Rejection | undefined;
-  /** Called when another node believes that this one died, at an incarnation. */
+  /** Called when another node believes that this one died, with the incarnation concerned. */
   onDeclaredDead(incarnation: number): void;
   /** Called with the host at which another node sees this one. */
   onSeenAs(host: string): void;
@@ -183,8 +183,8 @@ export class Links {
    * Messages that wait for the dial are sent in the order in which they began to wait. A rejection
    * is never reported as unhandled.
    *
-   * To a node that is gone it rejects at once, since a dial may take long. It dials all the same:
-   * the node may have come back, and later calls find the link.
+   * For a node that is gone it rejects at once, since a dial may take long. It still dials in the
+   * background: the node may have come back, and later calls then find the link.
    *
    * @throws {PulsingRuntimeError} kind `"node-unreachable"`: the node does not listen or is gone,
    * the dial failed, or one failed a short while ago; kind `"handshake-failed"`.
@@ -194,7 +194,7 @@ export class Links {
   }
 
   /**
-   * Like {@link Links.open}, for a membership probe: it dials also while the circuit is open.
+   * Like {@link Links.open}, for a membership probe: it dials even while the circuit is open.
    *
    * Probes come at their own slow pace, so they need no circuit. A probe that succeeds closes it,
    * and one that fails counts as a failure.
@@ -309,7 +309,7 @@ export class Links {
     this.#host.onUp(link);
   }
 
-  /** Counts the end of a link as a failure of its node, unless there was a reason to end it. */
+  /** Counts the end of a link as a failure of its node, unless it was ended on purpose. */
   #noteFailure(link: Link, error: Error): void {
     const isReplaced = this.#up.get(link.nodeId) !== link;
     const canBeDialled = link.peer.addr !== "";

@@ -16,7 +16,7 @@ const LIGHT_TURN_COST = 64;
 /** The cost of a call or of its error, compared with an item of a stream. */
 const CALL_COST = 8;
 
-/** The bytes of a body that cost as much as an item, as a power of 2: they are decoded. */
+/** How many bytes of a body cost as much to decode as one item, as a power of 2. */
 const BODY_SHIFT = 9;
 
 /** The same for the bytes of a chunk, which are only copied. */
@@ -69,7 +69,7 @@ export class ReadTurns {
     if (this.#options.reader.isStopped) this.#options.connection.pause();
   }
 
-  /** Reads the rest of what the stopped reader has not taken, first thing in the next turn. */
+  /** Queues what the stopped reader has not taken, to be read first in the next turn. */
   putBack(read: () => void): void {
     this.#later.unshift(read);
   }

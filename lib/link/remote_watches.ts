@@ -27,7 +27,7 @@ interface WatchedActor {
   readonly actor: RemoteActor;
   /** By their `watcherId`. */
   readonly watchers: Map<string, Watcher>;
-  /** The value of `#unwatched` when the watch was sent last. */
+  /** The value of `#unwatched` when the watch was last sent. */
   unwatchedBefore: number;
 }
 

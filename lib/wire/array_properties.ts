@@ -1,7 +1,7 @@
 /** Lists that also have named properties, such as the result of `text.match(/a/)`. */
 
 /**
- * The longest list of numbers in which names are looked for.
+ * The longest list of numbers that is checked for named properties.
  *
  * The runtimes can only list all keys, at 15 to 400 ns for each item. That is many times the cost of
  * encoding a number.
@@ -10,7 +10,7 @@ const MAX_CHECKED_NUMBERS = 16;
 
 const NO_NAMES: readonly string[] = Object.freeze([]);
 
-/** What the result of a text match has beside its texts. */
+/** The named properties of a regular expression match. */
 const MATCH_NAMES = ["index", "input", "groups", "indices"] as const;
 
 /** The names of the properties that are not items; none for a long plain list of numbers. */
@@ -26,19 +26,19 @@ export function namesOf(items: readonly unknown[]): readonly string[] {
   return keys.filter((key) => !isIndex(key));
 }
 
-/** Whether the names are those of a text match. */
+/** Whether the names are those of a regular expression match. */
 export function isMatch(names: readonly string[]): boolean {
   return names.every((name) => (MATCH_NAMES as readonly string[]).includes(name));
 }
 
-/** The named properties of a text match, to be sent in front of its texts. */
+/** Returns the named properties of a match, which are sent before its items. */
 export function matchNames(items: readonly unknown[]): Readonly<Record<string, unknown>> {
   const fields = items as unknown as Readonly<Record<string, unknown>>; // read by known names
   const present = MATCH_NAMES.filter((name) => Object.hasOwn(items, name));
   return Object.fromEntries(present.map((name) => [name, fields[name]]));
 }
 
-/** Makes a text match of what has arrived; other names are ignored. */
+/** Rebuilds a match from its decoded parts. Other names are ignored. */
 export function toMatch([names, ...texts]: readonly unknown[]): unknown[] {
   const fields = typeof names === "object" && names !== null ? names : {};
   for (const name of MATCH_NAMES) {

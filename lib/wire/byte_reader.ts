@@ -7,7 +7,10 @@ import { malformed } from "./malformed.ts";
 /** Up to this length, a loop decodes a string faster than `TextDecoder`. */
 const SHORT_STRING = 24;
 
-/** An array for each short length. Appending characters instead would make a string for each. */
+/**
+ * A reusable array of character codes for each short length. Appending characters instead would
+ * create a string for each one.
+ */
 const CODES = Array.from(
   { length: SHORT_STRING + 1 },
   (_, length) => Array.from({ length }, () => 0),
@@ -167,16 +170,19 @@ export class ByteReader {
   }
 }
 
-/** Other writers send integers of 64 bits. One that a number could round stays a bigint. */
+/** Converts a 64-bit integer, which other encoders may send, to a number if that is exact. */
 function exactly(integer: bigint): number | bigint {
   const number = Number(integer);
   return Number.isSafeInteger(number) ? number : integer;
 }
 
-/** For strings as short as tokens, a plain call takes 60 % of the time of `apply`. */
+/**
+ * Builds a string from character codes. For short strings a plain call takes 60 % of the time of
+ * `apply`.
+ */
 function textOf(codes: number[]): string {
   const { fromCharCode } = String;
-  // Each case reads only the codes that there are.
+  // Each case reads only the codes that exist.
   const c = codes as [number, number, number, number, number, number, number, number];
   switch (codes.length) {
     case 1:

@@ -98,7 +98,8 @@ export class ByteWriter {
 
   #renew(least: number, count: number): void {
     const kept = this.bytes.subarray(this.#taken, this.position);
-    // Doubles what is there, but not one large value: that could exceed the longest array.
+    // Double the pending bytes, but not the size of one large value, which could exceed the maximum
+    // array length.
     const length = Math.max(least, 2 * kept.length + count + Math.min(count, MAX_KEPT_BYTES));
     this.bytes = new Uint8Array(length);
     this.view = new DataView(this.bytes.buffer);

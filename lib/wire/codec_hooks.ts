@@ -82,7 +82,7 @@ export interface CodecHooks {
 /** The extension types of MessagePack that are used; the numbers are part of the protocol. */
 export const Ext = {
   undefined: 1,
-  /** An object that was in the same message before: its number. */
+  /** A back reference: the number of an object that occurred earlier in the message. */
   back: 2,
   bigint: 3,
   date: 4,
@@ -100,11 +100,11 @@ export const Ext = {
   message: 13,
   /** A `ZeroCopyDescriptor`. */
   zeroCopy: 14,
-  /** A stream that arrives in a certain form: its id, its form. */
+  /** A stream that arrives as a specific type: its id and its {@link StreamForm}. */
   formedStream: 15,
   /** The items of an iterator of a collection. */
   iterator: 16,
-  /** The result of a text match: its named properties, then its texts. */
+  /** A regular expression match: its named properties, then its items. */
   match: 17,
 } as const;
 
@@ -149,7 +149,7 @@ export const UINT8_VIEW = 2;
 /**
  * The number of a `Buffer` of Node, beside the body.
  *
- * In the body, a `Buffer` has the number of `Uint8Array`: there no `Uint8Array` is written with a
- * number, and older nodes read a `Uint8Array`.
+ * Inside the body, a `Buffer` uses the number of `Uint8Array`. That number is free there, since a
+ * `Uint8Array` is written as `bin`, and older nodes read it as a `Uint8Array`.
  */
 export const NODE_BUFFER = 14;

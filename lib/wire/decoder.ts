@@ -238,7 +238,7 @@ export class Decoder {
     const kind = this.#reader.byte();
     const length = end - this.#reader.position;
     if (length < 0) throw malformed("a buffer has no kind");
-    // In the body, a `Uint8Array` has no number: what has its number is a `Buffer`.
+    // In the body, a `Uint8Array` is written as `bin`, so its number stands for a `Buffer`.
     const view = kind === UINT8_VIEW ? NODE_BUFFER : kind;
     return this.#remember(toView(view, this.#reader.copy(length)));
   }
@@ -248,8 +248,8 @@ export class Decoder {
     const index = this.#reader.uint32();
     const length = this.#reader.uint32();
     const buffer = this.#buffers[index];
-    // Each buffer once and in order: one that is used many times could multiply the memory it
-    // takes.
+    // Each buffer must be used once and in order. Using one many times could multiply the memory
+    // that it takes.
     if (index !== this.#claimed || buffer === undefined || buffer.length !== length) {
       throw malformed("a buffer is missing or has another length");
     }
@@ -328,8 +328,8 @@ export class Decoder {
   }
 
   /**
-   * Gives an object its number. One byte can make an object of hundreds, so their number is
-   * limited.
+   * Gives an object its number. The count is limited, since one byte on the wire can create an
+   * object of hundreds of bytes.
    */
   #remember<T>(value: T): T {
     if (this.#objects >= this.#limits.maxMessageObjects) throw malformed("too many objects");
@@ -378,7 +378,9 @@ function toMessage([type, form, body]: unknown[]): Message {
   throw malformed("a typed message is malformed");
 }
 
-/** Of all decoded values only streams have this symbol, since keys are strings. */
+/**
+ * Whether a decoded value is a stream. Only streams can have this symbol, since keys are strings.
+ */
 function isStream(value: unknown): value is MessageStream {
   return typeof value === "object" && value !== null && Symbol.asyncIterator in value;
 }

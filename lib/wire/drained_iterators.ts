@@ -3,7 +3,7 @@
 /** All items of an iterator: a list, or a generator if they are too many for one message. */
 type Items = unknown[] | Generator<unknown>;
 
-/** What was taken out of iterators. A message that found no actor is encoded once more. */
+/** The items taken from each iterator. They are kept because a refused message is encoded again. */
 const taken = new WeakMap<object, Items>();
 
 /**

@@ -45,7 +45,10 @@ import {
 const FEW_OBJECTS = 32;
 /** The most hexadecimal digits that a decoder accepts. */
 const MAX_BIGINT_DIGITS = 2 * MAX_BIGINT_BYTES - 2;
-/** The most buffers beside one body, since one frame announces them all; others are part of it. */
+/**
+ * The most buffers sent beside one body, since one frame announces them all. Any others go into the
+ * body.
+ */
 const MAX_OUT_OF_BAND = 4_096;
 
 const NO_BUFFERS: readonly Uint8Array[] = Object.freeze([]);
@@ -61,14 +64,17 @@ export class Encoder {
   #buffers: Uint8Array[] | undefined = undefined;
   /** Whether buffers of this value may be sent beside the body. */
   #isOutOfBand = false;
-  /** The length from which they are. */
+  /** The length from which buffers are sent beside the body. */
   readonly #outOfBandFrom: number;
   readonly #rules: ZeroCopyRules;
   /** The objects of this value by their numbers, while they are few. */
   readonly #seen: (object | undefined)[] = [];
-  /** How many there are. `push` and `pop` would make V8 allocate the storage anew for each value. */
+  /**
+   * The number of objects in `#seen`. With `push` and `pop`, V8 would reallocate its storage for
+   * each value.
+   */
   #seenCount = 0;
-  /** The numbers of all objects, once they are more. */
+  /** The numbers of all objects, once there are more than {@link FEW_OBJECTS}. */
   #numbers: Map<object | undefined, number> | undefined = undefined;
   #depth = 0;
   /** Whether the next list is that of the arguments, which has no named properties. */
@@ -83,7 +89,7 @@ export class Encoder {
     this.#outOfBandFrom = outOfBandFrom(this.#rules.mode, limits);
   }
 
-  /** Whether a value is being encoded; a getter in it may come back here. */
+  /** Whether a value is being encoded. A getter in that value may call the encoder again. */
   get isBusy(): boolean {
     return this.#writer !== NO_WRITER;
   }
@@ -91,7 +97,7 @@ export class Encoder {
   /**
    * Writes one value.
    *
-   * @param writer Has the value afterwards; if this throws, it is as it was before.
+   * @param writer Receives the value. It is left unchanged if this throws.
    * @param buffers `"outOfBand"`: large buffers are not written but returned, without a copy. How
    * large depends on the zero-copy mode.
    * @param role `"arguments"` for the list of a call's arguments, which has no other properties.
@@ -203,7 +209,7 @@ export class Encoder {
     this.#items(items);
   }
 
-  /** Writes the result of a text match; refuses other lists with named properties. */
+  /** Writes a regular expression match; refuses other lists with named properties. */
   #namedList(items: readonly unknown[], names: readonly string[]): void {
     if (!isMatch(names)) {
       const what = `a list with a property "${names[0]}"`;

@@ -15,7 +15,8 @@ import { uint32At } from "./big_endian.ts";
 /**
  * The first bytes that a dialling node sends.
  *
- * No HTTP request and no TLS record begins with 0xf0, so one byte tells a node from a browser.
+ * No HTTP request and no TLS record begins with 0xf0, so one byte distinguishes a node from a
+ * browser.
  */
 export const MAGIC: Uint8Array = Uint8Array.of(0xf0, 0x50, 0x55, 0x4c);
 

@@ -56,7 +56,10 @@ function writeUnsigned(writer: ByteWriter, value: number): void {
   }
 }
 
-/** V8 has many kinds of strings, and looking up a method is slow where it has seen several. */
+/**
+ * Cached, because V8 has many kinds of strings, and a method lookup is slow where it has seen
+ * several.
+ */
 const { charCodeAt } = String.prototype;
 
 /** Writes a string. */

@@ -40,10 +40,10 @@ const transferred = new WeakSet<ArrayBufferLike>();
  * Gives away buffers in a message, so that they need not be copied.
  *
  * The buffers are detached at once, wherever the receiver is: their length is 0, and so is the
- * length of all views of them. Send the value that is returned. It is a copy of yours that has the
- * memory of the buffers: plain objects, arrays, maps, sets and descriptors in it are new, all other
- * values are the same. It can be an argument, a result or an item of a stream, or a part of one,
- * and it can be sent once.
+ * length of all views of them. Send the value that is returned. It is a copy of your value that
+ * owns the memory of the buffers: plain objects, arrays, maps, sets and descriptors in it are new,
+ * all other values are the same. It can be an argument, a result or an item of a stream, or a part
+ * of one, and it can be sent once.
  *
  * What is saved depends on where the receiver is:
  *
@@ -54,13 +54,14 @@ const transferred = new WeakSet<ArrayBufferLike>();
  * Buffers shorter than `limits.chunkThresholdBytes` are copied anyway.
  *
  * @typeParam T The type of the value.
- * @param value Has the buffers, or typed arrays or `DataView`s of them, at any depth of plain
- * objects, arrays, maps, sets and {@link ZeroCopyDescriptor}s.
+ * @param value Contains the buffers, or typed arrays or `DataView`s of them, at any depth of plain
+ *   objects, arrays, maps, sets and {@link ZeroCopyDescriptor}s.
  * @param buffers The buffers to give away.
  * @returns The value to send. If a call fails before it was sent, send the same value again.
- * @throws {TypeError} A buffer is listed twice, is detached, resizable, shared or no `ArrayBuffer`,
- * or the value does not have it. Or the runtime cannot move it: the memory of WebAssembly, and on
- * Deno and Node the memory that small `Buffer`s share. No buffer is given away then.
+ * @throws {TypeError} A buffer is listed twice, is detached, resizable, shared or not an
+ *   `ArrayBuffer`, or the value does not contain it. Or the runtime cannot move it: the memory of
+ *   WebAssembly, and on Deno and Node the memory that small `Buffer`s share. No buffer is given
+ *   away then.
  * @category Calls
  *
  * @example Give an image to an actor
@@ -186,7 +187,10 @@ function cannotMove(index: number, cause?: unknown): TypeError {
   return notTransferable(index, "its memory cannot be moved, copy it with slice() first", cause);
 }
 
-/** Whether Deno refuses to move a buffer; its structured clone notices that after moving others. */
+/**
+ * Whether Deno refuses to move a buffer; its structured clone notices that only after moving the
+ * others.
+ */
 function isMarked(buffer: ArrayBuffer): boolean {
   return Object.getOwnPropertySymbols(buffer).some((one) => one.description === UNTRANSFERABLE);
 }

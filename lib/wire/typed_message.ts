@@ -74,7 +74,8 @@ export class Message {
    *
    * @param type The type name.
    * @param content The content.
-   * @throws {TypeError} The type is no string, or content of the form `"bytes"` is no `Uint8Array`.
+   * @throws {TypeError} The type is not a string, or content of the form `"bytes"` is not a
+   *   `Uint8Array`.
    */
   constructor(type: string, content: MessageContent) {
     if (typeof type !== "string") {
@@ -189,7 +190,7 @@ export class Message {
    * read, or at least begun, before the call with its message is answered.
    *
    * @returns A `ReplyStream`.
-   * @throws {TypeError} The content is no stream.
+   * @throws {TypeError} The content is not a stream.
    * @throws {PulsingRuntimeError} kind `"stream-closed"`: the stream was taken before.
    */
   stream(): MessageStream {

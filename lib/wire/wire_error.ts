@@ -130,10 +130,10 @@ export function toErrorRecord(
 }
 
 /**
- * The frames of an error's stack, if they show a fault in the code of a user.
+ * Returns the frames of an error's stack, if the error points to a bug in the user's code.
  *
- * On Deno, the first read of a stack takes up to 0.2 ms. So refusals, which are no faults and may be
- * many, are sent without.
+ * On Deno, the first read of a stack takes up to 0.2 ms. So refusals, which are not bugs and can be
+ * numerous, are sent without a stack.
  */
 function framesOf(error: Error): string | undefined {
   const type = errorClassName(error);
@@ -183,13 +183,16 @@ function restore(error: PulsingError, fields: Fields): PulsingError {
   return error;
 }
 
-/** Sets the stack that has arrived; without one it is one line, since the real one shows this file. */
+/**
+ * Sets the received stack. Without one the stack is a single line, since the real one would only
+ * show this file.
+ */
 function defineStack(error: Error, frames: unknown): void {
   const text = typeof frames === "string" ? frames : "";
   define(error, "stack", `${error.name}: ${error.message}${text}`);
 }
 
-/** Only strings: to convert an object of a peer would call its `toString`. */
+/** Returns a value only if it is a string. Converting a peer's object would call its `toString`. */
 function textOf(value: unknown): string {
   return typeof value === "string" ? value : "";
 }

@@ -1,8 +1,8 @@
 /**
  * Shared memory in which a worker notes which actor's code it runs.
  *
- * A worker that computes answers no messages. The node reads this memory instead, to tell
- * whether the worker computes for an actor that was killed.
+ * A busy worker answers no messages. The node reads this memory instead, to find out whether the
+ * worker is running the code of a killed actor.
  *
  * Only the synchronous part of a message, or of a constructor, is noted. Code that runs after an
  * `await` or in a timer could belong to any actor of the worker.

@@ -115,7 +115,7 @@ export class MirroredView implements ClusterView {
   refute(): void {}
   tick(): void {}
 
-  /** A member that has left and has no address is one to forget. */
+  /** Applies an update about a member. One that has left and has no address is forgotten. */
   #takeMember({ by: _, ...member }: MemberUpdate): void {
     const { nodeId, addr, status } = member;
     this.#changed.addAll();

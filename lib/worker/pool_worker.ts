@@ -48,7 +48,7 @@ export class PoolWorker implements WorkerLoad, LaunchedThread {
   loss: Error | undefined = undefined;
   /** Actors that have chosen this worker, and wait until it is prepared or answers. */
   expectedActors = 0;
-  /** Whether it has not answered the question for a new actor in time. */
+  /** Whether it failed to answer in time when it was probed for a new actor. */
   isLate = false;
   #answer: Promise<void> | undefined = undefined;
   probeState: ProbeState = ANSWERED;

@@ -142,7 +142,7 @@ export class RelayBody implements ActorBody, RelayedActor {
     if (this.#isUp) this.#flushEnd();
   }
 
-  /** An instance that ends right after its start is reported once the cell runs. */
+  /** Reports the end of an instance that ended right after its start, once the cell is running. */
   #flushEnd(): void {
     const cell = this.#host.cellOf(this.#actorId);
     if (cell !== undefined) this.#reportEnd?.(cell);

@@ -16,16 +16,16 @@ export function lostAtStart(error: unknown): PulsingRuntimeError {
   return cannotStart(cause instanceof Error ? cause : asError(error));
 }
 
-/** No worker can take an actor, and no other one may be started. */
+/** The error when no worker can take an actor, and no further worker may be started. */
 export function allStuck(count: number): PulsingRuntimeError {
   return new PulsingRuntimeError(
-    `Cannot start worker: all ${count} are still running code of killed actors, end such loops or ` +
+    `Cannot start worker: all ${count} still run code of killed actors, end such loops or ` +
       "restart the process, or raise limits.maxStuckWorkers",
     { kind: "limit-exceeded", retryable: true },
   );
 }
 
-/** The node has begun to stop its actors. */
+/** The error when the node has begun to stop its actors. */
 export function shutDown(): PulsingRuntimeError {
   return new PulsingRuntimeError("Cannot start worker: the system is shut down", {
     kind: "shutdown",

@@ -14,15 +14,15 @@ export interface ThreadEndsHost {
   readonly labelOf: (actorId: ActorId) => string;
 }
 
-/** The threads that have not ended; one may compute long after its link is down. */
+/** The threads that have not ended. A thread may keep running long after its link is down. */
 export class ThreadEnds {
   readonly #host: ThreadEndsHost;
   readonly #running = new Map<WorkerId, PoolWorker>();
-  /** Threads without a link that compute for killed actors, until they end. */
+  /** Abandoned threads, which have no link but still run the code of killed actors. */
   readonly #givenUp = new Map<WorkerId, PoolWorker>();
   /** Resolve the promises of {@link ThreadEnds.close}. */
   readonly #onEnded = new Map<WorkerId, () => void>();
-  /** Known from the first thread on. */
+  /** Whether the runtime can end a busy thread. Known once the first thread has started. */
   #endsBusyThreads = true;
   #isShuttingDown = false;
 
@@ -30,7 +30,7 @@ export class ThreadEnds {
     this.#host = host;
   }
 
-  /** How many workers were given up and still compute. */
+  /** How many abandoned workers are still running. */
   get givenUp(): number {
     return this.#givenUp.size;
   }
@@ -60,7 +60,7 @@ export class ThreadEnds {
   }
 
   /**
-   * Gives up a worker that computes only for killed actors, and ends its thread if possible.
+   * Abandons a worker that only runs the code of killed actors, and ends its thread if possible.
    *
    * The other actors in it are lost, and restart elsewhere if their policy says so.
    */
@@ -79,7 +79,7 @@ export class ThreadEnds {
       threadEnded(id, new Error(`Cannot kill actor "${killed}": its code kept running`)),
     );
     if (this.#endsBusyThreads) thread.terminate();
-    // A busy thread that is terminated on Deno computes on, and its end is not reported.
+    // On Deno a busy thread keeps running after it is terminated, and its end is not reported.
     else thread.probe(() => thread.terminate());
   }
 
@@ -89,7 +89,7 @@ export class ThreadEnds {
     for (const { thread } of this.#givenUp.values()) thread.terminate();
   }
 
-  /** Has each worker stop its actors and end; resolves when all threads have ended. */
+  /** Tells each worker to stop its actors and end; resolves when all threads have ended. */
   async close(): Promise<void> {
     await Promise.all([...this.#running.values()].map((worker) => this.#close(worker)));
   }
@@ -148,7 +148,7 @@ const GIVEN_UP = "a worker was abandoned: it is still running the code of a kill
 const STILL_COMPUTES = "and takes a core until it ends by itself, since this runtime cannot end it";
 
 const CANNOT_BE_ENDED =
-  "a worker is busy and this runtime cannot end it: at worst it takes a core until the process ends";
+  "a worker is busy and this runtime cannot end it: it may take a core until the process ends";
 
 /** How many actors a log line names. */
 const MAX_LISTED = 8;

@@ -11,7 +11,7 @@ export type ServiceMethods = Readonly<Record<string, (...args: never[]) => unkno
 /**
  * Takes requests as a link delivers them to an actor.
  *
- * It is no actor: interceptors do not see the requests, and it is not in any list of actors.
+ * It is not an actor: interceptors do not see the requests, and it is not in any list of actors.
  */
 export class ThreadService implements Addressee {
   readonly #methods: ServiceMethods;

@@ -23,7 +23,7 @@ export interface FeedSource {
 /** A message up to this size fits into one frame, so no other message overtakes it. */
 const MAX_BYTES = 32_768;
 
-/** Names that are sent between two looks at the clock. */
+/** How many names are sent between two clock readings. */
 const PORTION = 512;
 
 /**
@@ -137,7 +137,10 @@ export class ViewFeed {
     }
   }
 
-  /** Members go with each portion: a worker that loses a name looks whether its owner drains. */
+  /**
+   * Sends changed names. Members go with each portion, since a worker that loses a name checks
+   * whether its owner is draining.
+   */
   #sendChangesOf(paths: readonly ActorPath[]): void {
     if (this.#links.size === 0) return;
     const entries = paths.flatMap((path) => this.#changesOfName(path));

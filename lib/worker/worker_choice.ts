@@ -6,7 +6,7 @@ export interface WorkerLoad {
   readonly actors: number;
   /** Whether it does not answer, briefly or for long. */
   readonly isBusy: boolean;
-  /** Whether it is busy for an actor that was killed, which may never end. */
+  /** Whether it is busy with the code of a killed actor, which may never end. */
   readonly isStuck: boolean;
 }
 

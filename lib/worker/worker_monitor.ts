@@ -16,7 +16,7 @@ export interface WorkerMonitorHost {
   readonly labelOf: (actorId: ActorId) => string;
   /** The workers to watch over. */
   workers(): readonly PoolWorker[];
-  /** Called for a silent worker that computes only for actors that were killed. */
+  /** Called for a silent worker that only runs the code of killed actors. */
   giveUp(worker: PoolWorker): void;
 }
 
@@ -40,7 +40,7 @@ export class WorkerMonitor {
     }, limits.workerProbeMs);
   }
 
-  /** Stops for good. */
+  /** Stops permanently. */
   stop(): void {
     this.#isStopped = true;
     this.#timer?.cancel();
@@ -62,8 +62,8 @@ export class WorkerMonitor {
     if (action === "probe") worker.thread.probe(() => this.#answered(worker));
     else if (action === "report") this.#reportSilent(worker);
     const runsOnlyKilled = worker.isSilent && worker.runsOnlyKilled;
-    // A single check could meet a short message of a killed actor, right after the long one of
-    // another.
+    // A single check could happen to see a short message of a killed actor, right after a long one
+    // of another actor.
     const isSure = runsOnlyKilled && worker.ranOnlyKilled;
     worker.ranOnlyKilled = runsOnlyKilled;
     return isSure;

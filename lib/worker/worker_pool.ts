@@ -109,7 +109,7 @@ export class WorkerPool {
    * Chooses the worker for one more actor, starts it if need be, and adds the actor to it.
    *
    * A worker that does not answer at once gets the actor only if no other one answers, and never if
-   * it computes for an actor that was killed.
+   * it is running the code of a killed actor.
    *
    * @throws {PulsingRuntimeError} kind `"spawn-failed"`: no thread can be started; kind
    * `"limit-exceeded"`: `limits.maxStuckWorkers`; kind `"shutdown"`.
@@ -172,7 +172,7 @@ export class WorkerPool {
     this.threads.beginShutdown();
   }
 
-  /** Has each worker stop its actors and end; resolves when all threads have ended. */
+  /** Tells each worker to stop its actors and end; resolves when all threads have ended. */
   async close(): Promise<void> {
     await this.#launcher?.catch(() => {}); // the caller that needed it has got the error
     await this.threads.close();

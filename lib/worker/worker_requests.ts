@@ -48,7 +48,9 @@ export interface WorkerRequests {
   stop(actorId: ActorId, reason: "stopped" | "shutdown"): Promise<void>;
   /** Kills an actor. */
   kill(actorId: ActorId): void;
-  /** Says that another worker is gone; its thread may still compute and keep its channels open. */
+  /**
+   * Says that another worker is gone; its thread may still be running and keep its channels open.
+   */
   lost(workerId: string): void;
   /**
    * Says that the node shuts down; answers when no call or stream is running any more.

@@ -35,7 +35,7 @@ export interface WorkerRoutesHost {
   parent(): Link;
   /** Asks the node for the worker of an actor; `undefined`: call it through the node. */
   locate(actorId: ActorId): Promise<WorkerId | undefined>;
-  /** Has the node open a channel to another worker; `false` when that worker is gone. */
+  /** Asks the node to open a channel to another worker; `false` when that worker is gone. */
   connect(workerId: WorkerId): Promise<boolean>;
 }
 
@@ -85,7 +85,10 @@ export class WorkerRoutes implements RemoteTargetNode {
     return this.#dials.begin(actorId, () => this.#locate(actorId));
   }
 
-  /** For an actor of another node, the name has all that the node needs to pass messages on. */
+  /**
+   * Returns the name to send to. For an actor of another node, it has all that the node needs to
+   * relay messages.
+   */
   nameOf(actor: RemoteActor): string {
     return actor.nodeId === this.#host.nodeId ? actor.actorId : callerText(actor);
   }

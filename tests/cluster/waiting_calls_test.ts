@@ -145,7 +145,7 @@ test("maxPendingCalls bounds the calls that wait for names", async () => {
   const calls = [1, 2, 3].map((n) => service.see(n));
   const error = await all.failure(service.see(4));
   assert.deepEqual([error.kind, error.retryable], ["limit-exceeded", true]);
-  assert.match(error.message, /3 calls are already waiting for names/);
+  assert.match(error.message, /3 calls already wait for names/);
   await all.at(0).spawnClass(Service, { name: "service" });
   assert.deepEqual(await all.soon(Promise.all(calls)), [1, 2, 3]);
   assert.equal(await all.soon(service.see(5)), 5);

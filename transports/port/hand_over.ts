@@ -8,7 +8,8 @@ import process from "node:process";
 import { oldRuntimeError } from "../../lib/world/runtime.ts";
 
 /**
- * Refuses what Bun 1.3 and Deno 2.5 cannot do. The other side would only see that nothing answers.
+ * Throws on runtimes that cannot do this, such as Bun 1.3 and Deno 2.5. Otherwise the other side
+ * would only see that nothing answers.
  *
  * @throws {PulsingRuntimeError} kind `"unsupported"`, with the version that is needed.
  */

@@ -30,7 +30,7 @@ export interface HttpSocket {
  */
 export class HttpSockets {
   readonly #options: ListenOptions;
-  /** By the socket, as requests have it. */
+  /** What is known about each connection, by the socket object that its requests have. */
   readonly #known = new WeakMap<object, HttpSocket>();
   #server: WebServer | undefined = undefined;
 

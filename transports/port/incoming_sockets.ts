@@ -89,8 +89,8 @@ export class IncomingSockets {
 
   #onSecured(incoming: IncomingSocket, { socket, trust, isNode }: Secured): void {
     const onClose = () => {
-      // A node that does not trust this one closes without a word. If this node does not trust it
-      // either, that is the reason to report.
+      // A node that does not trust this one closes without giving a reason. If this node does not
+      // trust it either, that is the reason to report.
       if (isNode && !isTrusted(trust)) this.#reportUntrusted(incoming, trust);
     };
     socket.once("close", onClose);

@@ -1,5 +1,5 @@
 /**
- * Reads the host and the path of an HTTP request, without letting one pass for the other.
+ * Reads the host and the path of an HTTP request, without mistaking one for the other.
  *
  * `new URL(target, base)` does not do that: it takes `//example.com/a` for the host `example.com`.
  *

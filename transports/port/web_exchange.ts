@@ -152,7 +152,7 @@ async function copy(
 }
 
 /**
- * Makes one system call of the writes of this turn.
+ * Combines the writes of this turn into one system call.
  *
  * Deno and Node do that by themselves. Bun makes three for each chunk: size, bytes and end.
  */

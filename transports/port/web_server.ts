@@ -66,12 +66,18 @@ export function serveWeb(
   };
 }
 
-/** Other offers are ignored: `curl --http2` and Java offer HTTP/2 with each request. */
+/**
+ * Whether a request asks for a WebSocket. Other upgrades are ignored: `curl --http2` and Java offer
+ * HTTP/2 with each request.
+ */
 function wantsWebSocket(request: IncomingMessage): boolean {
   return /\bwebsocket\b/i.test(request.headers.upgrade ?? "");
 }
 
-/** A plain request for the path of nodes has lost its headers in a proxy; the status says so. */
+/**
+ * Answers a plain request. One for the nodes' path has lost its upgrade headers in a proxy, and the
+ * status says so.
+ */
 function answer(
   request: Request,
   { http = notFound }: ListenOptions,

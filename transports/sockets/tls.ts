@@ -161,7 +161,7 @@ function trustOf(socket: TLSSocket, { formerKeyIds = [] }: Credentials): Trust {
   return Date.parse(from) <= now && now <= Date.parse(to) ? "other-authority" : "expired";
 }
 
-/** Tells errors of the connection, which have a code like "ECONNRESET", from errors of TLS. */
+/** Distinguishes connection errors, which have a code like "ECONNRESET", from TLS errors. */
 function failure(address: string, cause: Error): PulsingRuntimeError {
   if (/access.?denied/i.test(cause.message)) return new PeerWithoutPassphraseError(address, cause);
   const { code } = cause as { readonly code?: unknown }; // its type is checked below

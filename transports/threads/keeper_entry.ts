@@ -14,10 +14,13 @@ import { loadOutsideCalls } from "../../lib/world/async_scope.ts";
 import { endThread } from "./end_thread.ts";
 import { startUrl, threadEnvironment } from "./start_url.ts";
 
-/** After so many intervals without a heartbeat the node counts as blocked. */
+/** After this many intervals without a heartbeat the node counts as blocked. */
 const MISSED_BEATS = 2;
 
-/** How long to go on after that. The node may have been declared dead, and must join again. */
+/**
+ * How long the keeper keeps working after a block. The node may have been declared dead, and must
+ * join again.
+ */
 const LINGER_MS = 10_000;
 
 /** How long the keeper has to close its links. */

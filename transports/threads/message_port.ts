@@ -29,7 +29,9 @@ import { bytesOf, DRAFT, draftAsText, MAX_TEXT_BYTES } from "./byte_text.ts";
 /** Bytes in flight in one direction from which a writer should wait. */
 const HIGH_WATER_BYTES = 1_048_576;
 
-/** From how many bytes credit gets a message of its own, whether the other side waits or not. */
+/**
+ * The amount of credit that gets a message of its own, whether or not the other side waits for it.
+ */
 const CREDIT_MESSAGE_BYTES = 262_144;
 
 /** Shorter buffers are copied: to transfer them takes longer, on Deno by a tenth of a message. */
@@ -74,8 +76,8 @@ export class PortConnection implements Connection {
   /**
    * @param port One end of a channel, without a listener. It will not keep the process alive.
    * @param remoteAddress What log lines call the other end.
-   * @param loss What tells that the other thread is gone: the port, by closing, or the owner of the
-   * connection, which knows the reason and calls `abort`.
+   * @param loss What reports that the other thread is gone: the port, by closing, or the owner of
+   *   the connection, which knows the reason and calls `abort`.
    */
   constructor(port: MessagePort, remoteAddress: string, loss: "port" | "owner" = "port") {
     this.#port = port as ListeningPort; // both runtimes have the `onmessage` of browsers as well

@@ -16,7 +16,7 @@ const BUNDLED = 'this package is part of a bundle, mark "@pulsing/core" as exter
  * The URL for `new Worker` that runs the entry module.
  *
  * @param entry Its `import.meta.url`, which CommonJS bundles do not have.
- * @throws The module is no file of its own any more. The message continues "Cannot start worker: ".
+ * @throws The module is no longer a separate file. The message continues "Cannot start worker: ".
  */
 export function startUrl(entry: string | undefined): URL {
   const url = entry === undefined ? undefined : new URL(entry);

@@ -33,7 +33,7 @@ export interface WorkerStart {
 export function workerLauncher(): WorkerLauncher {
   return {
     cores: navigator.hardwareConcurrency,
-    // On Deno 2.9, terminate() returns, but a thread that computes goes on and takes a core.
+    // On Deno 2.9, terminate() returns, but a busy thread keeps running and takes a core.
     endsBusyThreads: !("Deno" in globalThis),
     launch: (settings, onEnd) => new Thread(settings, onEnd),
     join,
@@ -95,8 +95,9 @@ function join(one: LaunchedThread, other: LaunchedThread): void {
   const far = other.thread as Thread;
   near.link(other.id, port1, "dialler");
   far.link(one.id, port2, "listener");
-  // Deno leaves a port open here if its thread has just ended; for a sent one this does nothing.
-  // It must come after both: once one end is closed, Deno refuses to send the other.
+  // Deno leaves a port open here if its thread has just ended. For a port that was sent, closing
+  // does nothing. Close only after both were sent: once one end is closed, Deno refuses to send the
+  // other.
   port1.close();
   port2.close();
 }

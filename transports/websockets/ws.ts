@@ -90,7 +90,10 @@ export async function makeUpgradeServer(): Promise<UpgradeServer> {
   };
 }
 
-/** Writes one pong at a time, for the latest ping. `ws` would queue all for a peer that never reads. */
+/**
+ * Answers only the latest ping, one pong at a time. `ws` would queue a pong for every ping of a
+ * peer that never reads.
+ */
 function answerPings(socket: WebSocketLike): void {
   let latest: Uint8Array | undefined;
   let isWriting = false;

@@ -151,8 +151,8 @@ export function checkNameConflict({ name, cls }: RemoteClassDefinition, module?:
   const meant = definitionNamed(name, module);
   if (meant === undefined || meant.cls === cls) return;
   throw new TypeError(
-    `Cannot spawn class "${name}" elsewhere: another class has that name, and would be mistaken for ` +
-      "it; give one of them another name with remote(cls, { name })",
+    `Cannot spawn class "${name}" elsewhere: another class has that name, and would be ` +
+      "mistaken for it; give one of them another name with remote(cls, { name })",
   );
 }
 

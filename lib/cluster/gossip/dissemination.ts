@@ -43,7 +43,10 @@ export class Dissemination {
     this.#options = options;
   }
 
-  /** Adds an update to send, if there are other members; later ones get it by a comparison. */
+  /**
+   * Adds an update to send, if there are other members; members that join later get it by a
+   * comparison.
+   */
   add(update: Update): void {
     if (this.#options.membership.ring.size > 0) this.#queue.add(update);
   }
@@ -73,7 +76,7 @@ export class Dissemination {
   /**
    * Sends a message, with as many updates as it can carry.
    *
-   * A receiver that is not alive for this node is told so, to let it refute.
+   * A receiver that this node does not consider alive is told so, so that it can refute.
    *
    * @param first Updates that the message carries in any case.
    */

@@ -1,5 +1,5 @@
 /**
- * Notices when another node has told everything that it knows, for a node that joins.
+ * Detects when another node has sent its complete state to a joining node.
  *
  * ```text
  * this node                            another node
@@ -21,8 +21,8 @@ import { bucketOf, BUCKETS } from "./anti_entropy.ts";
 import type { NameList } from "./owned_names.ts";
 
 /**
- * If the answer is not complete by then, the node is asked again, in milliseconds: several times
- * within the default `joinTimeoutMs`, should messages get lost.
+ * Milliseconds after which a node is asked again if its answer is incomplete. That allows several
+ * attempts within the default `joinTimeoutMs`, in case messages are lost.
  */
 const ASK_AGAIN_MS = 2_000;
 
@@ -39,23 +39,23 @@ export class FullComparisons {
   readonly #comparisons = new Map<NodeId, FullComparison>();
   #ended = 0;
 
-  /** How many have ended; a change is a reason to look who has told everything. */
+  /** How many comparisons have ended. When this changes, check which nodes have sent everything. */
   get ended(): number {
     return this.#ended;
   }
 
-  /** Whether any node was asked and has not told everything. */
+  /** Whether any node was asked and has not sent everything yet. */
   get isAnyOpen(): boolean {
     for (const nodeId of this.#comparisons.keys()) if (this.isOpen(nodeId)) return true;
     return false;
   }
 
-  /** Whether a node was asked and has not told everything. */
+  /** Whether a node was asked and has not sent everything yet. */
   isOpen(nodeId: NodeId): boolean {
     return (this.#comparisons.get(nodeId)?.missing.size ?? 0) > 0;
   }
 
-  /** Whether a node has told everything. */
+  /** Whether a node has sent everything. */
   hasEnded(nodeId: NodeId): boolean {
     return this.#comparisons.get(nodeId)?.missing.size === 0;
   }
@@ -76,13 +76,14 @@ export class FullComparisons {
   /**
    * Handles the members of a bucket.
    *
-   * @param asked The names that this node asks for because of them; the bucket is complete without.
+   * @param asked The names that this node requests as a result. Without any, the bucket is
+   *   complete.
    */
   onSummary(from: NodeId, bucket: number, asked: readonly NameList[]): void {
     if (asked.length === 0) this.#complete(from, bucket);
   }
 
-  /** Handles the answer to a question for names. */
+  /** Handles the answer to a request for names. */
   onNames(from: NodeId, lists: readonly NameList[]): void {
     for (const { owner } of lists) this.#complete(from, bucketOf(owner));
   }

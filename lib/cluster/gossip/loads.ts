@@ -1,5 +1,5 @@
 /**
- * How many actors each node has, and how much in memory only, as far as gossip has told.
+ * The load of each node, as known from gossip: its actors, and the data that only its memory holds.
  *
  * A node announces its load only when it has changed by a quarter. So a cluster without changes
  * sends nothing, and a growing one a few updates for each doubling.
@@ -10,7 +10,7 @@
 import { isIdText, type NodeId } from "../../address.ts";
 import { isCount, isObject } from "../../options.ts";
 
-/** What a node would take with it if it died. A count is absent if it is 0, or not known. */
+/** What would be lost if a node died. A count is absent if it is 0 or unknown. */
 export interface InMemory {
   /** Records of queues. */
   readonly records?: number;

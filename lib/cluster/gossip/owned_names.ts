@@ -95,7 +95,7 @@ export class OwnedNames {
   merge(entry: RegistryEntry): boolean {
     const isNew = this.isNew(entry);
     if (isNew) this.#set(entry);
-    // An outdated entry also counts: its change is known with it, so the floor can rise.
+    // An outdated entry counts too: it makes its change known, so the floor can rise.
     if (entry.version === this.#floor + 1) this.#advanceFloor();
     return isNew;
   }
@@ -195,7 +195,7 @@ export class OwnedNames {
   }
 }
 
-/** The version is enough to hash an entry: it identifies one change of one owner. */
+/** Hashes an entry by its version, which identifies one change of one owner. */
 function hashOf({ version }: RegistryEntry): number {
   return mix(mix(version | 0) ^ Math.floor(version / 0x1_0000_0000));
 }

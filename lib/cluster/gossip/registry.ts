@@ -41,8 +41,8 @@ export class Registry {
   /**
    * Creates an empty registry.
    *
-   * @param maxEntries Number of entries from which on new ones of other nodes are ignored. Those of
-   * this node are always added.
+   * @param maxEntries The number of entries at which new entries of other nodes are ignored. Those
+   *   of this node are always added.
    * @param isGone Whether a node is dead or has left; its entries are removed first if room is
    * needed.
    */

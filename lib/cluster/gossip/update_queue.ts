@@ -88,7 +88,10 @@ export class UpdateQueue {
   }
 }
 
-/** Suspicions of one member by different nodes have different keys, because each one counts. */
+/**
+ * The key by which updates replace each other. Suspicions by different nodes have different keys,
+ * because each one counts.
+ */
 function keyOf(update: Update): string {
   switch (update.kind) {
     case "member":

@@ -57,8 +57,8 @@ export class HeadLink {
    * `reconnectMinMs` to `reconnectMaxMs`, so that a head that comes back is not dialled by all its
    * followers at once.
    *
-   * @param timeoutMs How long to wait until the head has told what it knows; with 0 this returns at
-   * once.
+   * @param timeoutMs How long to wait until the head has sent its members and names; with 0 this
+   *   returns at once.
    * @throws {PulsingRuntimeError} kind `"join-failed"`, with the last error; at once if the address
    * leads back to this node.
    * @throws The signal's reason.
@@ -122,7 +122,8 @@ export class HeadLink {
   /** Dials the addresses of the head, one after the other. */
   async #dial({ deadline, signal }: Attempt): Promise<Link | Error> {
     const { links, headAddr, onHead, initialSync } = this.#options;
-    // Only for its family: a head address that leads back to this node has to be found out.
+    // This is needed only for its address family. A head address that leads back to this node must
+    // still be dialled, so that it is detected.
     const { address = "" } = this.#options.node;
     const own = isWildcardAddress(address) ? address : undefined;
     const lookup = { ...this.#options, seeds: [headAddr], own, signal };

@@ -6,7 +6,7 @@ import type { Links } from "../../link/links.ts";
 import type { Clock } from "../../world/clock.ts";
 import type { ChangeNotifier } from "../change_notifier.ts";
 
-/** Time between two looks at a member that answers nothing, in milliseconds. */
+/** How often to check again on a member that does not answer, in milliseconds. */
 const LOOK_AGAIN_MS = 1_000;
 
 /** Maximum number of members that are asked at the same time; one answer is enough. */
@@ -16,11 +16,11 @@ const MAX_ASKED = 3;
 export interface InitialSyncOptions {
   readonly clock: Clock;
   readonly links: Links;
-  /** Notifies of links, and of members that have told everything. */
+  /** Notifies of links, and of members that have sent their state. */
   readonly changes: ChangeNotifier;
   /** Asks a linked member for everything that it knows, unless that was asked a moment ago. */
   askAll(nodeId: NodeId): void;
-  /** Whether a member has told everything that it knows. */
+  /** Whether a member has sent its complete state. */
   hasToldAll(nodeId: NodeId): boolean;
 }
 
@@ -33,7 +33,7 @@ export class InitialSync {
   }
 
   /**
-   * Waits until a linked member has told everything.
+   * Waits until a linked member has sent its complete state.
    *
    * @throws {PulsingRuntimeError} kind `"node-lost"`, retryable: the link has ended before.
    * @throws The signal's reason.
@@ -48,7 +48,7 @@ export class InitialSync {
   }
 
   /**
-   * Waits until one of the linked members has told everything, whichever side has dialled.
+   * Waits until one of the linked members has sent its complete state, whichever side has dialled.
    *
    * @returns Whether one has within `waitMs`.
    * @throws The signal's reason.
@@ -70,7 +70,7 @@ export class InitialSync {
    * The same as {@link InitialSync.ofAny} for a node that may be the first of its cluster.
    *
    * @throws {PulsingRuntimeError} kind `"join-failed"`, retryable: members are linked, and none has
-   * told everything within `timeoutMs`.
+   *   sent its complete state within `timeoutMs`.
    * @throws The signal's reason.
    */
   async ofAnyLinked(timeoutMs: number, signal: AbortSignal): Promise<void> {
@@ -83,7 +83,7 @@ export class InitialSync {
     }
   }
 
-  /** The linked members; nodes without an address are no members. */
+  /** The linked members; nodes without an address are not members. */
   get #linkedMembers(): readonly NodeId[] {
     return this.#options.links.all
       .filter((link) => link.isOpen && link.peer.addr !== "")
@@ -100,7 +100,7 @@ function notTold(timeoutMs: number): PulsingRuntimeError {
 
 function lostTooEarly(nodeId: NodeId): PulsingRuntimeError {
   return new PulsingRuntimeError(
-    `Cannot join through node ${nodeId}: the link ended before the node had sent its members and names`,
+    `Cannot join through node ${nodeId}: the link ended before it had sent its members and names`,
     { kind: "node-lost", retryable: true, nodeId },
   );
 }

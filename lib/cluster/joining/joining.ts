@@ -1,4 +1,4 @@
-/** Joins a cluster by dialling seeds until a member has told this node what it knows. */
+/** Joins a cluster by dialling seeds until a member has sent its members and names. */
 
 import { PulsingRuntimeError } from "../../errors.ts";
 import { lastingRefusal, RefusingSeeds } from "../../link/dialling/refusal_log.ts";
@@ -39,7 +39,7 @@ export class Joining {
   }
 
   /**
-   * Joins through seeds. The first one that answers tells the members and names that it knows.
+   * Joins through seeds. The first one that answers sends its members and names.
    *
    * Each try looks host names up again and uses all their addresses. An address that leads back to
    * this node does not count. If all do, the node has joined at once. So the first node of a

@@ -53,9 +53,10 @@ export class SeedDials implements Disposable {
    * An address that leads back to this node does not count as failed. It is dialled again the next
    * time, because a load balancer may then lead to another node.
    *
-   * A dial ends when the seed has told what it knows.
+   * A dial ends when the seed has sent its members and names.
    *
-   * @returns When a seed has, or each dial has ended or had {@link DIAL_INTERVAL_MS}.
+   * @returns Resolves when a seed has answered, or when each dial has ended or run for
+   *   {@link DIAL_INTERVAL_MS}.
    */
   async dialAll(): Promise<void> {
     const { node } = this.#options;
@@ -74,7 +75,7 @@ export class SeedDials implements Disposable {
     }
   }
 
-  /** Whether a seed has told what it knows. */
+  /** Whether a seed has sent its members and names. */
   get hasAnswer(): boolean {
     return this.#hasAnswer;
   }

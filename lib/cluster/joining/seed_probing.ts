@@ -51,8 +51,8 @@ export class SeedProbing {
   async run(): Promise<never> {
     const { node: { clock }, probeIntervalMs, random, signal } = this.#options;
     for (;;) {
-      // Without the random time, nodes that dial in step behind one load balancer could be led back
-      // to themselves each time.
+      // Without a random delay, nodes that dial in lockstep behind one load balancer could be
+      // routed back to themselves every time.
       const beforeMs = randomInteger(random, probeIntervalMs);
       await sleep(clock, beforeMs, signal);
       await this.#probe();

@@ -1,4 +1,4 @@
-/** What nodes know and tell about the members of a cluster. */
+/** What nodes know and exchange about the members of a cluster. */
 
 import { isIdText, type NodeId } from "../../address.ts";
 import { isAddress } from "../../link/calls/ref_checks.ts";
@@ -43,7 +43,7 @@ export interface MemberRecord extends NodeRecord {
 
 /** A statement about a member that nodes pass on to each other. */
 export interface MemberUpdate extends MemberRecord {
-  /** Of a suspect: the node that could not reach it. */
+  /** For a suspect: the node that could not reach it. */
   readonly by?: NodeId;
 }
 
@@ -82,7 +82,7 @@ export function isGone(member: Member | undefined): boolean {
   return member !== undefined && !isReachable(member);
 }
 
-/** Makes a member of what a node tells about itself. */
+/** Makes a member from a node's own record. */
 export function memberOf(node: NodeRecord, status: MemberStatus): MemberRecord {
   const { nodeId, addr } = node;
   const first = { nodeId, addr, status }; // sets the order of the fields on the wire

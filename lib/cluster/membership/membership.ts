@@ -19,7 +19,7 @@ import { Suspicion, suspicionBounds, type SuspicionSettings } from "./suspicion.
 export interface MembershipOptions {
   /** This node. */
   readonly self: MemberRecord;
-  /** Number of members from which on new ones are ignored. */
+  /** The number of members at which new ones are ignored. */
   readonly maxMembers: number;
   readonly settings: SuspicionSettings;
   readonly random: Random;
@@ -168,12 +168,15 @@ export class Membership {
     return expired;
   }
 
-  /** Starts the time of a suspect again, because it has answered after its end. */
+  /** Restarts the timeout of a suspect that has answered after it expired. */
   restartSuspicion(nodeId: NodeId, now: number): void {
     this.#suspicions.get(nodeId)?.restart(now);
   }
 
-  /** Lets the time of a suspect end one probe interval from now, because its data still arrives. */
+  /**
+   * Postpones the timeout of a suspect to one probe interval from now, because its data still
+   * arrives.
+   */
   postponeDeath(nodeId: NodeId, now: number): void {
     this.#suspicions.get(nodeId)?.postpone(now + this.#settings.probeIntervalMs);
   }
@@ -197,7 +200,8 @@ export class Membership {
   }
 
   /**
-   * Replaces all other members by those of another node, for a node that does not judge itself.
+   * Replaces all other members by those of another node, for a node that does not detect failures
+   * itself.
    *
    * @returns The members that were reachable and no longer are.
    */
@@ -264,7 +268,7 @@ export class Membership {
     return this.#setSelf({ ...this.#self, incarnation: update.incarnation + 1 });
   }
 
-  /** Takes over fields that a node of an older version has dropped on the way. */
+  /** Restores fields that an older node dropped when it passed the record on. */
   #complete(known: MemberRecord, update: MemberUpdate): void {
     const complete = completeRecord(known, update);
     if (complete === known) return;
@@ -272,7 +276,10 @@ export class Membership {
     this.#touch();
   }
 
-  /** A suspicion by a further member shortens the time; it is passed on as long as it does. */
+  /**
+   * Counts a suspicion by another member, which shortens the timeout. It is passed on only while it
+   * does.
+   */
   #confirmSuspicion(known: MemberRecord, update: MemberUpdate): MemberUpdate | undefined {
     const { status, incarnation, by } = update;
     if (status !== "suspect" || known.status !== "suspect" || by === undefined) return undefined;

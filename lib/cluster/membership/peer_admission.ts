@@ -7,9 +7,9 @@ import { isReachable, MAX_INCARNATION, type Member } from "./member.ts";
  * Returns why a node that introduces itself is refused, or `undefined` to accept it.
  *
  * - A node that was declared dead or has left is refused until it has a higher incarnation.
- * - A second node with the id of a living member is refused, as copies of one machine image may
- *   have. The two would end each other's links. A member that has changed its address is not such a
- *   node: it has raised its incarnation.
+ * - A second node with the id of a living member is refused, which can happen with copies of one
+ *   machine image. The two would end each other's links. A member that has changed its address is
+ *   not such a node: it has raised its incarnation.
  *
  * @param member What is known about a node with this id.
  */

@@ -32,7 +32,10 @@ export interface ProberHost {
   helpers(count: number, target: NodeId): readonly NodeId[];
   /** Sends a message. If the receiver cannot be linked, {@link Prober.unreachable} is called. */
   send(to: NodeId, message: ClusterMessage): void;
-  /** Whether a member that does not answer is known to be alive, which a helper may report. */
+  /**
+   * Whether a member that does not answer is known to be alive. A helper may then report it as
+   * alive.
+   */
   isHeard(nodeId: NodeId): boolean;
   /**
    * Neither this node nor its helpers could reach a member.
@@ -82,7 +85,7 @@ interface HelperProbe {
   readonly endsAt: number;
 }
 
-/** Maximum number of doubted members that are probed at the same time; others wait. */
+/** The most rechecks that run at the same time; others wait. */
 const MAX_DOUBTS = 3;
 
 /** Maximum number of probes for other nodes; further requests are ignored. */
@@ -105,9 +108,9 @@ export class Prober {
   readonly #host: ProberHost;
   readonly #probes = new Map<number, Probe>();
   readonly #helperProbes = new Map<number, HelperProbe>();
-  /** Doubted members that are not probed yet. */
+  /** Members that wait for their recheck. */
   readonly #doubts = new Set<NodeId>();
-  /** Members that were doubted for a failed dial, and for no other reason since. */
+  /** Members that were rechecked because of a failed dial, and for no other reason since. */
   readonly #undialable = new Set<NodeId>();
   #nextTurnAt: number;
   #seq = 0;
@@ -155,10 +158,10 @@ export class Prober {
   }
 
   /**
-   * Doubts a member because a dial has failed, but only once.
+   * Rechecks a member because a dial has failed, but only once.
    *
-   * Each probe dials again. Living members behind NAT would otherwise be doubted without end, and
-   * the doubt about a lost link would wait behind them.
+   * Each probe dials again. Living members behind NAT would otherwise be rechecked endlessly, and
+   * the recheck of a lost link would wait behind them.
    */
   doubtOnce(nodeId: NodeId, now: number): void {
     if (this.#undialable.has(nodeId) || this.#isProbed(nodeId)) return;
@@ -219,7 +222,7 @@ export class Prober {
     this.#host.send(target, { kind: "probe", seq: this.#seq });
   }
 
-  /** Handles that a node could not be linked, so that a message to it was not sent. */
+  /** Called when a node could not be linked, so that a message to it was not sent. */
   unreachable(nodeId: NodeId, now: number, failure: DialFailure = "unreachable"): void {
     for (const [seq, probe] of this.#helperProbes) {
       if (probe.target === nodeId) this.#reportFailure(seq, probe);

@@ -1,5 +1,5 @@
 /**
- * Tells a node that has replaced another one from a node that only has the same address.
+ * Distinguishes a node that has replaced another from a node that merely has the same address.
  *
  * A process that restarts has the address of its predecessor. But two living nodes can also be seen
  * at one address: behind one NAT or proxy, or with a copied `advertise`. So an address alone never
@@ -66,7 +66,7 @@ export class SharedAddresses {
   /**
    * Whether a member has ended, given that nobody reaches it and another node answers at its address.
    *
-   * Not if this node never had a link to it: it may be one that cannot be dialled.
+   * This is `false` if this node never had a link to the member, which may simply not accept dials.
    */
   isReplaced(nodeId: NodeId): boolean {
     const member = this.#membership.get(nodeId);

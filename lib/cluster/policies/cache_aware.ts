@@ -1,4 +1,4 @@
-/** The policy that sends a text to the actor that has received its beginning before. */
+/** The policy that sends a text to the actor that has already seen its prefix. */
 
 import type { ActorId } from "../../address.ts";
 import {
@@ -38,7 +38,8 @@ export interface CacheAwareOptions {
    * How many more calls than the least busy actor an actor may have in flight, 0 or more, and
    * still get a text that it knows.
    *
-   * This is for a text that it knows completely. If it knows a half, it is half as many.
+   * This applies to a text that it knows completely. If it knows half of the text, half as many are
+   * allowed.
    *
    * @default 32
    */
@@ -141,7 +142,7 @@ export class CacheAwarePolicy implements Policy {
   /**
    * Creates the policy.
    *
-   * @throws {TypeError} An option is unknown, or `textOf` is no function.
+   * @throws {TypeError} An option is unknown, or `textOf` is not a function.
    * @throws {RangeError} A number is out of range.
    */
   constructor(options: CacheAwareOptions = {}) {
@@ -209,8 +210,8 @@ export class CacheAwarePolicy implements Policy {
 }
 
 /**
- * What speaks for sending a text to an actor: the known part of the text, less the load that the
- * actor has beyond the least busy one. A load at its limit outweighs a completely known text.
+ * Scores an actor for a text: the known share of the text, minus the load that the actor has beyond
+ * the least busy one. A load at its limit outweighs a completely known text.
  *
  * @param known The part of the text that the actor knows, 0 to 1.
  * @param load The calls of the actor that are in flight.
@@ -228,7 +229,7 @@ export function worthOf(
   return known - (load - leastLoad) / Math.max(balanceAbs, ofRatio);
 }
 
-/** The candidate with the lowest first measure; the next measures decide between equal ones. */
+/** Returns the candidate with the lowest first measure. Further measures break ties. */
 function leastOf<C>(
   rated: readonly RatedCandidate<C>[],
   measures: readonly Measure[],

@@ -81,7 +81,7 @@ export class ConsistentHashPolicy implements Policy {
   /**
    * Creates the policy.
    *
-   * @throws {TypeError} An option is unknown, or `keyOf` is no function.
+   * @throws {TypeError} An option is unknown, or `keyOf` is not a function.
    * @throws {RangeError} `virtualNodes` is out of range.
    */
   constructor(options: ConsistentHashOptions = {}) {

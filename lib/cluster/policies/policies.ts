@@ -170,7 +170,7 @@ export class PowerOfTwoPolicy implements Policy {
     const { length } = candidates;
     if (length < 2) return candidates[0];
     const first = randomInteger(this.#random, length);
-    // Any other place: 1 to length - 1 steps after the first one, around the end.
+    // Pick a different position: 1 to length - 1 steps after the first one, wrapping around.
     const second = (first + 1 + randomInteger(this.#random, length - 1)) % length;
     const one = candidates[first];
     const other = candidates[second];

@@ -1,4 +1,4 @@
-/** A set of texts of limited size that finds the longest known beginning of another text. */
+/** A size-limited set of texts that finds the longest known prefix of another text. */
 
 /** A node of the tree: a piece of text and the pieces that follow it. Only the root's is empty. */
 interface Branch {
@@ -10,7 +10,7 @@ interface Branch {
 }
 
 /**
- * Texts in a radix tree, so that a beginning that several texts share is stored once.
+ * Texts in a radix tree, so that a shared prefix is stored once.
  *
  * The tree holds at most `maxChars` characters. Above that, the branches that were not used for the
  * longest time are removed. Characters are UTF-16 units, as in `String.length`.
@@ -56,7 +56,7 @@ export class PrefixTree {
   }
 
   /**
-   * Counts the characters of the longest beginning that a text shares with a stored text.
+   * Counts the characters of the longest prefix that a text shares with a stored text.
    *
    * Half of a surrogate pair does not count. The call does not mark branches as used.
    */
@@ -93,7 +93,7 @@ export class PrefixTree {
     this.#evict();
   }
 
-  /** Adds the rest of a text after a branch that no branch with the same first unit follows. */
+  /** Appends the rest of a text to a branch that has no child with the same first unit. */
   #grow(branch: Branch, text: string, at: number): Branch {
     const rest = unitsOf(text, at);
     this.#chars += rest.length;
@@ -155,7 +155,8 @@ function firstUnit({ piece }: Branch): number {
 }
 
 /**
- * The branch that continues as the text does. At the end of the text the key is `NaN`: no branch.
+ * Returns the child that matches the text. At the end of the text the key is `NaN`, which matches
+ * none.
  */
 function childAt(branch: Branch, text: string, at: number): Branch | undefined {
   return branch.children.get(text.charCodeAt(at));

@@ -32,7 +32,7 @@ export interface ClusterView {
   readonly self: MemberRecord;
   /** All members, also this node and those that are dead or have left. */
   readonly members: readonly MemberRecord[];
-  /** Changes whenever members or names change, and when a member has told everything. */
+  /** Changes whenever members or names change, and when a member has sent its complete state. */
   readonly revision: number;
 
   member(nodeId: NodeId): MemberRecord | undefined;
@@ -52,13 +52,15 @@ export interface ClusterView {
   /** Marks a named actor of this node as stopped. */
   unregister(path: ActorPath, actorId: ActorId): void;
   /**
-   * Tells the others that actors of this node have stopped; this node still finds them.
+   * Reports this node's named actors to the others as stopped. This node itself still finds them.
    *
    * @param most How many names to withdraw.
    * @returns Whether some are left for another call.
    */
   withdrawNames(most: number): boolean;
-  /** Updates the number of actors on this node, and what only its memory has. */
+  /**
+   * Updates the number of actors on this node, and the counts of data that only its memory holds.
+   */
   updateLoad(actors: number, inMemory?: InMemory): void;
   /** Changes what this node tells about itself. */
   updateSelf(changes: NodeRecordChanges): void;
@@ -73,7 +75,7 @@ export interface ClusterView {
   refute(incarnation: number, now: number): void;
   /** Asks a linked member for everything that it knows, unless that was asked a moment ago. */
   askAll(nodeId: NodeId, now: number): void;
-  /** Whether a member has told everything that it knows, since it was asked. */
+  /** Whether a member has sent its complete state since it was asked. */
   hasToldAll(nodeId: NodeId): boolean;
   /** A message of another node has arrived; it is not checked yet. */
   receive(from: NodeId, value: unknown, now: number): void;
@@ -93,7 +95,7 @@ export interface ClusterView {
   takeOutgoing(): readonly OutgoingMessage[];
   /** The members that have died or left since the last call. */
   takeGone(): readonly MemberRecord[];
-  /** What a dead member that was just taken has had. */
+  /** Describes what was lost with a dead member that `takeGone` has just returned. */
   lostWith?(member: MemberRecord): string | undefined;
   /** The addresses at which several living members were found since the last call. */
   takeSharedAddresses?(): readonly string[];

@@ -3,7 +3,7 @@
  *
  * Only the head decides which members are dead. The follower tells the head about itself when they
  * are linked and with every probe, and passes nothing on to others. While the head is away, the
- * follower keeps what the head has told last.
+ * follower keeps what the head last sent.
  *
  * @module
  */
@@ -53,7 +53,7 @@ export class FollowerView extends ViewTables implements ClusterView {
     if (this.#head !== undefined) this.#updates.push(update);
   }
 
-  /** Follows a head that was linked; a different one before it is dead. */
+  /** Follows a newly linked head. If it differs from the previous head, that one is dead. */
   follow(head: MemberRecord, at: number): void {
     const now = this.advance(at);
     const before = this.#head;
@@ -182,13 +182,13 @@ export class FollowerView extends ViewTables implements ClusterView {
       }
     }
     for (const entry of entries) {
-      // The head may see a member that is dead here; its names count when it has refuted.
+      // The head may see a member that is dead here. Its names count once it has refuted.
       if (!isGone(this.member(entry.nodeId))) this.registry.merge(entry);
     }
     for (const load of loads) this.#mergeLoad(load);
   }
 
-  /** Merges the load of a member; that of another node would never be removed. */
+  /** Merges a load only if its node is a member, since it would otherwise never be removed. */
   #mergeLoad(load: Load): void {
     if (isReachable(this.member(load.nodeId))) this.loads.merge(load);
   }
@@ -204,7 +204,7 @@ export class FollowerView extends ViewTables implements ClusterView {
     if (nodeId === this.self.nodeId) this.broadcast({ kind: "member", member: change });
   }
 
-  /** Handles that a member is gone; if it comes back, the head tells its names. */
+  /** Called when a member is gone. If it comes back, the head sends its names again. */
   #forget(member: MemberRecord): void {
     this.registry.purge(member.nodeId);
     this.memberGone(member);

@@ -47,7 +47,7 @@ export class GossipView extends ViewTables implements ClusterView {
   #revivalsSeen = 0;
   /** Until when this node counts as new; `Infinity` before its first link. */
   #newUntil = Infinity;
-  /** Nodes that have compared with this one before it knew everything itself. */
+  /** The nodes that synchronized with this one before it had the complete state itself. */
   readonly #early = new Set<NodeId>();
 
   constructor(options: ViewOptions) {
@@ -83,7 +83,8 @@ export class GossipView extends ViewTables implements ClusterView {
     const isAsked = this.fullComparisons.isOpen(peer.nodeId);
     if (isAsked) this.fullComparisons.giveUp(peer.nodeId); // the rest went to an older link
     if (isAsked || isFirst && isDialler) this.#askAll(peer.nodeId, now);
-    // Also with a known member: so nodes that join at the same time elsewhere are found at once.
+    // Compare even with a known member, so that nodes joining elsewhere at the same time are found
+    // at once.
     else if (isDialler) this.#compareWith(peer.nodeId);
     this.#letRefute(peer.nodeId);
   }
@@ -183,7 +184,10 @@ export class GossipView extends ViewTables implements ClusterView {
     for (const load of loads) this.#mergeLoad(load);
   }
 
-  /** A member that others call dead is only suspect here as long as its data arrives. */
+  /**
+   * Merges an update about a member. One that others declare dead stays suspect here while its data
+   * arrives.
+   */
   #mergeMember(from: NodeId, update: MemberUpdate, now: number): MemberUpdate | undefined {
     const { nodeId, status, incarnation } = update;
     const isDoubtful = status === "dead" && this.reachability.isHeard(nodeId);
@@ -250,7 +254,8 @@ export class GossipView extends ViewTables implements ClusterView {
       nextTarget: () => ring.next(),
       helpers: (count, target) => this.reachability.sample(count, count, target),
       send: (to, message) => this.#dissemination.send(to, message, this.#suspicionIn(message)),
-      // Only of suspects: a member that can send but not receive has to become one.
+      // This applies only to suspects: a member that can send but not receive must still become
+      // suspect.
       isHeard: (nodeId) =>
         this.member(nodeId)?.status === "suspect" &&
         this.reachability.isHeard(nodeId, this.settings.probeTimeoutMs),
@@ -271,7 +276,7 @@ export class GossipView extends ViewTables implements ClusterView {
     };
   }
 
-  /** The time of a suspect has ended: it is dead unless it answers a final probe. */
+  /** Called when the timeout of a suspect has ended. It is dead unless it answers a final probe. */
   #endSuspicion(nodeId: NodeId, now: number): void {
     if (this.settings.lastProbeMs > 0) this.#prober.probeFinally(nodeId, now);
     else this.#declareDead(nodeId, now);
@@ -305,7 +310,9 @@ export class GossipView extends ViewTables implements ClusterView {
     if (sync !== undefined) this.#dissemination.send(nodeId, sync, this.ownLoad);
   }
 
-  /** Nodes that have joined through this one got only what it knew then. */
+  /**
+   * Synchronizes again with the nodes that joined through this one while its state was incomplete.
+   */
   #tellEarly(): void {
     for (const nodeId of this.#early) this.#compareWith(nodeId);
     this.#early.clear();
@@ -316,7 +323,9 @@ export class GossipView extends ViewTables implements ClusterView {
     this.#dissemination.send(nodeId, sync, this.ownLoad);
   }
 
-  /** Whether this node is new: then the others know everything that it learns by comparing. */
+  /**
+   * Whether this node has just joined, so that the others already know what it learns by comparing.
+   */
   get #isNew(): boolean {
     return this.time.now < this.#newUntil;
   }
@@ -379,10 +388,10 @@ export class GossipView extends ViewTables implements ClusterView {
   }
 
   /**
-   * Tells a node that it is suspect, dead or gone for this one, so that it can refute.
+   * Tells a node that this one considers it suspect, dead or gone, so that it can refute.
    *
    * The message also has the record of this node. That refutes what the other node may believe
-   * about this one: otherwise two nodes that call each other dead would answer each other for ever.
+   * about this one: otherwise two nodes that call each other dead would answer each other forever.
    */
   #letRefute(nodeId: NodeId): void {
     const known = this.membership.get(nodeId);

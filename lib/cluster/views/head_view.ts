@@ -1,5 +1,5 @@
 /**
- * The view of a head: it knows all members and names, and tells them to its followers.
+ * The view of a head: it knows all members and names, and sends them to its followers.
  *
  * ```text
  * follower                        head                      other followers
@@ -58,7 +58,7 @@ export class HeadView extends ViewTables implements ClusterView {
     this.#noteHeard(peer.nodeId, now);
   }
 
-  /** Suspects the follower, and dials it: it has the time of a suspect to come back. */
+  /** Suspects the follower and dials it. It has until the suspicion expires to come back. */
   linkLost(nodeId: NodeId, at: number): void {
     const now = this.advance(at);
     if (this.member(nodeId)?.status !== "alive") return;
@@ -80,7 +80,7 @@ export class HeadView extends ViewTables implements ClusterView {
     this.#passOn(this.membership.merge({ ...this.self, status: "dead", incarnation }, now));
   }
 
-  /** A head asks nobody: its followers tell it everything when they link to it. */
+  /** Does nothing: followers send their state to the head when they link to it. */
   askAll(): void {}
 
   receive(from: NodeId, value: unknown, at: number): void {
@@ -177,7 +177,7 @@ export class HeadView extends ViewTables implements ClusterView {
     }
   }
 
-  /** Reacts to a change of a member, and tells it to all followers. */
+  /** Reacts to a change of a member, and sends it to all followers. */
   #passOn(change: MemberUpdate | undefined): void {
     if (change === undefined) return;
     if (isGone(change)) {

@@ -70,7 +70,7 @@ export class MemberLog {
   }
 }
 
-/** Says what a member has had, by its last load and its public names. */
+/** Describes what was lost with a member, from its last load and its public names. */
 export function lossText(load: Load | undefined, names: Iterable<RegistryEntry>): string {
   const paths = [...names].filter(({ state }) => state === "live").map(({ path }) => path)
     .filter((path) => !path.startsWith(`${SYSTEM_NAMESPACE}/`));

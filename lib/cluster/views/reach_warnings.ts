@@ -18,7 +18,7 @@ const SHARED = "several nodes have one address, so they are reached only over li
 const UNREACHABLE = "a member is alive but cannot be reached from here: allow connections to its " +
   'address, or set its "advertise" to one that this node can dial';
 
-/** Warns once of each member and of each shared address; of many, only of one a minute. */
+/** Warns once about each member and each shared address, and at most once a minute. */
 export class ReachWarnings {
   readonly #clock: Clock;
   readonly #warnings: RateLimitedWarnings;

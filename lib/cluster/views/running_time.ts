@@ -3,8 +3,7 @@
  *
  * A process can be stopped by a signal, be busy with a long computation, or run on a machine that
  * sleeps. When it continues, all its timeouts have ended at once, although the answers are already
- * there to be read. So the pause is subtracted: whoever was waited for has as much time left as
- * before.
+ * there to be read. So the pause is subtracted: each timeout has as much time left as before.
  *
  * A late timer shows that the node was paused.
  *

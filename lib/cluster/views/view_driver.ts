@@ -34,7 +34,7 @@ export interface ViewDriverOptions {
   readonly reach: ReachWarnings;
   /** The number of actors on this node. */
   actors(): number;
-  /** What only the memory of this node has. */
+  /** Counts the data that only this node has, in its memory. */
   inMemory(): InMemory;
   readonly deaths: Deaths;
   /** A member has died or left. */
@@ -45,7 +45,10 @@ export interface ViewDriverOptions {
   onTick(): void;
 }
 
-/** Runs one view after another; the first one is for the time before the node listens. */
+/**
+ * Runs the current view. A first view covers the time before the node listens, and is then
+ * replaced.
+ */
 export class ViewDriver<V extends ClusterView> {
   readonly #options: ViewDriverOptions;
   readonly #log: MemberLog;

@@ -45,7 +45,7 @@ export abstract class ViewTables {
   readonly loads: Loads;
   readonly antiEntropy: AntiEntropy;
   readonly fullComparisons: FullComparisons = new FullComparisons();
-  /** Owners of names that were no members at the last cleanup. */
+  /** Owners of names that were not members at the last cleanup. */
   #unknownOwners: ReadonlySet<NodeId> = new Set();
   /** The revision of the members when the changed paths were last taken. */
   #takenMembers = -1;
@@ -220,7 +220,7 @@ export abstract class ViewTables {
     return load === undefined ? NO_UPDATES : { loads: [load] };
   }
 
-  /** Declares a suspect dead whose time has ended; later, if its data still arrives. */
+  /** Declares an expired suspect dead, or postpones that if its data still arrives. */
   declareDeadIfSilent(nodeId: NodeId, now: number): MemberRecord | undefined {
     if (!this.reachability.isHeard(nodeId)) return this.membership.declareDead(nodeId, now);
     this.membership.postponeDeath(nodeId, now);
@@ -244,7 +244,10 @@ export abstract class ViewTables {
     this.#gone.push(member);
   }
 
-  /** Forgets members that are gone for long, and names of nodes that are no members. */
+  /**
+   * Forgets members that have been gone for a long time, and the names of nodes that are not
+   * members.
+   */
   cleanUp(now: number, retentionMs: number): void {
     this.membership.forget(now, retentionMs);
     this.addresses.cleanUp();

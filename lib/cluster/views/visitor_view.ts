@@ -1,9 +1,10 @@
 /**
  * The view of a visitor: a node that uses a cluster without being a member of it.
  *
- * A visitor has no address, so members neither list it nor send it news. It asks one of them with
- * the messages of a comparison, which every version answers, and copies what that member believes.
- * It never says anything about a member: a laptop on a bad network must not make a node suspect.
+ * A visitor has no address, so members neither list it nor send it updates. It asks one of them
+ * with the messages of a comparison, which every version answers, and copies what that member
+ * believes. It never says anything about a member: a laptop on a bad network must not make a node
+ * suspect.
  *
  * @module
  */
@@ -26,7 +27,7 @@ export class VisitorView extends ViewTables implements ClusterView {
   readonly #answers = new Map<NodeId, Answer>();
   #answered = 0;
 
-  /** Without the visitor itself. */
+  /** The members, without the visitor itself. */
   override get members(): readonly MemberRecord[] {
     return super.members.filter((member) => member !== this.self);
   }
@@ -35,11 +36,13 @@ export class VisitorView extends ViewTables implements ClusterView {
     return super.revision + this.#answered;
   }
 
-  /** A member that is slow is not asked again before its summaries have arrived. */
+  /**
+   * Requests a member's state. A slow member is not asked again until its summaries have arrived.
+   */
   askAll(nodeId: NodeId): void {
     if ((this.#answers.get(nodeId)?.summaries.size ?? BUCKETS) < BUCKETS) return;
     this.#answers.set(nodeId, { summaries: new Map(), missingNames: 0 });
-    // Without hashes: they do not show that a member has become suspect.
+    // Send no hashes, since they do not show that a member has become suspect.
     this.sendOverLink(nodeId, { kind: "sync", digest: [] });
   }
 
@@ -80,7 +83,7 @@ export class VisitorView extends ViewTables implements ClusterView {
     return Infinity;
   }
 
-  // A visitor has no news, and draws no conclusions from its own links.
+  // A visitor has no updates to send, and draws no conclusions from its own links.
 
   override broadcast(): void {}
 

@@ -8,8 +8,8 @@ import type { Piece, SlabPool } from "../frames/slab_pool.ts";
 /**
  * Longest body that is sent inside the `handed` frame when its buffers are handed over.
  *
- * To hand it over as one more buffer would take some 15 % longer, and beside large buffers V8 would
- * collect garbage for it.
+ * Handing it over as one more buffer would take about 15 % longer, and next to large buffers it
+ * would trigger a garbage collection in V8.
  */
 const MAX_FRAMED_BYTES = 1_024;
 
@@ -18,7 +18,9 @@ export type BulkContent =
   | { readonly kind: "pieces"; readonly pieces: Piece[] }
   | ({ readonly kind: "buffers" } & WholeBuffers);
 
-/** A message in whole buffers; its body is apart when it is short, otherwise the first of them. */
+/**
+ * A message as whole buffers. A short body is kept separately, and a long one is the first buffer.
+ */
 export interface WholeBuffers {
   readonly body: Uint8Array;
   readonly buffers: readonly ArrayBuffer[];
@@ -27,7 +29,7 @@ export interface WholeBuffers {
 /**
  * Cuts a message into pieces, which are sent in chunks.
  *
- * Copies the body, whose memory is written to next; the buffers are not copied yet.
+ * Copies the body, since its memory is about to be reused. The buffers are not copied yet.
  *
  * @param parts The body, then its buffers.
  */

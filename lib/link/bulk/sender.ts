@@ -47,7 +47,7 @@ export interface BulkMessage {
 
 /** A message that is not sent at once: it is large, or it waits for room. */
 export interface BulkTransfer {
-  /** Whether it has only waited so far, so that the peer knows nothing of it. */
+  /** Whether nothing of it has been sent yet, so that the peer does not know of it. */
   readonly isWithheld?: boolean;
   /** Calls back once: `true` when the last byte was sent, `false` when it never will be. */
   whenSettled(callback: (isSent: boolean) => void): void;
@@ -57,7 +57,10 @@ export interface BulkTransfer {
 
 interface Sending extends BulkTransfer {
   readonly id: number;
-  /** Emptied as it is sent: the owner of the transfer may keep it for long. */
+  /**
+   * The unsent content. It is released as it is sent, since the owner may keep the transfer for a
+   * long time.
+   */
   content: BulkContent;
   readonly onSettled: ((isSent: boolean) => void)[];
   /** The number of pieces that were sent. */
@@ -71,8 +74,8 @@ interface Sending extends BulkTransfer {
 const UNSHARED_CHUNKS = 4;
 
 /**
- * Longest chunk that waits for the frames behind it and leaves in the same write, as most bodies
- * with out-of-band buffers do.
+ * The longest chunk that waits for later frames, so that they share one write. Most bodies with
+ * out-of-band buffers are this short.
  */
 const MAX_JOINED_BYTES = HEAD_ROOM / 2;
 
@@ -121,8 +124,8 @@ export class BulkSender {
    */
   take(kind: FrameKind, head: Uint8Array, segments: readonly Uint8Array[]): BulkMessage {
     const isImmediate = this.#isImmediate;
-    // What is handed over at once need not be moved out of its owner's reach before: each move
-    // makes a new buffer, and some of 64 MiB in a turn make V8 collect garbage for tens of
+    // Buffers that are handed over at once need not be detached from their owner first. Each move
+    // creates a new buffer, and a few of 64 MiB in one turn make V8 collect garbage for tens of
     // milliseconds.
     const parts = isImmediate && this.#outbox.canHand
       ? claimTransferred(segments)
@@ -142,8 +145,8 @@ export class BulkSender {
   /**
    * Sends as much of a message as there is room for, and copies and queues the rest.
    *
-   * Announces the message at once, which fixes its place in the order of frames. What is sent at
-   * once is copied piece by piece, while the peer reads the first of them already.
+   * Announces the message at once, which fixes its place in the order of frames. The part that is
+   * sent at once is copied piece by piece, so the peer can already read the first piece.
    */
   send(message: BulkMessage): BulkTransfer {
     const onSettled: Sending["onSettled"] = [];

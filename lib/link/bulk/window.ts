@@ -21,7 +21,7 @@ import { PulsingRuntimeError } from "../../errors.ts";
 const MIN_BYTES = 65_536;
 /** The window as a multiple of the bytes that the path holds: its rate times its round trip. */
 const GAIN = 1.5;
-/** The same within one machine: just enough to find out when the path can hold more. */
+/** The gain within one machine: just enough to detect when the path can hold more. */
 const SAME_MACHINE_GAIN = 1.1;
 /** A round trip in milliseconds below which both ends are taken to be on one machine. */
 const SAME_MACHINE_MS = 0.3;
@@ -31,7 +31,7 @@ const UNSHARED_BYTES = 4_194_304;
 const RATE_DECAY = 0.9;
 /** Milliseconds after which the shortest round trip is measured again, with few bytes in flight. */
 const REMEASURE_MS = 10_000;
-/** The shortest round trip that is believed, in milliseconds: clocks are coarse. */
+/** The lower bound for a measured round trip, in milliseconds, since clocks are coarse. */
 const MIN_ROUND_TRIP_MS = 0.05;
 
 interface SentChunk {

@@ -21,8 +21,8 @@ export function isWaiting({ target, waiting }: CallHead): boolean {
 /**
  * Asks an actor for which {@link isWaiting} is true.
  *
- * The peer refuses the ask as a cycle. It is one only if the sender awaits the answer. Until then
- * the ask is sent again from time to time, as the actor may have finished its call.
+ * The peer refuses such an ask as a cycle, but it is a cycle only if the sender awaits the answer.
+ * Until it does, the ask is retried, since the actor may have finished its call.
  *
  * @param send Sends the ask; called for each attempt.
  */

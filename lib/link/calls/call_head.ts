@@ -17,7 +17,9 @@ import type { ByteWriter } from "../../wire/byte_writer.ts";
 import type { HeadReader } from "../frames/head_reader.ts";
 import type { ReceivedNames, SentNames } from "../frames/interned_names.ts";
 
-/** Carries the state of `trace`. Older nodes show it to actors, so it is a valid name in HTTP too. */
+/**
+ * The header for the `tracestate`. Older nodes show it to actors, so its name is valid in HTTP too.
+ */
 export const TRACESTATE_HEADER = "pulsing-tracestate";
 
 /** Bits of the flags field, one for each optional field that is present. */

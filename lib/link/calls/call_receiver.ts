@@ -154,7 +154,7 @@ export class CallReceiver implements ReplyLink {
     order.run(actorLane(target), bulkId, this.#deliver.bind(this, target, callId, call));
   }
 
-  /** The error when no more calls are taken: too many wait for answers or behind large messages. */
+  /** The error for a new call if too many already wait for answers or behind large messages. */
   get #refusal(): PulsingRuntimeError | undefined {
     const { load, order, host: { limits: { maxPendingCalls } } } = this.#parts;
     if (load.isFull) return loadIsFull("call");

@@ -97,7 +97,10 @@ export class CallSender {
     return this.#ask(ids.next(), call, onRefused, from, message.className);
   }
 
-  /** Sends a tell; resolves when the link has room for more, a large or waiting one when sent. */
+  /**
+   * Sends a tell. Resolves when the link has room for more, or, for a large or queued tell, once it
+   * is sent.
+   */
   tell(message: RemoteMessage, options: CallOptions | undefined): Promise<void> {
     const { host, link, writer } = this.#parts;
     if (!link.isOpen) return failedTell(this.#parts.closedError());
@@ -257,7 +260,7 @@ const SETTLED: Promise<void> = Promise.resolve();
 /** The origin of a call that no actor makes, and that has no options. */
 const OUTSIDE: CallOrigin = { from: undefined, remainingMs: 0 };
 
-/** Stands for the handler of a message that is passed on: somebody waits for its answer. */
+/** The origin of a relayed message. It marks the answer as awaited. */
 const RELAYED = new Envelope(undefined, undefined);
 
 function refuseRelayed(error: Error): Promise<never> {

@@ -84,7 +84,7 @@ export class CallTable<T> {
     this.#slots[slot] = call;
   }
 
-  /** Begins with empty slots, and returns what the table held. */
+  /** Replaces the slots with empty ones, and returns what the table held. */
   #renew(length: number): [id: number, call: T][] {
     const entries = [...this.#others];
     this.#slots.forEach((call, slot) => {

@@ -85,7 +85,7 @@ export class InboundCall extends Envelope {
     this.#cost = cost;
   }
 
-  /** Cancels the call when its time is over, even if the peer says nothing. */
+  /** Cancels the call at its deadline, even if the peer sends no cancel. */
   endAfter(remainingMs: number, clock: Clock): void {
     this.deadline = clock.now() + remainingMs;
     this.#timer = clock.setTimer(() => {
@@ -119,7 +119,7 @@ export class InboundCall extends Envelope {
     this.release();
   }
 
-  /** Releases also a message that gets no answer, such as a tell to a generator method. */
+  /** Also releases a message that gets no answer, such as a tell to a generator method. */
   override done(): void {
     super.done();
     this.release();

@@ -24,7 +24,9 @@ export interface PendingCall {
   readonly onRefused: OnRefused | undefined;
 }
 
-/** Asks without an answer, by id. A late answer, to a caller that has given up, finds none. */
+/**
+ * Unanswered asks, by id. An ask is removed when its caller gives up, so a late answer is ignored.
+ */
 export class PendingCalls {
   readonly #calls = new CallTable<PendingCall>();
 
@@ -48,7 +50,7 @@ export class PendingCalls {
   /**
    * Removes a call whose caller gives up, and stops what is still being sent of it.
    *
-   * @returns Whether the peer has to be told: the call was pending, and has left.
+   * @returns Whether the peer has to be told: the call was pending, and was already sent.
    */
   giveUp(callId: number, reason: unknown): boolean {
     const call = this.take(callId);

@@ -142,7 +142,7 @@ export class RemoteTarget extends GatedTarget implements ActorTarget, Addressee 
     return await link.then(send, refuse);
   }
 
-  /** A method of its own, so that other calls do not pay for its closure. */
+  /** Asks through interceptors. Separate, so that other calls allocate no closure. */
   #askIntercepted(
     interceptors: Interceptors,
     message: InterceptedMessage,

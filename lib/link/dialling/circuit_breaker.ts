@@ -1,5 +1,5 @@
 /**
- * Circuit breakers: a node that cannot be reached is not dialled for a while, then with one dial.
+ * Circuit breakers: an unreachable node is not dialled for a while, and then gets one trial dial.
  *
  * ```text
  *   closed ──breakerFailures in a row──► open ──its time is over and a call comes──► half-open
@@ -12,11 +12,11 @@
  * them would fail calls that could be sent a round trip later. They need no dial of their own,
  * `limits.maxPendingCalls` bounds their number, and each can have its own deadline.
  *
- * A membership probe dials also while the circuit is open: probes come at their own slow pace, and
- * each serves as the one dial.
+ * A membership probe dials even while the circuit is open. Probes are infrequent, and each serves
+ * as the trial dial.
  *
- * Only what concerns the path to the node counts as a failure: failed dials, handshakes that may
- * succeed later, and links that were cut. An answer of an actor, or a refusal for good, shows that
+ * Only problems with the path to the node count as failures: failed dials, handshakes that may
+ * succeed later, and links that were cut. An answer of an actor, or a permanent refusal, shows that
  * the path works.
  *
  * @module
@@ -82,8 +82,8 @@ export function onFailure(circuit: Circuit, now: number, limits: CircuitLimits):
 /**
  * Whether an error concerns the path to a node.
  *
- * Not when the node has refused for good, for instance as a node of another cluster: then it was
- * reached. A node that is busy, shuts down or has been replaced at its address counts as
+ * A permanent refusal does not, for instance from a node of another cluster, since the node was
+ * reached. A node that is busy, is shutting down or has been replaced at its address counts as
  * unreachable.
  */
 export function isTransportFailure(error: Error): boolean {
@@ -172,7 +172,7 @@ function circuitOpen(nodeId: NodeId, { circuit, error }: FailingNode, now: numbe
   const leftMs = circuit.kind === "open" ? Math.ceil(circuit.until - now) : 0;
   const why = `its circuit is open for ${leftMs} ms after a failure: ${error.message}`;
   const address = error instanceof PulsingError ? error.address : undefined;
-  // The reason stays: it tells callers that another node runs at the address.
+  // Keep the reason, since it tells callers that another node runs at the address.
   if (address !== undefined && isRejected(error, "other-node")) {
     return new HandshakeRejected({ reason: "other-node", message: why }, address);
   }

@@ -23,7 +23,7 @@ import type { Link } from "../link.ts";
 /** Milliseconds to wait for the link of the other dial, when both nodes dialled at once. */
 const CROSSING_MS = 250;
 
-/** Why a dial ends whose caller has another link already. */
+/** The abort reason for a dial whose node has been linked in another way. */
 const LINKED = new Error("Cannot go on dialling: the nodes are linked");
 
 /** What to dial. */
@@ -160,7 +160,7 @@ export class Dialler {
     return await this.#dialAndRefute(attempt, { ...expecting(node), isOnlyLink: true });
   }
 
-  /** Dials, and once more when the other node believes this one dead and this one can refute it. */
+  /** Dials. If the other node has declared this one dead, refutes that and dials again. */
   async #dialAndRefute(attempt: Attempt, fields: DialFields): Promise<Link> {
     const { host } = this.#options;
     try {

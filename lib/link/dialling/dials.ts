@@ -30,7 +30,8 @@ export class Dials {
   begin(nodeId: NodeId, dial: () => Promise<Link>): Promise<Link> {
     const opening = startOutsideCalls(dial);
     this.#underWay.set(nodeId, { opening, waiting: 0 });
-    // One microtask later than the messages that wait, so that a later call cannot overtake them.
+    // Remove the dial one microtask after the waiting messages resume, so that a later call cannot
+    // overtake them.
     const done = () => {
       this.#underWay.delete(nodeId);
     };

@@ -12,7 +12,7 @@ import { CircuitBreakers, isTransportFailure } from "./circuit_breaker.ts";
 import { type Dialler, unreachable } from "./dialler.ts";
 import { Dials } from "./dials.ts";
 
-/** Time between two looks at the address of a member that has no host yet, in milliseconds. */
+/** How often to check the address of a member whose host is not known yet, in milliseconds. */
 const LOCATING_STEP_MS = 50;
 
 /** The parts of a node that links on demand need. */
@@ -84,7 +84,7 @@ export class NodeDialler {
     }
   }
 
-  /** Apart from `open`, so that a message on an open link allocates no closures. */
+  /** The slow path of `open`. Separate, so that a message on an open link allocates no closures. */
   #openLater(nodeId: NodeId, address: string | undefined): Link | Promise<Link> {
     const link = this.#linkTo(nodeId, address, () => this.#breakers.refusal(nodeId));
     if (!(link instanceof Promise) || this.#parts.host.standing(nodeId) !== "gone") return link;
@@ -92,7 +92,10 @@ export class NodeDialler {
     return rejected(unreachable(nodeId, "it was declared dead, or has left"));
   }
 
-  /** The dial comes first, even if its link is up by now: no message may overtake those that wait. */
+  /**
+   * Returns the pending dial or the open link. The dial comes first even if its link is up, so that
+   * no message overtakes those that wait.
+   */
   #known(nodeId: NodeId): Link | Promise<Link> | undefined {
     return this.#dials.get(nodeId) ?? this.#parts.linkTo(nodeId);
   }
@@ -123,9 +126,9 @@ export class NodeDialler {
       const error = asError(thrown);
       this.failed(nodeId, error);
       host.onDialFailed(nodeId, error);
-      // A node that starts on the port of a member belongs to the cluster, which learns by the new
-      // link that the member is dead. Elsewhere a node of an unrelated job may have the port by
-      // now.
+      // A node that starts on a member's port belongs to the cluster, and the new link shows that
+      // the old member is dead. At any other address, a node of an unrelated job may have the port
+      // by now.
       const wasMember = host.standing(nodeId) === "member";
       if (wasMember && isRejected(error, "other-node")) this.#linkToSuccessor(address);
       throw error;
@@ -133,7 +136,7 @@ export class NodeDialler {
   }
 
   /**
-   * Dials a node whose host is unknown, which reaches it only on this machine.
+   * Dials a node whose host is unknown. That succeeds only if it runs on this machine.
    *
    * A member that has just joined may be known a moment before its host is. So after a failure this
    * waits for its address or its link, for as long as a dial may take.

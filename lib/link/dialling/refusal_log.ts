@@ -17,9 +17,9 @@ const KNOWN_REASONS: ReadonlySet<string> = new Set(["protocol", "cluster", "pass
 /**
  * Says why a link stays refused until somebody changes the settings of a node.
  *
- * @returns One of a few words of this module; `undefined` when the link may come up later. Also
- * `undefined` when a node has met itself, where nothing has to be changed, and when two nodes have
- * one id, which the cluster part logs.
+ * @returns One of a fixed set of reasons; `undefined` when the link may come up later. Also
+ *   `undefined` when a node has met itself, where nothing has to be changed, and when two nodes
+ *   have one id, which the cluster part logs.
  */
 export function lastingRefusal(error: unknown): string | undefined {
   if (!isPulsingError(error, "handshake-failed") || error.retryable) return undefined;

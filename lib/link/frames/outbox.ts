@@ -27,12 +27,15 @@ const MAX_ROUNDS = 8;
 const ITEM_ROUNDS = 24;
 
 /**
- * Bytes from which a write that waits for items counts no rounds, and waits until no microtask is
- * left. Counting doubles the microtasks of a fast producer (`bench peers stream`).
+ * The pending bytes at which a write stops counting rounds, and waits until the microtask queue is
+ * empty instead. Counting doubles the microtasks of a fast producer (`bench peers stream`).
  */
 const BURST_BYTES = 512;
 
-/** Bytes from which a write waits for no more items, so that both ends work at the same time. */
+/**
+ * The pending bytes at which a write stops waiting for items, so that both ends work at the same
+ * time.
+ */
 const BATCH_BYTES = 8_192;
 
 /**
@@ -100,7 +103,7 @@ export class Outbox {
     return this.writer.pending + this.#connection.bufferedBytes;
   }
 
-  /** The same without buffers that were handed over, whose memory the peer owns already. */
+  /** The buffered bytes without handed-over buffers, whose memory the peer already owns. */
   get frameBytes(): number {
     return Math.max(0, this.bufferedBytes - this.#handedBytes);
   }

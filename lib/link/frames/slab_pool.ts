@@ -12,8 +12,8 @@ export const HEAD_ROOM = 512;
 const SHORT_BYTES = 65_536;
 
 /**
- * Bytes of a chunk otherwise. Each write may wake the peer, which then sleeps again: on a busy
- * machine that costs more than sending the bytes.
+ * Bytes of a chunk while no small messages share the link. Each write may wake the peer, which then
+ * sleeps again: on a busy machine that costs more than sending the bytes.
  */
 const LONG_BYTES = 524_288;
 
@@ -43,10 +43,15 @@ export class SlabPool {
   readonly #longBytes: number;
   readonly #firstBytes: number;
   readonly #maxSpareBytes: number;
-  /** Unused slabs by length. The shortest fit a short chunk, the next are twice as long each. */
+  /**
+   * Unused slabs by length. The shortest fit a short chunk, and each further size is twice as long.
+   */
   readonly #spare = new Map<number, Uint8Array[]>();
   #spareBytes = 0;
-  /** The lowest `#spareBytes` since {@link SlabPool.dropUnused}: memory not needed since. */
+  /**
+   * The lowest `#spareBytes` since {@link SlabPool.dropUnused}, which is the memory that went
+   * unused.
+   */
   #unusedBytes = 0;
 
   constructor({ chunkBytes, maxSpareBytes }: Limits) {
@@ -115,7 +120,7 @@ export class SlabPool {
     this.#unusedBytes = 0;
   }
 
-  /** Frees slabs of other lengths while the pool is full, for instance after a burst of those. */
+  /** Frees slabs of other lengths while the pool is full, such as after a burst that used them. */
   #makeRoom(byteLength: number): void {
     for (const [length, slabs] of this.#spare) {
       while (length !== byteLength && this.#spareBytes + byteLength > this.#maxSpareBytes) {

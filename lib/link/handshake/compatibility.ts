@@ -1,9 +1,9 @@
 /**
- * Decides whether two nodes fit together, by what they say in the handshake.
+ * Decides whether two nodes are compatible, from their handshake messages.
  *
- * Each function returns why the nodes are not linked, or `undefined` if nothing speaks against it.
- * Both nodes show the message of a rejection, so it speaks of "the dialling node" and "the
- * listening node", never of "this node".
+ * Each function returns why the nodes are not linked, or `undefined` if they are compatible. Both
+ * nodes show the message of a rejection, so it speaks of "the dialling node" and "the listening
+ * node", never of "this node".
  *
  * @module
  */
@@ -34,7 +34,7 @@ export function judge(dialler: Introduction, listener: Introduction): Rejection 
   return judgeRoles(dialler, listener) ?? judgeIdentity(dialler, listener);
 }
 
-/** A cluster has one head, or none: then its nodes gossip. */
+/** Checks that the roles fit: a cluster has exactly one head, or none if its nodes gossip. */
 function judgeRoles(dialler: Introduction, listener: Introduction): Rejection | undefined {
   if (dialler.role === "head" && listener.role === "head") {
     return { reason: "cluster", message: "both nodes are heads, and a cluster has one" };
@@ -45,7 +45,7 @@ function judgeRoles(dialler: Introduction, listener: Introduction): Rejection | 
   return { reason: "cluster", message };
 }
 
-/** A dialler that expects a certain node is not linked to another one at the same address. */
+/** Refuses a node other than the one that the dialler expects at this address. */
 function judgeIdentity(dialler: Introduction, listener: Introduction): Rejection | undefined {
   if (dialler.expects === undefined || dialler.expects === listener.nodeId) return undefined;
   return {
@@ -54,7 +54,7 @@ function judgeIdentity(dialler: Introduction, listener: Introduction): Rejection
   };
 }
 
-/** A node with a passphrase and a node without one refuse each other. */
+/** Refuses the link if only one of the two nodes has a passphrase. */
 export function judgePassphrases(
   dialler: Introduction,
   listener: Introduction,

@@ -35,7 +35,7 @@ export const PROTOCOL: { readonly oldest: number; readonly newest: number } = Ob
   newest: 1,
 });
 
-/** The feature of nodes that know the extensions of values from 15 on, and the view 14. */
+/** The feature flag of nodes that know the value extensions from 15 on, and the view 14. */
 export const VALUE_FORMS = "value-forms";
 
 /** The optional parts of the protocol that this code knows. */
@@ -63,7 +63,10 @@ export interface Introduction extends NodeRecord {
   readonly features: readonly string[];
   /** How much the other side may send in a stream ahead of what this side has consumed. */
   readonly window: Credit;
-  /** The dialler has no other link to this node: if the listener has one, it is dead. */
+  /**
+   * Set if the dialler has no other link to this node. Any link that the listener still has is then
+   * dead.
+   */
   readonly isOnlyLink: boolean;
   /** The node that the dialler expects at this address; absent if any node will do. */
   readonly expects?: NodeId;

@@ -69,7 +69,9 @@ export function openLink(options: OpeningOptions): Promise<Link> {
   });
 }
 
-/** Handles a connection for as long as it lives: the handshake itself, then for its link. */
+/**
+ * Handles a connection for its whole life: runs the handshake, then passes everything to the link.
+ */
 class LinkOpening implements ConnectionHandler, FrameSink {
   readonly #options: OpeningOptions;
   readonly #resolve: (link: Link) => void;
@@ -259,7 +261,8 @@ class LinkOpening implements ConnectionHandler, FrameSink {
   /** Completes the address of a peer that listens on all interfaces and does not know its host. */
   #withHost(peer: Introduction): Introduction {
     if (!isWildcardAddress(peer.addr)) return peer;
-    // A host that was dialled works, whatever its family. One that a peer comes from may not.
+    // A host that was dialled is known to work, whatever its address family. The host from which a
+    // peer connected may not.
     const isUseless = this.#side === "listener" && isOtherFamily(peer.addr, hostOf(this.#address));
     const addr = isUseless ? peer.addr : dialableAddress(peer.addr, this.#address);
     return { ...peer, addr, isLocated: true };
@@ -338,7 +341,10 @@ class LinkOpening implements ConnectionHandler, FrameSink {
     return new HandshakeRejected(rejection, this.#address);
   }
 
-  /** A malformed frame in the handshake means that the peer speaks another protocol, like HTTP. */
+  /**
+   * Returns the error for a failed read. A malformed handshake frame means that the peer speaks
+   * another protocol, such as HTTP.
+   */
   #readError(error: Error): Error {
     return isPulsingError(error, "protocol-violation") ? this.#notPulsing(error) : error;
   }

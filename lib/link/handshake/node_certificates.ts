@@ -67,7 +67,9 @@ export class NodeCertificates {
     return await this.#issuing;
   }
 
-  /** After the clock was set back, the certificate may not be valid yet and is also replaced. */
+  /**
+   * Whether a certificate can still be used. After the clock was set back, it may not be valid yet.
+   */
   #isFresh({ at }: Issued): boolean {
     const age = this.#options.clock.wallTime() - at;
     return age < RENEWED_MS && age >= -BACKDATED_MS;

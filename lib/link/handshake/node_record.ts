@@ -50,8 +50,8 @@ type OptionalFields = Partial<Pick<NodeRecord, OptionalField>>;
 /**
  * Decides for each optional field whether a value from another node is taken.
  *
- * A value that is refused is skipped, the rest of the record counts: a later version may give a
- * field further values.
+ * An invalid value is skipped and the rest of the record is used, since a later version may allow
+ * further values.
  */
 export const OPTIONAL_FIELDS: {
   readonly [Name in OptionalField]-?: (value: unknown) => value is NonNullable<NodeRecord[Name]>;
@@ -75,7 +75,7 @@ export function readNodeRecord(fields: Readonly<Record<string, unknown>>): NodeR
   return { nodeId, addr: fromWireAddress(addr), incarnation, ...optionalFieldsIn(fields) };
 }
 
-/** The record alone, without the other fields of its carrier. */
+/** Extracts the record from an object that has other fields too. */
 export function nodeRecordIn(carrier: NodeRecord): NodeRecord {
   const { nodeId, addr, incarnation } = carrier;
   return { nodeId, addr, incarnation, ...optionalFieldsIn(carrier) };

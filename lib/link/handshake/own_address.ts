@@ -10,7 +10,7 @@ const IPV4_ONLY = "this node listens on IPv4 only but is seen over IPv6, so othe
 /** Finds the IPv4 address of the network interface that has an IPv6 address. */
 export type Ipv4Beside = (ipv6: string) => string | undefined;
 
-/** Decides which address a node tells the others. */
+/** Decides which address a node advertises. */
 export class OwnAddress {
   readonly #logger: Logger;
   readonly #ipv4Beside: Ipv4Beside;
@@ -24,9 +24,9 @@ export class OwnAddress {
   }
 
   /**
-   * Takes the host at which another node sees this one.
+   * Records the host at which another node sees this one.
    *
-   * @returns The address to tell from now on; `undefined` if the current one stays.
+   * @returns The address to advertise from now on; `undefined` if the current one stays.
    */
   seenAs(seen: string, current: string | undefined): string | undefined {
     this.#bound ??= current;

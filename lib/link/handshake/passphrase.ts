@@ -58,7 +58,10 @@ function textsOf({ passphrase, accepted }: Passphrases): Texts {
   return { own, accepted: others, former: [passphrase, ...withBreak] };
 }
 
-/** A text of line breaks only is kept: without them it would mean that there is no passphrase. */
+/**
+ * Removes trailing line breaks. A text of only line breaks is kept, since an empty one means no
+ * passphrase.
+ */
 function withoutLineBreak(passphrase: string): string {
   return passphrase.replace(/[\r\n]+$/, "") || passphrase;
 }

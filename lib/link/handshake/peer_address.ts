@@ -1,5 +1,5 @@
 /**
- * Finds out where a node can be dialled that does not know its own host.
+ * Determines the address of a node that does not know its own host.
  *
  * A node that listens on all interfaces (`0.0.0.0` or `::`) knows its port, but not the host at
  * which others reach it. The other end of a connection knows that host.
@@ -48,16 +48,16 @@ export function dialableAddress(addr: string, remoteAddress: string): string {
   return host === undefined ? addr : formatHostPort({ host, port: own.port });
 }
 
-/** Whether a node that listens on all IPv4 interfaces is seen at an IPv6 host, where it does not. */
+/** Whether a node that listens only on IPv4 is seen at an IPv6 host, where it cannot be dialled. */
 export function isOtherFamily(bound: string | undefined, host: string | undefined): boolean {
   return hostPortOf(bound)?.host === "0.0.0.0" && host !== undefined && IPV6.test(host);
 }
 
 /**
- * Chooses between the known address of a member and the one in news about it.
+ * Chooses between the known address of a member and the one in an update about it.
  *
- * The known one stays if the new one names no host. A node tells such an address until another node
- * has told it its host.
+ * The known one stays if the new one names no host. A node advertises such an address until another
+ * node has told it its host.
  */
 export function updatedAddress(known: string, told: string): string {
   const address = hostPortOf(told);
@@ -70,7 +70,7 @@ export function updatedAddress(known: string, told: string): string {
  * The first host stays, except that a loopback host is replaced by one that other machines reach.
  *
  * @param bound The address on which the node listens.
- * @param current The address that the node tells others at present.
+ * @param current The address that the node currently advertises.
  * @param host The node's host, as the other node sees it.
  * @returns `undefined` if the current address stays.
  */

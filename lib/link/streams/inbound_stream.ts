@@ -110,7 +110,7 @@ export class InboundStream implements StreamSource<unknown> {
     return this.#opening.className ?? "";
   }
 
-  /** The class of the actor that produces the stream, as above, if no read waits for an item. */
+  /** Like `unawaitedClass`, but only while no read waits for an item. */
   get unreadClass(): string | undefined {
     if (this.#opening === undefined || this.#reads.length > 0) return undefined;
     return this.#opening.className ?? "";
@@ -190,7 +190,8 @@ export class InboundStream implements StreamSource<unknown> {
 
   #take(): unknown {
     const item = this.#arrived[this.#taken++] as ArrivedItem; // the caller has checked
-    // Also before the end, which a consumer that is slower than its producer never reaches.
+    // Compact the list before its end too, which a consumer that is slower than its producer never
+    // reaches.
     if (2 * this.#taken >= this.#arrived.length) {
       this.#arrived = this.#arrived.slice(this.#taken);
       this.#taken = 0;

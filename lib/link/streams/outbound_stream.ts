@@ -22,8 +22,8 @@ const MAX_RUN_MS = 20;
 const BATCH_MS = 1;
 
 /**
- * Items of a burst between two looks at the clock. A look costs up to a quarter of an item
- * (`bench peers stream`).
+ * The number of items in a burst between two clock readings. A reading costs up to a quarter of an
+ * item (`bench peers stream`).
  */
 const ITEMS_PER_LOOK = 4;
 
@@ -98,7 +98,7 @@ export class OutboundStream {
     this.#beginRun();
     while (this.#credit.isOpen) {
       if (this.#isPauseDue) {
-        // A timer: Deno polls sockets only rarely while deferred callbacks are pending.
+        // Use a timer, because Deno rarely polls sockets while deferred callbacks are pending.
         await new Promise<void>((resolve) => this.#pause = clock.setTimer(resolve, 0));
         if (this.#isOver) return;
         this.#beginRun();
@@ -148,8 +148,11 @@ export class OutboundStream {
   }
 
   /**
-   * The first item is written before the producer goes on, which may compute for long. The first
-   * after a wait leaves with the other frames of its turn, and the following ones leave together.
+   * Decides when an item is written.
+   *
+   * The first item is written before the producer continues, since it may then compute for a long
+   * time. The first item after a wait leaves with the other frames of its turn, and the following
+   * ones are batched.
    */
   #batch(now: number): void {
     const { writer } = this.#link;
@@ -172,7 +175,7 @@ export class OutboundStream {
     });
   }
 
-  /** Goes on after a write, which may have run in the context of any other call. */
+  /** Resumes the producer after a write, which may have run in the context of any other call. */
   #resume(): void {
     outsideCalls(() => this.start());
   }

@@ -1,10 +1,10 @@
-/** Streams that arrive as what they were: a `ReadableStream`, or a `Readable` of Node. */
+/** Streams that keep their type when they are sent: a `ReadableStream`, or a `Readable` of Node. */
 
 import { type StreamSource, toWebStream } from "../../actor/reply_stream.ts";
 import type { StreamForm } from "../../wire/codec_hooks.ts";
 import { hasNodeReader, isNodeReadable, makeNodeReadable } from "../../world/node_readable.ts";
 
-/** A stream in its form. */
+/** A received stream of one of these types. */
 export interface FormedStream {
   readonly stream: object;
   /** Whether anybody has begun to read it. */
@@ -40,12 +40,14 @@ export function inForm(source: StreamSource<unknown>, form: string): FormedStrea
   }
 }
 
-/** Every way to read a web stream locks it first. */
+/**
+ * Wraps a web stream. It has a reader if it is locked, since every way of reading locks it first.
+ */
 function web(stream: ReadableStream<unknown>): FormedStream {
   return { stream, hasReader: () => stream.locked };
 }
 
-/** Whether a web stream has readers of the mode `"byob"`, which only a reader can tell. */
+/** Whether a web stream supports `"byob"` readers. The only way to find out is to request one. */
 function hasByteReaders(stream: ReadableStream<unknown>): boolean {
   try {
     stream.getReader({ mode: "byob" }).releaseLock();

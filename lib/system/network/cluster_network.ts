@@ -121,7 +121,7 @@ export class ClusterNetwork implements Network {
     const { logger, passphrase } = this.#options;
     const warning = passphrase === undefined
       ? "listening without authentication: every host that reaches it can call actors"
-      : "listening authenticated, not encrypted: anyone on the network path can read and change messages";
+      : "listening authenticated, not encrypted: anyone in between can read and change messages";
     logger.warn(warning, { address });
   }
 

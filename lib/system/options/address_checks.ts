@@ -64,7 +64,7 @@ export function checkMeetingPoint(options: InitOptions): void {
     const headOption = isHeadNode ? "isHeadNode" : "headAddr";
     const other = seeds.length > 0 ? "seeds" : headOption;
     throw new TypeError(
-      `Cannot set both "meetingPoint" and "${other}": they are alternative ways to find the cluster`,
+      `Cannot set both "meetingPoint" and "${other}": choose one way to find the cluster`,
     );
   }
   if (joinTimeoutMs !== 0) return;

@@ -83,7 +83,7 @@ export class WaitingCalls {
 
 function tooMany(path: ActorPath, maxCalls: number): PulsingRuntimeError {
   return new PulsingRuntimeError(
-    `Cannot call "${path}": no actor has the name, and ${maxCalls} calls are already waiting for names`,
+    `Cannot call "${path}": no actor has the name, and ${maxCalls} calls already wait for names`,
     { kind: "limit-exceeded", retryable: true, actor: path },
   );
 }

@@ -24,7 +24,7 @@ export function setWorkerLauncher(loadLauncher: () => Promise<WorkerLauncher>): 
 export async function workerLauncher(): Promise<WorkerLauncher> {
   if (load !== undefined) return await load();
   throw new PulsingRuntimeError(
-    "Cannot start worker: no thread launcher is set, import the package through its main entry point",
+    "Cannot start worker: no thread launcher is set, import the package's main module",
     {
       kind: "unsupported",
     },

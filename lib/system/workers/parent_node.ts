@@ -409,7 +409,8 @@ const STILL_IMPORTED =
  */
 function spawnedByImport(className: string): PulsingRuntimeError {
   return new PulsingRuntimeError(
-    `Cannot spawn class "${className}" in a worker: the spawn comes from a module that a worker is importing, ${MAIN_GUARD}`,
+    `Cannot spawn class "${className}" in a worker: the spawn comes from a module that a ` +
+      `worker is importing, ${MAIN_GUARD}`,
     { kind: "unsupported" },
   );
 }
