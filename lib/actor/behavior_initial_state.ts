@@ -14,8 +14,8 @@ export function initialStateFactory<S>(init: S | (() => S)): () => S {
   if (!isCopied(init)) {
     const name = init.constructor?.name ?? "a class";
     throw new TypeError(
-      `Cannot make behavior: actors would share its initial state, an instance of ${name}, pass a ` +
-        "function that makes it",
+      `Cannot make behavior: actors would share its initial state, an instance of ${name}, ` +
+        "pass a function that makes it",
     );
   }
   const first = copyOf(init);

@@ -99,7 +99,7 @@ test("a meeting point that is never left holds a shutdown up for its time and no
   assert.equal(isDown, false);
   await clock.advance(1);
   assert.equal(isDown, true);
-  assert.ok(logger.lines.some(([level, text]) => level === "warn" && /not left/.test(text)));
+  assert.ok(logger.lines.some(([level, text]) => level === "warn" && /could not leave/.test(text)));
 });
 
 test("a meeting point does not go with another way to the others, nor without an address", async () => {

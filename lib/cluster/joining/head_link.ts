@@ -122,8 +122,8 @@ export class HeadLink {
   /** Dials the addresses of the head, one after the other. */
   async #dial({ deadline, signal }: Attempt): Promise<Link | Error> {
     const { links, headAddr, onHead, initialSync } = this.#options;
-    // This is needed only for its address family. A head address that leads back to this node must
-    // still be dialled, so that it is detected.
+    // The own address is passed only for its address family. A head address that leads back to
+    // this node must still be dialled, so that it is detected.
     const { address = "" } = this.#options.node;
     const own = isWildcardAddress(address) ? address : undefined;
     const lookup = { ...this.#options, seeds: [headAddr], own, signal };

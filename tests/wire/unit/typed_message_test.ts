@@ -72,7 +72,7 @@ test("Message.empty has no type and no bytes", () => {
 
 test("Message refuses a type that is no text and a payload that is no Uint8Array", () => {
   assert.throws(() => Message.pack(7 as unknown as string, 1), TypeError);
-  assert.throws(() => Message.single("T", [1] as unknown as Uint8Array), /no Uint8Array/);
+  assert.throws(() => Message.single("T", [1] as unknown as Uint8Array), /not a Uint8Array/);
 });
 
 test("a stream message has no payload, and others have no stream", () => {
