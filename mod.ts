@@ -328,7 +328,7 @@ export type {
   DeathReport,
   ErrorReport,
   RunningReport,
-} from "./lib/system/trouble_reports.ts";
+} from "./lib/system/diagnostic_reports.ts";
 export type { ByteCounters } from "./lib/link/sent_byte_counters.ts";
 export type { CellState } from "./lib/actor/cell/actor_lifecycle.ts";
 export type { Interceptor, NextCall } from "./lib/actor/calls/interceptors.ts";

@@ -433,7 +433,7 @@ export class PulsingTimeoutError extends PulsingActorError {
  *
  * @category Errors
  *
- * @example Refuse an operation for good
+ * @example Refuse an operation permanently
  * ```ts
  * import * as pul from "@pulsing/core";
  * import assert from "node:assert/strict";

@@ -116,8 +116,8 @@ export class Cluster {
       clock: node.clock,
       links,
       changes,
-      askAll: (nodeId) => this.#driver.handle((view, now) => view.askAll(nodeId, now)),
-      hasToldAll: (nodeId) => this.#view.hasToldAll(nodeId),
+      requestState: (nodeId) => this.#driver.handle((view, now) => view.requestState(nodeId, now)),
+      hasStateOf: (nodeId) => this.#view.hasStateOf(nodeId),
     });
     this.#initialSync = initialSync;
     this.#joining = new Joining({

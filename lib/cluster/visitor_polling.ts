@@ -44,7 +44,7 @@ export interface VisitorPollingOptions {
 export class VisitorPolling {
   readonly #options: VisitorPollingOptions;
   /** The link to the member that has answered last. */
-  #informant: Link | undefined = undefined;
+  #contact: Link | undefined = undefined;
   #failure: Error | undefined = undefined;
 
   constructor(options: VisitorPollingOptions) {
@@ -72,17 +72,17 @@ export class VisitorPolling {
     for (;;) {
       const pacedMs = Math.min(maxMs, perMemberMs * cluster.reachable().length);
       await sleep(node.clock, Math.max(ASK_INTERVAL_MS, pacedMs), signal);
-      if (this.#informant && await this.#ask(this.#informant, ASK_INTERVAL_MS, signal)) continue;
+      if (this.#contact && await this.#ask(this.#contact, ASK_INTERVAL_MS, signal)) continue;
       this.#failure = await this.#search(LOST_AFTER_MS).then(() => undefined, asError);
     }
   }
 
   async #search(timeoutMs: number): Promise<void> {
-    this.#informant = undefined;
+    this.#contact = undefined;
     const over = new AbortController();
     const timer = this.#options.node.clock.setTimer(() => over.abort(silent()), timeoutMs);
     const failures = await this.#tryAll(over).finally(() => timer.cancel());
-    if (this.#informant !== undefined) return;
+    if (this.#contact !== undefined) return;
     const reasons = [...failures].slice(0, 3).map(([at, { message }]) => `${at} (${message})`);
     throw new PulsingRuntimeError(`Cannot reach the cluster: ${reasons.join(", ")}`, {
       kind: "join-failed",
@@ -122,17 +122,17 @@ export class VisitorPolling {
       throw unanswered("it is a follower, and its head does not answer");
     }
     if (!await this.#ask(link, Infinity, signal)) throw unanswered("the link has ended");
-    this.#informant ??= link;
+    this.#contact ??= link;
   }
 
   /** Returns whether the member has sent its complete state in time. */
   async #ask(link: Link, timeoutMs: number, signal: AbortSignal): Promise<boolean> {
     if (!link.isOpen) return false;
     const { view, cluster } = this.#options;
-    view.askAll(link.nodeId);
+    view.requestState(link.nodeId);
     for (const { message } of view.takeOutgoing()) link.control(message);
-    await cluster.until(() => view.hasToldAll(link.nodeId) || !link.isOpen, timeoutMs, signal);
-    return view.hasToldAll(link.nodeId);
+    await cluster.until(() => view.hasStateOf(link.nodeId) || !link.isOpen, timeoutMs, signal);
+    return view.hasStateOf(link.nodeId);
   }
 }
 

@@ -4,7 +4,7 @@ import type { CallOptions } from "../actor/calls/call_options.ts";
 import { isPulsingError, PulsingRuntimeError } from "../errors.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
 import { isLongBlock, isStarved } from "../system/node_log.ts";
-import type { BlockReport } from "../system/trouble_reports.ts";
+import type { BlockReport } from "../system/diagnostic_reports.ts";
 import { actorName } from "./actor_rows.ts";
 import { coreOf, findNode } from "./node_lookup.ts";
 import type { Located, Snapshot } from "./snapshot.ts";

@@ -15,7 +15,7 @@ import {
   type DeathReport,
   ITS_READER,
   type RunningReport,
-} from "../system/trouble_reports.ts";
+} from "../system/diagnostic_reports.ts";
 import { type ActorRow, compareText, sortActors } from "./actor_rows.ts";
 import { sum } from "./number_formats.ts";
 import type { Findings, NodePoller } from "./node_poller.ts";

@@ -2,8 +2,8 @@
 
 import { isStarved } from "../system/node_log.ts";
 import type { ReportQuery } from "../system/node_report.ts";
-import { isFailing, isOverloaded, isTroubled } from "../system/telemetry/actor_load.ts";
-import { ITS_READER, type RunningReport } from "../system/trouble_reports.ts";
+import { isFailing, isOverloaded, needsAttention } from "../system/telemetry/actor_load.ts";
+import { ITS_READER, type RunningReport } from "../system/diagnostic_reports.ts";
 import { actorName, type ActorRow, labelOf } from "./actor_rows.ts";
 import { blockCause, delayTone, recentBlocks, runnerName } from "./causes.ts";
 import { age, ago, count, counted, duration, percent, sum } from "./number_formats.ts";
@@ -66,7 +66,7 @@ export function troublesIn(snapshot: Snapshot, now: number): Trouble[] {
 export function uncheckedIn(snapshot: Snapshot): string | undefined {
   const { actors, totals, running, runningCount } = snapshot;
   const mayHideTroubled = totals.actors > actors.length && actors.length > 0 &&
-    actors.every((one) => isTroubled(one, one.mailboxDepth));
+    actors.every((one) => needsAttention(one, one.mailboxDepth));
   const mayHideLong = runningCount > running.length && running.every((one) => one.ageMs >= LONG_MS);
   return [
     mayHideTroubled &&

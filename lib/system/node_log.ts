@@ -22,7 +22,7 @@ import {
   writeEntry,
 } from "../world/logger.ts";
 import type { DeadLetterReport, WarningReport } from "./node_report.ts";
-import type { BlockReport, DeathReport } from "./trouble_reports.ts";
+import type { BlockReport, DeathReport } from "./diagnostic_reports.ts";
 
 /** How many warnings a node remembers, and how many dead letters. */
 const REMEMBERED = 50;

@@ -10,7 +10,7 @@
 import type { CellState } from "../actor/cell/actor_lifecycle.ts";
 import type { ActorId, ActorPath, NodeId } from "../address.ts";
 import type { ByteCounters } from "../link/sent_byte_counters.ts";
-import type { BlockReport, DeathReport, ErrorReport, RunningReport } from "./trouble_reports.ts";
+import type { BlockReport, DeathReport, ErrorReport, RunningReport } from "./diagnostic_reports.ts";
 
 /**
  * The state of one actor, as its node reports it.

@@ -76,7 +76,7 @@ export class MirroredView implements ClusterView {
     return undefined;
   }
 
-  hasToldAll(): boolean {
+  hasStateOf(): boolean {
     return false;
   }
 
@@ -110,7 +110,7 @@ export class MirroredView implements ClusterView {
   updateSelf(): void {}
   linkUp(): void {}
   linkLost(): void {}
-  askAll(): void {}
+  requestState(): void {}
   unreachable(): void {}
   refute(): void {}
   tick(): void {}

@@ -6,7 +6,7 @@ import type { Clock } from "./clock.ts";
 const SLICE_MS = 5;
 
 /** The number of steps between two clock readings. A reading costs as much as a stream item. */
-const STEPS_PER_LOOK = 64;
+const STEPS_PER_CLOCK_READING = 64;
 
 /**
  * Measures how long work has run in the current turn of the event loop.
@@ -33,7 +33,7 @@ export class TimeSlice {
   /** Like {@link TimeSlice.pause}, for work that comes in many small steps. */
   step(count = 1): Promise<void> | undefined {
     this.#steps += count;
-    if (this.#steps < STEPS_PER_LOOK) return undefined;
+    if (this.#steps < STEPS_PER_CLOCK_READING) return undefined;
     const pause = this.pause();
     if (pause === undefined) this.#steps = 0;
     return pause;

@@ -7,7 +7,7 @@ import { age, count, duration } from "../../survey/number_formats.ts";
 import { gapIn, type Located } from "../../survey/snapshot.ts";
 import { Survey } from "../../survey/survey.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
-import type { RunningReport } from "../../system/trouble_reports.ts";
+import type { RunningReport } from "../../system/diagnostic_reports.ts";
 import type { Command, Invocation } from "../command.ts";
 import { CommandError, type Outcome } from "../exit_codes.ts";
 import { toned } from "../text/style.ts";

@@ -7,7 +7,7 @@ import type { Clock } from "../../world/clock.ts";
 import type { ChangeNotifier } from "../change_notifier.ts";
 
 /** How often to check again on a member that does not answer, in milliseconds. */
-const LOOK_AGAIN_MS = 1_000;
+const RETRY_INTERVAL_MS = 1_000;
 
 /** Maximum number of members that are asked at the same time; one answer is enough. */
 const MAX_ASKED = 3;
@@ -19,9 +19,9 @@ export interface InitialSyncOptions {
   /** Notifies of links, and of members that have sent their state. */
   readonly changes: ChangeNotifier;
   /** Asks a linked member for everything that it knows, unless that was asked a moment ago. */
-  askAll(nodeId: NodeId): void;
+  requestState(nodeId: NodeId): void;
   /** Whether a member has sent its complete state. */
-  hasToldAll(nodeId: NodeId): boolean;
+  hasStateOf(nodeId: NodeId): boolean;
 }
 
 /** Asks linked members for everything that they know, and waits for their answers. */
@@ -39,11 +39,11 @@ export class InitialSync {
    * @throws The signal's reason.
    */
   async of(nodeId: NodeId, signal: AbortSignal): Promise<void> {
-    const { links, changes, askAll, hasToldAll } = this.#options;
-    while (!hasToldAll(nodeId)) {
+    const { links, changes, requestState, hasStateOf } = this.#options;
+    while (!hasStateOf(nodeId)) {
       if (links.get(nodeId) === undefined) throw lostTooEarly(nodeId);
-      askAll(nodeId);
-      await changes.next(LOOK_AGAIN_MS, signal);
+      requestState(nodeId);
+      await changes.next(RETRY_INTERVAL_MS, signal);
     }
   }
 
@@ -54,15 +54,15 @@ export class InitialSync {
    * @throws The signal's reason.
    */
   async ofAny(waitMs: number, signal: AbortSignal): Promise<boolean> {
-    const { clock, changes, askAll, hasToldAll } = this.#options;
+    const { clock, changes, requestState, hasStateOf } = this.#options;
     const end = clock.now() + waitMs;
     for (;;) {
       const members = this.#linkedMembers;
-      if (members.some((nodeId) => hasToldAll(nodeId))) return true;
-      for (const nodeId of members.slice(0, MAX_ASKED)) askAll(nodeId);
+      if (members.some((nodeId) => hasStateOf(nodeId))) return true;
+      for (const nodeId of members.slice(0, MAX_ASKED)) requestState(nodeId);
       const remainingMs = end - clock.now();
       if (remainingMs <= 0) return false;
-      await changes.next(Math.min(remainingMs, LOOK_AGAIN_MS), signal);
+      await changes.next(Math.min(remainingMs, RETRY_INTERVAL_MS), signal);
     }
   }
 
@@ -79,7 +79,7 @@ export class InitialSync {
     while (!await this.ofAny(0, signal) && this.#linkedMembers.length > 0) {
       const remainingMs = end - clock.now();
       if (remainingMs <= 0) throw notTold(timeoutMs);
-      await changes.next(Math.min(remainingMs, LOOK_AGAIN_MS), signal);
+      await changes.next(Math.min(remainingMs, RETRY_INTERVAL_MS), signal);
     }
   }
 

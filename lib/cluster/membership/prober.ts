@@ -58,7 +58,7 @@ type Reason =
   /** It has its turn. */
   | "turn"
   /** Something has indicated that it may be unreachable. */
-  | "doubt"
+  | "recheck"
   /** Its time to refute a suspicion has ended. */
   | "final";
 
@@ -86,7 +86,7 @@ interface HelperProbe {
 }
 
 /** The most rechecks that run at the same time; others wait. */
-const MAX_DOUBTS = 3;
+const MAX_RECHECKS = 3;
 
 /** Maximum number of probes for other nodes; further requests are ignored. */
 const MAX_HELPER_PROBES = 1_024;
@@ -109,7 +109,7 @@ export class Prober {
   readonly #probes = new Map<number, Probe>();
   readonly #helperProbes = new Map<number, HelperProbe>();
   /** Members that wait for their recheck. */
-  readonly #doubts = new Set<NodeId>();
+  readonly #rechecks = new Set<NodeId>();
   /** Members that were rechecked because of a failed dial, and for no other reason since. */
   readonly #undialable = new Set<NodeId>();
   #nextTurnAt: number;
@@ -150,10 +150,10 @@ export class Prober {
   }
 
   /** Probes a member before its turn, because it may be unreachable. */
-  doubt(nodeId: NodeId, now: number): void {
+  recheck(nodeId: NodeId, now: number): void {
     this.#undialable.delete(nodeId);
     if (this.#isProbed(nodeId)) return;
-    this.#doubts.add(nodeId);
+    this.#rechecks.add(nodeId);
     this.#probeDoubts(now);
   }
 
@@ -163,9 +163,9 @@ export class Prober {
    * Each probe dials again. Living members behind NAT would otherwise be rechecked endlessly, and
    * the recheck of a lost link would wait behind them.
    */
-  doubtOnce(nodeId: NodeId, now: number): void {
+  recheckOnce(nodeId: NodeId, now: number): void {
     if (this.#undialable.has(nodeId) || this.#isProbed(nodeId)) return;
-    this.doubt(nodeId, now);
+    this.recheck(nodeId, now);
     this.#undialable.add(nodeId);
   }
 
@@ -184,7 +184,7 @@ export class Prober {
   /** Ends all probes of a member that is dead or has left. */
   cancel(nodeId: NodeId): void {
     this.#undialable.delete(nodeId);
-    this.#doubts.delete(nodeId);
+    this.#rechecks.delete(nodeId);
     for (const [seq, probe] of this.#probes) {
       if (probe.target === nodeId) this.#probes.delete(seq);
     }
@@ -247,16 +247,16 @@ export class Prober {
   }
 
   #probeDoubts(now: number): void {
-    if (this.#doubts.size === 0) return;
+    if (this.#rechecks.size === 0) return;
     let underWay = 0;
-    for (const { reason } of this.#probes.values()) if (reason === "doubt") underWay++;
-    if (underWay >= MAX_DOUBTS) return;
+    for (const { reason } of this.#probes.values()) if (reason === "recheck") underWay++;
+    if (underWay >= MAX_RECHECKS) return;
     // Lost links first: one of them may be the only way to the cluster.
     const rank = (nodeId: NodeId) => Number(this.#undialable.has(nodeId));
-    for (const nodeId of [...this.#doubts].sort((one, other) => rank(one) - rank(other))) {
-      if (underWay >= MAX_DOUBTS) return;
-      this.#doubts.delete(nodeId);
-      this.#begin(nodeId, "doubt", now);
+    for (const nodeId of [...this.#rechecks].sort((one, other) => rank(one) - rank(other))) {
+      if (underWay >= MAX_RECHECKS) return;
+      this.#rechecks.delete(nodeId);
+      this.#begin(nodeId, "recheck", now);
       underWay++;
     }
   }

@@ -74,9 +74,9 @@ export interface ClusterView {
   /** Another node has declared an incarnation of this one dead, which this one refutes. */
   refute(incarnation: number, now: number): void;
   /** Asks a linked member for everything that it knows, unless that was asked a moment ago. */
-  askAll(nodeId: NodeId, now: number): void;
+  requestState(nodeId: NodeId, now: number): void;
   /** Whether a member has sent its complete state since it was asked. */
-  hasToldAll(nodeId: NodeId): boolean;
+  hasStateOf(nodeId: NodeId): boolean;
   /** A message of another node has arrived; it is not checked yet. */
   receive(from: NodeId, value: unknown, now: number): void;
   /** Does everything that is due. */

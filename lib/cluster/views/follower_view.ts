@@ -83,7 +83,7 @@ export class FollowerView extends ViewTables implements ClusterView {
     this.linkLost(nodeId, at);
   }
 
-  askAll(nodeId: NodeId, at: number): void {
+  requestState(nodeId: NodeId, at: number): void {
     const now = this.advance(at);
     if (nodeId === this.#head?.nodeId) this.#askHead(nodeId, now);
   }

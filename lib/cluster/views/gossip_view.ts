@@ -25,7 +25,7 @@ import type { ClusterView } from "./cluster_view.ts";
 import { type ViewOptions, ViewTables } from "./view_tables.ts";
 
 /** Number of members that probe a new suspect, for each confirmation that is expected. */
-const WITNESSES = 3;
+const PROBERS_PER_CONFIRMATION = 3;
 
 /** Time between two comparisons while members come back from the dead, in milliseconds. */
 const HEALING_INTERVAL_MS = 1_000;
@@ -48,7 +48,7 @@ export class GossipView extends ViewTables implements ClusterView {
   /** Until when this node counts as new; `Infinity` before its first link. */
   #newUntil = Infinity;
   /** The nodes that synchronized with this one before it had the complete state itself. */
-  readonly #early = new Set<NodeId>();
+  readonly #earlyJoiners = new Set<NodeId>();
 
   constructor(options: ViewOptions) {
     super(options);
@@ -82,7 +82,7 @@ export class GossipView extends ViewTables implements ClusterView {
     if (isFirst && this.self.incarnation > 0) this.broadcast({ kind: "member", member: this.self });
     const isAsked = this.fullComparisons.isOpen(peer.nodeId);
     if (isAsked) this.fullComparisons.giveUp(peer.nodeId); // the rest went to an older link
-    if (isAsked || isFirst && isDialler) this.#askAll(peer.nodeId, now);
+    if (isAsked || isFirst && isDialler) this.#requestState(peer.nodeId, now);
     // Compare even with a known member, so that nodes joining elsewhere at the same time are found
     // at once.
     else if (isDialler) this.#compareWith(peer.nodeId);
@@ -92,14 +92,14 @@ export class GossipView extends ViewTables implements ClusterView {
   linkLost(nodeId: NodeId, at: number): void {
     const now = this.advance(at);
     this.fullComparisons.giveUp(nodeId);
-    if (this.membership.get(nodeId)?.status === "alive") this.#prober.doubt(nodeId, now);
+    if (this.membership.get(nodeId)?.status === "alive") this.#prober.recheck(nodeId, now);
   }
 
   unreachable(nodeId: NodeId, at: number, failure?: DialFailure): void {
     const now = this.advance(at);
     this.#prober.unreachable(nodeId, now, failure);
     this.fullComparisons.giveUp(nodeId);
-    if (this.membership.get(nodeId)?.status === "alive") this.#prober.doubtOnce(nodeId, now);
+    if (this.membership.get(nodeId)?.status === "alive") this.#prober.recheckOnce(nodeId, now);
   }
 
   refute(incarnation: number, at: number): void {
@@ -107,8 +107,8 @@ export class GossipView extends ViewTables implements ClusterView {
     this.#passOn(this.membership.merge({ ...this.self, status: "dead", incarnation }, now), now);
   }
 
-  askAll(nodeId: NodeId, at: number): void {
-    this.#askAll(nodeId, this.advance(at));
+  requestState(nodeId: NodeId, at: number): void {
+    this.#requestState(nodeId, this.advance(at));
   }
 
   /** Merges the updates in a message, then answers it. */
@@ -119,7 +119,7 @@ export class GossipView extends ViewTables implements ClusterView {
     this.#mergeUpdates(from, message, now);
     this.addresses.heard(from, now);
     this.#answer(from, message, now);
-    if (this.#early.size > 0 && !this.fullComparisons.isAnyOpen) this.#tellEarly();
+    if (this.#earlyJoiners.size > 0 && !this.fullComparisons.isAnyOpen) this.#resyncEarlyJoiners();
   }
 
   tick(at: number): void {
@@ -160,7 +160,7 @@ export class GossipView extends ViewTables implements ClusterView {
     for (const { nodeId, status } of this.addresses.linked(peer, now)) {
       const isKnown = isDialler && status === "suspect"; // all that a probe would show
       const dead = isKnown ? this.declareDeadIfReplaced(nodeId, now) : undefined;
-      if (dead === undefined) this.#prober.doubt(nodeId, now);
+      if (dead === undefined) this.#prober.recheck(nodeId, now);
       else this.#passOn(dead, now);
     }
   }
@@ -214,7 +214,7 @@ export class GossipView extends ViewTables implements ClusterView {
         this.#correct(from, message.members);
         return this.#prober.onProbeFor(from, message.seq, message.target, now);
       case "sync":
-        if (this.fullComparisons.isAnyOpen) this.#early.add(from);
+        if (this.fullComparisons.isAnyOpen) this.#earlyJoiners.add(from);
         for (const one of this.antiEntropy.answerSync(message.digest)) this.sendOverLink(from, one);
         return this.#letRefute(from);
       case "summary":
@@ -305,7 +305,7 @@ export class GossipView extends ViewTables implements ClusterView {
     if (nodeId !== undefined) this.#compareWith(nodeId);
   }
 
-  #askAll(nodeId: NodeId, now: number): void {
+  #requestState(nodeId: NodeId, now: number): void {
     const sync = this.fullComparisons.begin(nodeId, now);
     if (sync !== undefined) this.#dissemination.send(nodeId, sync, this.ownLoad);
   }
@@ -313,9 +313,9 @@ export class GossipView extends ViewTables implements ClusterView {
   /**
    * Synchronizes again with the nodes that joined through this one while its state was incomplete.
    */
-  #tellEarly(): void {
-    for (const nodeId of this.#early) this.#compareWith(nodeId);
-    this.#early.clear();
+  #resyncEarlyJoiners(): void {
+    for (const nodeId of this.#earlyJoiners) this.#compareWith(nodeId);
+    this.#earlyJoiners.clear();
   }
 
   #compareWith(nodeId: NodeId): void {
@@ -350,7 +350,7 @@ export class GossipView extends ViewTables implements ClusterView {
       this.memberGone(change);
     } else if (nodeId === this.self.nodeId) {
       this.#prober.health.adjust(1); // it was suspected, so it may be slow
-    } else if (change.status === "suspect") this.#witness(nodeId, now);
+    } else if (change.status === "suspect") this.#recheckSuspect(nodeId, now);
     if (this.membership.revivals > this.#revivalsSeen) this.#heal(now);
   }
 
@@ -363,10 +363,10 @@ export class GossipView extends ViewTables implements ClusterView {
   }
 
   /** Lets a few random members probe a new suspect, so that the suspicion is decided sooner. */
-  #witness(nodeId: NodeId, now: number): void {
-    const wanted = WITNESSES * (this.settings.suspicionMultiplier - 2);
+  #recheckSuspect(nodeId: NodeId, now: number): void {
+    const wanted = PROBERS_PER_CONFIRMATION * (this.settings.suspicionMultiplier - 2);
     const isChosen = randomFraction(this.#random) * this.membership.ring.size < wanted;
-    if (isChosen) this.#prober.doubt(nodeId, now);
+    if (isChosen) this.#prober.recheck(nodeId, now);
   }
 
   /** What helpers are told about a suspect: they may know that it has refuted. */

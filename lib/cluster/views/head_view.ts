@@ -81,7 +81,7 @@ export class HeadView extends ViewTables implements ClusterView {
   }
 
   /** Does nothing: followers send their state to the head when they link to it. */
-  askAll(): void {}
+  requestState(): void {}
 
   receive(from: NodeId, value: unknown, at: number): void {
     const message = readMessage(value);

@@ -195,7 +195,7 @@ export abstract class ViewTables {
     return ignored;
   }
 
-  hasToldAll(nodeId: NodeId): boolean {
+  hasStateOf(nodeId: NodeId): boolean {
     return this.fullComparisons.hasEnded(nodeId);
   }
 

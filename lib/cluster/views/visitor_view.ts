@@ -39,14 +39,14 @@ export class VisitorView extends ViewTables implements ClusterView {
   /**
    * Requests a member's state. A slow member is not asked again until its summaries have arrived.
    */
-  askAll(nodeId: NodeId): void {
+  requestState(nodeId: NodeId): void {
     if ((this.#answers.get(nodeId)?.summaries.size ?? BUCKETS) < BUCKETS) return;
     this.#answers.set(nodeId, { summaries: new Map(), missingNames: 0 });
     // Send no hashes, since they do not show that a member has become suspect.
     this.sendOverLink(nodeId, { kind: "sync", digest: [] });
   }
 
-  override hasToldAll(nodeId: NodeId): boolean {
+  override hasStateOf(nodeId: NodeId): boolean {
     const answer = this.#answers.get(nodeId);
     return answer?.summaries.size === BUCKETS && answer.missingNames === 0;
   }
@@ -68,7 +68,7 @@ export class VisitorView extends ViewTables implements ClusterView {
       this.antiEntropy.answerNames(message.lists, false); // removes the names that have stopped
       answer.missingNames--;
     }
-    if (this.hasToldAll(from)) this.#answered++;
+    if (this.hasStateOf(from)) this.#answered++;
   }
 
   linkLost(nodeId: NodeId): void {

@@ -5,7 +5,7 @@ import { actorName, type ActorRow, formOf, labelOf } from "../../survey/actor_ro
 import { callTrees, type TreeCall } from "../../survey/call_trees.ts";
 import { counted, duration } from "../../survey/number_formats.ts";
 import type { Located } from "../../survey/snapshot.ts";
-import type { ErrorReport } from "../../system/trouble_reports.ts";
+import type { ErrorReport } from "../../system/diagnostic_reports.ts";
 import { type Html, markup } from "../page/html.ts";
 import { card, empty, link, note, table, time, toned } from "../page/parts.ts";
 import type { Scene, View } from "../view.ts";

@@ -12,7 +12,7 @@
  * 1. Declare the field in {@link NodeRecord}. It must be optional, because nodes of older versions
  *    do not send it.
  * 2. Add its check to {@link OPTIONAL_FIELDS}; without a check this file does not compile. The
- *    check must also limit the size of the value: the record is sent with every piece of news of
+ *    check must also limit the size of the value: the record is sent with every update about
  *    the node.
  * 3. A value that is known from the start is set in {@link firstRecord}. A value that changes later
  *    is set with `Cluster.updateRecord({ field: value })`, which tells all members.

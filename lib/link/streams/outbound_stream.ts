@@ -25,7 +25,7 @@ const BATCH_MS = 1;
  * The number of items in a burst between two clock readings. A reading costs up to a quarter of an
  * item (`bench peers stream`).
  */
-const ITEMS_PER_LOOK = 4;
+const ITEMS_PER_CLOCK_READING = 4;
 
 /** Reads an iterator of this node and sends its items, as fast as the consumer gives credit. */
 export class OutboundStream {
@@ -138,8 +138,9 @@ export class OutboundStream {
       this.fail(error);
     }
     if (this.#isOver || this.#transfer !== undefined) return false;
-    if (link.writer.isInBurst && this.#sequence % ITEMS_PER_LOOK !== 1) link.writer.expectItem();
-    else {
+    if (link.writer.isInBurst && this.#sequence % ITEMS_PER_CLOCK_READING !== 1) {
+      link.writer.expectItem();
+    } else {
       const now = link.clock.now();
       this.#batch(now);
       this.#isPauseDue = now >= this.#pausesAt;

@@ -19,7 +19,7 @@ import type { Clock } from "../../world/clock.ts";
 const WORKER_STOP_FACTOR = 3;
 
 /** The grace period for hooks when calls have used up the timeout: a share of it, and a maximum. */
-const LAST_MOMENT = { share: 0.2, mostMs: 400 };
+const GRACE_PERIOD = { share: 0.2, mostMs: 400 };
 
 /** The time for the stop of a single actor: each part of it has the whole timeout. */
 export function usualStopTime(timeoutMs: number): StopTime {
@@ -33,14 +33,14 @@ export function usualStopTime(timeoutMs: number): StopTime {
 /** The time that is left of a shutdown: all actors, and all parts of their stops, share it. */
 export class ShutdownDeadline implements StopTime {
   readonly #clock: Clock;
-  readonly #lastMomentMs: number;
+  readonly #gracePeriodMs: number;
   #callsEndAt: number;
   #endsAt: number;
 
   /** @param timeoutMs `limits.shutdownTimeoutMs`, or what is left of it. */
   constructor(clock: Clock, timeoutMs: number) {
     this.#clock = clock;
-    this.#lastMomentMs = Math.min(LAST_MOMENT.share * timeoutMs, LAST_MOMENT.mostMs);
+    this.#gracePeriodMs = Math.min(GRACE_PERIOD.share * timeoutMs, GRACE_PERIOD.mostMs);
     this.#endsAt = clock.now() + timeoutMs;
     this.#callsEndAt = this.#endsAt;
   }
@@ -56,12 +56,12 @@ export class ShutdownDeadline implements StopTime {
   }
 
   get workerMs(): number {
-    return this.hookMs + this.#lastMomentMs;
+    return this.hookMs + this.#gracePeriodMs;
   }
 
   /** The time for answers that are on their way when all actors have stopped. */
   get linksMs(): number {
-    return Math.max(this.hookMs, this.#lastMomentMs);
+    return Math.max(this.hookMs, this.#gracePeriodMs);
   }
 
   /**
@@ -72,7 +72,7 @@ export class ShutdownDeadline implements StopTime {
    */
   beginStop(): void {
     const now = this.#clock.now();
-    this.#endsAt = Math.max(this.#endsAt, now + this.#lastMomentMs);
-    this.#callsEndAt = Math.max(this.#callsEndAt, now + this.#lastMomentMs / 2);
+    this.#endsAt = Math.max(this.#endsAt, now + this.#gracePeriodMs);
+    this.#callsEndAt = Math.max(this.#callsEndAt, now + this.#gracePeriodMs / 2);
   }
 }

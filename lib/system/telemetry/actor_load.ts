@@ -12,7 +12,7 @@ export const HOT: { readonly mailbox: number; readonly busy: number } = { mailbo
 const FAILING_SHARE = 0.25;
 
 /** The load added to a failing or overloaded actor. It exceeds the calls of any actor. */
-const TROUBLED = 1e9;
+const ATTENTION_BONUS = 1e9;
 
 /** The figures of an actor. Older nodes report only some of them. */
 type Figures = Partial<Pick<ActorReport, "callsPerSecond" | "errorsPerSecond" | "busy">>;
@@ -28,7 +28,7 @@ export function isOverloaded({ busy = 0 }: Figures, mailboxDepth: number): boole
 }
 
 /** Whether an actor is failing or overloaded. */
-export function isTroubled(figures: Figures, mailboxDepth: number): boolean {
+export function needsAttention(figures: Figures, mailboxDepth: number): boolean {
   return isFailing(figures) || isOverloaded(figures, mailboxDepth);
 }
 
@@ -37,6 +37,6 @@ export function isTroubled(figures: Figures, mailboxDepth: number): boolean {
  * that a truncated list still shows them.
  */
 export function loadOf(figures: Figures, inFlight: number, mailboxDepth: number): number {
-  const bonus = isTroubled(figures, mailboxDepth) ? TROUBLED : 0;
+  const bonus = needsAttention(figures, mailboxDepth) ? ATTENTION_BONUS : 0;
   return bonus + inFlight + (figures.callsPerSecond ?? 0);
 }

@@ -15,7 +15,7 @@ import { shortText } from "../node_log.ts";
 import type { NodeReport, ReportQuery } from "../node_report.ts";
 import { isRuntimeActor, isRuntimeClass } from "../services/runtime_actor_marks.ts";
 import type { RunningWork, ServiceHost } from "../services/service_host.ts";
-import { ITS_READER, type RunningReport } from "../trouble_reports.ts";
+import { ITS_READER, type RunningReport } from "../diagnostic_reports.ts";
 import { isMatch, MAX_LISTED } from "./actor_list.ts";
 import { OpenAsks } from "./open_asks.ts";
 

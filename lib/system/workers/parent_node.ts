@@ -363,8 +363,8 @@ export class ParentNode implements OtherThreads {
       ...host,
       cellWithId: (target) => target === SERVICE ? service : host.cellWithId(target),
       onTerminated: (_link, end) => this.#routes.terminated(end),
-      onControl: (link, news) => {
-        cluster.receive(link, news);
+      onControl: (link, message) => {
+        cluster.receive(link, message);
         node.address = cluster.addressOf(this.nodeId);
       },
       onDown: () => this.#host.end(),

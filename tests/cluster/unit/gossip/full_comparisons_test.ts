@@ -35,7 +35,7 @@ function join(joiner: GossipView, seed: GossipView): number {
         if (nodeId !== to.self.nodeId) continue;
         count++;
         to.receive(from.self.nodeId, message, 0);
-        if (joiner.hasToldAll(id(1))) return count;
+        if (joiner.hasStateOf(id(1))) return count;
       }
     }
   }

@@ -164,14 +164,14 @@ test("a failed probe without helpers makes this node wait longer, an answer shor
 test("a member is not probed twice at the same time", () => {
   const probing = new RecordedProber([]);
   probing.begin();
-  probing.prober.doubt(id(2), 1);
+  probing.prober.recheck(id(2), 1);
   assert.deepEqual(probing.take(), []);
 });
 
-test("doubted members are probed at once, a few at a time", () => {
+test("rechecked members are probed at once, a few at a time", () => {
   const probing = new RecordedProber([]);
   probing.prober.tick(0);
-  for (const n of [2, 3, 4, 5, 6]) probing.prober.doubt(id(n), 1);
+  for (const n of [2, 3, 4, 5, 6]) probing.prober.recheck(id(n), 1);
   const first = probing.take();
   assert.deepEqual(first.map(([to]) => to), [2, 3, 4]);
   probing.prober.unreachable(id(3), 2);
@@ -264,7 +264,7 @@ test("a probe of a member that is gone has no result", () => {
 
 test("Prober.wakeAt is never in the past after a tick (property)", () => {
   const step = fc.record({
-    kind: fc.constantFrom("wake", "doubt", "last", "for", "unlinkable", "ack", "nack", "drop"),
+    kind: fc.constantFrom("wake", "recheck", "last", "for", "unlinkable", "ack", "nack", "drop"),
     n: fc.integer({ min: 2, max: 6 }),
     ms: fc.double({ min: 0, max: 700, noNaN: true }),
   });
@@ -277,7 +277,7 @@ test("Prober.wakeAt is never in the past after a tick (property)", () => {
       now = kind === "wake" ? Math.max(now, prober.wakeAt) : now + ms;
       const seqs = probing.sent.flatMap(([, one]) => "seq" in one ? [one.seq] : []);
       const seq = seqs[n % Math.max(1, seqs.length)] ?? 0;
-      if (kind === "doubt") prober.doubt(id(n), now);
+      if (kind === "recheck") prober.recheck(id(n), now);
       else if (kind === "last") prober.probeFinally(id(n), now);
       else if (kind === "for") prober.onProbeFor(id(7), n, id(n), now);
       else if (kind === "unlinkable") prober.unreachable(id(n), now);
