@@ -320,7 +320,7 @@ test("names beyond maxRegistryEntries are ignored and logged, own ones are kept"
   const transport = pul.memory(new pul.MemoryNetwork(pul.systemClock));
   const logged: (pul.LogFields | undefined)[] = [];
   const warn = (text: string, fields?: pul.LogFields) => {
-    if (text.startsWith("news ignored")) logged.push(fields);
+    if (text.startsWith("cluster updates ignored")) logged.push(fields);
   };
   const common = { addr: ADDR, transport, gossip: { ...GOSSIP, pushPullIntervalMs: 50 } };
   await using many = await pul.actorSystem({ ...common, logger: pul.silentLogger });

@@ -41,7 +41,7 @@ test("stuck worker: when too many are stuck a spawn says so, and what to do", as
   const [refusal = "", ...others] = (await run("too many")).said;
   assert.match(
     refusal,
-    /^limit-exceeded Cannot start worker: all 2 compute .* restart the process/,
+    /^limit-exceeded Cannot start worker: all 2 still run code of killed actors.* restart the process/,
   );
   assert.deepEqual(others, ["down"]);
 });

@@ -288,7 +288,7 @@ for (const how of ["spin", "spinLater"] as const) {
     assert.ok(pul.isPulsingError(await waiting));
     await job.end();
     assert.equal(await spinning, "done");
-    assert.deepEqual(lines.filter((line) => line.includes("given up")), []);
+    assert.deepEqual(lines.filter((line) => line.includes("abandoned")), []);
   });
 }
 
@@ -304,7 +304,7 @@ test("worker faults: the kill of who made it in the worker cost an actor its lon
   system.kill("maker");
   await job.end();
   assert.equal(await spinning, "done");
-  assert.deepEqual(lines.filter((line) => line.includes("given up")), []);
+  assert.deepEqual(lines.filter((line) => line.includes("abandoned")), []);
 });
 
 test("worker faults: a worker that was given up is counted until its thread ends", async () => {
@@ -318,7 +318,7 @@ test("worker faults: a worker that was given up is counted until its thread ends
   await eventually(async () => (await core.metrics()).silentWorkers === 1);
   system.kill("spins");
   assert.ok(pul.isPulsingError(await spinning, "call-interrupted"));
-  await eventually(() => lines.some((line) => line.includes("given up")));
+  await eventually(() => lines.some((line) => line.includes("abandoned")));
   assert.equal((await core.metrics()).silentWorkers, (await core.metrics()).workers);
   await job.end();
   await eventually(async () => (await core.metrics()).workers === 0);

@@ -11,7 +11,9 @@ import { collectInto } from "../other_runtime.ts";
 
 const SCRIPT = new URL("worker_script.ts", import.meta.url);
 /** What is logged of a thread that computes while the system shuts down. */
-const FORCED = ownRuntime === "deno" ? /it takes a core until the process ends/ : /ended by force/;
+const FORCED = ownRuntime === "deno"
+  ? /it may take a core until the process ends/
+  : /ended by force/;
 const NO_RIGHT = ["run", "--allow-env", "--no-prompt"];
 
 /** What the program prints until it ends by itself. */

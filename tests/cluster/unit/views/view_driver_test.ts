@@ -12,6 +12,6 @@ for (const [frozenMs, count] of [[1_500, 0], [3_000, 1]] as const) {
     await using cluster = await TestCluster.start(2, { logger });
     cluster.freeze(0, frozenMs);
     await cluster.advance(frozenMs + 1_000);
-    assert.equal(warnings.filter((text) => text.includes("long computing")).length, count);
+    assert.equal(warnings.filter((text) => text.includes("long computations")).length, count);
   });
 }
