@@ -246,7 +246,7 @@ class Background {
   }
 }
 
-test("what a call had begun kept its deadline after the answer, and waited for ever", async () => {
+test("work that a call has begun has no deadline after the answer", async () => {
   await using at = await chain();
   const [gate, seen] = [Promise.withResolvers<void>(), []];
   const subject = (await at.nodes.at(0).spawn(Background)).ref.asType(Background);
@@ -258,7 +258,7 @@ test("what a call had begun kept its deadline after the answer, and waited for e
   assert.deepEqual(seen, [undefined, undefined]);
 });
 
-test("a call under way when the one around it was answered waited for ever", async () => {
+test("a nested call still times out after the outer call was answered", async () => {
   await using at = await chain();
   const timers = at.clock.pendingTimers;
   const outcome: unknown[] = [];

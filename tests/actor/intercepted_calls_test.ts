@@ -47,7 +47,7 @@ for (const change of ["added", "removed"]) {
   });
 }
 
-test("delayed call refused by an interceptor", async () => {
+test("a delayed call that an interceptor refuses is not an unhandled rejection", async () => {
   const nodes = await ManualNodes.listening(1);
   await using _ = nodes;
   class D {

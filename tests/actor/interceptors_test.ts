@@ -267,7 +267,7 @@ for (const distance of ["local", "remote"] as const) {
     });
   }
 
-  test(`messages behind one that failed went to the failed instance behind interceptors (${distance})`, async () => {
+  test(`with interceptors, messages behind a failed one go to the new instance (${distance})`, async () => {
     const backoff = { minBackoffMs: 1, maxBackoffMs: 1 };
     await using at = await subject(distance, {
       restartPolicy: "on-failure",
@@ -424,7 +424,7 @@ test("headers with the names of Object's own arrive as texts and touch nothing",
   assert.equal(({} as Record<string, unknown>).p, undefined);
 });
 
-test("a failed call let messages overtake one that an interceptor kept back", async () => {
+test("a failed call does not let messages overtake one that an interceptor holds back", async () => {
   await using at = await subject("local");
   at.cell.watch({ watcherId: "nobody", terminated() {} });
   const gate = Promise.withResolvers<void>();
@@ -446,7 +446,7 @@ test("a failed call let messages overtake one that an interceptor kept back", as
   assert.deepEqual(await at.nodes.now(at.proxy.heard()), ["slow", "fast"]);
 });
 
-test("an interceptor that tells its own actor of a failure waited for itself", async () => {
+test("an interceptor can tell its own actor of a failure without waiting for itself", async () => {
   await using at = await subject("local", { restartPolicy: "on-failure", name: "s" });
   use(
     at.there,

@@ -41,7 +41,7 @@ test("an onStart that never ends is abandoned at shutdown and its spawn rejects"
   await Promise.all([shutdown, rejected]);
 });
 
-test("nobody heard which actor held a stop up until its calls were given up", async () => {
+test("a stop that gives up calls logs the actor that held it up", async () => {
   const clock = new ManualClock();
   const logger = recordingLogger();
   const system = await pul.actorSystem({ clock, logger, limits: { shutdownTimeoutMs: 200 } });

@@ -35,7 +35,7 @@ test("what is told in vain is logged: to a stopped actor, and what its handler t
   assert.ok(lines.includes("dead letter"));
 });
 
-test("un-awaited tell to a stopped actor with an interceptor", async () => {
+test("an un-awaited tell to a stopped actor with an interceptor is not an unhandled rejection", async () => {
   const nodes = await ManualNodes.listening(1);
   await using _ = nodes;
   const cell = await nodes.at(0).spawn(Sync);
@@ -44,7 +44,7 @@ test("un-awaited tell to a stopped actor with an interceptor", async () => {
   assert.deepEqual(await unhandled(() => void cell.ref.tell(1)), []);
 });
 
-test("un-awaited tell to another node that is unreachable", async () => {
+test("an un-awaited tell to an unreachable node is not an unhandled rejection", async () => {
   const nodes = await ManualNodes.listening(1);
   await using _ = nodes;
   const ref = nodes.at(0).refs.refTo({
@@ -63,7 +63,7 @@ test("un-awaited tell to another node that is unreachable", async () => {
   );
 });
 
-test("un-awaited tell that cannot be encoded", async () => {
+test("an un-awaited tell that cannot be encoded is not an unhandled rejection", async () => {
   const nodes = await ManualNodes.listening(2);
   await using _ = nodes;
   const ref = nodes.at(0).refTo(await nodes.at(1).spawn(Sync));
@@ -77,7 +77,7 @@ test("un-awaited tell that cannot be encoded", async () => {
   );
 });
 
-test("un-awaited tell through a reference that came back after the stop", async () => {
+test("an un-awaited tell to a stopped target is not an unhandled rejection", async () => {
   const end = { id: "1".repeat(32), nodeId: "2".repeat(32), reason: "stopped" } as const;
   const target = new StoppedTarget({
     path: undefined,

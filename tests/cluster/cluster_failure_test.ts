@@ -228,7 +228,7 @@ test("a node that came back under its address without seeds is met by those who 
   await eventually(() => statusOf(first.nodeId) === "dead", { what: "the death of the old one" });
 });
 
-test("a node that came back under its address without seeds could not be called for seconds", async () => {
+test("a node that comes back under its address without seeds can be called at once", async () => {
   await using all = await NamedNodes.start(2);
   const spawn = (system: pul.ActorSystem) =>
     all.soon(system.spawnClass(Waiting, { name: "subject" }));

@@ -93,7 +93,7 @@ test("joinTimeoutMs ends a handshake that the seed never answers", async () => {
   assert.match(outcome.message, /silent:1 .*did not answer in time/);
 });
 
-test("a seed could not be started again when the only other one was lost", async () => {
+test("a seed can be started again when the only other seed is lost", async () => {
   await using town = new Town(1);
   const seeds = ["a:1", "lost:1"];
   const member = town.start("c:1", { seeds, joinTimeoutMs: 0 });
@@ -119,7 +119,7 @@ test("seeds that are frozen kept a node from joining through the others", async 
   for (const started of [seed, ...joiners]) assertJoined(started, 4);
 });
 
-test("a frozen seed kept a node from looking at the others again, and from hearing them", async () => {
+test("a frozen seed does not keep a node from retrying and hearing the other seeds", async () => {
   for (const seeds of [["silent:1", "a:1"], ["silent:1"]]) {
     await using town = new Town(1);
     await using _listener = town.listenSilently("silent:1");
@@ -131,7 +131,7 @@ test("a frozen seed kept a node from looking at the others again, and from heari
   }
 });
 
-test("a seed that came late was met up to ten seconds later, and nobody heard of the wait", async () => {
+test("a seed that starts late is found soon, and the wait is logged", async () => {
   await using town = new Town(1);
   const warnings: string[] = [];
   const warn = (text: string, fields?: pul.LogFields) =>

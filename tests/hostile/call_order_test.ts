@@ -31,7 +31,7 @@ const ARRIVALS: Readonly<Record<string, (peer: RawPeer, frames: readonly Uint8Ar
 
 for (const [how, send] of Object.entries(ARRIVALS)) {
   for (const beside of ["", ", beside the call of another peer"]) {
-    test(`a call behind the end of a stream, ${how}${beside}, came before the producer's finally`, async () => {
+    test(`a call behind the end of a stream, ${how}${beside}, comes after the producer's finally`, async () => {
       await using arena = await Arena.open({ transport: pul.tcp() });
       const counting = await arena.spawn(Counting, "actors/counting");
       const [peer, other] = [await arena.link(), await arena.link()];

@@ -38,7 +38,7 @@ mixedTest(
 );
 
 mixedTest(
-  "without a store rank 0 was not found where the machine's name is not 127.0.0.1",
+  "without a store rank 0 is found even if the machine's name is not 127.0.0.1",
   async () => {
     await assertMeetWithoutStore("127.0.0.2");
   },

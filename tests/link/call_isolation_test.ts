@@ -214,14 +214,14 @@ test("a stream argument that was begun stays open after the call", async () => {
   assert.deepEqual(given, [5, 6, 7]);
 });
 
-test("a stream argument that was first read after the answer looked like an empty one", async () => {
+test("a stream argument that is first read after the answer fails as closed", async () => {
   await using both = await pair();
   await both.subject.eatLater(numbers(5) as never);
   await eventually(async () => (await both.subject.heard()).length > 0);
   assert.deepEqual(await both.subject.heard(), ["stream-closed"]);
 });
 
-test("a caller whose upload broke off restarted the actor", async () => {
+test("a caller whose upload breaks off does not restart the actor", async () => {
   await using both = await pair();
   await both.server.spawnClass(Subject, { name: "supervised", restartPolicy: "on-failure" });
   const ref = await both.client.resolve("supervised", { timeoutMs: 5_000 });
@@ -235,7 +235,7 @@ test("a caller whose upload broke off restarted the actor", async () => {
   assert.deepEqual(await subject.heard(), ["state"]);
 });
 
-test("a producer that computes heard that its consumer had left only after a whole window", async () => {
+test("a busy producer learns that its consumer has left before a whole window is sent", async () => {
   await using both = await pair();
   for await (const n of both.subject.compute(200)) if (n === 1) break;
   assert.ok((await both.subject.heard()).length < 100);

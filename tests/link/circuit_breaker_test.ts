@@ -340,7 +340,7 @@ test("messages above maxPendingCalls do not wait for a dial", async () => {
   client.links.waitForDial(ref.nodeId);
 });
 
-test("unencodable message to a node with an open circuit ended the process", async () => {
+test("an unencodable message to a node with an open circuit fails only its call", async () => {
   await using at = await nodes();
   at.way.mode = "down";
   await at.calls(1);
@@ -358,7 +358,7 @@ const TRANSPORTS = {
 } as const;
 
 for (const [name, transport] of Object.entries(TRANSPORTS)) {
-  test(`context leak over ${name}: a link saw the call of the actor that dialled it`, async () => {
+  test(`context leak over ${name}: a link does not see the call of the actor that dialled it`, async () => {
     const common = { clock: pul.systemClock, transport: transport() };
     await using client = new BareNode(common);
     await using server = new BareNode(common);

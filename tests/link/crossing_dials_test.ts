@@ -102,7 +102,7 @@ for (const [how, proofs] of Object.entries(VARIANTS)) {
     });
   });
 
-  test(`a second dial replaced the link of a slow first one${how}`, async () => {
+  test(`a second dial does not replace the link of a slow first one${how}`, async () => {
     for (let lateMs = 0; lateMs <= 700; lateMs += 35) {
       const clock = new ManualClock();
       const network = pul.memory(new pul.MemoryNetwork(clock));

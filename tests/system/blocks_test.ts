@@ -101,7 +101,7 @@ test("actors are sorted by busy time, which the time that they wait is no part o
   assert.equal(Math.round(10 * later!.busy), 2, "it does not drop to 0 between two blocks");
 });
 
-test("a hot or failing actor with few calls was hidden behind those with many", async () => {
+test("a hot or failing actor with few calls is listed before those with many", async () => {
   await using system = await pul.actorSystem({ clock, logger: pul.silentLogger });
   const core = (await system.resolve("system/core", { nodeId: system.nodeId }))
     .asType(pul.SystemActor);
@@ -117,7 +117,7 @@ test("a hot or failing actor with few calls was hidden behind those with many", 
   assert.deepEqual(actors.map(({ path }) => path), ["actors/failing", "actors/mill"]);
 });
 
-test("the delay of a node without calls was never measured", async () => {
+test("the delay of a node without calls is measured too", async () => {
   await using system = await pul.actorSystem({ logger: pul.silentLogger });
   const core = (await system.resolve("system/core", { nodeId: system.nodeId }))
     .asType(pul.SystemActor);
@@ -144,7 +144,7 @@ test("a block is a warning if it is long or repeats, once a minute for each caus
   assert.deepEqual(log.blocks(), []);
 });
 
-test("a machine that was starved of CPU was blamed on the computing of an actor", () => {
+test("the warning of a block distinguishes a machine starved of CPU from a busy actor", () => {
   const cases: [ms: number, cpuMs: number | undefined, isCertain: boolean, RegExp][] = [
     [2_000, 30, false, /little CPU time: the machine is overloaded, or this code waits/],
     [600, 30, true, /in this code, with little CPU time: it waits synchronously, or the machine/],
@@ -182,7 +182,7 @@ test("a block has the CPU time that was used in it, without that of earlier work
   assert.ok(block!.cpuMs! <= usedMs + 1, `${block!.cpuMs} of ${usedMs} ms`);
 });
 
-test("a flood of one warning pushed a rare one out of the log", () => {
+test("a flood of one warning does not push a rare one out of the log", () => {
   const log = new NodeLog(pul.silentLogger, new ManualClock());
   log.logger.error("rare");
   for (let n = 0; n < 200; n++) log.logger.warn("frequent", { n });

@@ -50,7 +50,7 @@ test("init twice gives one system, shutdown twice is fine, then init is a new no
   }
 });
 
-test("who forgets to await init was told to call it", async () => {
+test("the error for an init that was not awaited says to await it", async () => {
   const starting = pul.init();
   assert.throws(() => pul.getSystem(), /await init\(\) first/);
   await starting;
@@ -59,7 +59,7 @@ test("who forgets to await init was told to call it", async () => {
   await ending;
 });
 
-test("a call to another node after the own shutdown asked to be tried again", async () => {
+test("a call to another node after this one has shut down is not retryable", async () => {
   await using there = await pul.actorSystem({ addr: "127.0.0.1:0" });
   await there.spawn({ receive: () => "here" }, { name: "note" });
   const here = await pul.actorSystem({ addr: "127.0.0.1:0", seeds: [`${there.addr}`] });
@@ -267,7 +267,7 @@ const patientClock: pul.Clock = {
     pul.systemClock.setTimer(callback, delayMs === GOODBYE_MS ? 20 * delayMs : delayMs),
 };
 
-test("calls on their way to a node that shuts down were lost, they move on", async () => {
+test("calls on their way to a node that shuts down move on to another one", async () => {
   const options = { addr: "127.0.0.1:0", clock: patientClock };
   await using first = await pul.actorSystem(options);
   const seeds = [first.addr ?? ""];

@@ -27,7 +27,7 @@ test("a system that is shut down says so", async () => {
 
 for (const addr of [undefined, "127.0.0.1:0"]) {
   const kind = addr === undefined ? "alone" : "in a cluster";
-  test(`a resolve that waited while its system, ${kind}, shut down said "not found"`, async () => {
+  test(`a resolve that waits while its system, ${kind}, shuts down fails with "shutdown"`, async () => {
     const system = await pul.actorSystem(addr === undefined ? {} : { addr });
     const waiting = system.resolve("nobody", { timeoutMs: 60_000 });
     const refused = assert.rejects(waiting, { kind: "shutdown" });

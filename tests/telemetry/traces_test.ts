@@ -229,7 +229,7 @@ test("traces: a client span has its server's address, and only a list is a batch
 });
 
 for (const how of ["", ", also if an interceptor reads the trace"]) {
-  test(`traces: tracestate was lost at a gateway, a link, a queue and a step${how}`, async () => {
+  test(`traces: tracestate passes a gateway, a link, a queue and a step${how}`, async () => {
     await using stage = await start();
     const { one: system, two, far } = stage;
     const read = new Set<number>();

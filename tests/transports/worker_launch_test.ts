@@ -6,7 +6,7 @@ import { eventually, test } from "../harness.ts";
 const IGNORING = { onBytes() {}, onDrain() {}, onClose() {} };
 
 // Deno's check for leaks is what fails this test.
-test("a channel to a thread that had just ended left its port open", async () => {
+test("a channel to a thread that has just ended closes its port", async () => {
   const launcher = workerLauncher();
   let ends = 0;
   const launch = (id: string) => {

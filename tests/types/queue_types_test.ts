@@ -28,7 +28,7 @@ export async function opened({ queue }: pul.ActorSystem): Promise<void> {
   await queue.write<string>("names");
 }
 
-test("an interface was refused as the type of a queue's records", async () => {
+test("an interface is accepted as the type of a queue's records", async () => {
   assert.equal(typeof opened, "function");
   await using system = await pul.actorSystem();
   await using writer = await system.queue.write<Login>("logins", { bucketColumn: "user" });

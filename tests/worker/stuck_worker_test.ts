@@ -32,7 +32,7 @@ async function run(word: string): Promise<{ said: string[]; logged: string[] }> 
 }
 
 for (const how of ["killed", "killed after an await", "given up in its constructor"]) {
-  test(`stuck worker: an endless loop blocked all later actors, though it was ${how}`, async () => {
+  test(`stuck worker: an endless loop does not block later actors once it is ${how}`, async () => {
     assert.deepEqual((await run(how)).said, ["1", "down"]);
   });
 }
@@ -58,6 +58,6 @@ test("stuck worker: a program that kills an endless loop and forgets to shut dow
   assert.deepEqual((await run("forgets")).said, ["down"]);
 });
 
-test("stuck worker: one that finished after the shutdown took a core for ever", async () => {
+test("stuck worker: one that finishes after the shutdown frees its core", async () => {
   assert.deepEqual((await run("ends after the shutdown")).said, ["idle", "down"]);
 });

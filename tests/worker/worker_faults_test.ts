@@ -260,7 +260,7 @@ test("worker faults: a worker that computes is reported once, and nothing fails"
   assert.equal(silent().length, 1);
 });
 
-test("worker faults: a new actor went into a worker that computes, and others were idle", async () => {
+test("worker faults: a new actor goes to an idle worker rather than a busy one", async () => {
   const { system } = await logged({ workers: 2, limits: { shutdownTimeoutMs: 100 } });
   await using _ = system;
   const busy = await Fragile.spawn({ system, placement, name: "busy" });
@@ -292,7 +292,7 @@ for (const how of ["spin", "spinLater"] as const) {
   });
 }
 
-test("worker faults: the kill of who made it in the worker cost an actor its long job", async () => {
+test("worker faults: killing the actor that spawned another in a worker spares that one's long job", async () => {
   const limits = { workerProbeMs: 20, workerSilentProbes: 5 };
   const { system, lines } = await logged({ limits });
   await using _ = system;
@@ -324,7 +324,7 @@ test("worker faults: a worker that was given up is counted until its thread ends
   await eventually(async () => (await core.metrics()).workers === 0);
 });
 
-test("worker faults: another worker waited for one that was given up, and for its actors", async () => {
+test("worker faults: other workers do not wait for an abandoned worker or its actors", async () => {
   const limits = { workerProbeMs: 20, workerSilentProbes: 5 };
   const { system } = await logged({ limits, workers: 2 });
   await using _ = system;
@@ -378,7 +378,7 @@ test("worker faults: a spawn that is given up leaves nothing", async () => {
   assert.equal(await actor.incr(), 1);
 });
 
-test("worker faults: a spawn given up in the moment of its start left an actor nobody reaches", async () => {
+test("worker faults: a spawn that is given up as it starts leaves no unreachable actor", async () => {
   const folder = await mkdtemp(join(tmpdir(), "pulsing-"));
   await using _folder = { [Symbol.asyncDispose]: () => rm(folder, { recursive: true }) };
   const file = join(folder, "started");
@@ -398,7 +398,7 @@ test("worker faults: a spawn given up in the moment of its start left an actor n
   await assert.rejects(relay.callById(id, "hello"), (error) => pul.isPulsingError(error));
 });
 
-test("worker faults: a worker that died while a named actor began in it kept the name", async () => {
+test("worker faults: a worker that dies while a named actor starts in it frees the name", async () => {
   const { system } = await logged();
   await using _ = system;
   const relay = await Relay.spawn({ system, placement });
@@ -410,7 +410,7 @@ test("worker faults: a worker that died while a named actor began in it kept the
   await eventually(() => Counter.spawn({ system, name: "x" }));
 });
 
-test("worker faults: one that died while it waited for a name took the name", async () => {
+test("worker faults: a worker that dies while it waits for a name does not take the name", async () => {
   const { system } = await logged();
   await using _ = system;
   const stopped = Promise.withResolvers<void>();

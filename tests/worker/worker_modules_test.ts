@@ -44,7 +44,7 @@ test("worker modules: what is wrong with a module is said to who spawns", async 
   assert.equal(await (await Counter.spawn({ system, placement })).incr(), 1, "the worker goes on");
 });
 
-test("worker modules: a class of another module was taken that has the same name", async () => {
+test("worker modules: a class is not confused with one of the same name in another module", async () => {
   await using system = await pul.actorSystem({ workers: 1 });
   for (const [Item, from] of [[One, "one"], [Two, "two"], [One, "one"]] as const) {
     assert.equal(await (await Item.spawn({ system, placement })).from(), from);

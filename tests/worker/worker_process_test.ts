@@ -54,7 +54,7 @@ test("worker process: shutdown is in time also when a worker computes for ever",
   assert.match(lines[1] ?? "", FORCED);
 });
 
-test("worker process: shutdown hung when a worker computed after it had said goodbye", async () => {
+test("worker process: shutdown ends even if a worker is busy after its goodbye", async () => {
   await eventually(async () => { // on a busy machine it may be ended before it begins to compute
     const { lines } = await run("spins at exit");
     assert.deepEqual([lines[0], lines.at(-1)], ["hello", "down"]);

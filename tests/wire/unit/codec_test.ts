@@ -51,7 +51,7 @@ for (const [name, value] of KEPT) {
   });
 }
 
-test("an integer of 64 bits from another writer was rounded", () => {
+test("an integer of 64 bits from another writer is never rounded", () => {
   const edges = [0n, 2n ** 32n, 2n ** 53n - 1n, 2n ** 53n, 2n ** 53n + 1n, 2n ** 63n - 1n];
   const examples = [...edges, ...edges.map((n) => -n), -(2n ** 63n), 2n ** 64n - 1n];
   fc.assert(

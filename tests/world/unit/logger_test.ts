@@ -103,7 +103,7 @@ test("a text line has the time, room and node unless it goes to a terminal", () 
   );
 });
 
-test("a text line that was logged in a call lacked its actor and trace", async () => {
+test("a text line that is logged in a call has its actor and trace", async () => {
   const logger = consoleLogger("info");
   await using system = await actorSystem({ logger: silentLogger });
   const receive = () => {

@@ -45,7 +45,7 @@ test("placeOf is undefined where no code of the user threw", () => {
   }
 });
 
-test("placeOf took frames of this package for the user's in a folder with a space", () => {
+test("placeOf skips the frames of this package in a folder with a space", () => {
   const spellings = [
     ["file:///my%20r%C3%A9po/", "file:///my%20r%C3%A9po/lib/limits.ts"],
     ["file:///my%20r%C3%A9po/", "/my répo/transports/tcp.ts"],

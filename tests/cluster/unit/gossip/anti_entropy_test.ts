@@ -203,7 +203,7 @@ test("a member or owner that a message contains twice is answered once", () => {
   assert.ok(answer.lists.length <= 2);
 });
 
-test("a comparison with a node that lacked 150 000 names overflowed the stack", () => {
+test("a comparison works with a node that lacks 150 000 names", () => {
   const { registry, comparison } = new Side(1);
   for (let n = 1; n <= 150_000; n++) registry.register({ path: `actors/${n}`, actorId: id(n) });
   const answer = comparison.answerNames([{ owner: id(1), floor: 0, versions: [] }], false);

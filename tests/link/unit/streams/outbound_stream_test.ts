@@ -80,11 +80,11 @@ test("a burst waits for at most four slow items of its producer", async () => {
   assert.deepEqual(await writesOf(208, 2, 201), [1, 204, 1, 1, 1]);
 });
 
-test("slow items that followed a burst and a wait were held back", async () => {
+test("slow items that follow a burst and a wait are not held back", async () => {
   assert.deepEqual(await writesOf(205, 2, 201, nextTurn), [1, 200, 1, 1, 1, 1]);
 });
 
-test("a reply waited behind a burst of items for as long as microtasks ran", async () => {
+test("a reply does not wait for a burst of items to end", async () => {
   const outbox = new Outbox(new RecordingConnection(), () => {});
   for (let item = 0; item < 200; item++) outbox.end(outbox.begin(FrameKind.item));
   outbox.expectItem();

@@ -77,7 +77,7 @@ for (const [where, index] of [["the same node", 0], ["another node", 1]] as cons
     assert.deepEqual((await stage.report({}, index)).running, []);
   });
 
-  test(`a job did not say that it waits for an actor on ${where}`, async () => {
+  test(`a job says that it waits for an actor on ${where}`, async () => {
     await using stage = await start(2);
     await stage.clerk("bank", index);
     const found = stage.system.resolve("bank", { timeoutMs: 5_000 });
@@ -154,7 +154,7 @@ for (const [where, index] of [["the same node", 0], ["another node", 1]] as cons
   });
 }
 
-test("a leaked stream over a link did not wait for its reader until its window was full", async () => {
+test("a leaked stream over a link is reported as unread before its window is full", async () => {
   await using stage = await start(2);
   await stage.clerk("source", 1);
   const found = stage.system.resolve("source", { timeoutMs: 5_000 });
