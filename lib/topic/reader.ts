@@ -231,7 +231,7 @@ function evicted(topic: string, readerId: string, cause: EvictionCause): Pulsing
   const why = {
     "no-room": `it had no room for ${MAX_FAILURES} messages in a row, it is too slow`,
     "failures": `it failed to handle ${MAX_FAILURES} messages in a row`,
-    "refused": "a message could not be delivered to this node, whose size limit may be lower",
+    "refused": "a message could not be delivered to this node, which may take only smaller ones",
   }[cause];
   return new PulsingRuntimeError(
     `Cannot go on reading topic "${topic}" as "${readerId}": ${why}; start it again to go on`,

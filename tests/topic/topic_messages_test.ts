@@ -38,7 +38,7 @@ test("a message above the limit of a reader's node does not cut the link to it",
   await reader.start();
   const writer = await one.topic.write(topic);
   await writer.publish(new Uint8Array(300_000));
-  assert.match((await evicted).message, /whose size limit may be lower/);
+  assert.match((await evicted).message, /may take only smaller ones/);
   await reader.start();
   assert.equal((await writer.publish("small", { mode: "wait-all" })).delivered, 1);
   assert.deepEqual(heard, ["small"]);
