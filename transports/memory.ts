@@ -76,7 +76,10 @@ export class MemoryNetwork {
    * @throws {PulsingRuntimeError} kind `"listen-failed"`: the address is in use.
    */
   listen(options: ListenOptions): Listener {
-    const address = options.address.replace(/:0$/, () => `:${++this.#lastPort}`);
+    const address = options.address.replace(/:0$/, () => {
+      this.#lastPort++;
+      return `:${this.#lastPort}`;
+    });
     if (this.#listeners.has(address)) {
       throw new PulsingRuntimeError(`Cannot listen on ${address}: the address is in use`, {
         kind: "listen-failed",

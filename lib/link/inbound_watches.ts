@@ -22,7 +22,7 @@ let lastLink = 0;
 
 /** Watches actors for the peer, and sends it one notice for each that ends. */
 export class InboundWatches implements Watcher {
-  readonly watcherId: string = `link ${++lastLink}`;
+  readonly watcherId: string = nextWatcherId();
   readonly #host: InboundWatchesHost;
   readonly #limit: number;
   readonly #cells = new Map<ActorId, Addressee>();
@@ -77,4 +77,10 @@ export class InboundWatches implements Watcher {
     this.#wasFull = true;
     this.#host.refused(actorId);
   }
+}
+
+/** Returns a watcher id that no other link of this thread has. */
+function nextWatcherId(): string {
+  lastLink++;
+  return `link ${lastLink}`;
 }

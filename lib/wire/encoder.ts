@@ -125,7 +125,10 @@ export class Encoder {
       if (isPulsingError(error)) throw error;
       throw this.#refuse("something that cannot be read", "see the cause", error);
     } finally {
-      while (this.#seenCount > 0) this.#seen[--this.#seenCount] = undefined;
+      while (this.#seenCount > 0) {
+        this.#seenCount--;
+        this.#seen[this.#seenCount] = undefined;
+      }
       this.#numbers = undefined;
       this.#writer = NO_WRITER;
       this.#buffers = undefined;
