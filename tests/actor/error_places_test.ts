@@ -32,13 +32,13 @@ for (const placement of ["local", "worker"] as const) {
     const error = await faulty.label({}).catch((error) => error);
     assert.equal(placeIn(error), "faulty_actor.ts:8");
     await faulty.$ref.tell({ __call__: "refuse", args: [] });
-    await eventually(() => places.has("a told message failed"), { what: "the told message" });
+    await eventually(() => places.has("a tell failed"), { what: "the told message" });
     await system.stop(faulty.$ref.actorId);
     await eventually(() => places.has("actor's onStop failed"), { what: "the end" });
     assert.deepEqual(Object.fromEntries([...places].filter(([text]) => text !== "dead letter")), {
       "actor restarts": "faulty_actor.ts:8",
       "a call failed": "faulty_actor.ts:8",
-      "a told message failed": "faulty_actor.ts:11",
+      "a tell failed": "faulty_actor.ts:11",
       "actor's onStop failed": "faulty_actor.ts:14",
     });
   });

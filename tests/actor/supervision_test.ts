@@ -133,7 +133,7 @@ for (const method of ["fail", "failLater", "refuse"] as const) {
     await subject.incr();
     await subject.$ref.tell({ __call__: method });
     await node.clock.advance(BACKOFF_MS);
-    assert.ok(node.complaints.includes("a told message failed"));
+    assert.ok(node.complaints.includes("a tell failed"));
     assert.equal(await subject.incr(), method === "refuse" ? 2 : 1);
   });
 }

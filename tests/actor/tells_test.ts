@@ -29,7 +29,7 @@ test("what is told in vain is logged: to a stopped actor, and what its handler t
     },
   }, { name: "short" });
   await ref.tell(1);
-  await eventually(() => lines.includes("a told message failed"));
+  await eventually(() => lines.includes("a tell failed"));
   await system.stop("short");
   await ref.tell(2).catch(ignore);
   assert.ok(lines.includes("dead letter"));

@@ -32,7 +32,7 @@ test("a member that dies and comes back is one line each on every other node", a
   await town.clock.advance(60_000);
   for (const { lines } of logs) {
     assert.deepEqual(about(lines, "member is"), ["warn: member is dead c:1 0"]);
-    assert.equal(about(lines, "cannot be linked").length, 1, "once in an outage");
+    assert.equal(about(lines, "cannot link to a member").length, 1, "once in an outage");
   }
   town.divide();
   await town.clock.advance(30_000);
@@ -44,7 +44,7 @@ test("a member that dies and comes back is one line each on every other node", a
   }
   town.divide(["a", "b"], ["c"]);
   await town.clock.advance(60_000);
-  for (const { lines } of logs) assert.equal(about(lines, "cannot be linked").length, 2);
+  for (const { lines } of logs) assert.equal(about(lines, "cannot link to a member").length, 2);
 });
 
 test("a member that leaves is one line on every other node, and no dead one", async () => {

@@ -14,7 +14,7 @@ export const ENCRYPTING = ["tcp", "websocket"] as const;
 export const SECRET = "correct horse battery staple";
 
 /** What any node may log when it has had to wait for a core. */
-const BUSY_MACHINE = "this node did nothing for so long";
+const BUSY_MACHINE = "this node was blocked for so long";
 
 /** A system, and what it has logged. */
 export interface LoggedNode extends AsyncDisposable {

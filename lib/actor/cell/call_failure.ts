@@ -55,7 +55,7 @@ export function failCall(cell: ActorCell, envelope: Envelope, error: unknown): v
   noteError(cell, envelope, error, failure);
   const previous = enterTurn(envelope); // so that the entry has the trace of the call
   if (!envelope.wantsReply) {
-    logger.error("a told message failed", { actor, method, error: failure });
+    logger.error("a tell failed", { actor, method, error: failure });
   } else if (envelope.isCancelled) logLateFailure(cell, envelope, error);
   else logger.debug("a call failed", { actor, method, error: failure });
   leaveTurn(previous);

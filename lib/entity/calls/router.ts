@@ -98,7 +98,7 @@ export class Router implements CallRouter, LaneRouter {
     const actor = labelOf(this.owners.name, key);
     const handled = reply
       .then((answer) => answer instanceof ReplyStream ? answer.cancel() : undefined)
-      .catch((error) => logger.error("a told message failed", { actor, method, error }))
+      .catch((error) => logger.error("a tell failed", { actor, method, error }))
       .finally(() => this.#tells--);
     // An entity that waited here for a tell to itself would wait forever.
     const mayWait = detached.from?.cell?.entity === undefined;

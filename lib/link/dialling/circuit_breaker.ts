@@ -5,7 +5,7 @@
  *   closed ──breakerFailures in a row──► open ──its time is over and a call comes──► half-open
  *     ▲                                   ▲                                            │
  *     │                                   └── the dial fails: twice the time ──────────┤
- *     └──────────── a link is up, or the node has refused it ──────────────────────────┘
+ *     └──────────── a link is up, or the node refuses permanently ─────────────────────┘
  * ```
  *
  * Calls that come while a circuit is half-open wait for the dial, and fail if it fails. Refusing

@@ -38,7 +38,7 @@ test("the report names calls, streams, messages and log lines", async () => {
     /node-1 +test calls #1 counter\.add\(5\) on node-0: value 0 → 5, returns 5/,
     /node-0 +counter yields 1 in stream #2[^]*node-1 +test reads 1 in stream #2/,
     /node-0 +test sends .* to queue "orders"[^]*node-1 +test receives .* from queue "orders"/,
-    /node-1 +logs error: a told message failed/,
+    /node-1 +logs error: a tell failed/,
   ];
   for (const line of lines) assert.match(report, line);
   assert.doesNotMatch(report, /not repeatable/);
