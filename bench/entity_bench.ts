@@ -1,6 +1,9 @@
 /**
  * What does a call to an entity in another process cost, compared with one to a plain actor?
  *
+ * The last row runs in this process and in memory. It shows the cost of the frozen copy of the state
+ * that the first read-only call after each write makes.
+ *
  * @module
  */
 
@@ -16,6 +19,21 @@ type Call = (value: number) => Promise<number>;
 /** At most 1.5 times the time of a plain call. */
 const target = 0.67;
 const SLEEPERS = 2_000;
+
+/** Has 100 small objects in its state. */
+class Board {
+  state = {
+    cards: Array.from({ length: 100 }, (_, id) => ({ id, title: `card ${id}`, votes: 0 })),
+  };
+
+  vote(value: number): void {
+    this.state.cards[0]!.votes = value;
+  }
+
+  votes(): number {
+    return this.state.cards[0]!.votes;
+  }
+}
 
 await using folder = await temporaryFolder();
 await using nats = whyNoNats === undefined ? await NatsProcess.start() : undefined;
@@ -56,6 +74,10 @@ report(
         },
       ]
       : [],
+    {
+      control: writeThenRead("write, then a call", []),
+      measured: writeThenRead("write, then a read-only call", ["votes"]),
+    },
   ]),
 );
 
@@ -65,6 +87,16 @@ async function reader(chat: pul.ActorProxy<Chat>): Promise<Call> {
   await chat.fill(0);
   await inFlight(30_000, 256, read);
   return read;
+}
+
+function writeThenRead(name: string, readOnly: "votes"[]): Row {
+  const board = pul.entity(Board, { name: `Board${readOnly.length}`, readOnly, system }).at(
+    "board",
+  );
+  return single(name, async (value) => {
+    await board.vote(value);
+    return await board.votes();
+  });
 }
 
 function single(name: string, call: Call): Row {

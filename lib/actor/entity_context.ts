@@ -124,9 +124,7 @@ export interface EntityScope extends EntityContext {
   /** Logs a warning about the entity, at most once a minute for each message and class. */
   warn(message: string, fields?: LogFields): void;
   /** Replaces the engine's error about a frozen state with one that says what to do. */
-  explain(reader: object, error: unknown): unknown;
-  /** The error for a stream that has changed the state on its way to this step. */
-  errorOf(stream: object, step: IteratorResult<unknown>): Error | undefined;
+  explain(error: unknown): unknown;
   /** Makes a stored list or map; `undefined` once the constructor has returned. */
   makeCollection(kind: "list" | "map"): object | undefined;
 }

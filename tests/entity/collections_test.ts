@@ -312,3 +312,13 @@ test("entity: one warning recommends collections when a state passes 256 KiB", a
   }
   assert.deepEqual(warnings.map((text) => /storedList/.test(text)), [true]);
 });
+
+test("entity: an assignment to the field of a collection fails, and loses no later item", async () => {
+  await using rig = await startBooks(1);
+  const book = bookAt(rig, "a");
+  await assert.rejects(rig.run(book.run((self) => self.pages = [] as never)), /deleteBefore/);
+  await assert.rejects(rig.run(book.run((self) => self.notes = new Map() as never)), /clear/);
+  await rig.run(book.run((self) => self.pages.push(1)));
+  await rig.cluster.advance(61_000);
+  assert.deepEqual(await rig.run(book.look((self) => self.pages.slice())), [1]);
+});

@@ -286,3 +286,9 @@ test("entity: bytes that are changed in place after a wake are undone or stored"
     assert.deepEqual(await rig.run(rig.at("a").run(code(raise))), [count, count]);
   }
 });
+
+test("entity: the timeline of a simulation shows how its state changes", async () => {
+  await using rig = await Rig.start(1, {}, Box, { trace: true });
+  await rig.run(rig.at("a").add(7));
+  assert.match(rig.cluster.timeline(), /state \{items: \[\]\} → \{items: \[7\]\}/);
+});

@@ -99,7 +99,6 @@ export class LocalStream implements StreamSource<unknown> {
     return this.#unlessClosed(this.#request(async () => {
       for (;;) {
         const step = await this.#next();
-        this.#checkState(step);
         if (this.#isOver || step.done || !take(step.value) || this.#isOver) return step;
       }
     }));
@@ -171,13 +170,7 @@ export class LocalStream implements StreamSource<unknown> {
     if (step === this.#lastStep) this.#endWait = this.#lastStep = undefined;
   }
 
-  #checkState(step: IteratorResult<unknown>): void {
-    const error = this.#cell.entity?.errorOf(this.#envelope, step);
-    if (error !== undefined) this.fail(asActorError(error, this.#cell.label));
-  }
-
   #produced(result: IteratorResult<unknown>): Step | Promise<Step> {
-    this.#checkState(result);
     if (this.#isOver) return this.#last();
     if (!result.done) return this.#isolated(result);
     this.#runner.handledMessage(this.#envelope);
@@ -187,7 +180,7 @@ export class LocalStream implements StreamSource<unknown> {
 
   /** Ends the stream after an error of the producer, and returns the error for the consumer. */
   #failed(thrown: unknown): Error {
-    const error = this.#cell.entity?.explain(this.#envelope, thrown) ?? thrown;
+    const error = this.#cell.entity?.explain(thrown) ?? thrown;
     this.#envelope.observed?.failed(error);
     const failure = asActorError(error, this.#cell.label);
     noteError(this.#cell, this.#envelope, error, failure);

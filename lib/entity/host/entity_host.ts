@@ -14,7 +14,6 @@ import type { CallRouter } from "../entity_target.ts";
 import { isKeyText } from "../key.ts";
 import { labelOf, malformedKey, notHere, stillAt } from "../errors.ts";
 import type { EntityHome } from "../instance/entity_cell.ts";
-import { KeptParts } from "../instance/kept_parts.ts";
 import { ListField } from "../instance/collections/list_field.ts";
 import { MapField } from "../instance/collections/map_field.ts";
 import { WriteHolds } from "../instance/write_holds.ts";
@@ -38,8 +37,6 @@ const TICK_MS = 1_000;
 const [FIRST_SWEEP_MS, SWEEP_MS] = [60_000, 3_600_000];
 /** A state above this size gets a warning, since each change writes all of it. */
 const LARGE_STATE_BYTES = 262_144;
-/** The encoded bytes that are held for late changes. A guarded view takes four times the memory. */
-const [HELD_STATE_BYTES, HELD_VIEW_BYTES] = [8 * 1_048_576, 2 * 1_048_576];
 
 /** The router of the same class on the same node. */
 export type HostRouter = CallRouter & { readonly owners: KnownHosts };
@@ -54,8 +51,6 @@ export class EntityHost implements EntityHome {
   readonly owners: KnownHosts;
   readonly slots: Map<string, Slot> = new Map();
   readonly holds: WriteHolds = new WriteHolds();
-  readonly keptStates: KeptParts = new KeptParts(HELD_STATE_BYTES);
-  readonly keptViews: KeptParts = new KeptParts(HELD_VIEW_BYTES);
   readonly awake: AwakeEntities;
   readonly handover: Handover;
   readonly watchers: ChangeWatchers = new ChangeWatchers(this);
@@ -265,8 +260,6 @@ export class EntityHost implements EntityHome {
       this.followOwners();
     }
     await Promise.all(this.slots.values().map((slot) => slot.settled()));
-    this.keptStates.close();
-    this.keptViews.close();
   }
 
   #checkFields(instance: object): void {
@@ -298,8 +291,6 @@ export class EntityHost implements EntityHome {
       this.#sweepAt = clock.now() + SWEEP_MS;
       void sweepStaged(this);
     }
-    this.keptStates.tick();
-    this.keptViews.tick();
     void this.owners.storage.askNewcomers().then(() => this.followOwners());
     const { current } = this.owners;
     if (this.isLeaving || current.some((owner) => owner.nodeId === nodeId)) return;

@@ -36,13 +36,11 @@ export class Snapshot {
   readonly #others: (() => boolean)[] = [];
   #nextAt = -Infinity;
 
-  /** @param kind Accessors would make the engine drop the fast code that compares all states. */
-  constructor(root: unknown, kind: "plain" | "with accessors" = "plain") {
+  constructor(root: unknown) {
     this.#root = root;
-    const objects = kind === "plain" ? this.#objects : undefined;
     for (const [value, contents] of objectsIn(root)) {
       this.size += 1 + (isBuffer(value) ? value.byteLength : contents.length);
-      const flat = Array.isArray(value) ? this.#lists : isPlain(value) ? objects : undefined;
+      const flat = Array.isArray(value) ? this.#lists : isPlain(value) ? this.#objects : undefined;
       if (flat !== this.#objects) this.subclass ??= subclassOf(value);
       if (flat === undefined) this.#others.push(checkOf(value, contents));
       else {
@@ -68,8 +66,8 @@ export class Snapshot {
     }
   }
 
-  /** Limits the comparisons that can be left out to a few percent of the time. */
-  takeTurn(clock: Clock): boolean {
+  /** Whether an optional comparison may run now. They take at most a few percent of the time. */
+  allowsComparison(clock: Clock): boolean {
     if (this.size <= SMALL_SIZE) return true;
     const now = clock.now();
     if (now < this.#nextAt) return false;
@@ -137,19 +135,10 @@ function checkOf(value: object, contents: readonly unknown[]): () => boolean {
     const copy = bytesOf(value).slice();
     return () => value.byteLength === copy.length && isSameBytes(bytesOf(value), copy);
   }
-  if (isPlain(value)) return () => hasFields(value, contents);
   return () => {
     const now = contentsOf(value);
     return now.length === contents.length && now.every((item, at) => isSame(item, contents[at]));
   };
-}
-
-function hasFields(object: object, fields: readonly unknown[]): boolean {
-  let at = 0;
-  for (const name in object) {
-    if (name !== fields[at++] || !isSame(Reflect.get(object, name), fields[at++])) return false;
-  }
-  return at === fields.length;
 }
 
 function subclassOf(value: object): string | undefined {
@@ -157,8 +146,7 @@ function subclassOf(value: object): string | undefined {
   return base === undefined || value.constructor === base ? undefined : value.constructor.name;
 }
 
-/** Whether an object holds bytes, which cannot be frozen. */
-export function isBuffer(value: object): value is ArrayBuffer | ArrayBufferView {
+function isBuffer(value: object): value is ArrayBuffer | ArrayBufferView {
   return ArrayBuffer.isView(value) || value instanceof ArrayBuffer;
 }
 

@@ -33,12 +33,12 @@ export class EntityBody implements ActorBody, TurnEnd {
   readonly hooks: ActorHooks;
   readonly state: WorkingState;
   readonly transactions: Transactions;
-  readonly late: LateChanges;
   /** The call that has taken longer than `maxCallMs`. */
   overdue: Envelope | undefined = undefined;
   readonly #cell: EntityCell;
   readonly #instance: ActorHooks & { onIdle?(): unknown };
   readonly #methods: ClassBody;
+  readonly #late: LateChanges;
   /** The message that keeps the next one waiting until it is answered. */
   #exclusive: Envelope | undefined = undefined;
 
@@ -48,7 +48,7 @@ export class EntityBody implements ActorBody, TurnEnd {
     this.#methods = new ClassBody(instance, methodsOf(cell.home.definition.cls), true);
     this.state = state;
     this.transactions = new Transactions(state, cell.writer);
-    this.late = new LateChanges(cell, state, this.transactions);
+    this.#late = new LateChanges(cell, state, this.transactions);
     this.hooks = {
       onStart: (_id, context) => this.#start(context),
       onStop: (reason) => this.#stop(reason),
@@ -151,7 +151,7 @@ export class EntityBody implements ActorBody, TurnEnd {
   }
 
   #turn(envelope: Envelope, body: () => unknown, end: TurnEnd): unknown {
-    this.late.beforeTurn();
+    this.#late.beforeTurn();
     const cell = this.#cell;
     if (cell.home.definition.maxCallMs === Infinity) {
       return this.transactions.run(envelope, body, end);
@@ -230,7 +230,7 @@ export class EntityBody implements ActorBody, TurnEnd {
     const { writer, isIdling } = this.#cell;
     // A call that was given up has left its changes half done.
     if (this.transactions.running !== undefined) writer.close();
-    if (writer.isOpen) this.late.store();
+    if (writer.isOpen) this.#late.store();
     try {
       if (isIdling) await this.#hook(this.#instance.onIdle);
     } finally {

@@ -25,8 +25,6 @@ import { ReadOnlyCalls } from "./read_only_calls.ts";
 import { RecordWriter } from "./record_writer.ts";
 import type { SideWork } from "./side_work.ts";
 import { InstanceContext } from "./instance_context.ts";
-import type { KeptParts } from "./kept_parts.ts";
-import { ReaderViews } from "./reader_views.ts";
 import { noteFields } from "./new_fields.ts";
 import { type StateStore, WorkingState } from "./working_state.ts";
 import type { WriteHolds } from "./write_holds.ts";
@@ -41,9 +39,6 @@ export interface EntityHome {
   readonly codec: RecordCodec;
   readonly owners: KnownHosts;
   readonly holds: WriteHolds;
-  /** The states that a sleep, a move or a rollback has left behind, and those that readers have got. */
-  readonly keptStates: KeptParts;
-  readonly keptViews: KeptParts;
   warn(message: string, fields: LogFields): void;
   /** For what a correct class may do too. Repeats have the level `debug`, until it is declared again. */
   warnOnce(message: string, fields: LogFields): void;
@@ -74,8 +69,6 @@ export class EntityCell extends ActorCell {
   readonly collections: InstanceCollections = new InstanceCollections(this);
   /** Whether it is made for one operation, without the stored state and without hooks. */
   readonly isBare: boolean;
-  /** `undefined` until a stream or a read-only call reads the state. */
-  views: ReaderViews | undefined = undefined;
   readonly reads: ReadOnlyCalls | undefined;
   readonly #slot: CellSlot;
   #scope: InstanceContext | undefined = undefined;
@@ -129,7 +122,6 @@ export class EntityCell extends ActorCell {
         this.#slot.onStored(content, revision);
         this.collections.notifyFollowers(changes);
       },
-      viewOf: (reader, stored) => (this.views ??= new ReaderViews(this)).read(reader, stored),
       delete: () => {
         this.collections.notifyReset();
         this.writer.delete(() => this.#slot.onDeleted());
@@ -257,7 +249,6 @@ export class EntityCell extends ActorCell {
     this.#slot.requeue(this.takeQueued());
     super.end(cause);
     this.#slot.onEnd(this);
-    if (!this.isBare) this.body?.late.onEnd();
   }
 
   #refuse(envelope: Envelope): PulsingRuntimeError {

@@ -1,113 +1,62 @@
 /**
- * The state as streams and read-only methods see it, and the error for a change of it.
+ * The frozen state that streams and read-only methods see, and the error for a change of it.
  *
- * It has no proxies, which `structuredClone` would refuse. So its guards miss some changes: a new
- * or a deleted property, an assignment to an index, and any change of the early items of a long list.
- * In a guarded copy a comparison finds those. In a frozen one the engine refuses them.
+ * It has no proxies or accessors, so it can be cloned, compared and printed like any other value.
  *
  * @module
  */
 
-import { refOfProxy } from "../../actor/classes/proxy.ts";
 import { currentEnvelope } from "../../actor/current_call.ts";
+import type { EntityScope } from "../../actor/entity_context.ts";
 import { isPlain, objectsIn } from "./change_check.ts";
 
-/** How many of the last items of a list refuse changes by themselves. */
-const MAX_GUARDED = 256;
 const DATE_CHANGES = Object.getOwnPropertyNames(Date.prototype).filter((name) => /^set/.test(name));
-const COLLECTION_CHANGES = ["add", "set", "delete", "clear"];
+const MAP_CHANGES = ["set", "delete", "clear"];
+const SET_CHANGES = ["add", "delete", "clear"];
 const LIST_CHANGES = [
   ...["push", "pop", "shift", "unshift", "splice"],
   ...["sort", "reverse", "fill", "copyWithin"],
 ];
-/** What V8 and JavaScriptCore say about a frozen object. */
-const ENGINE_WORDS =
+const REFUSED_METHOD: PropertyDescriptor = { value: refuseChange };
+/** What V8 and JavaScriptCore say when code changes a frozen object. */
+const FROZEN_MESSAGE =
   /read.?only property|not (?:extensible|writable)|(?:Cannot|Unable to) delete property/;
-const INSPECT = Symbol.for("nodejs.util.inspect.custom");
 
-/** The warning for a change. */
-export const CHANGE_TRIED = "a stream or a read-only method has tried to change the state";
-
-type Protection = "guarded" | "frozen";
-
-const guardedParts = new WeakSet<object>();
-let isGuarding = true;
-
-/**
- * Makes changes to a value throw a `TypeError`. Those that the guards miss take effect in a guarded
- * value, and those of bytes and errors in a frozen one too.
- *
- * This takes longer than decoding, so each property of an object gets it when it is first read.
- */
-export function protect(value: unknown, how: Protection): unknown {
-  if (typeof value !== "object" || value === null || !isGuarding) return value;
-  if (guardedParts.has(value) || refOfProxy(value) !== undefined) return value;
-  if (!Object.isExtensible(value)) return value; // the user may have frozen it
-  guardedParts.add(value);
-  if (value instanceof Date) refuseMethods(value, DATE_CHANGES);
-  else if (Array.isArray(value)) protectList(value, how);
-  else if (isPlain(value)) refuseAssignments(value, how);
-  else if (value instanceof Map || value instanceof Set) {
-    refuseMethods(value, COLLECTION_CHANGES);
-    value.forEach((item, key) => (protect(item, how), protect(key, how)));
-  } else return value;
-  return how === "frozen" ? Object.freeze(value) : value;
-}
-
-/** Runs a read of a protected value that hands none of its parts to the user. */
-export function withoutGuarding<R>(read: () => R): R {
-  isGuarding = false;
-  try {
-    return read();
-  } finally {
-    isGuarding = true;
+/** Makes each change to a value throw a `TypeError`. Only bytes and errors stay changeable. */
+export function deepFreeze(value: unknown): unknown {
+  for (const [part] of objectsIn(value)) {
+    if (Array.isArray(part)) freezeWith(part, LIST_CHANGES);
+    else if (isPlain(part)) Object.freeze(part);
+    else if (part instanceof Map) freezeWith(part, MAP_CHANGES);
+    else if (part instanceof Set) freezeWith(part, SET_CHANGES);
+    else if (part instanceof Date) freezeWith(part, DATE_CHANGES);
   }
+  return value;
 }
 
 /** @throws {TypeError} Always. It is logged too, since libraries swallow the errors of callbacks. */
 export function refuseChange(): never {
-  const error = refusal();
-  currentEnvelope()?.cell?.entity?.warn(CHANGE_TRIED, { error });
-  throw error;
+  throw loggedRefusal(currentEnvelope()?.cell?.entity);
 }
 
-/** The error for a change. */
-export function refusal(options?: ErrorOptions): TypeError {
-  return new TypeError(
+/** Replaces the engine's error about a frozen object with one that says what to do. */
+export function explainFrozen(thrown: unknown, entity: EntityScope): unknown {
+  const isAboutFrozen = thrown instanceof TypeError && FROZEN_MESSAGE.test(thrown.message);
+  return isAboutFrozen ? loggedRefusal(entity, { cause: thrown }) : thrown;
+}
+
+function loggedRefusal(entity: EntityScope | undefined, options?: ErrorOptions): TypeError {
+  const error = new TypeError(
     "Cannot change the state in a stream or a read-only method: call a method that does, " +
       "as in await Chat.at(pul.context().key).remember(answer)",
     options,
   );
+  entity?.warn("a stream or a read-only method has tried to change the state", { error });
+  return error;
 }
 
-/** Whether an error is the engine's refusal to change a frozen object. */
-export function isAboutFrozen(error: unknown): boolean {
-  return error instanceof TypeError && ENGINE_WORDS.test(error.message);
-}
-
-function refuseMethods(value: object, names: readonly string[]): void {
-  for (const name of names) {
-    if (name in value) Object.defineProperty(value, name, { value: refuseChange });
-  }
-}
-
-/** No accessors for its indexes, with which Bun would find it equal to no other list. */
-function protectList(list: unknown[], how: Protection): void {
-  refuseMethods(list, LIST_CHANGES);
-  for (const item of list.slice(-MAX_GUARDED)) protect(item, how);
-  if (how === "guarded" || list.length <= MAX_GUARDED) return;
-  for (const [part] of objectsIn(list.slice(0, -MAX_GUARDED))) {
-    if (guardedParts.has(part)) continue; // it may still be getting its guards
-    if (Array.isArray(part) || isPlain(part)) Object.freeze(part);
-    else protect(part, how);
-  }
-}
-
-function refuseAssignments(object: object, how: Protection): void {
-  const copy = { ...object };
-  for (const [name, value] of Object.entries(copy)) {
-    Object.defineProperty(object, name, { get: () => protect(value, how), set: refuseChange });
-  }
-  // Else a log shows accessors in place of the values.
-  Object.defineProperty(object, INSPECT, { value: () => copy });
+function freezeWith(part: object, refusedMethods: readonly string[]): void {
+  if (!Object.isExtensible(part)) return; // a decoded object, such as a tensor, may freeze its parts
+  for (const name of refusedMethods) Object.defineProperty(part, name, REFUSED_METHOD);
+  Object.freeze(part);
 }

@@ -1,6 +1,5 @@
 /** What `context()` has in an entity. */
 
-import type { Envelope } from "../../actor/calls/envelope.ts";
 import { currentEnvelope } from "../../actor/current_call.ts";
 import type {
   EntityKey,
@@ -24,6 +23,7 @@ import { EntityWaits } from "./entity_waits.ts";
 import { assertMethods } from "../storage/storage_methods.ts";
 import type { EntityCell } from "./entity_cell.ts";
 import { Gate } from "./gate.ts";
+import { explainFrozen } from "./guarded_state.ts";
 import type { WorkingState } from "./working_state.ts";
 import { ActorRef } from "../../actor/actor_ref.ts";
 import { EntityTarget } from "../entity_target.ts";
@@ -61,12 +61,8 @@ export class InstanceContext implements EntityScope {
     this.#cell.home.warn(message, { actor: this.#cell.label, ...fields });
   }
 
-  explain(reader: Envelope, error: unknown): unknown {
-    return this.#cell.views?.explain(reader, error) ?? error;
-  }
-
-  errorOf(stream: Envelope, step: IteratorResult<unknown>): Error | undefined {
-    return this.#cell.views?.errorOf(stream, step.done ? "now" : "if due");
+  explain(error: unknown): unknown {
+    return this.#cell.body?.state.hasFrozenView ? explainFrozen(error, this) : error;
   }
 
   get key(): EntityKey {

@@ -67,28 +67,22 @@ export class ReadOnlyCalls implements Runnable {
     try {
       result = isLimited ? withinLimit(cell, envelope, { body }) : body();
     } catch (error) {
-      throw cell.entity.explain(envelope, error);
+      throw cell.entity.explain(error);
     }
     if (typeof result !== "object" || result === null || !isThenable(result)) {
-      return this.#answer(envelope, result);
+      return cell.body?.succeeded(result, envelope);
     }
     const { promise: ended, reject } = Promise.withResolvers<never>();
     this.#running.set(envelope, reject);
     return Promise.race([result, ended]).then(
-      (value) => this.#answer(envelope, value),
-      (error) => Promise.reject(cell.entity.explain(envelope, error)),
+      (value) => cell.body?.succeeded(value, envelope),
+      (error) => Promise.reject(cell.entity.explain(error)),
     ).finally(() => this.#running.delete(envelope));
   }
 
   /** Fails the running calls, so that the next instance need not wait for them. */
   failRunning(error: Error): void {
     for (const [envelope, reject] of this.#running) envelope.cancel(error), reject(error);
-  }
-
-  #answer(envelope: Envelope, result: unknown): unknown {
-    const changed = this.#cell.views?.errorOf(envelope, "now");
-    if (changed !== undefined) throw changed;
-    return this.#cell.body?.succeeded(result, envelope);
   }
 
   get #isReady(): boolean {

@@ -19,10 +19,8 @@ export interface TurnEnd {
 export class Transactions {
   /** The message whose code may change the state. Cleared when that code has returned. */
   running: Envelope | undefined = undefined;
-  /** Called when a turn first waits, so that other code may run. */
-  onWait: (() => void) | undefined = undefined;
   /** Called before a turn is undone. */
-  onUndo: ((envelope: Envelope, turn: "sync" | "async") => void) | undefined = undefined;
+  onUndo: ((envelope: Envelope) => void) | undefined = undefined;
   /** Work of the runtime that the running turn has begun and has to wait for. */
   #included: Set<Promise<unknown>> | undefined = undefined;
   #free: PromiseWithResolvers<void> | undefined = undefined;
@@ -47,7 +45,7 @@ export class Transactions {
       result = end.succeeded(result, envelope);
       this.#commit(envelope);
     } catch (error) {
-      this.#undo(envelope, error, end, "sync");
+      this.#undo(envelope, error, end);
       if (this.#writer.isSettled) throw error;
       return this.#writer.after(() => Promise.reject(error));
     }
@@ -68,7 +66,6 @@ export class Transactions {
 
   async #finishLater(envelope: Envelope, pending: unknown, end: TurnEnd): Promise<unknown> {
     let isWriting = false;
-    this.onWait?.();
     try {
       const value = await pending;
       if (this.#included !== undefined) await Promise.all(this.#included);
@@ -76,7 +73,7 @@ export class Transactions {
       isWriting = this.#commit(envelope);
       return result;
     } catch (error) {
-      isWriting = this.#undo(envelope, error, end, "async");
+      isWriting = this.#undo(envelope, error, end);
       throw error;
     } finally {
       // The instance may have been replaced while it waited. A write finds that out by itself.
@@ -95,10 +92,10 @@ export class Transactions {
     return this.#state.finish();
   }
 
-  #undo(envelope: Envelope, error: unknown, end: TurnEnd, turn: "sync" | "async"): boolean {
+  #undo(envelope: Envelope, error: unknown, end: TurnEnd): boolean {
     this.#leave();
     end.detach?.(error);
-    this.onUndo?.(envelope, turn);
+    this.onUndo?.(envelope);
     this.#state.undo();
     if (end.failed === undefined) return false;
     end.failed(error);

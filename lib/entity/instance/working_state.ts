@@ -19,7 +19,7 @@ import { ChangeSet } from "./collections/change_set.ts";
 import type { RecordWriter } from "./record_writer.ts";
 import { compareFields, type MissingFields } from "./new_fields.ts";
 import { Snapshot } from "./change_check.ts";
-import { refuseChange } from "./guarded_state.ts";
+import { deepFreeze, refuseChange } from "./guarded_state.ts";
 
 /** What a state is stored with. */
 export interface StateStore {
@@ -30,8 +30,6 @@ export interface StateStore {
   /** Throws while the class has a host that could not read a record with this feature. */
   requireUpgraded(feature: string): void;
   onStored(content: RecordContent, revision: number, changes: ChangeSet | undefined): void;
-  /** The value of `this.state` in a stream or a read-only call. */
-  viewOf(reader: Envelope, stored: Uint8Array): unknown;
   /** Begins to delete the record, and to end the instance. */
   delete(): void;
 }
@@ -51,9 +49,9 @@ export class WorkingState {
   readonly #store: StateStore;
   #committed: RecordContent;
   #snapshot: Snapshot;
-  /** A later one, if a call has needed it. */
-  #draft: Snapshot | undefined = undefined;
   #stored: RecordContent;
+  /** The frozen copy that all readers share, and the stored bytes that it was decoded from. */
+  #view: { readonly bytes: Uint8Array; readonly value: unknown } | undefined = undefined;
   #readers: WeakSet<object> | undefined = undefined;
   /** Has the working state: the instance, until its field becomes an accessor. */
   #holder: { state?: unknown };
@@ -90,6 +88,11 @@ export class WorkingState {
     return this.#readers?.has(currentEnvelope() ?? this) === true;
   }
 
+  /** Whether a stream or a read-only call has read the state. */
+  get hasFrozenView(): boolean {
+    return this.#view !== undefined;
+  }
+
   /** Whether the state or a collection differs from that of the last commit. */
   get isChanged(): boolean {
     return this.changes !== undefined || !this.#snapshot.matches(this.value);
@@ -102,12 +105,6 @@ export class WorkingState {
 
   get committed(): RecordContent {
     return this.#committed;
-  }
-
-  /** The state as it is now. A commit without further changes takes this over. */
-  draft(): Snapshot {
-    const last = this.#draft ?? this.#snapshot;
-    return last.matches(this.value) ? last : this.#draft = new Snapshot(this.value);
   }
 
   /** The commit at the end of a call, which may be a delete. */
@@ -151,8 +148,7 @@ export class WorkingState {
       });
     }
     this.changes = undefined;
-    if (!isSame) this.#snapshot = this.#draft?.matches(value) ? this.#draft : new Snapshot(value);
-    this.#draft = undefined;
+    if (!isSame) this.#snapshot = new Snapshot(value);
     this.#committed = content;
     return isChanged;
   }
@@ -161,7 +157,7 @@ export class WorkingState {
   undo(): void {
     this.timers = this.#committed.timers;
     this.collections = this.#committed.collections;
-    this.changes = this.#draft = undefined;
+    this.changes = undefined;
     this.isDeleting = false;
     if (this.#snapshot.surelyMatches(this.value)) return;
     this.value = this.#store.codec.decode(this.#committed.state);
@@ -194,16 +190,20 @@ export class WorkingState {
     if (writable && configurable) this.#divideField();
   }
 
+  #frozenView(): unknown {
+    const bytes = this.#stored.state;
+    if (this.#view?.bytes !== bytes) {
+      this.#view = { bytes, value: deepFreeze(this.#store.codec.decode(bytes)) };
+    }
+    return this.#view.value;
+  }
+
   #divideField(): void {
     if (this.#holder !== this.#instance) return;
     const holder = this.#holder = { state: this.value };
     const used = () => (this.#onUse?.(), holder);
     Object.defineProperty(this.#instance, "state", {
-      get: () => {
-        const reader = this.#readers && currentEnvelope();
-        const isReader = reader !== undefined && this.#readers?.has(reader);
-        return isReader ? this.#store.viewOf(reader, this.#stored.state) : used().state;
-      },
+      get: () => this.isInStream ? this.#frozenView() : used().state,
       set: (state) => this.isInStream ? refuseChange() : used().state = state,
     });
   }

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { Snapshot } from "../../../lib/entity/instance/change_check.ts";
-import { protect, withoutGuarding } from "../../../lib/entity/instance/guarded_state.ts";
+import { deepFreeze } from "../../../lib/entity/instance/guarded_state.ts";
 import { test } from "../../harness.ts";
 
 function sample() {
@@ -44,17 +44,11 @@ test("Snapshot notices every kind of change, at any depth", () => {
   }
 });
 
-test("guarded refuses each change, or leaves it for a Snapshot to find", () => {
+test("deepFreeze refuses every kind of change, at any depth", () => {
   for (const change of CHANGES) {
     const parts = sample();
-    const snapshot = new Snapshot(parts.state, "with accessors");
-    structuredClone(protect(parts.state, "guarded")); // reads every part
-    let isRefused = false;
-    try {
-      change(parts);
-    } catch (error) {
-      isRefused = error instanceof TypeError;
-    }
-    assert.equal(withoutGuarding(() => snapshot.matches(parts.state)), isRefused, `${change}`);
+    const snapshot = new Snapshot(deepFreeze(parts.state));
+    assert.throws(() => change(parts), TypeError, `${change}`);
+    assert.ok(snapshot.matches(parts.state), `${change}`);
   }
 });
