@@ -10,7 +10,7 @@ import type { DatabaseSync, StatementSync } from "node:sqlite";
  * Makes SQLite overwrite deleted content with zeros.
  *
  * Older versions of a page stay in the log until {@link emptyLog}. And a row that SQLite has moved
- * between pages can leave a copy in their unused space, until {@link Connection.eraseStrays}.
+ * between pages can leave a copy in their unused space, until {@link rebuildIfSmall}.
  */
 export const ERASE_DELETED = "PRAGMA secure_delete = ON";
 
@@ -32,13 +32,6 @@ export interface Connection {
   check(): string | undefined;
   /** Throws if the commit that has just ended may have gone to files that nobody else sees. */
   confirm(): void;
-  /**
-   * Erases stray copies of rows: in a small file all, in a large one those of the next part.
-   *
-   * @param from 0, or the last result.
-   * @returns Where to go on; `undefined` at the end.
-   */
-  eraseStrays(from: number): number | undefined;
   close(): void;
 }
 
@@ -64,21 +57,16 @@ export function emptyLog(database: DatabaseSync): boolean {
 /**
  * Writes the database anew, from its rows alone. The result is in the log.
  *
- * @returns `false` if it is too large, or if the runtime forbids that.
+ * It does nothing if the database is too large, or if the runtime forbids a rebuild.
  */
-export function rebuildIfSmall(
-  database: DatabaseSync,
-  maxBytes: number = MAX_REBUILT_BYTES,
-): boolean {
+export function rebuildIfSmall(database: DatabaseSync, maxBytes: number = MAX_REBUILT_BYTES): void {
   const query = "SELECT (page_count - freelist_count) * page_size AS bytes " +
     "FROM pragma_page_count, pragma_freelist_count, pragma_page_size";
-  if (Number(database.prepare(query).get()?.["bytes"]) > maxBytes) return false;
+  if (Number(database.prepare(query).get()?.["bytes"]) > maxBytes) return;
   try {
     database.exec("PRAGMA temp_store = MEMORY; VACUUM");
-    return true;
   } catch (error) {
     // `VACUUM` attaches a database, which Deno allows only with `--allow-all`.
-    if (String(error).includes("too many attached databases")) return false;
-    throw error;
+    if (!String(error).includes("too many attached databases")) throw error;
   }
 }

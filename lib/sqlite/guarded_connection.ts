@@ -8,13 +8,12 @@
  * @module
  */
 
-import { closeSync, openSync, realpathSync } from "node:fs";
+import { realpathSync } from "node:fs";
 import { DatabaseSync, type StatementSync } from "node:sqlite";
-import { type Connection, emptyLog, rebuildIfSmall, statementsOf } from "./connection.ts";
+import { type Connection, emptyLog, statementsOf } from "./connection.ts";
 import { fileGone } from "./errors.ts";
 import { LockProbe } from "./file_locks.ts";
 import { type FileFacts, inodeOf, openDatabase, statOf } from "./files.ts";
-import { clearGaps } from "./page_gaps.ts";
 
 /** Checks a database that was just opened, and puts it into WAL mode. */
 export type SetUp = (database: DatabaseSync) => void;
@@ -30,8 +29,6 @@ interface OpenFiles {
   readonly log: string | undefined;
   readonly index: string | undefined;
   readonly locks: LockProbe;
-  /** Of the main file, once {@link clearGaps} has needed it. */
-  descriptor?: number;
 }
 
 /** By inode. SQLite takes its locks again only when all connections of the process have closed. */
@@ -101,14 +98,6 @@ class GuardedConnection implements Connection {
     throw new Error("Cannot confirm the write: the log was deleted meanwhile");
   }
 
-  eraseStrays(from: number): number | undefined {
-    const [files, path] = [this.#open(), this.#path];
-    if (rebuildIfSmall(files.database)) return undefined;
-    const descriptor = files.descriptor ??= openSync(path, "r+");
-    this.#mainFile(); // it was not replaced before it was opened
-    return clearGaps(files.database, { path, descriptor }, from);
-  }
-
   close(): void {
     if (--this.#users > 0) return;
     shared.delete(this.#inode);
@@ -134,7 +123,6 @@ class GuardedConnection implements Connection {
     files?.locks.close();
     files?.database.close();
     files?.reader.close();
-    if (files?.descriptor !== undefined) closeSync(files.descriptor);
   }
 }
 

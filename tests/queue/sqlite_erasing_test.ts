@@ -17,7 +17,7 @@ function hasSecret(folder: string): boolean {
   return bytes.includes(SECRET) || bytes.includes(Buffer.from(SECRET).toString("hex"));
 }
 
-// A small file is rebuilt, and a large one is erased in place.
+// A small file is rebuilt. In a large one, SQLite overwrites what is deleted.
 for (const [size, keptBytes] of [["small", 10], ["large", 3_000_000]] as const) {
   test(`deleted records and dead letters are erased from a ${size} file`, async () => {
     await using folder = await temporaryFolder();

@@ -201,17 +201,17 @@ export class SqliteStorage implements BucketStorage {
   #eraseAfter(write: "delete" | "change"): void {
     const { clock } = this.#opening;
     if (machineOf(clock) !== undefined || this.#isClosed) return; // a simulated disk has no pages
-    (this.#strays ??= new StrayCopies(clock, (from) => this.#erase(from))).after(write);
+    (this.#strays ??= new StrayCopies(clock, () => this.#erase())).after(write);
   }
 
-  #erase(from: number): number | undefined {
+  #erase(): boolean {
     const { path: file } = this.#files;
     try {
-      return this.#files.erase(from);
+      return this.#files.erase();
     } catch (error) {
-      if (isBusy(error)) return from;
+      if (isBusy(error)) return false;
       this.#opening.logger.warn("deleted records cannot be erased from a file", { file, error });
-      return undefined;
+      return true;
     }
   }
 

@@ -28,7 +28,6 @@ import { DatabaseSync, type StatementSync } from "node:sqlite";
 import { emptyLog, rebuildIfSmall } from "../../sqlite/connection.ts";
 import { fileGone, isBusy } from "../../sqlite/errors.ts";
 import { inodeOf, openDatabase, statOf, warnOfWalReset } from "../../sqlite/files.ts";
-import { clearGaps } from "../../sqlite/page_gaps.ts";
 import type { Logger } from "../../world/logger.ts";
 
 /** An open SQLite file. */
@@ -42,12 +41,6 @@ const MARK_DIGITS = 16;
 
 /** A rebuild gives space back, but stops the event loop. A node may have many buckets. */
 const MAX_REBUILT_BYTES = 1_048_576;
-
-/**
- * The logs that are open in this thread, by inode. Closing any descriptor of a file drops the locks
- * of all connections to it, so the one for erasing stays until the last of them has closed.
- */
-const openLogs = new Map<string | undefined, { users: number; descriptor?: number }>();
 
 /** The id of this process, for error messages. */
 export const processId: number = process.pid;
@@ -78,7 +71,6 @@ export class SqliteFiles implements Disposable {
   readonly #mark: number;
   /** The inode of the log that was opened. */
   readonly #inode: string | undefined;
-  readonly #shared: { users: number; descriptor?: number };
   #lock: Database | undefined;
   /** The inode of the "-wal" file when the bucket was locked. */
   #walInode: string | undefined;
@@ -102,8 +94,6 @@ export class SqliteFiles implements Disposable {
       this.database.close();
       throw error;
     }
-    openLogs.set(this.#inode, this.#shared = openLogs.get(this.#inode) ?? { users: 0 });
-    this.#shared.users++;
   }
 
   /**
@@ -185,17 +175,14 @@ export class SqliteFiles implements Disposable {
   }
 
   /**
-   * Erases what deleted rows have left behind: in a small file all, in a large one the next part.
+   * Erases deleted rows from the "-wal" file, and their stray copies from a small log.
    *
-   * @param from 0, or the last result.
-   * @returns Where to go on, which is `from` if another process is in the way; `undefined` at the end.
+   * @returns `false` if another process is using the files.
    */
-  erase(from: number): number | undefined {
-    const { database, path } = this;
-    if (!this.#isInPlace()) return undefined;
-    if (rebuildIfSmall(database, MAX_REBUILT_BYTES)) return emptyLog(database) ? undefined : from;
-    const descriptor = this.#shared.descriptor ??= openSync(path, "r+");
-    return clearGaps(database, { path, descriptor }, from);
+  erase(): boolean {
+    if (!this.#isInPlace()) return true;
+    rebuildIfSmall(this.database, MAX_REBUILT_BYTES);
+    return emptyLog(this.database);
   }
 
   /**
@@ -212,7 +199,7 @@ export class SqliteFiles implements Disposable {
 
   /** Closes and deletes the files, and their folder if no other bucket is left in it. */
   destroy(): void {
-    this.#closeLog();
+    this.database.close();
     closeSync(this.#mark);
     try {
       // The mark goes first: without its log it would report lost records.
@@ -232,20 +219,13 @@ export class SqliteFiles implements Disposable {
 
   /** Closes the files and releases the lock. */
   [Symbol.dispose](): void {
-    this.#closeLog();
+    this.database.close();
     this.#lock?.close();
     closeSync(this.#mark);
   }
 
   #isInPlace(): boolean {
     return this.#inode !== undefined && this.#inode === inodeOf(statOf(this.path));
-  }
-
-  #closeLog(): void {
-    this.database.close();
-    if (--this.#shared.users > 0) return;
-    openLogs.delete(this.#inode);
-    if (this.#shared.descriptor !== undefined) closeSync(this.#shared.descriptor);
   }
 
   /** The lock files, beginning with the one that counts. */

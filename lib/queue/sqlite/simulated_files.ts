@@ -37,7 +37,7 @@ export function simulatedFiles(stem: string, storage: SimulatedStorage): BucketF
     rescue() {},
     readMark: () => 0,
     writeMark() {},
-    erase: () => undefined,
+    erase: () => true,
     abandon: close,
     destroy() {
       close();

@@ -91,7 +91,7 @@ export function openFile(opening: EntityOpening): { file: Connection; id: string
   setUp(database);
   const [sql, close] = [statementsOf(database), () => database.close()];
   const none = () => undefined;
-  return { file: { database, sql, close, check: none, confirm: none, eraseStrays: none }, id };
+  return { file: { database, sql, close, check: none, confirm: none }, id };
 }
 
 /** Whether the file has version 2. Another process may raise it at any time. */

@@ -8,7 +8,7 @@
  */
 
 import { isPulsingError, PulsingRuntimeError } from "../../../errors.ts";
-import { type Connection, emptyLog } from "../../../sqlite/connection.ts";
+import { type Connection, emptyLog, rebuildIfSmall } from "../../../sqlite/connection.ts";
 import { isBusy, sqliteFailure } from "../../../sqlite/errors.ts";
 import { inTransaction } from "../../../sqlite/transaction.ts";
 import { machineOf, sleep, type Timer } from "../../../world/clock.ts";
@@ -54,7 +54,7 @@ export class Session {
     this.#file = file;
     this.#warnings = new RateLimitedWarnings(opening.clock, opening.logger);
     this.#counter = machineOf(opening.clock) ? undefined : new WriteCounter(pathOf(opening));
-    this.#strays = this.#counter && new StrayCopies(opening.clock, (at) => this.#eraseStrays(at));
+    this.#strays = this.#counter && new StrayCopies(opening.clock, () => this.#eraseStrays());
     this.#tidyLater(); // a process that was killed has left its log
   }
 
@@ -148,12 +148,11 @@ export class Session {
     return this.#tidy(() => emptyLog(this.#file.database));
   }
 
-  /** After an error, the pass ends. */
-  #eraseStrays(from: number): number | undefined {
-    let next: number | undefined;
-    const isFree = this.#tidy(() => void (next = this.#file.eraseStrays(from)));
+  /** Returns `false` if another process is using the file. */
+  #eraseStrays(): boolean {
+    const isDone = this.#tidy(() => rebuildIfSmall(this.#file.database));
     this.#tidyLater();
-    return isFree ? next : from;
+    return isDone;
   }
 
   /** Returns `false` if another process is in the way. */
