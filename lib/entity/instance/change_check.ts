@@ -23,10 +23,6 @@ const PAUSE_MS = 0.000_5;
 
 /** The contents of a value at one moment. */
 export class Snapshot {
-  /** About how many values a comparison looks at. */
-  readonly size: number = 0;
-  /** The name of a subclass of `Array`, `Map` or `Set` in it, which is stored as its base class. */
-  readonly subclass: string | undefined = undefined;
   readonly #root: unknown;
   /** For each plain object: itself, the length of what follows, then each name and value. */
   readonly #objects: unknown[] = [];
@@ -34,20 +30,23 @@ export class Snapshot {
   readonly #lists: unknown[] = [];
   /** For each other object: whether it is as it was. */
   readonly #others: (() => boolean)[] = [];
+  #size = 0;
+  #subclass: string | undefined = undefined;
   #nextAt = -Infinity;
 
   constructor(root: unknown) {
     this.#root = root;
-    for (const [value, contents] of objectsIn(root)) {
-      this.size += 1 + (isBuffer(value) ? value.byteLength : contents.length);
-      const flat = Array.isArray(value) ? this.#lists : isPlain(value) ? this.#objects : undefined;
-      if (flat !== this.#objects) this.subclass ??= subclassOf(value);
-      if (flat === undefined) this.#others.push(checkOf(value, contents));
-      else {
-        flat.push(value, contents.length);
-        for (const item of contents) flat.push(item);
-      }
-    }
+    forEachObject(root, (value, contents) => this.#add(value, contents));
+  }
+
+  /** About how many values a comparison looks at. */
+  get size(): number {
+    return this.#size;
+  }
+
+  /** The name of a subclass of `Array`, `Map` or `Set` in it, which is stored as its base class. */
+  get subclass(): string | undefined {
+    return this.#subclass;
   }
 
   /** False if anything differs, or was replaced by an equal copy. */
@@ -73,6 +72,21 @@ export class Snapshot {
     if (now < this.#nextAt) return false;
     this.#nextAt = now + this.size * PAUSE_MS;
     return true;
+  }
+
+  #add(value: object, contents: readonly unknown[]): void {
+    const isList = Array.isArray(value);
+    if (isList || isPlain(value)) {
+      const flat = isList ? this.#lists : this.#objects;
+      flat.push(value, contents.length);
+      for (const item of contents) flat.push(item);
+      if (isList) this.#subclass ??= subclassOf(value);
+      this.#size += 1 + contents.length;
+      return;
+    }
+    this.#others.push(checkOf(value, contents));
+    this.#subclass ??= subclassOf(value);
+    this.#size += 1 + (isBuffer(value) ? value.byteLength : contents.length);
   }
 
   #objectsMatch(): boolean {
@@ -106,27 +120,35 @@ function isSame(one: unknown, other: unknown): boolean {
   return (one === other && one !== 0) || Object.is(one, other);
 }
 
-/** Each object once, with its direct contents. */
-export function* objectsIn(root: unknown): Generator<readonly [object, readonly unknown[]]> {
+/** Visits each object in a value once, with its direct contents. Skips references to actors. */
+export function forEachObject(
+  root: unknown,
+  visit: (value: object, contents: readonly unknown[]) => void,
+): void {
   const found = new Set<object>(isObject(root) ? [root] : []);
   for (const value of found) {
     if (value instanceof ActorRef || refOfProxy(value) !== undefined) continue;
     const contents = contentsOf(value);
     for (const item of contents) if (isObject(item)) found.add(item);
-    yield [value, contents];
+    visit(value, contents);
   }
 }
 
 function contentsOf(value: object): readonly unknown[] {
   if (Array.isArray(value)) return value;
+  if (isPlain(value)) return fieldsOf(value);
   if (value instanceof Set) return [...value];
   if (value instanceof Date) return [value.getTime()];
-  const contents: unknown[] = value instanceof Error ? [value.message, value.cause] : [];
-  if (value instanceof Map) value.forEach((item, key) => contents.push(key, item));
-  else if (!isBuffer(value)) {
-    for (const name in value) contents.push(name, Reflect.get(value, name));
-  }
-  return contents;
+  if (value instanceof Map) return [...value.keys(), ...value.values()];
+  if (value instanceof Error) return [value.message, value.cause, ...fieldsOf(value)];
+  return isBuffer(value) ? [] : fieldsOf(value);
+}
+
+/** The name and the value of each enumerable property, in one list. */
+function fieldsOf(object: object): unknown[] {
+  const fields: unknown[] = [];
+  for (const name in object) fields.push(name, (object as Fields)[name]); // it has this name
+  return fields;
 }
 
 function checkOf(value: object, contents: readonly unknown[]): () => boolean {

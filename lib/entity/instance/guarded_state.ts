@@ -8,7 +8,7 @@
 
 import { currentEnvelope } from "../../actor/current_call.ts";
 import type { EntityScope } from "../../actor/entity_context.ts";
-import { isPlain, objectsIn } from "./change_check.ts";
+import { forEachObject, isPlain } from "./change_check.ts";
 
 const DATE_CHANGES = Object.getOwnPropertyNames(Date.prototype).filter((name) => /^set/.test(name));
 const MAP_CHANGES = ["set", "delete", "clear"];
@@ -24,13 +24,13 @@ const FROZEN_MESSAGE =
 
 /** Makes each change to a value throw a `TypeError`. Only bytes and errors stay changeable. */
 export function deepFreeze(value: unknown): unknown {
-  for (const [part] of objectsIn(value)) {
+  forEachObject(value, (part) => {
     if (Array.isArray(part)) freezeWith(part, LIST_CHANGES);
     else if (isPlain(part)) Object.freeze(part);
     else if (part instanceof Map) freezeWith(part, MAP_CHANGES);
     else if (part instanceof Set) freezeWith(part, SET_CHANGES);
     else if (part instanceof Date) freezeWith(part, DATE_CHANGES);
-  }
+  });
   return value;
 }
 
