@@ -45,7 +45,7 @@ const FAILURES: Readonly<Record<Exclude<Outcome, "stored">, StorageFailure>> = {
   late: {
     kind: "storage-failed",
     retryable: true,
-    state: "an earlier batch whose answer was lost has been stored since, put this one again",
+    state: "an earlier batch whose answer was lost has been stored since, put it again",
   },
   unknown: {
     kind: "storage-failed",
