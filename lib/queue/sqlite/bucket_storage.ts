@@ -201,7 +201,8 @@ export class SqliteStorage implements BucketStorage {
   #eraseAfter(write: "delete" | "change"): void {
     const { clock } = this.#opening;
     if (machineOf(clock) !== undefined || this.#isClosed) return; // a simulated disk has no pages
-    (this.#strays ??= new StrayCopies(clock, () => this.#erase())).after(write);
+    this.#strays ??= new StrayCopies(clock, () => this.#erase());
+    this.#strays.after(write);
   }
 
   #erase(): boolean {
