@@ -4,8 +4,8 @@
  * A call to an entity travels as an ask to the host of its class, with the address `<ticket> <key>`.
  * That is the header `:key`, or the last argument of a method whose name begins with `@`.
  *
- * A host that has refused an address refuses all later calls with it, so none overtakes a refused
- * one. The sender repeats them in their order, with a new ticket.
+ * Once a host has refused a call, it refuses all later calls with the same address, so that none
+ * overtakes the refused one. The sender resends them in order, with a new ticket.
  *
  * @module
  */
@@ -15,12 +15,16 @@ import type { CallHeaders, Envelope } from "../actor/calls/envelope.ts";
 import type { CellNode } from "../actor/cell/cell_node.ts";
 import type { EntityCall } from "./entity_target.ts";
 
-/** Telemetry tells the calls of entities from those of their host by it. */
+/**
+ * The header with the address. Telemetry uses it to distinguish calls to entities from calls to
+ * their host.
+ */
 const HEADER = ":key";
+/** The prefix of a method whose last argument is the address. */
 const MARK = "@";
 /** Refused addresses are remembered in two generations of this size. */
 const MAX_REFUSED = 8_192;
-/** Both the number of remembered texts and the length of each. */
+/** The most texts in each cache of conversions, and the greatest length of a cached text. */
 const MAX_REMEMBERED = 256;
 
 /** The address of a call that has arrived. */
@@ -38,8 +42,8 @@ export function addressOf(ticket: string, key: string): string {
 /**
  * Sends a call to a host.
  *
- * A header makes a call about a quarter slower (`bench/entity_bench.ts`). So it is used only where
- * an interceptor or a trace of the sender would see the changed method and arguments.
+ * A header makes a call about a quarter slower (`bench/entity_bench.ts`). So the address goes into
+ * the arguments, unless an interceptor or a trace of the sender would see that change.
  */
 export function askHost(
   { interceptors, observer }: CellNode,
@@ -83,7 +87,10 @@ export class RefusedAddresses {
 
   /** @param envelope A call that {@link takeAddress} has read, or one of the host itself. */
   add({ headers }: Envelope): void {
-    if (this.#newer.size >= MAX_REFUSED) [this.#older, this.#newer] = [this.#newer, new Set()];
+    if (this.#newer.size >= MAX_REFUSED) {
+      this.#older = this.#newer;
+      this.#newer = new Set();
+    }
     this.#newer.add(headers?.[HEADER] ?? "");
   }
 
@@ -99,7 +106,9 @@ const parsed = remembering((text): CallAddress => ({
   headers: Object.freeze({ [HEADER]: text }),
 }));
 
-/** Keeps the last results of a conversion. A text that is made anew is hashed anew by each map. */
+/**
+ * Caches the results of a conversion. A newly built string would be hashed again by the next map.
+ */
 function remembering<R>(convert: (text: string) => R): (text: string) => R {
   const known = new Map<string, R>();
   return (text) => {

@@ -9,13 +9,13 @@ import { LateModule } from "../world/late_module.ts";
 
 const library = new LateModule(() => import("croner"));
 
-/** Loads what {@link nextCronTime} needs; `undefined` if that is there already. */
+/** Loads the library that {@link nextCronTime} needs; `undefined` if it is already loaded. */
 export function loadCron(): Promise<unknown> | undefined {
   return library.loaded === undefined ? library.load() : undefined;
 }
 
 /**
- * The first time after another one that matches an expression; `undefined` if there is none.
+ * Returns the first time after `after` that matches an expression; `undefined` if there is none.
  *
  * When the clocks change, a time of day runs once: after the gap, or at its first occurrence. An
  * expression with a wildcard or a step in its time follows the hours as they pass.

@@ -1,8 +1,8 @@
 /**
  * `entity`, which declares a class with one actor per key.
  *
- * Every program loads this file, with all that must answer at once: the checks of options and keys,
- * and proxies. The rest of the folder is loaded through `node_entities.ts`.
+ * Every program loads this file. It has what must work synchronously: the checks of options and
+ * keys, and the proxies. The rest of the folder is loaded on demand, through `node_entities.ts`.
  *
  * @module
  */
@@ -72,15 +72,15 @@ const OPTIONS = {
 } satisfies OptionTable<EntityOptions>;
 
 const code = new LateModule(() => import("./node_entities.ts"));
-/** Calls that wait for the code. Later ones must not overtake them. */
+/** How many calls wait for `node_entities.ts` to load. Later calls must not overtake them. */
 let waitingCalls = 0;
 
 /**
  * Declares a class with one actor per key, whose field `state` is stored.
  *
- * The nodes that have declared a class share its keys. Calls of one entity run one at a time. What a
- * call has changed is stored before its answer, or any message that it sends, leaves. A call that
- * throws undoes what it has changed since its last message. `docs/entities.md` has the details.
+ * The nodes that have declared a class share its keys. Calls of one entity run one at a time. The
+ * changes of a call are saved before its reply, or any other message, is sent. A call that throws
+ * undoes what it has changed since its last message. `docs/entities.md` has the details.
  *
  * @param cls The class. It may have the hooks `onStart`, `onIdle` and `onStop`.
  * @param options The storage, when entities sleep, and how old states are converted.
@@ -121,16 +121,18 @@ export function entity(cls: EntityClass | string, options: EntityOptions = {}): 
   }
   const definition = define(cls, options);
   const { name, methods, system } = definition;
-  // At once if possible, so that the next call does not reach an earlier class of this name.
+  // Synchronous once the code is loaded, so that no later call reaches an earlier class of this
+  // name.
   const host = async (node: ServiceHost) =>
     (code.loaded ?? await code.load()).host(node, definition);
   const hosting = onEachNode((node) => (system ?? node.system) === node.system && host(node));
-  if (system !== undefined) hosting[Symbol.dispose](); // no later system is meant
+  if (system !== undefined) hosting[Symbol.dispose](); // systems that start later do not host it
   const management = Object.entries(managementOf(name, (given) => servicesOf(given, system)))
     .filter(([method]) => !(method in cls)); // a static method of the class stays
   // A subclass, so that one class can be declared several times with different options.
-  return Object.assign(Object.defineProperty(class extends cls {}, "name", { value: cls.name }), {
-    ...Object.fromEntries(management) as unknown as EntityManagement, // or what the class has
+  const subclass = Object.defineProperty(class extends cls {}, "name", { value: cls.name });
+  return Object.assign(subclass, {
+    ...Object.fromEntries(management) as unknown as EntityManagement, // the class has the rest
     at: (key: EntityKey, options: EntityAtOptions = {}) =>
       typedProxy(refAt(name, key, options, system), cls, methods),
     async [Symbol.asyncDispose]() {
@@ -167,13 +169,16 @@ function refAt(
   return new ActorRef(new EntityTarget(name, keyText(key), router));
 }
 
-/** The system that a call goes out from: the given one, the caller's, the fallback or the global one. */
+/**
+ * Picks the system that sends a call: the given one, the caller's, the fallback or the global one.
+ */
 export function servicesOf(given: ActorSystem | undefined, fallback?: ActorSystem): ServiceHost {
-  const ofCaller = () => currentEnvelope()?.cell?.node.system as ActorSystem | undefined; // a node's
+  // The system of a node is always an `ActorSystem`.
+  const ofCaller = () => currentEnvelope()?.cell?.node.system as ActorSystem | undefined;
   return hostOf(given ?? ofCaller() ?? fallback ?? getSystem());
 }
 
-/** The router of a class, or one that keeps its calls until the code is loaded. */
+/** Returns the router of a class, or a stand-in that holds calls until the code is loaded. */
 function routerOf(services: ServiceHost, name: string): CallRouter {
   if (code.loaded !== undefined && waitingCalls === 0) return code.loaded.routerOf(services, name);
   const later = <R>(call: EntityCall, send: (to: CallRouter, call: EntityCall) => Promise<R>) => {
@@ -218,7 +223,7 @@ function define(cls: EntityClass, options: EntityOptions): EntityDefinition {
   return definition;
 }
 
-/** Ignoring these options would leave the state in memory although the user has named a place. */
+/** Rejects storage options that the backend would ignore, which could leave the state in memory. */
 function checkPlace({ name, backend, storagePath, backendOptions }: EntityDefinition): void {
   const expect = (option: string, ...needed: string[]) => {
     if (typeof backend === "function" || needed.includes(backend)) return;

@@ -19,7 +19,9 @@ export interface EntityCall {
   readonly onRefused: OnRefused | undefined;
 }
 
-/** Takes the calls of one system to the entities of one class. Its methods may throw at once. */
+/**
+ * Sends the calls of one system to the entities of one class. Its methods may throw synchronously.
+ */
 export interface CallRouter {
   ask(call: EntityCall): Promise<unknown>;
   tell(call: EntityCall): Promise<void>;
@@ -36,7 +38,9 @@ export class EntityTarget extends GatedTarget implements ActorTarget {
   readonly identity: string;
   readonly #router: () => CallRouter;
 
-  /** @param router Asked at each call, so that a proxy can be made before its system. */
+  /**
+   * @param router Looked up for each call, so that a proxy can be made before its system starts.
+   */
   constructor(name: string, key: string, router: () => CallRouter) {
     super();
     this.path = HOST_PREFIX + name;

@@ -53,8 +53,8 @@ export interface EntityOptions<State = unknown, Method extends string = any> {
    */
   readonly storagePath?: string;
   /**
-   * Lets this node serve the class although the cluster has known it on another storage, or on
-   * another copy of this one. It begins when the last host of that storage has left.
+   * Lets this node serve the class although the cluster has used another storage for it, or another
+   * copy of this one. The node begins when the last host of that storage has left.
    *
    * @default false: the node gets no keys, so that no entity sees an empty or outdated state
    */
@@ -68,13 +68,14 @@ export interface EntityOptions<State = unknown, Method extends string = any> {
    */
   readonly idleMs?: number;
   /**
-   * Entities of this class that are awake on one node. Above it, the longest unused ones sleep.
+   * The most entities of this class that are awake on one node. Above it, the least recently used
+   * ones sleep.
    *
    * @default 10_000
    */
   readonly maxAwake?: number;
   /**
-   * The same bound for the encoded size of their states together.
+   * The same limit for the total encoded size of their states.
    *
    * @default 67_108_864
    */
@@ -89,18 +90,20 @@ export interface EntityOptions<State = unknown, Method extends string = any> {
    */
   readonly maxCallMs?: number;
   /**
-   * Milliseconds for which an instance trusts that it was not replaced, without asking the storage.
+   * Milliseconds for which an instance assumes that it was not replaced, without asking the
+   * storage.
    *
-   * This saves a round trip for each call to a server. In return, a call that changes nothing may
-   * miss what the other side of a partition has stored within this time. Writes are always checked.
+   * This saves a round trip to the storage server for each call. In return, a call that changes
+   * nothing may miss what the other side of a partition has stored within this time. Writes are
+   * always checked.
    *
    * @default 0
    */
   readonly staleReadMs?: number;
   /**
-   * The methods and streams that do not wait for the running call, nor for the calls behind it.
+   * The methods and streams that wait neither for the running call nor for queued calls.
    *
-   * They see what is stored, and a change throws.
+   * They see the stored state, and throw if they change it.
    *
    * @default none
    */
@@ -161,9 +164,10 @@ export type EntityProxy<T> =
      */
     $changes(): StreamCall<StateOf<T>>;
     /**
-     * Deletes the state, the collections and the timers, after the calls that were sent before.
+     * Deletes the state, the collections and the timers, after the calls that were sent earlier.
      *
-     * The next call starts afresh. An entity that sleeps runs no hook, and its record may be damaged.
+     * The next call starts with the initial state. A sleeping entity is deleted without running a
+     * hook, even if its record is damaged.
      */
     $delete(): Promise<void>;
   };
@@ -176,9 +180,9 @@ export type EntityProxy<T> =
  */
 export interface Entities<P> extends EntityManagement {
   /**
-   * Returns the proxy of a key. Nothing is sent or made before its first call.
+   * Returns the proxy of a key. Nothing is sent or created before its first call.
    *
-   * @throws {TypeError} The key is neither a text nor a non-empty list of texts.
+   * @throws {TypeError} The key is neither a string nor a non-empty array of strings.
    * @throws {RangeError} The key has more than 1 024 bytes as JSON.
    */
   at(key: EntityKey, options?: EntityAtOptions): P;
@@ -200,7 +204,7 @@ type WithoutDefault = "storagePath" | "migrate" | "system";
 export interface EntityDefinition
   extends Required<Omit<EntityOptions, WithoutDefault>>, Pick<EntityOptions, WithoutDefault> {
   readonly cls: EntityClass;
-  /** Whether `name` was given, and is not that of the class. */
+  /** Whether the name comes from the option `name`, and not from the class. */
   readonly isNamed: boolean;
   /** The methods of its proxies. */
   readonly methods: MethodTable;

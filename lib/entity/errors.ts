@@ -4,6 +4,7 @@ import type { ActorTarget } from "../actor/actor_ref.ts";
 import { asError, isPulsingError, PulsingRuntimeError } from "../errors.ts";
 import { isActorGone } from "../failed_calls.ts";
 
+/** Longer keys are cut short in errors and logs. */
 const SHOWN_KEY_LENGTH = 64;
 
 /** The name of an entity in errors and logs, such as `Room("lobby")`. */
@@ -20,7 +21,7 @@ export function notHere(name: string, nodeId: string): PulsingRuntimeError {
   );
 }
 
-/** Sends a read-only call to the former owner, where a call is still running. It names that host. */
+/** Redirects a read-only call to `host`, the former owner, where a call is still running. */
 export function stillAt(name: string, host: ActorTarget): PulsingRuntimeError {
   const { actorId, nodeId, address = "" } = host;
   return new PulsingRuntimeError(
@@ -42,7 +43,7 @@ export function replaced(actor: string): PulsingRuntimeError {
   );
 }
 
-/** Ends a read of an instance whose key has another owner now. */
+/** Fails a read on an instance whose key has moved to another owner. */
 export function moved(verb: string, actor: string): PulsingRuntimeError {
   return new PulsingRuntimeError(
     `Cannot ${verb} ${actor}: its key is leaving this node, call it again`,
@@ -54,7 +55,7 @@ export function moved(verb: string, actor: string): PulsingRuntimeError {
   );
 }
 
-/** The error for a caller when a storage has thrown. */
+/** Turns what a storage has thrown into the error for the caller. */
 export function storageFailed(verb: string, actor: string, cause: unknown): Error {
   if (isPulsingError(cause)) return cause;
   const isMisuse = verb === "open" && (cause instanceof TypeError || cause instanceof RangeError);
@@ -69,14 +70,14 @@ export function storageFailed(verb: string, actor: string, cause: unknown): Erro
   });
 }
 
-/** The error for a text that is no key. */
+/** The error for a key from another node that is not valid. */
 export function malformedKey(): PulsingRuntimeError {
   return new PulsingRuntimeError("Cannot reach the entity: its key is malformed", {
     kind: "invalid-message",
   });
 }
 
-/** The storage lacks items that a record names. */
+/** The error for a collection whose items are missing from the storage. */
 export function itemsMissing(field: string, actor: string): Error {
   return new PulsingRuntimeError(
     `Cannot read "${field}" of ${actor}: items are missing, restore or delete the entity`,

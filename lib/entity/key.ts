@@ -1,14 +1,17 @@
 /** What identifies an entity: the name of its class, and its key. */
 
-/** With the name of a class, the path of the actor that hosts its entities on each node. */
+/** This prefix and the name of a class form the path of the class's host actor on each node. */
 export const HOST_PREFIX = "system/entities/";
 
-/** With the name of a workflow, the name of the class whose entities are its runs. */
+/** This prefix and the name of a workflow form the name of the entity class of its runs. */
 export const WORKFLOW_PREFIX = "workflow-";
 
+/** The greatest size of a key, as JSON in UTF-8. */
 const MAX_KEY_BYTES = 1_024;
 
-/** The form of a key in messages and storages. JSON gives different keys different texts. */
+/**
+ * Returns a key as JSON, its form in messages and storages. Different keys give different texts.
+ */
 export function keyText(key: unknown): string {
   const isList = Array.isArray(key) && key.length > 0 &&
     key.findIndex((part) => typeof part !== "string") < 0;
@@ -24,7 +27,7 @@ export function keyText(key: unknown): string {
   throw new RangeError(`Cannot use the key: it is longer than ${MAX_KEY_BYTES} bytes`);
 }
 
-/** Whether a text of another node is a key in its only form. */
+/** Whether a text from another node is exactly what {@link keyText} returns for some key. */
 export function isKeyText(text: string): boolean {
   try {
     return keyText(JSON.parse(text)) === text;

@@ -7,10 +7,10 @@
  *                   └────────── KnownHosts ──────────┘   Handover, Alarms    RecordWriter ─► storage
  * ```
  *
- * A call can wait in three places, each for one thing. In the lane it waits for its key to have an
- * owner. In the slot it waits for an instance that has the stored state. In the mailbox of the cell
- * it waits for the calls before it. What ends a cell gives the mailbox back to the slot, and what
- * moves a key gives the slot back to the lanes.
+ * A call can wait in three places. In the lane it waits for its key to have an owner. In the slot
+ * it waits for an instance with the stored state. In the mailbox of the cell it waits for earlier
+ * calls. When a cell ends, the calls in its mailbox return to the slot. When a key moves, the calls
+ * in its slot return to the lanes of their senders.
  *
  * @module
  */
@@ -20,7 +20,7 @@ import { Router } from "./calls/router.ts";
 import type { EntityDefinition } from "./entity_types.ts";
 import { HostLifecycle } from "./host/host_lifecycle.ts";
 
-/** Up to two characters, three that are no word, or a name that a bundler has made unique. */
+/** Names that look minified: up to two characters, three that form no word, or a leading `_`. */
 const MINIFIED = /^(?:\w{1,2}|(?![A-Z](?:[a-z]{2}|[A-Z]{2})$)\w{3}|_\w+)$/;
 
 /** The classes that one system calls or runs, by name. */
@@ -33,7 +33,10 @@ class NodeEntities {
 export function routerOf(services: ServiceHost, name: string): Router {
   const { routers } = services.service(NodeEntities);
   let router = routers.get(name);
-  if (router === undefined) routers.set(name, router = new Router(services, name));
+  if (router === undefined) {
+    router = new Router(services, name);
+    routers.set(name, router);
+  }
   return router;
 }
 
@@ -42,7 +45,8 @@ export function host(services: ServiceHost, definition: EntityDefinition): void 
   if (services.draining.aborted) return;
   const { name } = definition;
   const { lifecycles } = services.service(NodeEntities);
-  const [router, earlier] = [routerOf(services, name), lifecycles.get(name)];
+  const router = routerOf(services, name);
+  const earlier = lifecycles.get(name);
   if (earlier?.redefine(definition)) return;
   const room = services.inRoom("entity");
   lifecycles.set(name, new HostLifecycle(room, definition, router, earlier));

@@ -1,5 +1,5 @@
 /**
- * What nodes say to the host of a class. All of it travels in ordinary calls.
+ * The messages that nodes exchange with the host of a class. All of them are ordinary calls.
  *
  * `call_address.ts` has the form of a call that is for an entity.
  *
@@ -14,8 +14,8 @@ import type { EntityRecord, ItemChange, StoredEntity } from "./storage/entity_st
 /**
  * A method of every entity that does nothing. Like any call, it is refused if it closes a cycle.
  *
- * Its argument may name the method whose call it stands for. With an object instead, the host
- * answers it: see `instance/entity_waits.ts`.
+ * Its argument may be the name of the method that the caller is about to call. If the argument is
+ * an object, the host answers instead of the entity: see `instance/entity_waits.ts`.
  */
 export const PROBE = "$probe";
 
@@ -29,13 +29,13 @@ export interface Watched {
   readonly state?: Uint8Array;
 }
 
-/** The answer to `handover`: how far a host has let go of the keys that belong to others. */
+/** The answer to `handover`: which keys of other hosts a host has not released yet. */
 export interface HandoverStatus {
-  /** The nodes that own keys in its view, sorted. */
+  /** The nodes that own keys in this host's view, sorted. */
   readonly owners: readonly NodeId[];
-  /** Keys of others that are still awake there. */
+  /** The keys of other hosts that are still awake on this one. */
   readonly busy: readonly string[];
-  /** Whether it has more to let go of than it has listed, such as records in memory. */
+  /** Whether it has more to release than `busy` lists, such as records in memory. */
   readonly hasMore: boolean;
 }
 
@@ -47,7 +47,7 @@ export interface MovedRecord extends EntityRecord, StoredEntity {
 /** An item of such a record. */
 export type MovedItem = ItemChange & { readonly kind: "put" };
 
-/** Names the items that were sent ahead of some records, with `adoptItems`. */
+/** Identifies the items that `adoptItems` has sent ahead of their records. */
 export interface Shipment {
   readonly id: string;
   /** How many items have been sent under this id. */

@@ -9,8 +9,8 @@ import { currentEnvelope } from "../actor/current_call.ts";
 /**
  * A list that is stored item by item. Make it with {@link storedList}.
  *
- * A read shows the list as it is when the read is made: with the changes of the running call, or in a
- * stream or a read-only method as it is stored. Items are copied on the way in and out.
+ * A read shows the list as it is at that moment, including the changes of the running call. In a
+ * stream or a read-only method it shows the stored list. Items are copied on the way in and out.
  *
  * @category Entities
  */
@@ -22,25 +22,25 @@ export interface StoredList<T> extends AsyncIterable<T> {
   /**
    * Replaces an item.
    *
-   * @throws {RangeError} The list has no item at this index, or no longer.
+   * @throws {RangeError} The list has no item at this index, or the item was deleted.
    */
   set(index: number, item: T): void;
-  /** Forgets the items with a lower index. Reads skip them. A negative index forgets nothing. */
+  /** Deletes the items with a lower index. Reads skip them. A negative index deletes nothing. */
   deleteBefore(index: number): void;
   /** Reads an item; `undefined` if there is none. A negative index counts from the end. */
   at(index: number): Promise<T | undefined>;
-  /** Reads the items from `start` up to, but without, `end`. Negative ones count from the end. */
+  /** Reads the items from `start` up to, but excluding, `end`. Negative ones count from the end. */
   slice(start?: number, end?: number): Promise<T[]>;
   /** Reads, in pages, the items that the list has when the loop begins. */
   [Symbol.asyncIterator](): AsyncIterableIterator<T>;
   /**
    * Yields the stored items from an index on, then each new one once it is stored.
    *
-   * It is for streams and read-only methods. It ends with a retryable `"not-owner"` as soon as the
-   * key moves, so a reader that counts the items can go on where it was.
+   * Use it in streams and read-only methods. It fails with a retryable `"not-owner"` as soon as the
+   * key moves. A reader that counts the items can then resume where it stopped.
    *
-   * @throws {PulsingRuntimeError} Kind `"wrong-state"`: the key is deleted or imported meanwhile, or the
-   * index is above `length`. Begin at 0 again.
+   * @throws {PulsingRuntimeError} Kind `"wrong-state"`: the key is deleted or imported meanwhile,
+   * or the index is above `length`. Start again at 0.
    */
   follow(from?: number): AsyncIterableIterator<T>;
 }
@@ -55,7 +55,7 @@ export interface StoredMapRange {
   readonly prefix?: string;
   /** Only the keys that come after this one, such as the last key of the previous page. */
   readonly after?: string;
-  /** At most so many entries. */
+  /** The most entries to read. */
   readonly limit?: number;
 }
 
@@ -80,7 +80,7 @@ export interface StoredMap<V> {
   /**
    * Reads entries in pages, in the order of their keys' UTF-8 bytes.
    *
-   * What is changed while the loop runs may be seen or not.
+   * Changes made while the loop runs may or may not be seen.
    */
   entries(range?: StoredMapRange): AsyncIterableIterator<[string, V]>;
 }

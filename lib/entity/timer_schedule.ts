@@ -6,9 +6,11 @@ import { anything, checkOption, nonEmptyText, number, range, readOptions } from 
 import { backoffMs } from "../world/backoff.ts";
 import { nextCronTime } from "./cron.ts";
 
-/** All timers are written with every change of the state. */
+/** The most timers of one entity. All of them are written with every change of the state. */
 const MAX_TIMERS = 1_024;
+/** The delay before the first retry of a failed timer. */
 const MIN_BACKOFF_MS = 1_000;
+/** The longest delay between two retries. */
 const MAX_BACKOFF_MS = 300_000;
 /** The last time that a `Date` can hold. */
 const MAX_TIME_MS = 8.64e15;
@@ -25,7 +27,7 @@ const PLAN_FIELDS = [
   ...["plannedAt", "cron", "timeZone", "user"] as const,
 ];
 
-/** One timer. A change makes a new object, and a new list. */
+/** One timer. It is immutable: a change makes a new object and a new list. */
 export interface StoredTimer {
   readonly name: string;
   readonly method: string;
@@ -35,11 +37,13 @@ export interface StoredTimer {
   readonly everyMs: number | undefined;
   /** Failed runs in a row. */
   readonly failures: number;
-  /** A time from which `everyMs` counts, when a failure has moved `dueAt` off the schedule. */
+  /**
+   * The regular time from which `everyMs` counts, while `dueAt` is off the schedule, as in a retry.
+   */
   readonly plannedAt?: number;
   readonly cron?: string;
   readonly timeZone?: string;
-  /** The user of the call that has set it, as JSON. */
+  /** The user of the call that set the timer, as JSON. */
   readonly user?: string;
 }
 
@@ -49,7 +53,7 @@ export type Schedule = Omit<ScheduleOptions, "at"> & { readonly at?: number };
 /** When a timer runs. */
 export type Plan = Pick<StoredTimer, "dueAt" | "everyMs" | "cron" | "timeZone">;
 
-/** How a timer is set. */
+/** The circumstances in which a timer is set. */
 export interface Setting {
   readonly now: number;
   /** Whether its time was given with `at`. */
@@ -91,7 +95,7 @@ export function planOf(when: Schedule, now: number): Plan {
   throw new RangeError(`Cannot use cron "${cron}": it matches no date`);
 }
 
-/** Sets a timer, in place of that of the same name. */
+/** Returns the timers with one added. It replaces a timer of the same name. */
 export function withTimer(timers: Timers, timer: StoredTimer, setting: Setting): Timers {
   const old = timers.find(({ name }) => name === timer.name);
   if (old === undefined) {
@@ -112,11 +116,11 @@ export function withTimer(timers: Timers, timer: StoredTimer, setting: Setting):
     });
   };
   if (isSameSchedule(old, timer, setting)) return keeping(old.plannedAt);
-  if (setting.isInStart && isOwed(old, timers, setting)) return keeping(timer.dueAt);
+  if (setting.isInStart && mustKeepTime(old, timers, setting)) return keeping(timer.dueAt);
   return timers.with(timers.indexOf(old), timer);
 }
 
-/** Whether a repeating timer is only set again, so that it keeps its next run. */
+/** Whether a repeating timer is set again with the same schedule. It then keeps its next run. */
 function isSameSchedule(old: StoredTimer, timer: StoredTimer, { now, isFixed }: Setting): boolean {
   if (!isSamePeriod(old, timer)) return false;
   const { everyMs, dueAt: at } = timer;
@@ -126,12 +130,16 @@ function isSameSchedule(old: StoredTimer, timer: StoredTimer, { now, isFixed }: 
   // Each run is rounded up to a whole millisecond.
   const slackMs = Number.isInteger(everyMs) ? 0 : Math.abs(periods);
   if (Math.abs(planned + periods * everyMs - at) > slackMs) return false;
-  // A time of the same schedule moves the timer only to skip runs, or to take that back.
+  // Within one schedule, `at` moves the timer only if it skips runs or undoes such a skip.
   return at === planned || Math.max(at, planned) <= now + everyMs;
 }
 
-/** Whether `onStart` would keep a timer from ever running, since it runs at each wake. */
-function isOwed(old: StoredTimer, timers: Timers, { now, isFixed }: Setting): boolean {
+/**
+ * Whether a timer that `onStart` sets again keeps its old time.
+ *
+ * `onStart` runs at each wake, so it could otherwise postpone the timer forever.
+ */
+function mustKeepTime(old: StoredTimer, timers: Timers, { now, isFixed }: Setting): boolean {
   if (old.dueAt <= now || old.failures > 0) return true;
   const isRelative = !isFixed && old.everyMs === undefined && old.cron === undefined;
   return isRelative && timers.some(({ dueAt }) => dueAt <= now); // another timer has woken it
@@ -162,7 +170,7 @@ function nextRun(timer: StoredTimer, now: number): number | undefined {
   return Math.ceil(plannedAt + periods * everyMs);
 }
 
-/** Lets a timer run again later. Its schedule stays. */
+/** Returns the timers with a retry of the one that ran. Its schedule stays the same. */
 export function delayed(
   timers: Timers,
   ran: StoredTimer,
@@ -182,17 +190,17 @@ export function describeTimer(timer: StoredTimer): EntityTimer {
   return { name, method, dueAt, ...period };
 }
 
-/** Whether storing one timer in place of another would change nothing but its arguments. */
+/** Whether two timers are equal except for their arguments. */
 export function isSamePlan(one: StoredTimer, other: StoredTimer): boolean {
   return PLAN_FIELDS.every((field) => one[field] === other[field]);
 }
 
-/** How long to wait after a failure that so many others have preceded. */
+/** The delay before a retry, given the number of earlier failures in a row. */
 export function retryDelayMs(failures: number): number {
   return backoffMs(MIN_BACKOFF_MS, MAX_BACKOFF_MS, failures);
 }
 
-/** False for a timer that the run itself has set to a new time. */
+/** Whether `timer` is the one that ran. It is not if the run has set it to a new time. */
 function isSameRun(timer: StoredTimer, ran: StoredTimer): boolean {
   return timer === ran ||
     (timer.name === ran.name && timer.dueAt === ran.dueAt && isSamePeriod(timer, ran));

@@ -1,5 +1,5 @@
 /**
- * What a host does for `keys`, `export` and `import`. No entity wakes.
+ * The host's side of `keys`, `export` and `import`. None of them wakes an entity.
  *
  * @module
  */
@@ -26,6 +26,7 @@ import {
 } from "./transfer.ts";
 import type { EntityHost } from "../host/entity_host.ts";
 
+/** The keys in one page of a listing. */
 const PAGE_KEYS = 1_000;
 /** Items up to this size are stored with their record, in one write. */
 const UNSTAGED_BYTES = 8_192;
@@ -33,8 +34,9 @@ const UNSTAGED_BYTES = 8_192;
 /**
  * Lists keys in pages.
  *
- * In memory, the lists of all hosts are complete together only while all see the same owners as the
- * caller, and no record is on its way.
+ * With the backend `"memory"`, each host lists only its own keys. Together the lists are complete
+ * only while all hosts see the same owners as the caller and no record is moving. Otherwise this
+ * throws.
  */
 export async function* listKeys(
   host: EntityHost,
@@ -51,7 +53,8 @@ export async function* listKeys(
   checkSettled();
   let page: string[] = [];
   for await (const key of storage.keys(prefix, after)) {
-    if (page.push(key) < PAGE_KEYS) continue;
+    page.push(key);
+    if (page.length < PAGE_KEYS) continue;
     checkSettled();
     yield page;
     page = [];
@@ -60,26 +63,31 @@ export async function* listKeys(
   return page;
 }
 
-/** Copies entities in batches. Only one that exceeds a batch is held while the caller reads. */
+/** Copies entities in batches. Writes wait for the caller only if their entity exceeds a batch. */
 export async function* exportEntities(
   host: EntityHost,
   keys: readonly string[],
 ): AsyncGenerator<Exported, Exported> {
   const maxBytes = batchBytes(host.services.limits);
-  let [parts, bytes]: [EntityPart[], number] = [[], 0];
+  let parts: EntityPart[] = [];
+  let bytes = 0;
   for (const [finished, key] of keys.entries()) {
     let ownBytes = 0;
     for await (const part of copy(host, key)) {
       if (part.kind === "items" && ownBytes >= maxBytes) {
         yield { parts, finished };
-        [parts, bytes, ownBytes] = [[], 0, 0];
+        parts = [];
+        bytes = 0;
+        ownBytes = 0;
       }
       parts.push(part);
       ownBytes += sizeOf(part);
     }
-    if ((bytes += ownBytes) < maxBytes) continue;
+    bytes += ownBytes;
+    if (bytes < maxBytes) continue;
     yield { parts, finished: finished + 1 };
-    [parts, bytes] = [[], 0];
+    parts = [];
+    bytes = 0;
   }
   return { parts, finished: keys.length };
 }
@@ -98,7 +106,7 @@ async function* copy(host: EntityHost, key: string): AsyncGenerator<EntityPart> 
       const count = yield* itemsOf(host, key, { index, head, revision: stored.revision });
       if (count < head.length - head.first) lacking ??= head.name;
     }
-    // Only another node can have written.
+    // Writes on this node are held, but another node may have written meanwhile.
     const isSame = collections.length === 0 || await revisionOf(host, key) === stored.revision;
     if (!isSame) throw notHere(name, nodeId);
     if (lacking !== undefined) throw itemsMissing(lacking, labelOf(name, key));
@@ -108,7 +116,7 @@ async function* copy(host: EntityHost, key: string): AsyncGenerator<EntityPart> 
   }
 }
 
-/** Returns the number of items. */
+/** Yields the items of one collection in batches, and returns their number. */
 async function* itemsOf(
   host: EntityHost,
   key: string,
@@ -119,16 +127,21 @@ async function* itemsOf(
   const query: ItemQuery = head.kind === "list"
     ? { kind: "list", collection: head.id, from: head.first, to: head.length }
     : { kind: "map", collection: head.id, prefix: "", after: undefined, limit: Infinity };
-  let [keys, values, bytes]: [(number | string)[], Uint8Array[], number] = [[], [], 0];
+  let keys: (number | string)[] = [];
+  let values: Uint8Array[] = [];
+  let bytes = 0;
   let count = 0;
   for await (const item of storage.readItems(key, query, revision)) {
     count++;
     keys.push(item.key);
     values.push(item.bytes);
-    if ((bytes += itemSize(item.key, item.bytes.length)) < batchBytes(limits)) continue;
+    bytes += itemSize(item.key, item.bytes.length);
+    if (bytes < batchBytes(limits)) continue;
     yield { kind: "items", collection: index, keys, values };
     checkOwn(host, key);
-    [keys, values, bytes] = [[], [], 0];
+    keys = [];
+    values = [];
+    bytes = 0;
   }
   if (keys.length > 0) yield { kind: "items", collection: index, keys, values };
   return count;
@@ -137,7 +150,7 @@ async function* itemsOf(
 /**
  * Imports one entity. Each `yield` asks for more items, and gets `undefined` after the last.
  *
- * The items are staged under new ids, so nothing shows until the record names them.
+ * The items are staged under new ids, so they are invisible until the record refers to them.
  */
 export async function* importEntity(
   host: EntityHost,
@@ -158,16 +171,19 @@ export async function* importEntity(
     if (old !== undefined && !replace) return "skipped";
     const toPuts = (parts: ItemsPart[]) => parts.flatMap((part) => putsOf(part, heads ?? []));
     const isSmall = items.reduce((sum, part) => sum + sizeOf(part), 0) <= UNSTAGED_BYTES;
-    let [puts, more] = [toPuts(items), yield];
-    for (; more !== undefined || (!isSmall && puts.length > 0); more &&= yield) {
+    let puts = toPuts(items);
+    let more = yield;
+    while (more !== undefined || (!isSmall && puts.length > 0)) {
       checkOwn(host, key);
       await staging.add([...puts, ...toPuts(more ?? [])]);
       puts = [];
+      if (more) more = yield;
     }
     const replaced = old === undefined ? [] : headsIn(host, old.bytes).map(({ id }) => id);
     const changes = [...dropsOf([...replaced, ...await staging.others()]), ...puts];
     checkOwn(host, key);
-    const [next, expected] = [codec.toRecord(content), old?.revision ?? 0];
+    const next = codec.toRecord(content);
+    const expected = old?.revision ?? 0;
     staging.isNamed = true; // if the outcome of the write is unknown, its items must stay
     const revision = heads || changes.length > 0
       ? await storage.commit?.(key, { ...next, changes }, expected)
@@ -185,7 +201,7 @@ export async function* importEntity(
   }
 }
 
-/** Imports complete entities side by side, so that they share the waits for the storage. */
+/** Imports complete entities concurrently, so that their waits for the storage overlap. */
 export function importEntities(
   host: EntityHost,
   entities: readonly Imported[],
@@ -194,9 +210,9 @@ export function importEntities(
   return Promise.all(entities.map(async (entity) => {
     const work = importEntity(host, entity, replace);
     try {
-      for (let step = await work.next();; step = await work.next()) {
-        if (step.done) return step.value;
-      }
+      let step = await work.next();
+      while (!step.done) step = await work.next();
+      return step.value;
     } catch (error) {
       if (isPulsingError(error, "not-owner")) return "elsewhere";
       throw error;
@@ -207,8 +223,8 @@ export function importEntities(
 /**
  * Drops what crashed imports have staged for the keys of this host. Never rejects.
  *
- * A key may move meanwhile, and be imported on another node. So the ids are noted first, and count
- * only if the key is still abandoned after that.
+ * A key may move meanwhile and be imported on another node. So the staged ids are collected first,
+ * and are dropped only if a second listing still shows the key as abandoned.
  */
 export async function sweepStaged(host: EntityHost): Promise<void> {
   const { storage, owners, services: { clock } } = host;
@@ -232,7 +248,12 @@ export async function sweepStaged(host: EntityHost): Promise<void> {
   }
 }
 
-/** Where there is a record, the drop replaces it. So either that or the commit of an import is refused. */
+/**
+ * Drops those of the staged collections `ids` that the record of a key does not refer to.
+ *
+ * If there is a record, the drop is a commit with a new revision. So when it races with the commit
+ * of an import, one of the two is refused.
+ */
 async function dropUnnamed(host: EntityHost, key: string, ids: Set<string>): Promise<void> {
   const { storage, codec, definition: { name } } = host;
   const hold = await holdOwn(host, key);
@@ -248,14 +269,14 @@ async function dropUnnamed(host: EntityHost, key: string, ids: Set<string>): Pro
         if (await storage.commit?.(key, record, stored.revision) === undefined) return;
       }
     }
-    checkOwn(host, key); // the mark may be that of the next owner's import by now
+    checkOwn(host, key); // if the key has moved, its new owner may be staging by now
     await storage.endStaging?.(key);
   } finally {
     hold[Symbol.dispose]();
   }
 }
 
-/** An awake instance finds the new revision at its next call, and the next scan finds the timers. */
+/** Tells the instance and the readers of a key about its import. The next scan finds its timers. */
 function announce(
   host: EntityHost,
   key: string,
@@ -286,7 +307,10 @@ function putsOf(
   });
 }
 
-/** An import is how a damaged record is restored. Nothing names its items then. */
+/**
+ * Returns the collections of a record, or none if it is damaged: an import may replace such a
+ * record.
+ */
 function headsIn({ codec }: EntityHost, record: Uint8Array): readonly CollectionHead[] {
   try {
     return codec.fromRecord(record, "").collections ?? [];
@@ -295,6 +319,10 @@ function headsIn({ codec }: EntityHost, record: Uint8Array): readonly Collection
   }
 }
 
+/**
+ * Holds back the writes of a key until the result is disposed. Throws if this node is not the
+ * owner.
+ */
 async function holdOwn(host: EntityHost, key: string): Promise<Disposable> {
   if (!isKeyText(key)) throw malformedKey();
   if (await host.handover.untilFree(key)) return await host.holds.hold(key);

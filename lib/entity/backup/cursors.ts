@@ -1,7 +1,8 @@
 /**
- * Work that a host does for another node in several calls.
+ * Cursors: work that a host does for another node, one step for each call.
  *
- * Unlike a stream, a cursor delays no shutdown, and ends by itself when its caller stands still.
+ * Unlike a stream, a cursor does not delay a shutdown, and it expires when its caller stops
+ * calling.
  *
  * @module
  */
@@ -12,7 +13,7 @@ import type { Step } from "./transfer.ts";
 
 /** How long a cursor waits for its next call. It may be holding the writes of a key. */
 const IDLE_MS = 30_000;
-/** Above this many, the longest unused cursor ends. */
+/** Above this many, the least recently used cursor ends. */
 const MAX_CURSORS = 64;
 
 type Work = AsyncGenerator<unknown, unknown, unknown>;
@@ -24,7 +25,7 @@ export class Cursors {
   readonly #ended: AbortSignal;
   #last = 0;
 
-  /** @param ends After any of them, no cursor waits. */
+  /** @param ends When any of them aborts, all cursors end. */
   constructor(clock: Clock, ends: readonly AbortSignal[]) {
     this.#clock = clock;
     this.#ended = AbortSignal.any([...ends]);
@@ -33,13 +34,17 @@ export class Cursors {
     });
   }
 
-  /** Runs the first step. */
+  /** Runs one step. If the work is not done, the result has a cursor that resumes it. */
   async start(work: Work, input?: unknown): Promise<Step<unknown>> {
     const { done, value } = await work.next(input);
     if (done) return { value };
-    const [cursor, [oldest = 0]] = [++this.#last, this.#waiting.keys()];
+    this.#last++;
+    const cursor = this.#last;
+    const [oldest = 0] = this.#waiting.keys();
     if (this.#waiting.size >= MAX_CURSORS) void this.end(oldest);
-    const timer = this.#clock.setTimer(() => void this.end(cursor), IDLE_MS);
+    const timer = this.#clock.setTimer(() => {
+      void this.end(cursor);
+    }, IDLE_MS);
     this.#waiting.set(cursor, { work, timer });
     if (this.#ended.aborted) void this.end(cursor);
     return { value, cursor };
@@ -50,7 +55,7 @@ export class Cursors {
     const work = this.#take(cursor);
     if (work !== undefined) return this.start(work, input);
     throw new PulsingRuntimeError(
-      `Cannot go on with the entities: their node is leaving, or has waited ${IDLE_MS} ms in vain`,
+      `Cannot continue the transfer of entities: their node is leaving, or got no request for ${IDLE_MS} ms`,
       { kind: "not-owner", retryable: true },
     );
   }

@@ -9,8 +9,8 @@
  * the part  in the codec of the wire
  * ```
  *
- * The parts are `head (entity items* done?)* end`. An entity without `done` is void: its copy was
- * interrupted, and begins again later. A missing, repeated or damaged frame fails a checksum.
+ * The parts are `head (entity items* done?)* end`. An entity without `done` is ignored: its copy
+ * was interrupted, and starts again later. A missing, repeated or damaged frame fails a checksum.
  *
  * @module
  */
@@ -22,6 +22,7 @@ import type { Part } from "./transfer.ts";
 
 const NAME = "pulsing entities ";
 const FIRST_LINE = `${NAME}1\n`;
+/** The length and the two checksums before each part. */
 const HEAD_BYTES = 12;
 
 /** Makes the bytes of one export. */
@@ -41,9 +42,11 @@ export class ExportWriter {
 
   #frame(part: Part): Uint8Array<ArrayBuffer> {
     const frame = this.#codec.encode(part, HEAD_BYTES) as Uint8Array<ArrayBuffer>; // a fresh copy
-    const [head, body] = [viewOf(frame), frame.subarray(HEAD_BYTES)];
+    const head = viewOf(frame);
+    const body = frame.subarray(HEAD_BYTES);
     head.setUint32(0, body.length);
-    head.setUint32(4, headChecksum(body.length, this.#frames++));
+    head.setUint32(4, headChecksum(body.length, this.#frames));
+    this.#frames++;
     head.setUint32(8, checksumOf([body]));
     return frame;
   }
@@ -51,7 +54,7 @@ export class ExportWriter {
 
 /** Reads the parts of one export. */
 export class ExportReader {
-  /** The bytes of all parts so far. */
+  /** How many bytes have been read. */
   position = 0;
   readonly #codec: RecordCodec;
   readonly #more: () => Promise<Uint8Array | undefined>;
@@ -69,7 +72,8 @@ export class ExportReader {
     if (this.position === 0) checkFirstLine(await this.#take(FIRST_LINE.length));
     const head = viewOf(await this.#takeAll(HEAD_BYTES));
     const length = head.getUint32(0);
-    if (head.getUint32(4) !== headChecksum(length, this.#frames++)) throw this.damaged();
+    if (head.getUint32(4) !== headChecksum(length, this.#frames)) throw this.damaged();
+    this.#frames++;
     const body = await this.#takeAll(length);
     if (head.getUint32(8) !== checksumOf([body])) throw this.damaged();
     const part = this.#codec.decode(body) as Part; // `ExportWriter` wrote it
@@ -85,9 +89,14 @@ export class ExportReader {
     );
   }
 
-  /** Zeros may follow: `fs.writeFile` of Bun 1.4 adds some to a stream with large chunks. */
+  /**
+   * Checks that only zeros follow. `fs.writeFile` of Bun 1.4 appends some to a stream with large
+   * chunks.
+   */
   async #expectEnd(): Promise<void> {
-    for (let rest; (rest = await this.#take(1 + this.#rest.length)).length > 0;) {
+    while (true) {
+      const rest = await this.#take(1 + this.#rest.length);
+      if (rest.length === 0) return;
       if (rest.some((byte) => byte !== 0)) throw this.damaged();
     }
   }
@@ -98,7 +107,7 @@ export class ExportReader {
     return bytes;
   }
 
-  /** Returns fewer bytes only at the end. */
+  /** Reads `length` bytes, or fewer at the end of the input. */
   async #take(length: number): Promise<Uint8Array> {
     if (this.#rest.length < length) {
       const chunks = [this.#rest];
@@ -117,13 +126,15 @@ export class ExportReader {
   }
 }
 
-/** A line that is merely cut off is noticed at the first frame. */
+/**
+ * Checks the name and version of the format. A line that is only cut off fails at the first frame.
+ */
 function checkFirstLine(bytes: Uint8Array): void {
   const line = String.fromCharCode(...bytes);
   if (FIRST_LINE.startsWith(line)) return;
   const why = line.startsWith(NAME)
     ? "the export has a later format, update this package"
-    : "the bytes are no export, expected those of export()";
+    : "the bytes are not an export, expected the output of export()";
   throw new PulsingRuntimeError(`Cannot import the entities: ${why}`, { kind: "not-decodable" });
 }
 
@@ -139,6 +150,10 @@ function viewOf({ buffer, byteOffset, length }: Uint8Array): DataView {
 
 function joined(chunks: readonly Uint8Array[]): Uint8Array {
   const all = new Uint8Array(chunks.reduce((sum, { length }) => sum + length, 0));
-  chunks.reduce((at, chunk) => (all.set(chunk, at), at + chunk.length), 0);
+  let offset = 0;
+  for (const chunk of chunks) {
+    all.set(chunk, offset);
+    offset += chunk.length;
+  }
   return all;
 }

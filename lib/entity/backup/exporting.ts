@@ -19,7 +19,8 @@ export async function* exportBytes(
 ): AsyncGenerator<Uint8Array, void> {
   const { name, services: { refs } } = calls.owners;
   const writer = new ExportWriter(new RecordCodec(refs));
-  let [entities, bytes] = [0, 0];
+  let entities = 0;
+  let bytes = 0;
   const counted = (chunk: Uint8Array) => {
     bytes += chunk.length;
     onProgress?.({ entities, bytes });
@@ -36,14 +37,15 @@ export async function* exportBytes(
   yield counted(writer.write([{ kind: "end" }]));
 }
 
-/** Asks one owner after the other. An entity whose copy is interrupted begins again. */
+/** Yields the parts of the keys in `left`, owner by owner. An interrupted entity starts again. */
 async function* partsOf(
   calls: HostCalls,
   left: Set<string>,
 ): AsyncGenerator<readonly EntityPart[]> {
   while (left.size > 0) {
     await calls.hosts();
-    const [[owner, keys] = []] = Map.groupBy(left, (key) => calls.owners.of(key));
+    const [group] = Map.groupBy(left, (key) => calls.owners.of(key));
+    const [owner, keys] = group ?? [];
     if (owner === undefined || keys === undefined) continue;
     try {
       for await (const { parts, finished } of calls.steps<Exported>(owner, "exportKeys", keys)) {

@@ -32,7 +32,7 @@ export class HostCalls {
     return this.owners.current;
   }
 
-  /** Calls a method of `HostActor`, which has the type of its answer. */
+  /** Calls a method of `HostActor`. `R` must be the type that the method returns. */
   async ask<R>({ target }: KnownHost, method: string, ...args: unknown[]): Promise<R> {
     this.signal.throwIfAborted();
     return await target.ask(method, args, { timeoutMs: STEP_MS, signal: this.signal }) as R;
@@ -42,8 +42,9 @@ export class HostCalls {
   async *steps<T>(host: KnownHost, method: string, request: unknown): AsyncGenerator<T, void> {
     let step = await this.ask<Step<T>>(host, method, request);
     try {
-      for (; step.cursor !== undefined; step = await this.ask(host, "resume", step.cursor)) {
+      while (step.cursor !== undefined) {
         yield step.value;
+        step = await this.ask(host, "resume", step.cursor);
       }
       yield step.value;
     } finally {
@@ -51,7 +52,7 @@ export class HostCalls {
     }
   }
 
-  /** Ends a cursor, also after an abort. One that cannot be reached ends by itself. */
+  /** Ends a cursor, even after an abort. If its host is unreachable, the cursor expires there. */
   async end({ target }: KnownHost, cursor: number | undefined): Promise<void> {
     if (cursor === undefined) return;
     await target.ask("end", [cursor], { timeoutMs: 5_000 }).catch(() => {});
@@ -64,16 +65,19 @@ export class HostCalls {
   }
 
   /**
-   * Waits before the next try.
+   * Waits before the next attempt.
    *
-   * @throws The error, unless it means that keys move and the work has not stood still for long.
+   * @throws The error, unless it means that keys are moving and the work has made progress
+   * recently.
    */
   async pauseAfter(error: unknown): Promise<void> {
     const { clock } = this.owners.services;
     const isMoving = isElsewhere(error) || isPulsingError(error, "node-lost") ||
       isPulsingError(error, "node-unreachable") || isPulsingError(error, "shutdown");
     if (error !== undefined && !isMoving) throw error;
-    const waitedMs = clock.now() - (this.#stuckSince ??= clock.now());
+    const now = clock.now();
+    this.#stuckSince ??= now;
+    const waitedMs = now - this.#stuckSince;
     const reason = this.owners.reasonToGiveUp(waitedMs, isPulsingError(error) ? error : undefined);
     if (reason !== undefined) throw reason;
     await sleep(clock, this.#pauses.next(), this.signal);

@@ -23,6 +23,7 @@ import {
 import { ExportReader } from "./export_format.ts";
 import type { HostCalls } from "./host_calls.ts";
 
+/** The most small entities in one call. */
 const BATCH_ENTITIES = 256;
 
 /** One import. */
@@ -42,7 +43,8 @@ export class Import {
     this.#maxBytes = batchBytes(limits);
     this.#reader = new ExportReader(new RecordCodec(refs), async () => {
       const { done, value } = await untilAborted(chunks.next(), calls.signal);
-      if (done || value instanceof Uint8Array) return done ? undefined : value as Uint8Array;
+      if (done) return undefined;
+      if (value instanceof Uint8Array) return value;
       throw new TypeError("Cannot import the entities: expected chunks of bytes");
     });
   }
@@ -52,7 +54,8 @@ export class Import {
     if (head.kind !== "head") throw this.#reader.damaged();
     this.#checkName(head.name);
     try {
-      for (let part = await this.#reader.read(); part.kind !== "end";) {
+      let part = await this.#reader.read();
+      while (part.kind !== "end") {
         if (part.kind !== "entity") throw this.#reader.damaged();
         part = await this.#readEntity(
           { key: part.key, record: part.record, items: [] },
@@ -60,7 +63,7 @@ export class Import {
         );
       }
     } finally {
-      await this.#flush(); // also what is complete before a damaged place
+      await this.#flush(); // after damage too: the complete entities before it are stored
     }
     return this.#counts;
   }
@@ -69,17 +72,19 @@ export class Import {
     const { name } = this.#calls.owners;
     if (exported === (this.#options.from ?? name)) return;
     throw new PulsingRuntimeError(
-      `Cannot import into "${name}": the export is of "${exported}", name that in "from" if it is meant`,
+      `Cannot import into "${name}": the export is of "${exported}", set "from" to that name to import it anyway`,
       { kind: "not-decodable" },
     );
   }
 
-  /** Returns the part after the entity. */
+  /** Reads the rest of an entity and queues or sends it. Returns the part after the entity. */
   async #readEntity(entity: Imported, bytes: number): Promise<Part> {
     let part = await this.#reader.read();
-    for (; part.kind === "items"; part = await this.#reader.read()) {
+    while (part.kind === "items") {
       entity.items.push(part);
-      if ((bytes += sizeOf(part)) >= this.#maxBytes) return await this.#sendLarge(entity);
+      bytes += sizeOf(part);
+      if (bytes >= this.#maxBytes) return await this.#sendLarge(entity);
+      part = await this.#reader.read();
     }
     if (part.kind !== "done") return part;
     this.#batch.push(entity);
@@ -90,17 +95,21 @@ export class Import {
   }
 
   async #flush(): Promise<void> {
-    const [calls, left] = [this.#calls, new Set(this.#batch)];
+    const calls = this.#calls;
+    const left = new Set(this.#batch);
     this.#batch = [];
     this.#batchBytes = 0;
     while (left.size > 0) {
       await calls.hosts();
-      const [[owner, entities] = []] = Map.groupBy(left, ({ key }) => calls.owners.of(key));
+      const [group] = Map.groupBy(left, ({ key }) => calls.owners.of(key));
+      const [owner, entities] = group ?? [];
       if (owner === undefined || entities === undefined) continue;
       try {
         const request = { entities, replace: this.#options.replace };
         const outcomes = await calls.ask<(Outcome | "elsewhere")[]>(owner, "importMany", request);
-        entities.forEach((entity, n) => this.#count(outcomes[n]) && left.delete(entity));
+        for (const [index, entity] of entities.entries()) {
+          if (this.#count(outcomes[index])) left.delete(entity);
+        }
         this.#report();
         if (outcomes.includes("elsewhere")) throw notHere(calls.owners.name, owner.nodeId);
       } catch (error) {
@@ -109,7 +118,7 @@ export class Import {
     }
   }
 
-  /** Returns the part after the entity. */
+  /** Sends a large entity piece by piece. Returns the part after the entity. */
   async #sendLarge(entity: Imported): Promise<Part> {
     await this.#flush();
     const { owner, step: first } = await this.#begin(entity);
@@ -126,9 +135,10 @@ export class Import {
     };
     try {
       let part = await this.#reader.read();
-      for (; part.kind === "items"; part = await this.#reader.read()) {
+      while (part.kind === "items") {
         await send([part]);
         this.#report();
+        part = await this.#reader.read();
       }
       if (part.kind !== "done") return part;
       await send(undefined);
@@ -141,7 +151,9 @@ export class Import {
   }
 
   async #begin(entity: Imported): Promise<{ owner: KnownHost; step: Step<Outcome | undefined> }> {
-    for (const calls = this.#calls, request = { entity, replace: this.#options.replace };;) {
+    const calls = this.#calls;
+    const request = { entity, replace: this.#options.replace };
+    while (true) {
       await calls.hosts();
       const owner = calls.owners.of(entity.key);
       try {
@@ -154,7 +166,7 @@ export class Import {
     }
   }
 
-  /** Tells whether the entity is finished. */
+  /** Counts an outcome. Returns whether the entity is finished. */
   #count(outcome: Outcome | "elsewhere" | undefined): boolean {
     if (outcome === undefined || outcome === "elsewhere") return false;
     this.#counts[outcome]++;

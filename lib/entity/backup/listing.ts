@@ -7,9 +7,12 @@
 import { compareUtf8 } from "../sorted_keys.ts";
 import type { HostCalls } from "./host_calls.ts";
 
-/** Yields the texts of stored keys in pages, in order and each once, also while hosts change. */
+/**
+ * Yields the stored keys as JSON, in pages. Each comes once and in order, even while hosts change.
+ */
 export async function* keyPages(calls: HostCalls, prefix: string): AsyncGenerator<string[], void> {
-  for (let after: string | undefined;;) {
+  let after: string | undefined;
+  while (true) {
     const hosts = await calls.hosts();
     const request = { prefix, after, owners: hosts.map(({ nodeId }) => nodeId) };
     const asked = hosts[0]?.storage.startsWith("memory ") ? hosts : hosts.slice(0, 1);
@@ -29,7 +32,7 @@ export async function* keyPages(calls: HostCalls, prefix: string): AsyncGenerato
   }
 }
 
-/** Merges sorted lists. Of each, only the last page can be empty. */
+/** Merges sorted lists of pages. Only the last page of a list can be empty. */
 async function* merged(lists: AsyncGenerator<string[], void>[]): AsyncGenerator<string[], void> {
   let open = lists.map((list) => ({ list, keys: [] as string[] }));
   for (;;) {
@@ -37,7 +40,7 @@ async function* merged(lists: AsyncGenerator<string[], void>[]): AsyncGenerator<
       if (one.keys.length === 0) one.keys = (await one.list.next()).value ?? [];
     }
     open = open.filter(({ keys }) => keys.length > 0);
-    // Up to the lowest of the last keys, nothing can be missing.
+    // All lists are complete up to the lowest of their last keys.
     const [bound] = open.map(({ keys }) => keys.at(-1) ?? "").sort(compareUtf8);
     if (bound === undefined) return;
     const page = open.flatMap(({ keys }) =>

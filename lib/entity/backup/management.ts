@@ -1,5 +1,5 @@
 /**
- * `keys`, `export` and `import`: their contract, and the checks that must answer at once.
+ * `keys`, `export` and `import`: checks their options at once, and loads the rest on first use.
  *
  * @module
  */
@@ -29,9 +29,9 @@ import { LateModule } from "../../world/late_module.ts";
 export interface KeysOptions {
   /** Only the string keys that begin with this text, or the array keys that begin with these parts. */
   readonly prefix?: string | readonly string[];
-  /** Ends the work with its reason. */
+  /** Aborts the operation, which then fails with the signal's reason. */
   readonly signal?: AbortSignal;
-  /** The system that asks, as for `at`. */
+  /** The system that sends the calls, as for `at`. */
   readonly system?: ActorSystem;
 }
 
@@ -53,7 +53,7 @@ export interface TransferProgress {
  * @category Entities
  */
 export interface ExportOptions extends KeysOptions {
-  /** Is called after each batch, also within a large entity. */
+  /** Called after each batch, also within a large entity. */
   readonly onProgress?: (progress: TransferProgress) => void;
 }
 
@@ -85,7 +85,7 @@ export interface ImportOptions extends Omit<ExportOptions, "prefix"> {
 export interface ImportResult {
   /** The entities that were written. */
   readonly stored: number;
-  /** The entities whose keys existed. */
+  /** The entities that were skipped because their keys existed. */
   readonly skipped: number;
 }
 
@@ -95,23 +95,27 @@ export interface ImportResult {
  * @category Entities
  */
 export interface EntityManagement {
-  /** Lists the stored keys, in the order of their JSON. One that comes or goes meanwhile may be missing. */
+  /**
+   * Lists the stored keys, in the order of their JSON. Keys added or deleted meanwhile may be
+   * missing.
+   */
   keys(options?: KeysOptions): AsyncIterable<EntityKey>;
   /**
-   * Streams states, collections and timers while the cluster runs, each entity as of one moment.
+   * Streams states, collections and timers while the cluster runs. Each entity is a consistent
+   * snapshot.
    *
-   * The writes of a key wait while it is copied. If the stream is not read for 30 s they go on, and
-   * that entity is copied again.
+   * The writes of a key wait while it is copied. If the stream is not read for 30 s, the writes
+   * resume and that entity is copied again.
    */
   export(options?: ExportOptions): ReadableStream<Uint8Array>;
   /**
    * Stores the entities of an export, which may come from any backend.
    *
-   * After a failure the complete entities before it stay, and none is half stored.
+   * After a failure, the entities that were complete stay stored. No entity is stored in part.
    *
    * @param bytes A stream is cancelled if the import fails.
    * @throws {PulsingRuntimeError} Kind `"storage-corrupt"`: the bytes are cut off or damaged. Kind
-   * `"not-decodable"`: they are no export, or one of another class or of a later format.
+   * `"not-decodable"`: they are not an export, or one of another class or of a later format.
    */
   readonly import: (
     bytes: ReadableStream<Uint8Array> | AsyncIterable<Uint8Array> | Uint8Array,
@@ -142,16 +146,20 @@ const BYTES = check<Uint8Array | AsyncIterable<Uint8Array>>(
 const code = new LateModule(() => import("./operations.ts"));
 const routers = new LateModule(() => import("../node_entities.ts"));
 
-/** @param servicesOf Finds the node that asks, from the option `system`. */
+/**
+ * Builds `keys`, `export` and `import` for the class of this name.
+ *
+ * @param servicesOf Finds the calling node, given the option `system`.
+ */
 export function managementOf(
   name: string,
   servicesOf: (system: ActorSystem | undefined) => ServiceHost,
 ): EntityManagement {
-  const operations = async (services: ServiceHost, signal: AbortSignal | undefined) =>
-    new (await code.load()).Operations(
-      (await routers.load()).routerOf(services, name).owners,
-      signal,
-    );
+  const operations = async (services: ServiceHost, signal: AbortSignal | undefined) => {
+    const { Operations } = await code.load();
+    const { routerOf } = await routers.load();
+    return new Operations(routerOf(services, name).owners, signal);
+  };
   return {
     keys(options = {}) {
       checkOptions("keys", options, KEYS);
@@ -171,20 +179,21 @@ export function managementOf(
     import: async (bytes, options = {}) => {
       checkOptions("import", options, IMPORT);
       const source = checkArgument("bytes", bytes, BYTES);
-      return await (await operations(servicesOf(options.system), options.signal)).importFrom(
-        source,
-        options,
-      );
+      const loaded = await operations(servicesOf(options.system), options.signal);
+      return await loaded.importFrom(source, options);
     },
   };
 }
 
-/** The JSON without its last character. In a list, the quote stays and so ends the last part. */
+/**
+ * Returns a prefix as JSON without its last character. An array keeps the quote that ends its last
+ * part.
+ */
 function prefixText({ prefix }: KeysOptions): string {
   return prefix === undefined ? "" : JSON.stringify(prefix).slice(0, -1);
 }
 
-/** Reads nothing ahead, so a stream that nobody reads holds no key. */
+/** Makes a stream that does not prefetch, so that an unread export holds back no writes. */
 function streamOf(
   produce: (cancelled: AbortSignal) => AsyncGenerator<Uint8Array, void>,
 ): ReadableStream<Uint8Array> {

@@ -1,5 +1,5 @@
 /**
- * `keys`, `export` and `import` of one system. This folder is loaded when one of them is first used.
+ * The caller's side of `keys`, `export` and `import`. It is loaded when one of them is first used.
  *
  * @module
  */
@@ -12,7 +12,7 @@ import { HostCalls } from "./host_calls.ts";
 import { Import } from "./importing.ts";
 import { keyPages } from "./listing.ts";
 
-/** The operations on one class. A `prefix` is the start of the texts of keys. */
+/** The operations on one class. A `prefix` is the start of a key's JSON. */
 export class Operations {
   readonly #calls: HostCalls;
 

@@ -1,5 +1,5 @@
 /**
- * The items that an import stores before the record that names them, and those that a crash has left.
+ * Staging: an import stores the items of a large entity before the record that refers to them.
  *
  * @module
  */
@@ -8,14 +8,14 @@ import { isPulsingError, PulsingRuntimeError } from "../../errors.ts";
 import type { Clock } from "../../world/clock.ts";
 import type { EntityStorage, ItemChange } from "../storage/entity_storage.ts";
 
-/** Items that were staged this long ago belong to no running import, whatever the clocks differ. */
+/** Items staged this long ago belong to no running import, even if the clocks of nodes differ. */
 export const ABANDONED_MS = 3_600_000;
 /** An import that has staged nothing for this long gives up, well before a sweep may begin. */
 const MAX_SILENCE_MS = ABANDONED_MS / 2;
 
 /** What one import has staged for one key. */
 export class Staging {
-  /** Whether a record may name the items. */
+  /** Whether a stored record may refer to the items. They must then not be discarded. */
   isNamed = false;
   readonly #storage: EntityStorage;
   readonly #key: string;
@@ -39,12 +39,13 @@ export class Staging {
   }
 
   /**
-   * The collections of other imports, once this one has staged something.
+   * Returns the collections that other imports have staged for the key, if this one has staged any.
    *
-   * The next commit may drop them: an import that is still running cannot commit after it.
+   * The next commit may drop them, because an import that is still running cannot commit after it.
    *
-   * @throws {PulsingRuntimeError} Kind `"not-owner"`: another node has dropped those of this import,
-   * or may have. The ids do not always show that, since a late batch brings them back.
+   * @throws {PulsingRuntimeError} Kind `"not-owner"`: another node has dropped the collections of
+   * this import, or the import has paused for so long that a sweep may have. The ids alone do not
+   * prove that nothing was dropped, because a late batch brings them back.
    */
   async others(): Promise<string[]> {
     if (this.#ids.size === 0 || this.#storage.stagedCollections === undefined) return [];
@@ -61,11 +62,12 @@ export class Staging {
   }
 
   /**
-   * Runs after the commit. If the storage fails here, a later sweep does the rest.
+   * Ends the staging after the commit. If the storage fails here, a later sweep ends it.
    *
-   * @param replaced The revision before the commit. A sweep would have changed any but 0.
-   * @returns `false` if the items may have been dropped while this node was frozen. The record is then
-   * deleted.
+   * @param replaced The revision before the commit. Unless it is 0, a sweep would have changed it
+   * and so made the commit fail.
+   * @returns `false` if the items may have been dropped while this node was frozen. The record is
+   * then deleted.
    */
   async finish(revision: number, replaced: number): Promise<boolean> {
     if (this.#ids.size === 0) return true;
@@ -80,7 +82,7 @@ export class Staging {
     return true;
   }
 
-  /** Drops the items, unless a record may name them. */
+  /** Drops the items, unless a record may refer to them. */
   async discard(): Promise<void> {
     if (this.isNamed || this.#ids.size === 0) return;
     await this.#storage.stageItems?.(this.#key, dropsOf(this.#ids));

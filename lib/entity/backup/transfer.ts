@@ -8,15 +8,15 @@
 
 import type { NodeId } from "../../address.ts";
 
-/** Asks a host for the keys after one. */
+/** Asks a host for the keys that begin with `prefix` and come after `after`. */
 export interface KeysRequest {
   readonly prefix: string;
   readonly after: string | undefined;
-  /** As the caller sees them. */
+  /** The owners as the caller sees them. */
   readonly owners: readonly NodeId[];
 }
 
-/** Some items of the collection with this index in the record. */
+/** Some items of one collection. `collection` is its index in the record. */
 export interface ItemsPart {
   readonly kind: "items";
   readonly collection: number;
@@ -36,7 +36,7 @@ export type Part =
   | EntityPart
   | { readonly kind: "end" };
 
-/** About the bytes that a part takes in a frame or a message. */
+/** Estimates the bytes that a part takes in a frame or a message. */
 export function sizeOf(part: Part): number {
   if (part.kind === "entity") return 64 + part.key.length + part.record.length;
   if (part.kind !== "items") return 32;
@@ -48,7 +48,7 @@ export function itemSize(key: number | string, length: number): number {
   return 32 + length + (typeof key === "string" ? key.length : 0);
 }
 
-/** The bytes of one message. One record or item may go beyond them. */
+/** The size at which a message is full. Its last record or item may exceed it. */
 export function batchBytes({ maxMessageBytes }: { readonly maxMessageBytes: number }): number {
   return Math.min(262_144, maxMessageBytes / 8);
 }

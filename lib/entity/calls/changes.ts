@@ -46,7 +46,10 @@ export function openChanges(
     const reply = changes.open(deadline).then(() => new ReplyStream(changes), (error) => {
       return refused(error, isPulsingError(error) && error.retryable ? onRefused : undefined);
     });
-    return { reply, cancel: () => void changes.cancel() };
+    const cancel = () => {
+      void changes.cancel();
+    };
+    return { reply, cancel };
   });
 }
 
@@ -56,7 +59,7 @@ class Changes implements StreamSource<unknown> {
   readonly #key: string;
   readonly #cancelled = new AbortController();
   readonly #options: CallOptions & { readonly signal: AbortSignal };
-  /** Has the user of the call that opened the stream, but not its deadline. */
+  /** Carries the user of the call that opened the stream, but not its deadline. */
   readonly #sender = new Envelope(undefined, undefined);
   #target: ActorTarget | undefined = undefined;
   #revision = -1;
@@ -94,7 +97,7 @@ class Changes implements StreamSource<unknown> {
     const step = this.#lastPull.then(async () => {
       if (this.#cancelled.signal.aborted) return DONE;
       try {
-        return first ?? await this.#next(lasting);
+        return first ?? await this.#next(permanentError);
       } catch (error) {
         if (this.#cancelled.signal.aborted) return DONE;
         this.#cancelled.abort();
@@ -110,9 +113,15 @@ class Changes implements StreamSource<unknown> {
     return Promise.resolve();
   }
 
-  /** @param failureAfter Decides after a failed try, which has no error if there was no host. */
+  /**
+   * Waits for the next state.
+   *
+   * @param failureAfter Gets the error of a failed attempt, or `undefined` if there was no host. It
+   * returns the error to throw, or `undefined` to retry.
+   */
   async #next(failureAfter: (error: Error | undefined) => Error | undefined): Promise<Step> {
-    for (const pauses = searchPauses();;) {
+    const pauses = searchPauses();
+    while (true) {
       const answer = await this.#watch()?.catch((error: Error) => error);
       this.#options.signal.throwIfAborted();
       if (answer === undefined || answer instanceof Error) {
@@ -124,20 +133,21 @@ class Changes implements StreamSource<unknown> {
       const { revision, state } = answer;
       this.#revision = revision;
       if (state === undefined || (this.#state && isSameBytes(this.#state, state))) continue;
-      return { done: false, value: this.#codec.decode(this.#state = state) };
+      this.#state = state;
+      return { done: false, value: this.#codec.decode(state) };
     }
   }
 
   #watch(): Promise<Watched> | undefined {
     const target = this.#owners.of(this.#key)?.target;
-    if (target !== this.#target) this.#revision = -1; // in memory, an owner may count anew
+    if (target !== this.#target) this.#revision = -1; // in memory, revisions may restart
     this.#target = target;
     const ask = () => target?.ask("watch", [this.#key, this.#revision], this.#options);
     return runAcrossTurns(this.#sender, ask) as Promise<Watched> | undefined; // see `HostActor`
   }
 }
 
-/** An open stream outlasts everything that may pass. */
-function lasting(error: Error | undefined): Error | undefined {
+/** Returns an error only if it is permanent. An open stream retries after all others. */
+function permanentError(error: Error | undefined): Error | undefined {
   return isElsewhere(error) || (isPulsingError(error) && error.retryable) ? undefined : error;
 }

@@ -2,7 +2,7 @@
  * The calls of one node to one key. They keep their order while the key moves.
  *
  * Calls go straight to the owner without waiting for each other. When one is refused, or the owner
- * changes, later ones are held until all that are under way have come back. Only a refused call is
+ * changes, later calls are held until all calls in flight have returned. Only a refused call is
  * sent again, so none runs twice.
  *
  * @module
@@ -25,7 +25,7 @@ export interface LaneRouter {
   readonly owners: KnownHosts;
   /** A ticket that no host has refused yet; see `call_address.ts`. */
   readonly ticket: string;
-  /** The held calls of all lanes. */
+  /** How many calls all lanes hold together. */
   heldCalls: number;
   /** Counts the calls that a shutdown waits for. */
   countOpen(change: 1 | -1): void;
@@ -40,25 +40,27 @@ interface OpenCall {
   readonly sender: Sender;
   /** Whether a shutdown waits for it. */
   isCounted: boolean;
-  /** When it was first tried again. */
+  /** The time of its first retry. */
   retriedAt: number | undefined;
-  /** Where the last refusal has sent a read-only call. */
+  /** The host to which the last refusal has redirected a read-only call. */
   formerOwner?: ActorTarget | undefined;
 }
 
-/** Boxed, so that the wait for a host ends when the call is sent. */
+/**
+ * The reply of a sent call. It is boxed, so that a promise can resolve with it without awaiting it.
+ */
 type Sent = { readonly reply: Promise<unknown> };
 
-/** Sends, holds and repeats the calls to one key. */
+/** Sends, holds and resends the calls to one key. */
 export class Lane {
   readonly key: string;
   readonly #router: LaneRouter;
   readonly #held = new Map<OpenCall, (sent: Sent) => void>();
   readonly #pauses = searchPauses();
   #address: string;
-  /** Where the calls under way went; `undefined` after a refusal. */
+  /** The host of the calls in flight; `undefined` after a refusal. */
   #target: ActorTarget | undefined = undefined;
-  #underWay = 0;
+  #inFlight = 0;
   #serial = 0;
   #refusal: Error | undefined = undefined;
   #isPausing = false;
@@ -70,7 +72,7 @@ export class Lane {
   }
 
   get isIdle(): boolean {
-    return this.#underWay === 0 && this.#held.size === 0 && !this.#isPausing;
+    return this.#inFlight === 0 && this.#held.size === 0 && !this.#isPausing;
   }
 
   /** @param call Its payload is a copy, which the caller cannot change. */
@@ -79,10 +81,11 @@ export class Lane {
     const sender = captureSender(node, call.options);
     // A loop outside of any actor must not prolong a shutdown with new calls.
     const isCounted = sender.from !== undefined || !node.isDraining;
-    const open = { call, serial: this.#serial++, sender, isCounted, retriedAt: undefined };
+    const open = { call, serial: this.#serial, sender, isCounted, retriedAt: undefined };
+    this.#serial++;
     if (isCounted) this.#router.countOpen(1);
     const target = owners.of(this.key)?.target;
-    const isInOrder = this.#held.size === 0 && (this.#underWay === 0 || target === this.#target);
+    const isInOrder = this.#held.size === 0 && (this.#inFlight === 0 || target === this.#target);
     if (target !== undefined && isInOrder) return this.#send(open, target, call.options);
     return this.#hold(open).finally(() => this.#onEnd(open));
   }
@@ -98,7 +101,7 @@ export class Lane {
       return this.#hold(open);
     };
     this.#target = target;
-    this.#underWay++;
+    this.#inFlight++;
     const attempt = { method, payload, options, onRefused };
     return askHost(this.#router.services.node, target, this.#address, attempt).then((value) => {
       this.#onEnd(open);
@@ -113,11 +116,15 @@ export class Lane {
     });
   }
 
-  /** The timeout of one try names the host, the method on the wire and the time that was left. */
+  /**
+   * Restates the timeout of one attempt in the caller's terms.
+   *
+   * The original names the host actor, the method on the wire and only the time that was left.
+   */
   #asCalled(error: unknown, { method = "ask", options }: EntityCall): unknown {
-    const isOfTry = error instanceof PulsingTimeoutError &&
+    const isOfAttempt = error instanceof PulsingTimeoutError &&
       error.actor === this.#router.owners.path;
-    if (!isOfTry) return error;
+    if (!isOfAttempt) return error;
     const subject = { actor: this.#label, ...(error.nodeId && { nodeId: error.nodeId }) };
     return new PulsingTimeoutError(method, options?.timeoutMs ?? error.durationMs, subject);
   }
@@ -128,14 +135,14 @@ export class Lane {
   }
 
   #onAnswer(): void {
-    this.#underWay--;
+    this.#inFlight--;
     this.#refusal = undefined;
     this.#pauses.reset();
     this.#advance();
   }
 
   #onRefusal(error: Error): void {
-    this.#underWay--;
+    this.#inFlight--;
     this.#refusal = error;
     this.#renewTicket();
   }
@@ -151,7 +158,8 @@ export class Lane {
     const { services: { limits }, owners } = router;
     let sent: Sent;
     try {
-      if (++router.heldCalls > limits.maxPendingCalls) throw tooManyHeld(this.#label);
+      router.heldCalls++;
+      if (router.heldCalls > limits.maxPendingCalls) throw tooManyHeld(this.#label);
       sent = await this.#whenSent(open) as Sent; // `#release` resolves with it
     } catch (error) {
       if (!isPulsingError(error) || !error.retryable) throw error;
@@ -172,13 +180,16 @@ export class Lane {
     return withCallOptions({ clock, options, operation, target, from: sender.from }, () => {
       const reply = new Promise<Sent>((resolve) => this.#held.set(open, resolve));
       this.#advance();
-      return { reply, cancel: () => void this.#held.delete(open) };
+      const cancel = () => {
+        this.#held.delete(open);
+      };
+      return { reply, cancel };
     });
   }
 
-  /** Once nothing is under way, sends the held calls after a pause or a change of the hosts. */
+  /** Once no call is in flight, sends the held calls after a pause or a change of the hosts. */
   #advance(): void {
-    if (this.#underWay > 0 || this.#isPausing) return;
+    if (this.#inFlight > 0 || this.#isPausing) return;
     if (this.#held.size === 0) return this.#router.onIdle(this);
     const release = () => this.#release();
     this.#isPausing = true;
@@ -188,8 +199,8 @@ export class Lane {
   #release(): void {
     const target = this.#router.owners.of(this.key)?.target;
     const inOrder = [...this.#held].sort(([one], [other]) => one.serial - other.serial);
-    // If all held calls were cancelled during the pause, newer ones may be under way.
-    for (const [open, resolve] of this.#underWay > 0 ? [] : inOrder) {
+    // If all held calls were cancelled during the pause, newer ones may be in flight.
+    for (const [open, resolve] of this.#inFlight > 0 ? [] : inOrder) {
       const reply = this.#retry(open, open.formerOwner ?? target);
       if (reply === undefined) continue;
       reply.catch(() => {}); // `#hold` awaits it a few microtasks later
@@ -200,9 +211,10 @@ export class Lane {
     this.#advance();
   }
 
-  /** Sends a held call or gives it up; `undefined` if it has to wait for a host. */
+  /** Sends or fails a held call, and returns its reply; `undefined` if it must wait for a host. */
   #retry(open: OpenCall, target: ActorTarget | undefined): Promise<unknown> | undefined {
-    const [{ services: { clock }, owners }, { sender }] = [this.#router, open];
+    const { services: { clock }, owners } = this.#router;
+    const { sender } = open;
     const now = clock.now();
     open.retriedAt ??= now;
     const waitedMs = sender.timeLeft() === Infinity ? now - open.retriedAt : 0;

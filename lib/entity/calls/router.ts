@@ -17,10 +17,10 @@ import { Lane, type LaneRouter } from "./lane.ts";
 import { machineOf } from "../../world/clock.ts";
 import { ReplyStream } from "../../actor/reply_stream.ts";
 
-/** Lanes without calls that are kept. A new one for each call makes a local call 30 % slower. */
+/** The most idle lanes that are kept. A new lane for each call makes a local call 30 % slower. */
 const KEPT_LANES = 256;
 
-/** Has a lane for each key with calls under way. */
+/** Keeps a lane for each key with calls in flight. */
 export class Router implements CallRouter, LaneRouter {
   readonly services: ServiceHost;
   readonly owners: KnownHosts;
@@ -68,22 +68,29 @@ export class Router implements CallRouter, LaneRouter {
     }
     if (method === DELETE) this.owners.requireUpgraded("deletes");
     if (method === PROBE && Array.isArray(payload) && typeof payload[0] === "object") {
-      // Not through the lane, which may hold calls until the very call that is stuck has ended.
+      // A probe bypasses the lane, which may be holding calls behind the one that is stuck.
       const owner = this.owners.of(key)?.target;
       if (owner === undefined) return Promise.reject(this.owners.noHost());
       return askHost(node, owner, addressOf(PROBE, key), { method, payload, options, onRefused });
     }
     if (options !== undefined) checkCallOptions(options);
-    // An argument may become part of the state, and a refused call is sent again as it was made.
+    // The copy is needed because an argument may become part of the state, and because a refused
+    // call is resent with its original arguments.
     const copy = method !== undefined && isFlatList(payload) ? payload : refs.copy(payload);
     return this.#laneFor(key, method).ask({ key, method, payload: copy, options, onRefused });
   }
 
-  /** A read-only call keeps no order. In the lane of its key it would hold up the others in a move. */
+  /**
+   * Returns the lane for a call. A read-only call gets its own, so it delays no others during a
+   * move.
+   */
   #laneFor(key: string, method: string | undefined): Lane {
     if (this.owners.current[0]?.readOnly.includes(method ?? "")) return new Lane(this, key);
     let lane = this.#lanes.get(key);
-    if (lane === undefined) this.#lanes.set(key, lane = new Lane(this, key));
+    if (lane === undefined) {
+      lane = new Lane(this, key);
+      this.#lanes.set(key, lane);
+    }
     return lane;
   }
 
@@ -99,14 +106,20 @@ export class Router implements CallRouter, LaneRouter {
     const handled = reply
       .then((answer) => answer instanceof ReplyStream ? answer.cancel() : undefined)
       .catch((error) => logger.error("a tell failed", { actor, method, error }))
-      .finally(() => this.#tells--);
+      .finally(() => {
+        this.#tells--;
+      });
     // An entity that waited here for a tell to itself would wait forever.
     const mayWait = detached.from?.cell?.entity === undefined;
-    if (++this.#tells > limits.mailboxCapacity && mayWait) await handled;
+    this.#tells++;
+    if (this.#tells > limits.mailboxCapacity && mayWait) await handled;
     else if (this.owners.current.length === 0) await this.#untilHosted(reply);
   }
 
-  /** Rejects if the call fails first, so that a tell to a class that nobody hosts does. */
+  /**
+   * Waits until the class has a host. Rejects if the call fails first, as it does when none
+   * appears.
+   */
   async #untilHosted(reply: Promise<unknown>): Promise<void> {
     const answered = reply.then(() => true);
     while (this.owners.current.length === 0) {
@@ -115,18 +128,21 @@ export class Router implements CallRouter, LaneRouter {
   }
 
   countOpen(change: 1 | -1): void {
-    if ((this.#openCalls += change) > 0) return;
+    this.#openCalls += change;
+    if (this.#openCalls > 0) return;
     this.#allAnswered?.resolve();
     this.#allAnswered = undefined;
   }
 
   #whenAnswered(): Promise<void> | undefined {
     if (this.#openCalls === 0 || this.owners.current.length === 0) return undefined;
-    return (this.#allAnswered ??= Promise.withResolvers()).promise;
+    this.#allAnswered ??= Promise.withResolvers();
+    return this.#allAnswered.promise;
   }
 
   onIdle(lane: Lane): void {
-    if (this.#idle.add(lane).size <= KEPT_LANES) return;
+    this.#idle.add(lane);
+    if (this.#idle.size <= KEPT_LANES) return;
     for (const { key } of this.#idle) if (this.#lanes.get(key)?.isIdle) this.#lanes.delete(key);
     this.#idle.clear();
   }

@@ -9,20 +9,24 @@ import { type CellSlot, EntityCell, type EntityHome } from "../instance/entity_c
 import { revisionOf } from "../instance/record_writer.ts";
 import type { RecordContent } from "../storage/record_codec.ts";
 
-/** A record after it was read. A key that was never stored has revision 0 and no content. */
+/** A record that was loaded. A key that was never stored has revision 0 and no content. */
 export interface Loaded {
   readonly revision: number;
   readonly content: RecordContent | undefined;
 }
 
-/** Asks for the initial state of a key without a record. It runs no `onStart`, which might store. */
+/**
+ * A call that reads the initial state of a key without a record.
+ *
+ * It skips `onStart`, because that hook might store something.
+ */
 export class InitialStateCall extends LocalAsk {
   constructor() {
     super(READ_ATTRIBUTE, ["state"]);
   }
 }
 
-/** Reads only the revision, so the record may be damaged. */
+/** Reads only the revision of a record, which also works if the record is damaged. */
 export async function loadRevision(
   { storage, definition }: EntityHome,
   key: string,
@@ -34,7 +38,11 @@ export async function loadRevision(
   }
 }
 
-/** @throws {PulsingRuntimeError} The storage fails, or the record is damaged. */
+/**
+ * Loads and decodes the record of a key.
+ *
+ * @throws {PulsingRuntimeError} The storage fails, or the record is damaged.
+ */
 export async function load(
   { storage, codec, definition }: EntityHome,
   key: string,
@@ -52,10 +60,12 @@ export async function load(
 }
 
 /**
- * Runs the constructor, `migrate` and `onStart`. The slot has the cell from the beginning.
+ * Starts an instance: runs the constructor, `migrate` and `onStart`.
+ *
+ * `slot.cell` is set before any of them runs.
  *
  * @param mode `"bare"` runs only the constructor.
- * @throws Their errors. Kind `"not-decodable"`: the class cannot use the stored version.
+ * @throws Whatever they throw. Kind `"not-decodable"`: the class cannot use the stored version.
  */
 export async function start(
   slot: CellSlot & { cell: EntityCell | undefined },
@@ -70,13 +80,16 @@ export async function start(
   const options: SpawnCellOptions = {
     path: undefined,
     className: definition.name,
-    mailboxCapacity: Infinity, // the slot has the bound
+    mailboxCapacity: Infinity, // the slot enforces the limit
     mailboxOverflow: "wait",
     supervision: undefined,
     isPublic: false,
     isNeededToStop: true, // the `onStop` of another actor may call it
-    makeCell: (actorId) =>
-      slot.cell = cell = new EntityCell(slot, { actorId, makeBody, options, revision, isBare }),
+    makeCell: (actorId) => {
+      cell = new EntityCell(slot, { actorId, makeBody, options, revision, isBare });
+      slot.cell = cell;
+      return cell;
+    },
   };
   return await node.spawn(makeBody, options) as EntityCell; // `makeCell` has made it
 }

@@ -1,8 +1,8 @@
 /**
  * Wakes entities for their timers.
  *
- * The storage is the only list of timers. Each host reads from it what is due soon, and sets an alarm
- * for its own keys. So a timer needs no handover, and one that is far away takes no memory.
+ * The storage is the only list of timers. Each host scans it for timers that are due soon, and sets
+ * an alarm for those of its own keys. So timers need no handover, and distant ones take no memory.
  *
  * @module
  */
@@ -15,11 +15,11 @@ import type { EntityHost } from "./entity_host.ts";
 
 /** How far ahead alarms are set. It is longer than the time between two scans. */
 const HORIZON_MS = 2_000;
-/** Alarms that are set or have just begun to ring. Other timers wait in the storage. */
+/** The most alarms that are set or have just begun to ring. Other timers wait in the storage. */
 const MAX_ALARMS = 1_024;
-/** After this time a run makes room for another alarm. Then `limits.runningCalls` is the bound. */
+/** A timer that runs longer than this counts against `limits.runningCalls`, not `MAX_ALARMS`. */
 const SLOW_MS = 100;
-/** Keys whose backoff is remembered, because their entities could not store it. */
+/** The most keys whose backoff is kept in memory because their entities could not store it. */
 const MAX_BACKOFFS = 16_384;
 
 /** The alarms of one host, at most one for each key. */
@@ -27,12 +27,12 @@ export class Alarms {
   readonly #host: EntityHost;
   readonly #set = new Map<string, Timer>();
   readonly #ringing = new Set<string>();
-  /** How many of those have rung for longer than {@link SLOW_MS}. */
+  /** How many of the ringing alarms have rung for longer than {@link SLOW_MS}. */
   #slow = 0;
   #ownedSince = Infinity;
   readonly #backoffs = new Map<string, { readonly failures: number; readonly until: number }>();
   #isScanning = false;
-  /** Whether a timer has found no room, so that the next scan should not wait. */
+  /** Whether a due timer got no alarm because of a limit. The next scan then starts early. */
   #isBehind = false;
   #isClosed = false;
 
@@ -40,7 +40,7 @@ export class Alarms {
     this.#host = host;
   }
 
-  /** Reads what is due soon. Never rejects. */
+  /** Sets alarms for the stored timers that are due soon. Never rejects. */
   async scan(): Promise<void> {
     if (this.#isScanning || this.#isClosed) return;
     const { storage, services: { node } } = this.#host;
@@ -57,14 +57,14 @@ export class Alarms {
     this.#isScanning = false;
   }
 
-  /** Notes what an instance on this node has stored. */
+  /** Resets the alarm of a key after its instance on this node has stored its timers. */
   update(key: string, dueAt: number | undefined): void {
     machineOf(this.#host.services.clock)?.noteTimer(this.#host.definition.name + key, dueAt);
     this.#backoffs.delete(key);
     this.#arm(key, dueAt);
   }
 
-  /** Notes that this node may have got keys from one that has died. */
+  /** Notes the time at which this node may have taken over keys from a dead node. */
   onOwnersChanged(): void {
     this.#ownedSince = this.#host.services.clock.wallTime();
   }
@@ -82,10 +82,16 @@ export class Alarms {
     if (dueAt === undefined || this.#isClosed || this.#ringing.has(key)) return;
     const delayMs = Math.max(dueAt, this.#backoffs.get(key)?.until ?? 0) - clock.wallTime();
     if (delayMs > HORIZON_MS || !owners.isOwn(key)) return;
-    if (this.#isFull()) return void (this.#isBehind = true);
+    if (this.#isFull()) {
+      this.#isBehind = true;
+      return;
+    }
     // One more millisecond, because a timer of the runtime may fire before the wall clock agrees.
-    const set = () => clock.setTimer(() => void this.#ring(key), Math.max(0, delayMs + 1));
-    this.#set.set(key, outsideCalls(set));
+    const waitMs = Math.max(0, delayMs + 1);
+    const ring = () => {
+      void this.#ring(key);
+    };
+    this.#set.set(key, outsideCalls(() => clock.setTimer(ring, waitMs)));
   }
 
   #isFull(): boolean {
@@ -106,7 +112,8 @@ export class Alarms {
   async #ring(key: string): Promise<void> {
     this.#set.delete(key);
     if (!this.#host.owners.isOwn(key)) return;
-    const [slot, call] = [this.#host.slotOf(key), new TimerCall(this.#ownedSince)];
+    const slot = this.#host.slotOf(key);
+    const call = new TimerCall(this.#ownedSince);
     this.#ringing.add(key);
     const { observer } = this.#host.services.node;
     if (observer === undefined) slot.post(call);
@@ -114,7 +121,8 @@ export class Alarms {
     await this.#untilEnded(key, call);
     this.#ringing.delete(key);
     const next = earliest(slot.cell?.body?.state.stored.timers ?? []);
-    // An entity that has stored the failure has its own backoff, which delays no other timer.
+    // If the entity has stored the failure, the stored backoff applies. It delays only the timer
+    // that failed, whereas the one here would delay all timers of the key.
     if (call.timer && next && next !== call.timer) this.#backoffs.delete(key);
     this.#arm(key, next?.dueAt);
     this.#catchUp();

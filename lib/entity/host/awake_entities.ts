@@ -1,6 +1,9 @@
 /**
- * Decides which entities sleep: those that were idle for long, and the longest unused when too many
- * are awake. An entity with a call or a stream never does, so the bounds can be exceeded meanwhile.
+ * Decides which entities go to sleep.
+ *
+ * An entity sleeps when it has been idle for `idleMs`. When too many are awake, the least recently
+ * used ones sleep earlier. An entity with a running call or an open stream never sleeps, so the
+ * limits can be exceeded for a while.
  *
  * @module
  */
@@ -9,11 +12,11 @@ import { outsideCalls } from "../../actor/current_call.ts";
 import type { Clock, Timer } from "../../world/clock.ts";
 import type { EntityDefinition } from "../entity_types.ts";
 
-/** The shortest time between two looks for idle entities. */
+/** The shortest time between two sweeps for idle entities. */
 const MIN_PAUSE_MS = 10;
 
 /** An entity that is awake. */
-export interface Sleeper {
+export interface AwakeEntity {
   readonly isIdle: boolean;
   sleep(): void;
 }
@@ -24,8 +27,8 @@ type Bounds = Pick<EntityDefinition, "idleMs" | "maxAwake" | "maxAwakeBytes">;
 export class AwakeEntities {
   bounds: Bounds;
   readonly #clock: Clock;
-  readonly #entries = new Map<Sleeper, { usedAt: number; bytes: number }>();
-  #newest: Sleeper | undefined = undefined;
+  readonly #entries = new Map<AwakeEntity, { usedAt: number; bytes: number }>();
+  #newest: AwakeEntity | undefined = undefined;
   #bytes = 0;
   #timer: Timer | undefined = undefined;
   #isSweepDue = false;
@@ -44,39 +47,41 @@ export class AwakeEntities {
     return this.#bytes;
   }
 
-  add(entity: Sleeper, bytes: number): void {
-    this.#entries.set(this.#newest = entity, { usedAt: this.#clock.now(), bytes: 0 });
+  add(entity: AwakeEntity, bytes: number): void {
+    this.#newest = entity;
+    this.#entries.set(entity, { usedAt: this.#clock.now(), bytes: 0 });
     this.resize(entity, bytes);
     if (this.#timer === undefined) this.#sweepAfter(this.bounds.idleMs);
   }
 
-  resize(entity: Sleeper, bytes: number): void {
+  resize(entity: AwakeEntity, bytes: number): void {
     const entry = this.#entries.get(entity);
     if (entry === undefined) return;
     this.#bytes += bytes - entry.bytes;
     entry.bytes = bytes;
-    if (this.#isShort) this.#sweepSoon();
+    if (this.#isOverLimit) this.#sweepSoon();
   }
 
-  /** Notes a use. */
-  touch(entity: Sleeper): void {
+  /** Marks an entity as the most recently used. */
+  touch(entity: AwakeEntity): void {
     const entry = this.#entries.get(entity);
     if (entry === undefined) return;
     entry.usedAt = this.#clock.now();
-    if (this.#isShort) this.#sweepSoon();
+    if (this.#isOverLimit) this.#sweepSoon();
     if (entity === this.#newest) return;
     this.#entries.delete(entity);
-    this.#entries.set(this.#newest = entity, entry);
+    this.#entries.set(entity, entry);
+    this.#newest = entity;
   }
 
-  delete(entity: Sleeper): void {
+  delete(entity: AwakeEntity): void {
     this.#bytes -= this.#entries.get(entity)?.bytes ?? 0;
     this.#entries.delete(entity);
     if (entity === this.#newest) this.#newest = undefined;
     if (this.#entries.size === 0) this.#sweepAfter(Infinity);
   }
 
-  get #isShort(): boolean {
+  get #isOverLimit(): boolean {
     return this.#entries.size > this.bounds.maxAwake || this.#bytes > this.bounds.maxAwakeBytes;
   }
 
@@ -98,7 +103,7 @@ export class AwakeEntities {
     this.#isSweepDue = false;
     for (const [entity, { usedAt }] of this.#entries) {
       const leftMs = usedAt + idleMs - now;
-      if (leftMs > 0 && !this.#isShort) return this.#sweepAfter(leftMs);
+      if (leftMs > 0 && !this.#isOverLimit) return this.#sweepAfter(leftMs);
       if (!entity.isIdle) continue;
       this.delete(entity);
       entity.sleep();

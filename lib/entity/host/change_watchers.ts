@@ -1,4 +1,4 @@
-/** The readers of `$changes` that wait on the owner of a key. They keep no entity awake. */
+/** The readers of `$changes` that wait on the owner of a key. They do not keep the entity awake. */
 
 import { LocalAsk } from "../../actor/calls/local_ask.ts";
 import { READ_ATTRIBUTE } from "../../actor/classes/methods.ts";
@@ -10,26 +10,29 @@ import { InitialStateCall, load } from "./activation.ts";
 import type { EntityHost } from "./entity_host.ts";
 
 /** The readers of one key. They share one read of the storage for each {@link WATCH_MS}. */
-interface Audience {
+interface WatchedKey {
   readonly readers: Set<Reader>;
   /** The last state that was read or stored here. */
   latest: Watched | undefined;
+  /** Until this time, `latest` is used without reading the storage. */
   freshUntil: number;
   /** How often the key was deleted, or has gone back to a lower revision. */
   resets: number;
+  /** The read of the storage that is in progress. */
   reading: Promise<Watched> | undefined;
 }
 
 interface Reader {
-  /** Answers if the key has another revision than the reader has seen. */
-  look(): void;
-  leave(): void;
+  /** Answers the reader if the revision of the key differs from the one that it has seen. */
+  check(): void;
+  /** Answers the reader that nothing has changed. */
+  release(): void;
 }
 
-/** The readers of one host. */
+/** The readers of all keys of one host. */
 export class ChangeWatchers {
   readonly #host: EntityHost;
-  readonly #audiences = new Map<string, Audience>();
+  readonly #keys = new Map<string, WatchedKey>();
   #count = 0;
 
   constructor(host: EntityHost) {
@@ -37,13 +40,13 @@ export class ChangeWatchers {
   }
 
   /**
-   * Resolves when a key has another revision than `seen`, or after {@link WATCH_MS}.
+   * Resolves when the revision of a key differs from `seen`, or after {@link WATCH_MS}.
    *
    * @param seen -1 for a new reader, which always gets a state that was read after its call.
    */
   async watch(key: string, seen: number, signal: AbortSignal): Promise<Watched> {
     const { services: { node }, definition: { name }, handover } = this.#host;
-    // Each reader is a running call of the host, which needs room for its other calls.
+    // Each reader counts as a running call of the host. Half the limit is left for other calls.
     if (this.#count >= node.limits.runningCalls / 2) throw tooManyReaders(name);
     this.#count++;
     try {
@@ -55,33 +58,33 @@ export class ChangeWatchers {
   }
 
   onStored(key: string, watched: Watched): void {
-    const audience = this.#audiences.get(key);
-    if (audience === undefined) return;
+    const entry = this.#keys.get(key);
+    if (entry === undefined) return;
     // Either the answer of the storage was late, or another program has deleted the record.
-    if (watched.revision <= (audience.latest?.revision ?? 0)) return this.onDeleted(key);
-    audience.latest = watched;
-    for (const reader of audience.readers) reader.look();
+    if (watched.revision <= (entry.latest?.revision ?? 0)) return this.onDeleted(key);
+    entry.latest = watched;
+    for (const reader of entry.readers) reader.check();
   }
 
   onDeleted(key: string): void {
-    const audience = this.#audiences.get(key);
-    if (audience === undefined) return;
-    audience.resets++;
-    audience.freshUntil = -Infinity;
-    for (const reader of audience.readers) reader.look();
+    const entry = this.#keys.get(key);
+    if (entry === undefined) return;
+    entry.resets++;
+    entry.freshUntil = -Infinity;
+    for (const reader of entry.readers) reader.check();
   }
 
-  /** Sends away the readers of keys that have moved, and forgets keys without readers. */
+  /** Releases the readers of keys that have moved, and forgets keys without readers. */
   sweep(): void {
-    for (const [key, { readers }] of this.#audiences) {
+    for (const [key, { readers }] of this.#keys) {
       if (readers.size > 0 && this.#host.owners.isOwn(key)) continue;
-      this.#audiences.delete(key);
-      for (const reader of readers) reader.leave();
+      this.#keys.delete(key);
+      for (const reader of readers) reader.release();
     }
   }
 
   async #next(key: string, seen: number, signal: AbortSignal): Promise<Watched> {
-    const audience = this.#audiences.get(key) ??
+    const entry = this.#keys.get(key) ??
       {
         readers: new Set(),
         latest: undefined,
@@ -90,64 +93,82 @@ export class ChangeWatchers {
         reading: undefined,
       };
     const { promise, resolve, reject } = Promise.withResolvers<Watched>();
-    const answer = (latest: Watched) => latest.revision !== seen && resolve(latest);
-    const reader = {
-      look: () => void this.#latest(key, audience, seen).then(answer, reject),
-      leave: () => resolve({ revision: seen }),
+    const answer = (latest: Watched) => {
+      if (latest.revision !== seen) resolve(latest);
     };
-    const timer = this.#host.services.clock.setTimer(reader.leave, WATCH_MS);
-    this.#audiences.set(key, audience);
-    audience.readers.add(reader);
-    signal.addEventListener("abort", reader.leave);
-    reader.look();
+    const reader = {
+      check: () => {
+        this.#latest(key, entry, seen).then(answer, reject);
+      },
+      release: () => resolve({ revision: seen }),
+    };
+    const timer = this.#host.services.clock.setTimer(reader.release, WATCH_MS);
+    this.#keys.set(key, entry);
+    entry.readers.add(reader);
+    signal.addEventListener("abort", reader.release);
+    reader.check();
     try {
       return await promise;
     } finally {
       timer.cancel();
-      audience.readers.delete(reader);
-      signal.removeEventListener("abort", reader.leave);
+      entry.readers.delete(reader);
+      signal.removeEventListener("abort", reader.release);
     }
   }
 
   /**
-   * Reading again now and then shows what the other side of a partition has stored.
+   * Returns the latest state of a key, from the cache or else from the storage.
    *
-   * A revision below `seen` is either old or that of a deleted key. Only a new read can tell.
+   * The cache expires, so that readers also see what the other side of a partition has stored. A
+   * cached revision below `seen` is either outdated or belongs to a key that was deleted since, so
+   * it is read again.
    */
-  async #latest(key: string, audience: Audience, seen: number): Promise<Watched> {
+  async #latest(key: string, entry: WatchedKey, seen: number): Promise<Watched> {
     const cached = () => {
-      const { latest, freshUntil } = audience;
+      const { latest, freshUntil } = entry;
       const isFresh = this.#host.services.clock.now() < freshUntil;
       return isFresh && latest !== undefined && latest.revision >= seen ? latest : undefined;
     };
-    if (cached() === undefined && audience.reading !== undefined) await audience.reading;
-    return cached() ?? await (audience.reading ??= this.#refresh(key, audience)
-      .finally(() => audience.reading = undefined));
+    if (cached() === undefined && entry.reading !== undefined) await entry.reading;
+    const fresh = cached();
+    if (fresh !== undefined) return fresh;
+    entry.reading ??= this.#refresh(key, entry).finally(() => {
+      entry.reading = undefined;
+    });
+    return await entry.reading;
   }
 
-  async #refresh(key: string, audience: Audience): Promise<Watched> {
-    const [{ latest: before, resets }, now] = [audience, this.#host.services.clock.now()];
-    const read = await this.#read(key, audience);
-    if (audience.resets === resets) audience.freshUntil = now + WATCH_MS;
-    const { latest = read } = audience;
-    return audience.latest = latest !== before && latest.revision > read.revision ? latest : read;
+  async #refresh(key: string, entry: WatchedKey): Promise<Watched> {
+    const { latest: before, resets } = entry;
+    const now = this.#host.services.clock.now();
+    const read = await this.#read(key, entry);
+    if (entry.resets === resets) entry.freshUntil = now + WATCH_MS;
+    const { latest = read } = entry;
+    const isReadOutdated = latest !== before && latest.revision > read.revision;
+    entry.latest = isReadOutdated ? latest : read;
+    return entry.latest;
   }
 
-  /** Takes an instance only for a key without a record, a migration, or new fields. */
-  async #read(key: string, audience?: Audience): Promise<Watched> {
+  /**
+   * Reads the state of a key from the storage.
+   *
+   * An instance is needed only if there is no record, or the record needs a migration or new
+   * fields.
+   */
+  async #read(key: string, entry?: WatchedKey): Promise<Watched> {
     const host = this.#host;
     const { revision, content } = await load(host, key);
     const { version, cls } = host.definition;
     const isCurrent = content?.version === version && !mayLackFields(cls, content);
     if (isCurrent) return { revision, state: content.state };
-    if (revision === audience?.latest?.revision) return audience.latest;
+    if (revision === entry?.latest?.revision) return entry.latest;
     const slot = host.slotOf(key);
     const { state, isBare, writer, body } = slot.cell ?? {};
     if (state === "running" && !isBare && writer?.revision === revision && body !== undefined) {
       return { revision, state: body.state.stored.state };
     }
     // An open stream must not bring a deleted entity back.
-    const call = audience !== undefined && revision === 0
+    const call = entry !== undefined && revision === 0
       ? new InitialStateCall()
       : new LocalAsk(READ_ATTRIBUTE, ["state"]);
     slot.post(call);

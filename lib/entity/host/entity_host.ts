@@ -31,17 +31,19 @@ import { maxMovedBytes, RecordMover } from "./record_mover.ts";
 import { Slot } from "./slot.ts";
 import { ChangeWatchers } from "./change_watchers.ts";
 
-/** The time between two looks for due timers. */
+/** The time between two scans for due timers. */
 const TICK_MS = 1_000;
-/** The time before the first look for what crashed imports have left, and between two of them. */
-const [FIRST_SWEEP_MS, SWEEP_MS] = [60_000, 3_600_000];
+/** The time before the first sweep for items that crashed imports have left behind. */
+const FIRST_SWEEP_MS = 60_000;
+/** The time between later sweeps. */
+const SWEEP_MS = 3_600_000;
 /** A state above this size gets a warning, since each change writes all of it. */
 const LARGE_STATE_BYTES = 262_144;
 
 /** The router of the same class on the same node. */
 export type HostRouter = CallRouter & { readonly owners: KnownHosts };
 
-/** Puts the parts of a host together, and leads each call to the slot of its key. */
+/** Assembles the parts of a host, and routes each call to the slot of its key. */
 export class EntityHost implements EntityHome {
   readonly services: ServiceHost;
   definition: EntityDefinition;
@@ -73,10 +75,12 @@ export class EntityHost implements EntityHome {
     router: HostRouter,
     storage: EntityStorage,
   ) {
-    const { node, refs } = this.services = services;
+    const { node, refs } = services;
+    const { owners } = router;
+    this.services = services;
     this.definition = definition;
     this.router = router;
-    const owners = this.owners = router.owners;
+    this.owners = owners;
     this.storage = storage;
     this.awake = new AwakeEntities(definition, node.clock);
     const isInMemory = definition.backend === "memory" && storage instanceof MemoryStorage;
@@ -91,7 +95,7 @@ export class EntityHost implements EntityHome {
     return this.#closed.signal;
   }
 
-  /** Begins to take keys. */
+  /** Starts to serve keys. */
   open(): void {
     this.closed.addEventListener(
       "abort",
@@ -102,30 +106,34 @@ export class EntityHost implements EntityHome {
     this.#onTick();
   }
 
-  /** Runs another class from now on. Running calls end with the old one. */
+  /** Switches to a new declaration of the class. Running calls finish with the old one. */
   redefine(definition: EntityDefinition): void {
-    this.awake.bounds = this.definition = definition;
+    this.definition = definition;
+    this.awake.bounds = definition;
     this.#warnedOnce.clear();
     for (const slot of this.slots.values()) slot.renew();
   }
 
-  /** Takes a call for an entity. */
+  /** Passes a call to the slot of its key, or refuses it if this node does not own the key. */
   route(envelope: Envelope, address: CallAddress): void {
     const { key } = address;
     if (takeProbe(this, key, envelope)) return;
     const known = this.slots.get(key);
-    const isWelcome = !this.#refused.has(address) && this.owners.isOwn(key);
-    if (!isWelcome && !known?.canPass(envelope)) return this.turnAway([envelope]);
+    const isAccepted = !this.#refused.has(address) && this.owners.isOwn(key);
+    if (!isAccepted && !known?.canPass(envelope)) return this.turnAway([envelope]);
     if (known?.cell === undefined && this.sendBack(key, envelope)) return;
     const slot = known ?? (isKeyText(key) ? this.slotOf(key) : undefined);
     if (slot === undefined) this.refuse(envelope, malformedKey());
     else slot.post(envelope);
   }
 
-  /** The slot of a key. A new one must be given a message. */
+  /** Returns the slot of a key. Post a message to a new slot, or it is never removed. */
   slotOf(key: string): Slot {
     let slot = this.slots.get(key);
-    if (slot === undefined) this.slots.set(key, slot = new Slot(this, key));
+    if (slot === undefined) {
+      slot = new Slot(this, key);
+      this.slots.set(key, slot);
+    }
     return slot;
   }
 
@@ -140,26 +148,30 @@ export class EntityHost implements EntityHome {
     let error: PulsingRuntimeError | undefined;
     for (const envelope of envelopes) {
       this.#refused.add(envelope);
-      this.refuse(envelope, error ??= this.#whyNotHere());
+      error ??= this.#whyNotHere();
+      this.refuse(envelope, error);
     }
   }
 
   /**
-   * Refuses a read-only call while the former owner of its key is busy, and tells whether it has.
+   * Redirects a read-only call to the former owner of its key, if that is still running a call.
    *
-   * The call that is running there may take long, or even wait for this one.
+   * The running call may take long, or even wait for this one.
+   *
+   * @returns Whether the call was redirected.
    */
   sendBack(key: string, envelope: Envelope): boolean {
-    const keeper = this.handover.keeperOf(key);
-    if (keeper === undefined || !this.skipsMove(key, envelope)) return false;
-    this.refuse(envelope, stillAt(this.definition.name, keeper));
+    const formerOwner = this.handover.formerOwnerOf(key);
+    if (formerOwner === undefined || !this.skipsMove(key, envelope)) return false;
+    this.refuse(envelope, stillAt(this.definition.name, formerOwner));
     return true;
   }
 
   /**
    * Whether a call is read-only, and so need not wait until its key has moved.
    *
-   * A stream would be left behind there, so it does wait, unless the entity itself waits for it.
+   * A stream does wait, because it would be left behind on the former owner. The exception is a
+   * stream that the entity itself is waiting for.
    */
   skipsMove(key: string, { method = "", from, remoteWaitingActors }: Envelope): boolean {
     const { name, readOnly, methods } = this.definition;
@@ -221,7 +233,7 @@ export class EntityHost implements EntityHome {
     this.services.logger[level](message, { entity: this.definition.name, ...fields });
   }
 
-  /** Lets go of the keys that belong to others, if the owners have changed. */
+  /** Gives up the keys that now belong to other hosts, if the owners have changed. */
   followOwners(): void {
     const { owners } = this;
     // Once records have left this node, it must not serve their keys again.
@@ -235,13 +247,13 @@ export class EntityHost implements EntityHome {
     this.mover?.move();
   }
 
-  /** Hands all keys to other hosts. Without any, it serves them until it is closed. */
+  /** Hands all keys to other hosts. If there are none, this host serves them until it is closed. */
   async leave(): Promise<void> {
-    if (this.handover.hasNewcomers) await this.handover.untilIntroduced();
+    if (this.handover.hasNewcomers) await this.handover.untilNewcomersKnown();
     this.isLeaving = true;
     this.#alarms.close();
     this.owners.leave();
-    // Also on the last host: `follow` never ends by itself, so the shutdown would wait in vain.
+    // Also on the last host: a `follow` stream never ends by itself, and would block the shutdown.
     for (const { cell } of this.slots.values()) cell?.onMoved();
     this.followOwners();
     const slots = [...this.slots.values()];
@@ -273,7 +285,10 @@ export class EntityHost implements EntityHome {
     this.warn('the class has no field "state", and its other fields are not stored', { fields });
   }
 
-  /** A caller who knows only this host would look for another one in vain. */
+  /**
+   * The error for a refused call. If no host is eligible, it names the reason, since a retry cannot
+   * help.
+   */
   #whyNotHere(): PulsingRuntimeError {
     const { current, storage } = this.owners;
     const refusal = current.length === 0 ? storage.ownRefusal : undefined;

@@ -1,8 +1,8 @@
 /**
- * The time that streams and read-only calls have left on an instance whose key has moved.
+ * The grace period in which streams and read-only calls go on after their key has moved.
  *
- * The instance can no longer store. It watches the new owner as a reader of `$changes` does, so that
- * its code still sees what is stored.
+ * The old instance can no longer store. It watches the new owner as a reader of `$changes` does, so
+ * that its code still sees the stored state.
  *
  * @module
  */
@@ -17,13 +17,16 @@ import { WATCH_MS, type Watched } from "../protocol.ts";
 import { load, loadRevision } from "./activation.ts";
 import type { EntityHost } from "./entity_host.ts";
 
+/** How long an instance lives on after its key has moved. */
 const GRACE_MS = 30_000;
 /** The pause after a new owner has not answered. */
 const PAUSE_MS = 250;
-/** Then the reader is sent to the new owner, whose writes wait for reads. */
+/**
+ * Attempts of one read. After them the reader must call the new owner, where writes wait for reads.
+ */
 const READ_TRIES = 8;
 
-/** The last 30 seconds of one instance. */
+/** The grace period of one instance. */
 export class Grace {
   readonly #host: EntityHost;
   readonly #cell: EntityCell;
@@ -44,13 +47,16 @@ export class Grace {
   }
 
   /**
-   * Reads items as the new owner has stored them. In memory they have left with their key.
+   * Reads the items that the new owner has stored.
    *
-   * The new owner does not wait for this read, so it is repeated if a write has come in between.
+   * The new owner does not wait for this read, so it is retried if a write came in between. With
+   * the backend `"memory"` it fails, because the items have moved with their key.
    */
   async read<R>(read: ItemRead<R>): Promise<R> {
-    const [{ storage, mover }, { key, label }] = [this.#host, this.#cell];
-    for (let left = READ_TRIES; left > 0 && mover === undefined && await this.#reload(); left--) {
+    const { storage, mover } = this.#host;
+    const { key, label } = this.#cell;
+    for (let left = READ_TRIES; left > 0 && mover === undefined; left--) {
+      if (!await this.#reload()) break;
       const revision = this.#revision;
       const [outcome] = await Promise.allSettled([read(itemsOf(storage, key, revision))]);
       if (await loadRevision(this.#host, key) !== revision) continue;
@@ -67,8 +73,10 @@ export class Grace {
   }
 
   async #follow(): Promise<void> {
-    const [{ owners, services: { clock } }, { signal }] = [this.#host, this.#ended];
-    for (let seen = this.#revision; !signal.aborted;) {
+    const { owners, services: { clock } } = this.#host;
+    const { signal } = this.#ended;
+    let seen = this.#revision;
+    while (!signal.aborted) {
       const owner = owners.of(this.#cell.key);
       const next = await (owner && this.#watch(owner, seen))?.catch(() => undefined);
       if (next === undefined) await sleep(clock, PAUSE_MS, signal).catch(() => {}); // ends the loop
@@ -77,7 +85,8 @@ export class Grace {
   }
 
   async #watch({ target, version }: KnownHost, seen: number): Promise<number> {
-    const [{ mover, definition }, { key, body }] = [this.#host, this.#cell];
+    const { mover, definition } = this.#host;
+    const { key, body } = this.#cell;
     const options = { timeoutMs: 2 * WATCH_MS, signal: this.#ended.signal };
     const answer = await target.ask("watch", [key, seen], options);
     const { revision, state } = answer as Watched; // see `HostActor`
@@ -88,7 +97,11 @@ export class Grace {
     return revision;
   }
 
-  /** False if the key was deleted, or migrated to a shape that this code does not know. */
+  /**
+   * Loads the stored state into the instance.
+   *
+   * @returns `false` if the key was deleted, or migrated to a version that this code does not know.
+   */
   async #reload(): Promise<boolean> {
     const before = this.#revision;
     const { revision, content } = await load(this.#host, this.#cell.key);

@@ -1,10 +1,13 @@
 /**
  * Keeps a new owner from waking a key while the former owner still works on it.
  *
- * After each change of the owners, a host asks all others until they see the same owners and have let
- * go of what is not theirs. This only avoids failed calls: the storage keeps the single writer. So a
- * host that does not answer is passed over, unless the records are in its memory. Such a host also says
- * who it is when it asks, so that the others neither leave nor go ahead before they know it.
+ * After each change of the owners, a host polls all other hosts until they see the same owners and
+ * have released the keys that are no longer theirs. This only avoids failed calls: it is the
+ * storage that guarantees a single writer. So a host that does not answer is skipped.
+ *
+ * The backend `"memory"` is the exception, because the silent host has the only copy of its
+ * records. With that backend a host also sends its node id when it polls. The others then wait for
+ * gossip about it before they leave or take keys.
  *
  * @module
  */
@@ -22,26 +25,36 @@ import { Backoff } from "../../world/backoff.ts";
 
 /** How long another host may take to answer. */
 const ANSWER_MS = 3_000;
-/** How long it may see other owners. */
+/** How long another host may disagree about the owners before it is skipped. */
 const DISAGREEMENT_MS = 5_000;
-/** How long after its last question a host that gossip has not brought yet is waited for. */
+/** How long to wait for gossip about an unknown host, counted from its last poll. */
 const NEWCOMER_MS = 1_000;
-const [FIRST_PAUSE_MS, LAST_PAUSE_MS] = [10, 250];
+/** The first pause between two polls of a host. */
+const FIRST_PAUSE_MS = 10;
+/** The longest pause between two polls. */
+const LAST_PAUSE_MS = 250;
 
 /** The keys that another host may still have. */
 type Kept = ReadonlySet<string> | "any";
 
-/** The side of the host that takes keys over. */
+/** The handover as the host that takes over keys sees it. */
 export class Handover {
   readonly #services: ServiceHost;
   readonly #owners: KnownHosts;
   readonly #isInMemory: boolean;
   /** All hosts that were seen and may still run. A draining one is no longer in the registry. */
   readonly #peers = new Map<NodeId, ActorTarget>();
+  /** The hosts that have not released all keys yet. */
   readonly #unsettled = new Map<NodeId, Kept>();
-  /** When each host has last asked that is not in the registry. */
+  /**
+   * The hosts that have polled this one but are not in the registry, with the time of the last
+   * poll.
+   */
   readonly #newcomers = new Map<NodeId, number>();
-  /** All owners since the last complete handover. A key that is ours among them has never left. */
+  /**
+   * All owners since the last complete handover. A key that this node wins among them never left
+   * it.
+   */
   #recent: readonly KnownHost[] | undefined = undefined;
   #round = new AbortController();
   #progress = Promise.withResolvers<void>();
@@ -54,9 +67,10 @@ export class Handover {
   }
 
   /**
-   * Asks every member whether it hosts the class, since gossip may not have told that yet.
+   * Asks every member whether it hosts the class, because gossip may not have spread that yet.
    *
-   * The own host exists already. Of two that start together, at least one therefore finds the other.
+   * This node's host actor already exists. So if two hosts start together, at least one finds the
+   * other.
    */
   async open(): Promise<void> {
     const { cluster, refs, node } = this.#services;
@@ -74,7 +88,7 @@ export class Handover {
     this.restart();
   }
 
-  /** Begins anew, after a change of the owners. */
+  /** Starts a new round of polls, after a change of the owners. */
   restart(): void {
     const { current, others } = this.#owners;
     for (const { nodeId, target } of others) {
@@ -83,7 +97,8 @@ export class Handover {
     }
     if (this.#phase !== "open") return this.#report();
     this.#round.abort();
-    const { signal } = this.#round = new AbortController();
+    this.#round = new AbortController();
+    const { signal } = this.#round;
     this.#recent = current.some(({ nodeId }) => nodeId === this.#services.nodeId) && this.#recent
       ? [...new Map([...this.#recent, ...current].map((host) => [host.nodeId, host])).values()]
       : undefined;
@@ -95,14 +110,14 @@ export class Handover {
     this.#report();
   }
 
-  /** Another host with records in memory has asked. It may know this one before this one knows it. */
+  /** Notes a poll from a host with records in memory, which this node may not know yet. */
   onAsked(nodeId: NodeId): void {
     const isKnown = this.#peers.has(nodeId) ||
       this.#owners.others.some((host) => host.nodeId === nodeId);
     if (this.#isInMemory && !isKnown) this.#newcomers.set(nodeId, this.#services.clock.now());
   }
 
-  /** Whether a host has asked that gossip has not brought yet. */
+  /** Whether a host has polled this one before gossip has announced it. */
   get hasNewcomers(): boolean {
     const { clock, cluster } = this.#services;
     for (const [nodeId, askedAt] of this.#newcomers) {
@@ -112,8 +127,8 @@ export class Handover {
     return this.#newcomers.size > 0;
   }
 
-  /** Waits for gossip, since a newcomer may have records, or be the only one who can take them. */
-  async untilIntroduced(): Promise<void> {
+  /** Waits for gossip about new hosts. They may have records, or be the only ones to take ours. */
+  async untilNewcomersKnown(): Promise<void> {
     const { clock, limits } = this.#services;
     const until = clock.now() + Math.min(2 * NEWCOMER_MS, limits.shutdownTimeoutMs / 4);
     while (this.#phase !== "closed" && this.hasNewcomers && clock.now() < until) {
@@ -121,12 +136,12 @@ export class Handover {
     }
   }
 
-  /** Whether all other hosts have let go of the keys of this one. */
+  /** Whether all other hosts have released the keys that belong to this one. */
   get isSettled(): boolean {
     return this.#phase === "open" && this.#unsettled.size === 0;
   }
 
-  /** Whether no other host that answers can have a key awake. */
+  /** Whether a key can wake here: no other host that answers can still have it awake. */
   isFree(key: string): boolean {
     if (this.#phase !== "open") return false;
     if (this.#unsettled.size === 0) return true;
@@ -134,8 +149,8 @@ export class Handover {
     return this.#unsettled.values().every((kept) => kept !== "any" && !kept.has(key));
   }
 
-  /** The host that has said that it still works on a key. */
-  keeperOf(key: string): ActorTarget | undefined {
+  /** Returns the former owner of a key, if it has reported that it still works on the key. */
+  formerOwnerOf(key: string): ActorTarget | undefined {
     for (const [nodeId, kept] of this.#unsettled) {
       if (kept !== "any" && kept.has(key) && !this.isFree(key)) return this.#peers.get(nodeId);
     }
@@ -145,7 +160,7 @@ export class Handover {
   /**
    * Waits until a key is free. Returns `false` as soon as it does not belong to this node.
    *
-   * @param onWait Called each time that it has to wait for more news.
+   * @param onWait Called before each wait for the answers of other hosts.
    */
   async untilFree(key: string, onWait?: () => void): Promise<boolean> {
     while (this.#phase !== "closed" && this.#owners.isOwn(key)) {
@@ -164,13 +179,13 @@ export class Handover {
 
   async #follow(peer: ActorTarget, signal: AbortSignal): Promise<void> {
     const { clock } = this.#services;
-    const patientUntil = this.#isInMemory ? Infinity : clock.now() + DISAGREEMENT_MS;
+    const skipAt = this.#isInMemory ? Infinity : clock.now() + DISAGREEMENT_MS;
     const backoff = new Backoff(FIRST_PAUSE_MS, LAST_PAUSE_MS);
     while (!signal.aborted) {
       const kept = await this.#ask(peer, signal);
-      if (this.hasNewcomers) await this.untilIntroduced();
+      if (this.hasNewcomers) await this.untilNewcomersKnown();
       if (signal.aborted) return;
-      const isSettled = kept === "any" ? clock.now() >= patientUntil : kept.size === 0;
+      const isSettled = kept === "any" ? clock.now() >= skipAt : kept.size === 0;
       if (isSettled) this.#unsettled.delete(peer.nodeId);
       else this.#unsettled.set(peer.nodeId, kept);
       this.#report();
@@ -183,8 +198,8 @@ export class Handover {
     try {
       if (this.#services.cluster.standing(peer.nodeId) === "member") {
         const { nodeId } = this.#services;
-        const asker = this.#isInMemory && this.#owners.current.some((one) => one.nodeId === nodeId);
-        const status = await peer.ask("handover", asker ? [nodeId] : [], {
+        const isOwner = this.#owners.current.some((one) => one.nodeId === nodeId);
+        const status = await peer.ask("handover", this.#isInMemory && isOwner ? [nodeId] : [], {
           timeoutMs: ANSWER_MS,
           signal,
         });

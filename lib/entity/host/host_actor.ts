@@ -35,7 +35,7 @@ import type { EntityHost } from "./entity_host.ts";
 
 const managing = new LateModule(() => import("../backup/backup_work.ts"));
 
-/** Keys in one answer to `handover`. */
+/** The most keys in one answer to `handover`. */
 const MAX_BUSY_KEYS = 4_096;
 
 /** Starts the actor of a host, which makes the node an owner of keys. */
@@ -62,7 +62,9 @@ export async function spawnHostActor(
   return await node.spawn(makeBody, options);
 }
 
-/** Passes calls for entities on without a turn of its own. */
+/**
+ * The cell of the host actor. Calls for entities bypass its mailbox and go straight to the host.
+ */
 class HostCell extends ActorCell {
   readonly #host: EntityHost;
 
@@ -73,7 +75,9 @@ class HostCell extends ActorCell {
 
   override post(envelope: Envelope): PulsingRuntimeError | undefined {
     const address = takeAddress(envelope);
-    return address === undefined ? super.post(envelope) : void this.#host.route(envelope, address);
+    if (address === undefined) return super.post(envelope);
+    this.#host.route(envelope, address);
+    return undefined;
   }
 }
 
@@ -86,7 +90,8 @@ class HostActor {
   readonly #cursors: Cursors;
 
   constructor(host: EntityHost, onStop: () => Promise<void>) {
-    const { definition: { backend }, services: { node }, owners } = this.#host = host;
+    const { definition: { backend }, services: { node }, owners } = host;
+    this.#host = host;
     this.onStop = onStop;
     this.#backend = typeof backend === "string" ? backend : "custom";
     // Later than all known hosts, also if the clock of this machine is behind.
@@ -118,7 +123,7 @@ class HostActor {
     return [...awake.take(limit)].map(({ key }) => JSON.parse(key));
   }
 
-  /** What is stored for a key. Any host asks the owner, and no entity wakes. */
+  /** Returns what is stored for a key, without waking it. Other hosts forward this to the owner. */
   async inspect(key: EntityKey, where?: "here"): Promise<unknown> {
     const { owners, slots, codec, services: { nodeId } } = this.#host;
     const text = keyText(key);

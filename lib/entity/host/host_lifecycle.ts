@@ -21,9 +21,12 @@ import { Backoff } from "../../world/backoff.ts";
 import { EntityHost, type HostRouter } from "./entity_host.ts";
 import { spawnHostActor } from "./host_actor.ts";
 
-const [FIRST_RETRY_MS, LAST_RETRY_MS] = [100, 5_000];
+/** The first pause after the storage has failed to open. */
+const FIRST_RETRY_MS = 100;
+/** The longest pause between two attempts to open it. */
+const LAST_RETRY_MS = 5_000;
 
-/** One class on one system. It ends with the system, or when it is closed. */
+/** Runs the host of one class on one system, until it is closed or the system ends. */
 export class HostLifecycle {
   definition: EntityDefinition;
   readonly #services: ServiceHost;
@@ -55,7 +58,7 @@ export class HostLifecycle {
     this.#started = runInBackground(() => this.#start(ended));
   }
 
-  /** Runs another declaration of the class, and tells whether that works without a new host. */
+  /** Switches to a new declaration of the class. Returns `false` if that needs a new host. */
   redefine(definition: EntityDefinition): boolean {
     if (this.#closing !== undefined || !isSameHost(this.definition, definition)) return false;
     this.definition = definition;
@@ -63,9 +66,10 @@ export class HostLifecycle {
     return true;
   }
 
-  /** Hands the keys over while the system goes on. */
+  /** Hands the keys over and ends the host, while the system keeps running. */
   close(): Promise<void> {
-    return this.#closing ??= runInBackground(() => this.#close());
+    this.#closing ??= runInBackground(() => this.#close());
+    return this.#closing;
   }
 
   async #close(): Promise<void> {
@@ -84,16 +88,17 @@ export class HostLifecycle {
     await earlier;
     const { owners } = this.#router;
     owners.isOpening = true;
-    const storage = await this.#openStorage().finally(() => owners.isOpening = false);
+    const storage = await this.#openStorage().finally(() => {
+      owners.isOpening = false;
+    });
     if (storage === undefined || this.#leaving.signal.aborted) return await this.#end(storage);
     const { ended, logger } = this.#services;
-    const host = this.#host = new EntityHost(
-      this.#services,
-      this.definition,
-      this.#router,
-      storage,
-    );
-    ended.addEventListener("abort", () => void host.close(), { signal: host.closed });
+    const host = new EntityHost(this.#services, this.definition, this.#router, storage);
+    this.#host = host;
+    const closeHost = () => {
+      void host.close();
+    };
+    ended.addEventListener("abort", closeHost, { signal: host.closed });
     this.#registrations.push(this.#services.addFigures(() => ({ entities: [figuresOf(host)] })));
     if (this.definition.backend === "memory") {
       const count = () => ({ entities: Number(host.storage.count()) });
@@ -110,8 +115,7 @@ export class HostLifecycle {
 
   async #openStorage(): Promise<EntityStorage | undefined> {
     const { name, backend, storagePath, backendOptions } = this.definition;
-    const { clock, random, logger } = this.#services;
-    const { nodeId } = this.#services;
+    const { clock, random, logger, nodeId } = this.#services;
     const opening = { name, storagePath, backendOptions, nodeId, clock, random, logger };
     const warnings = new RateLimitedWarnings(clock, logger);
     const { signal } = this.#leaving;
@@ -120,24 +124,27 @@ export class HostLifecycle {
     let storage: EntityStorage | undefined;
     while (!signal.aborted) {
       try {
-        storage ??= backend === "memory"
-          ? this.#memory
-          : checked(await (await backendOf(backend))(opening));
+        if (backend === "memory") storage ??= this.#memory;
+        else if (storage === undefined) {
+          const open = await backendOf(backend);
+          storage = checked(await open(opening));
+        }
         if (storage) await this.#router.owners.storage.prepare(this.definition, storage);
         this.#router.owners.failure = undefined;
         return storage;
       } catch (thrown) {
-        const error = this.#router.owners.failure = storageFailed("open", `"${name}"`, thrown);
+        const error = storageFailed("open", `"${name}"`, thrown);
+        this.#router.owners.failure = error;
         warnings.warn("open", "the storage of entities cannot be opened", { entity: name, error });
         await sleep(clock, backoff.next(), signal).catch(() => {}); // ends the loop
       }
     }
-    return storage; // to be closed
+    return storage; // the caller closes it
   }
 
   async #end(storage: EntityStorage | undefined): Promise<void> {
     const { clock, logger, stopTime } = this.#services.node;
-    // Closing the storage ends the waits of instances for one that does not answer.
+    // The wait is bounded: instances may be stuck on a silent storage until that is closed.
     if (this.#host) await endsWithin(clock, this.#host.close(), stopTime.hookMs / 2);
     try {
       await storage?.close();
@@ -148,7 +155,7 @@ export class HostLifecycle {
   }
 }
 
-/** Whether other nodes and the storage would notice no difference. */
+/** Whether two declarations look the same to other nodes and to the storage. */
 function isSameHost(one: EntityDefinition, other: EntityDefinition): boolean {
   const options = [one, other].flatMap(({ backendOptions }) => Object.keys(backendOptions));
   const isSame = (a: unknown, b: unknown) =>
@@ -168,7 +175,7 @@ function checked(storage: EntityStorage): EntityStorage {
   return storage;
 }
 
-/** Only in memory does a node know how many of its own keys sleep. */
+/** The figures of a host. Sleeping keys are counted only in memory, where each node has its own. */
 function figuresOf({ definition: { name }, awake, storage, mover }: EntityHost): EntityFigures {
   const asleep = mover && { asleep: Math.max(0, Number(storage.count()) - awake.size) };
   return { name, awake: awake.size, ...asleep };

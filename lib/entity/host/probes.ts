@@ -1,5 +1,5 @@
 /**
- * Leads the probes of `instance/entity_waits.ts` to the instance of their key, past its mailbox.
+ * Delivers the deadlock probes of `instance/entity_waits.ts` to an instance, bypassing its mailbox.
  *
  * @module
  */
@@ -10,10 +10,10 @@ import { type Cycle, firstCycle, type Probe, PROBE_MS } from "../instance/entity
 import { PROBE } from "../protocol.ts";
 import type { EntityHost } from "./entity_host.ts";
 
-/** The second argument of a probe that the owner has sent on to the former owners. */
+/** The second argument of a probe that the owner has forwarded to the former owners. */
 const HERE = "here";
 
-/** Answers a call if it is a probe, and tells whether it is. */
+/** Answers a call if it is a probe. Returns whether it was one. */
 export function takeProbe(host: EntityHost, key: string, envelope: Envelope): boolean {
   const { method, payload } = envelope;
   if (method !== PROBE || !Array.isArray(payload) || !isProbe(payload[0])) return false;
@@ -32,12 +32,15 @@ function cycleAt(
 ): Promise<Cycle> | undefined {
   const cell = host.slots.get(key)?.cell;
   if (cell === undefined) return where === HERE ? undefined : askFormerOwners(host, key, probe);
-  // A read-only call passes the running one, but it waits for a start.
+  // A read-only call does not wait for the running call, but it does wait for a start.
   const passes = host.definition.readOnly.includes(probe.method ?? "") && cell.state === "running";
   return passes ? undefined : cell.entity.waits.receive(probe);
 }
 
-/** The running call of a key that has moved is still on its former owner. */
+/**
+ * Forwards a probe to the other hosts, since the running call of a moved key is on its former
+ * owner.
+ */
 function askFormerOwners(host: EntityHost, key: string, probe: Probe): Promise<Cycle> | undefined {
   const { services: { node }, owners, handover, closed: signal } = host;
   if (handover.isFree(key)) return undefined;

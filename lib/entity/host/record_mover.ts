@@ -1,11 +1,12 @@
 /**
- * Sends the records of the backend `"memory"` after their keys, when nodes join and leave.
+ * Moves the records of the backend `"memory"` to their new owners when nodes join and leave.
  *
- * Items travel ahead, in as many messages as they need. The receiver keeps them aside until their
- * records come, so a key never has half of its items.
+ * The items of collections are sent first, in as many messages as they need. The receiver sets them
+ * aside until their records arrive, so a key never has only some of its items.
  *
- * A host of version 0.1 would drop them. It gets them packed into the record, which it cannot read but
- * passes on whole. What is too large for that stays here, and that host does not serve the key.
+ * A host of version 0.1 would drop such items. So they are packed into the record, which that host
+ * cannot read but passes on unchanged. A record that is too large for this stays here, and that
+ * host does not serve its key.
  *
  * @module
  */
@@ -24,17 +25,20 @@ import type { EntityHost } from "./entity_host.ts";
 const TWO_STATES = "two nodes had a state for one key, as after a partition, and the one with " +
   'fewer writes is dropped: use another backend than "memory" to prevent that';
 
+/** The size at which a message of records or items is full. */
 const BATCH_BYTES = 1_048_576;
-/** More than a message needs beside a record and its key. */
+/** An upper bound for the bytes that a message needs around a record and its key. */
 const OVERHEAD_BYTES = 64;
+/** How long the receiver may take to answer. */
 const ANSWER_MS = 5_000;
+/** The pause after a batch was not taken. */
 const PAUSE_MS = 50;
-/** More than a message needs beside an item and its keys. */
+/** An upper bound for the bytes that a message needs around an item and its keys. */
 const ITEM_OVERHEAD_BYTES = 128;
-/** How long items wait for more, or for their records. */
+/** How long received items are kept while neither more items nor their records arrive. */
 const SHIPMENT_MS = 30_000;
 
-/** Items whose records have not come. */
+/** Received items whose records have not arrived yet. */
 interface Arrival {
   readonly items: MemoryStorage;
   count: number;
@@ -48,11 +52,13 @@ export function maxMovedBytes({ maxMessageBytes }: Limits): number {
   return Math.floor(maxMessageBytes / 2);
 }
 
-/** Forgets a record only when its next owner has taken it. */
+/**
+ * Sends and receives records. The sender forgets a record only after its new owner has taken it.
+ */
 export class RecordMover {
-  /** Resolves when no record is left to send; `undefined` if that is so already. */
+  /** Resolves when no record is left to send; `undefined` while there is nothing to send. */
   moving: Promise<void> | undefined = undefined;
-  /** The keys whose items their owner cannot take. */
+  /** The keys that stay here because their owner is too old to take their items. */
   readonly withheld: Set<string> = new Set();
   readonly #host: EntityHost;
   readonly #storage: MemoryStorage;
@@ -64,7 +70,7 @@ export class RecordMover {
     this.#storage = storage;
   }
 
-  /** Sends those of the records that belong to other nodes and are not in use. */
+  /** Sends the records of these keys to their owners, except own keys and keys in use. */
   move(keys: Iterable<string> = this.#storage.allKeys()): void {
     for (const key of keys) {
       this.withheld.delete(key);
@@ -74,7 +80,7 @@ export class RecordMover {
   }
 
   /**
-   * Takes records, and tells whether it has.
+   * Takes over records from another node. Returns `false` if it refuses them.
    *
    * While two nodes disagree about the owner, the records stay with the one that is not leaving.
    */
@@ -99,7 +105,7 @@ export class RecordMover {
     return true;
   }
 
-  /** Keeps items aside for a later {@link RecordMover.adopt}, and tells whether it has. */
+  /** Sets items aside for a later {@link RecordMover.adopt}. Returns `false` if it refuses them. */
   adoptItems(shipment: string, items: readonly (readonly [string, MovedItem])[]): boolean {
     if (this.#host.isLeaving) return false;
     const arrival = this.#arrivals.get(shipment) ??
@@ -155,12 +161,12 @@ export class RecordMover {
       if (!await this.#ask(owner, "adoptItems", [id, items])) return false;
       shipment = { id, count: count + items.length };
     }
-    // A key that has come back meanwhile may have other items than were sent.
+    // If a key came back and was changed meanwhile, the items that were sent are outdated.
     if (records.some(({ key, revision }) => this.#storage.revision(key) !== revision)) return false;
     const sender = this.#host.isLeaving ? "leaving" : "staying";
     if (!await this.#ask(owner, "adopt", [records, sender, shipment])) return false;
     for (const { key, revision } of records) {
-      // Otherwise the key has come back meanwhile, and perhaps the record with it.
+      // The key may have come back meanwhile, perhaps with its record. Then the record stays.
       const isGone = this.#nextOwner(key) !== undefined && this.#storage.revision(key) === revision;
       if (isGone) this.#storage.remove(key);
     }
@@ -173,13 +179,15 @@ export class RecordMover {
   }
 
   *#itemBatches(records: readonly MovedRecord[]): Generator<(readonly [string, MovedItem])[]> {
-    let [batch, size]: [(readonly [string, MovedItem])[], number] = [[], 0];
+    let batch: (readonly [string, MovedItem])[] = [];
+    let size = 0;
     for (const { key } of records) {
       for (const item of this.#storage.allItems(key)) {
         const bytes = ITEM_OVERHEAD_BYTES + 3 * `${key}${item.key}`.length + item.bytes.length;
         if (size > 0 && size + bytes > this.#maxBytes) {
           yield batch;
-          [batch, size] = [[], 0];
+          batch = [];
+          size = 0;
         }
         batch.push([key, item]);
         size += bytes;
@@ -188,9 +196,12 @@ export class RecordMover {
     if (size > 0) yield batch;
   }
 
-  /** `undefined` if there is none, or the owner cannot take it. */
+  /**
+   * Returns a record in the form that its owner can take; `undefined` if there is no such record.
+   */
   #recordFor({ format, nodeId }: KnownHost, key: string): MovedRecord | undefined {
-    const [{ codec }, record] = [this.#host, this.#storage.load(key)];
+    const { codec } = this.#host;
+    const record = this.#storage.load(key);
     if (record === undefined || format >= FORMAT || !this.#storage.hasItems(key)) return record;
     const items = [...this.#storage.allItems(key)];
     try {

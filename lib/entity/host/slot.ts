@@ -1,9 +1,10 @@
 /**
  * One key on its owner: the calls that wait for it, and its instance while it is awake.
  *
- * A call reaches the instance only after a read of the storage that began after its arrival has shown
- * the instance's own revision. One read covers all calls that wait. An instance that was replaced
- * therefore ends before it runs them, and they go to a new one with the stored state.
+ * Before a call reaches the instance, the slot checks that the storage still has the instance's
+ * revision. The check begins after the call has arrived, and one check covers all waiting calls. So
+ * an instance that was replaced on another node ends before it runs them, and the calls go to a new
+ * instance with the stored state.
  *
  * @module
  */
@@ -23,7 +24,7 @@ import { InitialStateCall, load, loadRevision, start } from "./activation.ts";
 import type { EntityHost } from "./entity_host.ts";
 import { Grace } from "./grace.ts";
 
-/** Exists while its key has calls or an instance. A sleeping entity has none. */
+/** A slot exists while its key has calls or an instance. A sleeping entity has none. */
 export class Slot implements CellSlot, Runnable {
   readonly home: EntityHost;
   readonly key: string;
@@ -31,9 +32,9 @@ export class Slot implements CellSlot, Runnable {
   cell: EntityCell | undefined = undefined;
   #waiting: Envelope[] = [];
   #isScheduled = false;
-  /** Whether it waits for the storage or for a start. */
+  /** Whether the slot is waiting for the storage or for an instance to start. */
   #isPending = false;
-  /** Whether the instance is to end as soon as its call has. */
+  /** Whether the instance should end as soon as its running call has ended. */
   #isRetiring = false;
   /** The instances that have only streams and read-only calls left. */
   #graces: Map<EntityCell, Grace> | undefined = undefined;
@@ -44,7 +45,7 @@ export class Slot implements CellSlot, Runnable {
     this.key = key;
   }
 
-  /** Whether it is awake with nothing to do. */
+  /** Whether the entity is awake and has nothing to do. */
   get isIdle(): boolean {
     const { cell } = this;
     return cell?.state === "running" && cell.inFlight === 0 && this.#waiting.length === 0 &&
@@ -82,7 +83,7 @@ export class Slot implements CellSlot, Runnable {
     if (this.#isPending) return 0;
     if (cell === undefined) {
       if (this.#waiting.length === 0) home.remove(this);
-      else this.#await(home.services.node.observer?.apart(this.#wake.bind(this)) ?? this.#wake());
+      else this.#await(home.services.node.observer?.apart(() => this.#wake()) ?? this.#wake());
     } else if (this.#isRetiring) this.#endWhenDone(cell);
     else if (cell.state === "running" && this.#waiting.length > 0) this.#confirm(cell);
     if (this.#settled !== undefined && !this.#isPending && !this.#isRetiring) {
@@ -95,7 +96,8 @@ export class Slot implements CellSlot, Runnable {
   /** Resolves when a wake or a retirement that is under way has ended. */
   settled(): Promise<void> {
     this.#schedule();
-    return (this.#settled ??= Promise.withResolvers()).promise;
+    this.#settled ??= Promise.withResolvers();
+    return this.#settled.promise;
   }
 
   /** Gives up the key. Waiting calls are refused, and the running one may finish. */
@@ -117,7 +119,10 @@ export class Slot implements CellSlot, Runnable {
     this.cell?.sleep();
   }
 
-  /** Ends an instance that was replaced and has only readers, for which no call would do that. */
+  /**
+   * Runs once a second. Detects a replaced instance that has only readers, and so gets no check
+   * from a call.
+   */
   check(): void {
     const { cell } = this;
     cell?.entity.tick();
@@ -177,12 +182,14 @@ export class Slot implements CellSlot, Runnable {
   async #wake(): Promise<void> {
     const { home, key } = this;
     try {
-      const sendBack = () =>
+      const sendBack = () => {
         this.#waiting = this.#waiting.filter((one) => !home.sendBack(key, one));
+      };
       if (!await home.handover.untilFree(key, sendBack)) return home.turnAway(this.#takeAll());
-      const [first, last] = [this.#waiting[0], this.#waiting.at(-1)];
+      const first = this.#waiting[0];
+      const last = this.#waiting.at(-1);
       if (first === undefined) return;
-      if (isErrand(first)) return await this.#runErrand(first);
+      if (isBareCall(first)) return await this.#runBare(first);
       const loaded = await load(home, key);
       if (!home.owners.isOwn(key) || !home.handover.isFree(key)) return;
       if (loaded.revision === 0 && this.#dropTimerCalls()) return;
@@ -195,7 +202,7 @@ export class Slot implements CellSlot, Runnable {
       const mayRetry = isOwnConflict(error, this.#label) || home.services.node.isClosed;
       if (mayRetry) return home.turnAway(this.#takeAll());
       home.warn("an entity cannot wake", { actor: this.#label, error });
-      // A delete is how one gets rid of an entity that cannot wake.
+      // A waiting delete must still run: it is the way to remove an entity that cannot wake.
       const deletes = this.#waiting.findIndex(({ method }, at) => at > 0 && method === DELETE);
       const kept = deletes < 0 ? [] : this.#waiting.splice(deletes);
       this.#failAll(error);
@@ -203,26 +210,36 @@ export class Slot implements CellSlot, Runnable {
     }
   }
 
-  /** A timer of a deleted entity must not wake it, since `onStart` might bring it back. */
+  /**
+   * Drops the waiting timer calls of a deleted entity, whose `onStart` might bring it back.
+   *
+   * @returns Whether there were any.
+   */
   #dropTimerCalls(): boolean {
     const calls = this.#takeAll();
     for (const call of calls) {
-      if (!(call instanceof TimerCall)) this.#waiting.push(call);
-      else call.succeed(undefined), call.done();
+      if (call instanceof TimerCall) {
+        call.succeed(undefined);
+        call.done();
+      } else this.#waiting.push(call);
     }
     return this.#waiting.length < calls.length;
   }
 
-  /** The call still goes through an instance, so that interceptors and traces see it. */
-  async #runErrand(errand: Envelope): Promise<void> {
+  /**
+   * Runs a call on an instance without state or hooks, so that interceptors and traces still see
+   * it.
+   */
+  async #runBare(call: Envelope): Promise<void> {
     const { home, key } = this;
-    const revision = errand.method === DELETE ? await loadRevision(home, key) : 0;
+    const revision = call.method === DELETE ? await loadRevision(home, key) : 0;
     if (!home.owners.isOwn(key) || !home.handover.isFree(key)) return;
     const cell = await start(this, { revision, content: undefined }, "bare");
-    this.#deliver(cell, errand);
+    this.#deliver(cell, call);
     this.#isRetiring = cell === this.cell;
   }
 
+  /** Checks that the instance was not replaced, and then delivers the calls that wait now. */
   #confirm(cell: EntityCell): void {
     const last = this.#waiting.at(-1);
     const failed = (error: unknown) => {
@@ -237,6 +254,7 @@ export class Slot implements CellSlot, Runnable {
     }
   }
 
+  /** Delivers the waiting calls up to and including `last`. */
   #deliver(cell: EntityCell, last: Envelope | undefined): void {
     if (last === undefined || cell.state !== "running") return;
     const covered = last === this.#waiting.at(-1)
@@ -247,20 +265,24 @@ export class Slot implements CellSlot, Runnable {
     this.home.awake.touch(this);
   }
 
-  /** The other calls wait for the next instance. */
+  /** Delivers only the read-only calls. The others wait for the next instance. */
   #deliverReads(cell: EntityCell, covered: readonly Envelope[]): void {
     const reads = new Set(covered.filter((one) => this.canPass(one)));
     this.requeue(covered.filter((one) => !reads.has(one)));
     for (const envelope of reads) cell.deliver(envelope);
   }
 
-  /** Streams and read-only calls need not keep the next owner waiting. */
+  /**
+   * Retires the instance once its call has ended. Its readers get a grace period and delay nobody.
+   */
   #endWhenDone(cell: EntityCell): void {
     if (this.#waiting.some((one) => this.canPass(one))) return this.#confirm(cell);
     const readers = readersOf(cell);
     if (cell.state !== "running" || cell.inFlight > readers || cell.isSequential) return;
     if (cell.sideWork?.isBusy) return;
-    const stop = () => void cell.stop(this.#stopReason);
+    const stop = () => {
+      void cell.stop(this.#stopReason);
+    };
     if (readers === 0) return stop();
     cell.writer.close();
     this.onEnd(cell);
@@ -270,7 +292,10 @@ export class Slot implements CellSlot, Runnable {
     this.#graces.set(cell, grace);
   }
 
-  /** Only an error of the storage says that nothing ran. Others come from the user's code. */
+  /**
+   * Fails the waiting calls. Only after an error of the storage do they count as refused, since no
+   * user code ran.
+   */
   #failAll(error: Error): void {
     const isOfStorage = isPulsingError(error) && error.retryable && /^storage-/.test(error.kind);
     for (const envelope of this.#takeAll()) {
@@ -309,7 +334,7 @@ export class Slot implements CellSlot, Runnable {
 }
 
 /** Whether a call needs neither the stored state nor the hooks. */
-function isErrand(envelope: Envelope): boolean {
+function isBareCall(envelope: Envelope): boolean {
   return envelope.method === DELETE || envelope instanceof InitialStateCall;
 }
 

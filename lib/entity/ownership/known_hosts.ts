@@ -10,16 +10,21 @@ import { type Claimant, claimsIn, KnownStorage } from "./known_storage.ts";
 import { eligible, hashOf, type Host, ownerAmong } from "./placement.ts";
 import { FORMAT } from "../storage/record_codec.ts";
 
-const [FIRST_PAUSE_MS, LAST_PAUSE_MS] = [5, 250];
-/** How long a call without a deadline waits for any host, and for one that accepts it. */
-const [NO_HOST_MS, NO_OWNER_MS] = [5_000, 60_000];
+/** The first pause of a call that looks for an owner. */
+const FIRST_PAUSE_MS = 5;
+/** The longest such pause. */
+const LAST_PAUSE_MS = 250;
+/** How long a call without a deadline waits for the class to have any host. */
+const NO_HOST_MS = 5_000;
+/** How long a call without a deadline waits for a host to accept it. */
+const NO_OWNER_MS = 60_000;
 
-/** A host, and the way to it. */
+/** A host, with the target through which it is called. */
 export interface KnownHost extends Host, Claimant {
   readonly target: ActorTarget;
   /** The highest format of records that it can read. */
   readonly format: number;
-  /** Its read-only methods, as far as its metadata has room for them. */
+  /** Its read-only methods, or as many as fit into its metadata. */
   readonly readOnly: readonly string[];
 }
 
@@ -66,7 +71,7 @@ export class KnownHosts {
     return this.#own !== undefined && this.of(key) === this.#own;
   }
 
-  /** The host that a refusal of `stillAt` names. If it drains, it is not in the registry. */
+  /** Returns the host that a `stillAt` refusal names. A draining host is not in the registry. */
   namedIn(refusal: Error): ActorTarget | undefined {
     if (!(refusal instanceof PulsingRuntimeError) || refusal.kind !== "not-owner") return undefined;
     const { actor: actorId, nodeId, address } = refusal;
@@ -81,15 +86,17 @@ export class KnownHosts {
     return cluster.until(() => true, timeoutMs, ended, this.path);
   }
 
-  /** Why the search for an owner is over; `undefined` while it goes on. */
+  /**
+   * Returns the error that ends the search for an owner; `undefined` if the search should go on.
+   */
   reasonToGiveUp(waitedMs: number, refusal: Error | undefined): Error | undefined {
     const { ended } = this.services;
     if (ended.aborted) return ended.reason;
     if (this.current.length > 0) return waitedMs >= NO_OWNER_MS ? refusal : undefined;
     if (this.storage.refusal !== undefined) return this.storage.refusal;
-    const isLasting = isPulsingError(this.failure) && !this.failure.retryable;
+    const isPermanent = isPulsingError(this.failure) && !this.failure.retryable;
     const limitMs = this.isOpening && this.failure === undefined ? NO_OWNER_MS : NO_HOST_MS;
-    return isLasting || waitedMs >= limitMs ? this.noHost() : undefined;
+    return isPermanent || waitedMs >= limitMs ? this.noHost() : undefined;
   }
 
   /** Counts a call for which no node hosts the class, and returns its error. */
@@ -105,7 +112,7 @@ export class KnownHosts {
   }
 
   /**
-   * Refuses something new while a node that does not know it has keys of the class.
+   * Throws if a node that is too old for a feature owns keys of the class.
    *
    * @param feature Such as "cron timers".
    * @throws {PulsingRuntimeError} Kind `"unsupported"`.
@@ -139,7 +146,7 @@ export class KnownHosts {
     this.#revision = -1;
   }
 
-  /** Takes into account what this node has heard about storages. */
+  /** Makes the next lookup select the owners again, after news about storages. */
   reconsider(): void {
     this.#revision = -1;
   }
@@ -148,10 +155,11 @@ export class KnownHosts {
     const { cluster, refs, node } = this.services;
     if (cluster.revision === this.#revision) return;
     this.#revision = cluster.revision;
-    // The own host is not taken from the registry, where a draining node has no names.
-    const others = this.#others = cluster.names.instances(this.path)
+    // This node's host is not taken from the registry, because a draining node has no names there.
+    const others = cluster.names.instances(this.path)
       .filter(({ actorId }) => node.cellWithId(actorId) === undefined)
       .map((one) => knownHost(refs.refTo({ ...one, className: this.name }).target, one.metadata));
+    this.#others = others;
     const right = this.storage.select(this.#own === undefined ? others : [this.#own, ...others]);
     const staying = right.filter((host) => !this.#isLeaving || host !== this.#own);
     const next = eligible(staying.length > 0 ? staying : right);
@@ -159,12 +167,12 @@ export class KnownHosts {
   }
 }
 
-/** The pauses between the tries of a call that looks for an owner. */
+/** The pauses between the attempts of a call that looks for an owner. */
 export function searchPauses(): Backoff {
   return new Backoff(FIRST_PAUSE_MS, LAST_PAUSE_MS);
 }
 
-/** The names of read-only methods for the metadata of a host, whose texts are short. */
+/** Joins as many names of read-only methods as fit into one metadata value. */
 export function readOnlyText(names: readonly string[]): string {
   const text = `${names.filter((name) => !name.includes(" ")).join(" ")} `;
   return text.slice(0, Math.max(0, text.lastIndexOf(" ", MAX_TEXT)));

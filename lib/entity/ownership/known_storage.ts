@@ -14,20 +14,20 @@ import type { EntityStorage } from "../storage/entity_storage.ts";
 import {
   claimIn,
   claimText,
-  isLasting,
+  isPersistent,
   isSameStorage,
   type StorageClaim,
   storageName,
   strongest,
 } from "./storage_claim.ts";
-import { StorageWitness, WITNESS_PATH } from "./storage_witness.ts";
+import { ClaimExchange, CLAIMS_PATH } from "./claim_exchange.ts";
 
 /** What a host announces about storages. */
 export interface Claimant {
   readonly nodeId: NodeId;
-  /** For its own storage. */
+  /** The claim for its own storage. */
   readonly claim: StorageClaim;
-  /** The claim that it knew to be the strongest when it began. */
+  /** The strongest claim that it knew when it started. */
   readonly heard: StorageClaim | undefined;
 }
 
@@ -36,51 +36,52 @@ interface Hosts {
   readonly name: string;
   readonly services: ServiceHost;
   readonly others: readonly Claimant[];
-  /** Makes it call {@link KnownStorage.select} again. */
+  /** Causes another call of {@link KnownStorage.select}. */
   reconsider(): void;
 }
 
 /** The storage of one class, as one node knows it. */
 export class KnownStorage {
   readonly #hosts: Hosts;
-  /** The strongest lasting claim that this node has heard. */
+  /** The strongest claim for a persistent storage that this node has heard. */
   #known: StorageClaim | undefined = undefined;
   #own: StorageClaim | undefined = undefined;
   #machine = "";
-  /** Whether the own host has the right storage; `undefined` without one. */
+  /** Whether this node's host has the right storage; `undefined` if the node has no host. */
   #isRight: boolean | undefined = undefined;
   #hasServed = false;
   /** The hosts with another storage. */
-  #strangers: readonly Claimant[] = [];
+  #mismatched: readonly Claimant[] = [];
   #asked = new Set<NodeId>();
 
   constructor(hosts: Hosts) {
     this.#hosts = hosts;
   }
 
-  /** What the own host announces. */
+  /** What this node's host announces. */
   get metadata(): Metadata {
     return { claim: claimText(this.#own), heard: claimText(this.#known) };
   }
 
-  /** Why the own host gets no keys, if its storage is the reason. */
+  /** Why this node's host gets no keys, if its storage is the reason. */
   get ownRefusal(): PulsingRuntimeError | undefined {
     return this.#isRight === false ? this.refusal : undefined;
   }
 
   /** Why the hosts with another storage get no keys; `undefined` if there are none. */
   get refusal(): PulsingRuntimeError | undefined {
-    const [known, [stranger]] = [this.#known, this.#strangers];
-    if (known === undefined || stranger === undefined) return undefined;
-    const what = stranger.claim.storage === known.storage ? "a copy of" : "another storage than";
+    const known = this.#known;
+    const [other] = this.#mismatched;
+    if (known === undefined || other === undefined) return undefined;
+    const what = other.claim.storage === known.storage ? "a copy of" : "another storage than";
     return new PulsingRuntimeError(
-      `Cannot reach the entities of "${this.#hosts.name}": node ${stranger.nodeId} has ${what} the ` +
+      `Cannot reach the entities of "${this.#hosts.name}": node ${other.nodeId} has ${what} the ` +
         `one that this cluster has used, start a node on that one or set "adoptStorage"`,
-      { kind: "storage-failed", retryable: true, nodeId: stranger.nodeId },
+      { kind: "storage-failed", retryable: true, nodeId: other.nodeId },
     );
   }
 
-  /** The hosts that have the right storage. */
+  /** Returns the hosts that have the right storage, and remembers the others. */
   select<H extends Claimant>(hosts: readonly H[]): H[] {
     const best = this.#strongestWith(hosts);
     this.#learn(best);
@@ -88,16 +89,17 @@ export class KnownStorage {
     const own = hosts.find(({ nodeId }) => nodeId === this.#hosts.services.nodeId);
     this.#isRight = own && isRight(own);
     this.#hasServed ||= this.#isRight === true;
-    this.#strangers = hosts.filter((host) => !isRight(host));
+    this.#mismatched = hosts.filter((host) => !isRight(host));
     return hosts.filter(isRight);
   }
 
   /**
-   * Asks all members what they know, and makes the claim of the own host.
+   * Asks all members which storage they know, and then makes the claim of this node's host.
    *
-   * A node that has served the class and declares it again with another storage adopts that one.
+   * A node that has served the class and declares it again with another storage adopts the new one.
    *
-   * @throws {PulsingRuntimeError} It is to adopt its storage, but hosts of the known one still run.
+   * @throws {PulsingRuntimeError} The node should adopt its storage, but hosts of the old one still
+   * run.
    */
   async prepare(
     { backend, adoptStorage }: EntityDefinition,
@@ -110,9 +112,10 @@ export class KnownStorage {
     const { others } = this.#hosts;
     const best = this.#strongestWith(others);
     const isClone = machine !== "" && serving.some((host) => ![machine, ""].includes(host.machine));
+    // A snapshot of a disk keeps even the inodes, so only the machine shows that it is a copy.
     const own = {
       storage: storageName(typeof backend === "string" ? backend : "custom", storage.id ?? ""),
-      disk: isClone ? `${disk} on ${hashOf(machine)}` : disk, // a snapshot of a disk keeps even the inodes
+      disk: isClone ? `${disk} on ${hashOf(machine)}` : disk,
       generation: 0,
       since: Math.max(clock.wallTime(), (best?.since ?? 0) + 1),
     };
@@ -120,7 +123,7 @@ export class KnownStorage {
     this.#own = own;
     if (best === undefined) return;
     if (isSameStorage(own, best)) this.#own = { ...best, disk: own.disk };
-    else if ((adoptStorage || this.#hasServed) && (isLasting(best) || best.generation > 0)) {
+    else if ((adoptStorage || this.#hasServed) && (isPersistent(best) || best.generation > 0)) {
       const host = serving[0] ?? others.find(({ claim }) => isSameStorage(claim, best));
       if (host !== undefined) throw stillInUse(name, host.nodeId);
       this.#own = { ...own, generation: best.generation + 1 };
@@ -130,20 +133,20 @@ export class KnownStorage {
   /** Asks the members that have not answered yet, such as those of a cluster that was joined late. */
   async askNewcomers(): Promise<void> {
     const { cluster } = this.#hosts.services;
-    const witnesses = new Set(cluster.names.instances(WITNESS_PATH).map(({ nodeId }) => nodeId));
-    this.#asked = this.#asked.intersection(witnesses);
-    const unasked = witnesses.difference(this.#asked);
+    const informed = new Set(cluster.names.instances(CLAIMS_PATH).map(({ nodeId }) => nodeId));
+    this.#asked = this.#asked.intersection(informed);
+    const unasked = informed.difference(this.#asked);
     await this.#ask(cluster.reachable().filter(({ nodeId }) => unasked.has(nodeId)));
   }
 
-  /** Returns those that host the class at this moment, which gossip may not have told yet. */
+  /** Learns the claims of members. Returns those that host the class now, even if gossip lags. */
   async #ask(
     members: readonly { nodeId: NodeId; addr: string }[],
   ): Promise<{ nodeId: NodeId; machine: string }[]> {
     const { services, name } = this.#hosts;
     const others = members.filter(({ nodeId, addr }) => nodeId !== services.nodeId && addr !== "");
     const serving = await Promise.all(others.map(async ({ nodeId, addr }) => {
-      const answer = await services.service(StorageWitness).ask(name, nodeId, addr);
+      const answer = await services.service(ClaimExchange).ask(name, nodeId, addr);
       if (answer?.claim === undefined) return [];
       this.#asked.add(nodeId);
       this.#learn(strongest([this.#known, answer.claim]));
@@ -158,21 +161,22 @@ export class KnownStorage {
   }
 
   #learn(claim: StorageClaim | undefined): void {
-    if (claim === undefined || !isLasting(claim)) return;
+    if (claim === undefined || !isPersistent(claim)) return;
     const isFirst = this.#known === undefined;
     this.#known = claim;
     if (!isFirst) return;
     const { services, name } = this.#hosts;
-    services.cluster.onChange(() => this.#hosts.others); // hears of an adoption without any call
-    const testify = () => ({
+    // Reading `others` selects the hosts again, so an idle node also learns of an adoption.
+    services.cluster.onChange(() => this.#hosts.others);
+    const report = () => ({
       claim: this.#known,
       machine: this.#isRight ? this.#machine : undefined,
     });
-    services.service(StorageWitness).add(name, testify);
+    services.service(ClaimExchange).add(name, report);
   }
 }
 
-/** The claims in the metadata of a host. One before 0.2.0 has only `storage` and `since`. */
+/** Reads the claims in a host's metadata. A host before 0.2.0 has only `storage` and `since`. */
 export function claimsIn(metadata: Metadata): Omit<Claimant, "nodeId"> {
   const storage = storageName(`${metadata["backend"]}`, `${metadata["storage"]}`);
   const since = Number(metadata["since"]) || 0;

@@ -24,7 +24,7 @@ export interface Host {
 /**
  * The hosts that get keys, sorted by node id.
  *
- * One with a lower version could not read the records that were migrated.
+ * Only hosts with the highest version qualify, since the others could not read migrated records.
  *
  * @param hosts They share one storage; see `known_storage.ts`.
  */
@@ -34,7 +34,7 @@ export function eligible<H extends Host>(hosts: readonly H[]): readonly H[] {
   return sorted.filter(({ version }) => version === highest);
 }
 
-/** Rendezvous hashing: when a host comes or goes, only its own keys move. */
+/** Picks the owner by rendezvous hashing: when a host joins or leaves, only its own keys move. */
 export function ownerAmong<H extends Host>(hosts: readonly H[], key: string): H | undefined {
   if (hosts.length < 2) return hosts[0];
   const hash = hashOf(key);

@@ -1,26 +1,32 @@
 /**
- * Decides which storage has the states of a class, when nodes come with different ones.
+ * Decides which storage holds the states of a class when its hosts have different storages.
  *
- * Claims have one order on all nodes, so nodes that have heard the same claims agree.
+ * All nodes rank claims in the same order, so nodes that have heard the same claims agree.
  *
  * @module
  */
 
 import { hashOf } from "./placement.ts";
 
-/** Says that a storage is the one of a class. */
+/** A host's statement that a certain storage holds the states of a class. */
 export interface StorageClaim {
   /** The backend and the `id` of the storage. */
   readonly storage: string;
-  /** Tells the storage from its copies. Empty if it has none, or its host is older than 0.2.0. */
+  /**
+   * Distinguishes the storage from its copies. Empty if it names no disk, or its host is before
+   * 0.2.0.
+   */
   readonly disk: string;
   /** Each use of `adoptStorage` raises it. The highest wins. */
   readonly generation: number;
-  /** When the first host began to use it, in milliseconds since 1970. Then the earliest wins. */
+  /**
+   * When the first host began to use it, in milliseconds since 1970. Within a generation, the
+   * earliest wins.
+   */
   readonly since: number;
 }
 
-/** The `storage` of a claim. It is short, as metadata must be. */
+/** Builds the `storage` of a claim. It is shortened to fit into metadata. */
 export function storageName(backend: string, id: string): string {
   return `${backend} ${id.slice(0, 48)} ${hashOf(id)}`;
 }
@@ -31,11 +37,14 @@ export function isSameStorage(one: StorageClaim, other: StorageClaim): boolean {
 }
 
 /** Whether the records outlive their hosts. */
-export function isLasting({ storage }: StorageClaim): boolean {
+export function isPersistent({ storage }: StorageClaim): boolean {
   return !storage.startsWith("memory ");
 }
 
-/** The claim that wins. If it names no disk, it gets that of the next claim to the same storage. */
+/**
+ * Returns the winning claim. If that names no disk, it gets the disk of the next claim for its
+ * storage.
+ */
 export function strongest(claims: readonly (StorageClaim | undefined)[]): StorageClaim | undefined {
   const sorted = claims.filter((claim) => claim !== undefined).sort((one, other) =>
     other.generation - one.generation || one.since - other.since ||
@@ -52,7 +61,7 @@ export function claimText(claim: StorageClaim | undefined): string {
   return `${claim.generation} ${claim.since} ${encodeURIComponent(claim.disk)} ${claim.storage}`;
 }
 
-/** `undefined` for anything that {@link claimText} has not made from a claim. */
+/** Parses the result of {@link claimText}; `undefined` for anything else. */
 export function claimIn(text: unknown): StorageClaim | undefined {
   const [, generation, since, disk = "", storage] =
     /^(\d+) ([\d.]+) (\S*) (.*)$/s.exec(`${text}`) ?? [];

@@ -12,7 +12,7 @@ const sqlite = new LateModule(() => import("./sqlite/storage.ts"));
 const nats = new LateModule(() => import("./nats/storage.ts"));
 const postgres = new LateModule(() => import("./postgres/storage.ts"));
 
-/** The backend that the option of this name means. */
+/** Returns the backend for a value of the option `backend`. */
 export async function backendOf(
   option: Exclude<EntityDefinition["backend"], "memory">,
 ): Promise<EntityBackend> {

@@ -70,8 +70,8 @@ export interface StoredItem {
  * `collection` is a random id of 32 hexadecimal digits. A collection exists from its first item on.
  * The changes of one write never concern the same item twice, so their order does not matter.
  *
- * `"trim"` removes the indexes of a list from `from` up to, but without, `to`. `"drop"` removes a whole
- * collection. What these two remove is never used again, so a storage may free it later.
+ * `"trim"` removes the indexes of a list from `from` up to, but excluding, `to`. `"drop"` removes a
+ * whole collection. What these two remove is never used again, so a storage may free it later.
  *
  * @category Storage backends
  */
@@ -87,7 +87,7 @@ export type ItemChange =
 /**
  * The items that a read asks for.
  *
- * - `"list"`: the indexes from `from` up to, but without, `to`, in order. All of them were put.
+ * - `"list"`: the indexes from `from` up to, but excluding, `to`, in order. All of them were put.
  * - `"entry"`: one key of a map, if it is there.
  * - `"map"`: the keys that begin with `prefix` and come after `after`, in the order of their UTF-8
  *   bytes. `limit` is the most that the caller will take, and may be `Infinity`.
@@ -108,7 +108,7 @@ export type ItemQuery =
   );
 
 /**
- * Where a storage lies whose `id` is copied with its files.
+ * The location of a storage. It is needed where a copy of the files would have the same `id`.
  *
  * @category Storage backends
  */
@@ -138,7 +138,8 @@ export interface EntityStorage {
   /** A cheaper `load` that returns only the revision, or 0. It runs before most calls. */
   revision?(key: string): number | Promise<number>;
   /**
-   * Atomically replaces a record if it still has a revision. Finishes when that is durable.
+   * Atomically replaces a record if it still has the expected revision. Finishes when that is
+   * durable.
    *
    * @param expected The revision to replace; 0 if the key must have no record.
    * @returns The new revision; `undefined` if the key has another one than `expected`.
@@ -152,7 +153,8 @@ export interface EntityStorage {
   /**
    * Lists the keys whose `dueAt` is at most `until`, the earliest first.
    *
-   * Each node asks once a second, and may leave the loop early. The list may lag behind the records.
+   * Each node calls this once a second, and may leave the loop early. The list may lag behind the
+   * records.
    */
   due(until: number): Iterable<DueEntity> | AsyncIterable<DueEntity>;
   /** The number of records, for monitoring. */
@@ -174,10 +176,10 @@ export interface EntityStorage {
   /**
    * Reads items, in pages of a bounded size. Stored collections need it.
    *
-   * It shows every commit up to `revision`, and nothing of a write that was refused. It may show later
-   * commits, also in part, but only once `load` would show them. So a caller who finds the same
-   * revision afterwards has read one moment. The caller may pause or leave the loop at any item, so
-   * no lock may be held between two pages.
+   * It shows every commit up to `revision`, and nothing of a write that was refused. It may show
+   * later commits, even in part, but only once `load` would show them. So a caller that finds the
+   * same revision afterwards has read a consistent snapshot. The caller may pause or leave the loop
+   * at any item, so no lock may be held between two pages.
    *
    * @param revision A revision of the record that the caller has loaded or stored.
    */
@@ -187,10 +189,11 @@ export interface EntityStorage {
     revision: number,
   ): Iterable<StoredItem> | AsyncIterable<StoredItem>;
   /**
-   * Changes collections that no record names yet, without a fence. An import needs it.
+   * Changes collections that no record refers to yet, without a revision check. An import needs it.
    *
-   * An import puts its items under new ids, batch by batch, and then commits the record that names
-   * them. If it fails, it drops them here. Staged items alone do not make a key exist.
+   * An import puts its items under new ids, batch by batch, and then commits the record that refers
+   * to them. If it fails, it drops them with this method. Staged items alone do not make a key
+   * exist.
    */
   stageItems?(key: string, changes: readonly ItemChange[]): void | Promise<void>;
   /**
@@ -201,11 +204,12 @@ export interface EntityStorage {
    */
   stagedCollections?(key: string): readonly string[] | Promise<readonly string[]>;
   /**
-   * Lists the keys that last got items from `stageItems` before a time, and no `endStaging` since.
+   * Lists the keys whose last `stageItems` was before a time, with no `endStaging` since.
    *
-   * Each host asks once an hour, and drops what no record names. So a crashed import leaves nothing
-   * for good. The storage may also free leftovers of its own that are as old. If it can, it refuses
-   * from now on the commit of an import that was staging for a listed key without a record.
+   * Each host calls this once an hour, and drops the staged items that no record refers to. That
+   * cleans up after crashed imports. The storage may also free its own leftovers of the same age.
+   * If a listed key has no record, the storage should from now on refuse the commit of the import
+   * that was staging for it, if it can.
    *
    * @param before In milliseconds since 1970.
    */
@@ -213,7 +217,7 @@ export interface EntityStorage {
   /** Takes a key off the list of `stagedKeys`, and changes no item. */
   endStaging?(key: string): void | Promise<void>;
   /**
-   * Atomically removes a record if it still has a revision, and with it all items of its key.
+   * Atomically removes a record and all items of its key, if it still has the expected revision.
    *
    * The key is then as if it had never been stored, with one exception: its later revisions are
    * greater than all that it had before.
@@ -227,7 +231,7 @@ export interface EntityStorage {
    * Lists the keys with a record that begin with `prefix` and come after `after`.
    *
    * They come in the order of their UTF-8 bytes, and are read in pages as items are. A key that is
-   * stored or deleted meanwhile may be listed or not.
+   * stored or deleted meanwhile may or may not be listed.
    */
   keys?(prefix: string, after?: string): Iterable<string> | AsyncIterable<string>;
 }
@@ -240,9 +244,9 @@ export interface EntityStorage {
 export interface EntityOpening {
   /** The name of the class. Each class has records of its own. */
   readonly name: string;
-  /** The option of this name. */
+  /** The option `storagePath` of the class. */
   readonly storagePath: string | undefined;
-  /** The option of this name. */
+  /** The option `backendOptions` of the class. */
   readonly backendOptions: Readonly<Record<string, unknown>>;
   /** The node that opens the storage. */
   readonly nodeId: NodeId;

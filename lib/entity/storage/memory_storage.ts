@@ -95,7 +95,7 @@ export class MemoryStorage implements EntityStorage {
       .sort(compareUtf8);
   }
 
-  /** In any order. */
+  /** All keys, in any order. */
   allKeys(): MapIterator<string> {
     return this.#records.keys();
   }
@@ -112,7 +112,7 @@ export class MemoryStorage implements EntityStorage {
   }
 
   /**
-   * Takes the record of another node. If both have one, that with more writes wins.
+   * Takes over the record of another node. If both nodes have one, the higher revision wins.
    *
    * @param staged Has the items of the record.
    */
@@ -163,9 +163,11 @@ function* keysIn({ order }: Collection, query: ItemQuery): Generator<number | st
   else for (let index = query.from; index < query.to; index++) yield index;
 }
 
-/** The keys that are due until a time, the earliest first. */
+/** Returns the keys that are due at or before `until`, the earliest first. */
 export function dueAmong(times: ReadonlyMap<string, number>, until: number): DueEntity[] {
   const due: DueEntity[] = [];
-  times.forEach((dueAt, key) => dueAt <= until && due.push({ key, dueAt }));
+  times.forEach((dueAt, key) => {
+    if (dueAt <= until) due.push({ key, dueAt });
+  });
   return due.sort((one, other) => one.dueAt - other.dueAt);
 }

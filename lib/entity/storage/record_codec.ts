@@ -24,6 +24,7 @@ import { earliest, type Timers } from "../timer_schedule.ts";
 
 /** The highest format that this node can read. */
 export const FORMAT = 2;
+/** The format byte and the checksum. */
 const HEAD_BYTES = 5;
 
 /** What a record says about a stored list or map. The items are kept beside it, under the `id`. */
@@ -32,7 +33,7 @@ export interface CollectionHead {
   readonly name: string;
   readonly kind: "list" | "map";
   readonly id: string;
-  /** A list has the indexes from `first` up to, but without, `length`. Both are 0 for a map. */
+  /** A list has the indexes from `first` up to, but excluding, `length`. Both are 0 for a map. */
   readonly first: number;
   readonly length: number;
 }
@@ -63,7 +64,7 @@ export class RecordCodec {
       detach(value) {
         const record = refs.detach(value);
         if (record?.actorId === ENTITY_ID) return { kind: "ref", record };
-        // The wire would make it a plain object, whose methods are missed only after a sleep.
+        // It would be decoded as a plain object, and its methods would vanish at the next wake.
         const name = value.constructor?.name || Object.prototype.toString.call(value).slice(8, -1);
         throw notStorable(`it holds an instance of ${name}, use plain data`);
       },
@@ -92,7 +93,9 @@ export class RecordCodec {
     }
   }
 
-  /** Like `encode`. Kind `"limit-exceeded"`: the item could not move with its key. */
+  /**
+   * Like `encode`. Throws kind `"limit-exceeded"` if the item is too large to move with its key.
+   */
   encodeItem(value: unknown): Uint8Array {
     return this.#movable("item", this.encode(value));
   }
@@ -101,7 +104,10 @@ export class RecordCodec {
     return this.#decoder.decode(bytes, 0, bytes.length);
   }
 
-  /** @throws {PulsingRuntimeError} Kind `"limit-exceeded"`: the record could not move with its key. */
+  /**
+   * @throws {PulsingRuntimeError} Kind `"limit-exceeded"`: the record is too large to move with its
+   * key.
+   */
   toRecord(content: RecordContent): EntityRecord {
     const { version, state, timers, ...more } = content;
     const bytes = this.encode({ version, state, timers, ...more }, HEAD_BYTES);
@@ -140,7 +146,9 @@ export class RecordCodec {
   }
 }
 
-/** What makes a record need format 2, in the words of an error; `undefined` if nothing does. */
+/**
+ * Names the feature for which a record needs format 2, for errors; `undefined` if there is none.
+ */
 export function newFeatureOf({ collections, timers }: RecordContent): string | undefined {
   if (collections !== undefined) return "stored collections";
   const hasCron = timers.some((timer) => timer.cron !== undefined);

@@ -7,7 +7,7 @@
 import { PulsingRuntimeError } from "../../errors.ts";
 import type { EntityStorage } from "./entity_storage.ts";
 
-/** What a storage that was written for version 0.1 lacks. */
+/** The methods that a storage written for version 0.1 lacks. */
 export type OptionalMethod =
   | "commit"
   | "readItems"
@@ -24,6 +24,8 @@ export type StorageWith<M extends OptionalMethod> =
   & Required<Pick<EntityStorage, M>>;
 
 /**
+ * Throws unless a storage has all of these methods.
+ *
  * @param feature Such as "stored collections".
  * @throws {PulsingRuntimeError} Kind `"unsupported"`, with the names of the missing methods.
  */

@@ -1,7 +1,8 @@
 /**
- * What a node remembers of the storage of each class that it has hosted or called.
+ * Lets nodes ask each other which storage a class uses.
  *
- * The memory outlasts the hosts. New hosts ask for it at the actor `system/entity-storages`.
+ * A node remembers this for each class that it has hosted or called, also after the hosts are gone.
+ * New hosts ask for it at the actor `system/entity-storages`.
  *
  * @module
  */
@@ -16,34 +17,35 @@ import type { ServiceHost } from "../../system/services/service_host.ts";
 import { claimIn, claimText, type StorageClaim } from "./storage_claim.ts";
 
 /** The path of the actor. */
-export const WITNESS_PATH = "system/entity-storages";
+export const CLAIMS_PATH = "system/entity-storages";
 
 /** How long a member may take to answer. A new host waits for it. */
 const ANSWER_MS = 1_000;
 
 /** What a node knows about one class. */
-export interface Testimony {
+export interface ClaimReport {
   readonly claim: StorageClaim | undefined;
   /** Set while the node hosts the class on that storage; empty if the storage names no machine. */
   readonly machine: string | undefined;
 }
 
-/** The memory of one node. Its actor starts when there is something to tell. */
-export class StorageWitness {
+/** Asks and answers for one node. Its actor starts when the node first knows a storage. */
+export class ClaimExchange {
   readonly #services: ServiceHost;
-  readonly #classes = new Map<string, () => Testimony>();
+  readonly #classes = new Map<string, () => ClaimReport>();
 
   constructor(services: ServiceHost) {
     this.#services = services;
   }
 
   /** Answers for a class from now on. */
-  add(name: string, testify: () => Testimony): void {
-    if (this.#classes.set(name, testify).size > 1) return;
-    const actor = runtimeActor(new WitnessActor(this.#classes));
+  add(name: string, report: () => ClaimReport): void {
+    this.#classes.set(name, report);
+    if (this.#classes.size > 1) return;
+    const actor = runtimeActor(new ClaimsActor(this.#classes));
     const spawn = async () =>
-      await this.#services.node.spawn(() => new ClassBody(actor, methodsOf(WitnessActor), false), {
-        path: WITNESS_PATH,
+      await this.#services.node.spawn(() => new ClassBody(actor, methodsOf(ClaimsActor), false), {
+        path: CLAIMS_PATH,
         className: "EntityStorages",
         mailboxCapacity: undefined,
         mailboxOverflow: "wait",
@@ -51,18 +53,19 @@ export class StorageWitness {
         isPublic: true,
       });
     const isMember = this.#services.nodeOptions !== undefined; // not a worker thread
-    if (isMember) startInBackground(() => spawn().catch(() => {})); // the node is shutting down
+    if (isMember) startInBackground(() => spawn().catch(() => {})); // fails only in a shutdown
   }
 
-  /** Asks another member, whose actor gossip may not have told yet; `undefined` without an answer. */
-  async ask(name: string, nodeId: NodeId, address: string): Promise<Testimony | undefined> {
+  /** Asks another member what it knows about a class; `undefined` if it does not answer. */
+  async ask(name: string, nodeId: NodeId, address: string): Promise<ClaimReport | undefined> {
     const core = { actorId: nodeId, nodeId, address, path: SYSTEM_ACTOR_PATH };
     const { target } = this.#services.refs.refTo({ ...core, className: "SystemActor" });
     const options = { timeoutMs: ANSWER_MS, signal: this.#services.draining };
     try {
-      const found = await target.ask("find", [WITNESS_PATH], options);
+      const found = await target.ask("find", [CLAIMS_PATH], options);
       if (!(found instanceof ActorRef)) return undefined;
-      const [claim, machine] = await found.target.ask("known", [name], options) as string[]; // below
+      const answer = await found.target.ask("known", [name], options);
+      const [claim, machine] = answer as string[]; // see `ClaimsActor`
       return { claim: claimIn(claim), machine };
     } catch {
       return undefined; // a running host asks again
@@ -70,10 +73,10 @@ export class StorageWitness {
   }
 }
 
-class WitnessActor {
-  readonly #classes: ReadonlyMap<string, () => Testimony>;
+class ClaimsActor {
+  readonly #classes: ReadonlyMap<string, () => ClaimReport>;
 
-  constructor(classes: ReadonlyMap<string, () => Testimony>) {
+  constructor(classes: ReadonlyMap<string, () => ClaimReport>) {
     this.#classes = classes;
   }
 
