@@ -1,4 +1,4 @@
-/** A connection to NATS servers with JetStream that outlasts their restarts and elections. */
+/** A connection to NATS servers with JetStream that survives their restarts and elections. */
 
 import {
   jetstream,
@@ -17,13 +17,15 @@ import type { NatsOptions } from "./options.ts";
 import { type LoggingNode, outageLog } from "./outage_log.ts";
 import { connectGuarded, type GuardedConnection } from "./connection_assembly.ts";
 
-/** The first and the longest wait between two tries. */
-const [FIRST_RETRY_MS, LAST_RETRY_MS] = [10, 250];
+/** The pause before the first retry. */
+const FIRST_RETRY_MS = 10;
+/** The longest pause between two retries. */
+const LAST_RETRY_MS = 250;
 
 /** How long refused credentials are retried. Another server may accept them meanwhile. */
 const REFUSAL_MS = 1_000;
 
-/** Holds one connection, moves it to a healthy server, and repeats requests. */
+/** Holds one connection, moves it to a healthy server, and retries requests. */
 export class NatsClient {
   readonly options: NatsOptions;
   readonly connection: NatsConnection;
@@ -64,7 +66,7 @@ export class NatsClient {
     if (node !== undefined) warnIfUntested(await installedVersion(), node.logger);
     const watcher = node && outageLog(node, options.address);
     const guarded = await connectGuarded({ ...options.connection }, watcher).catch((error) => {
-      // Callers try again on such errors, so the user would see nothing until they give up.
+      // Callers retry after such errors, so without a log line the user would see nothing.
       if (natsFailure(options.address, error).retryable) watcher?.lost(error);
       throw error;
     });
@@ -106,20 +108,21 @@ export class NatsClient {
     return !isOwn || apiPrefix !== undefined;
   }
 
-  /** The largest message that the most recent server takes, in bytes, headers included. */
+  /** The largest message that the current or last server accepts, in bytes, headers included. */
   get maxPayload(): number {
-    return this.#maxPayload = this.connection.info?.max_payload ?? this.#maxPayload;
+    this.#maxPayload = this.connection.info?.max_payload ?? this.#maxPayload;
+    return this.#maxPayload;
   }
 
   /**
-   * Runs requests, and repeats them for `retryForMs` while the servers are unavailable.
+   * Runs requests, and retries them for `retryForMs` while the servers are unavailable.
    *
-   * A try that failed may have taken effect, or may still do so. Writes must therefore name the
+   * A failed attempt may have taken effect, or may still do so. Writes must therefore name the
    * sequence number that they expect.
    *
    * @param work Called only while a server is connected.
-   * @param signal Stops the repeating, as closing the client does.
-   * @throws The error of the last try; {@link NatsClient.failure} describes it.
+   * @param signal Stops the retries, as closing the client does.
+   * @throws The error of the last attempt; {@link NatsClient.failure} describes it.
    */
   async run<T>(work: () => Promise<T>, signal?: AbortSignal): Promise<T> {
     const began = this.#clock.now();
@@ -130,7 +133,7 @@ export class NatsClient {
         if (outage !== undefined) throw outage;
         return await work();
       } catch (error) {
-        if (this.#clock.now() - began >= this.#patienceMs(error, outage)) throw error;
+        if (this.#clock.now() - began >= this.#retryWindowMs(error, outage)) throw error;
         const either = AbortSignal.any([this.#closed.signal, ...(signal ? [signal] : [])]);
         await sleep(this.#clock, backoff.next(), either).catch(() => Promise.reject(error));
       }
@@ -144,7 +147,7 @@ export class NatsClient {
     return isRefused ? { ...failure, retryable: true } : failure;
   }
 
-  /** Closes the connection, after a server that answers has seen all that was sent. Never fails. */
+  /** Flushes what was sent, if a server answers, and closes the connection. Never fails. */
   async close(): Promise<void> {
     this.#closed.abort();
     if (this.isConnected) {
@@ -154,7 +157,8 @@ export class NatsClient {
     await this.connection.close();
   }
 
-  #patienceMs(error: unknown, outage: Error | undefined): number {
+  /** How long a request is retried after this error. */
+  #retryWindowMs(error: unknown, outage: Error | undefined): number {
     if (isPulsingError(error)) return 0;
     const { retryForMs } = this.options;
     const problem = problemOf(error);

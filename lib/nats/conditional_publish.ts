@@ -1,9 +1,10 @@
 /**
- * Compare-and-set on a subject, also on servers whose own check has a gap.
+ * Compare-and-set on a subject, even on servers whose own check has a race.
  *
  * A replicated stream on NATS 2.9.10 checks the expected sequence number when it receives a message,
  * but not when it stores it. Two messages that expect the same number can both be stored and
- * acknowledged. Message ids are checked on storing, so there the id names the predecessor.
+ * acknowledged. Message ids are checked when storing, so on such servers each message gets an id
+ * that names its predecessor.
  *
  * Newer servers get no id. They reserve it on receipt, so a message that is lost in an election
  * could block its subject.
@@ -18,7 +19,7 @@ import { problemOf } from "./failure.ts";
 /** A message, and the conditions for storing it. */
 export interface ConditionalMessage {
   readonly subject: string;
-  /** Is put before the subject, for a server that maps it back. */
+  /** A routing prefix for the subject, which the server strips again. */
   readonly route?: string;
   readonly bytes: Uint8Array;
   readonly headers?: MsgHdrs;
@@ -43,7 +44,7 @@ export async function publishAfter(
   client: NatsClient,
   { subject, route = "", bytes, headers, after, afterName, afterInStream }: ConditionalMessage,
 ): Promise<number | undefined> {
-  // 0 is checked on storing by all servers, and comes again after a subject is purged.
+  // All servers check 0 when storing. It must get no id, because it recurs after a purge.
   const needsId = Boolean(after) && client.mayBeOldCluster;
   try {
     const { seq, duplicate } = await client.jetstream.publish(route + subject, bytes, {

@@ -1,9 +1,9 @@
 /**
  * Connects the NATS client through `transport.ts`.
  *
- * `connect` has no option for the transport, so this file puts a connection together from the
- * classes that the client exports. They are not its public API: list each part that is used
- * here in `internals.ts`, and run the tests in `tests/nats/` after upgrading the client.
+ * `connect` has no option for the transport, so this file assembles a connection from the classes
+ * that the client exports. They are not its public API: list each part that is used here in
+ * `internals.ts`, and run the tests in `tests/nats/` after upgrading the client.
  *
  * @module
  */
@@ -27,7 +27,7 @@ export interface GuardedConnection {
   whyDisconnected(): Error | undefined;
 }
 
-/** Is told when a connection loses its server, and when it has one. */
+/** Is notified when a connection loses its server, and when it connects. */
 export interface ConnectionWatcher {
   lost(error: unknown): void;
   connected(server: string): void;
@@ -47,7 +47,8 @@ export async function connectGuarded(
     internals.NatsConnectionImpl,
     [options],
   );
-  const protocol = connection.protocol = new GuardedProtocol(connection, watcher);
+  const protocol = new GuardedProtocol(connection, watcher);
+  connection.protocol = protocol;
   try {
     await protocol.dialLoop();
   } catch (error) {
@@ -58,7 +59,7 @@ export async function connectGuarded(
 }
 
 class GuardedProtocol extends internals.ProtocolHandler {
-  /** `close` needs one, even if no name was resolved and so nothing was dialed. */
+  /** `close` needs a transport, even if no name was resolved and so nothing was dialed. */
   override transport: Transport = new GuardedTransport();
   readonly #watcher: ConnectionWatcher | undefined;
   #dialError: Error | undefined;
@@ -74,19 +75,20 @@ class GuardedProtocol extends internals.ProtocolHandler {
 
   override async dial(server: Parameters<ProtocolHandler["dial"]>[0]): Promise<void> {
     if (this.isClosed()) throw new ConnectionError("connection closed");
-    // The factory is global, and each `connect` of the program itself replaces it.
+    // The factory is global, and any `connect` in the user's program replaces it.
     internals.setTransportFactory(GUARDED_TRANSPORTS);
     delete this.lastError;
     try {
       await super.dial(server);
       this.#dialError = undefined;
     } catch (error) {
-      throw this.#dialError = asError(error);
+      this.#dialError = asError(error);
+      throw this.#dialError;
     }
     this.#watcher?.connected(server.listen);
   }
 
-  /** Fails pending requests at once, so that they are repeated without waiting for a timeout. */
+  /** Fails pending requests at once, so that they are retried without waiting for a timeout. */
   override disconnected(error?: Error): Promise<void> {
     if (this.connectError !== undefined) {
       // The server has hung up during a dial, which would otherwise wait and report a timeout.

@@ -1,8 +1,9 @@
 /**
  * Reads that any replica of a stream may answer, even one that is behind the leader.
  *
- * The leader answers in Base64, which can exceed `max_payload`. Clients take that, but a leaf node
- * cuts its link. A direct read returns the bytes as they are, so only it is safe there.
+ * The leader answers in Base64, which can exceed `max_payload`. A client accepts that, but a leaf
+ * node closes its link. A direct read returns the bytes as they are, so it is the only safe read
+ * there.
  *
  * @module
  */
@@ -13,8 +14,8 @@ import { problemOf } from "./failure.ts";
 import type { NatsStream } from "./stream.ts";
 
 /** How long only the leader is read, after a direct read has failed. */
-const REST_MS = 30_000;
-/** More than a direct read adds to a message, apart from names. */
+const PAUSE_MS = 30_000;
+/** An upper bound for what a direct read adds to a message, apart from names. */
 const OVERHEAD_BYTES = 160;
 
 /** The first message of some subjects from a sequence number on, or the last one of a subject. */
@@ -24,7 +25,7 @@ export type Query = { seq: number; next_by_subj: string } | { last_by_subj: stri
 export class DirectReads {
   readonly #stream: NatsStream;
   readonly #clock: Clock;
-  #restsUntil = -Infinity;
+  #pausedUntil = -Infinity;
 
   constructor(stream: NatsStream, clock: Clock) {
     this.#stream = stream;
@@ -32,10 +33,10 @@ export class DirectReads {
   }
 
   get isUsable(): boolean {
-    return this.#stream.config.allow_direct && this.#clock.now() >= this.#restsUntil;
+    return this.#stream.config.allow_direct && this.#clock.now() >= this.#pausedUntil;
   }
 
-  /** The size of the largest message of a subject whose read passes a leaf node. */
+  /** The size of the largest message of a subject that can be read through a leaf node. */
   maxPayload(subject: string): number {
     const { client, plan } = this.#stream;
     return client.maxPayload - OVERHEAD_BYTES - plan.name.length - subject.length;
@@ -48,9 +49,10 @@ export class DirectReads {
     try {
       return await client.manager.direct.getMessage(plan.name, query);
     } catch (error) {
-      if (problemOf(error) === "permission") this.#restsUntil = Infinity;
-      // Behind a leaf node, a rest would cut the link again after each outage.
-      else if (!client.isJetStreamRemote) this.#restsUntil = this.#clock.now() + REST_MS;
+      if (problemOf(error) === "permission") this.#pausedUntil = Infinity;
+      // No pause behind a leaf node: reading from the leader would close the link after each
+      // outage.
+      else if (!client.isJetStreamRemote) this.#pausedUntil = this.#clock.now() + PAUSE_MS;
       return undefined;
     }
   }

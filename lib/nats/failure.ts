@@ -98,7 +98,10 @@ export function hasNoResponders(thrown: unknown): boolean {
   return rootCause(thrown).name === "NoResponders";
 }
 
-/** Whether a message was turned away, and so not stored, while another of its subject was stored. */
+/**
+ * Whether a message was rejected, and so not stored, because another of its subject was being
+ * stored.
+ */
 export function wasTurnedAway(thrown: unknown): boolean {
   return rootCause(thrown).code === 10_164;
 }
@@ -173,7 +176,10 @@ function explanations(
   };
 }
 
-/** The client wraps errors in misleading ones: a missing leader in "jetstream is not enabled". */
+/**
+ * Unwraps an error. The client's wrappers mislead: a missing leader becomes "jetstream is not
+ * enabled".
+ */
 function rootCause(thrown: unknown): Error & { readonly code?: unknown } {
   const error = asError(thrown);
   return error.cause instanceof Error ? rootCause(error.cause) : error;

@@ -1,14 +1,15 @@
 /**
  * The parts of the NATS client that this package uses although they are not its public API.
  *
- * The dependency names one exact version, but a packer or an override can bring another one. Then a
+ * The dependency names one exact version, but a bundler or an override can bring another one. Then
+ * a
  * missing part is an error that says what to install. Changed behaviour cannot be detected, so any
  * other version also causes a warning.
  *
  * @module
  */
 
-// Not by name: a missing export would be a `SyntaxError` before any check has run.
+// No named imports: a missing export would be a `SyntaxError` before any check has run.
 import * as client from "@nats-io/transport-node";
 import { PulsingRuntimeError } from "../errors.ts";
 import { LateModule } from "../world/late_module.ts";
@@ -34,7 +35,7 @@ const PROTOCOL_MEMBERS = [
 /** The client, with its internals checked. */
 export const internals: typeof client = checkInternals(client);
 
-/** The file is internal too, and may be gone. */
+/** The client's version file. It is internal too, and may not exist. */
 const installed = new LateModule(() =>
   import("@nats-io/transport-node/lib/version.js").catch(() => ({ version: undefined }))
 );
@@ -62,7 +63,7 @@ export async function installedVersion(): Promise<string> {
   return (await installed.load()).version ?? "unknown";
 }
 
-/** Warns once per thread of another version than the tested one. */
+/** Warns, once per thread, if the version is not the tested one. */
 export function warnIfUntested(version: string, logger: Logger): void {
   if (version === TESTED_VERSION || hasWarned) return;
   hasWarned = true;
@@ -71,9 +72,12 @@ export function warnIfUntested(version: string, logger: Logger): void {
 
 function expectMembers(root: object, paths: readonly string[]): void {
   for (const path of paths) {
-    path.split(".").reduce((owner, name) => {
-      if (name in Object(owner)) return Reflect.get(owner, name);
-      throw new TypeError(`Cannot find "${path}": the NATS client does not have it`);
-    }, root);
+    let owner: unknown = root;
+    for (const name of path.split(".")) {
+      if (!(name in Object(owner))) {
+        throw new TypeError(`Cannot find "${path}": the NATS client does not have it`);
+      }
+      owner = Reflect.get(Object(owner), name);
+    }
   }
 }

@@ -20,7 +20,7 @@ import {
 } from "../options.ts";
 
 const DEFAULT_SERVER = "127.0.0.1:4222";
-/** Without "_" and ".", which separate the prefix from the rest of a name. */
+/** A valid prefix. It has no "_" or ".", because those separate it from the rest of a name. */
 const PREFIX = /^[A-Za-z0-9-]{1,64}$/;
 
 /** Passed on to the NATS client, under its own names. */
@@ -63,7 +63,7 @@ const OPTIONS = {
   ...CLIENT_OPTIONS,
 };
 
-/** A silent server is left after 4 to 6 s, and the client never stops reconnecting. */
+/** The client gives up on a silent server after 4 to 6 s, and never stops reconnecting. */
 const CLIENT_DEFAULTS: NodeConnectionOptions = {
   pingInterval: 2_000,
   maxPingOut: 2,
@@ -82,11 +82,11 @@ export interface NatsOptions {
   readonly jetstream: JetStreamOptions & { readonly timeout: number };
   /** The servers as text, for error messages. */
   readonly address: string;
-  /** Begins all names on the server. */
+  /** The prefix of all names on the server. */
   readonly prefix: string;
   readonly replicas: number;
   readonly maxBytes: number | undefined;
-  /** How long to repeat a request while the servers are unavailable. */
+  /** How long to retry a request while the servers are unavailable. */
   readonly retryForMs: number;
 }
 
@@ -122,7 +122,7 @@ function serversOf(given: unknown): string[] {
 /** Options travel between nodes, so keys are given as text instead of as functions. */
 function authenticatorsOf({ creds, nkey }: { creds?: string; nkey?: string }): Authenticator[] {
   const encoder = new TextEncoder();
-  // The client needs a final line break in the one, and refuses it in the other.
+  // The client needs a final line break in `creds`, and refuses one in `nkey`.
   return [
     ...(creds === undefined ? [] : [credsAuthenticator(encoder.encode(`${creds}\n`))]),
     ...(nkey === undefined ? [] : [nkeyAuthenticator(encoder.encode(nkey.trim()))]),

@@ -11,7 +11,10 @@ export interface LoggingNode {
   readonly logger: Logger;
 }
 
-/** A node that shuts down during an outage leaves its entry behind. */
+/**
+ * The limit of `outages`. It needs one because a node that shuts down during an outage leaves its
+ * entry.
+ */
 const MAX_OUTAGES = 1_024;
 
 /** The outages that were logged and have not ended, by node and address. */

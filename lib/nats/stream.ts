@@ -15,7 +15,7 @@ export type NewStream = Partial<StreamConfig> & { readonly name: string };
 
 type Warn = (message: string, fields: Readonly<Record<string, unknown>>) => void;
 
-/** Each request is made once. Callers repeat them with {@link NatsStream.run}. */
+/** Its methods send each request once. Callers retry them with {@link NatsStream.run}. */
 export class NatsStream<Plan extends StreamNeeds = StreamNeeds> {
   readonly client: NatsClient;
   readonly plan: Plan;
@@ -34,7 +34,7 @@ export class NatsStream<Plan extends StreamNeeds = StreamNeeds> {
     return this.#config;
   }
 
-  /** Runs requests, and repeats them while the servers are unavailable. */
+  /** Runs requests, and retries them while the servers are unavailable. */
   run<T>(work: () => Promise<T>): Promise<T> {
     return this.client.run(work, this.#signal);
   }
@@ -69,7 +69,7 @@ export class NatsStream<Plan extends StreamNeeds = StreamNeeds> {
    * @returns `false` if it is not safe.
    */
   async purgeIfSafe(filter: string, before?: number): Promise<boolean> {
-    if (before !== undefined && before <= 1) return true; // the server would take it for "everything"
+    if (before !== undefined && before <= 1) return true; // the server would purge everything
     if (this.client.mayBeOldCluster && (await this.info()).config.num_replicas > 1) return false;
     await this.client.manager.streams.purge(this.plan.name, {
       filter,
@@ -83,12 +83,14 @@ export class NatsStream<Plan extends StreamNeeds = StreamNeeds> {
     try {
       await this.client.manager.streams.deleteMessage(this.plan.name, sequence, false);
     } catch (error) {
-      // An earlier try, whose answer was lost, may have deleted it.
+      // An earlier attempt, whose answer was lost, may have deleted it.
       if (!/sequence \d+ not found|no message found/.test(asError(error).message)) throw error;
     }
   }
 
-  /** Never shrinks the stream, which would drop records. One that cannot grow is still usable. */
+  /**
+   * Raises the size limit. It never lowers it, which would drop records. A failure is only logged.
+   */
   async #grow(warn: Warn): Promise<void> {
     const { maxBytes = 0 } = this.plan;
     const isSmaller = ({ max_bytes }: StreamConfig) => max_bytes > 0 && max_bytes < maxBytes;
@@ -105,7 +107,7 @@ export class NatsStream<Plan extends StreamNeeds = StreamNeeds> {
   }
 }
 
-/** The error for an outdated answer, as a new leader may give. The request is repeated. */
+/** The error for an outdated answer, such as a new leader may give. It causes a retry. */
 export function notCurrent(): Error {
   const description = "the stream has no leader that is up to date";
   return new JetStreamApiError({ code: 503, err_code: 10_008, description });

@@ -15,7 +15,7 @@ export interface StreamNeeds {
   readonly subject: string;
   /** Whether a message is still needed after the next one of its subject. */
   readonly keepsHistory: boolean;
-  /** Whether content must leave room for the messages that free some. */
+  /** Whether some room is reserved for markers, the messages that free space. */
   readonly reservesRoom: boolean;
   readonly replicas: number;
   readonly maxBytes: number | undefined;
@@ -44,7 +44,8 @@ export function riskySettings(plan: StreamNeeds, config: StreamConfig): string[]
 }
 
 function matches(pattern: string, subject: string): boolean {
-  const [wanted, tokens] = [pattern.split("."), subject.split(".")];
+  const wanted = pattern.split(".");
+  const tokens = subject.split(".");
   const fits = wanted.at(-1) === ">"
     ? tokens.length >= wanted.length
     : tokens.length === wanted.length;

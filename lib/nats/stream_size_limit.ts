@@ -9,12 +9,12 @@
  * |  records: 30/32  |  markers: 1/32  |  allowances: 1/32  |  max_bytes
  * ```
  *
- * Markers are messages that claim or trim a bucket of a queue, or that shrink or delete an entity. So
- * a full stream can be freed.
+ * Markers are messages that claim or trim a bucket of a queue, or that shrink or delete an entity.
+ * Their reserve lets a full stream be freed.
  *
- * A writer that has seen free room may write a few bytes without looking again: its allowance.
- * The allowances of all writers fit into the last part, however late they are used. A larger message
- * is sent on the condition that nobody has written since the writer looked.
+ * A writer that has seen free room may write a few bytes without checking again: its allowance. The
+ * allowances of all writers fit into the last part, however late they are used. A larger message is
+ * sent on the condition that nobody has written since the writer's check.
  *
  * @module
  */
@@ -24,6 +24,7 @@ import { MAX_BUCKETS } from "../fixed_limits.ts";
 import type { Clock } from "../world/clock.ts";
 import type { NatsStream } from "./stream.ts";
 
+/** The share of a stream that is reserved for markers, and again for allowances. */
 const PART = 1 / 32;
 
 /** How long an allowance lasts. An administrator may change the limit at any time. */
@@ -70,13 +71,13 @@ export class StreamSizeLimit {
     this.#seenAt = clock.now();
   }
 
-  /** Whether each message must be answered before the next one takes room. */
+  /** Whether messages must be sent one at a time, each after the answer to the previous one. */
   get needsTurns(): boolean {
     return this.#isGuarded("marker");
   }
 
   /**
-   * Takes room for a message.
+   * Reserves room for a message.
    *
    * @returns The sequence number that must still be the stream's last one, if that is a condition.
    * @throws The same error as the server's, if the stream is full.
@@ -100,7 +101,7 @@ export class StreamSizeLimit {
     return undefined;
   }
 
-  /** Gives up the allowance, after the writer has got messages that it does not account for. */
+  /** Gives up the allowance. Call it after messages were written that it has not counted. */
   reset(): void {
     this.#bytesLeft = 0;
   }
@@ -109,12 +110,15 @@ export class StreamSizeLimit {
     const { config, plan } = this.#stream;
     if (config.max_bytes <= 0) return false;
     if (refusesSafely(config)) return kind === "content" && plan.reservesRoom;
-    // Without `maxBytes`, a stream that drops old messages is taken to be meant that way.
+    // Without `maxBytes`, a stream that drops old messages is assumed to do so on purpose.
     return config.discard === DiscardPolicy.New || plan.maxBytes !== undefined;
   }
 }
 
-/** From 2.11 on, the leader names its version in the metadata. All of those count correctly. */
+/**
+ * Whether the leader runs 2.11 or later, which counts correctly. Only those put a version in the
+ * metadata.
+ */
 export function isCurrentServer({ metadata }: StreamConfig): boolean {
   return metadata?.["_nats.ver"] !== undefined;
 }

@@ -48,9 +48,11 @@ export class GuardedTransport implements Transport {
   readonly version = "pulsing";
   isClosed = false;
   closeError?: Error;
-  /** The socket in use comes first: with TLS, the TCP socket under it follows. */
+  /** The socket in use comes first. With TLS, the underlying TCP socket follows. */
   readonly #sockets: Socket[] = [];
-  /** The client parses these before the next ones arrive. */
+  /**
+   * Received bytes that the client has not read yet. It parses them before the next ones arrive.
+   */
   readonly #received: Uint8Array[] = [];
   readonly #closed = Promise.withResolvers<Error | void>();
   #isConnected = false;
@@ -75,7 +77,7 @@ export class GuardedTransport implements Transport {
     while (!this.isClosed || this.#received.length > 0) {
       const bytes = this.#received.shift();
       if (bytes !== undefined) yield bytes;
-      else await new Promise<void>((resolve) => this.#wake = resolve);
+      else await this.#nextEvent();
     }
   }
 
@@ -115,8 +117,12 @@ export class GuardedTransport implements Transport {
     let isReady = false;
     let failure: Error | undefined;
     this.#sockets.unshift(socket);
-    socket.on("error", (error) => failure = error);
-    socket.on("close", () => socket === this.#sockets[0] && void this.close(failure));
+    socket.on("error", (error) => {
+      failure = error;
+    });
+    socket.on("close", () => {
+      if (socket === this.#sockets[0]) void this.close(failure);
+    });
     socket.on("data", (bytes: Uint8Array) => {
       this.#received.push(bytes);
       this.#wake();
@@ -148,10 +154,15 @@ export class GuardedTransport implements Transport {
   }
 
   async #until(condition: () => boolean): Promise<void> {
-    while (!this.isClosed && !condition()) {
-      await new Promise<void>((resolve) => this.#wake = resolve);
-    }
+    while (!this.isClosed && !condition()) await this.#nextEvent();
     this.#expectOpen();
+  }
+
+  /** Resolves when a socket becomes ready, receives bytes or closes. */
+  #nextEvent(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#wake = resolve;
+    });
   }
 
   #expectOpen(): void {
@@ -159,7 +170,10 @@ export class GuardedTransport implements Transport {
   }
 }
 
-/** On Deno, the server's own refusal looks like a lost connection. */
+/**
+ * Throws if no client certificate is set. On Deno, the server's refusal would look like a lost
+ * connection.
+ */
 function expectCertificate({ cert, certFile, pfx }: TlsOptions & { pfx?: unknown }): void {
   if (!cert && !certFile && !pfx) throw new ConnectionError("server requires a client certificate");
 }

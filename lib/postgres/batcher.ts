@@ -5,7 +5,7 @@ import type { Clock } from "../world/clock.ts";
 /** How requests are put together. */
 export interface Batching<Request, Answer> {
   readonly clock: Clock;
-  /** How many batches may be under way. Further requests wait, and form the next one. */
+  /** How many batches may be in flight. Further requests wait, and form the next one. */
   readonly concurrency: number;
   /** The size of a request in bytes. */
   sizeOf(request: Request): number;
@@ -26,10 +26,15 @@ interface Entry<Request, Answer> {
   reject(error: unknown): void;
 }
 
-/** The bounds of a batch. A larger request goes alone. */
-const [MAX_REQUESTS, MAX_BYTES] = [1_024, 4 * 2 ** 20];
+/** The most requests in one batch. */
+const MAX_REQUESTS = 1_024;
+/** The most bytes in one batch. A larger request is sent alone. */
+const MAX_BYTES = 4 * 2 ** 20;
 
-/** It holds as many requests as its callers wait for. No request waits for a timer. */
+/**
+ * Collects requests into batches, without a timer. It has no limit of its own: callers await each
+ * request.
+ */
 export class Batcher<Request, Answer> {
   readonly #batching: Batching<Request, Answer>;
   #waiting: Entry<Request, Answer>[] = [];
@@ -60,13 +65,15 @@ export class Batcher<Request, Answer> {
 
   #take(): Entry<Request, Answer>[] {
     const keys = new Set<string | undefined>();
-    let [count, bytes] = [0, 0];
+    let count = 0;
+    let bytes = 0;
     for (const { request } of this.#waiting) {
       const key = this.#batching.keyOf?.(request);
       bytes += this.#batching.sizeOf(request);
       if (count > 0 && (bytes > MAX_BYTES || key !== undefined && keys.has(key))) break;
       keys.add(key);
-      if (++count === MAX_REQUESTS) break;
+      count++;
+      if (count === MAX_REQUESTS) break;
     }
     return this.#waiting.splice(0, count);
   }

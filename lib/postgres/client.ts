@@ -1,5 +1,6 @@
 /**
- * What a storage uses to read and write. It outlasts restarts and failovers of the server.
+ * The client through which a storage reads and writes. It survives restarts and failovers of the
+ * server.
  *
  * Every request is one transaction that brings its own settings. So it works through PgBouncer in
  * transaction mode, and the defaults of the server cannot weaken it.
@@ -15,8 +16,10 @@ import type { PostgresOptions } from "./options.ts";
 import { closed, Pool, type PostgresNode } from "./pool.ts";
 import type { Result, Row, Statement } from "./statement.ts";
 
-/** The first and the longest wait between two tries. */
-const [FIRST_RETRY_MS, LAST_RETRY_MS] = [10, 500];
+/** The pause before the first retry. */
+const FIRST_RETRY_MS = 10;
+/** The longest pause between two retries. */
+const LAST_RETRY_MS = 500;
 
 const BEGIN: Statement = ["BEGIN ISOLATION LEVEL READ COMMITTED"];
 const COMMIT: Statement = ["COMMIT"];
@@ -25,33 +28,35 @@ const COMMIT: Statement = ["COMMIT"];
 export interface Written {
   /** One for each statement. */
   readonly results: readonly Result[];
-  /** Whether an earlier try may have been committed too. */
+  /** Whether an earlier attempt may have been committed too. */
   readonly isRepeat: boolean;
 }
 
 /** Runs statements of an open transaction, in one round trip. */
 export type Send = (...statements: Statement[]) => Promise<Result[]>;
 
-/** What the tries of one request know. */
-interface Tries {
-  /** Whether one of them has sent a COMMIT, and has not learnt its fate. */
+/** What the attempts of one request share. */
+interface Attempts {
+  /** Whether one of them has sent a COMMIT and got no answer. */
   mayHaveCommitted: boolean;
 }
 
-/** A share in the pool of its node. All its requests throw a {@link RequestFailure}. */
+/**
+ * One storage's handle on the pool of its node. Its requests fail with a {@link RequestFailure}.
+ */
 export class PostgresClient {
   readonly options: PostgresOptions;
   readonly #pool: Pool;
   readonly #clock: Clock;
   readonly #closed = new AbortController();
-  readonly #impatient: AbortSignal | undefined;
+  readonly #noRetries: AbortSignal | undefined;
   readonly #beforeRead: Statement;
   readonly #beforeWrite: Statement;
 
   /**
-   * It connects with its first request, and must be closed.
+   * The client connects on its first request, and must be closed.
    *
-   * @param own Settings of the server for all its requests. They go into the SQL as they are.
+   * @param own Server settings for all its requests. They go into the SQL unescaped.
    */
   constructor(
     options: PostgresOptions,
@@ -61,7 +66,7 @@ export class PostgresClient {
     this.options = options;
     this.#pool = Pool.join(options, node);
     this.#clock = node.clock;
-    this.#impatient = node.signal;
+    this.#noRetries = node.signal;
     const { requestTimeoutMs } = options.pool;
     const set = (name: string, value: string | number) => `set_config('${name}', '${value}', true)`;
     // The server gives up on a lock before this side gives up on the server.
@@ -81,7 +86,7 @@ export class PostgresClient {
    * @param since When the caller began to wait, on the node's clock. `retryForMs` counts from then.
    */
   read<R = Row>(statement: Statement, since?: number): Promise<readonly R[]> {
-    return this.#repeat(since, async (connection) => {
+    return this.#retrying(since, async (connection) => {
       const [settings, result] = await connection.send([this.#beforeRead, statement]);
       if (settings?.rows[0]?.["standby"]) throw new Problem("passing", STANDBY);
       return result?.rows as readonly R[]; // the caller knows its columns
@@ -91,18 +96,18 @@ export class PostgresClient {
   /**
    * Runs statements as one transaction in one round trip. Resolves when it is durable.
    *
-   * It is sent again if its outcome is unknown, and the first try may even arrive after the second.
-   * So the statements must do no harm when they run twice. A function can leave out those that
-   * would, when it is told that an earlier try may have been committed.
+   * The transaction is sent again if its outcome is unknown, and the first attempt may even arrive
+   * after the second. So the statements must be safe to run twice. To leave out those that are not,
+   * pass a function: it is told whether an earlier attempt may have been committed.
    */
   write(
     statements: readonly Statement[] | ((isRepeat: boolean) => readonly Statement[]),
     since?: number,
   ): Promise<Written> {
-    return this.#repeat(since, async (connection, tries) => {
-      const isRepeat = tries.mayHaveCommitted;
+    return this.#retrying(since, async (connection, attempts) => {
+      const isRepeat = attempts.mayHaveCommitted;
       const all = typeof statements === "function" ? statements(isRepeat) : statements;
-      const results = await commit(connection, tries, [BEGIN, this.#beforeWrite], all);
+      const results = await commit(connection, attempts, [BEGIN, this.#beforeWrite], all);
       return { results: results.slice(2, -1), isRepeat };
     });
   }
@@ -114,11 +119,11 @@ export class PostgresClient {
    *   It must not use the client, and must pass on the errors of `send`.
    */
   transaction<T>(work: (send: Send, isRepeat: boolean) => Promise<T>): Promise<T> {
-    return this.#repeat(undefined, async (connection, tries) => {
+    return this.#retrying(undefined, async (connection, attempts) => {
       try {
         await connection.send([BEGIN, this.#beforeWrite]);
-        const result = await work((...all) => connection.send(all), tries.mayHaveCommitted);
-        await commit(connection, tries, [], []);
+        const result = await work((...all) => connection.send(all), attempts.mayHaveCommitted);
+        await commit(connection, attempts, [], []);
         return result;
       } catch (error) {
         await rollBack(connection);
@@ -127,23 +132,23 @@ export class PostgresClient {
     });
   }
 
-  /** Repeats nothing from now on, and gives up its share. */
+  /** Stops all retries, and leaves the pool. */
   async close(): Promise<void> {
     if (this.#closed.signal.aborted) return;
     this.#closed.abort(closed());
     await this.#pool.leave();
   }
 
-  async #repeat<T>(
+  async #retrying<T>(
     since: number | undefined,
-    request: (connection: Connection, tries: Tries) => Promise<T>,
+    request: (connection: Connection, attempts: Attempts) => Promise<T>,
   ): Promise<T> {
     const { signal } = this.#closed;
     const deadline = (since ?? this.#clock.now()) + this.options.retryForMs;
     const backoff = new Backoff(FIRST_RETRY_MS, LAST_RETRY_MS);
-    const tries = { mayHaveCommitted: false };
+    const attempts = { mayHaveCommitted: false };
     const once = (connection: Connection) =>
-      request(connection, tries).catch((error) => {
+      request(connection, attempts).catch((error) => {
         // After a failover, the same name may lead a new connection to the primary.
         if (isPassing(error) && !codeOf(error).startsWith("40")) connection.destroy();
         throw error;
@@ -153,10 +158,10 @@ export class PostgresClient {
         signal.throwIfAborted();
         return await this.#pool.use(once);
       } catch (error) {
-        const isWorthIt = isPassing(error) && this.#pool.hasConnected &&
-          !this.#impatient?.aborted && this.#clock.now() < deadline;
-        if (!isWorthIt) {
-          throw new RequestFailure(error, tries.mayHaveCommitted ? "unknown" : "failed");
+        const shouldRetry = isPassing(error) && this.#pool.hasConnected &&
+          !this.#noRetries?.aborted && this.#clock.now() < deadline;
+        if (!shouldRetry) {
+          throw new RequestFailure(error, attempts.mayHaveCommitted ? "unknown" : "failed");
         }
       }
       await sleep(this.#clock, backoff.next(), signal).catch(() => {});
@@ -164,10 +169,13 @@ export class PostgresClient {
   }
 }
 
-/** An error proves that nothing was committed only if the session outlives it. */
+/**
+ * Sends statements and a COMMIT. An error proves that nothing was committed only if the session
+ * survives it.
+ */
 async function commit(
   connection: Connection,
-  tries: Tries,
+  attempts: Attempts,
   opening: readonly Statement[],
   statements: readonly Statement[],
 ): Promise<Result[]> {
@@ -175,7 +183,7 @@ async function commit(
     return await connection.send([...opening, ...statements, COMMIT], opening.length);
   } catch (error) {
     await rollBack(connection);
-    tries.mayHaveCommitted ||= !connection.isOpen;
+    attempts.mayHaveCommitted ||= !connection.isOpen;
     throw error;
   }
 }

@@ -8,14 +8,20 @@ import { decoderOf, encodeValue, type Result, type Row, type Statement } from ".
 
 /** A large request gets more time, as if it travelled at 1 MB/s. */
 const BYTES_PER_MS = 1_000;
-/** So many bytes show that a long answer is arriving. Fewer may come before a statement hangs. */
+/**
+ * This many bytes show that a long answer is arriving. A few may also come before a statement
+ * hangs.
+ */
 const PROGRESS_BYTES = 4_096;
 /** How long the server may take to close its side. */
 const GOODBYE_MS = 500;
-/** These take their snapshot when they run. A query takes it when it gets its values. */
+/**
+ * Statements whose values can be sent early. They take their snapshot when they run, whereas a
+ * query takes it when it gets its values.
+ */
 const CHANGE = /^\s*(?:WITH\s+\w+\s+AS\s*\(\s*)?(?:INSERT|UPDATE|DELETE)\b/;
 
-/** It runs one request at a time. It keeps no state on the server, which PgBouncer would mix up. */
+/** Runs one request at a time. It keeps no state on the server, which PgBouncer would mix up. */
 export class Connection {
   readonly server: Server;
   readonly #driver: Driver;
@@ -31,8 +37,12 @@ export class Connection {
     this.#clock = clock;
     this.#timeoutMs = timeoutMs;
     driver.on("error", () => this.destroy());
-    driver.on("end", () => this.#isOpen = false);
-    driver.connection.stream.on("data", ({ length }) => this.#receivedBytes += length);
+    driver.on("end", () => {
+      this.#isOpen = false;
+    });
+    driver.connection.stream.on("data", ({ length }) => {
+      this.#receivedBytes += length;
+    });
   }
 
   /** Logs in, within `requestTimeoutMs`. */
@@ -45,9 +55,11 @@ export class Connection {
     await loadDriver();
     signal.throwIfAborted();
     const ended = Promise.withResolvers<never>();
-    let [dialling, reason]: [Driver?, unknown?] = [];
+    let dialling: Driver | undefined;
+    let reason: unknown;
     const end = (why: unknown) => {
-      ended.reject(reason = why);
+      reason = why;
+      ended.reject(why);
       dialling?.connection.stream.destroy();
     };
     const onAbort = () => end(signal.reason);
@@ -74,9 +86,11 @@ export class Connection {
   }
 
   /**
-   * Runs statements in order, up to the first that fails. Silence ends the connection.
+   * Runs statements in order, up to the first that fails. If the server is silent, the connection
+   * ends.
    *
-   * @param bindAt The index of the statement before which the values of all later changes are sent.
+   * @param bindAt The values of all changing statements from this index on are sent before that
+   * statement runs.
    */
   send(statements: readonly Statement[], bindAt: number = Infinity): Promise<Result[]> {
     const { promise, resolve, reject } = Promise.withResolvers<Result[]>();
@@ -94,7 +108,8 @@ export class Connection {
     const watch = (ms: number, before = this.#receivedBytes): Timer =>
       this.#clock.setTimer(() => {
         if (this.#receivedBytes - before >= PROGRESS_BYTES) {
-          return void (timer = watch(this.#timeoutMs));
+          timer = watch(this.#timeoutMs);
+          return;
         }
         reject(silence(this.#timeoutMs));
         this.destroy();
@@ -123,13 +138,13 @@ export class Connection {
     return promise.finally(() => timer.cancel());
   }
 
-  /** Ends it at once. The server undoes what was not committed. */
+  /** Ends the connection at once. The server rolls back what was not committed. */
   destroy(): void {
     this.#isOpen = false;
     this.#driver.connection.stream.destroy();
   }
 
-  /** Says goodbye, so that the server logs no complaint. */
+  /** Closes the connection properly, so that the server logs no error. */
   async close(): Promise<void> {
     if (this.#isOpen) await endsWithin(this.#clock, this.#driver.end(), GOODBYE_MS);
     this.destroy();
@@ -137,10 +152,11 @@ export class Connection {
 }
 
 /**
- * The statements have no names, and one Sync ends them all.
+ * Writes the messages of a request. The statements are unnamed, and one Sync ends them all.
  *
- * No timeout of the server runs while it reads a request. So the large part, the values, comes before
- * the first row is locked: a node that freezes or vanishes while it sends must not block others.
+ * No timeout of the server runs while it reads a request. So the large part, the values, is sent
+ * before the first row is locked: a node that freezes or vanishes while it sends must not block
+ * others.
  */
 function write(
   wire: Wire,
@@ -151,7 +167,10 @@ function write(
     const isEarly = index >= bindAt && values.length > 0 && CHANGE.test(text);
     return { text, values, portal: isEarly ? `p${index}` : "" };
   });
-  const bind = (message: typeof all[number]) => (wire.parse(message), wire.bind(message));
+  const bind = (message: typeof all[number]) => {
+    wire.parse(message);
+    wire.bind(message);
+  };
   wire.stream.cork();
   for (const [index, message] of all.entries()) {
     const { portal } = message;

@@ -1,5 +1,5 @@
 /**
- * The driver, node-postgres: it is loaded here, and logs in with the TLS modes of libpq.
+ * Loads the driver, node-postgres, and logs in with the TLS modes of libpq.
  *
  * The driver's own reading of `sslmode` differs from libpq's, for which providers write their URLs.
  *
@@ -12,7 +12,7 @@ import { LateModule } from "../world/late_module.ts";
 import { codeOf, Problem } from "./failure.ts";
 import type { Pem, PoolOptions, Server, TlsSettings } from "./options.ts";
 
-/** What is used of the driver's socket and its messages. */
+/** The parts of the driver's socket and protocol that are used here. */
 export interface Wire {
   readonly stream: {
     cork(): void;
@@ -38,7 +38,7 @@ export interface Submittable {
   handleError(error: Error): void;
 }
 
-/** What is used of the driver's `Client`. */
+/** The parts of the driver's `Client` that are used here. */
 export interface Driver {
   readonly connection: Wire;
   connect(): Promise<unknown>;
@@ -50,10 +50,12 @@ export interface Driver {
 // @ts-ignore -- the package has no types
 const library: LateModule<unknown> = new LateModule(() => import("pg"));
 
+/** The idle time before TCP sends keep-alive probes. */
 const KEEP_ALIVE_MS = 30_000;
+/** The login mechanism with channel binding. */
 const BOUND_LOGIN = "SCRAM-SHA-256-PLUS";
 
-/** Loads the driver. A login that is timed should not include this. */
+/** Loads the driver. Call it before a login's timeout starts. */
 export async function loadDriver(): Promise<new (config: object) => Driver> {
   try {
     return Object(await library.load()).Client;
@@ -103,14 +105,16 @@ async function dial(
 ): Promise<Driver> {
   const { user, password, database, tls: { channelBinding, negotiation } } = options;
   const mustBind = channelBinding === "require";
-  let [offersBinding, hasProvedItself] = [false, false];
+  let offersBinding = false;
+  let hasProvedItself = false;
   const unbound = () =>
     new Problem("final", 'offers no login with channel binding, change "channel_binding"');
+  const passwordIfBound = () => offersBinding ? password : Promise.reject(unbound());
   const driver = new (await loadDriver())({
     ...server,
     user,
     database,
-    password: mustBind ? () => offersBinding ? password : Promise.reject(unbound()) : password,
+    password: mustBind ? passwordIfBound : password,
     ssl,
     sslnegotiation: ssl ? negotiation : "postgres",
     enableChannelBinding: ssl !== false && channelBinding !== "disable",
@@ -123,7 +127,9 @@ async function dial(
   driver.connection.prependListener("authenticationSASL", ({ mechanisms }) => {
     offersBinding = ssl !== false && mechanisms?.includes(BOUND_LOGIN) === true;
   });
-  driver.connection.prependListener("authenticationSASLFinal", () => hasProvedItself = true);
+  driver.connection.prependListener("authenticationSASLFinal", () => {
+    hasProvedItself = true;
+  });
   onDial(driver);
   try {
     await driver.connect();
@@ -139,7 +145,7 @@ async function dial(
 async function tlsOptionsOf(settings: TlsSettings): Promise<object> {
   const { mode, passphrase } = settings;
   const [ca, cert, key] = await Promise.all([settings.ca, settings.cert, settings.key].map(textOf));
-  // The runtime would trust its own authorities instead, in most modes for any host name.
+  // With an invalid `ca`, the runtime would trust its own authorities, in most modes for any host.
   if (ca !== undefined && !ca.includes("CERTIFICATE-----")) {
     throw new Problem(
       "final",
@@ -156,7 +162,9 @@ async function tlsOptionsOf(settings: TlsSettings): Promise<object> {
   };
 }
 
-/** Files are read for each connection, since certificates are renewed. */
+/**
+ * Returns the text of a PEM. A file is read for each connection, since certificates get renewed.
+ */
 async function textOf(pem: Pem | undefined): Promise<string | undefined> {
   if (pem === undefined || "text" in pem) return pem?.text;
   return await readFile(pem.path, "utf8").catch((error) => {

@@ -1,4 +1,4 @@
-/** Translates what goes wrong with PostgreSQL: what it is, what to do, and whether to try again. */
+/** Explains failures of PostgreSQL: what went wrong, what to do, and whether to retry. */
 
 import { asError, type ErrorKind, PulsingRuntimeError } from "../errors.ts";
 import { escapeControls } from "../world/text_escaping.ts";
@@ -13,13 +13,15 @@ export interface PostgresFailure {
 }
 
 /**
- * - `"passing"`: it usually ends within seconds, so the request is repeated.
+ * How a failure is expected to end.
+ *
+ * - `"passing"`: it usually ends within seconds, so the request is retried.
  * - `"lasting"`: somebody has to act, and then the same request works.
  * - `"final"`: the options or the database are wrong.
  */
 type Course = "passing" | "lasting" | "final";
 
-/** A failure that is found on this side. Its message continues "PostgreSQL at … ". */
+/** A failure that the client itself detects. Its message continues "PostgreSQL at … ". */
 export class Problem extends Error {
   readonly course: Course;
 
@@ -40,12 +42,16 @@ export class RequestFailure extends Error {
   }
 }
 
+/** The problem of a server that is a standby. */
 export const STANDBY = "is a read-only standby, point the URL at the primary";
 const CROWDED =
   /^53300|^08P01 .*(?:no more connections|max_client_conn|too many|slots are reserved)/;
 const MANUAL = "see docs/postgres.md";
 
-/** Matched against the SQLSTATE or the code of the system, a blank, and the message. */
+/**
+ * Known failures. A pattern is matched against the SQLSTATE or system code, a space, and the
+ * message.
+ */
 const CAUSES: readonly (readonly [RegExp, Course, string])[] = [
   [/--allow-/, "final", "is out of reach, give Deno --allow-net and --allow-env"],
   [/^53100|No space left on device/, "lasting", "has a full disk, free some space"],
@@ -56,7 +62,8 @@ const CAUSES: readonly (readonly [RegExp, Course, string])[] = [
   ],
   [/^53/, "lasting", "is out of resources"],
   [/^25006/, "passing", "is read-only, point the URL at a primary that takes writes"],
-  // A standby refuses serializable transactions and unlogged tables before it can be asked what it is.
+  // A standby refuses serializable transactions and unlogged tables before the check for standbys
+  // runs.
   [/^0A000 .*(?:hot standby|during recovery)/, "passing", STANDBY],
   [/^57014/, "lasting", 'has cancelled a statement, check its "statement_timeout"'],
   [
@@ -104,7 +111,7 @@ const CAUSES: readonly (readonly [RegExp, Course, string])[] = [
   ],
 ];
 
-/** Whether the same request is worth repeating at once. */
+/** Whether a failure is transient, so that the same request is worth retrying at once. */
 export function isPassing(thrown: unknown): boolean {
   return diagnose(thrown).course === "passing";
 }

@@ -1,5 +1,5 @@
 /**
- * The names and keys of users in the database.
+ * How the names and keys that users choose are stored in the database.
  *
  * They are stored as `bytea`. A `text` cannot hold NUL or a lone surrogate, and its order and its
  * characters depend on how the database was made.
@@ -22,7 +22,8 @@ export function bytesOfName(name: string): Uint8Array {
 
 /** The reverse of {@link bytesOfName}. */
 export function nameOfBytes(bytes: Uint8Array): string {
-  let [name, from] = ["", 0];
+  let name = "";
+  let from = 0;
   for (let at = bytes.indexOf(0xed); at !== -1; at = bytes.indexOf(0xed, at + 1)) {
     const [second = 0, third = 0] = bytes.subarray(at + 1, at + 3);
     if (second < 0xa0) continue;

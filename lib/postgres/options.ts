@@ -41,7 +41,7 @@ const TLS_OPTIONS = { ca: PEM, cert: PEM, key: PEM };
 
 const SSL_MODE = oneOf("disable", "allow", "prefer", "require", "verify-ca", "verify-full");
 
-/** The keywords of libpq that are understood, and the variable that stands in for each. */
+/** The supported keywords of libpq, and the environment variable for each. */
 const VARIABLES = {
   host: "PGHOST",
   port: "PGPORT",
@@ -59,8 +59,12 @@ const VARIABLES = {
   channel_binding: "PGCHANNELBINDING",
 };
 
-/** Providers add parameters for other clients, which are ignored. These must not be. */
+/**
+ * Parameters about security. Unknown parameters are usually meant for other clients and are
+ * ignored, but these are refused.
+ */
 const PROTECTING = /ssl|tls|^require|encrypt|^channel/i;
+/** Unsupported parameters that would select another server. They are refused too. */
 const REDIRECTING = ["hostaddr", "service"];
 
 /** What JDBC, node-postgres and others write in `ssl` or `sslmode`, and libpq's mode for it. */
@@ -90,7 +94,7 @@ export interface TlsSettings {
   readonly channelBinding: "disable" | "prefer" | "require";
 }
 
-/** All that decides about connections. Storages of a node that agree on it share a pool. */
+/** The options that affect connections. Storages of a node that agree on them share a pool. */
 export interface PoolOptions {
   /** They are tried in turn, until one is the primary. */
   readonly servers: readonly Server[];
@@ -108,14 +112,14 @@ export interface PoolOptions {
 
 /** The checked options, with their defaults. */
 export interface PostgresOptions {
-  /** It has the password: keep it out of logs and errors. */
+  /** Includes the password: keep it out of logs and errors. */
   readonly pool: PoolOptions;
   /** `host:port/database`, for logs and errors. */
   readonly address: string;
   /** The name of the schema in quotes, ready for SQL. */
   readonly schema: string;
   readonly schemaName: string;
-  /** How long to repeat a request while the server is unavailable. */
+  /** How long to retry a request while the server is unavailable. */
   readonly retryForMs: number;
 }
 
@@ -172,7 +176,8 @@ function knownSettingsIn(url: string): Map<string, string> {
 }
 
 function serversOf(setting: Setting): Server[] {
-  const [hosts, ports] = [(setting("host") ?? "").split(","), (setting("port") ?? "").split(",")];
+  const hosts = (setting("host") ?? "").split(",");
+  const ports = (setting("port") ?? "").split(",");
   return hosts.map((host, index) => {
     const port = Number(ports[ports.length === 1 ? 0 : index] || 5432);
     return {
@@ -184,10 +189,13 @@ function serversOf(setting: Setting): Server[] {
 
 function tlsOf(setting: Setting, given: object | undefined): TlsSettings {
   const own = readOptions(`"tls" of ${WHAT}`, given, TLS_OPTIONS);
-  const pem = (text?: string, path?: string) => text ? { text } : path ? { path } : undefined;
+  const pem = (text?: string, path?: string): Pem | undefined => {
+    if (text) return { text };
+    return path ? { path } : undefined;
+  };
   const isSystem = setting("sslrootcert") === "system";
   const ca = pem(own.ca, isSystem ? undefined : setting("sslrootcert"));
-  // Also without `ca`, which may come from a variable that is not set.
+  // The option `tls` means "verify-full" even without `ca`, which may come from an unset variable.
   const usual = isSystem || given ? "verify-full" : "prefer";
   const mode = checkOption(WHAT, "sslmode", setting("sslmode") ?? usual, secret(SSL_MODE));
   if (ca === undefined && (mode === "verify-ca" || isSystem && mode !== "verify-full")) {

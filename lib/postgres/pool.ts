@@ -16,14 +16,14 @@ export interface PostgresNode {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** After the server has refused a connection as one too many, the pool does not grow for so long. */
+/** How long the pool does not grow after the server has refused a connection as one too many. */
 const CROWDED_MS = 5_000;
 
 const pools = new Map<string, Pool>();
 
-/** It connects on demand, up to `maxConnections`. Further requests wait in order. */
+/** Connects on demand, up to `maxConnections`. Further requests wait in order. */
 export class Pool {
-  /** Whether a server has ever let it in. Until then, the options may simply be wrong. */
+  /** Whether any connection has ever succeeded. Until then, the options may simply be wrong. */
   hasConnected = false;
   readonly #key: string;
   readonly #options: PoolOptions;
@@ -38,7 +38,8 @@ export class Pool {
   #crowded = { limit: 0, until: -Infinity };
   #users = 0;
   #serverIndex = 0;
-  #isOut = false;
+  /** Whether an outage was logged and has not ended. */
+  #isInOutage = false;
 
   /** Use {@link Pool.join}. */
   constructor(key: string, { pool, address }: PostgresOptions, node: PostgresNode) {
@@ -48,7 +49,7 @@ export class Pool {
     this.#node = node;
   }
 
-  /** The pool of a node for these options. Each call needs one `leave`. */
+  /** Returns the pool of a node for these options. Each call needs one `leave`. */
   static join(options: PostgresOptions, node: PostgresNode): Pool {
     const key = JSON.stringify([node.nodeId, options.pool]);
     const pool = pools.get(key) ?? new Pool(key, options, node);
@@ -57,7 +58,7 @@ export class Pool {
     return pool;
   }
 
-  /** Lends a connection. Unless it is destroyed, `work` must leave it outside of a transaction. */
+  /** Lends a connection to `work`, which must either destroy it or leave no transaction open. */
   async use<T>(work: (connection: Connection) => Promise<T>): Promise<T> {
     if (this.#waiting.size > 0 || this.#busy >= this.#limit()) await this.#turn();
     else this.#busy++;
@@ -65,10 +66,10 @@ export class Pool {
     try {
       connection = this.#takeIdle() ?? await this.#connect();
       const result = await work(connection);
-      if (this.#isOut) {
+      if (this.#isInOutage) {
         this.#node.logger.info("connected to PostgreSQL again", { address: this.#address });
       }
-      this.#isOut = false;
+      this.#isInOutage = false;
       return result;
     } catch (error) {
       if (connection?.isOpen !== true) this.#noteLoss(error, connection);
@@ -83,9 +84,10 @@ export class Pool {
     }
   }
 
-  /** The last user closes the connections. Requests that still run then fail. */
+  /** Leaves the pool. The last user closes the connections, which fails requests that still run. */
   async leave(): Promise<void> {
-    if (--this.#users > 0) return;
+    this.#users--;
+    if (this.#users > 0) return;
     pools.delete(this.#key);
     this.#closed.abort(closed());
     await Promise.all([...this.#connections].map((connection) => connection.close()));
@@ -155,19 +157,19 @@ export class Pool {
       return;
     }
     if (lost !== undefined) {
-      // The others have probably met the same fate, and each would take its time to show it.
+      // The idle connections are probably lost too, and each would need a timeout to show it.
       for (const connection of this.#idle) connection.destroy();
       const { servers } = this.#options;
       this.#serverIndex = (servers.indexOf(lost.server) + 1) % servers.length;
     }
-    if (this.#isOut) return;
-    this.#isOut = true;
+    if (this.#isInOutage) return;
+    this.#isInOutage = true;
     const { address, state: reason } = postgresFailure(this.#address, error);
     this.#node.logger.warn("no connection to PostgreSQL", { address, reason });
   }
 }
 
-/** Ends the requests of a storage that is closed. */
+/** The error for the requests of a storage that is closed. */
 export function closed(): Problem {
   return new Problem("lasting", "is no longer used here, the storage was closed");
 }

@@ -11,7 +11,9 @@ export type Value = Scalar | readonly Scalar[];
 /** One SQL statement. Texts of users go into its values as bytes, with `bytesOfName`. */
 export type Statement = readonly [sql: string, ...values: Value[]];
 
-/** By column. Numbers are numbers, `bytea` is a `Uint8Array`, and other types are their text. */
+/**
+ * A row, by column name. Numbers are numbers, `bytea` is a `Uint8Array`, and other types are text.
+ */
 export type Row = Readonly<Record<string, string | number | boolean | Uint8Array | null>>;
 
 /** What a statement has returned. */
@@ -21,7 +23,10 @@ export interface Result {
   readonly count: number;
 }
 
-const [BOOL, BYTEA] = [16, 17];
+/** The id of the type `bool`. */
+const BOOL = 16;
+/** The id of the type `bytea`. */
+const BYTEA = 17;
 /** The ids of `int8`, `int2`, `int4`, `float4`, `float8` and `numeric`. */
 const NUMBERS = [20, 21, 23, 700, 701, 1700];
 
@@ -43,7 +48,10 @@ export function decoderOf(type: number): (text: string) => Row[string] {
   return NUMBERS.includes(type) ? Number : String;
 }
 
-/** As text, an array would take twice the bytes, and both sides would have to convert them. */
+/**
+ * Encodes a `bytea[]` in binary. As text it would take twice the bytes, and a conversion on both
+ * sides.
+ */
 function byteaArray(list: readonly Scalar[]): Uint8Array {
   const items = list.map((one) => one instanceof Uint8Array ? one : undefined);
   const bytes = new Uint8Array(items.reduce((sum, one) => sum + 4 + (one?.length ?? 0), 20));

@@ -25,7 +25,7 @@ const FIND = `SELECT c.oid IS NOT NULL AS "hasVersions" FROM pg_namespace n
 /**
  * Brings the tables to their newest version. Several nodes may do that at once.
  *
- * If they have it already, it only reads, so the role needs no right to create anything.
+ * If they are up to date, this only reads, so the role needs no privilege to create anything.
  */
 export async function ensureTables(client: PostgresClient, tables: Tables): Promise<void> {
   const { options } = client;
@@ -54,7 +54,8 @@ async function missing(
   tables: Tables,
   read: (statement: Statement) => Promise<readonly Row[]>,
 ): Promise<Statement[]> {
-  const [versions, table] = [tables.versions(schema), `${schema}.table_versions`];
+  const versions = tables.versions(schema);
+  const table = `${schema}.table_versions`;
   const [found] = await read([FIND, bytesOfName(schemaName)]);
   const [row] = found?.["hasVersions"]
     ? await read([`SELECT version FROM ${table} WHERE part = $1`, tables.part])
@@ -66,7 +67,7 @@ async function missing(
       `only ${versions.length}, upgrade it`;
     throw new Problem("final", state);
   }
-  // "IF NOT EXISTS" would need the right to create, also for what exists.
+  // "IF NOT EXISTS" would need the privilege to create, even for what already exists.
   const sql = [
     ...(found ? [] : [`CREATE SCHEMA ${schema}`]),
     ...(found?.["hasVersions"]

@@ -1,5 +1,5 @@
 /**
- * Connection URLs, as libpq reads them. `URL` cannot: they may have several hosts, or none.
+ * Parses connection URLs as libpq does. `URL` cannot, because they may have several hosts or none.
  *
  * No error shows any part of a URL, since a password that is not encoded can end up in every part.
  *
@@ -26,7 +26,8 @@ export function settingsIn(url: string): Map<string, string> {
   });
   const parameters = query.split("&").filter((one) => one !== "").map((one) => cutAt(one, "="));
   if (parameters.some(([name]) => !/^[\w.-]+$/.test(name))) throw malformed();
-  const [host, port] = [places.map((one) => one.host).join(), places.map((one) => one.port).join()];
+  const host = places.map((one) => one.host).join();
+  const port = places.map((one) => one.port).join();
   const settings = [...Object.entries({ user, password, host, port, dbname }), ...parameters];
   return new Map(settings.filter(([, value]) => value !== "").map(([k, v]) => [k, decoded(v)]));
 }

@@ -1,8 +1,8 @@
 /**
- * Keeps writes away from the storage limit of an account, on servers that cannot refuse them safely.
+ * Keeps writes below the storage limit of an account, on servers that cannot refuse them safely.
  *
  * NATS 2.9 first replaces a subject's message, and then removes the new one if the account is over
- * its limit. That loses both. Other programs share the account, so a margin is all that can be kept.
+ * its limit. That loses both. Other programs share the account, so this can only keep a margin.
  *
  * @module
  */
@@ -18,7 +18,7 @@ import {
 } from "../../../nats/stream_size_limit.ts";
 import type { Clock } from "../../../world/clock.ts";
 
-/** The allowance of one node for one stream. */
+/** The bytes that one node may still write to one stream before it checks the account again. */
 export class AccountRoom {
   readonly #stream: NatsStream;
   readonly #clock: Clock;
@@ -32,24 +32,33 @@ export class AccountRoom {
     this.#numWriters = numWriters;
   }
 
-  /** Whether each message must be answered before the next one takes room. */
+  /** Whether messages must be sent one at a time, each after the answer to the previous one. */
   get needsTurns(): boolean {
     return this.#bytesLeft !== Infinity && !isCurrentServer(this.#stream.config);
   }
 
-  /** @throws The same error as the server's, if the account is nearly full. */
+  /**
+   * Reserves room for a message.
+   *
+   * @throws The same error as the server's, if the account is nearly full.
+   */
   async take(size: number, kind: MessageKind): Promise<void> {
     const { client, config } = this.#stream;
     if (isCurrentServer(config)) return;
     size *= config.num_replicas;
-    if ((this.#bytesLeft -= size) >= 0 && this.#clock.now() < this.#validUntil) return;
+    this.#bytesLeft -= size;
+    if (this.#bytesLeft >= 0 && this.#clock.now() < this.#validUntil) return;
     const account = await client.manager.getAccountInfo().catch((error) => {
       if (problemOf(error) !== "permission") throw error;
     });
     const tier = account?.tiers?.[config.num_replicas > 1 ? "R3" : "R1"] ?? account;
     this.#validUntil = tier === undefined ? Infinity : this.#clock.now() + ALLOWANCE_MS;
-    const [maxBytes, usedBytes] = [tier?.limits.max_storage ?? -1, tier?.storage ?? 0];
-    if (maxBytes <= 0) return void (this.#bytesLeft = Infinity);
+    const maxBytes = tier?.limits.max_storage ?? -1;
+    const usedBytes = tier?.storage ?? 0;
+    if (maxBytes <= 0) {
+      this.#bytesLeft = Infinity;
+      return;
+    }
     const admission = admit({ maxBytes, usedBytes, numWriters: this.#numWriters }, size, kind);
     this.#bytesLeft = admission.kind === "allowed" ? admission.bytesLeft : 0;
     if (admission.kind !== "full") return;

@@ -1,7 +1,7 @@
 /**
- * The changes of items that a record has decided, and that may not be in the stream of items yet.
+ * The backlog: committed changes of items that may not be in the stream of items yet.
  *
- * They travel in the message of the record, so a small commit is a single write:
+ * The backlog is stored in the message of the record, so a small commit is a single write:
  *
  * ```text
  * 1 byte    255
@@ -9,7 +9,7 @@
  * the rest  { record, backlog } in the codec of the wire
  * ```
  *
- * That is the layout of a record with the format 255, so a node before 0.2.0 asks for an update.
+ * This looks like a record of format 255, so a node before 0.2.0 refuses it and asks for an update.
  *
  * @module
  */
@@ -18,9 +18,11 @@ import { RecordCodec } from "../record_codec.ts";
 import type { ItemChange } from "../entity_storage.ts";
 import { checksumOf } from "../../../world/checksum.ts";
 
+/** The first byte of a message with a backlog. */
 const FORMAT = 255;
+/** The format byte and the checksum. */
 const HEAD_BYTES = 5;
-/** More than the encoding adds to the key and the bytes of a change. */
+/** An upper bound for what the encoding adds to the key and the bytes of a change. */
 const CHANGE_BYTES = 96;
 
 /** The changes of a large commit, in messages of their own. They are deleted once applied. */
@@ -30,12 +32,15 @@ export interface Spill {
   readonly parts: number;
 }
 
-/** What a record adds to the stream of items. */
+/** The changes that a reader must apply on top of the stream of items. */
 export interface Backlog {
   /** Older than `changes`. */
   readonly spill: Spill | undefined;
   readonly changes: readonly ItemChange[];
-  /** The stream of items must have come this far, or it lacks what has left the backlog. */
+  /**
+   * The sequence number that the stream of items must have reached. Below it, applied changes are
+   * missing.
+   */
   readonly applied: number;
 }
 
@@ -53,7 +58,10 @@ export function pack(record: Uint8Array, backlog: Backlog): Uint8Array {
   return bytes;
 }
 
-/** The reverse of {@link pack}. Any other message counts as a record, whose codec reports damage. */
+/**
+ * The reverse of {@link pack}. Any other message is returned as a record, whose codec detects
+ * damage.
+ */
 export function unpack(message: Uint8Array): { record: Uint8Array; backlog: Backlog } {
   const plain = { record: message, backlog: NO_BACKLOG };
   if (message[0] !== FORMAT || message.length <= HEAD_BYTES) return plain;
@@ -73,7 +81,11 @@ export function toParts(changes: readonly ItemChange[], partBytes: number): Uint
 /** The reverse of {@link toParts}. */
 export function fromParts(parts: readonly Uint8Array[]): readonly ItemChange[] {
   const bytes = new Uint8Array(parts.reduce((sum, { length }) => sum + length, 0));
-  parts.reduce((at, part) => (bytes.set(part, at), at + part.length), 0);
+  let offset = 0;
+  for (const part of parts) {
+    bytes.set(part, offset);
+    offset += part.length;
+  }
   return codec.decode(bytes) as ItemChange[]; // `toParts` wrote it
 }
 
@@ -87,7 +99,7 @@ export function sizeOf(changes: readonly ItemChange[]): number {
   return size;
 }
 
-/** Changes with the effect of two lists of them, one after the other. No item is in them twice. */
+/** Combines two lists of changes. An older change is left out if a newer one replaces it. */
 export function merge(
   older: readonly ItemChange[],
   newer: readonly ItemChange[],
@@ -96,8 +108,8 @@ export function merge(
   const touched = new Set(newer.flatMap((change) => "key" in change ? change.key : []));
   const removals = newer.filter((change) => !("key" in change));
   const isLeft = (old: ItemChange) => {
-    const rivals = "key" in old && touched.has(old.key) ? newer : removals;
-    return !rivals.some((change) => replaces(change, old));
+    const candidates = "key" in old && touched.has(old.key) ? newer : removals;
+    return !candidates.some((change) => replaces(change, old));
   };
   return [...older.filter(isLeft), ...newer];
 }

@@ -25,12 +25,12 @@ export const OPERATION_HEADER = "KV-Operation";
 /** In the marker of a deleted key: its items are those below this sequence number. */
 export const ITEMS_HEADER = "Pulsing-Items-Before";
 
-/** One stream of a class. The last message of each subject counts. */
+/** One stream of a class. Only the last message of each subject is valid. */
 export interface EntityStreamPlan extends StreamNeeds {
   readonly holds: "records" | "items";
   /** What all subjects begin with. */
   readonly root: string;
-  /** What a subject needs in front to reach the stream. Leaf nodes do not pass on `$KV.>`. */
+  /** The prefix that routes a subject to the stream. Leaf nodes do not forward `$KV.>`. */
   readonly route: string;
 }
 
@@ -92,13 +92,13 @@ export function flawOf(plan: EntityStreamPlan, config: StreamConfig): string | u
   return missing && `it needs ${missing}`;
 }
 
-/** Whether a message says that its key is gone. A server can write such markers too. */
+/** Whether a message is a marker, which says that its key is deleted. Servers write markers too. */
 export function isMarker(headers: MsgHdrs | undefined): boolean {
   return headers !== undefined &&
     (headers.has(OPERATION_HEADER) || headers.has("Nats-Marker-Reason"));
 }
 
-/** A text as a part of a subject. */
+/** Encodes a text as one token of a subject. */
 export function toToken(text: string): string {
   const base64 = btoa(String.fromCharCode(...new TextEncoder().encode(text)));
   return base64.replaceAll("+", "-").replaceAll("/", "_");

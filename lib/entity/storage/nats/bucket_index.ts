@@ -1,11 +1,12 @@
 /**
  * Which keys of a bucket have a record, and which have timers.
  *
- * NATS cannot change two keys at once, so a stored index could miss a timer after a crash. The time
- * is a header of the record instead, and each node follows the headers of the bucket.
+ * NATS cannot change two keys at once, so a stored index could miss a timer after a crash. Instead,
+ * the due time is a header of the record, and each node follows the headers of the bucket.
  *
- * The server counts and lists the markers of deleted keys like records, and they stay for good. So a
- * node remembers the deleted keys and the living ones, each up to a bound. Either set is enough.
+ * The markers of deleted keys are never removed, and the server counts and lists them like records.
+ * So a node remembers both the deleted and the existing keys, each up to a limit. Either set is
+ * enough to count and list the records.
  *
  * @module
  */
@@ -17,7 +18,10 @@ import { HeaderReader } from "./header_reader.ts";
 import { KeySample } from "./key_sample.ts";
 import { listSubjects } from "./subject_listing.ts";
 
-/** The unfinished deletes that a node remembers. Others are found when it reads the bucket again. */
+/**
+ * The most unfinished deletes that a node remembers. It finds the others when it rereads the
+ * bucket.
+ */
 const MAX_UNFINISHED = 4_096;
 
 /** The message that says that a key is deleted. */
@@ -27,7 +31,7 @@ export interface Marker {
   readonly itemsBefore: number;
 }
 
-/** The marker that a message is, if any. */
+/** Reads a marker from the headers of a message; `undefined` if the message is not one. */
 export function markerOf(sequence: number, headers: MsgHdrs | undefined): Marker | undefined {
   if (!isMarker(headers)) return undefined;
   return { sequence, itemsBefore: Number(headers?.get(ITEMS_HEADER)) };
@@ -46,7 +50,7 @@ export class BucketIndex {
   #reading: Promise<unknown> = Promise.resolve();
   #nextUpdate: Promise<void> | undefined = undefined;
 
-  /** @param maxKeys The bound of each of the two sets. */
+  /** @param maxKeys The most keys in each of the two sets. */
   constructor(stream: EntityStream, maxKeys?: number) {
     this.#stream = stream;
     this.#maxKeys = maxKeys;
@@ -58,15 +62,16 @@ export class BucketIndex {
     });
   }
 
-  /** Reads what is stored at the time of the call. */
+  /** Reads everything that was stored before this call. */
   update(): Promise<void> {
-    return this.#nextUpdate ??= this.#inTurn(async () => {
-      this.#nextUpdate = undefined; // too early for later callers
+    this.#nextUpdate ??= this.#inTurn(async () => {
+      this.#nextUpdate = undefined; // later callers need a read that starts after their call
       await this.#reader.update();
       if (!this.#living.isThin || this.#deleted.all) return;
       this.#reader.startOver();
       await this.#reader.update();
     });
+    return this.#nextUpdate;
   }
 
   /** The number of records after an update. With too many keys of both kinds, it is an estimate. */
@@ -81,7 +86,9 @@ export class BucketIndex {
   async keys(isWanted: (key: string) => boolean): Promise<string[]> {
     const { deleted, living } = await this.#inTurn(async () => {
       await this.#reader.catchUp();
-      const [deleted, living] = [this.#deleted.all, this.#living.all]; // copied, as they go on changing
+      // The result is a copy, because both sets keep changing.
+      const deleted = this.#deleted.all;
+      const living = this.#living.all;
       return deleted ? { deleted: new Set(deleted) } : { living: living && [...living] };
     });
     if (deleted === undefined) return living?.filter(isWanted) ?? await this.#scan(isWanted);
@@ -96,9 +103,12 @@ export class BucketIndex {
     return keys;
   }
 
-  /** Runs a read of a key, and forgets the key if there is no message. A purge leaves no trace. */
+  /**
+   * Runs a read of a key, and forgets the key if it has no message. Nothing else reveals a purge.
+   */
   async checking<T>(key: string, read: () => Promise<T | null>): Promise<T | null> {
-    const [seen, found] = [this.#reader.seen, await read()];
+    const { seen } = this.#reader;
+    const found = await read();
     if (found === null && seen === this.#reader.seen) this.#forget(key);
     return found;
   }
@@ -106,15 +116,18 @@ export class BucketIndex {
   async #scan(isWanted: (key: string) => boolean): Promise<string[]> {
     const keys = new Set<string>();
     await new HeaderReader(this.#stream, {
-      onMessage: (key, _, headers) =>
-        isWanted(key) && !isMarker(headers) ? keys.add(key) : keys.delete(key),
+      onMessage: (key, _, headers) => {
+        if (isWanted(key) && !isMarker(headers)) keys.add(key);
+        else keys.delete(key);
+      },
       onStartOver: () => keys.clear(),
     }).catchUp();
     return [...keys];
   }
 
   #note(key: string, sequence: number, headers: MsgHdrs | undefined): void {
-    const [dueAt, marker] = [headers?.get(DUE_HEADER), markerOf(sequence, headers)];
+    const dueAt = headers?.get(DUE_HEADER);
+    const marker = markerOf(sequence, headers);
     this.#forget(key);
     (marker ? this.#deleted : this.#living).add(key);
     if (dueAt) this.dueAt.set(key, Number(dueAt));

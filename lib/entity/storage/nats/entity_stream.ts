@@ -1,11 +1,13 @@
 /**
- * A stream that all nodes of a class write to, and in which the last message of a subject counts.
+ * A stream that all nodes of a class write to. Only the last message of each subject is valid.
  *
- * A replica on NATS 2.9.10 forgets in a restart how many messages it has refused. It stores some
- * messages again, and from then on numbers all of them differently than the other replicas do. A
- * delete names a number, and so removes another message there. On such servers nothing is deleted by
- * number. What is never used again is rolled up by an empty message, which stays. Replaced messages
- * stay until then: without their ids, a restart would store them again, over their successors.
+ * Replicas on NATS 2.9.10 can drift. After a restart, a replica has forgotten how many messages it
+ * refused. It stores some messages again, and from then on its sequence numbers differ from those
+ * of the other replicas. A delete by sequence number would remove the wrong message there.
+ *
+ * So on such servers nothing is deleted by number. A subject that is never used again is rolled up
+ * by an empty message, which stays. Replaced messages stay until that rollup: without their ids, a
+ * restart would store them again, over their successors.
  *
  * @module
  */
@@ -25,12 +27,18 @@ import { AccountRoom } from "./account_room.ts";
 import { configOf, type EntityStreamPlan, flawOf } from "./bucket.ts";
 import { requestSubjects } from "./subject_listing.ts";
 
-/** More than the headers and the server's framing add to a message, apart from its subject. */
+/**
+ * An upper bound for what headers and the server's framing add to a message, apart from its
+ * subject.
+ */
 const OVERHEAD_BYTES = 280;
 /** The nodes among which the spare room of a stream with a size limit is shared. */
 const MAX_WRITERS = 256;
-/** How often, and at which distance, a server is asked again that is behind a known message. */
-const [LAG_TRIES, LAG_PAUSE_MS] = [50, 100];
+/** How often a server is asked again when it lags behind a known message. */
+const LAG_TRIES = 50;
+/** The pause between those attempts. */
+const LAG_PAUSE_MS = 100;
+/** The header with which a message replaces all earlier ones of its subject. */
 const ROLLUP = { "Nats-Rollup": "sub" };
 
 /** A message that replaces the last one of its subject. */
@@ -45,7 +53,9 @@ export interface Write {
   readonly kind: MessageKind;
 }
 
-/** Its own methods repeat their requests while the servers are unavailable. The leader decides. */
+/**
+ * Its methods retry their requests while the servers are unavailable, and trust only the leader.
+ */
 export class EntityStream extends NatsStream<EntityStreamPlan> {
   readonly #opening: EntityOpening;
   readonly #space: StreamSizeLimit;
@@ -95,7 +105,9 @@ export class EntityStream extends NatsStream<EntityStreamPlan> {
     return stream;
   }
 
-  /** Whether replicas may number messages differently. Only a connected server can tell. */
+  /**
+   * Whether replicas may number messages differently. Waits for a connection to learn the version.
+   */
   async mayDrift(): Promise<boolean> {
     return this.config.num_replicas > 1 &&
       await this.run(() => Promise.resolve(this.client.mayBeOldCluster));
@@ -108,7 +120,9 @@ export class EntityStream extends NatsStream<EntityStreamPlan> {
     return Math.min(this.#direct.maxPayload(subject), limit) - OVERHEAD_BYTES - subject.length;
   }
 
-  /** The last message of a subject. A replica's counts only if the leader names the same one. */
+  /**
+   * Reads the last message of a subject. A replica's answer is used only if the leader confirms it.
+   */
   last(subject: string): Promise<StoredMsg | null> {
     const query = { last_by_subj: subject };
     return this.run(async () => {
@@ -123,7 +137,10 @@ export class EntityStream extends NatsStream<EntityStreamPlan> {
     });
   }
 
-  /** The first message that matches a filter, from a sequence number on. It may just have gone. */
+  /**
+   * Reads the first message that matches a filter, from a sequence number on. It may be deleted by
+   * now.
+   */
   next(filter: string, seq: number): Promise<StoredMsg | null> {
     const query = { seq, next_by_subj: filter };
     return this.run(async () =>
@@ -132,16 +149,19 @@ export class EntityStream extends NatsStream<EntityStreamPlan> {
     );
   }
 
-  /** Whether a subject's last message surely has a sequence number. Does not download it. */
+  /**
+   * Whether the last message of a subject certainly has this sequence number. Does not download it.
+   */
   async endsWith(subject: string, sequence: number): Promise<boolean> {
     return this.client.isConnected &&
       await this.#lastSequence(subject).then((last) => last === sequence, () => false);
   }
 
   /**
-   * Whether the stream has come as far as a sequence number.
+   * Whether the stream has reached a sequence number.
    *
-   * Around an election, a server that takes itself for the leader may be behind, so this waits.
+   * Around an election, a server that believes it is the leader may lag, so this retries for a
+   * while.
    */
   async reaches(sequence: number): Promise<boolean> {
     for (let tries = 0; tries < LAG_TRIES; tries++) {
@@ -154,9 +174,10 @@ export class EntityStream extends NatsStream<EntityStreamPlan> {
   }
 
   /**
-   * Whether a subject has no message on a server that has come as far as a sequence number.
+   * Whether a subject has no message, according to a server that has reached a sequence number.
    *
-   * One answer says both. Two could come from a former leader and from the new one.
+   * Both facts come from one answer. Two answers could come from a former leader and from the new
+   * one.
    */
   async lacks(subject: string, sequence: number): Promise<boolean> {
     const { subjects, lastSequence } = await this.run(() => requestSubjects(this, subject, 0));
@@ -166,7 +187,8 @@ export class EntityStream extends NatsStream<EntityStreamPlan> {
   /**
    * Stores a message if its subject still ends with `after`.
    *
-   * @returns Its sequence number; `"unsure"` if it was refused after a try that may have arrived.
+   * @returns Its sequence number; `"unsure"` if it was refused after an attempt that may have
+   * arrived.
    */
   async write(
     { subject, bytes, after, afterName, kind, headers }: Write,
@@ -186,7 +208,7 @@ export class EntityStream extends NatsStream<EntityStreamPlan> {
         throw error;
       });
       if (sequence !== undefined || afterInStream === undefined) return sequence;
-      // It may have been another subject that came first.
+      // The condition on the whole stream may have failed because of another subject. Then retry.
       if (((await this.last(subject))?.seq ?? 0) === after) throw notCurrent();
       return undefined;
     };
@@ -194,14 +216,17 @@ export class EntityStream extends NatsStream<EntityStreamPlan> {
     return sequence ?? (mayHaveArrived ? "unsure" : "refused");
   }
 
-  /** Like {@link EntityStream.write}, and removes what it replaces. An empty message goes too. */
+  /**
+   * Like {@link EntityStream.write}, but deletes the replaced message. An empty new one is deleted
+   * too.
+   */
   async replace(write: Write): Promise<number | undefined> {
     const { subject, bytes, after } = write;
     const sequence = await this.write(write);
     if (typeof sequence !== "number") return undefined;
     if (await this.mayDrift()) return sequence;
     if (after > 0) await this.run(() => this.deleteMessage(after));
-    // A crash may have left older messages. They go first, or one would become the last.
+    // A crash may have left older messages. They are deleted first, or one would become the last.
     if (bytes.length === 0) await this.remove(subject, sequence + 1);
     return sequence;
   }
@@ -210,7 +235,8 @@ export class EntityStream extends NatsStream<EntityStreamPlan> {
   async remove(filter: string, before?: number): Promise<void> {
     if (filter.endsWith(">") && await this.run(() => this.purgeIfSafe(filter, before))) return;
     const rollsUp = await this.mayDrift();
-    for (let from = 1; from < (before ?? Infinity);) {
+    let from = 1;
+    while (from < (before ?? Infinity)) {
       const found = await this.next(filter, from);
       if (found === null || found.seq >= (before ?? Infinity)) return;
       const { subject, seq, data } = found;
@@ -262,10 +288,11 @@ export class EntityStream extends NatsStream<EntityStreamPlan> {
   }
 
   /**
-   * The sequence number of a subject's last message, or 0; `undefined` if the leader does not tell.
+   * Returns the sequence number of a subject's last message, or 0; `undefined` if the leader does
+   * not say.
    *
-   * NATS has no read without the body. But it refuses a message that expects an impossible
-   * predecessor, and names the real one.
+   * NATS cannot read a message without its body. But it refuses a message that expects an
+   * impossible predecessor, and the refusal names the real one.
    */
   async #lastSequence(subject: string): Promise<number | undefined> {
     const expect = { lastSubjectSequence: Number.MAX_SAFE_INTEGER };
@@ -288,7 +315,7 @@ export class EntityStream extends NatsStream<EntityStreamPlan> {
   }
 
   #inTurn<T>(send: () => Promise<T>): Promise<T> {
-    // Without a connection, each message in the line would wait for a timeout of its own.
+    // Without a connection, each queued message would wait for a timeout of its own.
     const sent = this.#turn.then(() =>
       this.client.isConnected ? send() : Promise.reject(notCurrent())
     );

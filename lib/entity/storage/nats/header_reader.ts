@@ -12,20 +12,23 @@ import { notCurrent } from "../../../nats/stream.ts";
 import { fromToken } from "./bucket.ts";
 import type { EntityStream } from "./entity_stream.ts";
 
+/** The most messages in one fetch. */
 const BATCH = 4_096;
 /** The shortest wait that the client allows. */
 const FETCH_MS = 1_000;
 /** The server removes a consumer that was not used for this long. */
 const INACTIVE_MS = 60_000;
-/** A consumer is given up after this many updates without news. There is one each second. */
+/**
+ * A consumer is dropped after this many updates without new messages. There is one update a second.
+ */
 const MAX_IDLE_UPDATES = 30;
 /** How often a reader tries to catch up with the writers, or asks a silent server again. */
 const MAX_ROUNDS = 64;
 
-/** Learns what is read. */
+/** Receives what a reader reads. */
 export interface HeaderListener {
   onMessage(key: string, sequence: number, headers: MsgHdrs | undefined): void;
-  /** All that was read so far is void. */
+  /** The reader starts from the beginning, so everything read so far is invalid. */
   onStartOver(): void;
 }
 
@@ -49,7 +52,10 @@ export class HeaderReader {
     return this.#seen;
   }
 
-  /** Reads up to the present end. A key that is written meanwhile moves beyond it, and may be missed. */
+  /**
+   * Reads up to the current end. A key that is written meanwhile moves beyond it, and may be
+   * missed.
+   */
   update(): Promise<void> {
     return this.#stream.run(() => this.#update(1));
   }
@@ -81,30 +87,32 @@ export class HeaderReader {
       this.startOver();
     }
     this.#isAtEnd = this.#seen === end;
-    if (this.#seen < end) this.#idleUpdates = 0;
-    else if (++this.#idleUpdates >= MAX_IDLE_UPDATES) this.#consumer = undefined;
-    for (let silences = 0; this.#seen < end;) {
+    this.#idleUpdates = this.#seen < end ? 0 : this.#idleUpdates + 1;
+    if (this.#idleUpdates >= MAX_IDLE_UPDATES) this.#consumer = undefined;
+    let silences = 0;
+    while (this.#seen < end) {
       const kept = this.#consumer;
       try {
         this.#consumer ??= await this.#newConsumer();
-        // A kept consumer may have sent messages to a fetch that had ended.
+        // A reused consumer may have sent messages to a fetch that had already ended.
         if (!await this.#read(this.#consumer, end, minBatch) && kept === undefined) return;
       } catch (error) {
         // The server may only be busy. The next request shows whether it still has the consumer.
         if (asError(error).message === "heartbeats missed") {
           if (silences === 0) await this.#assertMayFetch();
-          if (++silences < MAX_ROUNDS) continue;
+          silences++;
+          if (silences < MAX_ROUNDS) continue;
           throw notCurrent();
         }
         this.#consumer = undefined;
         if (kept === undefined) throw error;
-        // Whatever took the consumer may have been a restore, after which numbers are used again.
+        // The consumer may have been lost in a restore, after which sequence numbers are reused.
         this.startOver();
       }
     }
   }
 
-  /** @returns Whether it is worth going on. */
+  /** Fetches one batch. Returns whether it has made progress. */
   async #read(consumer: Consumer, end: number, minBatch: number): Promise<boolean> {
     const { num_pending } = await consumer.info();
     const { subjects, root } = this.#stream.plan;
@@ -117,17 +125,23 @@ export class HeaderReader {
     const messages = await consumer.fetch({ max_messages, expires: FETCH_MS });
     let hasGap = false;
     for await (const { info, subject, headers } of messages) {
-      if ((hasGap = info.deliverySequence !== ++this.#delivered)) break;
+      this.#delivered++;
+      hasGap = info.deliverySequence !== this.#delivered;
+      if (hasGap) break;
       this.#seen = info.streamSequence;
       const key = fromToken(subject.slice(root.length));
       if (key !== undefined) this.#listener.onMessage(key, this.#seen, headers);
-      if ((this.#isAtEnd = info.pending === 0)) break;
+      this.#isAtEnd = info.pending === 0;
+      if (this.#isAtEnd) break;
     }
     if (hasGap || this.#seen === before) this.#consumer = undefined;
     return this.#seen > before;
   }
 
-  /** A fetch that is not permitted only stays silent. A request to the same place gets the refusal. */
+  /**
+   * Throws if fetching is not permitted. A fetch would get no answer, but a plain request is
+   * refused.
+   */
   async #assertMayFetch(): Promise<void> {
     const { client: { connection, jetstream }, plan } = this.#stream;
     const subject = `${jetstream.apiPrefix}.CONSUMER.MSG.NEXT.${plan.name}.none`;

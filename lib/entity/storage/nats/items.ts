@@ -1,20 +1,20 @@
 /**
  * The items of stored collections, one subject each, in a stream of their own.
  *
- * Only changes that a record has decided are applied here, so anybody may repeat them. What must not
- * happen is that a replaced writer, however late, puts an old item over a newer one. So a writer
+ * Only changes that a record has committed are applied here, so any node may apply them again. But
+ * a replaced writer, however late, must never put an old item over a newer one. So a writer
  *
  * 1. notes the sequence number of the item's message,
  * 2. confirms that its record is still the current one,
  * 3. writes on the condition that the sequence number is unchanged.
  *
- * A newer record can only come after step 2, and applying it changes the sequence number. "No
- * message" is no such number, since it comes again when a key of a map is deleted. So step 1 gives a
- * missing key an empty message first. An index of a list never comes again, and needs none. Most
- * indexes are new, so the first try for one leaves out steps 1 and 2, and expects no message.
+ * A newer record can only come after step 2, and applying it changes the sequence number. This does
+ * not work for "no message", because that state returns when a key of a map is deleted. So step 1
+ * first gives a missing key an empty message. A list needs none, because its indexes are never
+ * reused. Most indexes are new, so the first attempt skips steps 1 and 2 and expects no message.
  *
- * Writers delete the messages that they replace. A limit of one message per subject would not do:
- * a current server does not record such removals, so after a crash a deleted item would be back.
+ * Writers delete the messages that they replace. A limit of one message per subject would not work:
+ * a current server does not record such removals, so a deleted item would return after a crash.
  *
  * @module
  */
@@ -36,9 +36,9 @@ const REVISION_HEADER = "Pulsing-Revision";
 const GROUP = 256;
 /** Requests in flight for one call. With items of 1 MiB, their answers fit a server's buffer. */
 const PAGE = 32;
-/** How often an item is tried that others keep writing. */
+/** The most attempts for an item that others keep writing. */
 const MAX_ROUNDS = 16;
-/** In the place of a key: the spills of first records, with their keys after it. */
+/** The token under which the spills of first records are stored. The key follows it. */
 const FIRST = "~";
 /** A scan of a map keeps this many more keys than were asked for. */
 const SPARE_KEYS = 256;
@@ -46,10 +46,12 @@ const NO_BYTES = new Uint8Array();
 
 type KeyChange = Extract<ItemChange, { key: unknown }>;
 
-/** The record that has decided some changes. */
+/** The record that has committed some changes. */
 export interface Fence {
   readonly revision: number;
-  /** Whether it is still current. `least` is a revision of the key that is known to exist. */
+  /**
+   * Whether the record is still current. `least` is a revision of the key that is known to exist.
+   */
   holds(least: number): Promise<boolean>;
 }
 
@@ -79,7 +81,7 @@ export class Items {
     }
   }
 
-  /** Reads items as a record with this backlog shows them. */
+  /** Reads items, with the changes of a backlog on top. */
   async *read(key: string, query: ItemQuery, backlog: Backlog): AsyncGenerator<StoredItem> {
     const { collection } = query;
     const newer = new Map<number | string, Uint8Array>();
@@ -122,7 +124,7 @@ export class Items {
     return { ...NO_BACKLOG, applied };
   }
 
-  /** Changes collections that no record names. Nobody else writes them. */
+  /** Changes collections that no record refers to yet. They have no other writer. */
   async stage(key: string, changes: readonly ItemChange[]): Promise<void> {
     await this.#free(key, changes);
     const filled = new Set(changes.flatMap((one) => one.kind === "put" ? one.collection : []));
@@ -136,7 +138,7 @@ export class Items {
     }
   }
 
-  /** The spills for first records that were written before a time, once for each of their parts. */
+  /** Lists the spills of first records that were written before a time, once for each part. */
   async *firstSpills(before: number): AsyncGenerator<{ key: string; path: string }> {
     for await (const [, token = "", id] of olderThan(this.#stream, `${FIRST}.>`, before)) {
       const key = fromToken(token);
@@ -145,7 +147,7 @@ export class Items {
   }
 
   /**
-   * Stores changes where nobody finds them until a record has the resulting backlog.
+   * Stores changes in a spill. They are invisible until a record has the returned backlog.
    *
    * @param id Random.
    * @param revision The record that is to be replaced.
@@ -155,7 +157,8 @@ export class Items {
     changes: readonly ItemChange[],
     { id, revision }: { id: string; revision: number },
   ): Promise<Backlog> {
-    // No delete may ever come for a key without a record, so such spills lie where a sweep finds them.
+    // A key without a record may never be deleted, so its spills are stored where a sweep finds
+    // them.
     const path = `${revision === 0 ? FIRST : ""}.${id}`;
     const root = this.#spillRootOf(key, path);
     const parts = toParts(changes, this.#stream.roomIn(`${root}${Number.MAX_SAFE_INTEGER}`));
@@ -174,22 +177,25 @@ export class Items {
     return this.#stream.remove(`${this.#spillRootOf(key, path)}>`);
   }
 
-  /** Above the sequence numbers of all items that are stored now. */
+  /** Returns a sequence number above those of all items that are stored now. */
   async end(): Promise<number> {
     return (await this.#stream.run(() => this.#stream.info())).state.last_seq + 1;
   }
 
-  /** Removes all that a key had at some {@link Items.end}. What it has got since then stays. */
+  /** Removes the items that a key had at an earlier {@link Items.end}. Newer items stay. */
   removeAll(key: string, end: number): Promise<void> {
     return this.#stream.remove(`${this.#rootOf(key)}>`, end);
   }
 
-  /** Returns the message's own number. A server that is behind would name an earlier end. */
+  /**
+   * Writes one part of a spill and returns its sequence number. A lagging server's end would be too
+   * low.
+   */
   async #writePart(subject: string, bytes: Uint8Array): Promise<number> {
     const stream = this.#stream;
     const written = await stream.write({ subject, bytes, after: 0, kind: "content" });
     if (typeof written === "number") return written;
-    // Only a repetition of this very message can be refused.
+    // A refusal means that an earlier attempt has stored this very message.
     return await stream.run(async () =>
       (await stream.last(subject))?.seq ?? Promise.reject(notCurrent())
     );
@@ -210,7 +216,7 @@ export class Items {
     return merge(fromParts(parts), changes);
   }
 
-  /** Takes only the word of a server that has caught up for a missing message. */
+  /** Reads a subject. A missing message is believed only from a server that has caught up. */
   async #get(subject: string, applied: number): Promise<StoredMsg | null> {
     const stream = this.#stream;
     for (let round = 0; round < MAX_ROUNDS; round++) {
@@ -234,9 +240,11 @@ export class Items {
   }
 
   /**
-   * The keys to read, in runs. A scan of a map keeps only as many as the caller will take.
+   * Yields the keys to read, in runs. A scan of a map keeps only about as many as the caller will
+   * take.
    *
-   * Some may turn out to have no item. Each further scan keeps more, so there are few of them.
+   * Some keys may turn out to have no item. Each further scan keeps more keys, so few scans are
+   * needed.
    */
   async *#keysOf(
     key: string,
@@ -246,7 +254,8 @@ export class Items {
     if (query.kind === "entry") return yield [query.key];
     if (query.kind === "list") return yield range(query.from, query.to);
     const root = `${this.#rootOf(key)}${query.collection}.`;
-    for (let [after, limit] = [query.after, query.limit + SPARE_KEYS];; limit *= 16) {
+    let { after } = query;
+    for (let limit = query.limit + SPARE_KEYS;; limit *= 16) {
       const isWanted = isWithin(query.prefix, after);
       const inBacklog = new Set(newer.map(String));
       let keys = [...inBacklog].filter(isWanted);
@@ -264,18 +273,23 @@ export class Items {
     }
   }
 
-  /** @returns The highest sequence number that it wrote; `undefined` if the fence has given way. */
+  /**
+   * Writes changes in the three steps that the top of this file describes.
+   *
+   * @returns The highest sequence number that it wrote; `undefined` if the record was replaced.
+   */
   async #replace(
     key: string,
     page: readonly KeyChange[],
     fence: Fence,
   ): Promise<number | undefined> {
     let last = 0;
-    for (let [left, round] = [page, 0]; left.length > 0; round++) {
+    let left = page;
+    for (let round = 0; left.length > 0; round++) {
       if (round === MAX_ROUNDS) throw notCurrent();
       const seen = await Promise.all(left.map((change) => {
         const mayBeNew = round === 0 && typeof change.key === "number";
-        return mayBeNew ? { change, after: 0, revision: 0 } : this.#look(key, change);
+        return mayBeNew ? { change, after: 0, revision: 0 } : this.#readSequence(key, change);
       }));
       const isRisky = seen.some(({ after }) => after > 0);
       const least = Math.max(...seen.map(({ revision }) => revision));
@@ -290,7 +304,7 @@ export class Items {
     return last;
   }
 
-  async #look(
+  async #readSequence(
     key: string,
     change: KeyChange,
   ): Promise<{ change: KeyChange; after: number; revision: number }> {
@@ -331,8 +345,9 @@ export class Items {
         await this.staged.remove(key, change.collection);
       }
       if (change.kind !== "trim") continue;
-      // All that is below `from` was trimmed before, so the first group can go as a whole.
-      const [first, end] = [Math.floor(change.from / GROUP), Math.floor(change.to / GROUP)];
+      // Everything below `from` was trimmed earlier, so the first group can be removed as a whole.
+      const first = Math.floor(change.from / GROUP);
+      const end = Math.floor(change.to / GROUP);
       const filters = [
         ...range(first, end).map((group) => `${root}${group}.>`),
         ...range(Math.max(change.from, end * GROUP), change.to).map((at) => `${root}${end}.${at}`),
@@ -365,7 +380,7 @@ export function isWithin(prefix: string, after: string | undefined): (key: strin
   return (key) => key.startsWith(prefix) && (after === undefined || compareUtf8(key, after) > 0);
 }
 
-/** An item is never empty, so no bytes stand for none. */
+/** The message for a change. An item is never empty, so an empty message means "deleted". */
 function bytesOf(change: KeyChange): Uint8Array {
   return change.kind === "put" ? change.bytes : NO_BYTES;
 }
@@ -377,7 +392,8 @@ function* range(from: number, to: number): Generator<number> {
 function* pagesOf<T>(values: Iterable<T>, size: number): Generator<T[]> {
   let page: T[] = [];
   for (const value of values) {
-    if (page.push(value) < size) continue;
+    page.push(value);
+    if (page.length < size) continue;
     yield page;
     page = [];
   }

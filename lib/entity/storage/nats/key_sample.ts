@@ -1,5 +1,5 @@
 /**
- * A set of keys in bounded memory. Beyond its bound it keeps a sample, and estimates its size.
+ * A set of keys in bounded memory. Above its limit it keeps only a sample, and estimates its size.
  *
  * The hash of a key decides whether it is in the sample, so adding or deleting it twice does no harm.
  *
@@ -8,7 +8,9 @@
 
 import { checksumOf } from "../../../world/checksum.ts";
 
-/** A sample of at least half as many keys is off by about 1 %. */
+/**
+ * The limit of a set. A sample has at least half as many keys, which gives an error of about 1 %.
+ */
 export const MAX_SAMPLED_KEYS = 32_768;
 
 const encoder = new TextEncoder();
@@ -17,7 +19,7 @@ const encoder = new TextEncoder();
 export class KeySample {
   readonly #keys = new Set<string>();
   readonly #maxKeys: number;
-  /** The number of keys for which each one in the sample stands. */
+  /** How many keys each key in the sample represents. */
   #weight = 1;
 
   constructor(maxKeys: number = MAX_SAMPLED_KEYS) {
@@ -33,7 +35,7 @@ export class KeySample {
     return this.#keys.size * this.#weight;
   }
 
-  /** Whether so many keys have left that a new sample would be much better. */
+  /** Whether so many keys were deleted that a new sample would be much more accurate. */
   get isThin(): boolean {
     return this.#weight > 1 && this.#keys.size < this.#maxKeys / 8;
   }
@@ -51,7 +53,7 @@ export class KeySample {
 
   #isSampled(key: string): boolean {
     if (this.#weight === 1) return true;
-    // A CRC is linear, so its own bits could be the same for all keys of a pattern.
+    // A CRC is linear, so without mixing its top bits could be equal for all keys of a pattern.
     const hash = Math.imul(checksumOf([encoder.encode(key)]), 0x9e37_79b1) >>> 0;
     return hash < 2 ** 32 / this.#weight;
   }

@@ -1,5 +1,5 @@
 /**
- * The records of a class. The revision of one is its sequence number in the bucket's stream.
+ * The records of a class. The revision of a record is its sequence number in the bucket's stream.
  *
  * @module
  */
@@ -12,14 +12,17 @@ import { DUE_HEADER, ITEMS_HEADER, OPERATION_HEADER, toToken } from "./bucket.ts
 import { BucketIndex, type Marker, markerOf } from "./bucket_index.ts";
 import type { EntityStream } from "./entity_stream.ts";
 
-/** Identifies a write, so that its repetition can recognize it. */
+/** Identifies a write, so that a retry can recognize it. */
 const WRITE_HEADER = "Pulsing-Write";
-/** What is remembered about the keys that were used last. */
+/** The size of the cache of heads. */
 const MAX_KNOWN_BYTES = 32 * 1_048_576;
-/** What a remembered key costs, apart from its backlog. */
+/** The size of one cached head, apart from its key and its backlog. */
 const KEY_BYTES = 512;
 
-/** A node before 0.2.0 knows no markers. These bytes make it ask for an update. */
+/**
+ * The body of a marker. A node before 0.2.0 does not know markers, and this makes it ask for an
+ * update.
+ */
 const MARKER_BYTES = pack(new Uint8Array(), NO_BACKLOG);
 
 /** The last message of a key, without the bytes of its record. */
@@ -28,9 +31,10 @@ export interface Head {
   readonly revision: number;
   readonly marker?: Marker;
   /**
-   * The id of its write. Unlike the revision, that is the same on replicas that have drifted.
+   * The id of its write. Unlike the revision, it is the same on replicas that have drifted.
    *
-   * A record without a backlog has none: nodes before 0.2.0 may race to replace it, by its revision.
+   * A record without a backlog has none, because nodes before 0.2.0 may race to replace that
+   * record, and they identify it by its revision.
    */
   readonly writeId?: string | undefined;
   readonly size: number;
@@ -81,14 +85,14 @@ export class Records {
     return (await this.load(key, least)).head.revision;
   }
 
-  /** The head with a revision, if this node knows it; otherwise the current one. */
+  /** Returns the cached head if it has this revision, and otherwise loads the current one. */
   async head(key: string, revision: number): Promise<Head> {
     const known = this.#known.get(key);
     if (known?.revision === revision) return known;
     return revision === 0 ? NO_HEAD : (await this.load(key, revision)).head;
   }
 
-  /** @returns The new head; `undefined` if the key has another one than `old`. */
+  /** Stores a record. Returns the new head; `undefined` if the key's head is no longer `old`. */
   async replace(
     key: string,
     old: Head,
@@ -103,7 +107,9 @@ export class Records {
     return this.remember(key, backlog ? { ...head, writeId: written.writeId } : head);
   }
 
-  /** Replaces a message with a marker; `undefined` if the key has another one. */
+  /**
+   * Replaces the message `after` with a marker; `undefined` if that is no longer the last message.
+   */
   async mark(key: string, after: number, itemsBefore: number): Promise<Marker | undefined> {
     const headers = { [OPERATION_HEADER]: "DEL", [ITEMS_HEADER]: `${itemsBefore}` };
     const old = { ...NO_HEAD, revision: after, size: Infinity };
@@ -118,7 +124,7 @@ export class Records {
     return this.#known.get(key);
   }
 
-  /** Keeps a head, unless a later one is known. */
+  /** Caches a head, unless a later one is cached. */
   remember(key: string, head: Head): Head {
     const known = this.#known.get(key);
     if (known !== undefined && sequenceOf(known) > sequenceOf(head)) return head;
@@ -145,7 +151,8 @@ export class Records {
     bytes: Uint8Array,
     headers: Readonly<Record<string, string>>,
   ): Promise<{ revision: number; writeId: string } | undefined> {
-    const [writeId, after] = [randomId(this.#random), sequenceOf(old)];
+    const writeId = randomId(this.#random);
+    const after = sequenceOf(old);
     if (after > 0 && old.writeId === undefined && this.stream.client.mayBeOldCluster) {
       const known = this.#known.get(key) ?? NO_HEAD;
       const head = sequenceOf(known) === after ? known : (await this.load(key)).head;
@@ -169,7 +176,11 @@ export class Records {
     });
   }
 
-  /** A message that is older than a known one comes from a lagging server, a purge or a restore. */
+  /**
+   * Reads the last message of a key.
+   *
+   * If that is older than a known one, the server lags, or the stream was purged or restored.
+   */
   async #last(key: string, least: number): Promise<StoredMsg | null> {
     const read = () => this.index.checking(key, () => this.stream.last(this.subjectOf(key)));
     const known = Math.max(least, sequenceOf(this.#known.get(key) ?? NO_HEAD));

@@ -1,7 +1,7 @@
 /**
- * The message of each key that names the collections which an import has filled.
+ * Staging notes: one message for each key, which lists the collections that imports have filled.
  *
- * Listing all subjects of the key would take long.
+ * Without it, finding them would mean listing all subjects of the key, which is slow.
  *
  * @module
  */
@@ -12,9 +12,9 @@ import { fromToken, toToken } from "./bucket.ts";
 import type { EntityStream } from "./entity_stream.ts";
 import { listSubjects } from "./subject_listing.ts";
 
-/** Stands in the place of a collection. */
+/** The token that a note has in its subject in place of a collection. */
 const STAGED = "staged";
-/** How often a note is tried that others keep writing. */
+/** The most attempts for a note that others keep writing. */
 const MAX_ROUNDS = 16;
 
 /** The notes in the stream of items. */
@@ -29,7 +29,9 @@ export class StagedNotes {
     return idsIn(await this.#stream.last(this.#subjectOf(key)));
   }
 
-  /** Writes even if it has the ids already, since the time of the note shows that work goes on. */
+  /**
+   * Adds ids to a note. It always writes, because the note's time shows that the import is alive.
+   */
   add(key: string, ids: Set<string>): Promise<void> {
     return this.#change(key, (old) => old.union(ids), "content");
   }
@@ -53,10 +55,12 @@ export class StagedNotes {
     change: (ids: Set<string>) => Set<string>,
     kind: "content" | "marker",
   ): Promise<void> {
-    const [stream, subject] = [this.#stream, this.#subjectOf(key)];
+    const stream = this.#stream;
+    const subject = this.#subjectOf(key);
     for (let round = 0; round < MAX_ROUNDS; round++) {
       const found = await stream.last(subject);
-      const [old, after] = [new Set(idsIn(found)), found?.seq ?? 0];
+      const old = new Set(idsIn(found));
+      const after = found?.seq ?? 0;
       const ids = change(old);
       if (kind === "marker" && ids.size === old.size) return;
       const bytes = new TextEncoder().encode([...ids].join(" "));
@@ -70,7 +74,10 @@ export class StagedNotes {
   }
 }
 
-/** The tokens of the subjects that match a filter, and whose last message is old and not empty. */
+/**
+ * Yields the tokens of each matching subject whose last message is older than `before` and not
+ * empty.
+ */
 export async function* olderThan(
   stream: EntityStream,
   filter: string,

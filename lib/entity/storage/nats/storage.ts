@@ -1,17 +1,19 @@
 /**
  * The backend `"nats"`.
  *
- * NATS has no transaction over several subjects, so the conditional write of the record decides.
- * The record carries the latest changes of its items as a backlog. When that has grown, a commit
- * first applies it to the stream of items, which can be repeated. Changes that are too large for the
- * record are spilled before it, and are unreachable unless it is stored.
+ * NATS has no transactions across subjects, so the conditional write of the record is the commit.
+ * The record carries the latest changes of its items as a backlog. When the backlog has grown, a
+ * commit first applies it to the stream of items, which is idempotent. Changes that are too large
+ * for the record are written before it as a spill, which is unreachable until the record is stored.
  *
- * A delete writes a marker, removes the items, and notes that in a second marker. Any node that finds
- * the first one finishes that. The marker stays: after a crash, a current server finds replaced
- * messages in its files again, and without the marker the last of them would be the record.
+ * A delete writes a marker, removes the items, and then writes a second marker to record that. Any
+ * node that finds the first marker finishes the delete. The marker stays forever: after a crash, a
+ * current server finds replaced messages in its files again, and without the marker the last of
+ * them would become the record.
  *
- * A marker also fences an import of a key without a record. Its commit expects the message that the key
- * had before its first item, and a sweep writes a marker before it drops any.
+ * A marker also fences the import of a key without a record. The import's commit expects the
+ * message that the key had before its first item, and a sweep writes a marker before it drops any
+ * item.
  *
  * @module
  */
@@ -45,9 +47,9 @@ import { type Head, NO_HEAD, Records } from "./records.ts";
 const BACKLOG_BYTES = 8_192;
 /** The most that one commit adds to its record. More is spilled. */
 const MAX_INLINE_BYTES = 65_536;
-/** More than a backlog without changes adds to a record. */
+/** An upper bound for what an empty backlog adds to a record. */
 const PACKING_BYTES = 160;
-/** The markers that one look for timers cleans up. */
+/** The most unfinished deletes that one scan for timers finishes. */
 const MAX_SWEPT = 32;
 
 /** Connects, and creates the bucket of the class if there is none. */
@@ -69,9 +71,9 @@ class NatsStorage implements EntityStorage {
   readonly #opening: EntityOpening;
   readonly #client: NatsClient;
   readonly #records: Records;
-  /** A class without collections never creates their stream. */
+  /** The stream of items, opened on first use. A class without collections never creates it. */
   #opened: Promise<Items> | undefined = undefined;
-  /** Each marker is tried once. */
+  /** The markers whose delete this node has tried to finish. It tries each only once. */
   readonly #swept = new WeakSet<Marker>();
   /** For each key that is being imported: its head before the first item. */
   readonly #beforeImport = new Map<string, Head>();
@@ -158,7 +160,7 @@ class NatsStorage implements EntityStorage {
       const items = await this.#items();
       for await (const spill of items.firstSpills(before)) await this.#tidy(this.#settle(spill));
       const keys = await Array.fromAsync(items.staged.keys(before));
-      // If that is refused, another message has come, which fences as well.
+      // If the marker is refused, another message has arrived, and that fences the import too.
       for (const key of keys) await this.#fence(key, (await this.#records.load(key)).head);
       return keys;
     });
@@ -203,7 +205,10 @@ class NatsStorage implements EntityStorage {
     return this.#client.close();
   }
 
-  /** A key without a record may have a marker or none, and that can change meanwhile. */
+  /**
+   * Stores a record. For a key without a record, it retries if the key's marker has changed
+   * meanwhile.
+   */
   async #replace(
     key: string,
     old: Head,
@@ -219,7 +224,10 @@ class NatsStorage implements EntityStorage {
     }
   }
 
-  /** Each try has a spill of its own. So any later message of the key makes a spill safe to remove. */
+  /**
+   * One attempt. It has a spill of its own, which is safe to remove once the key has any later
+   * message.
+   */
   async #replaceOnce(
     key: string,
     old: Head,
@@ -228,7 +236,7 @@ class NatsStorage implements EntityStorage {
   ): Promise<Head | undefined> {
     const backlog = changes && await this.#nextBacklog(key, old, record.bytes, changes);
     if (changes !== undefined && backlog === undefined) return undefined;
-    // The record takes the place of the marker, which is the only trace of these items.
+    // The record replaces the marker, which is the only trace of the deleted items.
     if (old.marker !== undefined) await this.#removeItems(key, old.marker);
     const stored = await this.#records.replace(key, old, record, backlog);
     if (stored === undefined && backlog?.spill && backlog.spill !== old.backlog.spill) {
@@ -237,7 +245,10 @@ class NatsStorage implements EntityStorage {
     return stored;
   }
 
-  /** The backlog for the record that follows `old`; `undefined` if another one has done so. */
+  /**
+   * Builds the backlog of the record that replaces `old`; `undefined` if `old` was replaced
+   * already.
+   */
   async #nextBacklog(
     key: string,
     old: Head,
@@ -248,8 +259,10 @@ class NatsStorage implements EntityStorage {
     const free = records.stream.roomIn(records.subjectOf(key)) - record.length - PACKING_BYTES;
     const room = Math.max(0, Math.min(free, MAX_INLINE_BYTES));
     const changes = merge(old.backlog.changes, added);
-    // What frees room must not depend on the backlog, for which a full stream has none.
-    const limit = freesRoom(added) ? free : old.backlog.spill ? -1 : Math.min(room, BACKLOG_BYTES);
+    // An existing spill is applied first. But changes that free room must not depend on applying
+    // the backlog, which a full stream has no room for.
+    const usualLimit = old.backlog.spill ? -1 : Math.min(room, BACKLOG_BYTES);
+    const limit = freesRoom(added) ? free : usualLimit;
     if (sizeOf(changes) <= limit) return { ...old.backlog, changes };
     const left = await this.#apply(key, old);
     if (left === undefined) return undefined;
@@ -274,7 +287,10 @@ class NatsStorage implements EntityStorage {
     await Promise.all(sweeps.map((sweep) => this.#tidy(sweep)));
   }
 
-  /** Finishes a delete. It has a bound and a condition, so it spares a key that is used again. */
+  /**
+   * Finishes a delete. A key that is in use again is safe: only items below `itemsBefore` are
+   * removed, and the marker is replaced conditionally.
+   */
   async #sweep(key: string, marker: Marker): Promise<void> {
     if (marker.itemsBefore === 0) return;
     this.#swept.add(marker);
@@ -282,20 +298,24 @@ class NatsStorage implements EntityStorage {
     await this.#records.mark(key, marker.sequence, 0);
   }
 
-  /** Applies or removes the spill of a first record, whose writer has crashed or is frozen. */
+  /** Applies or removes the spill of a first record whose writer has crashed or is frozen. */
   async #settle({ key, path }: { key: string; path: string }): Promise<void> {
     const { head } = await this.#records.load(key);
-    if (head.backlog.spill?.path === path) return void await this.#apply(key, head);
-    if (await this.#fence(key, head)) await (await this.#items()).removeSpill(key, { path });
+    if (head.backlog.spill?.path === path) await this.#apply(key, head);
+    else if (await this.#fence(key, head)) await (await this.#items()).removeSpill(key, { path });
   }
 
-  /** Makes sure that no first record is written that was begun before; `false` if the head is old. */
+  /**
+   * Makes all started writes of a key's first record fail. Returns `false` if the head is outdated.
+   */
   async #fence(key: string, { revision, marker }: Head): Promise<boolean> {
     const { sequence = 0, itemsBefore = 0 } = marker ?? {};
     return revision > 0 || await this.#records.mark(key, sequence, itemsBefore) !== undefined;
   }
 
-  /** The head of a key after its delete is finished, since that replaces the marker. */
+  /**
+   * Returns the head of a key. It first finishes a pending delete, since that replaces the marker.
+   */
   async #settledHead(key: string): Promise<Head> {
     const { head } = await this.#records.load(key);
     if (!head.marker?.itemsBefore) return head;
@@ -313,10 +333,11 @@ class NatsStorage implements EntityStorage {
       const plan = planStream(this.#client.options, opening.name, "items");
       return new Items(await EntityStream.open(this.#client, plan, opening));
     };
-    return this.#opened ??= open().catch((error) => {
+    this.#opened ??= open().catch((error) => {
       this.#opened = undefined;
       throw error;
     });
+    return this.#opened;
   }
 
   async #hasItems(): Promise<boolean> {
@@ -330,7 +351,7 @@ class NatsStorage implements EntityStorage {
     );
   }
 
-  /** Waits for work that follows a decided write. Its failure loses nothing, and costs only room. */
+  /** Awaits cleanup after a committed write. A failure only wastes space, so it is logged once. */
   async #tidy(work: Promise<unknown>): Promise<void> {
     try {
       await work;

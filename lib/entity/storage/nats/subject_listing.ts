@@ -13,7 +13,7 @@ import { type NatsStream, notCurrent } from "../../../nats/stream.ts";
 /** The share of a page that the next one repeats. */
 const OVERLAP = 1 / 100;
 /** A page may take this many request timeouts: the server sorts all subjects for each one. */
-const LISTING_PATIENCE = 5;
+const LISTING_TIMEOUTS = 5;
 
 /** Some subjects from a position on, and how many there are in all. */
 export interface SubjectPage {
@@ -21,20 +21,24 @@ export interface SubjectPage {
   readonly total: number;
 }
 
-/** Pages with every subject that matches the filter throughout the listing, each of them once. */
+/** Yields, in pages and once each, every subject that matches the filter throughout the listing. */
 export function listSubjects(stream: NatsStream, filter: string): AsyncGenerator<string[]> {
   return joinPages((offset) => stream.run(() => requestSubjects(stream, filter, offset)));
 }
 
-/** Reads pages so that each begins at or before the end of those before it. */
+/** Reads overlapping pages. If a page starts after the end of the previous one, it steps back. */
 export async function* joinPages(
   read: (offset: number) => Promise<SubjectPage>,
 ): AsyncGenerator<string[]> {
-  for (let [offset, step, last] = [0, 1, ""];;) {
+  let offset = 0;
+  let step = 1;
+  let last = "";
+  while (true) {
     const { subjects, total } = await read(offset);
     const sorted = subjects.toSorted();
     if (offset > 0 && (sorted[0] === undefined || sorted[0] > last)) {
-      offset = Math.max(0, offset - (step *= 2));
+      step *= 2;
+      offset = Math.max(0, offset - step);
       continue;
     }
     const fresh = sorted.filter((subject) => subject > last);
@@ -55,7 +59,7 @@ export async function requestSubjects(
   const answer = await connection.request(
     `${manager.getOptions().apiPrefix}.STREAM.INFO.${plan.name}`,
     JSON.stringify({ subjects_filter: filter, offset }),
-    { timeout: options.jetstream.timeout * (/[*>]$/.test(filter) ? LISTING_PATIENCE : 1) },
+    { timeout: options.jetstream.timeout * (/[*>]$/.test(filter) ? LISTING_TIMEOUTS : 1) },
   );
   const { error, config, cluster, state, total = 0 } = answer.json<
     StreamInfo & { total?: number; error?: ConstructorParameters<typeof JetStreamApiError>[0] }

@@ -1,5 +1,5 @@
 /**
- * Commits a batch of writes, and finds out what became of each when something goes wrong.
+ * Commits a batch of writes, and determines the outcome of each after a failure.
  *
  * @module
  */
@@ -20,7 +20,8 @@ import {
 export type Outcome = number | undefined | RequestFailure;
 
 /**
- * Returns the outcome of each write. A row that another session keeps locked fails only its own.
+ * Returns the outcome of each write. A row that another session keeps locked fails only its own
+ * write.
  *
  * @param writeId Random, and new for each batch.
  * @param since When the first write began to wait.
@@ -52,12 +53,14 @@ export async function commitWrites(
 }
 
 /**
- * A write whose answer was lost is sent again. It cannot be stored twice, since its revision is then
- * no longer the expected one. That does not hold for the first write of a key, which another node may
- * have deleted meanwhile. So that one is only looked for.
+ * Commits writes in one transaction.
  *
- * If a second try does not succeed and the row is not from the first, another node may have written
- * after the first. To call that a refusal could run the call twice.
+ * A write whose answer was lost is sent again. It cannot be stored twice, because its revision is
+ * then no longer the expected one. That does not hold for the first write of a key, which another
+ * node may have deleted meanwhile. So a first write is not sent again, only looked up.
+ *
+ * If the retry does not succeed and the row is not from the first attempt, the outcome is unknown:
+ * another node may have written after that attempt. Reporting a refusal could run the call twice.
  */
 async function commitOnce(
   client: PostgresClient,

@@ -8,17 +8,28 @@ import { bytesOfName, nameOfBytes } from "../../../postgres/names.ts";
 import type { Statement } from "../../../postgres/statement.ts";
 import type { ItemQuery, StoredItem } from "../entity_storage.ts";
 
-/** A page ends at the first of these. Its last item may go beyond the bytes. */
-const [PAGE_ITEMS, PAGE_BYTES] = [512, 1_048_576];
-/** What one transaction frees at most, so that it ends well within the timeout of a request. */
-const [SWEPT_RANGES, SWEPT_ITEMS, SWEPT_BYTES] = [256, 4_096, 32 * 1_048_576];
+/** The most items in one page. */
+const PAGE_ITEMS = 512;
+/** The size at which a page is full. Its last item may exceed it. */
+const PAGE_BYTES = 1_048_576;
 
-/** The first byte of a stored key. */
-const [INDEX, TEXT] = [0, 1];
-/** No UTF-8 has this byte. */
+/**
+ * The most ranges of garbage in one sweep. A sweep must end well within the timeout of a request.
+ */
+const SWEPT_RANGES = 256;
+/** The most items that one sweep frees. */
+const SWEPT_ITEMS = 4_096;
+/** The bytes after which a sweep stops. */
+const SWEPT_BYTES = 32 * 1_048_576;
+
+/** The first byte of a stored index of a list. */
+const INDEX = 0;
+/** The first byte of a stored key of a map. */
+const TEXT = 1;
+/** Above all texts: UTF-8 never has this byte. */
 const LAST = 0xff;
 
-/** The keys from `low` up to, but without, `high`. */
+/** The keys from `low` up to, but excluding, `high`. */
 export interface KeyRange {
   readonly low: Uint8Array;
   readonly high: Uint8Array;
@@ -36,7 +47,7 @@ export interface ItemRow {
   readonly bytes: Uint8Array;
 }
 
-/** The key of an item as it is stored. The bytes have the order of the keys. */
+/** Encodes the key of an item. The bytes sort in the same order as the keys. */
 export function itemKey(key: number | string): Uint8Array {
   if (typeof key === "string") return Uint8Array.of(TEXT, ...bytesOfName(key));
   const bytes = new Uint8Array(9).fill(INDEX);
@@ -44,13 +55,16 @@ export function itemKey(key: number | string): Uint8Array {
   return bytes;
 }
 
-/** The texts that begin with `prefix` and come after `after`, for one way to store them. */
+/**
+ * The range of the texts that begin with `prefix` and come after `after`, as `encode` stores them.
+ */
 export function textRange(
   encode: (text: string) => Uint8Array,
   prefix: string,
   after: string | undefined,
 ): KeyRange {
-  const [first, next] = [encode(prefix), encode(after === undefined ? prefix : `${after}\0`)];
+  const first = encode(prefix);
+  const next = encode(after === undefined ? prefix : `${after}\0`);
   const at = first.findIndex((byte, index) => byte !== next[index]);
   const isNextBelow = at >= 0 && (next[at] ?? -1) < (first[at] ?? -1);
   return { low: isNextBelow ? first : next, high: Uint8Array.of(...first, LAST) };
@@ -97,7 +111,8 @@ export function pageOf(
       : Number(new DataView(key.buffer, key.byteOffset).getBigUint64(1)),
     bytes,
   }));
-  const [last, size] = [rows.at(-1), rows.reduce((sum, { bytes }) => sum + bytes.length, 0)];
+  const last = rows.at(-1);
+  const size = rows.reduce((sum, { bytes }) => sum + bytes.length, 0);
   if (last === undefined || rows.length < PAGE_ITEMS && size < PAGE_BYTES) {
     return { items, rest: undefined };
   }
@@ -107,7 +122,10 @@ export function pageOf(
   };
 }
 
-/** Frees some garbage of any class. None is left for this node when they change no row. */
+/**
+ * Statements that free some garbage of any class. If they change no row, this node has none left to
+ * free.
+ */
 export function sweepStatements(schema: string): Statement[] {
   const ranges = `(SELECT * FROM ${schema}.entity_garbage ORDER BY id LIMIT ${SWEPT_RANGES}
     FOR UPDATE SKIP LOCKED) g`;

@@ -50,17 +50,21 @@ import {
   type Write,
 } from "./writes.ts";
 
+/** The keys in one page of a listing. */
 const PAGE = 512;
 /** How long closing waits for the items of large collections to be freed. */
 const CLOSE_MS = 3_000;
-/** What a record counts as before it is read. It bounds how many are read at once. */
+/** The assumed size of a record that is not read yet. It limits how many are read at once. */
 const USUAL_RECORD_BYTES = 32_768;
-/** Of a state or an item. The driver reads it as one text of twice the length, which has a limit. */
+/**
+ * The largest state or item. The driver reads it as a string of twice that length, and strings have
+ * a limit.
+ */
 const MAX_VALUE_BYTES = 128 * 1_048_576;
-/** While one batch waits for the disk or for a lock, the next can go. */
+/** Batches in flight. While one waits for the disk or for a lock, the next can be sent. */
 const CONCURRENCY = 2;
 
-/** Every statement follows an index. Outdated statistics must not lead the planner astray. */
+/** Planner settings that make every statement use an index, even with outdated statistics. */
 const PLANNER = Object.fromEntries(
   [
     "enable_seqscan",
@@ -79,7 +83,7 @@ export const openPostgresStorage: EntityBackend = async (opening) => {
   const { schema, address } = client.options;
   try {
     await ensureTables(client, ENTITY_TABLES);
-    // A restored dump has the same id, but another table. A standby that is promoted has the same.
+    // A restored dump has the same id but another table OID. A promoted standby keeps both.
     const [row] = await client.read<{ id: string; disk: string }>([
       `SELECT id, current_database() || tableoid AS disk FROM ${schema}.entity_storage`,
     ]);
@@ -125,7 +129,7 @@ class PostgresStorage implements EntityStorage {
       run: (writes, since) =>
         commitWrites(client, this.#target, writes, randomId(opening.random), since),
     });
-    this.#sweepSoon(); // a node may have crashed before it had finished
+    this.#sweepSoon(); // a node may have crashed during a sweep
   }
 
   load(key: string): Promise<StoredEntity | undefined> {
@@ -196,7 +200,8 @@ class PostgresStorage implements EntityStorage {
 
   async *readItems(key: string, query: ItemQuery): AsyncGenerator<StoredItem> {
     const { schema, name } = this.#target;
-    for (let left: ItemRange | undefined = rangeOf(query); left !== undefined && left.limit > 0;) {
+    let left: ItemRange | undefined = rangeOf(query);
+    while (left !== undefined && left.limit > 0) {
       const page = pageOf(
         await this.#read<ItemRow>(key, pageStatement(schema, name, key, left)),
         left,
@@ -225,10 +230,8 @@ class PostgresStorage implements EntityStorage {
       WHERE class = $1 AND due_at <= $2 AND (due_at, key) > ($3, $4) ORDER BY due_at, key LIMIT ${PAGE}`;
     const last = Math.floor(Math.min(until, Number.MAX_SAFE_INTEGER));
     type Due = { key: Uint8Array; dueAt: number };
-    for (
-      let after: Due | undefined = { key: new Uint8Array(), dueAt: Number.MIN_SAFE_INTEGER };
-      after;
-    ) {
+    let after: Due | undefined = { key: new Uint8Array(), dueAt: Number.MIN_SAFE_INTEGER };
+    while (after !== undefined) {
       const rows: readonly Due[] = await this.#read<Due>(undefined, [
         sql,
         name,
@@ -298,7 +301,7 @@ class PostgresStorage implements EntityStorage {
     );
   }
 
-  /** After a failure, the next garbage or opening on any node goes on. */
+  /** Frees garbage in the background. After a failure, the next sweep on any node continues. */
   #sweepSoon(): void {
     const sweepAll = async () => {
       while (this.#hasGarbage) {

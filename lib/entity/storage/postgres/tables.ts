@@ -11,9 +11,9 @@ const VACUUM = "autovacuum_vacuum_scale_factor = 0.02";
 
 /**
  * - Revisions come from one sequence, so a key that was deleted never gets an earlier one again.
- * - `write_id` tells a node whether a commit whose answer it has missed was its own.
+ * - `write_id` lets a node recognize its own commit when the answer was lost.
  * - `entity_garbage` has the ranges of items that are still to be removed.
- * - `entity_imports` has the keys with items that no record may name yet.
+ * - `entity_imports` has the keys with staged items, which no record may refer to yet.
  */
 export const ENTITY_TABLES: Tables = {
   part: "entities",

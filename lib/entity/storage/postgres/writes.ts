@@ -1,8 +1,8 @@
 /**
  * The statements with which the writes of many keys share one transaction.
  *
- * Each statement takes its rows as arrays. The class is among them: as a constant it would let the
- * planner read a whole class that its statistics do not know yet.
+ * Each statement takes its rows as arrays. The class is an array too: as a constant, it would let
+ * the planner scan a whole class that its statistics do not know yet.
  *
  * @module
  */
@@ -58,7 +58,7 @@ export function writeStatements(
   const expected: Column<Write> = ["int8", (write) => write.expected];
   const isExpected = "(e.class, e.key, e.revision) = (w.class, w.entity, w.expected)";
   return [
-    // A new key draws its revision only when it holds its row, and so after any delete of the key.
+    // A new key gets its revision only once it holds its row, and so after any delete of the key.
     ...over(
       target,
       stores.filter(({ expected }) => expected === 0),
@@ -211,7 +211,11 @@ export function makesGarbage(changes: readonly ItemChange[]): boolean {
   return changes.some(({ kind }) => kind === "trim" || kind === "drop");
 }
 
-/** A statement about the table `w`, which has `class`, `entity` and the columns; none without rows. */
+/**
+ * Builds a statement over `rows`, or none if there are no rows.
+ *
+ * `sql` gets them as the table `w`, which has `class`, `entity` and the given columns.
+ */
 export function over<R extends { readonly key: string }>(
   { name }: Target,
   rows: readonly R[],
@@ -237,7 +241,9 @@ function chunksOf<R extends { key: string; change: { bytes: Uint8Array } }>(
   rows: readonly R[],
 ): R[][] {
   let bytes = 0;
-  const chunkOf = ({ key, change }: R) =>
-    Math.floor((bytes += 64 + key.length + change.bytes.length) / STATEMENT_BYTES);
+  const chunkOf = ({ key, change }: R) => {
+    bytes += 64 + key.length + change.bytes.length;
+    return Math.floor(bytes / STATEMENT_BYTES);
+  };
   return [...Map.groupBy(rows, chunkOf).values()];
 }

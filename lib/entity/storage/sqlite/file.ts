@@ -1,8 +1,8 @@
 /**
  * The SQLite file of one class. All processes of a machine open the same one.
  *
- * A file has version 1 until it gets its first item or loses its first key. Nodes before 0.2.0 refuse
- * version 2, as they must: they would give a deleted key a revision that it has had before.
+ * A file has version 1 until its first item is stored or its first key is deleted. Nodes before
+ * 0.2.0 refuse version 2, and they must: they would reuse the revisions of a deleted key.
  *
  * @module
  */
@@ -69,7 +69,7 @@ export function pathOf({ storagePath = "entity_storage", name }: EntityOpening):
 /**
  * Opens the file, and creates it with its folder if there is none.
  *
- * @returns With the random id that the file got when it was created.
+ * @returns The connection, and the random id that the file got when it was created.
  */
 export function openFile(opening: EntityOpening): { file: Connection; id: string } {
   const path = pathOf(opening);
@@ -89,7 +89,8 @@ export function openFile(opening: EntityOpening): { file: Connection; id: string
   if (simulated === undefined) return { file: openGuarded(path, setUp), id };
   const database = simulated.openDatabase(path, () => new DatabaseSync(":memory:"));
   setUp(database);
-  const [sql, close] = [statementsOf(database), () => database.close()];
+  const sql = statementsOf(database);
+  const close = () => database.close();
   const none = () => undefined;
   return { file: { database, sql, close, check: none, confirm: none }, id };
 }
@@ -105,10 +106,11 @@ export function extend(file: Connection): void {
 }
 
 /**
- * Tells a file from its copies, by the empty file `<database>-place`.
+ * Identifies a file, so that a copy of it is detected. It uses the empty marker file
+ * `<database>-place`.
  *
- * That one is never written, so its time of birth stays the same even where the file system reports
- * the last change instead. Opening it to write makes a container copy it out of its image.
+ * The marker is never written, so its creation time stays the same even on file systems that report
+ * the last change instead. Opening it for writing makes a container copy it out of its image.
  */
 export function placeOf(path: string): StoragePlace {
   const marker = openSync(`${realpathSync(path)}-place`, "a");
@@ -127,7 +129,7 @@ function createSchema(database: Database, { name, random }: EntityOpening): stri
   return id;
 }
 
-/** `undefined` for an empty file. */
+/** Checks that a file belongs to this class, and returns its id; `undefined` for an empty file. */
 function idOf(database: Database, opening: EntityOpening): string | undefined {
   const valueOf = (query: string) => Object.values(database.prepare(query).get() ?? {})[0];
   const unusable = (what: string) =>

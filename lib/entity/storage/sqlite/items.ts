@@ -7,12 +7,17 @@
 import type { Connection } from "../../../sqlite/connection.ts";
 import type { ItemChange, ItemQuery, StoredItem } from "../entity_storage.ts";
 
-/** A page ends at the first of these. Its last item may go beyond the bytes. */
-const [PAGE_ITEMS, PAGE_BYTES] = [256, 1_048_576];
-/** Items that one transaction removes, so that a large collection does not stop the event loop. */
+/** The most items in one page. */
+const PAGE_ITEMS = 256;
+/** The size at which a page is full. Its last item may exceed it. */
+const PAGE_BYTES = 1_048_576;
+/**
+ * The most items that one transaction removes, so that a large collection does not block the event
+ * loop.
+ */
 const SWEPT_ITEMS = 4_096;
 
-/** SQLite sorts numbers before bytes, and no UTF-8 has this byte. */
+/** Above all keys: SQLite sorts numbers before bytes, and UTF-8 never has this byte. */
 const LAST = Uint8Array.of(0xff);
 const NUMBER = "(SELECT number FROM collections WHERE entity = ? AND id = ?)";
 const RANGE = `FROM items WHERE collection = ${NUMBER} AND key >= ? AND key < ? ORDER BY key`;
@@ -22,7 +27,7 @@ const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
 type Key = number | Uint8Array;
 
-/** The keys from `low` up to, but without, `high`. */
+/** The keys from `low` up to, but excluding, `high`. */
 export interface ItemRange {
   readonly collection: string;
   readonly low: Key;
@@ -61,7 +66,8 @@ export function readPage(
     const { key, bytes } = row as { key: Key; bytes: Uint8Array }; // as `change` has put them
     return { key: typeof key === "number" ? key : decoder.decode(key.subarray(1)), bytes };
   });
-  const [last, limit] = [items[count - 1], range.limit - count];
+  const last = items[count - 1];
+  const limit = range.limit - count;
   return {
     items,
     rest: last && limit > 0 ? { ...range, low: keyAfter(last.key), limit } : undefined,
@@ -99,7 +105,7 @@ export function hasGarbage(file: Connection): boolean {
   return file.sql("SELECT 1 FROM garbage LIMIT 1").get() !== undefined;
 }
 
-/** Removes some of the items that were trimmed or dropped, and tells whether more are left. */
+/** Removes some of the items that were trimmed or dropped. Returns whether more are left. */
 export function sweep(file: Connection): boolean {
   for (let left = SWEPT_ITEMS; left > 0; left--) {
     const id = file.sql("SELECT max(rowid) AS id FROM garbage").get()?.["id"] ?? null;
@@ -122,10 +128,14 @@ function numberOf(file: Connection, entity: string, id: string): number {
   );
 }
 
-/** `undefined` if all fit into a page. */
+/** Counts the rows that fill a page; `undefined` if all of them together do not fill it. */
 function countToFit(rows: readonly Record<string, unknown>[]): number | undefined {
   let bytes = 0;
-  return rows.findIndex(({ size }) => (bytes += Number(size)) >= PAGE_BYTES) + 1 || undefined;
+  for (const [index, { size }] of rows.entries()) {
+    bytes += Number(size);
+    if (bytes >= PAGE_BYTES) return index + 1;
+  }
+  return undefined;
 }
 
 function keyOf(key: number | string): Key {
@@ -136,7 +146,7 @@ function keyAfter(key: number | string): Key {
   return typeof key === "number" ? key + 1 : bytesOf(`${key}\0`);
 }
 
-/** With one byte in front, because some runtimes bind an empty array as NULL. */
+/** Encodes a key with one byte in front, because some runtimes bind an empty array as NULL. */
 function bytesOf(text: string): Uint8Array {
   return encoder.encode(`:${text}`);
 }

@@ -2,7 +2,8 @@
  * How one node uses the file of a class: when it reads, commits and tidies up.
  *
  * The writes of one turn of the event loop share a transaction, and so one wait for the disk. Soon
- * after them the log is emptied. The main file is then complete, and what was erased is in no file.
+ * afterwards the write-ahead log is emptied. The main file is then complete, and the log no longer
+ * holds deleted data.
  *
  * @module
  */
@@ -20,10 +21,12 @@ import { WriteCounter } from "./write_counter.ts";
 
 /** How long to wait while other processes write. */
 const BUSY_MS = 10_000;
-/** How long reads trust the last check of the files, which costs more than a read. */
+/** How long reads rely on the last check of the files, because a check costs more than a read. */
 const TRUST_MS = 20;
-/** The log is emptied after a tick without writes, or after this many with: it is slow to regrow. */
-const [TICK_MS, MAX_BUSY_TICKS] = [500, 20];
+/** The log is emptied after this long without writes. */
+const TICK_MS = 500;
+/** Under constant writes it is emptied only after this many ticks, because it is slow to regrow. */
+const MAX_BUSY_TICKS = 20;
 /** How often {@link Session.erase} tries while other processes read, a millisecond apart. */
 const ERASE_TRIES = 100;
 
@@ -45,7 +48,7 @@ export class Session {
   #transactions = 0;
   #trustedUntil = -Infinity;
   #tick: Timer | undefined = undefined;
-  /** Since the last tick. */
+  /** Whether there was a write since the last tick. */
   #hasWritten = false;
   #isClosed = false;
 
@@ -64,7 +67,7 @@ export class Session {
   }
 
   read<R>(read: () => R): R | Promise<R> {
-    return patiently("load", this.#opening, () => {
+    return retryWhileLocked("load", this.#opening, () => {
       if (this.#opening.clock.now() >= this.#trustedUntil) this.#check();
       return read();
     });
@@ -73,8 +76,12 @@ export class Session {
   /** Resolves when the write is durable. */
   write<R>(write: () => R): Promise<R> {
     const { promise, resolve, reject } = Promise.withResolvers<R>();
-    const run = () => resolve.bind(undefined, write());
-    if (this.#writes.push({ run, reject }) === 1) this.#opening.clock.defer(() => this.#flush());
+    const run = () => {
+      const result = write();
+      return () => resolve(result);
+    };
+    this.#writes.push({ run, reject });
+    if (this.#writes.length === 1) this.#opening.clock.defer(() => this.#flush());
     return promise;
   }
 
@@ -109,12 +116,15 @@ export class Session {
     this.#warnings.warn(reason, message, { entity: name, path: pathOf(this.#opening), reason });
   }
 
-  /** Writes that arrive while another process has the lock join the transaction. */
+  /** Commits the waiting writes. Those that arrive while another process has the lock join them. */
   async #flush(): Promise<void> {
     const writes = this.#writes;
-    const writeAll = () => (this.#transactions++, writes.map(({ run }) => run()));
+    const writeAll = () => {
+      this.#transactions++;
+      return writes.map(({ run }) => run());
+    };
     try {
-      await patiently("store", this.#opening, () => {
+      await retryWhileLocked("store", this.#opening, () => {
         this.#check();
         const { database } = this.#file;
         const answers = this.#counter?.transaction(database, writeAll) ??
@@ -172,8 +182,10 @@ export class Session {
   }
 }
 
-/** Repeats work while the file is locked. SQLite's own wait would block the event loop. */
-export function patiently<R>(
+/**
+ * Runs work, and retries it while the file is locked. SQLite's own wait would block the event loop.
+ */
+export function retryWhileLocked<R>(
   verb: string,
   opening: EntityOpening,
   work: () => R,
@@ -185,7 +197,7 @@ export function patiently<R>(
     const { clock, name } = opening;
     const end = until ?? clock.now() + BUSY_MS;
     if (isBusy(cause) && clock.now() < end) {
-      return sleep(clock, 1).then(() => patiently(verb, opening, work, end));
+      return sleep(clock, 1).then(() => retryWhileLocked(verb, opening, work, end));
     }
     if (isPulsingError(cause)) throw cause;
     const { state, ...failure } = sqliteFailure(pathOf(opening), cause);

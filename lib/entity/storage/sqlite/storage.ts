@@ -20,11 +20,14 @@ import type {
 } from "../entity_storage.ts";
 import { extend, isExtended, openFile, pathOf, placeOf } from "./file.ts";
 import { change, drop, hasGarbage, type ItemRange, rangeOf, readPage, sweep } from "./items.ts";
-import { patiently, Session } from "./session.ts";
+import { retryWhileLocked, Session } from "./session.ts";
 
+/** The keys in one page of a listing. */
 const PAGE = 512;
-/** How long a delete, and closing, wait for the items of a large collection to be removed. */
-const [DELETE_MS, CLOSE_MS] = [1_000, 3_000];
+/** How long a delete waits for the items of a large collection to be removed. */
+const DELETE_MS = 1_000;
+/** How long closing waits for the same. */
+const CLOSE_MS = 3_000;
 const DUE =
   "SELECT key, due_at AS dueAt FROM entities WHERE due_at <= ? AND (due_at, key) > (?, ?) " +
   `ORDER BY due_at, key LIMIT ${PAGE}`;
@@ -35,7 +38,7 @@ const UPDATE_RECORD =
 
 /** Opens the file of a class. */
 export const openSqliteStorage: EntityBackend = (opening) =>
-  patiently("open", opening, () => {
+  retryWhileLocked("open", opening, () => {
     const { file, id } = openFile(opening);
     try {
       return new SqliteStorage(opening, file, id);
@@ -52,7 +55,7 @@ class SqliteStorage implements EntityStorage {
   readonly #file: Connection;
   readonly #session: Session;
   readonly #opening: EntityOpening;
-  /** The last write, until the next one has found it. */
+  /** The last write. The next write checks that it is still in the file. */
   #written: { readonly key: string; readonly revision: number } | undefined = undefined;
   #sweeping: Promise<void> | undefined = undefined;
   /** The last transaction that is known to have the tables of items. */
@@ -108,7 +111,8 @@ class SqliteStorage implements EntityStorage {
   }
 
   async *stagedKeys(before: number): AsyncGenerator<string> {
-    const [file, query] = [this.#file, "SELECT entity FROM staged WHERE at < ?"];
+    const file = this.#file;
+    const query = "SELECT entity FROM staged WHERE at < ?";
     const rows = await this.#session.read(() =>
       isExtended(file) ? file.sql(query).all(before) : []
     );
@@ -122,13 +126,17 @@ class SqliteStorage implements EntityStorage {
   }
 
   stagedCollections(key: string): string[] | Promise<string[]> {
-    const [file, query] = [this.#file, "SELECT id FROM collections WHERE entity = ?"];
+    const file = this.#file;
+    const query = "SELECT id FROM collections WHERE entity = ?";
     return this.#session.read(() =>
       isExtended(file) ? file.sql(query).all(key).map(({ id }) => String(id)) : []
     );
   }
 
-  /** Resolves when the record and its items are in none of the files, unless these are many. */
+  /**
+   * Resolves when the record and its items are erased. Very many items are erased in the
+   * background.
+   */
   async delete(key: string, expected: number): Promise<boolean> {
     const file = this.#file;
     const isDeleted = await this.#session.write(() => {
@@ -152,7 +160,8 @@ class SqliteStorage implements EntityStorage {
 
   async *readItems(key: string, query: ItemQuery): AsyncGenerator<StoredItem> {
     const file = this.#file;
-    for (let left: ItemRange | undefined = rangeOf(query); left !== undefined && left.limit > 0;) {
+    let left: ItemRange | undefined = rangeOf(query);
+    while (left !== undefined && left.limit > 0) {
       const range: ItemRange = left;
       const page = await this.#session.read(() =>
         isExtended(file) ? readPage(file, key, range) : undefined
@@ -175,7 +184,8 @@ class SqliteStorage implements EntityStorage {
   }
 
   async *due(until: number): AsyncGenerator<DueEntity> {
-    for (let after: DueEntity | undefined = { key: "", dueAt: -1 }; after !== undefined;) {
+    let after: DueEntity | undefined = { key: "", dueAt: -1 };
+    while (after !== undefined) {
       const { key, dueAt }: DueEntity = after;
       const rows: unknown = await this.#session.read(() =>
         this.#file.sql(DUE).all(until, dueAt, key)
@@ -200,14 +210,21 @@ class SqliteStorage implements EntityStorage {
   }
 
   async #write(key: string, write: () => number | undefined): Promise<number | undefined> {
-    const revision = await this.#session.write(() => (this.#checkWritten(), write()));
+    const revision = await this.#session.write(() => {
+      this.#checkWritten();
+      return write();
+    });
     if (revision !== undefined) this.#written = { key, revision };
     return revision;
   }
 
-  /** An older copy of the file has the same id and inode, so only a missing write shows it. */
+  /**
+   * Warns if the last write is gone. Only that reveals an older copy of the file, which has the
+   * same id and inode.
+   */
   #checkWritten(): void {
-    const [written, { name: entity, logger }] = [this.#written, this.#opening];
+    const written = this.#written;
+    const { name: entity, logger } = this.#opening;
     this.#written = undefined;
     if (written === undefined) return;
     const { key, revision } = written;
@@ -233,7 +250,10 @@ class SqliteStorage implements EntityStorage {
     return Number(changes) === 1 ? revision : undefined;
   }
 
-  /** Setting `due_at` rewrites its index, even to the same value. Mostly it has not changed. */
+  /**
+   * Updates a row. Setting `due_at` rewrites its index even if it is unchanged, so it is set only
+   * if needed.
+   */
   #update(...values: [dueAt: number | null, bytes: Uint8Array, key: string, expected: number]) {
     const result = this.#file.sql(UPDATE_RECORD).run(...values);
     return Number(result.changes) === 1 ? result : this.#file.sql(UPDATE).run(...values);
@@ -249,11 +269,14 @@ class SqliteStorage implements EntityStorage {
     if (makesGarbage && sweep(this.#file)) this.#sweepSoon();
   }
 
-  /** After a failure, the next delete or opening goes on. */
+  /** Removes garbage in the background. After a failure, the next delete or opening continues. */
   #sweepSoon(): void {
     const sweepAll = async () => {
       await undefined; // outside of the running transaction
-      while (await this.#session.write(() => sweep(this.#file)).catch(() => false));
+      let hasMore = true;
+      while (hasMore) {
+        hasMore = await this.#session.write(() => sweep(this.#file)).catch(() => false);
+      }
       this.#sweeping = undefined;
       await this.#session.erase();
     };

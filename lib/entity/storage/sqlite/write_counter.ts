@@ -1,12 +1,13 @@
 /**
  * Counts the transactions of all processes in a small file beside the database.
  *
- * Nodes of version 0.1 read the file, and keep the revisions that they know while it does not change.
- * This version only writes it, for them. The file can go when they no longer share a database with it.
+ * Nodes of version 0.1 read this file, and trust their cached revisions while it does not change.
+ * This version only writes it, for their sake. It is not needed once they no longer share the
+ * database.
  *
- * It has two numbers: the last transaction that has begun, and the last that has ended. While both
- * stay at one value, nothing is committed. If a writer dies between the two, they differ until the
- * next write. Only running processes compare them, so the file is never synced.
+ * The file has two numbers: the last transaction that has begun, and the last that has ended. While
+ * both keep one value, nothing is committed. If a writer dies between the two, they differ until
+ * the next write. Only running processes compare them, so the file is never synced.
  *
  * @module
  */
@@ -15,7 +16,11 @@ import { closeSync, constants, openSync, readSync, realpathSync, writeSync } fro
 import { inTransaction } from "../../../sqlite/transaction.ts";
 import type { Database } from "./file.ts";
 
-const [BEGUN, ENDED] = [0, 1];
+/** The index of the number of the last transaction that has begun. */
+const BEGUN = 0;
+/** The index of the number of the last transaction that has ended. */
+const ENDED = 1;
+/** The bytes of each number. */
 const WIDTH = Uint32Array.BYTES_PER_ELEMENT;
 
 /** The file `<database>-writes`. */
@@ -33,7 +38,8 @@ export class WriteCounter {
   transaction<R>(database: Database, work: () => R): R {
     let number = 0;
     const result = inTransaction(database, () => {
-      this.#write(BEGUN, number = this.#read() + 1);
+      number = this.#read() + 1;
+      this.#write(BEGUN, number);
       return work();
     });
     try {
