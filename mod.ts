@@ -92,7 +92,7 @@ export type {
   ImportResult,
   KeysOptions,
   TransferProgress,
-} from "./lib/entity/backup/management.ts";
+} from "./lib/entity/backup/entity_management.ts";
 export type {
   EntityContext,
   EntityKey,

@@ -50,7 +50,11 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
     ...["lib", "lib/world", "lib/actor", "lib/wire", "lib/system", "lib/service"],
     // Of entities: the public declarations, and the one file for all that goes beyond them.
     ...["lib/entity/entity.ts", "lib/entity/entity_types.ts", "lib/entity/stored_collections.ts"],
-    ...["lib/entity/key.ts", "lib/entity/backup/management.ts", "lib/entity/workflow_support.ts"],
+    ...[
+      "lib/entity/key.ts",
+      "lib/entity/backup/entity_management.ts",
+      "lib/entity/workflow_support.ts",
+    ],
   ],
   "lib/bootstrap": ["lib", "lib/world", "lib/system"],
   "lib/client": [
@@ -89,7 +93,7 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
     "transports/port/listener.ts",
   ],
   "lib/cli": [
-    ...["lib/entity/entity.ts", "lib/entity/backup/management.ts"],
+    ...["lib/entity/entity.ts", "lib/entity/backup/entity_management.ts"],
     ...["lib", "lib/world", "lib/actor", "lib/system", "lib/survey"],
     ...[
       "lib/cluster/membership/member.ts",
@@ -168,13 +172,12 @@ const INNER_ROOMS: Readonly<Record<string, readonly string[]>> = {
   ],
   "lib/entity/storage/sqlite": ["lib/entity/storage"],
   "lib/entity/storage/nats": ["lib/entity/storage"],
-  "lib/entity/storage/postgres": ["lib/entity/storage", "lib/entity/ownership/placement.ts"],
+  "lib/entity/storage/postgres": ["lib/entity/storage"],
   "lib/entity/ownership": ["lib/entity/storage"],
   "lib/entity/calls": ["lib/entity/storage", "lib/entity/ownership"],
   "lib/entity/backup": [
     "lib/entity/storage",
     "lib/entity/ownership",
-    "lib/entity/host/entity_host.ts",
   ],
   "lib/entity/instance": [
     "lib/entity/storage",
@@ -467,6 +470,35 @@ export function circles(
     return imports.flatMap((next) => visit(next, [...trail, path]));
   };
   return files.flatMap(({ path }) => visit(path, []));
+}
+
+/**
+ * Finds the circles of imports that span several inner rooms, each as the list of those rooms.
+ *
+ * Imports of types and late imports count too: a reader has to follow them all. A folder inside an
+ * inner room counts as part of it.
+ */
+export function circlesAcrossRooms(files: readonly SourceFile[]): string[] {
+  const imports = new Map(files.map((file) => [file.path, localImports(file)]));
+  const reachable = new Map(files.map(({ path }) => [path, reachableFrom(path, imports)]));
+  const found = new Map<string, string>();
+  for (const [path, targets] of reachable) {
+    const circle = [...targets].filter((target) => reachable.get(target)?.has(path)).sort();
+    const inner = new Set(circle.flatMap((member) => innerRoomOf(member) ?? []));
+    if (inner.size > 1) found.set(circle.join(), [...inner].join(", "));
+  }
+  return [...found.values()].sort();
+}
+
+function reachableFrom(path: string, imports: ReadonlyMap<string, readonly string[]>): Set<string> {
+  const reached = new Set(imports.get(path));
+  for (const one of reached) for (const next of imports.get(one) ?? []) reached.add(next);
+  return reached;
+}
+
+/** The inner room of a file; `undefined` if it lies directly in its room. */
+function innerRoomOf(path: string): string | undefined {
+  return /^(?:transports|lib\/\w+)\/\w+(?=\/)/.exec(path)?.[0];
 }
 
 /** What is loaded together with a file: paths of files, and names of packages and built-ins. */

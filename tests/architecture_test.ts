@@ -8,6 +8,7 @@ import assert from "node:assert/strict";
 import {
   apart,
   circles,
+  circlesAcrossRooms,
   dataOnly,
   filePaths,
   language,
@@ -291,6 +292,29 @@ test("architecture rule bites: circles of imports", () => {
 
 test("architecture: the published code has no circle of imports at run time", () => {
   assert.deepEqual(circles(sourceFiles(...PUBLISHED)), []);
+});
+
+test("architecture rule bites: circles across inner rooms", () => {
+  const closedBy = (text: string, folder = "lib/a/two") =>
+    circlesAcrossRooms([
+      sourceFile("lib/a/a.ts", 'import { b } from "./one/b.ts";'),
+      sourceFile("lib/a/one/b.ts", `import { c } from "../../../${folder}/c.ts";`),
+      sourceFile(`${folder}/c.ts`, text),
+    ]);
+  for (const text of ['import type { A } from "../a.ts";', 'await import("../a.ts");']) {
+    assert.deepEqual(closedBy(text), ["lib/a/one, lib/a/two"]);
+  }
+  assert.deepEqual(closedBy(""), []);
+  assert.deepEqual(closedBy('import type { A } from "../../a.ts";', "lib/a/one/deep"), []);
+});
+
+test("architecture: no circle of types or late imports spans two inner rooms", () => {
+  // The known circles, which are closed only by types. Do not add to the list.
+  assert.deepEqual(circlesAcrossRooms(sourceFiles(...PUBLISHED)), [
+    "lib/actor/calls, lib/actor/classes", // a reference makes proxies, and a proxy has a reference
+    "lib/actor/cell, lib/actor/classes", // a class caches its options for cells
+    "lib/system/builders, lib/system/options", // the HTTP handler in the options gets the system
+  ]);
 });
 
 test("architecture: messages and references do not know the cell, not even as a type", () => {

@@ -47,7 +47,8 @@ import type {
 } from "./entity_types.ts";
 import { type CallRouter, type EntityCall, EntityTarget } from "./entity_target.ts";
 import { checkClassName, HOST_PREFIX, keyText } from "./key.ts";
-import { type EntityManagement, managementOf } from "./backup/management.ts";
+import type { EntityManagement } from "./backup/entity_management.ts";
+import { managementOf } from "./backup/management.ts";
 
 const BACKENDS: readonly unknown[] = ["memory", "sqlite", "nats", "postgres"];
 const BACKEND = check(

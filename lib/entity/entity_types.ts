@@ -7,7 +7,7 @@ import type { AnyProxy, MethodName, ProxyMethod } from "../actor/classes/proxy.t
 import type { StreamCall } from "../actor/classes/stream_call.ts";
 import type { EntityKey } from "../actor/entity_context.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
-import type { EntityManagement } from "./backup/management.ts";
+import type { EntityManagement } from "./backup/entity_management.ts";
 import type { EntityBackend } from "./storage/entity_storage.ts";
 
 /**

@@ -6,7 +6,7 @@
 
 import type { EntityKey } from "../actor/entity_context.ts";
 import { WORKFLOW_PREFIX } from "../entity/key.ts";
-import type { EntityManagement } from "../entity/backup/management.ts";
+import type { EntityManagement } from "../entity/backup/entity_management.ts";
 import { readStoredState } from "../entity/workflow_support.ts";
 import { checkOption, oneOf } from "../options.ts";
 import type { ServiceHost } from "../system/services/service_host.ts";

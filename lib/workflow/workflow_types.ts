@@ -8,7 +8,7 @@ import type { CallOptions } from "../actor/calls/call_options.ts";
 import type { EntityKey } from "../actor/entity_context.ts";
 import type { ReplyStream } from "../actor/reply_stream.ts";
 import type { EntityAtOptions, EntityOptions } from "../entity/entity_types.ts";
-import type { EntityManagement, KeysOptions } from "../entity/backup/management.ts";
+import type { EntityManagement, KeysOptions } from "../entity/backup/entity_management.ts";
 
 /**
  * The options of all runs of a workflow. Give every node the same ones.

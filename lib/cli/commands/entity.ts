@@ -5,7 +5,7 @@
  */
 
 import { entity as entitiesNamed } from "../../entity/entity.ts";
-import type { EntityManagement, TransferProgress } from "../../entity/backup/management.ts";
+import type { EntityManagement, TransferProgress } from "../../entity/backup/entity_management.ts";
 import { asError } from "../../errors.ts";
 import {
   type EntityClass,

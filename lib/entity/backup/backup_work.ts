@@ -8,7 +8,7 @@ import { isPulsingError, PulsingRuntimeError } from "../../errors.ts";
 import { randomId } from "../../world/random.ts";
 import { itemsMissing, labelOf, malformedKey, notHere, storageFailed } from "../errors.ts";
 import { isKeyText } from "../key.ts";
-import { type CollectionHead, newFeatureOf, type RecordContent } from "../storage/record_codec.ts";
+import { type CollectionHead, newFeatureOf } from "../storage/record_codec.ts";
 import { ABANDONED_MS, dropsOf, Staging } from "./staging.ts";
 import type { ItemChange, ItemQuery } from "../storage/entity_storage.ts";
 import { assertMethods } from "../storage/storage_methods.ts";
@@ -24,7 +24,7 @@ import {
   type Outcome,
   sizeOf,
 } from "./transfer.ts";
-import type { EntityHost } from "../host/entity_host.ts";
+import type { BackupHost } from "./backup_host.ts";
 
 /** The keys in one page of a listing. */
 const PAGE_KEYS = 1_000;
@@ -39,7 +39,7 @@ const UNSTAGED_BYTES = 8_192;
  * throws.
  */
 export async function* listKeys(
-  host: EntityHost,
+  host: BackupHost,
   { prefix, after, owners }: KeysRequest,
 ): AsyncGenerator<string[], string[]> {
   const { storage, definition: { name }, services: { nodeId } } = host;
@@ -65,7 +65,7 @@ export async function* listKeys(
 
 /** Copies entities in batches. Writes wait for the caller only if their entity exceeds a batch. */
 export async function* exportEntities(
-  host: EntityHost,
+  host: BackupHost,
   keys: readonly string[],
 ): AsyncGenerator<Exported, Exported> {
   const maxBytes = batchBytes(host.services.limits);
@@ -92,7 +92,7 @@ export async function* exportEntities(
   return { parts, finished: keys.length };
 }
 
-async function* copy(host: EntityHost, key: string): AsyncGenerator<EntityPart> {
+async function* copy(host: BackupHost, key: string): AsyncGenerator<EntityPart> {
   const { storage, codec, definition: { name }, services: { nodeId } } = host;
   const hold = await holdOwn(host, key);
   try {
@@ -118,7 +118,7 @@ async function* copy(host: EntityHost, key: string): AsyncGenerator<EntityPart> 
 
 /** Yields the items of one collection in batches, and returns their number. */
 async function* itemsOf(
-  host: EntityHost,
+  host: BackupHost,
   key: string,
   { index, head, revision }: { index: number; head: CollectionHead; revision: number },
 ): AsyncGenerator<ItemsPart, number> {
@@ -153,7 +153,7 @@ async function* itemsOf(
  * The items are staged under new ids, so they are invisible until the record refers to them.
  */
 export async function* importEntity(
-  host: EntityHost,
+  host: BackupHost,
   { key, record, items }: Imported,
   replace: boolean,
 ): AsyncGenerator<undefined, Outcome, ItemsPart[] | undefined> {
@@ -189,7 +189,8 @@ export async function* importEntity(
       ? await storage.commit?.(key, { ...next, changes }, expected)
       : await storage.store(key, next, expected);
     if (revision !== undefined && await staging.finish(revision, expected)) {
-      return announce(host, key, content, revision);
+      host.onImported(key, content, revision);
+      return "stored";
     }
     staging.isNamed = false;
     throw notHere(name, host.services.nodeId);
@@ -203,7 +204,7 @@ export async function* importEntity(
 
 /** Imports complete entities concurrently, so that their waits for the storage overlap. */
 export function importEntities(
-  host: EntityHost,
+  host: BackupHost,
   entities: readonly Imported[],
   replace: boolean,
 ): Promise<(Outcome | "elsewhere")[]> {
@@ -226,7 +227,7 @@ export function importEntities(
  * A key may move meanwhile and be imported on another node. So the staged ids are collected first,
  * and are dropped only if a second listing still shows the key as abandoned.
  */
-export async function sweepStaged(host: EntityHost): Promise<void> {
+export async function sweepStaged(host: BackupHost): Promise<void> {
   const { storage, owners, services: { clock } } = host;
   const before = clock.wallTime() - ABANDONED_MS;
   const report = (error: unknown) => {
@@ -254,7 +255,7 @@ export async function sweepStaged(host: EntityHost): Promise<void> {
  * If there is a record, the drop is a commit with a new revision. So when it races with the commit
  * of an import, one of the two is refused.
  */
-async function dropUnnamed(host: EntityHost, key: string, ids: Set<string>): Promise<void> {
+async function dropUnnamed(host: BackupHost, key: string, ids: Set<string>): Promise<void> {
   const { storage, codec, definition: { name } } = host;
   const hold = await holdOwn(host, key);
   try {
@@ -274,20 +275,6 @@ async function dropUnnamed(host: EntityHost, key: string, ids: Set<string>): Pro
   } finally {
     hold[Symbol.dispose]();
   }
-}
-
-/** Tells the instance and the readers of a key about its import. The next scan finds its timers. */
-function announce(
-  host: EntityHost,
-  key: string,
-  content: RecordContent,
-  revision: number,
-): Outcome {
-  const { version, state } = content;
-  host.slots.get(key)?.cell?.collections.notifyReset();
-  host.slots.get(key)?.renew();
-  if (version === host.definition.version) host.watchers.onStored(key, { revision, state });
-  return "stored";
 }
 
 function putsOf(
@@ -311,7 +298,7 @@ function putsOf(
  * Returns the collections of a record, or none if it is damaged: an import may replace such a
  * record.
  */
-function headsIn({ codec }: EntityHost, record: Uint8Array): readonly CollectionHead[] {
+function headsIn({ codec }: BackupHost, record: Uint8Array): readonly CollectionHead[] {
   try {
     return codec.fromRecord(record, "").collections ?? [];
   } catch {
@@ -323,16 +310,16 @@ function headsIn({ codec }: EntityHost, record: Uint8Array): readonly Collection
  * Holds back the writes of a key until the result is disposed. Throws if this node is not the
  * owner.
  */
-async function holdOwn(host: EntityHost, key: string): Promise<Disposable> {
+async function holdOwn(host: BackupHost, key: string): Promise<Disposable> {
   if (!isKeyText(key)) throw malformedKey();
   if (await host.handover.untilFree(key)) return await host.holds.hold(key);
   throw notHere(host.definition.name, host.services.nodeId);
 }
 
-function checkOwn({ owners, services }: EntityHost, key: string): void {
+function checkOwn({ owners, services }: BackupHost, key: string): void {
   if (!owners.isOwn(key)) throw notHere(owners.name, services.nodeId);
 }
 
-async function revisionOf({ storage }: EntityHost, key: string): Promise<number | undefined> {
+async function revisionOf({ storage }: BackupHost, key: string): Promise<number | undefined> {
   return await (storage.revision?.(key) ?? (await storage.load(key))?.revision);
 }

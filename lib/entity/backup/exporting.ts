@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { TransferProgress } from "./management.ts";
+import type { TransferProgress } from "./entity_management.ts";
 import { RecordCodec } from "../storage/record_codec.ts";
 import type { EntityPart, Exported } from "./transfer.ts";
 import { ExportWriter } from "./export_format.ts";

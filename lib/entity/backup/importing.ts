@@ -10,7 +10,7 @@ import { PulsingRuntimeError } from "../../errors.ts";
 import { untilAborted } from "../../system/services/waiting.ts";
 import { isElsewhere, labelOf, notHere } from "../errors.ts";
 import type { KnownHost } from "../ownership/known_hosts.ts";
-import type { ImportOptions, ImportResult } from "./management.ts";
+import type { ImportOptions, ImportResult } from "./entity_management.ts";
 import { RecordCodec } from "../storage/record_codec.ts";
 import {
   batchBytes,

@@ -6,7 +6,7 @@
 
 import type { EntityKey } from "../../actor/entity_context.ts";
 import type { KnownHosts } from "../ownership/known_hosts.ts";
-import type { ExportOptions, ImportOptions, ImportResult } from "./management.ts";
+import type { ExportOptions, ImportOptions, ImportResult } from "./entity_management.ts";
 import { exportBytes } from "./exporting.ts";
 import { HostCalls } from "./host_calls.ts";
 import { Import } from "./importing.ts";

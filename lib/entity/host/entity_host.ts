@@ -25,6 +25,7 @@ import { earliest } from "../timer_schedule.ts";
 import { Alarms } from "./alarms.ts";
 import { AwakeEntities } from "./awake_entities.ts";
 import { Handover } from "./handover.ts";
+import type { BackupHost } from "../backup/backup_host.ts";
 import { sweepStaged } from "../backup/backup_work.ts";
 import { takeProbe } from "./probes.ts";
 import { maxMovedBytes, RecordMover } from "./record_mover.ts";
@@ -44,7 +45,7 @@ const LARGE_STATE_BYTES = 262_144;
 export type HostRouter = CallRouter & { readonly owners: KnownHosts };
 
 /** Assembles the parts of a host, and routes each call to the slot of its key. */
-export class EntityHost implements EntityHome {
+export class EntityHost implements EntityHome, BackupHost {
   readonly services: ServiceHost;
   definition: EntityDefinition;
   readonly storage: EntityStorage;
@@ -215,6 +216,14 @@ export class EntityHost implements EntityHome {
         "storedList() or storedMap()",
       fields,
     );
+  }
+
+  /** Tells the instance and the readers of a key about its import. The next scan finds its timers. */
+  onImported(key: string, { version, state }: RecordContent, revision: number): void {
+    const slot = this.slots.get(key);
+    slot?.cell?.collections.notifyReset();
+    slot?.renew();
+    if (version === this.definition.version) this.watchers.onStored(key, { revision, state });
   }
 
   onDeleted(key: string): void {

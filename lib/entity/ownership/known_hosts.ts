@@ -5,9 +5,10 @@ import { MAX_TEXT, type Metadata } from "../../actor/metadata.ts";
 import { isPulsingError, PulsingRuntimeError } from "../../errors.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
 import { Backoff } from "../../world/backoff.ts";
+import { hashOf } from "../hash.ts";
 import { HOST_PREFIX, WORKFLOW_PREFIX } from "../key.ts";
 import { type Claimant, claimsIn, KnownStorage } from "./known_storage.ts";
-import { eligible, hashOf, type Host, ownerAmong } from "./placement.ts";
+import { eligible, type Host, ownerAmong } from "./placement.ts";
 import { FORMAT } from "../storage/record_codec.ts";
 
 /** The first pause of a call that looks for an owner. */

@@ -9,7 +9,7 @@ import type { NodeId } from "../../address.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
 import type { EntityDefinition } from "../entity_types.ts";
-import { hashOf } from "./placement.ts";
+import { hashOf } from "../hash.ts";
 import type { EntityStorage } from "../storage/entity_storage.ts";
 import {
   claimIn,

@@ -8,6 +8,7 @@
  */
 
 import type { NodeId } from "../../address.ts";
+import { hashOf, mixed } from "../hash.ts";
 
 /** A node that hosts a class. */
 export interface Host {
@@ -47,18 +48,4 @@ export function ownerAmong<H extends Host>(hosts: readonly H[], key: string): H 
     highest = weight;
   }
   return owner;
-}
-
-/** FNV-1a over UTF-16 units, then {@link mixed}. */
-export function hashOf(text: string): number {
-  let hash = 0x811c9dc5 | 0;
-  for (let at = 0; at < text.length; at++) hash = Math.imul(hash ^ text.charCodeAt(at), 0x01000193);
-  return mixed(hash);
-}
-
-/** The finalizer of MurmurHash3. */
-function mixed(hash: number): number {
-  hash = Math.imul(hash ^ hash >>> 16, 0x85ebca6b);
-  hash = Math.imul(hash ^ hash >>> 13, 0xc2b2ae35);
-  return hash ^ hash >>> 16;
 }

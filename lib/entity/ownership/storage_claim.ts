@@ -6,7 +6,7 @@
  * @module
  */
 
-import { hashOf } from "./placement.ts";
+import { hashOf } from "../hash.ts";
 
 /** A host's statement that a certain storage holds the states of a class. */
 export interface StorageClaim {

@@ -17,7 +17,7 @@ import { ensureTables } from "../../../postgres/tables.ts";
 import { endsWithin } from "../../../world/clock.ts";
 import { randomId } from "../../../world/random.ts";
 import { labelOf } from "../../errors.ts";
-import { hashOf } from "../../ownership/placement.ts";
+import { hashOf } from "../../hash.ts";
 import type {
   DueEntity,
   EntityBackend,

@@ -1,0 +1,19 @@
+/**
+ * A fast 32-bit hash of texts. Nodes compare its results, so it is part of the protocol.
+ *
+ * @module
+ */
+
+/** FNV-1a over UTF-16 units, then {@link mixed}. */
+export function hashOf(text: string): number {
+  let hash = 0x811c9dc5 | 0;
+  for (let at = 0; at < text.length; at++) hash = Math.imul(hash ^ text.charCodeAt(at), 0x01000193);
+  return mixed(hash);
+}
+
+/** The finalizer of MurmurHash3. */
+export function mixed(hash: number): number {
+  hash = Math.imul(hash ^ hash >>> 16, 0x85ebca6b);
+  hash = Math.imul(hash ^ hash >>> 13, 0xc2b2ae35);
+  return hash ^ hash >>> 16;
+}
