@@ -7,9 +7,11 @@
  * @module
  */
 
+import { ActorRef, type ActorTarget } from "../actor/actor_ref.ts";
+import type { CallOptions } from "../actor/calls/call_options.ts";
 import type { ActorClass, ActorProxy } from "../actor/classes/proxy.ts";
 import { definitionOf } from "../actor/classes/remote_class.ts";
-import type { NodeId } from "../address.ts";
+import { type NodeId, SYSTEM_ACTOR_PATH } from "../address.ts";
 import { isReachable } from "../cluster/membership/member.ts";
 import { isPulsingError, PulsingRuntimeError } from "../errors.ts";
 import { rendezvousOwner } from "./rendezvous.ts";
@@ -125,6 +127,23 @@ export async function findOn<C extends ActorClass>(
   cls: C,
 ): Promise<ActorProxy<InstanceType<C>> | undefined> {
   return (await (await coreOf(host, nodeId)).find(name))?.asType(cls);
+}
+
+/**
+ * Like {@link findOn}, but asks a member at its address.
+ *
+ * This also works before gossip has brought any name of that member.
+ */
+export async function findAt(
+  host: ServiceHost,
+  { nodeId, addr: address }: { readonly nodeId: NodeId; readonly addr: string },
+  name: string,
+  options: CallOptions,
+): Promise<ActorTarget | undefined> {
+  const core = { actorId: nodeId, nodeId, address, path: SYSTEM_ACTOR_PATH };
+  const { target } = host.refs.refTo({ ...core, className: "SystemActor" });
+  const found = await target.ask("find", [name], options);
+  return found instanceof ActorRef ? found.target : undefined;
 }
 
 async function coreOf(host: ServiceHost, nodeId: NodeId): Promise<ActorProxy<SystemActor>> {

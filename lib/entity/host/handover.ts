@@ -12,10 +12,11 @@
  * @module
  */
 
-import { ActorRef, type ActorTarget } from "../../actor/actor_ref.ts";
-import { type NodeId, SYSTEM_ACTOR_PATH } from "../../address.ts";
+import type { ActorTarget } from "../../actor/actor_ref.ts";
+import type { NodeId } from "../../address.ts";
 import { isPulsingError } from "../../errors.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
+import { findAt } from "../../service/key_owners.ts";
 import { startInBackground } from "../../service/run_outside_call.ts";
 import { sleep } from "../../world/clock.ts";
 import type { KnownHost, KnownHosts } from "../ownership/known_hosts.ts";
@@ -73,15 +74,13 @@ export class Handover {
    * other.
    */
   async open(): Promise<void> {
-    const { cluster, refs, node } = this.#services;
+    const { cluster, node } = this.#services;
     const options = { timeoutMs: ANSWER_MS, signal: this.#round.signal };
     await Promise.allSettled(
-      cluster.reachable().map(async ({ nodeId, addr: address }) => {
-        if (nodeId === node.nodeId || address === "") return;
-        const core = { actorId: nodeId, nodeId, address, path: SYSTEM_ACTOR_PATH };
-        const { target } = refs.refTo({ ...core, className: "SystemActor" });
-        const found = await target.ask("find", [this.#owners.path], options);
-        if (found instanceof ActorRef) this.#peers.set(nodeId, found.target);
+      cluster.reachable().map(async (member) => {
+        if (member.nodeId === node.nodeId || member.addr === "") return;
+        const found = await findAt(this.#services, member, this.#owners.path, options);
+        if (found !== undefined) this.#peers.set(member.nodeId, found);
       }),
     );
     if (this.#phase === "searching") this.#phase = "open";

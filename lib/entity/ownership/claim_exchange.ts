@@ -7,10 +7,10 @@
  * @module
  */
 
-import { ActorRef } from "../../actor/actor_ref.ts";
 import { ClassBody } from "../../actor/cell/actor_body.ts";
 import { methodsOf } from "../../actor/classes/methods.ts";
-import { type NodeId, SYSTEM_ACTOR_PATH } from "../../address.ts";
+import type { NodeId } from "../../address.ts";
+import { findAt } from "../../service/key_owners.ts";
 import { startInBackground } from "../../service/run_outside_call.ts";
 import { runtimeActor } from "../../system/services/runtime_actor_marks.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
@@ -57,14 +57,12 @@ export class ClaimExchange {
   }
 
   /** Asks another member what it knows about a class; `undefined` if it does not answer. */
-  async ask(name: string, nodeId: NodeId, address: string): Promise<ClaimReport | undefined> {
-    const core = { actorId: nodeId, nodeId, address, path: SYSTEM_ACTOR_PATH };
-    const { target } = this.#services.refs.refTo({ ...core, className: "SystemActor" });
+  async ask(name: string, nodeId: NodeId, addr: string): Promise<ClaimReport | undefined> {
     const options = { timeoutMs: ANSWER_MS, signal: this.#services.draining };
     try {
-      const found = await target.ask("find", [CLAIMS_PATH], options);
-      if (!(found instanceof ActorRef)) return undefined;
-      const answer = await found.target.ask("known", [name], options);
+      const found = await findAt(this.#services, { nodeId, addr }, CLAIMS_PATH, options);
+      if (found === undefined) return undefined;
+      const answer = await found.ask("known", [name], options);
       const [claim, machine] = answer as string[]; // see `ClaimsActor`
       return { claim: claimIn(claim), machine };
     } catch {
