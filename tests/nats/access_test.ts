@@ -21,7 +21,7 @@ import { refusal } from "./refusal.ts";
 const onlyUser = (user: string) =>
   `authorization { timeout: 60, users: [{ user: ${user}, pass: p }] }`;
 
-test("a bucket stayed broken after its server had refused the user", async ({ open }, server) => {
+test("a bucket works again after its server has refused the user", async ({ open }, server) => {
   await refusal("storage-failed", ["credentials"], () => open({ user: "app", pass: "wrong" }));
   const storage = await open({ user: "app", pass: "p" });
   await server.restart(onlyUser("other"));
@@ -32,7 +32,7 @@ test("a bucket stayed broken after its server had refused the user", async ({ op
   await expectWhole(storage);
 }, onlyUser("app"));
 
-test("the reset after a refusal ended the process", async ({ connect }) => {
+test("the reset after a refused login does not end the process", async ({ connect }) => {
   for (let round = 0; round < repetitions({ short: 10, long: 100 }); round++) {
     await Promise.all(Array.from({ length: 10 }, () => assert.rejects(connect({ user: "x" }))));
   }
@@ -218,7 +218,7 @@ test("entities and their timers work with the documented permissions", async (_,
 
 for (const verb of ["INFO", "MSG.NEXT"]) {
   test(
-    `the timers of entities were silently unread without CONSUMER.${verb}`,
+    `reading the timers of entities fails loudly without CONSUMER.${verb}`,
     async (_, server) => {
       const storage = await openCarts(server.address);
       try {

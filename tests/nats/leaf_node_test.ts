@@ -10,7 +10,7 @@ const MAX_PAYLOAD = 65_536;
 const LIMIT = `max_payload: ${MAX_PAYLOAD}`;
 const leafPort = await freePort();
 
-test("a large record blocked its bucket behind a leaf node", async (buckets, hub) => {
+test("a large record does not block its bucket behind a leaf node", async (buckets, hub) => {
   const remotes = `leafnodes { remotes: [{ url: "nats://127.0.0.1:${leafPort}" }] }`;
   await using leaf = await NatsProcess.start([], `${LIMIT}\n${remotes}`);
   await using opened = buckets; // they close before the leaf

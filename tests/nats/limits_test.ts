@@ -9,7 +9,7 @@ import { refusal } from "./refusal.ts";
 const LOG = "pulsing_orders_log";
 const BATCH = { count: 10, bytes: new Uint8Array(5_000) };
 
-test("acknowledged records vanished from a nearly full stream", async ({ open, connect }) => {
+test("a nearly full stream keeps all acknowledged records", async ({ open, connect }) => {
   const openBoth = () =>
     Promise.all([0, 1].map((bucketId) => open({ maxBytes: 30_000 }, { bucketId })));
   const { streams } = (await connect()).manager;
@@ -33,7 +33,7 @@ test("a full stream refuses whole batches and is read on", async ({ open }) => {
   await storage.append(BATCH);
 });
 
-test("a stream without room for a claim could not be opened or made larger", async (buckets) => {
+test("a stream without room for a claim can be opened and made larger", async (buckets) => {
   const { open, connect } = buckets;
   const first = await open({ maxBytes: 20_000 });
   await first.append(BATCH);
@@ -53,7 +53,7 @@ test("a stream without room for a claim could not be opened or made larger", asy
   await refusal("not-owner", [], () => full.append(BATCH));
 });
 
-test("small puts were merged into a message above max_payload", async (_, server) => {
+test("small puts are merged only up to max_payload", async (_, server) => {
   await using system = await pul.actorSystem();
   const backendOptions = { servers: server.address };
   const writer = await system.queue.write("q", { backend: "nats", backendOptions, numBuckets: 1 });
@@ -107,7 +107,7 @@ test("a read goes on behind what the server has let go", async ({ open, connect,
   await refusal("not-owner", [], () => storage.append(BATCH)); // the bucket is then reopened
 });
 
-test("a log looked empty after the server had removed its newest message", async (buckets) => {
+test("a log stays readable after the server has removed its newest message", async (buckets) => {
   const former = await buckets.open();
   await former.append(BATCH);
   const { jetstream, manager } = await buckets.connect();

@@ -64,7 +64,7 @@ test(
 );
 
 test(
-  "a stored batch whose answer was lost was refused after a takeover",
+  "a stored batch whose answer is lost is not refused after a takeover",
   async (buckets, server) => {
     await using relay = await Relay.to(server.address);
     const former = await buckets.open({ servers: relay.address, requestTimeoutMs: 60_000 });
@@ -103,7 +103,7 @@ test("a silent connection is left although its socket is full", async ({ connect
   await eventually(() => connection.getServer() === server.address);
 });
 
-test("temporary answers of JetStream failed a write for good", async ({ connect }) => {
+test("a write is retried after temporary errors of JetStream", async ({ connect }) => {
   const client = await connect();
   const answers: object[] = [10_008, 10_163, 10_164].map((err_code) => {
     return { error: { code: 503, err_code, description: "later" } };

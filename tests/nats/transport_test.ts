@@ -62,7 +62,7 @@ function upgradingServer(text: string, port: number): Server {
   });
 }
 
-test("a certificate for localhost passed for any address", async () => {
+test("a certificate for localhost is not valid for every address", async () => {
   await using server = await listen(tlsServer(greeting({ tls_required: true })));
   await using buckets = new Buckets({ ...PATIENT, servers: `127.0.0.1:${server.port}` });
   const tls = { ca, handshakeFirst: true };
@@ -79,7 +79,7 @@ test("an upgrade takes an address for localhost only where the client does", asy
   else await assert.rejects(connected, { code: "ERR_TLS_CERT_ALTNAME_INVALID" });
 });
 
-test("plain text after the greeting was read as part of the TLS connection", async () => {
+test("plain text after the greeting is not read as part of the TLS connection", async () => {
   const text = greeting({ tls_required: true, max_payload: 1_000 }) + greeting({ max_payload: 1 });
   await using secure = await listen(tlsServer(""));
   await using server = await listen(upgradingServer(text, secure.port));
@@ -87,7 +87,7 @@ test("plain text after the greeting was read as part of the TLS connection", asy
   assert.equal((await buckets.connect({ tls: { ca, servername: "localhost" } })).maxPayload, 1_000);
 });
 
-test("a server that hung up during the login was reported as a timeout", async () => {
+test("a server that hangs up during the login is not reported as a timeout", async () => {
   const reasons = {
     "-ERR 'maximum connections exceeded'\r\n": '"max_connections"',
     "-ERR 'maximum account active connections exceeded'\r\n": '"max_connections"',
@@ -103,7 +103,7 @@ test("a server that hung up during the login was reported as a timeout", async (
   }
 });
 
-test("a name that did not resolve yet failed for good, with a TypeError", async () => {
+test("a name that does not resolve yet is a retryable error", async () => {
   const original = { ...GUARDED_TRANSPORTS };
   const unknown = Object.assign(new Error("getaddrinfo ENOTFOUND"), { code: "ENOTFOUND" });
   GUARDED_TRANSPORTS.dnsResolveFn = () => Promise.reject(unknown);
@@ -126,7 +126,7 @@ test("the NATS client has one exact version, since its internals are used", asyn
   }
 });
 
-test("a NATS client with other internals failed obscurely, or only in an outage", async () => {
+test("a NATS client with other internals fails at once, with a clear error", async () => {
   const { DataBuffer: _, ...withoutExport } = internals;
   class ProtocolHandler extends internals.ProtocolHandler {
     override heartbeats = {} as never;

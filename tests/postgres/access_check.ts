@@ -79,7 +79,7 @@ test("postgres: sslmode means what it means to libpq", async () => {
   }
 });
 
-test("postgres: an empty sslrootcert trusted every public authority", async () => {
+test("postgres: an empty sslrootcert does not trust public authorities", async () => {
   await using folder = await temporaryFolder();
   await using storages = new Storages();
   const path = `${folder.path}/ca.pem`;

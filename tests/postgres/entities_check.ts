@@ -154,7 +154,7 @@ test("postgres: what is deleted, dropped or trimmed gives its space back", async
   await eventually(async () => await size() < full / 20, PATIENT);
 });
 
-test("postgres: a copy of a database is told from its original", async () => {
+test("postgres: a copy of a database is detected", async () => {
   await using server = await PostgresProcess.start();
   await using storages = new Storages();
   await (await storages.open({ url: server.url })).close();
@@ -181,7 +181,7 @@ test("postgres: a state or an item that no node could read again is refused", as
   ) await assert.rejects(async () => await write(), { kind: "limit-exceeded" });
 });
 
-test("postgres: outdated statistics made every page of timers read the whole class", async () => {
+test("postgres: a page of timers does not read the whole class, even with outdated statistics", async () => {
   await using server = await PostgresProcess.start({ autovacuum: "off" });
   await using storages = new Storages();
   const storage = await storages.open({ url: server.url });

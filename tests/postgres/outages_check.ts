@@ -173,7 +173,7 @@ test("postgres: a node that stands still while it sends a large write blocks nob
   }
 });
 
-test("postgres: a large state that arrived slowly was taken for silence", async () => {
+test("postgres: a large state that arrives slowly does not time out", async () => {
   await using server = await PostgresProcess.start();
   const sockets: Socket[] = [];
   const proxy = createServer((client) => {
@@ -251,7 +251,7 @@ test("postgres: a standby is neither read nor written, and a list of hosts leads
   assert.equal((await storages.open({ url })).place?.disk, storage.place?.disk);
 });
 
-test("postgres: a standby whose default is serializable ended the search for the primary", async () => {
+test("postgres: the search for the primary passes a standby whose default is serializable", async () => {
   await using primary = await PostgresProcess.start();
   await primary.sql("ALTER DATABASE postgres SET default_transaction_isolation = serializable");
   await using standby = await primary.standby();

@@ -190,7 +190,7 @@ test("too many connections are an error, and one is enough", async ({ open, serv
   await Promise.all(all.map((storage) => append(storage).then(() => expectWhole(storage))));
 });
 
-test("one locked bucket failed all that shared its commit", async ({ open, server }) => {
+test("a locked bucket does not fail the others that share its commit", async ({ open, server }) => {
   const options = { requestTimeoutMs: 10_000 }; // it waits half as long for a lock
   const [locked, beside] = [await open(options), await open(options, { bucketId: 1 })];
   const node = { nodeId: "admin", clock: systemClock, logger: silentLogger };

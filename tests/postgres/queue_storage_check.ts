@@ -77,7 +77,7 @@ test("of nodes that open a new database at once, one gets the bucket", async ({ 
   assert.deepEqual(outcomes.sort(), ["open", "storage-in-use", "storage-in-use", "storage-in-use"]);
 });
 
-test("a node keeps a bucket only while it gives signs of life", async ({ open, server }) => {
+test("a node keeps a bucket only while it sends heartbeats", async ({ open, server }) => {
   const opening = { backendOptions: { url: server.url, requestTimeoutMs: 120_000 } };
   const timers: (() => void)[] = [];
   // Renewals run when the test says so; they are the only timers of this length.

@@ -79,7 +79,7 @@ test("postgres options: what is wrong is refused, above all if it would weaken T
   }
 });
 
-test("postgres options: other ways to ask for TLS allowed a connection without it", () => {
+test("postgres options: no other way to ask for TLS allows a connection without it", () => {
   const modes = {
     require: "require",
     "verify-full": "verify-full",
