@@ -193,7 +193,8 @@ export class EntityHost implements EntityHome, BackupHost {
 
   onAwake(slot: Slot): void {
     if (this.isLeaving) slot.cell?.onMoved();
-    if (this.counts.wakes++ === 0) this.#checkFields(slot.cell?.body?.shown ?? {});
+    this.counts.wakes++;
+    if (this.counts.wakes === 1) this.#checkFields(slot.cell?.body?.shown ?? {});
     this.awake.add(slot, slot.cell?.body?.state.stored.state.length ?? 0);
   }
 

@@ -93,7 +93,7 @@ export class Slot implements CellSlot, Runnable {
     return 1;
   }
 
-  /** Resolves when a wake or a retirement that is under way has ended. */
+  /** Resolves when a wake or a retirement that is in progress has ended. */
   settled(): Promise<void> {
     this.#schedule();
     this.#settled ??= Promise.withResolvers();
