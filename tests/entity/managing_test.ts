@@ -189,7 +189,7 @@ test("entity import: a cut or changed byte anywhere is noticed, and no entity is
   for (let at = 0; at < bytes.length; at += at < 40 || at > bytes.length - 40 ? 1 : 29) {
     for (const bad of [bytes.slice(0, at), bytes.with(at, bytes[at]! ^ 1)]) {
       await Promise.all(["a", "b"].map((key) => chats.at(key).$delete()));
-      await assert.rejects(chats.import(bad), /cut off|damaged|not an export|later format/);
+      await assert.rejects(chats.import(bad), /cut off|damaged|no export|later format/);
       const keys = await Array.fromAsync(chats.keys());
       assert.deepEqual(
         await Promise.all(keys.map((key) => chats.at(key).all())),

@@ -134,7 +134,7 @@ function checkFirstLine(bytes: Uint8Array): void {
   if (FIRST_LINE.startsWith(line)) return;
   const why = line.startsWith(NAME)
     ? "the export has a later format, update this package"
-    : "the bytes are not an export, expected the output of export()";
+    : "the bytes contain no export, expected the output of export()";
   throw new PulsingRuntimeError(`Cannot import the entities: ${why}`, { kind: "not-decodable" });
 }
 
