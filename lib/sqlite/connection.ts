@@ -40,7 +40,10 @@ export function statementsOf(database: DatabaseSync): Connection["sql"] {
   const statements = new Map<string, StatementSync>();
   return (text) => {
     let statement = statements.get(text);
-    if (statement === undefined) statements.set(text, statement = database.prepare(text));
+    if (statement === undefined) {
+      statement = database.prepare(text);
+      statements.set(text, statement);
+    }
     return statement;
   };
 }

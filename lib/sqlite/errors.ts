@@ -45,7 +45,7 @@ const PATTERNS: readonly FailurePattern[] = [
     kind: "storage-in-use",
     retryable: true,
     state: (path) =>
-      `a process stands still while it writes to "${path}", find it with "fuser" and end it`,
+      `a process hangs while it writes to "${path}", find it with "fuser" and end it`,
   },
   {
     pattern: /malformed|not a database/,

@@ -1,5 +1,5 @@
 /**
- * What Linux tells about the file locks of this process. Deno lets only `--allow-all` ask.
+ * Reads the file locks of this process from `/proc` on Linux. Deno needs `--allow-all` for that.
  *
  * @module
  */
@@ -11,7 +11,7 @@ import { isGranted } from "../world/runtime.ts";
 
 /** Watches the locks that the process has on some files when this is made. */
 export class LockProbe {
-  /** They stay open, since finding a file in `/proc` costs more than reading it. */
+  /** The `fdinfo` files. They stay open, since opening one costs more than reading it. */
   readonly #reports: number[] = [];
   readonly #buffer = Buffer.alloc(256);
 
@@ -26,7 +26,7 @@ export class LockProbe {
     }
   }
 
-  /** Also `true` where the system does not tell. */
+  /** Whether all locks are still held. Also `true` where the system does not report locks. */
   get isLocked(): boolean {
     return this.#reports.every((report) => this.#showsLock(report));
   }

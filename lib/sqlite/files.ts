@@ -10,7 +10,7 @@ import { checkPermission, isBefore } from "../world/runtime.ts";
 /** Windows takes these names for devices, in any folder and with any extension. */
 const DEVICE = /^(?:con|prn|aux|nul|com\d|lpt\d)(?:\.|$)/i;
 
-/** What all runtimes tell about a file. */
+/** The part of a file's status that all runtimes report. */
 export interface FileFacts {
   readonly dev: number;
   readonly ino: number | null;
@@ -26,7 +26,7 @@ export function openDatabase(path: string): DatabaseSync {
   return new DatabaseSync(path);
 }
 
-/** `undefined` if there is no such file. */
+/** The status of a file; `undefined` if there is no such file. */
 export function statOf(path: string): FileFacts | undefined {
   // Commits look at several files, and on Deno `node:fs` takes four times as long for that.
   const { Deno: deno } = globalThis as { readonly Deno?: { statSync(path: string): FileFacts } };
@@ -38,7 +38,7 @@ export function statOf(path: string): FileFacts | undefined {
   }
 }
 
-/** Tells a file from any other that takes its name while it is open. */
+/** Identifies an open file, to detect that another one has taken its name. */
 export function inodeOf(file: FileFacts | undefined): string | undefined {
   return file && `${file.dev}:${file.ino}`;
 }

@@ -21,17 +21,18 @@ export type SetUp = (database: DatabaseSync) => void;
 interface OpenFiles {
   readonly database: DatabaseSync;
   /**
-   * Is closed last. The last connection copies its log into the file and deletes the log by name,
-   * which destroys data if the locks were lost. One that only reads cannot do that.
+   * A read-only connection that is closed last. If the last one can write, it copies its log into
+   * the file and deletes the log by name, which destroys data if the locks were lost.
    */
   readonly reader: DatabaseSync;
   readonly sql: Connection["sql"];
+  /** The inodes of the "-wal" and "-shm" files. */
   readonly log: string | undefined;
   readonly index: string | undefined;
   readonly locks: LockProbe;
 }
 
-/** By inode. SQLite takes its locks again only when all connections of the process have closed. */
+/** The open connections, by inode. SQLite locks a file again only after all of them have closed. */
 const shared = new Map<string | undefined, GuardedConnection>();
 
 /** Opens or creates a database. All users in this thread share a connection, and each closes it. */
@@ -53,7 +54,8 @@ class GuardedConnection implements Connection {
     this.#setUp = setUp;
     const file = statOf(path);
     this.#modifiedAt = Number(file?.mtime);
-    shared.set(this.#inode = inodeOf(file), this);
+    this.#inode = inodeOf(file);
+    shared.set(this.#inode, this);
   }
 
   get database(): DatabaseSync {
@@ -85,7 +87,7 @@ class GuardedConnection implements Connection {
       this.#modifiedAt = mtimeMs;
       return undefined;
     }
-    // A deleted log can still be read here, and fits the file unless somebody has used that since.
+    // A deleted log is still open here. Save its commits, unless the main file has changed since.
     if (log === undefined && isUntouched) emptyLog(files.database);
     this.#closeFiles();
     this.#open();
@@ -99,7 +101,8 @@ class GuardedConnection implements Connection {
   }
 
   close(): void {
-    if (--this.#users > 0) return;
+    this.#users--;
+    if (this.#users > 0) return;
     shared.delete(this.#inode);
     this.#closeFiles();
   }
@@ -114,7 +117,8 @@ class GuardedConnection implements Connection {
     if (this.#files !== undefined) return this.#files;
     if (this.#users === 0) throw new Error("Cannot use the database: it is closed");
     this.#mainFile();
-    return this.#files = openFiles(this.#path, this.#setUp);
+    this.#files = openFiles(this.#path, this.#setUp);
+    return this.#files;
   }
 
   #closeFiles(): void {
@@ -133,8 +137,10 @@ function openFiles(given: string, setUp: SetUp): OpenFiles {
     setUp(database);
     const path = realpathSync(given);
     reader = new DatabaseSync(path, { readOnly: true });
-    for (const one of [database, reader]) one.exec("SELECT count(*) FROM sqlite_schema"); // locks
-    const [log, index] = ["wal", "shm"].map((end) => inodeOf(statOf(`${path}-${end}`)));
+    // A connection takes its locks at its first read.
+    for (const one of [database, reader]) one.exec("SELECT count(*) FROM sqlite_schema");
+    const log = inodeOf(statOf(`${path}-wal`));
+    const index = inodeOf(statOf(`${path}-shm`));
     const locks = new LockProbe([path, `${path}-shm`]);
     return { database, reader, sql: statementsOf(database), log, index, locks };
   } catch (error) {

@@ -29,7 +29,7 @@ export class LocalStream implements StreamSource<unknown> {
   readonly #end = new StreamEnd();
   #requests = 0;
   #isOver = false;
-  /** Whether the producer runs right now, before its request has become `#lastStep`. */
+  /** Whether the producer's code is running synchronously, so that `#lastStep` is not set yet. */
   #isRequesting = false;
   #failure: Error | undefined = undefined;
   #closing: Promise<void> | undefined = undefined;
@@ -50,7 +50,9 @@ export class LocalStream implements StreamSource<unknown> {
     this.#isAsync = Symbol.asyncIterator in iterator;
     this.#isAsyncGenerator = Reflect.get(iterator, Symbol.toStringTag) === "AsyncGenerator";
     this.#isReadHere = envelope instanceof LocalAsk;
-    envelope.whenCancelled(() => void this.#close());
+    envelope.whenCancelled(() => {
+      void this.#close();
+    });
     if (envelope.isCancelled) void this.#close();
   }
 
@@ -92,14 +94,16 @@ export class LocalStream implements StreamSource<unknown> {
    *
    * Unlike `pull` this enters the context of the call only once, and makes no promise for each item.
    *
-   * @returns As `pull`, but `take` has had the item already.
+   * @returns The last step, as `pull` does. If it has an item, `take` has received that already.
    */
   pushWhile(take: (item: unknown) => boolean): Promise<Step> {
     if (this.#isOver) return Promise.resolve(this.#last());
     return this.#unlessClosed(this.#request(async () => {
       for (;;) {
         const step = await this.#next();
-        if (this.#isOver || step.done || !take(step.value) || this.#isOver) return step;
+        if (this.#isOver || step.done) return step;
+        const wantsMore = take(step.value);
+        if (!wantsMore || this.#isOver) return step;
       }
     }));
   }
@@ -149,7 +153,8 @@ export class LocalStream implements StreamSource<unknown> {
   ): Promise<Step> {
     return new Promise((resolve, reject) => {
       this.#endWait = resolve;
-      const answer = this.#lastStep = Promise.resolve(step);
+      const answer = Promise.resolve(step);
+      this.#lastStep = answer;
       answer.then((result) => {
         this.#answered(answer);
         try {
@@ -167,7 +172,9 @@ export class LocalStream implements StreamSource<unknown> {
   }
 
   #answered(step: Promise<unknown>): void {
-    if (step === this.#lastStep) this.#endWait = this.#lastStep = undefined;
+    if (step !== this.#lastStep) return;
+    this.#lastStep = undefined;
+    this.#endWait = undefined;
   }
 
   #produced(result: IteratorResult<unknown>): Step | Promise<Step> {
@@ -218,7 +225,8 @@ export class LocalStream implements StreamSource<unknown> {
 
   async #runFinally(): Promise<void> {
     try {
-      // Only if its own code has cancelled it: else a call behind the cancel would overtake this.
+      // A producer that cancels its own stream must return first. No other cancel may wait here,
+      // or the next call would run before the `finally` blocks.
       if (this.#isRequesting) await undefined;
       await this.#request(() => this.#iterator.return?.());
       if (this.#failure === undefined) this.#runner.handledMessage(this.#envelope);

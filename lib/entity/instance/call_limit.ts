@@ -41,7 +41,9 @@ export function withinLimit(
   const { promise: late, reject } = Promise.withResolvers<never>();
   const timer = clock.setTimer(() => reject(giveUp()), Math.max(0, deadline - clock.now()));
   const unbind = envelope.whenCancelled(() => {
-    queueMicrotask(() => envelope.isAbandoned && timer.cancel()); // the instance has ended
+    queueMicrotask(() => {
+      if (envelope.isAbandoned) timer.cancel(); // the instance has ended
+    });
   });
   return Promise.race([late, result]).then(ifInTime).finally(() => {
     timer.cancel();

@@ -18,7 +18,7 @@ type Fields = Record<string, unknown>;
 
 /** A value of at most this size is compared faster than the clock is read. */
 const SMALL_SIZE = 16;
-/** The pause between two comparisons that can be left out, for each value. One takes about 10 ns. */
+/** The pause between optional comparisons, for each value in the state. A value takes about 10 ns. */
 const PAUSE_MS = 0.000_5;
 
 /** The contents of a value at one moment. */
@@ -92,10 +92,12 @@ export class Snapshot {
   #objectsMatch(): boolean {
     const flat = this.#objects;
     for (let at = 0; at < flat.length;) {
-      const object = flat[at++] as Fields; // as the constructor has laid them out
-      const end = (flat[at++] as number) + at;
+      const object = flat[at] as Fields; // as `#add` has laid them out
+      const end = at + 2 + (flat[at + 1] as number);
+      at += 2;
       for (const name in object) {
-        if (name !== flat[at++] || !isSame(object[name], flat[at++])) return false;
+        if (name !== flat[at] || !isSame(object[name], flat[at + 1])) return false;
+        at += 2;
       }
       if (at !== end) return false;
     }
@@ -105,17 +107,19 @@ export class Snapshot {
   #listsMatch(): boolean {
     const flat = this.#lists;
     for (let at = 0; at < flat.length;) {
-      const list = flat[at++] as unknown[]; // as the constructor has laid them out
-      if (list.length !== flat[at++]) return false;
+      const list = flat[at] as unknown[]; // as `#add` has laid them out
+      if (list.length !== flat[at + 1]) return false;
+      at += 2;
       for (let index = 0; index < list.length; index++) {
-        if (!isSame(list[index], flat[at++])) return false;
+        if (!isSame(list[index], flat[at + index])) return false;
       }
+      at += list.length;
     }
     return true;
   }
 }
 
-/** `Object.is`, which is slower where the engine does not know the types. */
+/** The same as `Object.is`, but faster where the engine does not know the types. */
 function isSame(one: unknown, other: unknown): boolean {
   return (one === other && one !== 0) || Object.is(one, other);
 }
@@ -176,7 +180,7 @@ function isObject(value: unknown): value is object {
   return typeof value === "object" && value !== null;
 }
 
-/** Whether an object is no instance of a class. */
+/** Whether an object is a plain one, and not an instance of a class. */
 export function isPlain(value: object): boolean {
   const prototype: unknown = Object.getPrototypeOf(value);
   return prototype === Object.prototype || prototype === null;

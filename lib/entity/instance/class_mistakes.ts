@@ -1,7 +1,7 @@
 /**
  * Warns of classes whose data would not come back after a sleep as their author expects.
  *
- * They are no errors, since each can be meant.
+ * These are warnings and not errors, since each case can be intended.
  *
  * @module
  */
@@ -10,7 +10,7 @@ import { checksumOf } from "../../world/checksum.ts";
 import type { CollectionHead } from "../storage/record_codec.ts";
 import type { EntityCell } from "./entity_cell.ts";
 
-/** The keys of a class whose initial state is remembered. */
+/** For how many keys of a class the initial state is remembered. */
 const MAX_KEYS = 64;
 
 /** For each declaration of a class: checksums of the initial states of keys without a record. */
@@ -19,10 +19,12 @@ const initialStates = new WeakMap<object, Map<string, number>>();
 /** Warns if a key without a record wakes with another state than before, such as a random id. */
 export function checkInitialState({ home, key, label }: EntityCell, state: Uint8Array): void {
   const known = initialStates.get(home.definition) ?? new Map<string, number>();
-  const [before, now] = [known.get(key), checksumOf([state])];
+  const before = known.get(key);
+  const now = checksumOf([state]);
   if (known.size >= MAX_KEYS) known.clear();
-  initialStates.set(home.definition, known.set(key, now));
-  if ((before ?? now) === now) return;
+  known.set(key, now);
+  initialStates.set(home.definition, known);
+  if (before === undefined || before === now) return;
   home.warnOnce(
     "the initial state differs at each wake, and is not stored until it changes: if an id or a " +
       "time in it must last, set it in onStart, as in this.state.id ??= …",
@@ -30,7 +32,7 @@ export function checkInitialState({ home, key, label }: EntityCell, state: Uint8
   );
 }
 
-/** After a write, another initial state can only follow a delete. */
+/** Forgets a key that has stored its state. It gets an initial state again only after a delete. */
 export function forgetInitialState({ home, key }: EntityCell): void {
   initialStates.get(home.definition)?.delete(key);
 }

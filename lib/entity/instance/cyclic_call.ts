@@ -39,7 +39,8 @@ export class CyclicCall {
   ask(
     ...[method, payload, given, onRefused]: Parameters<ActorOperations["ask"]>
   ): Promise<unknown> {
-    const signal = AbortSignal.any([this.#cycle.signal, ...given?.signal ? [given.signal] : []]);
+    const signals = given?.signal ? [this.#cycle.signal, given.signal] : [this.#cycle.signal];
+    const signal = AbortSignal.any(signals);
     const options: CallOptions = { ...given, signal };
     const ask = () => this.#target.ask(method, payload, options, onRefused);
     return runAcrossTurns(unawaited(this.#from), ask);
@@ -49,8 +50,10 @@ export class CyclicCall {
   observe(reply: Promise<unknown>, method: string | undefined): Promise<unknown> {
     const observed = ObservedPromise.of(reply);
     observed.whenAwaited(() => {
-      runAcrossTurns(this.#from, () => withoutGate(() => this.#target.ask(PROBE, [method])))
-        .catch((error) => isPulsingError(error, "call-cycle") && this.#cycle.abort(error));
+      const probe = () => withoutGate(() => this.#target.ask(PROBE, [method]));
+      runAcrossTurns(this.#from, probe).catch((error) => {
+        if (isPulsingError(error, "call-cycle")) this.#cycle.abort(error);
+      });
     });
     return observed;
   }

@@ -59,7 +59,7 @@ export class EntityBody implements ActorBody, TurnEnd {
     };
   }
 
-  /** With `state` as a plain field, since reports call no getters. */
+  /** The instance for reports, with `state` as a plain field, since they call no getters. */
   get shown(): object {
     return new Proxy(this.#instance, {
       getOwnPropertyDescriptor: (instance, name) => {
@@ -121,7 +121,7 @@ export class EntityBody implements ActorBody, TurnEnd {
     return node.clone === undefined ? refs.copy(result) : result;
   }
 
-  /** The same for the details of a refusal. */
+  /** Copies the details of a business error, which may hold parts of the state too. */
   detach(error: unknown): void {
     if (!(error instanceof PulsingBusinessError) || typeof error.details !== "object") return;
     try {
@@ -133,7 +133,7 @@ export class EntityBody implements ActorBody, TurnEnd {
     return this.#methods.methodNames().filter((name) => name !== "onIdle");
   }
 
-  /** A method that returns a stream has ended, although its message is not done. */
+  /** Lets the next call run if a method has returned a stream, although its message is not done. */
   #opened(result: unknown, envelope: Envelope): unknown {
     if (typeof result !== "object" || result === null || !isStream(result)) return result;
     this.state.addReader(envelope);
@@ -169,10 +169,11 @@ export class EntityBody implements ActorBody, TurnEnd {
     }
   }
 
-  /** The code of such a call may go on, so its instance must not store or take calls again. */
+  /** Ends the instance after a call has passed `maxCallMs`, since the call's code may still run. */
   #endIfOverdue(): void {
     if (this.overdue === undefined || this.transactions.running !== undefined) return;
-    const [cell, { method }] = [this.#cell, this.overdue];
+    const cell = this.#cell;
+    const { method } = this.overdue;
     if (!cell.writer.isOpen) return;
     cell.entity.warn('a call took longer than "maxCallMs", so its instance has ended', { method });
     cell.writer.close();
@@ -194,7 +195,9 @@ export class EntityBody implements ActorBody, TurnEnd {
       }
     }
     if (storedVersion < version || missing !== undefined) {
-      const convert = () => state.value = missing ? withFields(value, missing) : value;
+      const convert = () => {
+        state.value = missing ? withFields(value, missing) : value;
+      };
       await this.transactions.run(this.#cell.runner.hookEnvelope, convert, HOOK_END);
     }
     if (fields === undefined) this.#reportMissingFields();

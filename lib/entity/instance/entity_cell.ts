@@ -160,7 +160,8 @@ export class EntityCell extends ActorCell {
   }
 
   override get entity(): InstanceContext {
-    return this.#scope ??= new InstanceContext(this);
+    this.#scope ??= new InstanceContext(this);
+    return this.#scope;
   }
 
   override get label(): string {
@@ -183,7 +184,7 @@ export class EntityCell extends ActorCell {
     return [...this.reads?.queue.drain() ?? [], ...super.takeQueued()];
   }
 
-  /** A stream, or a method that has returned, can call its own entity without a cycle. */
+  /** True only for the running turn, so a stream or a callback can call its entity without a cycle. */
   override isHandling(serial: number): boolean {
     return this.body?.transactions.running?.serial === serial;
   }
@@ -197,7 +198,7 @@ export class EntityCell extends ActorCell {
     if (this.reads?.takes(envelope)) return this.reads.post(envelope);
     const reply = envelope instanceof LocalAsk ? envelope.reply : undefined;
     super.post(envelope);
-    // The check for a cycle may derive a promise for the sender, who got one at the slot already.
+    // The cycle check may replace the reply. The sender has the old one, so nobody handles the new.
     if (envelope instanceof LocalAsk && envelope.reply !== reply) envelope.reply.catch(() => {});
   }
 

@@ -6,7 +6,7 @@
  * without a turn. If it comes back to its origin, that call is cancelled with `"call-cycle"`.
  *
  * Only one call of a cycle fails: among those that have not begun, the one whose sender has the
- * greatest key. For that, a probe ends at a call that has a better claim than its own.
+ * greatest key. So a probe is dropped at a waiting call whose sender has a greater key than its origin.
  *
  * @module
  */
@@ -24,7 +24,7 @@ import type { EntityCell } from "./entity_cell.ts";
 
 /** Ticks of the host, of a second each, between two probes for one call. */
 const PROBE_TICKS = 2;
-/** An older node answers a probe only when its entity is free. */
+/** The timeout of a probe. An older node answers one only when its entity is free. */
 export const PROBE_MS = 5_000;
 
 /** The argument of {@link PROBE}. */
@@ -32,7 +32,7 @@ export interface Probe {
   readonly id: string;
   /** The class and key of the entity that began it. */
   readonly origin: string;
-  /** The others describe the call that the probe follows, and the turn that has made it. */
+  /** This and the next fields describe the call that the probe follows, and the turn that made it. */
   readonly method: string | undefined;
   readonly sender: string;
   readonly actorId: string;
@@ -59,7 +59,7 @@ export class EntityWaits {
   /** The probes that were passed on in this and the last tick. Each is passed on once. */
   #seen = [new Set<string>(), new Set<string>()] as const;
   #probes = 0;
-  /** That of an ask which has ended. A new one for each ask makes a local call 15 % slower on Bun. */
+  /** The controller of an ended ask, for reuse. A new one makes a local call 15 % slower on Bun. */
   #spare: AbortController | undefined = undefined;
 
   constructor(cell: EntityCell) {
@@ -95,7 +95,8 @@ export class EntityWaits {
     older.clear();
     this.#seen = [older, newer];
     for (const ask of this.#asks) {
-      if (++ask.ticks % PROBE_TICKS === 0 && this.#isBlocking(ask)) void this.#probe(ask);
+      ask.ticks++;
+      if (ask.ticks % PROBE_TICKS === 0 && this.#isBlocking(ask)) void this.#probe(ask);
     }
   }
 
@@ -115,7 +116,8 @@ export class EntityWaits {
 
   async #probe(ask: OpenAsk): Promise<void> {
     const { actorId, label } = this.#cell;
-    const id = `${actorId} ${this.#probes++}`;
+    const id = `${actorId} ${this.#probes}`;
+    this.#probes++;
     const cycle = await this.#follow(ask, { id, origin: this.#identity });
     if (cycle === undefined || !this.#asks.has(ask)) return;
     const error = new PulsingRuntimeError(
@@ -127,13 +129,13 @@ export class EntityWaits {
     ask.cycle.abort(error);
   }
 
-  /** A cycle counts only if each of its asks is still open when the answer passes it. */
+  /** Sends a probe after an ask. A cycle counts only if the ask is still open when the answer comes. */
   async #follow(ask: OpenAsk, head: Pick<Probe, "id" | "origin">): Promise<Cycle> {
     const { target, method, from: { serial } } = ask;
     const { actorId, label, home: { services } } = this.#cell;
     const probe: Probe = { ...head, method, sender: this.#identity, actorId, serial };
     const options = { timeoutMs: PROBE_MS, signal: services.ended };
-    // In the name of the turn, which decides the system, but as a call that nobody waits for.
+    // The sender has the cell, which selects the actor system, but is no call that anyone waits for.
     const sender = new Envelope(undefined, undefined);
     sender.cell = this.#cell;
     const send = () => withoutGate(() => target.ask(PROBE, [probe], options));

@@ -35,7 +35,7 @@ export class Gate implements OutputGate {
       const { promise, resolve, reject } = Promise.withResolvers<R>();
       const sender = captureSender(this.#services.node);
       this.#writer.after(() => resolve(sender.run(release))).catch((error) => {
-        promise.catch(() => {}); // the call fails with the same error, also if it ignores this one
+        promise.catch(() => {}); // not unhandled: the sending call fails with the same error
         reject(error);
       });
       return promise;
@@ -59,7 +59,9 @@ export class Gate implements OutputGate {
     }
     const reply = send(options);
     const observed = back.observe(reply, method);
-    reply.catch(() => this.#writer.isOpen || void observed.catch(() => {})); // as in `pass`
+    reply.catch(() => {
+      if (!this.#writer.isOpen) observed.catch(() => {}); // as in `pass`
+    });
     return observed;
   }
 

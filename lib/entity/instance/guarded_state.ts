@@ -10,6 +10,7 @@ import { currentEnvelope } from "../../actor/current_call.ts";
 import type { EntityScope } from "../../actor/entity_context.ts";
 import { forEachObject, isPlain } from "./change_check.ts";
 
+/** The methods that change each kind of value. Freezing alone stops only those of lists. */
 const DATE_CHANGES = Object.getOwnPropertyNames(Date.prototype).filter((name) => /^set/.test(name));
 const MAP_CHANGES = ["set", "delete", "clear"];
 const SET_CHANGES = ["add", "delete", "clear"];

@@ -49,7 +49,8 @@ export class InstanceContext implements EntityScope {
   }
 
   get waits(): EntityWaits {
-    return this.#waits ??= new EntityWaits(this.#cell);
+    this.#waits ??= new EntityWaits(this.#cell);
+    return this.#waits;
   }
 
   /** Called once a second. */
@@ -75,7 +76,8 @@ export class InstanceContext implements EntityScope {
     const schedule = checkSchedule(when);
     const set = (method: string, args: unknown[]) => {
       this.#stateFor("schedule");
-      if ((definition.methods.get(method)?.form ?? "stream") === "stream") {
+      const form = definition.methods.get(method)?.form;
+      if (form === undefined || form === "stream") {
         throw new TypeError(`Cannot schedule "${method}": expected a public method, no generator`);
       }
       const user = currentEnvelope()?.userJson;
@@ -97,7 +99,8 @@ export class InstanceContext implements EntityScope {
     const state = this.#stateFor("unschedule");
     const { length } = state.timers;
     state.timers = state.timers.filter((timer) => timer.name !== name);
-    return Boolean(this.#loading?.delete(name)) || state.timers.length < length;
+    const wasLoading = this.#loading?.delete(name) ?? false;
+    return wasLoading || state.timers.length < length;
   }
 
   timers(): EntityTimer[] {
@@ -107,21 +110,25 @@ export class InstanceContext implements EntityScope {
 
   async save(): Promise<void> {
     const { writer } = this.#cell;
-    await (this.#stateFor("save").commit() ? writer.after(() => {}) : writer.confirm());
+    const isWriting = this.#stateFor("save").commit();
+    await (isWriting ? writer.after(() => {}) : writer.confirm());
   }
 
   #set(call: TimedCall, schedule: Schedule): void {
     const { node: { clock }, state: phase } = this.#cell;
-    const [state, now] = [this.#stateFor("schedule"), clock.wallTime()];
+    const state = this.#stateFor("schedule");
+    const now = clock.wallTime();
     const setting = { now, isFixed: schedule.at !== undefined, isInStart: phase === "starting" };
     const timer = { ...call, ...planOf(schedule, now), failures: 0 };
     state.timers = withTimer(state.timers, timer, setting);
     this.#loading?.delete(call.name);
   }
 
-  /** The turn waits for this, so that the timer belongs to it also if nobody awaits it. */
+  /** Sets a cron timer once its library has loaded. The turn waits for that, even without an await. */
   #setAfter(loading: Promise<unknown>, call: TimedCall, schedule: Schedule): Promise<void> {
-    const waiting = (this.#loading ??= new Map()).set(call.name, call);
+    this.#loading ??= new Map();
+    const waiting = this.#loading;
+    waiting.set(call.name, call);
     const set = loading.then(() => {
       if (waiting.get(call.name) !== call) return;
       waiting.delete(call.name);
@@ -132,10 +139,8 @@ export class InstanceContext implements EntityScope {
   }
 
   delete(): void {
-    const [state, { home: { storage, owners }, label: actor }] = [
-      this.#stateFor("delete"),
-      this.#cell,
-    ];
+    const state = this.#stateFor("delete");
+    const { home: { storage, owners }, label: actor } = this.#cell;
     if (this.#cell.state === "starting") {
       throw new PulsingRuntimeError(
         `Cannot delete ${actor} in onStart: a call waits for it, set a timer that deletes it`,

@@ -23,7 +23,7 @@ export interface MissingFields {
   readonly initial: Fields;
 }
 
-/** The list for the next record, and the fields that the loaded one has never had. */
+/** Returns the list of fields for the next record, and those that the loaded one has never had. */
 export function compareFields(
   initial: unknown,
   loaded: RecordContent | undefined,
@@ -54,7 +54,7 @@ export function noteFields(cls: EntityClass, initial: unknown): void {
   if (!declared.has(cls)) declared.set(cls, isFields(initial) ? Object.keys(initial) : []);
 }
 
-/** Whether an instance may add fields to a record. Before the first one, nobody knows. */
+/** Whether an instance may add fields to a record. True until the class has had an instance. */
 export function mayLackFields(cls: EntityClass, { fields }: RecordContent): boolean {
   return fields !== undefined && !declared.get(cls)?.every((name) => fields.includes(name));
 }

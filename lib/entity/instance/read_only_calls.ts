@@ -31,12 +31,14 @@ export class ReadOnlyCalls implements Runnable {
   }
 
   get hasWork(): boolean {
-    return this.#isScheduled = this.#isReady;
+    this.#isScheduled = this.#isReady;
+    return this.#isScheduled;
   }
 
   /** Whether a message is a read-only call, or asks whether such a call would wait. */
   takes({ method, payload }: Envelope): boolean {
-    return this.#methods.includes(method === PROBE && Array.isArray(payload) ? payload[0] : method);
+    const isProbe = method === PROBE && Array.isArray(payload);
+    return this.#methods.includes(isProbe ? payload[0] : method);
   }
 
   post(envelope: Envelope): void {
@@ -51,7 +53,9 @@ export class ReadOnlyCalls implements Runnable {
 
   runTurn(budget: number): number {
     let handled = 0;
-    for (let envelope; handled < budget && this.#isReady && (envelope = this.queue.shift());) {
+    while (handled < budget && this.#isReady) {
+      const envelope = this.queue.shift();
+      if (envelope === undefined) break;
       handled++;
       this.#cell.handle(envelope);
     }
@@ -59,7 +63,7 @@ export class ReadOnlyCalls implements Runnable {
     return handled;
   }
 
-  /** Runs the code of a call. It is no turn, so it holds nothing up. */
+  /** Runs the code of a call. It is not a turn, so no other call waits for it. */
   run(envelope: Envelope, body: () => unknown): unknown {
     const cell = this.#cell;
     const isLimited = cell.home.definition.maxCallMs < Infinity;
@@ -82,7 +86,10 @@ export class ReadOnlyCalls implements Runnable {
 
   /** Fails the running calls, so that the next instance need not wait for them. */
   failRunning(error: Error): void {
-    for (const [envelope, reject] of this.#running) envelope.cancel(error), reject(error);
+    for (const [envelope, reject] of this.#running) {
+      envelope.cancel(error);
+      reject(error);
+    }
   }
 
   get #isReady(): boolean {

@@ -54,7 +54,7 @@ export type ReadItems = (query: ItemQuery) => Iterable<StoredItem> | AsyncIterab
 /** A read of items. No write of its instance runs until it has ended. */
 export type ItemRead<R> = (read: ReadItems) => Promise<R>;
 
-/** `undefined` if the key has another revision than the expected one. */
+/** The revision after a write; `undefined` if the key did not have the expected one. */
 type NewRevision = number | undefined;
 
 /** Runs the writes and checks of an instance, and what waits for them, one after the other. */
@@ -107,7 +107,8 @@ export class RecordWriter {
   /** Adds the last step, which deletes the record. */
   delete(onDeleted: () => void): void {
     if (this.#isClosed) throw replaced(this.#access.label);
-    this.#isClosed = this.#isDeleted = true;
+    this.#isClosed = true;
+    this.#isDeleted = true;
     this.#afterReads(async () => {
       await this.#change("delete", () => this.#delete());
       onDeleted();
@@ -121,7 +122,9 @@ export class RecordWriter {
    */
   async read<R>(read: ItemRead<R>): Promise<R> {
     if (this.#isDeleted) throw replaced(this.#access.label);
-    const [reads, running] = [this.#reads ??= new Set(), this.#read(read)];
+    this.#reads ??= new Set();
+    const reads = this.#reads;
+    const running = this.#read(read);
     this.#nextWrite = undefined;
     reads.add(running);
     try {
@@ -145,11 +148,7 @@ export class RecordWriter {
 
   /** Runs a step when all earlier ones have ended. Rejects instead if a write has failed. */
   after<R>(step: () => R): Promise<Awaited<R>> {
-    return this.#add((async (): Promise<Awaited<R>> => {
-      await this.#lastStep;
-      if (this.#failure !== undefined) throw this.#failure;
-      return await step();
-    })());
+    return this.#add(this.#runAfterLast(step));
   }
 
   /** Refuses further writes, because the key may have another instance from now on. */
@@ -157,8 +156,16 @@ export class RecordWriter {
     this.#isClosed = true;
   }
 
+  async #runAfterLast<R>(step: () => R): Promise<Awaited<R>> {
+    await this.#lastStep;
+    if (this.#failure !== undefined) throw this.#failure;
+    return await step();
+  }
+
   #add<R>(step: Promise<R>): Promise<R> {
-    const end = () => void this.#steps--;
+    const end = () => {
+      this.#steps--;
+    };
     this.#steps++;
     this.#lastStep = step.then(end, end);
     return step;
@@ -194,7 +201,8 @@ export class RecordWriter {
     }
     if (revision === undefined) throw this.#fail(replaced(label));
     this.#trustedUntil = began + staleReadMs;
-    return this.#revision = revision;
+    this.#revision = revision;
+    return revision;
   }
 
   #store({ record, changes }: Write): NewRevision | Promise<NewRevision> {
@@ -224,7 +232,10 @@ export class RecordWriter {
     } catch (error) {
       throw storageFailed("load", label, error);
     }
-    if (typeof revision === "number") return void this.#compare(revision, began);
+    if (typeof revision === "number") {
+      this.#compare(revision, began);
+      return undefined;
+    }
     return Promise.resolve(revision).then(
       (revision) => this.#compare(revision, began),
       (error) => Promise.reject(storageFailed("load", label, error)),
@@ -237,7 +248,10 @@ export class RecordWriter {
   }
 
   #fail(error: Error): Error {
-    if (this.#failure === undefined) this.#access.onFailure(this.#failure = error);
+    if (this.#failure === undefined) {
+      this.#failure = error;
+      this.#access.onFailure(error);
+    }
     return error;
   }
 }
@@ -248,7 +262,7 @@ export function revisionOf(storage: EntityStorage, key: string): number | Promis
   return Promise.resolve(storage.load(key)).then((stored) => stored?.revision ?? 0);
 }
 
-/** The items of a key, as of a revision at least. */
+/** Returns a function that reads the items of a key, at the given revision or a later one. */
 export function itemsOf(storage: EntityStorage, key: string, revision: number): ReadItems {
   return (query) => {
     assertMethods(storage, ["readItems"], "stored collections");

@@ -46,21 +46,22 @@ export class TimerRun implements TurnEnd {
   constructor(cell: EntityCell, state: WorkingState, timer: StoredTimer) {
     this.#cell = cell;
     this.#state = state;
-    this.#due = this.#running = timer;
+    this.#due = timer;
+    this.#running = timer;
   }
 
   /**
    * Returns what the method has to wait for, if anything.
    *
-   * A run that kills its process cannot store its failure, so it is stored in advance. That takes
-   * a second write, which only a timer gets that has failed or was left over by another host.
+   * A run that kills its process cannot store its failure, so the retry is stored in advance. That
+   * costs a second write, so it is done only if the timer has failed or was due on another host.
    */
   begin(ownedSince: number): Promise<unknown> | undefined {
     const { name, dueAt, failures, cron } = this.#due;
     const { writer, node: { random } } = this.#cell;
     const loading = cron === undefined ? undefined : loadCron();
     if (failures === 0 && dueAt > ownedSince) return loading;
-    // Timers that died with the guilty one must not meet it again at each try.
+    // The jitter separates the timer that killed the process from others that ran at that time.
     this.#delay(retryDelayMs(failures) * (1 + random.next() / 2 ** 32));
     this.#running = this.#state.timers.find((timer) => timer.name === name) ?? this.#due;
     this.#state.commit();

@@ -54,12 +54,15 @@ export class Transactions {
 
   /** Resolves when the code of the running turn has returned. */
   whenFree(): Promise<void> {
-    return (this.#free ??= Promise.withResolvers()).promise;
+    this.#free ??= Promise.withResolvers();
+    return this.#free.promise;
   }
 
-  /** If the code of the running turn returns first, the turn waits for some work and fails with it. */
+  /** Makes the running turn wait for some work, and fail with it, if the turn's code returns first. */
   include(work: Promise<unknown>): void {
-    const included = (this.#included ??= new Set()).add(work);
+    this.#included ??= new Set();
+    const included = this.#included;
+    included.add(work);
     const forget = () => included.delete(work);
     work.then(forget, forget);
   }
@@ -83,7 +86,9 @@ export class Transactions {
 
   #leave(): void {
     this.#free?.resolve();
-    this.running = this.#included = this.#free = undefined;
+    this.running = undefined;
+    this.#included = undefined;
+    this.#free = undefined;
   }
 
   #commit(envelope: Envelope): boolean {

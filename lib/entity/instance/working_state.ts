@@ -53,17 +53,21 @@ export class WorkingState {
   /** The frozen copy that all readers share, and the stored bytes that it was decoded from. */
   #view: { readonly bytes: Uint8Array; readonly value: unknown } | undefined = undefined;
   #readers: WeakSet<object> | undefined = undefined;
-  /** Has the working state: the instance, until its field becomes an accessor. */
+  /** The object whose field has the working state: the instance, until that gets an accessor. */
   #holder: { state?: unknown };
   #onUse: (() => void) | undefined = undefined;
 
   /** @param loaded Without it, the state that the constructor has made counts as stored. */
   constructor(instance: object, store: StateStore, loaded: RecordContent | undefined) {
-    const { codec, version } = this.#store = store;
-    this.#holder = this.#instance = instance;
+    const { codec, version } = store;
+    this.#store = store;
+    this.#instance = instance;
+    this.#holder = instance;
     const initial = this.value;
     if (loaded !== undefined) this.value = codec.decode(loaded.state);
-    ({ fields: this.#fields, missing: this.missing } = compareFields(initial, loaded, this.value));
+    const { fields, missing } = compareFields(initial, loaded, this.value);
+    this.#fields = fields;
+    this.missing = missing;
     this.#stored = loaded ?? { version, state: codec.encode(this.value), timers: [] };
     this.#committed = this.#stored;
     this.timers = this.#stored.timers;
@@ -107,11 +111,11 @@ export class WorkingState {
     return this.#committed;
   }
 
-  /** The commit at the end of a call, which may be a delete. */
+  /** Commits at the end of a call, or deletes the entity if the call has asked for that. */
   finish(): boolean {
     if (!this.isDeleting) return this.commit();
     this.#store.delete();
-    this.#snapshot = new Snapshot(this.value); // its changes are not lost by accident
+    this.#snapshot = new Snapshot(this.value); // so that its changes are not reported as lost
     return true;
   }
 
@@ -168,26 +172,29 @@ export class WorkingState {
   change(collections: readonly CollectionHead[], changes: readonly ItemChange[]): void {
     this.#onUse?.();
     this.collections = collections;
-    for (const change of changes) (this.changes ??= new ChangeSet()).add(change);
+    for (const change of changes) {
+      this.changes ??= new ChangeSet();
+      this.changes.add(change);
+    }
   }
 
-  /** Shows streams what is stored now. */
+  /** Sets the stored content that streams and read-only calls see. */
   show(content: RecordContent): void {
     this.#stored = content;
   }
 
   /** Lets the code of a stream or a read-only call see the stored state, which it cannot change. */
   addReader(envelope: Envelope): void {
-    this.#divideField();
-    (this.#readers ??= new WeakSet()).add(envelope);
+    this.#installAccessor();
+    this.#readers ??= new WeakSet();
+    this.#readers.add(envelope);
   }
 
-  /** Calls a function whenever code outside of streams uses the field, if it is a plain one. */
+  /** Calls a function whenever code other than a reader uses `state`, unless that is an accessor. */
   watch(onUse: () => void): void {
     this.#onUse = onUse;
-    const { writable, configurable } = Object.getOwnPropertyDescriptor(this.#instance, "state") ??
-      {};
-    if (writable && configurable) this.#divideField();
+    const field = Object.getOwnPropertyDescriptor(this.#instance, "state");
+    if (field?.writable && field.configurable) this.#installAccessor();
   }
 
   #frozenView(): unknown {
@@ -198,13 +205,21 @@ export class WorkingState {
     return this.#view.value;
   }
 
-  #divideField(): void {
+  /** Replaces the field `state` with an accessor that gives readers the frozen copy. */
+  #installAccessor(): void {
     if (this.#holder !== this.#instance) return;
-    const holder = this.#holder = { state: this.value };
-    const used = () => (this.#onUse?.(), holder);
+    this.#holder = { state: this.value };
     Object.defineProperty(this.#instance, "state", {
-      get: () => this.isInStream ? this.#frozenView() : used().state,
-      set: (state) => this.isInStream ? refuseChange() : used().state = state,
+      get: () => {
+        if (this.isInStream) return this.#frozenView();
+        this.#onUse?.();
+        return this.value;
+      },
+      set: (state) => {
+        if (this.isInStream) refuseChange();
+        this.#onUse?.();
+        this.value = state;
+      },
     });
   }
 }

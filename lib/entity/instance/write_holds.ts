@@ -1,7 +1,7 @@
 /**
  * Makes the writes of a key wait while an export or an import works on it.
  *
- * This only spares them a conflict on their own node. The revision still decides.
+ * This only avoids a conflict within one node. The check of the revision is what keeps data safe.
  *
  * @module
  */

@@ -6,17 +6,16 @@
 
 import type { ItemChange } from "../../storage/entity_storage.ts";
 
+type PutOrDelete = ItemChange & { kind: "put" | "delete" };
+
 /** The last change of each item of one collection. */
-export type PendingItems = ReadonlyMap<number | string, ItemChange & { kind: "put" | "delete" }>;
+export type PendingItems = ReadonlyMap<number | string, PutOrDelete>;
 
 const NONE: PendingItems = new Map();
 
 /** Folds changes so that no two concern the same item, as the storage expects them. */
 export class ChangeSet {
-  readonly #items = new Map<
-    string,
-    Map<number | string, ItemChange & { kind: "put" | "delete" }>
-  >();
+  readonly #items = new Map<string, Map<number | string, PutOrDelete>>();
   /** At most one for each collection. */
   readonly #removals = new Map<string, ItemChange & { kind: "trim" | "drop" }>();
 

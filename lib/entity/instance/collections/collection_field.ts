@@ -20,8 +20,9 @@ import { refuseChange } from "../guarded_state.ts";
 import type { ItemRead } from "../record_writer.ts";
 import type { WorkingState } from "../working_state.ts";
 
-/** A page of a loop ends with the item that reaches one of these. */
+/** The most items that a loop reads at once. */
 export const PAGE_ITEMS = 256;
+/** A page of a loop ends with the item that reaches this size. */
 export const PAGE_BYTES = 1_048_576;
 
 const NO_CHANGES = new ChangeSet();
@@ -32,7 +33,7 @@ export interface CollectionView {
   readonly head: CollectionHead | undefined;
   /** The part that the storage has; `undefined` if it has nothing. */
   readonly base: CollectionHead | undefined;
-  /** They may change as soon as the plan of a read has returned. */
+  /** The changes that are not committed. They may change once the plan of a read has returned. */
   readonly pending: PendingItems;
 }
 
@@ -53,14 +54,15 @@ export class CollectionField {
    * @throws {TypeError | PulsingRuntimeError} It is in no field, or the record has another kind there.
    */
   bind(names: readonly string[], stored: readonly CollectionHead[] | undefined): void {
-    const [[name], actor] = [names, this.#cell.label];
+    const [name] = names;
+    const actor = this.#cell.label;
     if (name === undefined || names.length > 1) {
       throw new TypeError(
         `Cannot name a stored ${this.#kind} of ${actor}: expected it in exactly one public field`,
       );
     }
     this.#name = name;
-    const { kind } = this.#headIn(stored) ?? { kind: this.#kind };
+    const kind = this.#headIn(stored)?.kind ?? this.#kind;
     if (kind === this.#kind) return;
     throw new PulsingRuntimeError(
       `Cannot load "${name}" of ${actor}: it is stored as a ${kind}, give the ${this.#kind} another name`,
@@ -69,7 +71,7 @@ export class CollectionField {
   }
 
   /** Refuses assignments to the field, since whatever replaced the collection would not be stored. */
-  fixIn(instance: object, collection: object): void {
+  lockField(instance: object, collection: object): void {
     const remedy = this.#kind === "list" ? "deleteBefore(length)" : "clear()";
     const set = () => {
       throw new TypeError(
@@ -86,7 +88,8 @@ export class CollectionField {
 
   /** The head for a change, with a new id before the first one. Throws if the code may not change. */
   headToChange(): CollectionHead {
-    const [state, { home: { storage }, node: { random }, entity }] = [this.#state, this.#cell];
+    const state = this.#state;
+    const { home: { storage }, node: { random }, entity } = this.#cell;
     if (entity.ownState === undefined && state.isInStream) refuseChange();
     const head = this.#headIn(state.collections);
     assertMethods(storage, ["commit", "readItems"], "stored collections");
@@ -99,7 +102,11 @@ export class CollectionField {
     return this.#headIn(this.#state.collections) === undefined;
   }
 
-  /** @param head Derived from {@link headToChange}; `undefined` removes the collection. */
+  /**
+   * Adds changes to the running call.
+   *
+   * @param head Derived from {@link headToChange}; `undefined` removes the collection.
+   */
   change(head: CollectionHead | undefined, changes: readonly ItemChange[]): void {
     const state = this.#state;
     const others = state.collections?.filter(({ name }) => name !== this.#name) ?? [];
@@ -124,7 +131,8 @@ export class CollectionField {
 
   /** Throws unless the running code can wait for writes, and this instance will see them. */
   checkFollowing(): void {
-    const [cell, envelope] = [this.#cell, currentEnvelope()];
+    const cell = this.#cell;
+    const envelope = currentEnvelope();
     if (envelope?.isCancelled) throw envelope.reason;
     if (cell.hasMoved) throw moved(`follow "${this.#name}" of`, cell.label);
     if (cell.state === "stopping" || cell.state === "stopped") throw cell.stoppedError();
@@ -142,7 +150,8 @@ export class CollectionField {
   async nextWrite(): Promise<PendingItems> {
     const { promise, resolve } = Promise.withResolvers<ChangeSet | void>();
     const unbind = currentEnvelope()?.whenCancelled(() => resolve());
-    const [state, before] = [this.#state, this.#state.stored];
+    const state = this.#state;
+    const before = state.stored;
     const follower = (changes?: ChangeSet) => {
       const { stored } = state;
       const isSame = stored.state === before.state &&
@@ -164,7 +173,7 @@ export class CollectionField {
     return this.#cell.home.codec.decode(bytes) as T; // the user's type says what was put in
   }
 
-  /** The error for items that the head promises and the storage lacks. */
+  /** The error for items that the head counts, but the storage lacks. */
   damaged(): Error {
     return itemsMissing(this.#name, this.#cell.label);
   }
@@ -172,22 +181,22 @@ export class CollectionField {
   /** The error for a reader that has counted more items than the list has ever had. */
   pastEnd(index: number): Error {
     const length = this.head?.length ?? 0;
-    return this.#voidIndex(
+    return this.#invalidIndex(
       `${index} is above its length ${length}, so the key may have been deleted`,
     );
   }
 
-  /** Fails the running stream if the key is deleted or imported, until the result is called. */
+  /** Makes a delete or an import of the key fail the running stream. Returns how to stop that. */
   holdIndex(): () => void {
     const envelope = currentEnvelope();
     const { collections, runner } = this.#cell;
     return collections.addResetListener(() => {
       if (envelope === undefined) return;
-      runner.failStream(envelope, this.#voidIndex("the key was deleted or imported"));
+      runner.failStream(envelope, this.#invalidIndex("the key was deleted or imported"));
     });
   }
 
-  #voidIndex(why: string): Error {
+  #invalidIndex(why: string): Error {
     const { label: actor } = this.#cell;
     return new PulsingRuntimeError(
       `Cannot follow "${this.#name}" of ${actor}: ${why}, begin at 0 again`,
@@ -195,7 +204,7 @@ export class CollectionField {
     );
   }
 
-  /** False also for an iterator that was sent away, which must not show what is not stored. */
+  /** Whether the running code sees unstored changes. An iterator that a caller reads does not. */
   get #seesChanges(): boolean {
     const cell = this.#cell;
     if (cell.entity.ownState !== undefined) return true;
@@ -207,7 +216,8 @@ export class CollectionField {
     committed: RecordContent,
     changes: ChangeSet = NO_CHANGES,
   ): CollectionView {
-    const [head, base] = [this.#headIn(seen.collections), this.#headIn(committed.collections)];
+    const head = this.#headIn(seen.collections);
+    const base = this.#headIn(committed.collections);
     const pending = changes.itemsOf(head?.id);
     return { head, base: base?.id === head?.id ? base : undefined, pending };
   }

@@ -43,7 +43,7 @@ export class InstanceCollections {
       const holdsIt = (name: string) => Reflect.get(instance, name) === collection;
       const names = Object.keys(instance).filter(holdsIt);
       field.bind(names, stored);
-      field.fixIn(instance, collection);
+      field.lockField(instance, collection);
       fieldNames.push(...names);
     }
     this.#unnamed = undefined;

@@ -99,7 +99,7 @@ export class ListField<T> implements StoredList<T> {
   /**
    * Like `follow`, but ends after the last item once a condition on what is stored holds.
    *
-   * @param next `Infinity` only waits for that.
+   * @param next The first index. With `Infinity` it yields nothing, and only waits for the condition.
    */
   async *followUntil(next: number, isComplete: () => boolean): AsyncIterableIterator<T> {
     if (next > this.length && next < Infinity && !isComplete()) {
@@ -120,7 +120,7 @@ export class ListField<T> implements StoredList<T> {
     }
   }
 
-  /** A reader that keeps up gets its items from the write, so readers cost the storage nothing. */
+  /** Waits for a write and takes the new items from it, so a reader that keeps up costs no read. */
   async #new(from: number): Promise<Run> {
     const written = await this.#field.nextWrite();
     const items: Uint8Array[] = [];
@@ -140,7 +140,8 @@ export class ListField<T> implements StoredList<T> {
 
   #plan(view: CollectionView, start: number, end: number, maxBytes = Infinity): ItemRead<Run> {
     const { head, base, pending } = view;
-    const [from, to] = [Math.max(start, head?.first ?? 0), Math.min(end, head?.length ?? 0)];
+    const from = Math.max(start, head?.first ?? 0);
+    const to = Math.min(end, head?.length ?? 0);
     const changed = new Map<number, Uint8Array>();
     for (let index = from; index < to && changed.size < pending.size; index++) {
       const change = pending.get(index);
@@ -154,12 +155,16 @@ export class ListField<T> implements StoredList<T> {
         for await (const { key, bytes } of read(query)) {
           if (key !== from + items.length) break;
           items.push(changed.get(key) ?? bytes);
-          if ((maxBytes -= bytes.length) <= 0) return { from, items };
+          maxBytes -= bytes.length;
+          if (maxBytes <= 0) return { from, items };
         }
         if (from + items.length < storedTo) throw this.#field.damaged();
       }
-      for (let bytes; (bytes = changed.get(from + items.length));) items.push(bytes);
-      return { from, items };
+      for (;;) {
+        const bytes = changed.get(from + items.length);
+        if (bytes === undefined) return { from, items };
+        items.push(bytes);
+      }
     };
   }
 
@@ -168,7 +173,7 @@ export class ListField<T> implements StoredList<T> {
   }
 }
 
-/** An index as arrays take it. */
+/** Converts an index as arrays do: a negative one counts from the end. */
 function position(index: number, { head }: CollectionView): number {
   const whole = Math.trunc(index) || 0;
   return whole < 0 ? whole + (head?.length ?? 0) : whole;

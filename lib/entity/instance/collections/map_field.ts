@@ -16,6 +16,7 @@ import {
 } from "./collection_field.ts";
 import type { ReadItems } from "../record_writer.ts";
 
+/** The longest key, in UTF-8. */
 const MAX_KEY_BYTES = 1_024;
 /** Half of a surrogate pair has no UTF-8 form, so two such keys would be stored as one. */
 const TEXT = check<string>(
@@ -95,11 +96,15 @@ export class MapField<V> implements StoredMap<V> {
       for (let { after, limit: left } = range; left > 0;) {
         let tries = 0;
         const { page, isLast } = await this.#field.read((view) => {
-          // A page that is read again has used up its part of the source.
-          const isOpen = ++tries === 1 && source !== undefined;
+          // A retry opens the source again, since the first try has consumed the page.
+          tries++;
+          const isOpen = tries === 1 && source !== undefined;
           const open = isOpen ? undefined : planEntries(view, { ...range, after, limit: left });
           return async (read) => {
-            if (open !== undefined) await source?.return(undefined), source = open(read);
+            if (open !== undefined) {
+              await source?.return(undefined);
+              source = open(read);
+            }
             return await takePage(source, Math.min(left, PAGE_ITEMS));
           };
         });
@@ -114,7 +119,8 @@ export class MapField<V> implements StoredMap<V> {
 }
 
 function checked(key: string): string {
-  const isShort = 3 * checkArgument("key", key, TEXT).length <= MAX_KEY_BYTES;
+  checkArgument("key", key, TEXT);
+  const isShort = 3 * key.length <= MAX_KEY_BYTES; // a UTF-16 unit takes at most 3 bytes
   if (isShort || new TextEncoder().encode(key).length <= MAX_KEY_BYTES) return key;
   throw new RangeError(`Cannot use the key of the map: it is longer than ${MAX_KEY_BYTES} bytes`);
 }
@@ -133,25 +139,34 @@ function planEntries(
   return (read) => merged(base ? read({ ...query, collection: base.id }) : [], changed);
 }
 
-/** @param changed In descending order. They win over stored entries. */
+/**
+ * Yields stored and changed entries in the order of their keys. A change replaces a stored entry.
+ *
+ * @param changed In descending order.
+ */
 async function* merged(
   stored: Iterable<StoredItem> | AsyncIterable<StoredItem>,
   changed: Entry[],
 ): AsyncGenerator<Entry> {
   for await (const item of stored) {
     const key = `${item.key}`;
-    let last: Entry | undefined;
-    for (let next; (next = changed.at(-1)) && compareUtf8(next[0], key) <= 0; changed.pop()) {
-      yield last = next;
+    let isReplaced = false;
+    let next = changed.at(-1);
+    while (next !== undefined && compareUtf8(next[0], key) <= 0) {
+      yield next;
+      isReplaced = next[0] === key;
+      changed.pop();
+      next = changed.at(-1);
     }
-    if (last?.[0] !== key) yield [key, item.bytes];
+    if (!isReplaced) yield [key, item.bytes];
   }
   yield* changed.reverse();
 }
 
 async function takePage(source: AsyncGenerator<Entry> | undefined, count: number) {
   const page: (readonly [string, Uint8Array])[] = [];
-  for (let size = 0; page.length < count && size < PAGE_BYTES;) {
+  let size = 0;
+  while (page.length < count && size < PAGE_BYTES) {
     const step = await source?.next();
     if (step === undefined || step.done) return { page, isLast: true };
     const [key, bytes] = step.value;
