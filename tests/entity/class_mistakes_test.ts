@@ -5,7 +5,7 @@ import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
 import { Box, code, Rig } from "./rig.ts";
 
-test("entity: an id in the initial state changed at each wake without a word", async () => {
+test("entity: warns when the initial state differs at each wake", async () => {
   await using rig = await Rig.start(1);
   let ids = 0;
   class Fresh extends Box {
@@ -28,7 +28,7 @@ test("entity: an id in the initial state changed at each wake without a word", a
   }
 });
 
-test("entity: a subclass of Array, Map or Set lost its methods at the next wake without a word", async () => {
+test("entity: warns when the state has a subclass of Array, Map or Set", async () => {
   await using rig = await Rig.start(1);
   rig.declare(Box);
   await rig.run(rig.at("a").run(code((self) => self.add([[], new Map(), new Set(), new Date(0)]))));
@@ -42,7 +42,7 @@ test("entity: a subclass of Array, Map or Set lost its methods at the next wake 
   }
 });
 
-test("entity: a renamed collection was empty without a word", async () => {
+test("entity: warns when a collection is renamed", async () => {
   await using rig = await Rig.start(1);
   const declare = (...names: string[]) =>
     rig.declare(

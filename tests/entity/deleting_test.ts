@@ -76,7 +76,7 @@ test("entity: context().delete() acts only when its call has succeeded", async (
   ]);
 });
 
-test("entity: follow waited in silence with an index from before a delete", async () => {
+test("entity: follow refuses an index from before a delete", async () => {
   await using rig = await startBooks(1);
   const book = bookAt(rig, "a");
   await rig.run(book.run(fill));
@@ -91,7 +91,7 @@ test("entity: follow waited in silence with an index from before a delete", asyn
   }
 });
 
-test("entity: follow ended at a delete with a retryable error, so its reader came back with its index", async () => {
+test("entity: a delete or an import ends follow with an error that is not retryable", async () => {
   await using rig = await startBooks(2, { backend: "memory" });
   const books = pul.entity("Box"), { system } = rig.cluster.at(0);
   for (const book of [bookAt(rig, rig.keyOn(0)), bookAt(rig, rig.keyOn(1))]) {

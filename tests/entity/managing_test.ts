@@ -228,7 +228,7 @@ test("entity import: what a crashed import has staged goes with its repetition, 
   }
 });
 
-test("entity import: what a crashed import had staged stayed unless it was repeated", async () => {
+test("entity import: a sweep drops the old staged items of a crashed import that is not repeated", async () => {
   await using cluster = await TestCluster.start(1, { logger });
   const { system } = cluster.at(0);
   const source = pul.entity(Chat, { system, name: "Source" });
@@ -260,7 +260,7 @@ test("entity import: what a crashed import had staged stayed unless it was repea
   assert.equal((await cluster.run(chats.at("whole").all())).messages.length, 20);
 });
 
-test("entity import: a slow sweep dropped what an import on another node had just staged", async () => {
+test("entity import: a slow sweep keeps what an import on another node has just staged", async () => {
   for (const slow of ["stagedCollections", "load"] as const) {
     await using cluster = await TestCluster.start(1, { logger });
     let storage!: Required<pul.EntityStorage>;
@@ -298,7 +298,7 @@ test("entity import: a node that freezes before its commit leaves no record with
   assert.deepEqual(await chats.at("a").all(), await source.at("a").all());
 });
 
-test("entity import: an importer that stood still for an hour stored a record without its items", async () => {
+test("entity import: an importer that stalls for an hour stores no record without its items", async () => {
   // Where it stands still, and whether the key has a record.
   for (
     const [step, isOld] of [["stageItems", false], ["stageItems", true], ["commit", true]] as const
@@ -333,7 +333,7 @@ test("entity import: an importer that stood still for an hour stored a record wi
   }
 });
 
-test("entity import: a sweep dropped the items of a record that was stored after its look", async () => {
+test("entity import: a sweep keeps the items of a record that is stored while it runs", async () => {
   await using cluster = await TestCluster.start(1, { logger });
   let storage!: Required<pul.EntityStorage>;
   const backend: pul.EntityBackend = async (opening) =>

@@ -39,7 +39,7 @@ for (
   });
 }
 
-test("entity in memory: a host that stopped before gossip had brought the new ones lost states", async () => {
+test("entity in memory: a host that stops before gossip has brought the new hosts loses no state", async () => {
   for (let seed = 1; seed <= 6; seed++) {
     await using rig = await Rig.start(1, { backend: "memory" }, Box, { seed });
     const caller = (await rig.cluster.add()).index;

@@ -155,7 +155,7 @@ for (const [name, options] of BACKENDS) {
     assert.equal((await rig.run(bookAt(rig, key).proxy.follow(2).next())).value, "late");
   });
 
-  test(`entity in ${name}: streams and read-only calls do not go deaf when their key moves`, async () => {
+  test(`entity in ${name}: streams and read-only calls see new writes after their key has moved`, async () => {
     await using rig = await startBooks(1, options);
     const untilFilled = async (self: Book) => {
       while (self.state.items.length === 0) await pause(100);
@@ -177,7 +177,7 @@ for (const [name, options] of BACKENDS) {
     for (const one of seen[KEYS.indexOf(rig.keyOn(1))]!) assert.deepEqual(one, wanted);
   });
 
-  test(`entity in ${name}: a call waited for ever for a read-only call after its key had moved`, async () => {
+  test(`entity in ${name}: a call whose key has moved gets an answer from its own read-only methods`, async () => {
     const at = (key: string) => pul.entity<typeof Book>("Box").at(key);
     const look = (key: string) => at(key).look(code((self) => contents(self as Book)));
     const keys = KEYS.slice(0, 6);
@@ -219,7 +219,7 @@ for (const [name, options] of BACKENDS) {
   });
 }
 
-test("entity: a read after a move showed items of a later write than its state", async () => {
+test("entity: a read after a move shows the items and the state of the same write", async () => {
   const keys = Array.from({ length: 300 }, (_, n) => `${n}`.padStart(3, "0"));
   const write = (self: Book) => {
     const version = self.add("write");

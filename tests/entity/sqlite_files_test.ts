@@ -153,7 +153,7 @@ test("entity sqlite: a file that is overwritten by another storage is refused", 
   await assert.rejects(async () => await storage.store("a", recordOf("x"), 0), /replaced/);
 }, POSIX);
 
-test("entity sqlite: an older copy that was written over the file was not noticed", async () => {
+test("entity sqlite: warns when an older copy is written over the file", async () => {
   await using folder = await temporaryFolder();
   const [path, warnings] = [`${folder.path}/Box.sqlite`, [] as string[]];
   const logger = { ...silentLogger, warn: (message: string) => void warnings.push(message) };

@@ -97,7 +97,7 @@ test(
 );
 
 test(
-  "a crash in the large first write of a key left its messages for good",
+  "a sweep removes the messages that a crash leaves in the large first write of a key",
   async ({ open }, admin, server) => {
     await using proxy = await StallingProxy.start(server.address);
     const [late, next] = [await open({ servers: proxy.address }), await open()];
@@ -126,7 +126,7 @@ test(
 );
 
 test(
-  "an import that stood still while its items were swept stored its record without them",
+  "an import that stalls while its items are swept stores no record without them",
   async ({ open }, _, server) => {
     await using proxy = await StallingProxy.start(server.address);
     const [late, next] = [await open({ servers: proxy.address }), await open()];

@@ -277,7 +277,7 @@ async function behindLeaf({ open }: Storages): Promise<[NatsProcess, () => Promi
   }];
 }
 
-test("a large state or item could not be loaded through a leaf node", async (all, admin, hub) => {
+test("a large state or item can be loaded through a leaf node", async (all, admin, hub) => {
   await (await all.open()).store("old", recordOf(60_000, 1), 0);
   await admin.manager.streams.update(RECORDS, { allow_direct: false }); // as before 0.2.0
   const [leaf, open] = await behindLeaf(all);
@@ -331,7 +331,7 @@ test("a replica that is behind gives no old state through a leaf node", async (a
   assert.equal(await reader.load("a"), undefined);
 }, SMALL_HUB);
 
-test("what was deleted came back when the server was killed", async ({ open }, _, server) => {
+test("what is deleted stays deleted when the server is killed", async ({ open }, _, server) => {
   const storage = await open();
   await commit(storage, put("kept", 1), LARGE);
   for (const value of [1, 2]) await commit(storage, put("x", value), LARGE);

@@ -52,7 +52,7 @@ test("WriteCounter: after a writer has died, the numbers differ until the next w
   assert.deepEqual(counted(path), [2, 2]);
 });
 
-test("an awake entity answered from its old state after another program had deleted its row", async () => {
+test("an awake entity notices that another program has deleted its row", async () => {
   await using folder = await temporaryFolder();
   await using system = await pul.actorSystem({ logger: pul.silentLogger });
   class Counter {
