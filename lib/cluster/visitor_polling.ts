@@ -17,7 +17,7 @@ import type { VisitorView } from "./views/visitor_view.ts";
 
 const ASK_INTERVAL_MS = 1_000;
 
-/** The size at which a cluster is polled less often, since the answer grows with the cluster. */
+/** The polling interval per member, and its maximum. The answer grows with the cluster. */
 const LARGE_CLUSTER = { perMemberMs: 30, maxMs: 3_000 };
 
 /** The next address is tried after this time, while those before it may still answer. */

@@ -312,8 +312,8 @@ function hasNoOwnJson(value: unknown): value is Error {
 }
 
 /**
- * Returns the JSON form of an error. Only simple fields are taken, since libraries attach objects
- * such as sockets.
+ * Returns the JSON form of an error. Of other libraries' errors only primitive fields are taken,
+ * since they attach objects such as sockets.
  */
 function errorJson(error: Error, causes: number): object {
   const { name, message, cause } = error;

@@ -147,8 +147,8 @@ export class NodeParts<N extends Network = Network> {
 }
 
 /**
- * Applies the default timeout. Calls to runtime actors get none, since they may last as long as a
- * reader waits.
+ * Returns a function that applies the default timeout. Calls to runtime actors get none, since they
+ * may last as long as a reader waits.
  */
 function defaultTimeout(timeoutMs: number): WithTimeout {
   return ({ path, className }, options) => {

@@ -173,7 +173,7 @@ function checkRestartable(
   );
 }
 
-/** Calls a factory, with `new` where possible. That is faster on Bun (`bench/local_bench.ts`). */
+/** Constructs an object, with `new` where possible. That is faster on Bun (`bench/local_bench.ts`). */
 function construct(cls: ActorClass, args: readonly unknown[]): object {
   if (args.length > 0) return Reflect.construct(cls, args);
   return new (cls as new () => object)(); // an abstract class throws in both cases

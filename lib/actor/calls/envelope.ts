@@ -206,7 +206,7 @@ export class Envelope {
   }
 
   /**
-   * Updates the deadline and the cancellation of the message once it is answered.
+   * Updates the deadline and the cancellation of the message if its answer is a stream.
    *
    * A deadline applies only to the opening of a stream, so it is removed. When the consumer of the
    * stream leaves, calls made by the producer are cancelled.

@@ -188,7 +188,7 @@ export class FollowerView extends ViewTables implements ClusterView {
     for (const load of loads) this.#mergeLoad(load);
   }
 
-  /** Merges a load only if its node is a member, since it would otherwise never be removed. */
+  /** Merges a load only if its node is reachable, since it would otherwise never be removed. */
   #mergeLoad(load: Load): void {
     if (isReachable(this.member(load.nodeId))) this.loads.merge(load);
   }

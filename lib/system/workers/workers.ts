@@ -239,8 +239,8 @@ function orderOf(
 }
 
 /**
- * Whether the system has a custom clock. Threads use the real clock, so a simulation with workers
- * would not be repeatable.
+ * The error for a system with a custom clock. Threads use the real clock, so a simulation with
+ * workers would not be repeatable.
  */
 function hasOwnClock(nodeId: NodeId): PulsingRuntimeError {
   return new PulsingRuntimeError(
