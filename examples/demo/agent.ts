@@ -8,11 +8,13 @@ import * as pul from "@pulsing/core";
 import { joinTestCluster } from "@pulsing/core/testing";
 import process from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
-import { tokensOf } from "./script.ts";
+import { type Token, tokensOf } from "./script.ts";
 import { Witness } from "./witness.ts";
 
 const THINKING_MS = 700;
 const TOKEN_MS = 200;
+/** A process that stalls for seconds is declared dead, which costs its steps an attempt too. */
+const ATTEMPTS = 20;
 
 const folder = process.argv[2] ?? "";
 const witness = new Witness(folder);
@@ -25,7 +27,7 @@ async function agent(run: pul.WorkflowContext, question: string): Promise<string
     let answer = "";
     for await (const token of model(question, signal)) {
       answer += token;
-      await emit(token);
+      await emit({ text: token, pid: process.pid } satisfies Token);
     }
     return answer;
   });
@@ -41,19 +43,20 @@ async function step<T>(
   const result = await run.step(name, (step) => {
     witness.note({ event: "begun", ...place });
     return work(step);
-  });
+  }, { attempts: ATTEMPTS });
   witness.note({ event: "finished", ...place });
   return result;
 }
 
-/** It keeps its last token until the kill, which so falls into the answer on any machine. */
+/** It holds back its last token until the kill, so no answer can end before that. */
 async function* model(question: string, signal: AbortSignal): AsyncGenerator<string> {
   const tokens = tokensOf(question);
   const isBeforeKill = () => witness.notes().every(({ event }) => event !== "killed");
-  for (const [at, token] of tokens.entries()) {
-    do await sleep(TOKEN_MS, undefined, { signal }); while (
-      at === tokens.length - 1 && isBeforeKill()
-    );
+  for (const [index, token] of tokens.entries()) {
+    const isLast = index === tokens.length - 1;
+    do {
+      await sleep(TOKEN_MS, undefined, { signal });
+    } while (isLast && isBeforeKill());
     yield token;
   }
 }

@@ -38,7 +38,10 @@ export class Board {
   }
 
   #draw(above: string): void {
-    if (!this.#isLive) return void stdout.write(above);
+    if (!this.#isLive) {
+      stdout.write(above);
+      return;
+    }
     // A row that wraps or scrolls away could not be erased.
     const rows = this.#rows.slice(0, (stdout.rows || 24) - 1);
     const text = rows.map((row) => `${this.#text(row, (stdout.columns || 80) - 1)}\x1b[K\n`);

@@ -4,6 +4,7 @@
  * @module
  */
 
+import type { Token } from "./script.ts";
 import type { Note } from "./witness.ts";
 
 /** One run, as its reader has seen it so far. */
@@ -13,10 +14,18 @@ export interface Reading {
   /** What the model answers. */
   readonly expected: readonly string[];
   /** The tokens since the last retry. */
-  tokens: unknown[];
+  tokens: Token[];
   /** The indexes of all events. */
   readonly indexes: number[];
   result?: string;
+}
+
+/** A step whose result was stored before the kill. */
+export interface FinishedStep {
+  readonly user: string;
+  readonly step: string;
+  /** The attempts that it had needed by then. More than one only if a process has stalled. */
+  readonly attempts: number;
 }
 
 /** A claim, and the runs or steps that contradict it. */
@@ -27,31 +36,39 @@ export interface Check {
 }
 
 /** Compares what the readers got with the script, and with the notes of the witness. */
-export function checksOf(readings: readonly Reading[], notes: readonly Note[]): Check[] {
+export function checksOf(
+  readings: readonly Reading[],
+  finished: readonly FinishedStep[],
+  notes: readonly Note[],
+): Check[] {
   const usersWith = (isWrong: (one: Reading) => boolean) =>
     readings.filter(isWrong).map(({ user }) => user);
   const unfinished = usersWith(({ result, expected }) => result !== expected.join(""));
-  const garbled = usersWith(({ tokens, expected, indexes }) =>
-    JSON.stringify(tokens) !== JSON.stringify(expected) || indexes.some((index, at) => index !== at)
-  );
-  const [finished, repeated] = [new Set<string>(), new Set<string>()];
-  for (const { event, user, step } of notes) {
-    const name = `${user}'s ${step}`;
-    if (event === "finished") finished.add(name);
-    else if (event === "begun" && finished.has(name)) repeated.add(name);
-  }
-  const interrupted = notes.filter(({ event }) => event === "begun").length - finished.size;
+  const garbled = usersWith(isGarbled);
+  const repeated = finished.filter((step) => callsOf(step, notes) > step.attempts);
   return [{
     claim: "every run finished",
     figures: `${readings.length - unfinished.length} of ${readings.length}`,
     faults: unfinished,
   }, {
     claim: "no finished step ran again",
-    figures: `${finished.size} steps, and ${interrupted} interrupted and begun again`,
-    faults: [...repeated],
+    figures: `${finished.length} steps had finished before the kill`,
+    faults: repeated.map(({ user, step }) => `${user}'s ${step}`),
   }, {
     claim: "no token was lost or doubled",
     figures: `${readings.flatMap(({ tokens }) => tokens).length} tokens, in order`,
     faults: garbled,
   }];
+}
+
+function isGarbled({ tokens, expected, indexes }: Reading): boolean {
+  const texts = tokens.map(({ text }) => text);
+  const hasGap = indexes.some((index, position) => index !== position);
+  return hasGap || JSON.stringify(texts) !== JSON.stringify(expected);
+}
+
+/** Counts the calls of a step's function. Their order tells nothing: a stalled process notes late. */
+function callsOf({ user, step }: FinishedStep, notes: readonly Note[]): number {
+  const begun = notes.filter(({ event }) => event === "begun");
+  return begun.filter((note) => note.user === user && note.step === step).length;
 }

@@ -32,6 +32,12 @@ export const SCRIPT: Readonly<Record<string, readonly [question: string, answer:
   ],
 };
 
+/** What an agent emits: a piece of its answer, and the process that has written it. */
+export interface Token {
+  readonly text: string;
+  readonly pid: number;
+}
+
 /** The tokens of the answer to a question. Joined, they are its text. */
 export function tokensOf(question: string): string[] {
   const [, answer = ""] = Object.values(SCRIPT).find(([asked]) => asked === question) ?? [];

@@ -1,6 +1,6 @@
 /**
- * A file in which the processes note what they really do. The demo's checks rely on it, and not on
- * what the library says about itself.
+ * A file in which the processes note what they really do. The demo compares it with what the
+ * library says about itself.
  *
  * @module
  */
@@ -9,7 +9,11 @@ import { appendFileSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
 
-/** A step's function has begun, its result has reached the workflow, or a process was killed. */
+/**
+ * A step's function has begun, its result has reached the workflow, or a process was killed.
+ *
+ * A result reaches the workflow before it is stored, so `"finished"` is only for the display.
+ */
 export interface Note {
   readonly event: "begun" | "finished" | "killed";
   readonly pid: number;
