@@ -63,7 +63,7 @@ const CHECKS: NamedCommands = {
   ),
   sdks: script("tests/openai/sdks/run.ts", "the SDKs for the OpenAI API against a router"),
   install: script("tests/install/run.ts", "every way to install the package, and every part"),
-  released: script("tests/released/run.ts", "the tests of the release, with the current code"),
+  released: script("tests/released/run.ts", "the tests of the releases, with the current code"),
 };
 
 await runTool((args) => runNamed("check", CHECKS, args));

@@ -4,13 +4,15 @@ import assert from "node:assert/strict";
 import type { ActorProxy, NodeId } from "../../mod.ts";
 import { runtime } from "../harness.ts";
 import type { ReadyChild } from "../other_runtime.ts";
+import { isLong } from "../test_length.ts";
 import { Host, type NodeOptions } from "./host.ts";
 import { Peer } from "./peer.ts";
-import { startWithRelease, test } from "./release.ts";
+import { type Release, startWithRelease, test } from "./release.ts";
 
 /** A way to build a cluster. */
 interface Way {
   readonly name: string;
+  readonly release: Release;
   readonly passphrase: string;
   /** Whose node the others join. */
   readonly first: "today" | "release";
@@ -26,7 +28,7 @@ interface Cluster extends AsyncDisposable {
 
 const SECRET = "gr\u00fcn \u2603 and long enough to be no word";
 
-const WAYS: readonly Way[] = [
+const WAYS: readonly Omit<Way, "release">[] = [
   { name: "gossip over TCP", passphrase: "", first: "today", hasHead: false },
   { name: "gossip over TLS", passphrase: SECRET, first: "release", hasHead: false },
   { name: "a head of today over TLS", passphrase: SECRET, first: "today", hasHead: true },
@@ -38,9 +40,15 @@ const SCRIPT = new URL("./node_script.ts", import.meta.url);
 const COUNT = 50;
 const TRACE = "0af7651916cd43dd8448eb211c80319c";
 
-// The release is on Deno. One cluster shows that nodes on Bun work with it.
-for (const way of runtime === "deno" ? WAYS : WAYS.slice(1, 2)) {
-  test(`nodes of the release and of today in one cluster: ${way.name}`, () => workTogether(way));
+// A release runs on Deno. One cluster shows that nodes on Bun work with it.
+const ways = runtime === "deno" ? WAYS : WAYS.slice(1, 2);
+const waysOfLatest = isLong ? WAYS : WAYS.slice(1, 2);
+for (const [release, chosen] of [["first", ways], ["0.2.0", waysOfLatest]] as const) {
+  for (const way of chosen) {
+    test(`nodes of the ${release} release and of today in one cluster: ${way.name}`, async () => {
+      await workTogether({ ...way, release });
+    });
+  }
 }
 
 /** Does in a cluster of four nodes what programs do, until only two nodes are left. */
@@ -69,7 +77,8 @@ async function workTogether(way: Way): Promise<void> {
 }
 
 /** Starts two nodes of today in this process, and two of the release in another one. */
-async function openCluster({ passphrase, first, hasHead }: Way): Promise<Cluster> {
+async function openCluster(way: Way): Promise<Cluster> {
+  const { passphrase, first, hasHead } = way;
   const options = (firstAddr?: string): NodeOptions => {
     if (firstAddr === undefined) return { passphrase, isHeadNode: hasHead };
     return { passphrase, ...hasHead ? { headAddr: firstAddr } : { seeds: [firstAddr] } };
@@ -79,7 +88,7 @@ async function openCluster({ passphrase, first, hasHead }: Way): Promise<Cluster
   opening.defer(() => child?.[Symbol.asyncDispose]()); // last, since the others would look for it
   const today = opening.use(new Host());
   const addr = first === "today" ? await today.start("today-1", options()) : undefined;
-  child = await startWithRelease(SCRIPT, ["release-1", JSON.stringify(options(addr))]);
+  child = await startWithRelease(SCRIPT, ["release-1", JSON.stringify(options(addr))], way.release);
   const joining = options(addr ?? child.line);
   if (first === "release") await today.start("today-1", joining);
   const host = await today.at("today-1").resolve("host", { timeoutMs: 20_000 });

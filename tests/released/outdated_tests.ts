@@ -12,8 +12,7 @@ export interface OutdatedTests {
   readonly tests: readonly string[];
 }
 
-/** Any other failure means that a released program may break. */
-export const OUTDATED: readonly OutdatedTests[] = [
+const FIRST: readonly OutdatedTests[] = [
   {
     reason: "the death of a member is logged as a warning",
     tests: ["a member that dies and comes back is one line each on every other node"],
@@ -104,3 +103,11 @@ export const OUTDATED: readonly OutdatedTests[] = [
     tests: ["an upgrade request with a path that is no URL is refused"],
   },
 ];
+
+const V0_2_0: readonly OutdatedTests[] = [];
+
+/** Any other failure means that a released program may break. */
+export const OUTDATED: Readonly<Record<"first" | "0.2.0", readonly OutdatedTests[]>> = {
+  first: FIRST,
+  "0.2.0": V0_2_0,
+};

@@ -5,6 +5,7 @@
  */
 
 import process from "node:process";
+import type { ActorSystem, InitOptions } from "../../mod.ts";
 
 /** The URL of the module to import. */
 const url = process.env.PULSING_TEST_PACKAGE ?? "../../mod.ts";
@@ -13,6 +14,16 @@ const url = process.env.PULSING_TEST_PACKAGE ?? "../../mod.ts";
 export const pul: typeof import("../../mod.ts") = await import(url);
 
 /** Loads another of its entry points. */
-export async function entry<Module>(name: "client" | "gateway"): Promise<Module> {
+export async function entry<Module>(name: "client" | "gateway" | "openai"): Promise<Module> {
   return await import(url.replace(/mod\.ts$/, `lib/${name}/mod.ts`));
+}
+
+/** Starts a silent node on the loopback that spreads news quickly and is slow to declare a death. */
+export function startSystem(options: InitOptions = {}): Promise<ActorSystem> {
+  return pul.actorSystem({
+    addr: "127.0.0.1:0",
+    gossip: { preset: "wan", gossipIntervalMs: 50 },
+    logger: pul.silentLogger,
+    ...options,
+  });
 }

@@ -58,12 +58,11 @@ export async function copyPrograms(
   return programs;
 }
 
-/** Runs the numbered examples; gives what each of them has printed. */
+/** Runs some of the numbered examples; gives what each of them has printed. */
 export async function runExamples(
   { path }: TemporaryFolder,
-  only?: readonly string[],
+  names: readonly string[],
 ): Promise<Record<string, string>> {
-  const names = only ?? await exampleNames(path);
   const fileOf = (name: string) => join(path, "examples", `${name}.ts`);
   const others = names.filter((name) => !MAIN_MODULES.includes(name));
   const mains = names.filter((name) => MAIN_MODULES.includes(name));
@@ -85,6 +84,20 @@ export async function expectedOutputs({ path }: TemporaryFolder): Promise<Record
     expected[name] = await readFile(join(path, "examples", "expected", `${name}.txt`), "utf8");
   }
   return expected;
+}
+
+/** The numbered examples that have the same source and the same output in two releases. */
+export async function sameExamples(one: Release, other: Release): Promise<string[]> {
+  const read = async (release: Release, name: string) => {
+    const folder = join(await releaseFolder(release), "examples");
+    const files = [join(folder, `${name}.ts`), join(folder, "expected", `${name}.txt`)];
+    return (await Promise.all(files.map((file) => readFile(file, "utf8")))).join();
+  };
+  const same: string[] = [];
+  for (const name of await exampleNames(await releaseFolder(one))) {
+    if (await read(one, name) === await read(other, name)) same.push(name);
+  }
+  return same;
 }
 
 /** Checks the types of programs; gives the errors. */

@@ -3,7 +3,14 @@
 import assert from "node:assert/strict";
 import { runtime } from "../harness.ts";
 import { ROOT } from "../source_file.ts";
-import { checkTypes, copyPrograms, entryPoints, expectedOutputs, runExamples } from "./programs.ts";
+import {
+  checkTypes,
+  copyPrograms,
+  entryPoints,
+  expectedOutputs,
+  runExamples,
+  sameExamples,
+} from "./programs.ts";
 import { publicNames } from "./public_names.ts";
 import { type Release, releaseFolder, RELEASES, test } from "./release.ts";
 
@@ -26,7 +33,10 @@ const MENDED: Readonly<Record<Release, readonly Mended[]>> = {
       "an instance ends: shutdown\n",
   }],
   second: [],
+  "0.2.0": [],
 };
+
+let namesOfToday: Promise<string[]> | undefined;
 
 for (const release of Object.keys(RELEASES) as Release[]) {
   test(`the examples of the ${release} release print what they printed`, async () => {
@@ -37,8 +47,11 @@ for (const release of Object.keys(RELEASES) as Release[]) {
       assert.ok(output.endsWith(then), reason);
       expected[example] = output.replace(then, today);
     }
+    // An example that the latest release has unchanged is run with that release.
+    const unchanged = release === "second" ? await sameExamples(release, "0.2.0") : [];
+    for (const name of unchanged) delete expected[name];
     // Some allow a peer 300 ms or less, and cannot be changed. A real difference shows in every run.
-    const outputs = await runExamples(programs);
+    const outputs = await runExamples(programs, Object.keys(expected));
     const differing = Object.keys(expected).filter((name) => outputs[name] !== expected[name]);
     if (differing.length > 0) Object.assign(outputs, await runExamples(programs, differing));
     assert.deepEqual(outputs, expected);
@@ -52,11 +65,14 @@ for (const release of Object.keys(RELEASES) as Release[]) {
     });
 
     test(`every name that the ${release} release exports is there, with its members`, async () => {
-      const names = async (path: string) =>
-        await publicNames(path, Object.values(await entryPoints(path)));
-      const today = new Set(await names(ROOT));
+      namesOfToday ??= names(ROOT);
+      const today = new Set(await namesOfToday);
       const gone = (await names(await releaseFolder(release))).filter((name) => !today.has(name));
       assert.deepEqual(gone, []);
     });
   }
+}
+
+async function names(path: string): Promise<string[]> {
+  return await publicNames(path, Object.values(await entryPoints(path)));
 }

@@ -20,7 +20,9 @@ import { ROOT } from "../source_file.ts";
 export const RELEASES = {
   /** It has no jobs, entities, gateway or command line. Tests use it unless they name another. */
   first: "cf40ad4f40ee314fa161798d07f47d581c353244",
+  /** It has no stored collections, workflows, exports or PostgreSQL. */
   second: "2bfb0f3569183af75958357a71ab9d5a26282044",
+  "0.2.0": "a373f3410bfe4a3354229c71f492b9323f5db126",
 } as const;
 
 /** The name of a release. */

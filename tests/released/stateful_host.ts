@@ -1,5 +1,5 @@
 /**
- * A node with entities, jobs and a gateway. Today and the second release run this same file.
+ * A node with entities, jobs and a gateway. Today and the releases run this same file.
  *
  * @module
  */
@@ -7,11 +7,11 @@
 import assert from "node:assert/strict";
 import type { ActorSystem, EntityOptions, InitOptions } from "../../mod.ts";
 import { type CallAll, hostJournals } from "./journals.ts";
-import { entry, pul } from "./package.ts";
+import { entry, pul, startSystem } from "./package.ts";
 
 /** Where entities and queues are stored; it can be written as JSON. */
 export type Storage = Pick<EntityOptions, "storagePath" | "backendOptions"> & {
-  readonly backend: "memory" | "sqlite" | "nats";
+  readonly backend: "memory" | "sqlite" | "nats" | "postgres";
 };
 
 type Key = string | readonly string[];
@@ -73,14 +73,7 @@ export class StatefulHost implements AsyncDisposable {
   static async start(storage: Storage, options: InitOptions): Promise<StatefulHost> {
     const { gateway } = await entry<typeof import("../../lib/gateway/mod.ts")>("gateway");
     const app = gateway({ entities: { Account: ["read", "refuse", "entries", "$changes"] } });
-    const system = await pul.actorSystem({
-      addr: "127.0.0.1:0",
-      gossip: { preset: "wan", gossipIntervalMs: 50 }, // nobody is dead because the machine is busy
-      logger: pul.silentLogger,
-      http: app.fetch,
-      ...options,
-    });
-    return new StatefulHost(system, storage);
+    return new StatefulHost(await startSystem({ http: app.fetch, ...options }), storage);
   }
 
   get system(): ActorSystem {
@@ -173,3 +166,6 @@ export class StatefulHost implements AsyncDisposable {
     await this.#accounts[Symbol.asyncDispose]();
   }
 }
+
+/** What `startNode` calls. */
+export const start: typeof StatefulHost.start = StatefulHost.start;

@@ -7,13 +7,11 @@ import * as pul from "../../mod.ts";
 import { eventually } from "../harness.ts";
 import { NatsProcess, whyNoNats } from "../nats/nats_server.ts";
 import { temporaryFolder } from "../temporary_folder.ts";
-import { startWithRelease, test } from "./release.ts";
+import { type Release, test } from "./release.ts";
+import { share, startStateful, takeTurns } from "./stateful_checks.ts";
 import { StatefulHost, type Storage } from "./stateful_host.ts";
 
-const SCRIPT = new URL("./stateful_script.ts", import.meta.url);
 const PATIENT = { timeoutMs: 60_000 };
-
-type Host = pul.ActorProxy<StatefulHost> | StatefulHost;
 
 for (const backend of ["memory", "sqlite", "nats"] as const) {
   const whyNot = backend === "nats" ? whyNoNats : undefined;
@@ -22,7 +20,7 @@ for (const backend of ["memory", "sqlite", "nats"] as const) {
     const place = backend === "nats"
       ? { backendOptions: { servers: stack.use(await NatsProcess.start()).address } }
       : backend === "sqlite" && { storagePath: stack.use(await temporaryFolder()).path };
-    await check({ backend, ...place }, stack);
+    await check("second", { backend, ...place }, stack);
   };
   test(`the second release shares entities and jobs with today (${backend})`, run(share), whyNot);
   test(`collections, cron and deletes ask for upgraded hosts (${backend})`, run(upgrade), whyNot);
@@ -36,7 +34,7 @@ test("a cron timer asks for upgraded hosts, and the second release then leaves i
     backend: "sqlite",
     storagePath: stack.use(await temporaryFolder()).path,
   } as const;
-  const { host: release, addr } = await startRelease(storage, stack);
+  const { host: release, addr } = await startStateful("second", storage, stack);
   await release.useEntities(0);
   const today = stack.use(await StatefulHost.start(storage, { seeds: [addr] }));
   const isRefused = async () => /cron timers.*upgrade node/.test(`${await today.setCronTimers()}`);
@@ -44,13 +42,13 @@ test("a cron timer asks for upgraded hosts, and the second release then leaves i
   await release.leave();
   assert.deepEqual(await today.setCronTimers(), []);
   await today.leave();
-  const { host: after } = await startRelease(storage, stack);
+  const { host: after } = await startStateful("second", storage, stack);
   await assert.rejects(after.useEntities(1), /format 2, update this package/);
 });
 
 test("at an owner of the second release a job is postponed, and a rate limit asks for an upgrade", async () => {
   await using stack = new AsyncDisposableStack();
-  const { host: release, addr } = await startRelease({ backend: "memory" }, stack);
+  const { host: release, addr } = await startStateful("second", { backend: "memory" }, stack);
   const warnings: string[] = [];
   const logger = { ...pul.silentLogger, warn: (message: string) => void warnings.push(message) };
   const { system } = stack.use(
@@ -82,7 +80,7 @@ test("a bucket moves to the second release while jobs are fetched ahead, and eac
     backend: "sqlite",
     storagePath: stack.use(await temporaryFolder()).path,
   } as const;
-  const seeds = [(await startRelease(storage, stack)).addr];
+  const seeds = [(await startStateful("second", storage, stack)).addr];
   const owner = stack.use(await StatefulHost.start(storage, { seeds }));
   const { system } = stack.use(await StatefulHost.start(storage, { seeds }));
   await eventually(
@@ -110,59 +108,10 @@ test("a bucket moves to the second release while jobs are fetched ahead, and eac
   assert.equal((await writer.stats()).buckets[0]?.nodeId, release);
 });
 
-/** The release stores and ends, today's code goes on, and the release opens the files again. */
-async function takeTurns(storage: Storage, stack: AsyncDisposableStack): Promise<void> {
-  const { host: before } = await startRelease(storage, stack);
-  await before.useEntities(0);
-  await before.putJobs(0);
-  await before.work();
-  await finish([before], 0, 0);
-  await before.leave();
-  const { host: idle } = await startRelease(storage, stack);
-  await idle.putJobs(1);
-  await idle.setTimers("stored", 1_000);
-  await idle.leave();
-
-  const today = stack.use(await StatefulHost.start(storage, {}));
-  await today.awaitTimers("stored");
-  await today.useEntities(1);
-  await today.work();
-  await finish([today], 1, 1);
-  await today.leave();
-
-  const { host: after } = await startRelease(storage, stack);
-  await after.useEntities(2);
-  await after.putJobs(2);
-  await after.work();
-  await finish([after], 2, 2);
-}
-
-/** Both host one class and work on one queue. Then each leaves its keys to the other version. */
-async function share(storage: Storage, stack: AsyncDisposableStack): Promise<void> {
-  const { host: release, addr } = await startRelease(storage, stack);
-  await release.useEntities(0);
-  const today = stack.use(await StatefulHost.start(storage, { seeds: [addr] }));
-  await today.useEntities(1);
-  await release.useEntities(2);
-  await Promise.all([today.useGateway(addr, 3), release.useGateway(today.system.addr!, 3)]);
-  await release.setTimers("shared", 0);
-  await Promise.all([today.awaitTimers("shared"), release.awaitTimers("shared")]);
-  await release.putJobs(0);
-  await Promise.all([today.putJobs(1), today.work(), release.work()]);
-  await finish([today, release], 0, 1);
-
-  await release.leave();
-  await today.useEntities(3);
-  const { host: next } = await startRelease(storage, stack, [today.system.addr!]);
-  await next.useEntities(4);
-  await today.leave();
-  await next.useEntities(5);
-}
-
 /** What is new waits until the release has left. When that comes back, it damages nothing. */
-async function upgrade(storage: Storage, stack: AsyncDisposableStack): Promise<void> {
+async function upgrade(old: Release, storage: Storage, stack: AsyncDisposableStack): Promise<void> {
   const { timeoutMs } = PATIENT;
-  const { host: release, addr } = await startRelease(storage, stack);
+  const { host: release, addr } = await startStateful(old, storage, stack);
   await release.journals("visit", timeoutMs);
   const limits = { maxMessageBytes: 65_536 };
   const today = stack.use(await StatefulHost.start(storage, { seeds: [addr], limits }));
@@ -180,7 +129,7 @@ async function upgrade(storage: Storage, stack: AsyncDisposableStack): Promise<v
   expect(await today.journals("visit", timeoutMs), /^4$/);
   expect(await today.journals("grow", timeoutMs), /^grown$/);
 
-  const { host: again } = await startRelease(storage, stack, [today.system.addr!]);
+  const { host: again } = await startStateful(old, storage, stack, [today.system.addr!]);
   // On sqlite it cannot open the file, and in memory it does not get the keys with many items.
   await eventually(async () => {
     const answers = await again.journals("visit", 1_000);
@@ -192,28 +141,4 @@ async function upgrade(storage: Storage, stack: AsyncDisposableStack): Promise<v
   const whole = ["0 pages, 1 timers", "2 pages, 0 timers", "20 pages, 0 timers"];
   const found = await today.journals("read", timeoutMs);
   assert.deepEqual(found, found.map((_, key) => whole[key % 3]));
-}
-
-/** Waits until the hosts have done the jobs of some rounds, each once, and no others. */
-async function finish(hosts: readonly Host[], first: number, last: number): Promise<void> {
-  const rounds = Array.from({ length: last + 1 }, (_, round) => round);
-  const wanted = rounds.slice(first).flatMap((round) => [`delayed ${round}`, `due ${round}`])
-    .sort();
-  const done = async () => (await Promise.all(hosts.map((host) => host.done()))).flat().sort();
-  const failed = () => hosts[0]!.deadLetters();
-  await eventually(async () => (await done()).length >= wanted.length, PATIENT);
-  await eventually(async () => (await failed()).length > last, PATIENT);
-  assert.deepEqual(await done(), wanted);
-  assert.deepEqual(await failed(), rounds.map((round) => `RangeError: failing ${round}, 2`));
-}
-
-async function startRelease(storage: Storage, stack: AsyncDisposableStack, seeds: string[] = []) {
-  const args = [storage, seeds].map((one) => JSON.stringify(one));
-  const child = stack.use(await startWithRelease(SCRIPT, args, "second"));
-  const [control = "", addr = ""] = child.line.split(" ");
-  const options = { addr: "127.0.0.1:0", seeds: [control], logger: pul.silentLogger };
-  const system = stack.use(await pul.actorSystem(options));
-  const ref = await system.resolve("host", PATIENT);
-  const get = (_: unknown, method: string) => (...args: unknown[]) => ref.ask([method, args]);
-  return { addr, host: new Proxy({}, { get }) as pul.ActorProxy<StatefulHost> };
 }

@@ -16,8 +16,13 @@ const RECORDS = 30;
  *
  * @param storage Where the queue is.
  * @param turn How often this was done before, by anybody.
+ * @param release The release that takes every other turn.
  */
-export async function takeTurn(storage: QueueStorageOptions, turn: number): Promise<void> {
+export async function takeTurn(
+  storage: QueueStorageOptions,
+  turn: number,
+  release: string,
+): Promise<void> {
   await using system = await pul.actorSystem({ logger: pul.silentLogger });
   await using writer = await system.queue.write("orders", { ...QUEUE, ...storage });
   await using reader = await system.queue.read("orders");
@@ -28,12 +33,13 @@ export async function takeTurn(storage: QueueStorageOptions, turn: number): Prom
   await group.commit();
   await writer.put(recordsOf(turn * RECORDS, (turn + 1) * RECORDS));
   await writer.flush();
-  if (system.queue.work === undefined) return; // the release has no jobs
+  if (system.queue.work === undefined) return; // the first release has no jobs
   // The state of jobs survives the turns of the release, and does not disturb them.
   await using jobs = await system.queue.read("orders", { group: "jobs" });
-  assert.equal((await jobs.stats()).groups.jobs?.dead, Math.floor(turn / 2));
+  const turnsWithJobs = release === "first" ? Math.floor(turn / 2) : turn;
+  assert.equal((await jobs.stats()).groups.jobs?.dead, turnsWithJobs);
   const [job] = await jobs.take({ limit: 1, wait: true });
-  assert.equal(job!.putAt, undefined, "the release has put it");
+  assert.equal(job!.putAt === undefined, release === "first", "only that one stores no time");
   await job!.fail("for the next turn");
 }
 

@@ -1,0 +1,81 @@
+/**
+ * The tests of what 0.2.0 stores and shares, for one backend.
+ *
+ * @module
+ */
+
+import { test } from "../release.ts";
+import { share, takeTurns } from "../stateful_checks.ts";
+import type { Storage } from "../stateful_host.ts";
+import { shareQueue } from "../stored_queue_check.ts";
+import { handOver, openExport, openStored } from "./durable_checks.ts";
+
+type Check = (storage: Storage, stack: AsyncDisposableStack) => Promise<void>;
+
+/** The name of a check. */
+export type CheckName =
+  | "handOver"
+  | "handBack"
+  | "shareJobs"
+  | "shutdown"
+  | "crash"
+  | "exports"
+  | "storedJobs"
+  | "queues";
+
+/** Each check, with what must hold. */
+const CHECKS: Record<CheckName, readonly [string, Check]> = {
+  handOver: [
+    "0.2.0 shares collections and runs with today, and hands them over",
+    (storage) => handOver("0.2.0", "today", storage),
+  ],
+  handBack: [
+    "today shares collections and runs with 0.2.0, and hands them over",
+    (storage) => handOver("today", "0.2.0", storage),
+  ],
+  shareJobs: [
+    "0.2.0 shares entities and jobs with today",
+    (storage, stack) => share("0.2.0", storage, stack),
+  ],
+  shutdown: [
+    "collections and runs of 0.2.0 open whole after a shutdown",
+    (storage) => openStored("0.2.0", storage, "shutdown"),
+  ],
+  crash: [
+    "collections and runs of 0.2.0 open whole after a crash",
+    (storage) => openStored("0.2.0", storage, "crash"),
+  ],
+  exports: ["exports of 0.2.0 open whole", (storage) => openExport("0.2.0", storage)],
+  storedJobs: [
+    "entities and jobs of 0.2.0 open whole",
+    (storage, stack) => takeTurns("0.2.0", storage, stack),
+  ],
+  queues: [
+    "today and 0.2.0 read, commit and extend each other's queues",
+    (storage) => shareQueue("0.2.0", storage),
+  ],
+};
+
+/** All checks. A backend that does not outlive its nodes can pass only the first three. */
+export const ALL_CHECKS = Object.keys(CHECKS) as readonly CheckName[];
+
+/**
+ * Registers a test for each check.
+ *
+ * @param open Makes an empty storage, which ends with the stack.
+ * @param whyNot A reason to skip them.
+ */
+export function backendTests(
+  backend: string,
+  checks: readonly CheckName[],
+  open: (stack: AsyncDisposableStack) => Promise<Storage>,
+  whyNot?: string,
+): void {
+  for (const key of checks) {
+    const [name, check] = CHECKS[key];
+    test(`${name} (${backend})`, async () => {
+      await using stack = new AsyncDisposableStack();
+      await check(await open(stack), stack);
+    }, whyNot);
+  }
+}
