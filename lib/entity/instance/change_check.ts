@@ -36,7 +36,13 @@ export class Snapshot {
 
   constructor(root: unknown) {
     this.#root = root;
-    forEachObject(root, (value, contents) => this.#add(value, contents));
+    const found = new Set<object>(isObject(root) ? [root] : []);
+    for (const value of found) {
+      if (value instanceof ActorRef || refOfProxy(value) !== undefined) continue;
+      if (Array.isArray(value)) this.#addList(value, found);
+      else if (isPlain(value)) this.#addObject(value as Fields, found); // it is a plain one
+      else this.#addOther(value, found);
+    }
   }
 
   /** About how many values a comparison looks at. */
@@ -74,16 +80,33 @@ export class Snapshot {
     return true;
   }
 
-  #add(value: object, contents: readonly unknown[]): void {
-    const isList = Array.isArray(value);
-    if (isList || isPlain(value)) {
-      const flat = isList ? this.#lists : this.#objects;
-      flat.push(value, contents.length);
-      for (const item of contents) flat.push(item);
-      if (isList) this.#subclass ??= subclassOf(value);
-      this.#size += 1 + contents.length;
-      return;
+  /** This and the next two methods add the objects that they see to `found`. */
+  #addObject(object: Fields, found: Set<object>): void {
+    const flat = this.#objects;
+    const start = flat.push(object, 0);
+    for (const name in object) {
+      const field = object[name];
+      flat.push(name, field);
+      if (isObject(field)) found.add(field);
     }
+    const length = flat.length - start;
+    flat[start - 1] = length;
+    this.#size += 1 + length;
+  }
+
+  #addList(list: readonly unknown[], found: Set<object>): void {
+    this.#lists.push(list, list.length);
+    for (const item of list) {
+      this.#lists.push(item);
+      if (isObject(item)) found.add(item);
+    }
+    this.#subclass ??= subclassOf(list);
+    this.#size += 1 + list.length;
+  }
+
+  #addOther(value: object, found: Set<object>): void {
+    const contents = contentsOf(value);
+    for (const item of contents) if (isObject(item)) found.add(item);
     this.#others.push(checkOf(value, contents));
     this.#subclass ??= subclassOf(value);
     this.#size += 1 + (isBuffer(value) ? value.byteLength : contents.length);
@@ -92,7 +115,7 @@ export class Snapshot {
   #objectsMatch(): boolean {
     const flat = this.#objects;
     for (let at = 0; at < flat.length;) {
-      const object = flat[at] as Fields; // as `#add` has laid them out
+      const object = flat[at] as Fields; // as `#addObject` has laid them out
       const end = at + 2 + (flat[at + 1] as number);
       at += 2;
       for (const name in object) {
@@ -107,7 +130,7 @@ export class Snapshot {
   #listsMatch(): boolean {
     const flat = this.#lists;
     for (let at = 0; at < flat.length;) {
-      const list = flat[at] as unknown[]; // as `#add` has laid them out
+      const list = flat[at] as unknown[]; // as `#addList` has laid them out
       if (list.length !== flat[at + 1]) return false;
       at += 2;
       for (let index = 0; index < list.length; index++) {
@@ -124,35 +147,15 @@ function isSame(one: unknown, other: unknown): boolean {
   return (one === other && one !== 0) || Object.is(one, other);
 }
 
-/** Visits each object in a value once, with its direct contents. Skips references to actors. */
-export function forEachObject(
-  root: unknown,
-  visit: (value: object, contents: readonly unknown[]) => void,
-): void {
-  const found = new Set<object>(isObject(root) ? [root] : []);
-  for (const value of found) {
-    if (value instanceof ActorRef || refOfProxy(value) !== undefined) continue;
-    const contents = contentsOf(value);
-    for (const item of contents) if (isObject(item)) found.add(item);
-    visit(value, contents);
-  }
-}
-
+/** The direct contents of an object that is neither plain nor a list. */
 function contentsOf(value: object): readonly unknown[] {
-  if (Array.isArray(value)) return value;
-  if (isPlain(value)) return fieldsOf(value);
   if (value instanceof Set) return [...value];
   if (value instanceof Date) return [value.getTime()];
   if (value instanceof Map) return [...value.keys(), ...value.values()];
-  if (value instanceof Error) return [value.message, value.cause, ...fieldsOf(value)];
-  return isBuffer(value) ? [] : fieldsOf(value);
-}
-
-/** The name and the value of each enumerable property, in one list. */
-function fieldsOf(object: object): unknown[] {
-  const fields: unknown[] = [];
-  for (const name in object) fields.push(name, (object as Fields)[name]); // it has this name
-  return fields;
+  if (isBuffer(value)) return [];
+  const contents: unknown[] = value instanceof Error ? [value.message, value.cause] : [];
+  for (const name in value) contents.push(name, Reflect.get(value, name));
+  return contents;
 }
 
 function checkOf(value: object, contents: readonly unknown[]): () => boolean {

@@ -6,9 +6,10 @@
  * @module
  */
 
+import { refOfProxy } from "../../actor/classes/proxy.ts";
 import { currentEnvelope } from "../../actor/current_call.ts";
 import type { EntityScope } from "../../actor/entity_context.ts";
-import { forEachObject, isPlain } from "./change_check.ts";
+import { isPlain } from "./change_check.ts";
 
 /** The methods that change each kind of value. Freezing alone stops only those of lists. */
 const DATE_CHANGES = Object.getOwnPropertyNames(Date.prototype).filter((name) => /^set/.test(name));
@@ -25,13 +26,21 @@ const FROZEN_MESSAGE =
 
 /** Makes each change to a value throw a `TypeError`. Only bytes and errors stay changeable. */
 export function deepFreeze(value: unknown): unknown {
-  forEachObject(value, (part) => {
-    if (Array.isArray(part)) freezeWith(part, LIST_CHANGES);
-    else if (isPlain(part)) Object.freeze(part);
-    else if (part instanceof Map) freezeWith(part, MAP_CHANGES);
-    else if (part instanceof Set) freezeWith(part, SET_CHANGES);
-    else if (part instanceof Date) freezeWith(part, DATE_CHANGES);
-  });
+  if (typeof value !== "object" || value === null || refOfProxy(value) !== undefined) return value;
+  if (!Object.isExtensible(value)) return value; // it was reached on another path already
+  if (Array.isArray(value)) {
+    freezeWith(value, LIST_CHANGES);
+    for (const item of value) deepFreeze(item);
+  } else if (isPlain(value)) {
+    Object.freeze(value);
+    for (const field of Object.values(value)) deepFreeze(field);
+  } else if (value instanceof Map) {
+    freezeWith(value, MAP_CHANGES);
+    for (const entry of value) entry.forEach(deepFreeze);
+  } else if (value instanceof Set) {
+    freezeWith(value, SET_CHANGES);
+    for (const item of value) deepFreeze(item);
+  } else if (value instanceof Date) freezeWith(value, DATE_CHANGES);
   return value;
 }
 
@@ -57,7 +66,6 @@ function loggedRefusal(entity: EntityScope | undefined, options?: ErrorOptions):
 }
 
 function freezeWith(part: object, refusedMethods: readonly string[]): void {
-  if (!Object.isExtensible(part)) return; // a decoded object, such as a tensor, may freeze its parts
   for (const name of refusedMethods) Object.defineProperty(part, name, REFUSED_METHOD);
   Object.freeze(part);
 }
