@@ -36,13 +36,13 @@
  * | `"invalid-message"`      | an actor of a class got a message that is not a method call  |
  * | `"mailbox-full"`         | the mailbox of the actor has no room                         |
  * | `"limit-exceeded"`       | a bound was reached; the message names it                    |
- * | `"node-not-found"`       | the node is not a reachable member                            |
+ * | `"node-not-found"`       | the node is not a reachable member                           |
  * | `"node-unreachable"`     | there is no link to the node; nothing was sent               |
  * | `"node-lost"`            | the link or the worker was lost; the call may have run       |
  * | `"no-instance"`          | no actor has the name now                                    |
  * | `"join-failed"`          | no seed answered in time, or the head did not                |
  * | `"listen-failed"`        | the node cannot listen on its address                        |
- * | `"handshake-failed"`     | the other side refuses this node, or is not a Pulsing node    |
+ * | `"handshake-failed"`     | the other side refuses this node, or is not a Pulsing node   |
  * | `"protocol-violation"`   | the other side sent bytes that break the protocol            |
  * | `"not-encodable"`        | a value cannot be sent or stored; the message names it       |
  * | `"not-decodable"`        | a message or record cannot be read here                      |

@@ -14,8 +14,8 @@ import type { EntityRecord, ItemChange, StoredEntity } from "./storage/entity_st
 /**
  * A method of every entity that does nothing. Like any call, it is refused if it closes a cycle.
  *
- * Its argument may be the name of the method that the caller is about to call. If the argument is
- * an object, the host answers instead of the entity: see `instance/entity_waits.ts`.
+ * Its argument may name the method of the call that it checks for a cycle. If the argument is an
+ * object, the host answers instead of the entity: see `instance/entity_waits.ts`.
  */
 export const PROBE = "$probe";
 

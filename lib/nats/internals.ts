@@ -2,9 +2,8 @@
  * The parts of the NATS client that this package uses although they are not its public API.
  *
  * The dependency names one exact version, but a bundler or an override can bring another one. Then
- * a
- * missing part is an error that says what to install. Changed behaviour cannot be detected, so any
- * other version also causes a warning.
+ * a missing part is an error that says what to install. Changed behaviour cannot be detected, so
+ * any other version also causes a warning.
  *
  * @module
  */

@@ -84,7 +84,7 @@ export function workTermsOf(queue: string, options: QueueWorkOptions): WorkTerms
 /**
  * Returns the delay of a job. A negative one counts as 0, since its time may just have passed.
  *
- * @throws {RangeError} The delay is endless or not a number.
+ * @throws {RangeError} The delay is infinite or not a number.
  */
 export function checkDelay(delayMs: unknown = 0): number {
   return Math.max(0, checkArgument("delayMs", delayMs, DELAY));

@@ -33,9 +33,7 @@ export class MountedBody implements ActorBody {
   }
 }
 
-/**
- * Returns hooks that wait for the constructor. Objects without start hooks are available at once.
- */
+/** Delays `onStart` and `metadata` until the constructor has returned, if the object has either. */
 function hooksLater(hooks: ActorHooks): ActorHooks {
   const has = (name: keyof ActorHooks) => hasHook(hooks, name);
   if (!has("onStart") && typeof hooks.metadata !== "function") return hooks;

@@ -371,8 +371,8 @@ export interface NodeReport extends ServiceFigures {
   /** The last 100 members that died within a day and have not come back, the oldest first. */
   readonly deaths: readonly DeathReport[];
   /**
-   * Up to 50 warnings, the oldest first. When the list is full, the most frequent message is
-   * dropped.
+   * Up to 50 warnings, the oldest first. When the list is full, the oldest entry of the most
+   * frequent message is dropped.
    */
   readonly warnings: readonly WarningReport[];
   /** The warnings and errors since the start of the node. */

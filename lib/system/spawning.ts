@@ -168,8 +168,7 @@ function checkRestartable(
   }
   if (typeof actor === "function" || actor instanceof Behavior) return;
   throw new TypeError(
-    "Cannot spawn actor: a restart needs a new object, pass a function that " +
-      "makes it",
+    "Cannot spawn actor: a restart needs a new object, pass a function that makes it",
   );
 }
 

@@ -57,10 +57,7 @@ export function dialFailures(error: unknown): readonly unknown[] {
   return cause instanceof AggregateError ? cause.errors : [];
 }
 
-/**
- * Whether the cluster refused the visitor because it has a head. Older nodes say so only in the
- * message.
- */
+/** Whether the cluster refused the visitor because it has a head. Only the message says so. */
 function wantsFollower(error: unknown): boolean {
   return isRejected(error, "cluster") && String(error).endsWith("by a head");
 }

@@ -146,7 +146,7 @@ export class Prober {
       const target = this.#host.nextTarget();
       if (target !== undefined && !this.#isProbed(target)) this.#begin(target, "turn", now);
     }
-    this.#probeDoubts(now);
+    this.#startRechecks(now);
   }
 
   /** Probes a member before its turn, because it may be unreachable. */
@@ -154,7 +154,7 @@ export class Prober {
     this.#undialable.delete(nodeId);
     if (this.#isProbed(nodeId)) return;
     this.#rechecks.add(nodeId);
-    this.#probeDoubts(now);
+    this.#startRechecks(now);
   }
 
   /**
@@ -232,7 +232,7 @@ export class Prober {
       probe.failure = failure;
       if (probe.askAt !== Infinity) this.#askHelpers(seq, probe);
     }
-    this.#probeDoubts(now);
+    this.#startRechecks(now);
   }
 
   #helperProbesOf(node: NodeId): number {
@@ -246,7 +246,7 @@ export class Prober {
     return false;
   }
 
-  #probeDoubts(now: number): void {
+  #startRechecks(now: number): void {
     if (this.#rechecks.size === 0) return;
     let underWay = 0;
     for (const { reason } of this.#probes.values()) if (reason === "recheck") underWay++;

@@ -190,8 +190,8 @@ export class GossipView extends ViewTables implements ClusterView {
    */
   #mergeMember(from: NodeId, update: MemberUpdate, now: number): MemberUpdate | undefined {
     const { nodeId, status, incarnation } = update;
-    const isDoubtful = status === "dead" && this.reachability.isHeard(nodeId);
-    if (!isDoubtful) return this.membership.merge(update, now);
+    const isStillHeard = status === "dead" && this.reachability.isHeard(nodeId);
+    if (!isStillHeard) return this.membership.merge(update, now);
     const change = this.membership.mergeCompared(update, from, now);
     if (this.member(nodeId)?.incarnation === incarnation) {
       this.membership.postponeDeath(nodeId, now);

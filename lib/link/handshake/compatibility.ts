@@ -41,6 +41,7 @@ function judgeRoles(dialler: Introduction, listener: Introduction): Rejection | 
   }
   if ((dialler.role === undefined) === (listener.role === undefined)) return undefined;
   const [one, other] = dialler.role === undefined ? ["gossip", "a head"] : ["a head", "gossip"];
+  // Visitors of all versions match the end of this text, so it must stay.
   const message = `the dialling node finds the others by ${one}, the listening one by ${other}`;
   return { reason: "cluster", message };
 }

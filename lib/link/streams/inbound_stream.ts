@@ -110,7 +110,11 @@ export class InboundStream implements StreamSource<unknown> {
     return this.#opening.className ?? "";
   }
 
-  /** Like `unawaitedClass`, but only while no read waits for an item. */
+  /**
+   * The class of the actor that produces the stream, if no read is waiting for an item.
+   *
+   * @returns `undefined` while a read waits, `""` if the class is unknown.
+   */
   get unreadClass(): string | undefined {
     if (this.#opening === undefined || this.#reads.length > 0) return undefined;
     return this.#opening.className ?? "";

@@ -20,8 +20,8 @@ export interface Message {
 export type Source = "leader" | "any";
 
 /**
- * Reads the messages of one bucket. Each request is made once; callers retry with {@link
- * StreamClient.run}.
+ * Reads the messages of one bucket. Each request is made once; callers retry with
+ * {@link StreamClient.run}.
  *
  * Behind a leaf node, a message is read directly, and the leader only says that there is none.
  */

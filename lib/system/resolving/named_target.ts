@@ -267,7 +267,7 @@ export class NamedTarget extends GatedTarget implements ActorTarget {
 
   /**
    * Returns the current actor if it still has the name and was not tried. Otherwise chooses a new
-   * current actor.
+   * one. If there is none, an actor on a node that is shutting down stays current.
    */
   #keepOrChoose(
     call: PolicyCall | undefined,

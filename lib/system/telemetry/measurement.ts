@@ -72,8 +72,8 @@ export function fullName({ className = "Actor", method = "receive" }: MethodName
 }
 
 /**
- * Returns the method name to use as a label. Unknown methods are left out, since callers can choose
- * any name.
+ * Returns the method name to use as a label. All unknown methods share one label, since callers
+ * can choose any name.
  */
 export function knownMethod(method: string | undefined, error: unknown): string | undefined {
   return isPulsingError(error, "method-not-found") && error.method === method ? OTHER : method;

@@ -148,7 +148,7 @@ export class WorkMetrics {
   }
 }
 
-/** Returns the source label for an error. A business error is an answer, so it does not count. */
+/** Returns the source label for an error. The business error of a call does not count as one. */
 function sourceOfError(work: Measurement): typeof SOURCES[number] | undefined {
   if (work.kind === "unreached") return work.kind;
   if (work.kind === "run") return work.state === "failed" ? work.kind : undefined;
