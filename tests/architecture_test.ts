@@ -312,7 +312,6 @@ test("architecture: no circle of types or late imports spans two inner rooms", (
   // The known circles, which are closed only by types. Do not add to the list.
   assert.deepEqual(circlesAcrossRooms(sourceFiles(...PUBLISHED)), [
     "lib/actor/calls, lib/actor/classes", // a reference makes proxies, and a proxy has a reference
-    "lib/actor/cell, lib/actor/classes", // a class caches its options for cells
     "lib/system/builders, lib/system/options", // the HTTP handler in the options gets the system
   ]);
 });

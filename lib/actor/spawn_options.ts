@@ -115,9 +115,10 @@ export interface SpawnCellOptions extends CellOptions {
 }
 
 /** What a spawn needs to know of a class, which may be declared only in a worker. */
-export type SpawnedClass =
-  & Pick<RemoteClassDefinition, "name" | "options">
-  & Partial<Pick<RemoteClassDefinition, "spawnDefaults">>;
+export type SpawnedClass = Pick<RemoteClassDefinition, "name" | "options">;
+
+/** For each class, the checked options of a spawn that gives none. */
+const defaultsOfClasses = new WeakMap<SpawnedClass, SpawnCellOptions>();
 
 const PLACES: ReadonlySet<unknown> = new Set(["local", "worker", "remote"]);
 const SPAWN_OPTIONS = {
@@ -150,8 +151,12 @@ export function cellOptionsOf(
 ): SpawnCellOptions {
   if (definition === undefined || !isEmpty(options)) return checked(options, definition);
   // Checking them each time takes a fifth of the time of a spawn on Bun (`bench/local_bench.ts`).
-  definition.spawnDefaults ??= Object.freeze(checked(options, definition));
-  return definition.spawnDefaults;
+  let defaults = defaultsOfClasses.get(definition);
+  if (defaults === undefined) {
+    defaults = Object.freeze(checked(options, definition));
+    defaultsOfClasses.set(definition, defaults);
+  }
+  return defaults;
 }
 
 function isEmpty(options: object): boolean {

@@ -12,7 +12,6 @@ import {
 import type { MailboxOverflow } from "../mailbox.ts";
 import { methodsOf, type MethodTable } from "./methods.ts";
 import type { ActorClass } from "./proxy.ts";
-import type { SpawnCellOptions } from "../spawn_options.ts";
 import {
   resolveSupervision,
   SUPERVISION_OPTIONS,
@@ -81,8 +80,6 @@ export interface RemoteClassDefinition {
   readonly methods: MethodTable;
   /** The options of all its actors, unless a spawn overrides them. */
   readonly options: Omit<ClassOptions, "name">;
-  /** The checked options of a spawn without options; cached by the first such spawn. */
-  spawnDefaults: SpawnCellOptions | undefined;
 }
 
 /** The checks of the options of a class. A spawn shares most of them. */
@@ -166,7 +163,7 @@ function describeClass(cls: ActorClass, options: ClassOptions): RemoteClassDefin
   const { name = cls.name, ...common } = options;
   resolveSupervision(common);
   const methods = methodsOf(cls);
-  const definition = { name, cls, methods, options: common, spawnDefaults: undefined };
+  const definition = { name, cls, methods, options: common };
   definitions.set(cls, definition);
   return definition;
 }
