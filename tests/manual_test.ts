@@ -86,7 +86,20 @@ test("faultsOf finds promises without tests, tests without promises, and renamed
     'no test is named "a tell is kept", the most similar one is "an ask is answered once"',
     '"Stream" is not in a.md',
   ]);
-  assert.deepEqual(faults[1]?.renamed, { from: "a tell is kept", to: "an ask is answered once" });
+});
+
+test("faultsOf follows a renamed test only if one name clearly matches", () => {
+  const newNameAmong = (...names: string[]) => {
+    const pages = new Map([["a.md", "- **Order.** Kept.\n"]]);
+    const files = new Map(names.map((name) => [name, ["tests/a_test.ts"]]));
+    const tests = { "a.md": { Order: ["tells to one actor kept their order"] } };
+    return faultsOf(pages, tests, files)[0]?.renamed?.to;
+  };
+  const renamed = "tells to one actor keep their order";
+  const unrelated = "an actor answers one ask";
+  assert.equal(newNameAmong(unrelated, renamed), renamed);
+  assert.equal(newNameAmong(unrelated), undefined);
+  assert.equal(newNameAmong(renamed, "asks to one actor kept their order"), undefined);
 });
 
 /** Whether a file exists, and has the heading that follows a `#`. */

@@ -8,7 +8,7 @@
  *
  * ```sh
  * deno run -A tests/promises.ts
- * deno run -A tests/promises.ts --follow-renames    # takes the names that are most alike
+ * deno run -A tests/promises.ts --follow-renames    # takes new names that clearly match
  * ```
  *
  * @module
@@ -34,11 +34,16 @@ export type TestFiles = ReadonlyMap<string, readonly string[]>;
 /** Something that is to be mended. */
 export interface Fault {
   readonly text: string;
-  /** The name that no test has, and the test whose name is most like it. */
+  /** The name that no test has, and the one test whose name is clearly like it. */
   readonly renamed?: { readonly from: string; readonly to: string };
 }
 
 const DATA = `${ROOT}tests/promises.json`;
+
+/** The share of their words that an old and a new name must have in common. */
+const MIN_LIKENESS = 0.6;
+/** How much more alike the new name must be than the next best one. */
+const MIN_LEAD = 0.1;
 
 /** Pages that explain the project rather than promise something to its users. */
 const OTHERS: ReadonlySet<string> = new Set(["architecture.md", "measurements.md", "protocol.md"]);
@@ -108,19 +113,26 @@ function namesWith(part: string, files: TestFiles): string[] {
 }
 
 function missing(test: string, files: TestFiles): Fault {
-  const words = new Set(wordsOf(test));
-  const likeness = (name: string) => {
-    const others = wordsOf(name);
-    return others.filter((word) => words.has(word)).length / (others.length + words.size);
-  };
-  const [to = ""] = [...files.keys()].sort((one, other) => likeness(other) - likeness(one));
+  const [best, next] = [...files.keys()]
+    .map((name) => ({ name, likeness: likenessOf(test, name) }))
+    .sort((one, other) => other.likeness - one.likeness);
+  const { name: to = "", likeness = 0 } = best ?? {};
   const text = `no test is named "${test}", the most similar one is "${to}": write the new name ` +
-    `into promises.json, or run "${COMMAND} --follow-renames"`;
-  return { text, renamed: { from: test, to } };
+    "into promises.json";
+  const isClear = likeness >= MIN_LIKENESS && likeness - (next?.likeness ?? 0) >= MIN_LEAD;
+  if (!isClear) return { text };
+  return { text: `${text}, or run "${COMMAND} --follow-renames"`, renamed: { from: test, to } };
 }
 
-function wordsOf(name: string): readonly string[] {
-  return name.toLowerCase().match(/[\p{L}\p{N}]+/gu) ?? [];
+/** From 0 for names without a common word to 1 for names with the same words. */
+function likenessOf(one: string, other: string): number {
+  const words = wordsOf(one);
+  const others = wordsOf(other);
+  return 2 * words.intersection(others).size / (words.size + others.size);
+}
+
+function wordsOf(name: string): Set<string> {
+  return new Set(name.toLowerCase().match(/[\p{L}\p{N}]+/gu));
 }
 
 function main(args: readonly string[]): void {

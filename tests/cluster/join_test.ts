@@ -103,7 +103,7 @@ test("a seed can be started again when the only other seed is lost", async () =>
   for (const started of [seed, member]) assertJoined(started, 2);
 });
 
-test("seeds that are frozen kept a node from joining through the others", async () => {
+test("seeds that are frozen do not keep a node from joining through the others", async () => {
   await using town = new Town(1);
   const silent = ["x:1", "y:1", "z:1"];
   using stack = new DisposableStack();

@@ -42,7 +42,7 @@ test("workers: an actor in a worker is one of its node, on another thread", asyn
   await assert.rejects(far.incr(), (error) => pul.isPulsingError(error, "actor-stopped"));
 });
 
-test("workers: actors that are spawned at the same time all landed in one worker", async () => {
+test("workers: actors that are spawned at the same time are spread over the workers", async () => {
   await using system = await pul.actorSystem({ workers: 3 });
   const spawns = Array.from({ length: 6 }, () => Counter.spawn({ system, placement }));
   const threads = (await Promise.all(spawns)).map(async (actor) => (await actor.where()).thread);
