@@ -1,9 +1,9 @@
 /** What 0.2.0 stores on a NATS server opens whole, and its nodes share that server with today's. */
 
-import { ALL_CHECKS, backendTests } from "../released/durable/backend_tests.ts";
+import { backendTests, SERVER_CHECKS } from "../released/durable/backend_tests.ts";
 import { NatsProcess, whyNoNats } from "./nats_server.ts";
 
-backendTests("nats", ALL_CHECKS, async (stack) => {
+backendTests("nats", SERVER_CHECKS, async (stack) => {
   const server = stack.use(await NatsProcess.start());
   return { backend: "nats", backendOptions: { servers: server.address } };
 }, whyNoNats);

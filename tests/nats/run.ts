@@ -59,5 +59,6 @@ await runTool(async (args) => {
   }
   if (only !== undefined && only !== RELEASED) return 0;
   const test = ["test", "-A", "--no-check", "tests/nats/released_check.ts"];
-  return spawnSync(process.execPath, test, { stdio: "inherit" }).status ?? 1;
+  const env = { ...process.env, PULSING_TEST_LONG: short ? "" : "1" };
+  return spawnSync(process.execPath, test, { stdio: "inherit", env }).status ?? 1;
 });

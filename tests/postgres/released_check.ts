@@ -1,9 +1,9 @@
 /** The tables of 0.2.0 open whole, and its nodes share them with today's. */
 
-import { ALL_CHECKS, backendTests } from "../released/durable/backend_tests.ts";
+import { backendTests, SERVER_CHECKS } from "../released/durable/backend_tests.ts";
 import { PostgresProcess, whyNoPostgres } from "./server.ts";
 
-backendTests("postgres", ALL_CHECKS, async (stack) => {
+backendTests("postgres", SERVER_CHECKS, async (stack) => {
   const server = stack.use(await PostgresProcess.start());
   return { backend: "postgres", backendOptions: { url: server.url } };
 }, whyNoPostgres);

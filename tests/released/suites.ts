@@ -92,8 +92,10 @@ const V0_2_0: Suite = {
     ...["lib/cluster/settings.ts", "lib/queue/bucket_name.ts", "lib/wire/frame.ts"],
     ...["lib/testing/processes/child_process.ts", "lib/testing/time/wait_until.ts"],
     ...["lib/client/protocol/frames.ts", "lib/client/protocol/values.ts"],
-    // To today's code, this is a backend that a user has written for 0.2.0.
-    "lib/entity/memory_storage.ts",
+    ...["lib/fixed_limits.ts", "lib/gateway/gateway_limits.ts", "lib/openai/options.ts"],
+    ...["lib/queue/record_bucket.ts", "lib/workflow/run/journal_records.ts"],
+    // To today's code, these are backends that a user has written for 0.2.0.
+    ...["lib/entity/memory_storage.ts", "lib/queue/sqlite/storage.ts"],
   ],
   patches: [],
   outdated: OUTDATED["0.2.0"],

@@ -4,6 +4,7 @@
  * @module
  */
 
+import { isLong } from "../../test_length.ts";
 import { test } from "../release.ts";
 import { share, takeTurns } from "../stateful_checks.ts";
 import type { Storage } from "../stateful_host.ts";
@@ -58,6 +59,11 @@ const CHECKS: Record<CheckName, readonly [string, Check]> = {
 
 /** All checks. A backend that does not outlive its nodes can pass only the first three. */
 export const ALL_CHECKS = Object.keys(CHECKS) as readonly CheckName[];
+
+/** The checks for a backend with a server. The short form leaves out two that resemble others. */
+export const SERVER_CHECKS: readonly CheckName[] = isLong
+  ? ALL_CHECKS
+  : ALL_CHECKS.filter((name) => name !== "handBack" && name !== "shutdown");
 
 /**
  * Registers a test for each check.

@@ -26,8 +26,8 @@ export const SHELVES: readonly Key[] = [
 const DELETED = "deleted";
 /** Map keys whose order as UTF-8 is not their order as UTF-16, and some that need escaping. */
 const LABELS = ["a", "a.b *>", "\u{1F600}", "\uFF5E", "z/\\'"];
-/** More than one page of a read holds. */
-const MANY_ITEMS = 1_100;
+/** Two rounds add more than one page of a read holds. */
+const MANY_ITEMS = 550;
 const LARGE_BYTES = 150_000;
 const YEARLY = { cron: "0 9 29 2 *", timeZone: "Europe/Oslo" };
 const FAR_AHEAD = Date.UTC(2200, 0);
