@@ -8,6 +8,7 @@ import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { cp, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path/posix";
 import { ROOT, sourceFile } from "../source_file.ts";
+import { REWORDED } from "./reworded_messages.ts";
 import type { Suite } from "./suites.ts";
 
 /** Copies the release into a folder of the checkout, with today's sources behind its public modules. */
@@ -24,6 +25,18 @@ export async function copySuite(suite: Suite, release: string, folder: string): 
     const path = join(folder, file);
     await writeFile(path, readFileSync(path, "utf8").replace(text, replacement));
   }
+  await reword(join(folder, "tests"));
+}
+
+/** Makes the copied tests expect today's wording of messages. */
+async function reword(tests: string): Promise<void> {
+  const files = readdirSync(tests, { recursive: true, encoding: "utf8" });
+  for (const file of files.filter((name) => name.endsWith(".ts"))) {
+    const path = join(tests, file);
+    let text = readFileSync(path, "utf8");
+    for (const [then, today] of REWORDED) text = text.replaceAll(then, today);
+    await writeFile(path, text);
+  }
 }
 
 /** The test files of the release, divided by whether they need its inner modules. */
@@ -38,6 +51,7 @@ export function suiteFiles(
       )
     )
     .filter((file) => file.endsWith("_test.ts") && !file.includes("/unit/"))
+    .filter((file) => !suite.excluded.includes(file))
     .sort();
   const internal = files.filter((file) => needsInternals(suite, release, file));
   return { usable: files.filter((file) => !internal.includes(file)), internal };

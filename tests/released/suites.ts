@@ -10,6 +10,8 @@ import { OUTDATED, type OutdatedTests } from "./outdated_tests.ts";
 export interface Suite {
   /** The folders of `tests/` to run. The others test single modules, the wire, or speed. */
   readonly folders: readonly string[];
+  /** Files in those folders that read the sources of the package, or test only a tool. */
+  readonly excluded: readonly string[];
   /** Modules whose place today's take: the entry points, and what they export. */
   readonly replaced: readonly string[];
   /** Inner modules with which tests look at a system, and where they are today. */
@@ -23,6 +25,7 @@ export interface Suite {
 
 const FIRST: Suite = {
   folders: ["distances", "integration", "interop", "simulation"],
+  excluded: [],
   replaced: [
     ...["mod.ts", "lib/system/messaging.ts", "lib/testing/mod.ts"],
     "lib/errors.ts",
@@ -68,6 +71,15 @@ const V0_2_0: Suite = {
   folders: [
     ...["actor", "cli", "cluster", "dashboard", "distances", "entity", "gateway", "interop"],
     ...["nats", "openai", "queue", "system", "telemetry", "testing", "topic", "worker", "workflow"],
+  ],
+  excluded: [
+    "tests/gateway/footprint_test.ts",
+    "tests/gateway/retryable_test.ts",
+    "tests/queue/check/checker_test.ts",
+    "tests/queue/check/job_checker_test.ts",
+    "tests/queue/check/stages_test.ts",
+    "tests/queue/contract/sqlite_storage_test.ts",
+    "tests/system/loading_test.ts",
   ],
   replaced: [
     ...FIRST.replaced,
