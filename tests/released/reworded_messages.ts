@@ -19,6 +19,7 @@ export const REWORDED: readonly (readonly [then: string, today: string])[] = [
   ["no sign of life", "is not responding"],
   ["nobody knows the name", "the host name is unknown"],
   ["something else than one of the candidates", "not one of the candidates"],
+  ["calls wait for names", "calls already wait for names"],
   ["/not left/", "/could not leave/"],
   ["the other node takes no more of this one", "the other node's limit of watches is reached"],
 ];
