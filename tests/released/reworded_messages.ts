@@ -20,6 +20,7 @@ export const REWORDED: readonly (readonly [then: string, today: string])[] = [
   ["nobody knows the name", "the host name is unknown"],
   ["something else than one of the candidates", "not one of the candidates"],
   ["calls wait for names", "calls already wait for names"],
+  ["all 2 compute", "all 2 still run"],
   ["/not left/", "/could not leave/"],
   ["the other node takes no more of this one", "the other node's limit of watches is reached"],
 ];
