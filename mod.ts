@@ -117,6 +117,7 @@ export type {
 export { workflow } from "./lib/workflow/workflow.ts";
 export type {
   AttemptStatus,
+  ForceOptions,
   OutputEvent,
   RunKeysOptions,
   RunState,

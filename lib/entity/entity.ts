@@ -72,6 +72,9 @@ const OPTIONS = {
   system: anything,
 } satisfies OptionTable<EntityOptions>;
 
+/** The static field of a class of the runtime that has its `EntityDefinition.latestVersion`. */
+export const LATEST_VERSION: unique symbol = Symbol();
+
 const code = new LateModule(() => import("./node_entities.ts"));
 /** How many calls wait for `node_entities.ts` to load. Later calls must not overtake them. */
 let waitingCalls = 0;
@@ -212,7 +215,9 @@ function define(cls: EntityClass, options: EntityOptions): EntityDefinition {
   }
   methods.set(CHANGES, { name: CHANGES, body: () => {}, form: "stream" });
   methods.set(DELETE, { name: DELETE, body: () => {}, form: "async" });
-  const definition = { name: cls.name, ...read, cls, methods, isNamed: options.name !== undefined };
+  const isNamed = options.name !== undefined;
+  const latestVersion: number = Reflect.get(cls, LATEST_VERSION) ?? read.version;
+  const definition = { name: cls.name, ...read, cls, methods, isNamed, latestVersion };
   checkClassName(definition.name);
   if (read.system !== undefined) hostOf(read.system);
   checkPlace(definition);

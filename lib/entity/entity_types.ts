@@ -206,6 +206,8 @@ export interface EntityDefinition
   readonly cls: EntityClass;
   /** Whether the name comes from the option `name`, and not from the class. */
   readonly isNamed: boolean;
+  /** The highest version of a record that it reads as it is. Only for runs is that above `version`. */
+  readonly latestVersion: number;
   /** The methods of its proxies. */
   readonly methods: MethodTable;
 }

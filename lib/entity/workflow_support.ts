@@ -2,31 +2,37 @@
  * What workflows need of entities beyond their public API. They import no other internal file.
  *
  * A run is an entity that works between its calls: it takes turns of its own, follows a list until
- * the run has ended, and keeps its key while it is busy.
+ * the run has ended, and begins work that outlives its instance.
  *
  * @module
  */
 
-import type { Envelope } from "../actor/calls/envelope.ts";
+import type { CallOptions } from "../actor/calls/call_options.ts";
+import { Envelope } from "../actor/calls/envelope.ts";
+import { TraceChain } from "../actor/calls/trace_chain.ts";
 import { currentEnvelope } from "../actor/current_call.ts";
 import type { EntityKey } from "../actor/entity_context.ts";
 import type { ServiceHost } from "../system/services/service_host.ts";
 import type { LogFields } from "../world/logger.ts";
-import type { EntityCell } from "./instance/entity_cell.ts";
+import { HostCalls } from "./backup/host_calls.ts";
 import type { ListField } from "./instance/collections/list_field.ts";
-import { type SideWork, turnBeside } from "./instance/side_work.ts";
+import type { EntityCell } from "./instance/entity_cell.ts";
+import { breakCycles, SideEnvelope, type SideWork, turnBeside } from "./instance/side_work.ts";
 import { routerOf } from "./node_entities.ts";
 import type { InspectedEntity } from "./protocol.ts";
 import type { RecordCodec } from "./storage/record_codec.ts";
 import type { StoredList } from "./stored_collections.ts";
 
-export type { SideWork };
+export type { SideEnvelope, SideWork };
 export { searchPauses } from "./ownership/known_hosts.ts";
+
+/** The latest time that a `Date` can have. */
+const LAST_DATE = 8.64e15;
 
 /** Encodes values as the storage of a class does. */
 export type ValueCodec = Pick<RecordCodec, "encode" | "encodeItem" | "decode">;
 
-/** One instance of an entity, for code that works beside its calls. */
+/** One instance of an entity, for code that works beside its calls. A `user` is JSON. */
 export interface EntityInstance {
   readonly services: ServiceHost;
   readonly key: EntityKey;
@@ -35,24 +41,44 @@ export interface EntityInstance {
   readonly hasMoved: boolean;
   /** False once it cannot store any more. The entity has then logged why. */
   readonly canStore: boolean;
-  /** Makes a message one of this entity, so that its code has the context and the gate. */
-  adopt(envelope: Envelope): void;
+  /** In `onStop`: whether the entity is being deleted. */
+  readonly isDeleted: boolean;
+  /** Whether this node shuts down, or has disposed of the class. */
+  readonly isHostLeaving: boolean;
+  /** Whether this node is leaving, and no other one can take the key. */
+  readonly isLastHost: boolean;
+  /** Whether a host of the class cannot read records of its latest version. */
+  readonly hasOlderHosts: boolean;
+  /** Makes the context for code of this instance. Its messages wait for earlier writes. */
+  envelope(user: string | undefined): Envelope;
+  /** Makes the context for work that may outlive this instance. Its messages wait for nothing. */
+  sideEnvelope(method: string, payload: unknown, user: string | undefined): SideEnvelope;
+  /** A proxy of the entity, which reaches whichever instance has the key. */
+  proxy<T>(options: CallOptions): T;
   /**
    * Runs synchronous code as a turn of this instance, as soon as no call is running.
    *
    * @returns Resolves when its changes and all earlier ones are stored.
    */
-  turn(envelope: Envelope, body: () => void): Promise<void>;
-  /** In a turn: sets the stored timer that calls a method, or removes it with `undefined`. */
-  setTimer(method: string, at: number | undefined): void;
+  turn(user: string | undefined, body: () => void): Promise<void>;
+  /** In a turn: sets the stored timer that calls a method. `Infinity` removes it. */
+  setTimer(method: string, at: number): void;
+  /** In a turn: gives the record the latest version of its class for good. Older hosts refuse it. */
+  useLatestVersion(): void;
   /** In a turn: deletes the entity. */
   delete(): void;
+  /** Reads a range of a list in pages of a bounded size. The event loop runs between them. */
+  pages<T>(list: StoredList<T>, from: number, to: number): AsyncIterable<T[]>;
   /** In a stream: yields the stored items from an index on, until a condition holds at the end. */
   followUntil<T>(
     list: StoredList<T>,
     from: number,
     isComplete: () => boolean,
   ): AsyncIterableIterator<T>;
+  /** Fails the streams of those entities with `"call-cycle"` that some side work is waiting for. */
+  breakCycles(streams: ReadonlySet<Envelope>, work: Iterable<SideEnvelope>): void;
+  /** Sets what the host of the class waits for when it leaves. It serves its keys until then. */
+  beforeHostEnds(finish: () => Promise<void>): void;
   /** Ends the instance without another write. */
   fail(): void;
   warn(message: string, fields?: LogFields): void;
@@ -65,20 +91,30 @@ export function attachSideWork(work: SideWork): EntityInstance {
   return new CellInstance(cell);
 }
 
-/** The stored `state` of a key, as its owner reads it. No entity wakes for it. */
-export async function readStoredState(
+/** Returns a function that reads the stored `state` of a key, also while hosts change. It wakes no entity. */
+export function storedStateReader(
   services: ServiceHost,
-  { className, key, signal }: {
-    className: string;
-    key: EntityKey;
-    signal?: AbortSignal | undefined;
-  },
-): Promise<unknown> {
+  className: string,
+  signal: AbortSignal | undefined,
+): (key: EntityKey) => Promise<unknown> {
   const { owners } = routerOf(services, className);
-  const owner = owners.of(JSON.stringify(key))?.target;
-  if (owner === undefined) throw owners.noHost();
-  const found = await owner.ask("inspect", [key], { signal });
-  return (found as InspectedEntity | undefined)?.state; // see `HostActor`
+  const calls = new HostCalls(owners, signal);
+  return async (key) => {
+    for (;;) {
+      try {
+        const owner = owners.of(JSON.stringify(key));
+        if (owner !== undefined) {
+          const found = await calls.ask<InspectedEntity | undefined>(owner, "inspect", key);
+          calls.onProgress();
+          // A record in memory may have left that host just before the call arrived.
+          if (found !== undefined || owners.of(JSON.stringify(key)) === owner) return found?.state;
+        }
+        await calls.pauseAfter(undefined);
+      } catch (error) {
+        await calls.pauseAfter(error);
+      }
+    }
+  };
 }
 
 class CellInstance implements EntityInstance {
@@ -102,22 +138,65 @@ class CellInstance implements EntityInstance {
     return this.#cell.writer.isOpen;
   }
 
-  adopt(envelope: Envelope): void {
-    envelope.cell = this.#cell;
+  get isDeleted(): boolean {
+    return this.#cell.body?.state.isDeleting === true;
   }
 
-  turn(envelope: Envelope, body: () => void): Promise<void> {
-    return turnBeside(this.#cell, envelope, body);
+  get isHostLeaving(): boolean {
+    return this.#cell.home.isLeaving;
   }
 
-  setTimer(method: string, at: number | undefined): void {
+  get isLastHost(): boolean {
+    const { home, key } = this.#cell;
+    return home.isLeaving && home.owners.isOwn(key);
+  }
+
+  get hasOlderHosts(): boolean {
+    const { owners, definition } = this.#cell.home;
+    return owners.current.some(({ latestVersion }) => latestVersion < definition.latestVersion);
+  }
+
+  envelope(user: string | undefined): Envelope {
+    return this.#own(new Envelope(undefined, undefined), user);
+  }
+
+  sideEnvelope(method: string, payload: unknown, user: string | undefined): SideEnvelope {
+    const envelope = this.#own(new SideEnvelope(method, payload), user);
+    envelope.allowCancel();
+    return envelope;
+  }
+
+  proxy<T>(options: CallOptions): T {
+    return this.#cell.entity.self.asAny().$with(options) as T; // the caller knows its own class
+  }
+
+  turn(user: string | undefined, body: () => void): Promise<void> {
+    return turnBeside(this.#cell, this.envelope(user), body);
+  }
+
+  setTimer(method: string, at: number): void {
     const { entity } = this.#cell;
-    if (at === undefined) entity.unschedule(method);
+    if (at > LAST_DATE) entity.unschedule(method);
     else void entity.schedule<Record<string, () => void>>(method, { at })[method]?.();
+  }
+
+  useLatestVersion(): void {
+    const { body, home } = this.#cell;
+    if (body !== undefined) body.state.version = home.definition.latestVersion;
   }
 
   delete(): void {
     this.#cell.entity.delete();
+  }
+
+  async *pages<T>(list: StoredList<T>, from: number, to: number): AsyncIterable<T[]> {
+    for (let next = from; next < to;) {
+      if (next > from) await new Promise<void>((resolve) => this.services.clock.defer(resolve));
+      const page = await fieldOf(list).page(next, to);
+      if (page.length === 0) return; // the entity was deleted after its key had moved
+      next += page.length;
+      yield page;
+    }
   }
 
   followUntil<T>(
@@ -125,7 +204,15 @@ class CellInstance implements EntityInstance {
     from: number,
     isComplete: () => boolean,
   ): AsyncIterableIterator<T> {
-    return (list as ListField<T>).followUntil(from, isComplete); // as every stored list is
+    return fieldOf(list).followUntil(from, isComplete);
+  }
+
+  breakCycles(streams: ReadonlySet<Envelope>, work: Iterable<SideEnvelope>): void {
+    if (streams.size > 0) breakCycles(this.#cell, streams, work);
+  }
+
+  beforeHostEnds(finish: () => Promise<void>): void {
+    this.#cell.home.finishSideWork = finish;
   }
 
   fail(): void {
@@ -136,4 +223,14 @@ class CellInstance implements EntityInstance {
   warn(message: string, fields?: LogFields): void {
     this.#cell.entity.warn(message, fields);
   }
+
+  #own<E extends Envelope>(envelope: E, user: string | undefined): E {
+    envelope.cell = this.#cell;
+    if (user !== undefined) envelope.chain = new TraceChain(undefined, user);
+    return envelope;
+  }
+}
+
+function fieldOf<T>(list: StoredList<T>): ListField<T> {
+  return list as ListField<T>; // as every stored list is
 }

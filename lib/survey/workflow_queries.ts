@@ -5,16 +5,10 @@ import type { EntityKey } from "../actor/entity_context.ts";
 import { WORKFLOW_PREFIX } from "../entity/key.ts";
 import { isPulsingError, PulsingRuntimeError } from "../errors.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
-import type { RunSummary } from "../workflow/run/run_keeper.ts";
+import type { RunSummary } from "../workflow/run/run_fields.ts";
 import { workflow } from "../workflow/workflow.ts";
 import type { AttemptStatus, RunState, RunStatus, StepStatus } from "../workflow/workflow_types.ts";
-import {
-  entityClasses,
-  findClass,
-  keysMatching,
-  shownKey,
-  storedEntity,
-} from "./entity_queries.ts";
+import { entityClasses, findClass, shownKey, storedEntity } from "./entity_queries.ts";
 import type { ActorSearch } from "./node_lookup.ts";
 import { age, duration } from "./number_formats.ts";
 
@@ -82,20 +76,22 @@ export async function findWorkflow(
   });
 }
 
-/** The runs in the order of their ids. None is woken. `prefix` is as a person has typed it. */
+/** The runs in the order of their ids. None is woken. */
 export async function* runRows(
   system: ActorSystem,
   name: string,
-  options: { prefix?: string | undefined; timeoutMs: number; signal: AbortSignal },
+  options: { prefix?: EntityKey | undefined; timeoutMs: number; signal: AbortSignal },
 ): AsyncGenerator<RunRow> {
   const { prefix, ...call } = options;
   const rowOf = async (id: EntityKey) => {
     const stored = await storedEntity(system, WORKFLOW_PREFIX + name, shownKey(id), call);
-    return stored ? [{ id, ...stored.state as RunSummary }] : []; // the state of every run
+    if (!stored) return [];
+    const { lease: _, ...summary } = stored.state as RunSummary; // the state of every run
+    return [{ id, ...summary }];
   };
   const batch: EntityKey[] = [];
   const rows = async () => (await Promise.all(batch.splice(0).map(rowOf))).flat();
-  const ids = keysMatching(workflow(name), prefix, { system, signal: call.signal });
+  const ids = workflow(name).keys({ system, signal: call.signal, ...prefix && { prefix } });
   for await (const id of ids) if (batch.push(id) === BATCH) yield* await rows();
   yield* await rows();
 }
@@ -113,11 +109,24 @@ export function stepLabel({ name, step }: StepStatus): string {
 }
 
 /** What an open step, sleep or wait is waiting for. */
-export function outlookOf({ kind, state, dueAt }: StepStatus, now: number): string | undefined {
+export function outlookOf(step: StepStatus, now: number): string | undefined {
+  const { kind, state, dueAt, isHeldBack } = step;
   if (state !== "waiting") return undefined;
+  if (isHeldBack) return "held back: it takes turns with other steps that died with their process";
   if (dueAt === undefined) return kind === "wait" ? "waits for this event" : undefined;
   const verb = { step: "next attempt", sleep: "ends", wait: "waits for this event, times out" };
   return `${verb[kind]} in ${age(Math.max(0, dueAt - now))}`;
+}
+
+/** Says that a run is still going on after its cancel. */
+export function pendingCancelOf(
+  { cancelledAt, endedAt }: RunStatus,
+  now: number,
+): string | undefined {
+  if (cancelledAt === undefined || endedAt !== undefined) return undefined;
+  return `Cancelled ${
+    age(Math.max(0, now - cancelledAt))
+  } ago. A cancel with force ends it at once.`;
 }
 
 /** Names the events that no wait has taken, so that a misspelt name is noticed. */

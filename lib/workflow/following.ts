@@ -12,11 +12,24 @@ import { asActorError, isPulsingError, PulsingTimeoutError } from "../errors.ts"
 import { effectOfFailedCall } from "../failed_calls.ts";
 import type { ServiceHost } from "../system/services/service_host.ts";
 import { sleep } from "../world/clock.ts";
+import { NodeAttempts } from "./attempt/node_attempts.ts";
+import { finalErrors, needsUpgrade } from "./errors.ts";
+import { withFields } from "./journal/error_fields.ts";
 import type { Outcome } from "./run/run_end.ts";
 import type { OutputEvent } from "./workflow_types.ts";
 
 /** The methods of a run's entity that a handle calls. */
-type RunMethod = "start" | "send" | "output" | "result" | "status" | "cancel" | "retry" | "$delete";
+type RunMethod =
+  | "start"
+  | "send"
+  | "output"
+  | "result"
+  | "status"
+  | "cancel"
+  | "retry"
+  | "forceCancel"
+  | "forceRetry"
+  | "$delete";
 
 /** The proxy of a run's entity. */
 export type RunProxy =
@@ -58,12 +71,23 @@ export async function awaitResult(access: RunAccess): Promise<unknown> {
     : undefined;
   try {
     for await (const outcome of follow<Outcome>(access, (run) => run.result(), late.signal)) {
-      if ("error" in outcome) throw asActorError(outcome.error);
-      return outcome.value;
+      if ("value" in outcome) return outcome.value;
+      const error = asActorError(withFields(outcome.error, outcome.fields));
+      finalErrors.add(error);
+      throw error;
     }
     throw late.signal.reason; // only an abort ends the stream before its item
   } finally {
     timer?.cancel();
+  }
+}
+
+/** Cancels or retries with `force`. These are methods of their own, so that no old node ignores it. */
+export async function force({ proxy }: RunAccess, verb: "cancel" | "retry"): Promise<void> {
+  try {
+    await (verb === "cancel" ? proxy.forceCancel() : proxy.forceRetry());
+  } catch (error) {
+    throw isPulsingError(error, "method-not-found") ? needsUpgrade(verb, "the run") : error;
   }
 }
 
@@ -74,6 +98,7 @@ async function* follow<T>(
   stop: AbortSignal,
 ): AsyncGenerator<T> {
   const { node, clock, ended, draining } = services();
+  const attempts = services().service(NodeAttempts);
   const sender = captureSender(node, options);
   const signal = AbortSignal.any([stop, sender.signal ?? stop]);
   const pauses = searchPauses();
@@ -86,7 +111,8 @@ async function* follow<T>(
     } catch (error) {
       signal.throwIfAborted();
       ended.throwIfAborted();
-      if (sender.from === undefined) draining.throwIfAborted();
+      // A node that drains hands its runs over at once, but stays for as long as their steps run.
+      if (sender.from === undefined && attempts.size === 0) draining.throwIfAborted();
       const isOwnTimeout = options.timeoutMs !== undefined && isPulsingError(error, "timeout");
       const isNowhere = isPulsingError(error, "no-instance") ||
         isPulsingError(error, "storage-failed");

@@ -2,17 +2,21 @@
  * The part of workflows that is loaded when one is first used.
  *
  * ```text
- * handle ═ entity calls ═► RunKeeper ─► Execution ─► the workflow ─► Step ─► its function
- *                              │            │                          │
- *                              └────────── Journal ◄───────────────────┘
- *                                           │ History: what its records mean
- *                                           ▼
- *                          two stored lists, the state and one timer of the entity
+ * handle ═ entity calls ═► RunKeeper ─► LoadedRun ─► Execution ─► the workflow ─► Step
+ *                              ▲          │    │                                    │ begins
+ *                              ║          │   OpenAttempts ◄─ items, outcome ─ Attempt ─► its function
+ *                              ║          ▼    ▼                                    │
+ *                              ║          Journal ─► two stored lists, the state    │ once the instance
+ *                              ║                     and one timer of the entity    ▼ has ended
+ *                              ╚═══════════════════ entity calls ═══════════════ Reporter
  * ```
+ *
+ * `run/` lives and ends with one instance of the run's entity. `attempt/` belongs to the node, so a
+ * step goes on when its run moves or cannot be stored. `journal/` has the records and their meaning.
  *
  * @module
  */
 
-export { awaitResult, followOutput } from "./following.ts";
+export { awaitResult, followOutput, force } from "./following.ts";
 export { runKeys } from "./run_keys.ts";
 export { RunKeeper } from "./run/run_keeper.ts";

@@ -7,7 +7,7 @@
 import type { EntityKey } from "../actor/entity_context.ts";
 import { WORKFLOW_PREFIX } from "../entity/key.ts";
 import type { EntityManagement } from "../entity/backup/entity_management.ts";
-import { readStoredState } from "../entity/workflow_support.ts";
+import { storedStateReader } from "../entity/workflow_support.ts";
 import { checkOption, oneOf } from "../options.ts";
 import type { ServiceHost } from "../system/services/service_host.ts";
 import type { RunKeysOptions } from "./workflow_types.ts";
@@ -23,11 +23,9 @@ export async function* runKeys(
 ): AsyncGenerator<EntityKey> {
   if (state === undefined) return yield* runs.keys(options);
   checkOption("keys", "state", state, STATE);
-  const className = WORKFLOW_PREFIX + name;
-  const ifInState = async (key: EntityKey) => {
-    const summary = await readStoredState(services, { className, key, signal: options.signal });
-    return Object(summary).state === state ? [key] : [];
-  };
+  const readSummary = storedStateReader(services, WORKFLOW_PREFIX + name, options.signal);
+  const ifInState = async (key: EntityKey) =>
+    Object(await readSummary(key)).state === state ? [key] : [];
   const batch: EntityKey[] = [];
   const matching = async () => (await Promise.all(batch.splice(0).map(ifInState))).flat();
   for await (const key of runs.keys(options)) {

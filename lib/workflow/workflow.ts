@@ -9,12 +9,13 @@
 
 import { type CallOptions, checkCallOptions } from "../actor/calls/call_options.ts";
 import { ReplyStream } from "../actor/reply_stream.ts";
-import { entity, servicesOf } from "../entity/entity.ts";
+import { entity, LATEST_VERSION, servicesOf } from "../entity/entity.ts";
 import type { Entities } from "../entity/entity_types.ts";
 import { WORKFLOW_PREFIX } from "../entity/key.ts";
 import { storedList } from "../entity/stored_collections.ts";
 import {
   anything,
+  boolean,
   callback,
   checkArgument,
   duration,
@@ -28,9 +29,12 @@ import type { ActorSystem } from "../system/actor_system.ts";
 import { machineOf } from "../world/clock.ts";
 import { LateModule } from "../world/late_module.ts";
 import type { RunAccess, RunProxy } from "./following.ts";
-import type { JournalRecord, StoredOutput } from "./run/journal_records.ts";
-import type { RunKeeper, RunSummary } from "./run/run_keeper.ts";
+import type { AttemptId, Report } from "./attempt/reports.ts";
+import type { JournalRecord, StoredOutput } from "./journal/journal_records.ts";
+import type { RunSummary } from "./run/run_fields.ts";
+import type { RunKeeper } from "./run/run_keeper.ts";
 import type {
+  ForceOptions,
   OutputEvent,
   Workflow,
   WorkflowContext,
@@ -51,6 +55,9 @@ const OPTIONS = {
   system: anything,
   keepMs: withDefault(duration, Infinity),
 } satisfies OptionTable<WorkflowOptions>;
+
+/** A run has entity version 1 until it stores something that version 0.2.0 would misread. */
+const LATEST_RUN_VERSION = 2;
 
 const code = new LateModule(() => import("./node_workflows.ts"));
 
@@ -135,10 +142,23 @@ function runClass(definition: WorkflowDefinition) {
       return this.#keeper.send(name, value, id);
     }
     cancel() {
-      return this.#keeper.cancel();
+      return this.#keeper.cancel("usual");
+    }
+    forceCancel() {
+      return this.#keeper.cancel("forced");
     }
     retry() {
-      return this.#keeper.retry();
+      return this.#keeper.retry("usual");
+    }
+    forceRetry() {
+      return this.#keeper.retry("forced");
+    }
+    report(report: Report) {
+      return this.#keeper.report(report);
+    }
+    // deno-lint-ignore require-yield -- only its end says something
+    async *watchAttempt(id: AttemptId) {
+      await this.#keeper.watchAttempt(id);
     }
     wake() {
       return this.#keeper.wake();
@@ -153,7 +173,10 @@ function runClass(definition: WorkflowDefinition) {
       yield await this.#keeper.result();
     }
   }
-  return Object.defineProperty(Run, "name", { value: WORKFLOW_PREFIX + definition.name });
+  return Object.defineProperties(Run, {
+    name: { value: WORKFLOW_PREFIX + definition.name },
+    [LATEST_VERSION]: { value: LATEST_RUN_VERSION },
+  });
 }
 
 function workflowsOf(
@@ -185,6 +208,14 @@ function handleOf(access: RunAccess): WorkflowRun {
     const what = () => `${method}() of ${proxy.$ref}`;
     return await (machine === undefined ? begin() : machine.perform(what, begin));
   };
+  const change = async (verb: "cancel" | "retry", options: ForceOptions | undefined) => {
+    // Not a value that a callback gets, as in `button.onclick = run.cancel`.
+    const { force } = isPlainObject(options)
+      ? readOptionBag(verb, options, { force: boolean })
+      : {};
+    if (force) await (code.loaded ?? await code.load()).force(access, verb);
+    else await proxy[verb]();
+  };
   return {
     start: (...args) => proxy.start(args),
     async send(name, value, options) {
@@ -215,8 +246,8 @@ function handleOf(access: RunAccess): WorkflowRun {
     },
     status: async (options) =>
       await proxy.status(readOptionBag("status", options, { lastSteps: integer(0) }).lastSteps),
-    cancel: () => proxy.cancel(),
-    retry: () => proxy.retry(),
+    cancel: (options) => change("cancel", options),
+    retry: (options) => change("retry", options),
     $delete: () => proxy.$delete(),
     $with(given: CallOptions) {
       checkCallOptions(given);
@@ -224,4 +255,8 @@ function handleOf(access: RunAccess): WorkflowRun {
       return handleOf({ ...access, proxy: proxy.$with(given), options });
     },
   };
+}
+
+function isPlainObject(value: unknown): boolean {
+  return typeof value === "object" && value?.constructor === Object;
 }

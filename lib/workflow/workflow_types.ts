@@ -45,6 +45,12 @@ export interface WorkflowContext {
   /** The user who has started the run. Calls from its steps carry that user. */
   readonly user: unknown;
   /**
+   * Aborts when a cancel reaches the workflow, at the same place in each replay.
+   *
+   * A loop that catches the errors of its steps checks it, or passes it to the SDK that has the loop.
+   */
+  readonly signal: AbortSignal;
+  /**
    * Runs a function at least once, and stores its result. After that it never runs again.
    *
    * @param name Identifies the step, together with how often this name has occurred in the run.
@@ -69,9 +75,11 @@ export interface WorkflowContext {
 export interface StepContext {
   /** Unique across runs, and the same in each attempt: the idempotency key for other services. */
   readonly stepId: string;
-  /** Counts from 1. An attempt that a shutdown or a move has interrupted is not counted. */
+  /** Counts from 1. An attempt that a shutdown has interrupted is not counted. */
   readonly attempt: number;
-  /** Aborts at the timeout, and when the run is cancelled, ends or leaves this node. */
+  /** Whether the step may have begun before, also in an attempt that was not counted. */
+  readonly isRepeat: boolean;
+  /** Aborts at the timeout, at the end of a shutdown, and when the step or its run is ended. */
   readonly signal: AbortSignal;
   /** Adds a value to the run's output. Resolves when it is buffered, and rejects after the attempt. */
   readonly emit: (value: unknown) => Promise<void>;
@@ -84,7 +92,8 @@ export interface StepContext {
  */
 export interface StepOptions {
   /**
-   * How often it may run. An attempt that dies with its process counts.
+   * How often it may run. The first attempt that dies with its process counts, and later ones do if
+   * they ran alone.
    *
    * @default 5
    */
@@ -115,6 +124,29 @@ export interface StepOptions {
    * @default Infinity
    */
   readonly timeoutMs?: number;
+  /**
+   * With `false`, `cancel()` leaves the step and its attempts alone, unless it has `force`.
+   *
+   * @default true
+   */
+  readonly cancellable?: boolean;
+  /** Ends the step with the signal's reason, without a further attempt. */
+  readonly signal?: AbortSignal;
+}
+
+/**
+ * Options of `cancel` and `retry`.
+ *
+ * @category Workflows
+ */
+export interface ForceOptions {
+  /**
+   * `cancel` then ends the run without any clean-up, and `retry` goes on although steps may have
+   * undone earlier ones.
+   *
+   * @default false
+   */
+  readonly force?: boolean;
 }
 
 /**
@@ -185,6 +217,8 @@ export interface RunStatus {
   readonly outputLength: number;
   /** Absent before its start. */
   readonly startedAt?: number;
+  /** When it was first cancelled. It may still be cleaning up. */
+  readonly cancelledAt?: number;
   /** Absent until it has ended, and again after `retry`. */
   readonly endedAt?: number;
   /** The message of the error with which it has ended. */
@@ -209,6 +243,8 @@ export interface StepStatus {
   readonly attempts: number;
   /** The message of its last error, unless it is done. */
   readonly error?: string;
+  /** Present while it waits for its turn, because it has died with its process more than once. */
+  readonly isHeldBack?: true;
   /** When it first began. */
   readonly startedAt: number;
   /** Absent until it or its run has ended. */
@@ -225,7 +261,7 @@ export interface StepStatus {
  * @category Workflows
  */
 export interface AttemptStatus {
-  /** `"lost"`: it died with its process. `"interrupted"`: by a shutdown, a move or a cancel. */
+  /** `"lost"`: it died with its process. `"interrupted"`: by a shutdown, a signal or a cancel. */
   readonly state: "running" | "done" | "failed" | "lost" | "interrupted";
   /** The node on which it ran. */
   readonly nodeId: string;
@@ -266,15 +302,20 @@ export interface WorkflowRun<Args extends unknown[] = unknown[], Result = unknow
    * Aborts the open steps, sleeps and waits, which throw the kind `"cancelled"` in the workflow.
    *
    * Resolves once that is stored; `result` waits for the clean-up. Does nothing after the end.
+   *
+   * @param options With `force`, the run ends at once, and no more of its code runs.
    */
-  cancel(): Promise<void>;
+  cancel(options?: ForceOptions): Promise<void>;
   /**
    * Continues a failed run at its failed step, with fresh attempts.
    *
+   * If the workflow then leaves out a step that has run, such as a refund, the run fails again.
+   *
+   * @param options With `force`, such steps and those that began after the failure are forgotten.
    * @throws {PulsingRuntimeError} Kind `"wrong-state"`: the run has not failed, or has begun other
    * steps after that failure.
    */
-  retry(): Promise<void>;
+  retry(options?: ForceOptions): Promise<void>;
   /** Deletes the run in any state. Its steps are aborted, and no `finally` runs. */
   $delete(): Promise<void>;
   /** Returns the same run with options for its calls. `timeoutMs` bounds the whole of `result`. */

@@ -104,7 +104,17 @@ const FIRST: readonly OutdatedTests[] = [
   },
 ];
 
-const V0_2_0: readonly OutdatedTests[] = [];
+const V0_2_0: readonly OutdatedTests[] = [
+  {
+    reason: "a node that joins no longer aborts steps, so their readers get no retry event",
+    tests: ["a node that joins takes runs over, and their readers lose and repeat nothing"],
+  },
+  {
+    reason:
+      "a further death counts only for a step that ran alone, so a guilty one dies more often",
+    tests: ["a step that kills its process does not use up the attempts of others"],
+  },
+];
 
 /** Any other failure means that a released program may break. */
 export const OUTDATED: Readonly<Record<"first" | "0.2.0", readonly OutdatedTests[]>> = {

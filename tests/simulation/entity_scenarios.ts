@@ -69,29 +69,47 @@ export async function underFaults(
   const run = new EntityRun(trial, subject, storage, 3_000);
   for (let faults = trial.int(2, 4); faults > 0; faults--) {
     await trial.wait(500, 2_000);
-    if (trial.running.length > 0) await strike(trial, run, storage);
+    if (trial.running.length > 0) await strike(trial, run, storage, subject);
     await trial.wait(0, 20_000);
   }
   storage.isFlaky = false;
+  storage.outage = { until: 0, delayMs: 0 };
   for (const node of cluster.nodes) node.thaw();
   cluster.heal();
   return await run.end();
 }
 
-async function strike(trial: Trial, run: EntityRun, storage: SimulatedStorage): Promise<void> {
+async function strike(
+  trial: Trial,
+  run: EntityRun,
+  storage: SimulatedStorage,
+  subject: Subject,
+): Promise<void> {
   const { cluster, running } = trial;
   const victim = trial.pick(running);
-  const partition = () => cluster.partition(...trial.halves());
+  const now = trial.clock(victim).wallTime();
+  const hitting = (indexes: readonly number[], fault: () => unknown) => () => {
+    for (const index of indexes) subject.onFault?.(trial.system(index).nodeId, now);
+    return fault();
+  };
+  const partition = hitting(trial.indexes, () => cluster.partition(...trial.halves()));
+  const outage = () => {
+    storage.outage = { until: now + trial.int(3_000, 25_000), delayMs: trial.pick([0, 10_000]) };
+  };
   await trial.pick<() => unknown>([
     partition,
     partition,
     () => cluster.heal(),
-    () => running.forEach((other) => other !== victim && cluster.cut(victim, other)),
-    () => cluster.freeze(victim, trial.int(1_000, 30_000)),
-    () => running.length > 1 && cluster.kill(victim),
-    () => running.length > 1 && cluster.stop(victim),
+    hitting(
+      trial.indexes,
+      () => running.forEach((other) => other !== victim && cluster.cut(victim, other)),
+    ),
+    hitting([victim], () => cluster.freeze(victim, trial.int(1_000, 30_000))),
+    hitting([victim], () => running.length > 1 && cluster.kill(victim)),
+    hitting([victim], () => running.length > 1 && cluster.stop(victim)),
     async () => run.join(await trial.add()),
     () => storage.isFlaky = true,
+    ...subject.hasOutages ? [outage, outage] : [],
   ])();
 }
 

@@ -10,8 +10,8 @@ import type { Scenario } from "./scenario.ts";
 export const WORKFLOW_SCENARIOS: readonly Scenario[] = [
   {
     name: "workflows under crashes, freezes, partitions and joins",
-    promise: "a stored step never runs again, all readers see the same, events are taken once " +
-      "and in order, and every run ends",
+    promise: "a stored step never runs again, a live attempt is neither lost nor doubled, all " +
+      "readers see the same, events are taken once and in order, and every run ends",
     async run(trial) {
       assert.deepEqual((await underFaults(trial, trips(traceInMemory()))).slice(0, 5), []);
     },

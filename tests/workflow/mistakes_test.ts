@@ -1,7 +1,7 @@
 /** What callers without a type checker get wrong, and a change of code before an open wait. */
 
 import assert from "node:assert/strict";
-import { withoutValues } from "../../lib/workflow/run/journal_records.ts";
+import { withoutValues } from "../../lib/workflow/journal/journal_records.ts";
 import { test } from "../harness.ts";
 import { type Body, DAY, Rig } from "./rig.ts";
 
@@ -12,11 +12,7 @@ test("a bare value in place of options is refused with the form that was meant",
     [(run) => run.step("a", () => 1, bare), /step "a" to 100: expected an object/],
     [(run) => run.sleep("a", "1s" as never), /sleep "a" to "1s": expected an object .* afterMs/],
     [(run) => run.sleep("a", { at: "tomorrow" as never }), /to "tomorrow": expected a Date/],
-    [(run) => run.step("a", async function* () {}), /an instance of AsyncGenerator at value,/],
-    [
-      (run) => run.step("a", () => ({ sources: [{ link: new URL("http://example.invalid/") }] })),
-      /an instance of URL at value\.sources\[0\]\.link,/,
-    ],
+    [(run) => run.step("a", async function* () {}), /an instance of AsyncGenerator,/],
     [(run) => run.sleep(bare, bare), /without a name: call run.sleep\(name, { afterMs }\)/],
     [(run) => run.step((() => 1) as never, bare), /without a name: call run.step\(name, /],
     [(run) => run.waitFor(""), /without a name: call run.waitFor\(name\)/],

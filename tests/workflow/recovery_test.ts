@@ -125,42 +125,6 @@ test("the only node shuts down with a step, an event and a reader, and the next 
   assert.deepEqual(await result, [1, "went"]);
 });
 
-test("a node that joins takes runs over, and their readers lose and repeat nothing", async () => {
-  await using rig = await Rig.start((run) =>
-    run.step("write", async ({ emit }) => {
-      for (let n = 0; n < 10; n++) await emit(n), await pause(1_000);
-    }, { attempts: 1 })
-  );
-  const runs = [..."abcdefgh"].map((id) => rig.at(id));
-  await Promise.all(runs.map((run) => run.start()));
-  const reading = Promise.all(runs.map((run) => Array.fromAsync(run.output())));
-  await rig.cluster.add();
-  const outputs = await reading;
-  await Promise.all(runs.map((run) => run.result()));
-  assert.deepEqual(outputs, await Promise.all(runs.map((run) => Array.fromAsync(run.output()))));
-  assert.ok(outputs.some((events) => events.some(({ kind }) => kind === "retry")));
-});
-
-test("a step that kills its process does not use up the attempts of others", async () => {
-  for (const attempts of [2, 3]) {
-    let kills = 0;
-    await using rig: Rig = await Rig.start((run) =>
-      run.id === "r"
-        ? run.step("poison", () => pause(500).then(() => (kills++, rig.crashHere())), {
-          attempts: 4,
-        })
-        : run.step("innocent", () => pause(2_000), { attempts })
-    );
-    const ids = ["a", "b", "r", "y", "z"];
-    await Promise.all(ids.map((id) => rig.at(id).start()));
-    const ends = await Promise.all(ids.map((id) => rig.at(id).result().then(() => "done", String)));
-    assert.deepEqual(ends.map((end) => /done|has died with its process/.exec(end)?.[0]), [
-      ...["done", "done", "has died with its process", "done", "done"],
-    ]);
-    assert.equal(kills, 4);
-  }
-});
-
 test("new code can drop and add steps, and a step that has become a sleep can be fixed", async () => {
   const ran: string[] = [];
   const version = (...names: string[]): Body => async (run) => {

@@ -12,6 +12,9 @@ export const never = (): Promise<never> => new Promise(() => {});
 /** On a node, this is simulated time. */
 export const pause = (ms: number): Promise<void> => new Promise((done) => setTimeout(done, ms));
 
+export const ONCE = { attempts: 1 };
+export const fail = (message: string) => (): Promise<never> => Promise.reject(new Error(message));
+
 export class Rig implements AsyncDisposable {
   cluster!: TestCluster;
   /** The code that nodes get when they start. */
@@ -67,6 +70,12 @@ export class Rig implements AsyncDisposable {
       1_000,
     );
     return never();
+  }
+
+  /** The events of a run that has ended, such as `"a#1 7"` and `"a#1 retry"`. */
+  async output(id = "r"): Promise<string[]> {
+    const events = await Array.fromAsync(this.at(id).output());
+    return events.map((event) => `${event.step} ${"value" in event ? event.value : event.kind}`);
   }
 
   /** Kills the only host, and starts it again. */

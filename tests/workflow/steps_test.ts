@@ -4,10 +4,7 @@ import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import { MemoryStorage } from "../../lib/entity/storage/memory_storage.ts";
 import { test } from "../harness.ts";
-import { DAY, never, pause, Rig } from "./rig.ts";
-
-const ONCE = { attempts: 1 };
-const fail = (message: string) => () => Promise.reject(new Error(message));
+import { DAY, fail, never, ONCE, pause, Rig } from "./rig.ts";
 
 test("a step is repeated with backoff under one id, and its last error can be caught", async () => {
   const seen: [string, number, number][] = [];

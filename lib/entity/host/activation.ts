@@ -95,8 +95,8 @@ export async function start(
 }
 
 function checkVersion({ home: { definition }, key }: CellSlot, stored: number): void {
-  const { name, version, migrate } = definition;
-  if (stored === version || (stored < version && migrate !== undefined)) return;
+  const { name, version, latestVersion, migrate } = definition;
+  if (stored < version ? migrate !== undefined : stored <= latestVersion) return;
   const advice = stored < version ? 'add the option "migrate"' : "run the newer code";
   const actor = labelOf(name, key);
   throw new PulsingRuntimeError(

@@ -61,6 +61,7 @@ export class EntityHost implements EntityHome, BackupHost {
   readonly mover: RecordMover | undefined;
   readonly counts = { wakes: 0, writes: 0, conflicts: 0 };
   isLeaving = false;
+  finishSideWork: (() => Promise<void>) | undefined = undefined;
   readonly #alarms = new Alarms(this);
   readonly #closed = new AbortController();
   readonly #warnings: RateLimitedWarnings;
@@ -267,7 +268,8 @@ export class EntityHost implements EntityHome, BackupHost {
     for (const { cell } of this.slots.values()) cell?.onMoved();
     this.followOwners();
     const slots = [...this.slots.values()];
-    await Promise.all(slots.flatMap((slot) => [slot.cell?.sideWork?.finish(), slot.settled()]));
+    const instances = slots.flatMap((slot) => [slot.cell?.sideWork?.finish(), slot.settled()]);
+    await Promise.all([...instances, this.finishSideWork?.()]);
     await this.mover?.moving;
   }
 

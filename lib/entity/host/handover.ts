@@ -28,6 +28,8 @@ import { Backoff } from "../../world/backoff.ts";
 const ANSWER_MS = 3_000;
 /** How long another host may disagree about the owners before it is skipped. */
 const DISAGREEMENT_MS = 5_000;
+/** The same during a shutdown. Hosts that all shut down never agree: each sees only itself. */
+const DRAINING_DISAGREEMENT_MS = 250;
 /** How long to wait for gossip about an unknown host, counted from its last poll. */
 const NEWCOMER_MS = 1_000;
 /** The first pause between two polls of a host. */
@@ -177,8 +179,9 @@ export class Handover {
   }
 
   async #follow(peer: ActorTarget, signal: AbortSignal): Promise<void> {
-    const { clock } = this.#services;
-    const skipAt = this.#isInMemory ? Infinity : clock.now() + DISAGREEMENT_MS;
+    const { clock, draining } = this.#services;
+    const patienceMs = draining.aborted ? DRAINING_DISAGREEMENT_MS : DISAGREEMENT_MS;
+    const skipAt = this.#isInMemory ? Infinity : clock.now() + patienceMs;
     const backoff = new Backoff(FIRST_PAUSE_MS, LAST_PAUSE_MS);
     while (!signal.aborted) {
       const kept = await this.#ask(peer, signal);

@@ -101,10 +101,11 @@ class HostActor {
   }
 
   metadata(): Metadata {
-    const { definition: { version, readOnly }, storage: { id = "" } } = this.#host;
+    const { definition: { version, latestVersion, readOnly }, storage: { id = "" } } = this.#host;
     const numbers = { version: `${version}`, since: `${this.#since}`, format: `${FORMAT}` };
     const storage = { backend: this.#backend, storage: id, ...this.#claims };
-    return { ...storage, readOnly: readOnlyText(readOnly), ...numbers };
+    const latest = latestVersion > version && { latestVersion: `${latestVersion}` };
+    return { ...storage, readOnly: readOnlyText(readOnly), ...numbers, ...latest };
   }
 
   get counters(): HostCounters {

@@ -39,6 +39,10 @@ export interface EntityHome {
   readonly codec: RecordCodec;
   readonly owners: KnownHosts;
   readonly holds: WriteHolds;
+  /** Whether the node shuts down, or has disposed of the class. */
+  readonly isLeaving: boolean;
+  /** Waits for the side work that has outlived its instances, when the host leaves. */
+  finishSideWork: (() => Promise<void>) | undefined;
   warn(message: string, fields: LogFields): void;
   /** For what a correct class may do too. Repeats have the level `debug`, until it is declared again. */
   warnOnce(message: string, fields: LogFields): void;

@@ -9,6 +9,7 @@ import { EntityTarget } from "../entity_target.ts";
 import type { EntityCell } from "./entity_cell.ts";
 import type { RecordWriter } from "./record_writer.ts";
 import { CyclicCall, waitsFor } from "./cyclic_call.ts";
+import { SideEnvelope } from "./side_work.ts";
 
 /** The gate of one instance. After a failed write it lets nothing through. */
 export class Gate implements OutputGate {
@@ -31,7 +32,8 @@ export class Gate implements OutputGate {
       const copy = this.#services.refs.copy(message) as M; // a copy has the type of its original
       this.#commit();
       const release = () => send(copy);
-      if (this.#writer.isSettled) return withoutGate(release);
+      const isFree = this.#writer.isSettled || currentEnvelope() instanceof SideEnvelope;
+      if (isFree) return withoutGate(release);
       const { promise, resolve, reject } = Promise.withResolvers<R>();
       const sender = captureSender(this.#services.node);
       this.#writer.after(() => resolve(sender.run(release))).catch((error) => {
@@ -54,7 +56,9 @@ export class Gate implements OutputGate {
       this.pass(payload, (copy) => (back ?? target).ask(method, copy, given, onRefused));
     if (back === undefined) {
       const isOfTurn = from !== undefined && from === this.#cell.body?.transactions.running;
-      if (!isOfTurn || !(target instanceof EntityTarget)) return send(options);
+      if (!(target instanceof EntityTarget)) return send(options);
+      if (from instanceof SideEnvelope) return from.track({ target, method }, send(options));
+      if (!isOfTurn) return send(options);
       return this.#cell.entity.waits.ask({ target, method, from }, options, send);
     }
     const reply = send(options);

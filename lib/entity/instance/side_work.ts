@@ -4,9 +4,13 @@
  * @module
  */
 
-import type { Envelope } from "../../actor/calls/envelope.ts";
-import { runAcrossTurns } from "../../actor/current_call.ts";
-import { replaced } from "../errors.ts";
+import { Envelope } from "../../actor/calls/envelope.ts";
+import { runAcrossTurns, withoutGate } from "../../actor/current_call.ts";
+import { isPulsingError, PulsingRuntimeError } from "../../errors.ts";
+import type { EntityTarget } from "../entity_target.ts";
+import { labelOf, replaced } from "../errors.ts";
+import { PROBE } from "../protocol.ts";
+import { waitsFor } from "./cyclic_call.ts";
 import type { EntityCell } from "./entity_cell.ts";
 
 /** What the slot of a key needs to know about such work. */
@@ -19,6 +23,56 @@ export interface SideWork {
    * @returns Resolves when it is no longer busy, and never rejects; `undefined` if it is not busy.
    */
   finish(): Promise<void> | undefined;
+}
+
+/** A call to an entity that has no answer yet. */
+interface OpenAsk {
+  readonly target: EntityTarget;
+  readonly method: string | undefined;
+}
+
+/** The context of work that does not depend on the writes of its instance, and may outlive it. */
+export class SideEnvelope extends Envelope {
+  asks: Set<OpenAsk> | undefined = undefined;
+
+  /** Notes a call until it is answered, and returns the promise for the caller. */
+  track(ask: OpenAsk, reply: Promise<unknown>): Promise<unknown> {
+    this.asks ??= new Set();
+    this.asks.add(ask);
+    return reply.finally(() => this.asks?.delete(ask));
+  }
+}
+
+/**
+ * Fails each stream of an instance whose reader is an entity that the side work is waiting for.
+ *
+ * That entity is asked in the name of the stream, which fails only if it still waits for the stream.
+ */
+export function breakCycles(
+  cell: EntityCell,
+  streams: ReadonlySet<Envelope>,
+  work: Iterable<SideEnvelope>,
+): void {
+  const probe = async (stream: Envelope, { target, method }: OpenAsk, step: string | undefined) => {
+    try {
+      await runAcrossTurns(stream, () => withoutGate(() => target.ask(PROBE, [method])));
+    } catch (cause) {
+      if (!isPulsingError(cause, "call-cycle")) return;
+      const reader = labelOf(target.className, target.entityKey);
+      const message = `Cannot wait for ${cell.label} in ${reader}: its step "${step}" waits for ` +
+        "that entity, so start the run there and await it elsewhere";
+      const error = new PulsingRuntimeError(message, { kind: "call-cycle", actor: reader });
+      cell.entity.warn("an entity and a run waited for each other, so a call has failed", {
+        error,
+      });
+      cell.runner.failStream(stream, error);
+    }
+  };
+  for (const { asks = [], method: step } of work) {
+    for (const ask of asks) {
+      for (const stream of streams) if (waitsFor(ask.target, stream)) void probe(stream, ask, step);
+    }
+  }
 }
 
 /**

@@ -36,6 +36,8 @@ export interface StateStore {
 
 /** Calls change the working state. A commit hands it to the writer, and streams see it once stored. */
 export class WorkingState {
+  /** That of the class, unless the record has been given a later one. */
+  version: number;
   timers: Timers;
   collections: readonly CollectionHead[] | undefined;
   /** What was done to the collections since the last commit. */
@@ -68,6 +70,7 @@ export class WorkingState {
     const { fields, missing } = compareFields(initial, loaded, this.value);
     this.#fields = fields;
     this.missing = missing;
+    this.version = Math.max(version, loaded?.version ?? 0);
     this.#stored = loaded ?? { version, state: codec.encode(this.value), timers: [] };
     this.#committed = this.#stored;
     this.timers = this.#stored.timers;
@@ -125,8 +128,8 @@ export class WorkingState {
    * @throws {PulsingRuntimeError} Kind `"not-encodable"`: nothing was committed.
    */
   commit(): boolean {
-    const { codec, writer, version } = this.#store;
-    const { value, timers, collections, changes } = this;
+    const { codec, writer } = this.#store;
+    const { version, value, timers, collections, changes } = this;
     const last = this.#committed;
     const isSame = this.#snapshot.matches(value);
     if (isSame && timers === last.timers && version === last.version && !changes) return false;

@@ -25,6 +25,8 @@ export interface KnownHost extends Host, Claimant {
   readonly target: ActorTarget;
   /** The highest format of records that it can read. */
   readonly format: number;
+  /** The highest version of a record that it can read. */
+  readonly latestVersion: number;
   /** Its read-only methods, or as many as fit into its metadata. */
   readonly readOnly: readonly string[];
 }
@@ -180,13 +182,14 @@ export function readOnlyText(names: readonly string[]): string {
 }
 
 function knownHost(target: ActorTarget, metadata: Metadata): KnownHost {
-  const { backend, storage, version, since, format, readOnly } = metadata;
+  const { backend, storage, version, latestVersion, since, format, readOnly } = metadata;
   const { nodeId } = target;
   return {
     nodeId,
     target,
     seed: hashOf(nodeId),
     version: Number(version) || 0,
+    latestVersion: Number(latestVersion ?? version) || 0,
     storage: `${backend} ${storage}`,
     since: Number(since) || 0,
     format: Number(format) || 1,

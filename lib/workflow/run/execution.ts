@@ -9,29 +9,48 @@
  * @module
  */
 
+import type { Envelope } from "../../actor/calls/envelope.ts";
 import { currentEnvelope, runAcrossTurns } from "../../actor/current_call.ts";
 import { PulsingTimeoutError } from "../../errors.ts";
-import type { ServiceHost } from "../../system/services/service_host.ts";
 import { afterMicrotasks } from "../../world/after_microtasks.ts";
+import { captureScopes } from "../../world/async_scope.ts";
+import type { Timer } from "../../world/clock.ts";
 import { inMicrotask } from "../../world/microtask.ts";
+import { Attempt } from "../attempt/attempt.ts";
+import {
+  cancelled,
+  changedKind,
+  insideStep,
+  MAX_STEPS,
+  mayBeUndone,
+  quietRejection,
+  tooManySteps,
+} from "../errors.ts";
+import { causeChain } from "../journal/error_fields.ts";
+import { type Entry, nameOf } from "../journal/history.ts";
+import type { Journal } from "../journal/journal.ts";
+import {
+  checkName,
+  sleepTermsOf,
+  stepTermsOf,
+  type WaitTerms,
+  waitTermsOf,
+} from "../step_terms.ts";
+import { WARNINGS } from "../warnings.ts";
 import type { WorkflowContext } from "../workflow_types.ts";
 import { Agenda } from "./agenda.ts";
-import { cancelled, changedKind, ended, insideStep, MAX_STEPS, tooManySteps } from "./errors.ts";
-import { type Entry, nameOf } from "./history.ts";
-import type { Journal } from "./journal.ts";
 import { OpenWaits } from "./open_waits.ts";
-import { OutputBuffer } from "./output_buffer.ts";
-import { endRun, type Outcome } from "./run_end.ts";
+import type { Ending } from "./run_end.ts";
 import type { RunHome } from "./run_home.ts";
-import { quietRejection, Step, type StepOwner } from "./step.ts";
+import { Step } from "./step.ts";
 import { StepPromise } from "./step_promise.ts";
-import { checkName, sleepTermsOf, stepTermsOf, type WaitTerms, waitTermsOf } from "./step_terms.ts";
-import { WARNINGS } from "./warnings.ts";
 
 /** After this many turns in a row, the event loop gets a turn. */
 const TURNS_IN_A_ROW = 256;
-/** The same for writes, since a write to memory finishes without the event loop. */
-const WRITES_IN_A_ROW = 8;
+/** The same after turns that have decoded this many bytes. */
+const BYTES_IN_A_ROW = 1_048_576;
+/** The timers in a row that a process must outlive. Bun runs one more after a fatal rejection. */
+const TRIAL_TIMERS = 2;
 
 /** A promise that the workflow has got, and that is not settled. */
 interface Asked extends PromiseWithResolvers<unknown> {
@@ -45,46 +64,58 @@ interface Asked extends PromiseWithResolvers<unknown> {
 }
 
 /** Once it has stopped, no promise of the workflow settles, so none of its code runs. */
-export class Execution implements StepOwner {
-  readonly services: ServiceHost;
-  readonly journal: Journal;
-  readonly active: Set<Step> = new Set();
-  readonly home: RunHome;
-  readonly buffer: OutputBuffer = new OutputBuffer((callback) => this.afterWrite(callback));
+export class Execution {
+  readonly #home: RunHome;
+  readonly #journal: Journal;
+  /** The context of the workflow's own code. */
+  readonly #envelope: Envelope;
   readonly #counts = new Map<string, number>();
   readonly #asked = new Map<string, Asked>();
   /** Those that have ended, by the index of that record. */
   readonly #ready = new Agenda<Asked>();
   readonly #waits = new OpenWaits();
-  /** The steps that were asked for since the workflow last had nothing to take. */
+  /** The steps to advance when the workflow next has nothing to take. */
   #fresh: Step[] = [];
+  /** The steps that have an attempt, or wait for their turn as suspects. */
+  readonly #active = new Set<Step>();
+  /** The steps that were to begin while none may. */
+  #postponed: Step[] = [];
   /** The entry behind each error that the workflow has got. */
   readonly #origins = new WeakMap<object, string>();
+  /** The step that has failed, if the workflow has asked for nothing since. */
+  #lastFailure: string | undefined = undefined;
   /** For each turn, the name of its last entry that settled while another entry was still open. */
   readonly #winners = new Map<number, string>();
-  #afterWrite: (() => void)[] = [];
+  /** Behind `run.signal`. */
+  readonly #cancel = new AbortController();
+  /** The names of what the cancel has aborted, until the workflow asks for one of them again. */
+  readonly #cancelledNames = new Set<string>();
+  /** Set if the workflow has ended after a cancel, and steps that are not cancellable are open. */
+  #ending: Ending | undefined = undefined;
   #settled = 0;
   #hasReplayed = false;
-  #isScheduled = false;
-  #turns = 0;
-  #writes = 0;
+  /** Whether the run has still to be told that this replay has not killed the process. */
+  #isOnTrial: boolean;
+  #trialTimer: Timer | undefined = undefined;
+  /** Whether the journal has to be durable before the workflow gets anything more. */
+  #mustWrite = false;
+  #isScheduled = true;
+  #turnsInARow = 0;
+  #bytesInARow = 0;
   #isStopped = false;
-  /** Set while the run leaves this node. Called when no step runs any more. */
-  #onDrained: (() => void) | undefined = undefined;
 
-  constructor(home: RunHome, journal: Journal) {
-    this.home = home;
-    this.services = home.services;
-    this.journal = journal;
-    this.#isScheduled = true;
+  constructor(home: RunHome, which: "first" | "replay") {
+    this.#home = home;
+    this.#journal = home.journal;
+    this.#envelope = home.entity.envelope(home.journal.history.start?.user);
+    this.#isOnTrial = which === "replay";
     runAcrossTurns(undefined, inMicrotask, () => this.#run());
   }
 
-  /** Whether it is working, as opposed to waiting for a time or an event. It then needs a lease. */
+  /** Whether it is working, as opposed to waiting for a time or an event. */
   get isActive(): boolean {
-    return this.#isScheduled || this.active.size > 0 || this.#fresh.length > 0 ||
-      this.awaitsOutside ||
-      this.#onDrained !== undefined; // it takes no events any more
+    return this.#isScheduled || this.awaitsOutside ||
+      this.#active.size + this.#fresh.length + this.#postponed.length > 0;
   }
 
   /** Whether the workflow awaits something that is not a step, a sleep or a wait. */
@@ -109,99 +140,74 @@ export class Execution implements StepOwner {
     inMicrotask(this.#queueTurn);
   }
 
-  /** Begins no more attempts, and resolves when the running ones have ended. */
-  drain(): Promise<void> {
-    return new Promise((resolve) => {
-      if (this.#isStopped) return resolve();
-      this.#onDrained = resolve;
-      for (const step of this.active) {
-        if (step.hasAttempt) continue;
-        step.abort(undefined);
-        this.#fresh.push(step);
-      }
-      this.wake();
-    });
-  }
-
-  /** Ends the running attempts so that they do not count. */
-  interrupt(reason: Error): void {
-    for (const step of this.active) {
-      step.interrupt(reason);
-      this.#fresh.push(step);
-    }
-    this.wake();
-  }
-
-  /** Aborts the running attempts, and forgets the workflow where it is. */
-  stop(reason: () => Error): void {
+  /** Forgets the workflow where it is. Its attempts go on. */
+  stop(): void {
     this.#isStopped = true;
-    const error = this.active.size > 0 ? reason() : undefined;
-    for (const step of this.active) step.abort(error);
+    this.#trialTimer?.cancel();
+    for (const step of this.#active) step.release();
     for (const { signal, onAbort } of this.#asked.values()) {
       if (onAbort !== undefined) signal?.removeEventListener("abort", onAbort);
     }
-    this.buffer.release();
-    this.#onDrained?.();
   }
 
-  /** Ends the run, whatever the workflow does. */
-  abandon(error: unknown): void {
-    this.#end({ error }, undefined);
-  }
-
-  afterWrite(callback: () => void): void {
-    this.#afterWrite.push(callback);
-    this.wake();
-  }
-
-  onRest(step: Step): void {
-    const entry = this.#entry(step.id);
-    const asked = this.#asked.get(step.id);
-    if (entry?.end !== undefined && asked !== undefined) this.#ready.add(entry.end.index, asked);
-    else if (entry?.dueAt !== undefined) this.#waits.add(entry);
-    else this.#fresh.push(step);
+  /** A step that the workflow has not asked for yet finds its entry as it is then. */
+  onAttemptEnd(id: string): void {
+    const step = this.#asked.get(id)?.step;
+    if (step !== undefined && this.#active.delete(step)) this.#onRest(step);
     this.wake();
   }
 
   async #run(): Promise<void> {
-    const { journal } = this;
     if (this.#isStopped) return;
+    const { definition: { body }, values } = this.#home;
     this.#queueTurn();
     try {
-      const args = journal.decode(journal.history.start?.args) as unknown[]; // `start` has checked it
-      const { body } = this.home.definition;
-      const value = await runAcrossTurns(
-        this.home.envelopeFor(journal),
-        body,
-        this.#context(),
-        ...args,
-      );
-      if (!this.#isStopped) this.#checkReturn();
-      this.#end({ value }, undefined);
+      const args = values.decode(this.#journal.history.start?.args) as unknown[]; // `start` has checked it
+      const value = await runAcrossTurns(this.#envelope, body, this.#context(), ...args);
+      if (this.#isStopped) return;
+      this.#checkReturn();
+      if (!this.#hasReplayed) this.#checkRetry();
+      this.#onReturn({ outcome: { value } });
     } catch (error) {
-      this.#end({ error }, this.#originOf(error) ?? journal.history.lastFailure);
+      const origins = causeChain(error).map((one) => this.#origins.get(one));
+      this.#onReturn({ outcome: { error }, culprit: origins.find(Boolean) ?? this.#lastFailure });
     }
   }
 
   /** Warns of what the workflow has forgotten to await. */
   #checkReturn(): void {
-    if (!this.#isScheduled) this.home.warn(WARNINGS.awaitOutside);
+    const { entity } = this.#home;
+    if (!this.#isScheduled) entity.warn(WARNINGS.awaitOutside);
     const unused = this.#asked.values().find(({ id, promise }) =>
       !promise.isUsed && this.#entry(id)?.end === undefined
     );
     // A step that has not begun is that of a forgotten function, unless it may have lost a race.
-    const step = unused ?? (this.#winners.size === 0 ? this.#fresh[0] : undefined);
-    if (step !== undefined) this.home.warn(WARNINGS.notAwaited, { step: step.id });
+    const notBegun = this.#fresh.find(({ id }) => this.#entry(id)?.end === undefined);
+    const step = unused ?? (this.#winners.size === 0 ? notBegun : undefined);
+    if (step !== undefined) entity.warn(WARNINGS.notAwaited, { step: step.id });
+  }
+
+  /** The end of a run aborts its steps, which a cancel must not bring about for those that resist it. */
+  #onReturn(ending: Ending): void {
+    if (this.#journal.history.cancel === undefined || !this.#resistsCancel) {
+      return this.#end(ending);
+    }
+    this.#ending = ending;
+    this.wake();
   }
 
   #context(): WorkflowContext {
-    const { user } = this.journal.history.start ?? {};
-    const now = () => this.services.clock.wallTime();
+    const { user } = this.#journal.history.start ?? {};
+    const now = () => this.#home.services.clock.wallTime();
     const context = {
-      id: this.home.id,
+      id: this.#home.entity.key,
       user: user === undefined ? undefined : JSON.parse(user),
+      signal: this.#cancel.signal,
       step: (name, body, options) =>
-        this.#ask("step", name, (id) => new Step(this, id, body, stepTermsOf(name, body, options))),
+        this.#ask("step", name, (id) => {
+          const terms = stepTermsOf(name, body, options);
+          return new Step(this.#home, id, { body, terms, inScopes: captureScopes() });
+        }),
       sleep: (name, options) => this.#ask("sleep", name, () => sleepTermsOf(name, options, now())),
       waitFor: (name, options) => this.#ask("wait", name, () => waitTermsOf(name, options, now())),
     } satisfies WorkflowContext;
@@ -211,8 +217,8 @@ export class Execution implements StepOwner {
   /** @typeParam T What the user says that the result is. */
   #ask<T>(kind: Entry["kind"], name: string, plan: (id: string) => Step | WaitTerms): Promise<T> {
     const outer = currentEnvelope()?.payload;
-    if (outer instanceof Step) {
-      const error = insideStep(kind, name, outer.id);
+    if (outer instanceof Attempt) {
+      const error = insideStep(kind, name, outer.id.step);
       outer.refuse(error);
       return quietRejection(error);
     }
@@ -223,8 +229,10 @@ export class Execution implements StepOwner {
       const asked = { id: `${name}#${count}`, turn: this.#settled, promise, resolve, reject };
       const planned = plan(asked.id);
       this.#counts.set(name, count);
+      this.#lastFailure = undefined;
       // Between two turns, only a timer, I/O or other foreign code can have resumed the workflow.
-      if (!this.#isScheduled) this.home.warn(WARNINGS.awaitOutside, { step: asked.id });
+      if (!this.#isScheduled) this.#home.entity.warn(WARNINGS.awaitOutside, { step: asked.id });
+      if (this.#cancelledNames.has(name)) this.#onCancelIgnored(asked.id);
       this.#open(kind, asked, planned);
       return promise as Promise<unknown> as Promise<T>; // as the user says
     } catch (error) {
@@ -232,38 +240,47 @@ export class Execution implements StepOwner {
     }
   }
 
+  /** Warns once for the run: a replay finds the entry, and says nothing. */
+  #onCancelIgnored(step: string): void {
+    this.#cancelledNames.clear();
+    if (this.#entry(step) === undefined) this.#home.entity.warn(WARNINGS.cancelIgnored, { step });
+  }
+
   #open(kind: Entry["kind"], asked: Asked, planned: Step | WaitTerms): void {
     const entry = this.#entry(asked.id);
-    const { label } = this.home;
+    const { label, entity, attempts } = this.#home;
     if (entry !== undefined && entry.kind !== kind) {
-      return this.abandon(changedKind(label, entry, kind));
+      return this.#abandon(changedKind(label, entry, kind));
     }
     if (entry === undefined) {
       const total = this.#settled + this.#asked.size;
-      if (total >= MAX_STEPS) return this.abandon(tooManySteps(label));
-      if (total === MAX_STEPS / 2) this.home.warn(WARNINGS.manySteps);
+      if (total >= MAX_STEPS) return this.#abandon(tooManySteps(label));
+      if (total === MAX_STEPS / 2) entity.warn(WARNINGS.manySteps);
     }
     this.#asked.set(asked.id, asked);
     this.wake();
+    const { signal } = planned instanceof Step ? planned.code.terms : planned;
+    if (signal !== undefined) asked.signal = signal;
     if (planned instanceof Step) asked.step = planned;
-    else if (planned.signal !== undefined) asked.signal = planned.signal;
-    if (entry?.end !== undefined) this.#ready.add(entry.end.index, asked);
-    else if (planned instanceof Step) this.#fresh.push(planned);
-    else if (kind !== "step") this.#openWait(kind, asked, planned);
-  }
-
-  #openWait(kind: "sleep" | "wait", asked: Asked, { dueAt, signal }: WaitTerms): void {
-    const { id: step } = asked;
-    const { dueAt: recorded, isSkipped } = this.#entry(step) ?? {};
-    if (recorded === undefined || isSkipped) {
-      this.journal.add({ kind, step, dueAt: recorded ?? dueAt });
-    }
-    if (kind === "wait" && recorded === undefined) this.#checkRival(asked);
-    this.#waits.add(this.#entry(step) as Entry); // the record has made it
+    if (entry?.end !== undefined) return this.#ready.add(entry.end.index, asked);
+    if (!(planned instanceof Step)) {
+      this.#openWait(kind === "wait" ? kind : "sleep", asked, planned);
+    } else if (attempts.has(asked.id)) this.#active.add(planned);
+    else this.#fresh.push(planned);
     if (signal === undefined) return;
     asked.onAbort = () => this.#reject(asked, "aborted", signal.reason);
     if (signal.aborted) asked.onAbort();
     else signal.addEventListener("abort", asked.onAbort);
+  }
+
+  #openWait(kind: "sleep" | "wait", asked: Asked, { dueAt }: WaitTerms): void {
+    const { id: step } = asked;
+    const { dueAt: recorded, isSkipped } = this.#entry(step) ?? {};
+    if (recorded === undefined || isSkipped) {
+      this.#journal.add({ kind, step, dueAt: recorded ?? dueAt });
+    }
+    if (kind === "wait" && recorded === undefined) this.#checkRival(asked);
+    this.#waits.add(this.#entry(step) as Entry); // the record has made it
   }
 
   /**
@@ -274,27 +291,54 @@ export class Execution implements StepOwner {
     const name = nameOf(step);
     const rival = this.#asked.get(this.#waits.oldest(name)?.step ?? "");
     if (!rival?.promise.isUsed || (this.#winners.get(rival.turn) ?? name) === name) return;
-    this.home.warn(WARNINGS.rivalWait, { step, earlier: rival.id });
+    this.#home.entity.warn(WARNINGS.rivalWait, { step, earlier: rival.id });
   }
 
   readonly #queueTurn = (): void => afterMicrotasks(this.#turn);
 
   readonly #turn = (): void => {
     if (this.#isStopped) return;
-    if (this.#ready.first === undefined && this.#onDrained === undefined) this.#decide();
-    const next = this.#ready.shift();
-    if (next === undefined) {
-      this.#isScheduled = false;
-      this.#turns = 0;
-      if (this.active.size === 0) this.#onDrained?.();
-      return this.#flush();
+    if (this.#ready.first === undefined) this.#decide();
+    if (this.#isStopped) return;
+    if (this.#mustWrite) {
+      this.#mustWrite = false;
+      void this.#home.write().then(this.#queueTurn);
+      return;
     }
+    const next = this.#ready.shift();
+    if (next === undefined) return this.#onIdle();
     this.#settle(next);
-    this.#turns++;
-    if (this.#turns % TURNS_IN_A_ROW !== 0) return inMicrotask(this.#queueTurn);
-    this.#flush();
-    this.services.clock.defer(this.#turn);
+    this.#turnsInARow++;
+    if (this.#turnsInARow < TURNS_IN_A_ROW && this.#bytesInARow < BYTES_IN_A_ROW) {
+      return inMicrotask(this.#queueTurn);
+    }
+    this.#turnsInARow = 0;
+    this.#bytesInARow = 0;
+    this.#home.services.clock.defer(() => {
+      if (!this.#isStopped) void this.#home.write();
+      this.#turn();
+    });
   };
+
+  #onIdle(): void {
+    if (this.#isOnTrial) return this.#awaitTrial(TRIAL_TIMERS);
+    this.#isScheduled = false;
+    this.#turnsInARow = 0;
+    this.#bytesInARow = 0;
+    void this.#home.write();
+  }
+
+  #awaitTrial(timers: number): void {
+    if (timers === 0) return this.#endTrial();
+    this.#trialTimer = this.#home.services.clock.setTimer(() => this.#awaitTrial(timers - 1), 1);
+  }
+
+  #endTrial(): void {
+    this.#isOnTrial = false;
+    this.#home.onReplayed();
+    this.#fresh = this.#postponed.splice(0).concat(this.#fresh);
+    inMicrotask(this.#queueTurn);
+  }
 
   /**
    * Delivers a cancel, begins steps, or ends a wait.
@@ -302,100 +346,174 @@ export class Execution implements StepOwner {
    * A wait ends in the same turn that settles it, so an abort cannot come between the two.
    */
   #decide(): void {
-    const { history } = this.journal;
-    if (!this.#hasReplayed && this.#asked.size > 0) this.#skipTheRest();
-    if (history.cancel === "asked" && this.#asked.size > 0) {
-      const error = cancelled(this.home.label);
-      this.#fresh = [];
-      return this.#asked.forEach((asked) => this.#reject(asked, "cancelled", error));
-    }
-    for (const step of this.#fresh.splice(0)) step.advance();
+    const { history } = this.#journal;
+    if (this.#ending !== undefined && !this.#resistsCancel) return this.#end(this.#ending);
+    // After a retry, the workflow may still come to its recorded steps until it asks for a new one.
+    const isPastRecords = history.retry === undefined
+      ? this.#asked.size > 0
+      : this.#fresh.length > 0;
+    if (!this.#hasReplayed && isPastRecords) this.#endReplay();
+    if (this.#isStopped) return;
+    if (history.cancel === "asked") this.#deliverCancel();
+    if (this.#ready.first !== undefined) return;
+    for (const step of this.#fresh.splice(0)) this.#advance(step);
     while (this.#ready.first === undefined) {
-      const { entry, by } = this.#waits.take(history, this.services.clock.wallTime()) ?? {};
+      const { entry, by } = this.#waits.take(history, this.#home.services.clock.wallTime()) ?? {};
       const asked = entry && this.#asked.get(entry.step);
       if (entry === undefined || asked === undefined) return;
-      if (asked.step !== undefined) asked.step.advance();
+      if (asked.step !== undefined) this.#advance(asked.step);
       else if (entry.kind === "wait" && by === "time") {
         const waitedMs = (entry.dueAt ?? 0) - entry.startedAt;
-        const operation = `waitFor("${nameOf(entry.step)}") in ${this.home.label}`;
+        const operation = `waitFor("${nameOf(entry.step)}") in ${this.#home.label}`;
         this.#reject(asked, "failed", new PulsingTimeoutError(operation, waitedMs));
       } else {
         this.#ready.add(history.length, asked);
-        this.journal.add({ kind: "done", step: asked.id });
+        this.#journal.add({ kind: "done", step: asked.id });
       }
     }
   }
 
-  /** Ends the replay. What the workflow has not asked for by now was dropped from its code. */
-  #skipTheRest(): void {
-    const { journal } = this;
+  #advance(step: Step): void {
+    if (this.#entry(step.id)?.end !== undefined) return; // its signal or the cancel has ended it
+    const phase = step.advance();
+    if (phase === "active") this.#active.add(step);
+    else if (phase === "ready") this.#postponed.push(step);
+    else this.#onRest(step);
+  }
+
+  #onRest(step: Step): void {
+    const entry = this.#entry(step.id) as Entry; // a step rests only after an attempt
+    const asked = this.#asked.get(step.id) as Asked; // it has not been settled
+    if (entry.end !== undefined) this.#ready.add(entry.end.index, asked);
+    else if (entry.dueAt !== undefined) this.#waits.add(entry);
+    else this.#fresh.push(step);
+    // If the code after a suspect kills the process, the next replay is to be blamed, not the step.
+    if (entry.end !== undefined && entry.deaths > 0) this.#mustWrite = true;
+  }
+
+  /** Whether a step is open that a cancel does not abort. */
+  get #resistsCancel(): boolean {
+    return this.#asked.values().some((asked) => !isCancellable(asked));
+  }
+
+  #deliverCancel(): void {
+    const cancellable = [...this.#asked.values()].filter(isCancellable);
+    const error = cancellable.length > 0 ? cancelled(this.#home.label) : undefined;
+    for (const asked of cancellable) this.#reject(asked, "cancelled", error);
+  }
+
+  /** What the workflow has not asked for by now was dropped from its code, or comes after a new step. */
+  #endReplay(): void {
     this.#hasReplayed = true;
-    let first: string | undefined;
-    for (const { step, end, isSkipped } of journal.history.entries.values()) {
-      const name = nameOf(step);
-      if (Number(step.slice(name.length + 1)) <= (this.#counts.get(name) ?? 0)) continue;
-      first ??= step;
-      if (end === undefined && !isSkipped) journal.add({ kind: "skipped", step });
+    this.#checkRetry();
+    if (this.#isStopped) return;
+    const unasked = this.#unasked();
+    for (const { step, end, isSkipped } of unasked) {
+      // A running attempt is left to finish, since the workflow may still come to it.
+      const isOpen = end === undefined && !isSkipped && !this.#home.attempts.has(step);
+      if (isOpen) this.#journal.add({ kind: "skipped", step });
     }
-    if (first !== undefined) this.home.warn(WARNINGS.notAsked, { step: first });
+    const [first] = unasked;
+    if (first !== undefined) this.#home.entity.warn(WARNINGS.notAsked, { step: first.step });
+  }
+
+  /** After a retry, a step that only the failed execution has asked for may have undone the others. */
+  #checkRetry(): void {
+    const { retry, cancel } = this.#journal.history;
+    if (retry === undefined || cancel !== undefined) return;
+    for (const { step } of this.#unasked().filter(isEndedStep)) {
+      if (retry === "forced") {
+        this.#journal.add({ kind: "forgotten", step });
+        continue;
+      }
+      const why = `step "${step}" has run, and the workflow no longer asks for it`;
+      return this.#abandon(mayBeUndone(this.#home.label, why));
+    }
+  }
+
+  #unasked(): Entry[] {
+    return [...this.#journal.history.entries.values()].filter(({ step }) => {
+      const name = nameOf(step);
+      return Number(step.slice(name.length + 1)) > (this.#counts.get(name) ?? 0);
+    });
   }
 
   #reject(asked: Asked, kind: "failed" | "aborted" | "cancelled", error: unknown): void {
     const entry = this.#entry(asked.id);
-    const { journal } = this;
+    const { journal, values, attempts } = this.#home;
     if (entry?.end !== undefined) return;
     if (entry !== undefined) this.#waits.delete(entry);
     this.#ready.add(journal.history.length, asked);
-    journal.add({ kind, step: asked.id, error: journal.encodeError(error) });
-    asked.step?.abort(error);
+    journal.add({ kind, step: asked.id, error: values.encodeError(error) });
     this.wake();
+    if (asked.step === undefined) return;
+    this.#active.delete(asked.step);
+    asked.step.release();
+    attempts.abort(asked.id, error);
   }
 
   #settle({ id, turn, resolve, reject, signal, onAbort }: Asked): void {
+    const { values } = this.#home;
     const entry = this.#entry(id) as Entry; // its end has made it ready
     this.#asked.delete(id);
     this.#settled++;
     if (this.#asked.size > 0) this.#winners.set(turn, nameOf(id));
     if (onAbort !== undefined) signal?.removeEventListener("abort", onAbort);
+    if (this.#journal.history.cancelled !== undefined) this.#signalCancel(entry);
     try {
       if (entry.end?.kind === "aborted" && signal?.aborted) return reject(signal.reason);
-      const outcome = this.journal.decode(entry.error?.bytes ?? entry.value);
-      entry.value = undefined; // the next execution reads the journal again
-      if (entry.error === undefined) return resolve(outcome);
-      if (entry.end?.kind === "failed") this.#origins.set(Object(outcome), id);
-      reject(outcome);
+      if (entry.error === undefined) {
+        this.#bytesInARow += entry.value?.length ?? 0;
+        resolve(values.decode(entry.value));
+        entry.value = undefined; // the next execution reads the journal again
+        return;
+      }
+      const error = values.decodeError(entry.error);
+      if (entry.end?.kind === "failed") this.#origins.set(Object(error), id);
+      if (entry.end?.kind === "failed" && entry.kind === "step") this.#lastFailure = id;
+      reject(error);
     } catch (error) {
-      this.abandon(error);
+      this.#abandon(error);
     }
   }
 
-  #flush(): void {
-    const callbacks = this.#afterWrite.splice(0);
-    const goOn = () => {
-      if (!this.#isStopped) callbacks.forEach((callback) => callback());
-    };
-    void this.home.write().then((isStored) => {
-      if (!isStored || callbacks.length === 0) return;
-      this.#writes++;
-      if (this.#writes % WRITES_IN_A_ROW === 0) this.services.clock.defer(goOn);
-      else goOn();
-    });
+  /**
+   * Aborts `run.signal` if an entry delivers the cancel: the cancel has ended it, or it is the last of
+   * those that were open at the cancel. A replay finds the same from the journal.
+   */
+  #signalCancel({ step, end }: Entry): void {
+    const { index = Infinity } = this.#journal.history.cancelled ?? {};
+    const isLastOpen = this.#asked.size === 0 && end !== undefined && end.index > index;
+    if (end?.kind === "cancelled") this.#cancelledNames.add(nameOf(step));
+    else if (!isLastOpen) return;
+    if (this.#cancel.signal.aborted) return;
+    runAcrossTurns(this.#envelope, () => this.#cancel.abort(cancelled(this.#home.label)));
   }
 
-  #end(outcome: Outcome, culprit: string | undefined): void {
+  /** Ends the run, whatever the workflow does. */
+  #abandon(error: unknown): void {
+    this.#end({ outcome: { error } });
+  }
+
+  #end(ending: Ending): void {
     if (this.#isStopped) return;
-    endRun(this.home, this.journal, { outcome, culprit });
-    this.stop(() => ended(this.home.label));
-    this.#flush();
-  }
-
-  /** The entry whose error this is, or was caused by. */
-  #originOf(error: unknown, depth = 8): string | undefined {
-    if (!(error instanceof Error) || depth === 0) return undefined;
-    return this.#origins.get(error) ?? this.#originOf(error.cause, depth - 1);
+    // The steps that a change of the code has dropped are no reason to refuse a retry.
+    if ("error" in ending.outcome && this.#journal.history.retry === undefined) {
+      const dropped = this.#unasked().filter(isEndedStep);
+      for (const { step } of dropped) this.#journal.add({ kind: "skipped", step });
+    }
+    this.#home.end(ending);
   }
 
   #entry(id: string): Entry | undefined {
-    return this.journal.history.entries.get(id);
+    return this.#journal.history.entries.get(id);
   }
+}
+
+function isCancellable({ step }: Asked): boolean {
+  return step?.code.terms.cancellable !== false;
+}
+
+function isEndedStep({ kind, end, isSkipped }: Entry): boolean {
+  return kind === "step" && end !== undefined && !isSkipped;
 }

@@ -5,7 +5,7 @@
  */
 
 import { Agenda } from "./agenda.ts";
-import { type Entry, type History, nameOf, type PendingEvent } from "./history.ts";
+import { type Entry, type History, nameOf, type PendingEvent } from "../journal/history.ts";
 
 /** The entries that one execution waits for, by their times and by the names of their events. */
 export class OpenWaits {

@@ -5,48 +5,56 @@
  */
 
 import { isPulsingError } from "../../errors.ts";
-import { cancelled } from "./errors.ts";
-import type { Journal } from "./journal.ts";
-import type { RunRecord } from "./journal_records.ts";
-import type { RunHome } from "./run_home.ts";
+import type { AttemptRun } from "../attempt/attempt.ts";
+import { cancelled } from "../errors.ts";
+import type { ErrorFields } from "../journal/error_fields.ts";
+import type { Journal } from "../journal/journal.ts";
+import type { RunRecord } from "../journal/journal_records.ts";
+import { WARNINGS } from "../warnings.ts";
 
-/** What a workflow has returned or thrown. */
-export type Outcome = { readonly value: unknown } | { readonly error: unknown };
+/** What a workflow has returned or thrown. `fields` go with an error that is sent to a reader. */
+export type Outcome =
+  | { readonly value: unknown }
+  | { readonly error: unknown; readonly fields?: ErrorFields | undefined };
 
-interface Ending {
+/** Why a run ends. */
+export interface Ending {
   readonly outcome: Outcome;
   /** The step whose failure `retry` would take back. */
-  readonly culprit: string | undefined;
+  readonly culprit?: string | undefined;
 }
 
 /** Adds the last record, and counts the run. */
-export function endRun(home: RunHome, journal: Journal, ending: Ending): void {
-  const { services, definition: { name: workflow } } = home;
-  const record = lastRecord(home, journal, ending);
+export function endRun(run: AttemptRun, journal: Journal, ending: Ending): void {
+  const { services, workflow, entity } = run;
+  const { inbox, inboxSize, start } = journal.history;
+  const record = lastRecord(run, journal, ending);
   journal.add(record);
-  const durationMs = services.clock.wallTime() - (journal.history.start?.at ?? 0);
+  if (inboxSize > 0) entity.warn(WARNINGS.untaken, { events: inboxSize, names: [...inbox.keys()] });
+  const durationMs = services.clock.wallTime() - (start?.at ?? 0);
   services.observer()?.countRun({ kind: "run", workflow, state: record.state, durationMs });
 }
 
 function lastRecord(
-  home: RunHome,
+  run: AttemptRun,
   journal: Journal,
   { outcome, culprit }: Ending,
 ): RunRecord & { readonly kind: "end" } {
+  const { entity, values, label } = run;
   if ("error" in outcome && !isExpected(outcome.error)) {
-    home.warn("a workflow has failed", { error: outcome.error });
+    entity.warn("a workflow has failed", { error: outcome.error });
   }
   if (journal.history.cancel !== undefined) {
-    return { kind: "end", state: "cancelled", error: journal.encodeError(cancelled(home.label)) };
+    return { kind: "end", state: "cancelled", error: values.encodeError(cancelled(label)) };
   }
   if ("error" in outcome) {
-    return { kind: "end", state: "failed", error: journal.encodeError(outcome.error), culprit };
+    return { kind: "end", state: "failed", error: values.encodeError(outcome.error), culprit };
   }
   try {
-    const value = journal.encode(outcome.value, `the result of ${home.label}`);
+    const value = values.encode(outcome.value, `the result of ${label}`);
     return { kind: "end", state: "done", value };
   } catch (error) {
-    return lastRecord(home, journal, { outcome: { error }, culprit: undefined });
+    return lastRecord(run, journal, { outcome: { error } });
   }
 }
 

@@ -1,27 +1,32 @@
 /**
- * What the code that runs a workflow needs of the entity of its run.
+ * What the parts of a loaded run need of the whole.
  *
  * @module
  */
 
-import type { Envelope } from "../../actor/calls/envelope.ts";
-import type { EntityKey } from "../../actor/entity_context.ts";
-import type { ServiceHost } from "../../system/services/service_host.ts";
-import type { LogFields } from "../../world/logger.ts";
+import type { AttemptRun } from "../attempt/attempt.ts";
+import type { Journal } from "../journal/journal.ts";
 import type { WorkflowDefinition } from "../workflow_types.ts";
-import type { Journal } from "./journal.ts";
-import type { Step } from "./step.ts";
+import type { OpenAttempts } from "./open_attempts.ts";
+import type { Ending } from "./run_end.ts";
 
 /** One run on the node that has its key. */
-export interface RunHome {
-  readonly services: ServiceHost;
+export interface RunHome extends AttemptRun {
   readonly definition: WorkflowDefinition;
-  readonly id: EntityKey;
-  /** Such as `run "7" of workflow "refund"`. */
-  readonly label: string;
-  /** Makes the context for the workflow, or for an attempt. Its payload is the step. */
-  envelopeFor(journal: Journal, step?: Step): Envelope;
-  warn(message: string, fields?: LogFields): void;
-  /** Writes what the journal has gathered. Resolves with `false` if the instance has ended. */
-  write(): Promise<boolean>;
+  readonly journal: Journal;
+  readonly attempts: OpenAttempts;
+  /** False while a replay has not been seen to survive, and while the run leaves this node. */
+  readonly mayBegin: boolean;
+  /** Writes what the journal has gathered. Never rejects: after a failure the run has stopped here. */
+  write(): Promise<void>;
+  /** The same, once the running microtasks have added what they have. */
+  writeSoon(): void;
+  /** Counts the items of a step in the stored output, from an index on. */
+  countItems(step: string, from: number): Promise<number>;
+  /** The journal has the end of the step's attempt. */
+  onAttemptEnd(step: string): void;
+  /** The workflow has been replayed, and the process is still alive. */
+  onReplayed(): void;
+  /** Ends the run. */
+  end(ending: Ending): void;
 }

@@ -1,30 +1,46 @@
 /**
- * Keeps a step that kills its process from using up the attempts of the steps beside it.
+ * Finds the step or the replay that kills its process, without failing or serializing the others.
  *
- * All steps that have died with a process are suspects. After one death they run together, since a
- * crash is rarely their fault. After two, and for its last attempt, a suspect runs apart from all
- * other suspects of its node. An innocent one then ends, and the guilty one dies alone.
+ * All that have died with a process are suspects. After one death, steps run together at once, since
+ * a crash is rarely their fault. After another, they run in three rounds: each half of those that died
+ * last, then the rest. A guilty step is thus in a smaller group each time, until it dies alone.
  *
  * @module
  */
 
+import { outsideCalls } from "../../actor/current_call.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
 import type { Clock, Timer } from "../../world/clock.ts";
 import { inMicrotask } from "../../world/microtask.ts";
 
-/** How long a suspect keeps others waiting at most. */
+/** How long a suspect keeps later rounds waiting at most. */
 const WATCH_MS = 30_000;
+/** Rounds are planned when no suspect has come for this long. Runs wake as their leases end. */
+const GATHER_MS = 2_000;
 
-interface Suspect {
-  readonly isAlone: boolean;
-  readonly begin: () => void;
+/** A step or a replay that has died with its process. */
+export interface Suspect {
+  readonly deaths: number;
+  /** Half of the group in which it last died. With 1 it runs alone. */
+  readonly limit: number;
+  /** @param group The size of its group; `undefined` if others may still join. */
+  begin(group: number | undefined): void;
+  /** Another suspect joins this one, which began alone. */
+  onJoined?(): void;
 }
 
-/** The suspects of one node, of all its workflows. They begin in the order of their arrival. */
+/** The suspects of one node, of all its workflows. */
 export class Suspects {
   readonly #clock: Clock;
-  readonly #waiting = new Set<Suspect>();
+  readonly #gathered = new Set<Suspect>();
+  #gathering: Timer | undefined = undefined;
+  /** The rounds that wait, in their order. */
+  readonly #rounds: Suspect[][] = [];
+  /** The members of those rounds that still want to run. */
+  readonly #planned = new Set<Suspect>();
   readonly #running = new Map<Suspect, Timer>();
+  /** Whether the running suspects have all died only once, so that more of those may join. */
+  #isRoundOpen = false;
 
   constructor({ clock }: ServiceHost) {
     this.#clock = clock;
@@ -33,28 +49,73 @@ export class Suspects {
   /**
    * Calls `begin` when it is the turn of a suspect, perhaps at once.
    *
-   * @returns To be called when the attempt has ended, or is no longer wanted.
+   * @returns To be called when its end is stored, or it no longer wants to run.
    */
   enter(suspect: Suspect): () => void {
-    this.#waiting.add(suspect);
-    this.#admit();
+    if (suspect.limit === 1) this.#plan([suspect]);
+    else if (suspect.deaths === 1 && this.#mayJoin) this.#join(suspect);
+    else this.#gather(suspect);
     return () => this.#leave(suspect);
+  }
+
+  get #mayJoin(): boolean {
+    if (this.#gathered.size > 0 || this.#planned.size > 0) return false;
+    return this.#running.size === 0 || this.#isRoundOpen;
+  }
+
+  #join(suspect: Suspect): void {
+    const [first] = this.#running.keys();
+    if (this.#running.size === 1) first?.onJoined?.();
+    this.#isRoundOpen = true;
+    this.#begin(suspect, first === undefined ? 1 : undefined);
+  }
+
+  #gather(suspect: Suspect): void {
+    const plan = () => {
+      const gathered = [...this.#gathered];
+      this.#gathered.clear();
+      this.#plan(gathered);
+    };
+    this.#gathered.add(suspect);
+    this.#gathering?.cancel();
+    this.#gathering = outsideCalls(() => this.#clock.setTimer(plan, GATHER_MS));
+  }
+
+  #plan(suspects: readonly Suspect[]): void {
+    for (const suspect of suspects) this.#planned.add(suspect);
+    this.#rounds.push(...roundsOf(suspects));
+    this.#beginRound();
+  }
+
+  #beginRound(): void {
+    while (this.#running.size === 0 && this.#rounds.length > 0) {
+      const round = this.#rounds.shift()?.filter((suspect) => this.#planned.delete(suspect)) ?? [];
+      this.#isRoundOpen = false;
+      // The limit halves at each death, also if long steps keep a round from getting smaller.
+      for (const suspect of round) this.#begin(suspect, Math.min(round.length, suspect.limit));
+    }
+  }
+
+  #begin(suspect: Suspect, group: number | undefined): void {
+    const timer = outsideCalls(() => this.#clock.setTimer(() => this.#leave(suspect), WATCH_MS));
+    this.#running.set(suspect, timer);
+    suspect.begin(group);
   }
 
   #leave(suspect: Suspect): void {
     this.#running.get(suspect)?.cancel();
     this.#running.delete(suspect);
-    this.#waiting.delete(suspect);
-    inMicrotask(() => this.#admit()); // its run may be ending, and the next one with it
+    this.#planned.delete(suspect);
+    this.#gathered.delete(suspect);
+    if (this.#gathered.size === 0) this.#gathering?.cancel();
+    inMicrotask(() => this.#beginRound()); // its run may be ending, and the next suspect with it
   }
+}
 
-  #admit(): void {
-    for (const next of this.#waiting) {
-      const [running] = this.#running.keys();
-      if (running !== undefined && (running.isAlone || next.isAlone)) return;
-      this.#waiting.delete(next);
-      this.#running.set(next, this.#clock.setTimer(() => this.#leave(next), WATCH_MS));
-      next.begin();
-    }
-  }
+/** The halves of those with the most deaths, and all others. A round may be empty. */
+function roundsOf(suspects: readonly Suspect[]): Suspect[][] {
+  const most = suspects.reduce((deaths, suspect) => Math.max(deaths, suspect.deaths), 2);
+  const last = suspects.filter(({ deaths }) => deaths === most);
+  const half = Math.ceil(last.length / 2);
+  return [last.slice(0, half), last.slice(half), suspects.filter(({ deaths }) => deaths < most)];
 }

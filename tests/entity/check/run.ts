@@ -82,8 +82,14 @@ await runTool(async (args) => {
     stopTimeoutMs: PATIENT_MS,
     output: (line, index) => verbose && console.log(`[node ${index}] ${line}`),
   });
+  const subjects = subjectsOf(tracePath);
+  const onFault = (index: number) => {
+    for (const subject of subjects) {
+      subject.onFault?.(cluster.nodes[index]!.nodeId, clock.wallTime());
+    }
+  };
   const loads = await Promise.all(
-    subjectsOf(tracePath).map(async ({ name, Callers }) => {
+    subjects.map(async ({ name, Callers }) => {
       await cluster.system.resolve(`system/entities/${name}`, { timeoutMs: 60_000 });
       return {
         name,
@@ -95,7 +101,9 @@ await runTool(async (args) => {
   const over = AbortSignal.timeout(1_000 * seconds);
   for (const callers of all) callers.start(cluster.system, clock, 40);
   await Promise.all([
-    rolling ? restartInTurn(cluster, over) : strike(cluster, new Draws(seed, "faults"), over),
+    rolling
+      ? restartInTurn(cluster, over)
+      : strike(cluster, new Draws(seed, "faults"), over, onFault),
     rolling ||
     nats?.rollFaults(over, ({ kind, server }) => console.log(`${kind} NATS server ${server}`)),
     rolling || postgres?.rollFaults(over, console.log),
@@ -103,6 +111,7 @@ await runTool(async (args) => {
   await Promise.all(all.map((callers) => callers.stop(cluster.system)));
   const isAnswered = all.every(({ calls }) => calls.some(({ answer }) => answer));
   const failures = rolling ? all.flatMap(({ failures }) => failures) : [];
+  for (const { index } of cluster.nodes) onFault(index); // all are killed now
   const violations = [
     ...await checkAfterCrash(cluster, all),
     ...failures.map(({ id, method, error }) => `${id} (${method}) failed: ${error}`),
@@ -121,12 +130,18 @@ async function restartInTurn(cluster: ProcessCluster, over: AbortSignal): Promis
   }
 }
 
-async function strike(cluster: ProcessCluster, draws: Draws, over: AbortSignal): Promise<void> {
+async function strike(
+  cluster: ProcessCluster,
+  draws: Draws,
+  over: AbortSignal,
+  onFault: (index: number) => void,
+): Promise<void> {
   for (let turn = 0; !over.aborted; turn++) {
     await sleep(clock, draws.int(500, 3_000));
     const { index } = draws.pick(cluster.nodes);
     const isFreeze = turn % 8 === 2;
     console.log(`${isFreeze ? "freeze" : "kill -9"} node ${index}`);
+    onFault(index);
     await (isFreeze ? cluster.freeze(index) : cluster.kill(index));
     await sleep(clock, isFreeze ? FREEZE_MS : draws.int(0, 1_000));
     await (isFreeze ? cluster.thaw(index) : cluster.restart(index));

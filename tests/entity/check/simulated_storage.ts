@@ -26,6 +26,8 @@ export class SimulatedStorage {
   readonly writes: { key: string; entries: readonly string[] }[] = [];
   /** Whether some requests, and some of their answers, are lost. */
   isFlaky = false;
+  /** Until this wall time, all requests and answers are lost. Each fails after the delay. */
+  outage = { until: 0, delayMs: 0 };
   readonly #records = new MemoryStorage();
   readonly #draws: Draws;
   readonly #tamper: Tamper | undefined;
@@ -47,6 +49,10 @@ export class SimulatedStorage {
     const records = this.#records;
     const travel = async () => {
       await sleep(clock, this.#draws.int(0, this.#maxDelayMs));
+      if (clock.wallTime() < this.outage.until) {
+        await sleep(clock, this.outage.delayMs);
+        throw new Error("connection refused");
+      }
       if (this.isFlaky && this.#draws.int(1, 10) === 1) throw new Error("connection reset");
     };
     const request = <R>(serve: () => R) => travel().then(serve).finally(travel);

@@ -14,6 +14,10 @@ import { LedgerCallers } from "./ledger_callers.ts";
 export interface Subject {
   readonly name: string;
   readonly Callers: new (draws: Draws, keys: number, deadlineMs?: number) => Callers;
+  /** Whether its simulation also has times in which no node reaches the storage. */
+  readonly hasOutages?: boolean;
+  /** Called before a node is killed, stopped, frozen or cut off, with the wall time. */
+  onFault?(nodeId: string, at: number): void;
   declare(options: Pick<pul.EntityOptions, "backend" | "idleMs" | "maxAwake" | "system">): void;
 }
 

@@ -1,10 +1,12 @@
 /** The checker finds faults that are planted in the runtime of workflows, and in its storage. */
 
 import { Agenda } from "../../../lib/workflow/run/agenda.ts";
-import { Execution } from "../../../lib/workflow/run/execution.ts";
-import { History } from "../../../lib/workflow/run/history.ts";
-import { Journal } from "../../../lib/workflow/run/journal.ts";
-import type { JournalRecord } from "../../../lib/workflow/run/journal_records.ts";
+import { Attempt } from "../../../lib/workflow/attempt/attempt.ts";
+import { Reporter } from "../../../lib/workflow/attempt/reporter.ts";
+import { OpenAttempts } from "../../../lib/workflow/run/open_attempts.ts";
+import { History } from "../../../lib/workflow/journal/history.ts";
+import { Journal } from "../../../lib/workflow/journal/journal.ts";
+import type { JournalRecord } from "../../../lib/workflow/journal/journal_records.ts";
 import { RunKeeper } from "../../../lib/workflow/run/run_keeper.ts";
 import { find, replaced } from "../../entity/check/planting.ts";
 import type { Tamper } from "../../entity/check/simulated_storage.ts";
@@ -24,12 +26,30 @@ const PLANTED_IN_RUNTIME: Readonly<Record<string, readonly [promise: RegExp, () 
   ],
   "a step that begins before its attempt is stored": [
     /^every attempt is stored|^every execution/,
-    () =>
-      replaced(Execution.prototype, "afterWrite", function (this: Execution, callback) {
-        queueMicrotask(callback);
-        this.wake();
-      }),
+    () => {
+      const { begin } = OpenAttempts.prototype;
+      return replaced(OpenAttempts.prototype, "begin", function (this: OpenAttempts, ...plan) {
+        const attempt = begin.apply(this, plan);
+        queueMicrotask(() => attempt.onReceipt({ kind: "running", ...attempt.report().since }));
+        return attempt;
+      });
+    },
   ],
+  "an attempt that stays silent when its instance has ended": [
+    /^no attempt is lost/,
+    () => replaced(Reporter, "start", () => {}),
+  ],
+  "a replay that overlooks the running attempt of a step": [
+    /^no step begins while/,
+    () => replaced(OpenAttempts.prototype, "has", () => false),
+  ],
+  "a report that repeats the items whose receipt was lost": [/^the output of a step/, () => {
+    const { report } = Attempt.prototype;
+    return replaced(Attempt.prototype, "report", function (this: Attempt) {
+      const { since, ...rest } = report.call(this);
+      return { ...rest, since: { ...since, outputLength: Infinity } };
+    });
+  }],
   "a replay that settles in the order of asking": [/^every execution|^a stored step has/, () => {
     const { add } = Agenda.prototype;
     return replaced(Agenda.prototype, "add", function (this: Agenda<object>, rank, item) {

@@ -12,10 +12,14 @@ export type Note =
       readonly step: string;
       readonly stepId: string;
       readonly token: string;
+      readonly nodeId: string;
       /** All outcomes that the workflow had got when it asked for this step. */
       readonly trail: readonly string[];
     }
-    | { readonly kind: "ended"; readonly token: string }
+    /** The function has returned, has thrown, or its signal has aborted. */
+    | { readonly kind: "ended" | "threw" | "aborted"; readonly token: string }
+    /** A node is killed, stopped, frozen or cut off. Such a note is for all runs. */
+    | { readonly kind: "fault"; readonly nodeId: string; readonly at: number }
   );
 
 /** The notes of all nodes, in one order. */

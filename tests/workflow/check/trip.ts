@@ -7,6 +7,7 @@ import type { Trace } from "./trace.ts";
 
 export const LEGS = [
   "step",
+  "think",
   "parallel",
   "race",
   "rest",
@@ -68,6 +69,12 @@ export class Trip {
 
   step(): Promise<void> {
     return this.#noted(this.#step("step"));
+  }
+
+  /** Long enough to meet a move or an outage, and to outlast a lease. */
+  think(): Promise<void> {
+    const work = () => sleep(this.#world.clock, randomInteger(this.#world.random, 6_000));
+    return this.#noted(this.#step("think", work));
   }
 
   /** The trail gets the order in which they end, and which of them asks for a second step first. */
@@ -150,9 +157,19 @@ export class Trip {
     const [{ trace, random }, step, trail] = [this.#world, `${name}#${count}`, [...this.#trail]];
     return this.#run.step(name, async (context) => {
       const token = randomId(random).slice(-10);
-      trace.add({ kind: "began", ...this.#ids, step, stepId: context.stepId, token, trail });
-      await work(token, context);
-      trace.add({ kind: "ended", ...this.#ids, token });
+      const { stepId, signal } = context;
+      const { nodeId } = pul.context();
+      const note = (kind: "ended" | "threw" | "aborted") =>
+        trace.add({ kind, ...this.#ids, token });
+      trace.add({ kind: "began", ...this.#ids, step, stepId, token, nodeId, trail });
+      signal.addEventListener("abort", () => note("aborted"));
+      try {
+        await work(token, context);
+      } catch (error) {
+        note("threw");
+        throw error;
+      }
+      note("ended");
       return `${step}=${token}`;
     }, options);
   }

@@ -72,9 +72,10 @@ export abstract class TripCallers extends Callers<Method, Sight> {
       const { state = "not-started" } = (stored?.state ?? {}) as { state?: pul.RunState };
       return { run, state, isPaused: stored?.timers.some(({ failures }) => failures > 0) };
     }));
-    const notes = Map.groupBy(this.trace.read(), ({ run }) => run);
+    const trace = this.trace.read();
     const broken = await Promise.all(found.map(async ({ run, state, isPaused }) => {
-      const all = await this.#judge(system, run, state, notes.get(run.id) ?? []);
+      const notes = trace.filter((note) => note.kind === "fault" || note.run === run.id);
+      const all = await this.#judge(system, run, state, notes);
       if (all.length === 0) this.#passed.set(run, state);
       return all.map((violation) =>
         `${violation} (run ${run.id}${isPaused ? ` ${IN_BACKOFF}` : ""})`

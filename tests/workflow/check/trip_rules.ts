@@ -37,6 +37,7 @@ export type Call = AnyCall<Method, Sight>;
 /** All that is known about a run that has ended. */
 export interface Story {
   readonly calls: readonly { readonly call: Call; readonly sight: Sight }[];
+  /** Those of the run, and the faults. */
   readonly notes: readonly Note[];
   /** As they were read in the end. */
   readonly status: pul.RunStatus;
@@ -53,6 +54,8 @@ const RULES: Readonly<Record<string, (story: Story) => Iterable<string>>> = {
   "a stored step has run to its end": unfinishedSteps,
   "a stored step never runs again": repeatedSteps,
   "every attempt is stored before it runs": unknownAttempts,
+  "no attempt is lost while its node lives and is not cut off": lostAttempts,
+  "no step begins while another attempt of it lives": overlappingAttempts,
   "all readers get the same result": otherResults,
   "all readers get the same output": otherOutputs,
   "the output of a step is that of its stored attempt": strayItems,
@@ -119,6 +122,37 @@ function* unknownAttempts(story: Story): Iterable<string> {
       yield `${step} ran ${notes.length} times, and ${length} are stored`;
     }
     if (notes.some(({ stepId }) => stepId !== notes[0]!.stepId)) yield `${step} has two ids`;
+  }
+}
+
+function* lostAttempts({ notes, status }: Story): Iterable<string> {
+  for (const { step, history } of status.steps) {
+    for (const { state, nodeId, endedAt = Infinity } of history) {
+      const hadFault = notes.some((note) =>
+        note.kind === "fault" && note.nodeId === nodeId && note.at <= endedAt
+      );
+      if (state === "lost" && !hadFault) yield `${step} on node ${nodeId}`;
+    }
+  }
+}
+
+/** The earlier attempt may have been aborted, or the node of either may have had a fault. */
+function* overlappingAttempts(story: Story): Iterable<string> {
+  const living = new Map<string, Note & { kind: "began" }>();
+  const faulty = new Set<string>();
+  // The end of a run aborts its attempts, and a retry does not wait until their nodes know.
+  const isRetried = story.calls.some(({ call }) => mayHaveRetried(story, call));
+  const isAbortedLater = (token: string) =>
+    isRetried && story.notes.some((note) => note.kind === "aborted" && note.token === token);
+  for (const note of story.notes) {
+    if (note.kind === "fault") faulty.add(note.nodeId);
+    else if (note.kind === "began") {
+      for (const { step, nodeId, token } of living.values()) {
+        if (step !== note.step || faulty.has(nodeId) || faulty.has(note.nodeId)) continue;
+        if (!isAbortedLater(token)) yield `${step} as ${note.token} beside ${token}`;
+      }
+      living.set(note.token, note);
+    } else if (note.kind !== "execution") living.delete(note.token);
   }
 }
 

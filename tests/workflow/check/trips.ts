@@ -16,6 +16,8 @@ export function trips(trace: Trace): Subject {
     Callers: class extends TripCallers {
       readonly trace = trace;
     },
+    hasOutages: true,
+    onFault: (nodeId, at) => trace.add({ kind: "fault", run: "", execution: "", nodeId, at }),
     declare(options) {
       const { clock, random } = options.system
         ? hostOf(options.system)

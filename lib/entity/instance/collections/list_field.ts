@@ -83,6 +83,12 @@ export class ListField<T> implements StoredList<T> {
     }
   }
 
+  /** The first items of a range, as many as fit into a page. */
+  async page(from: number, to: number): Promise<T[]> {
+    const { items } = await this.#page(from, to);
+    return items.map((bytes) => this.#field.decode(bytes));
+  }
+
   follow(from = 0): AsyncIterableIterator<T> {
     return this.#follow(checkArgument("from", from, integer(0)));
   }

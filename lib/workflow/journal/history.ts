@@ -19,9 +19,14 @@ export interface Entry {
   readonly startedAt: number;
   /** The index of its first record. */
   readonly begunIndex: number;
-  /** The attempts that count, and how many of them have died with their process. */
+  /** The attempts that count. */
   attempts: number;
+  /** The attempts that have died with their process, whether they count or not. */
   deaths: number;
+  /** As in the record of its last attempt. */
+  token: number | undefined;
+  group: number | undefined;
+  isHeldBack: boolean;
   history: AttemptStatus[];
   /** `undefined` for a step that is not between attempts, and for a wait after `retry`. */
   dueAt: number | undefined;
@@ -49,35 +54,30 @@ export class History {
   readonly eventIds: Set<string> = new Set();
   /** `"thrown"` once the workflow has got the error. */
   cancel: "asked" | "thrown" | undefined = undefined;
-  #lastBegunStep: Entry | undefined = undefined;
+  /** The time and the index of the cancel's record. */
+  cancelled: { readonly at: number; readonly index: number } | undefined = undefined;
+  /** Set from a retry until the first attempt after it. */
+  retry: "usual" | "forced" | undefined = undefined;
+  /** How often each step was forgotten. */
+  readonly generations: Map<string, number> = new Map();
 
   apply(record: JournalRecord): void {
     if ("step" in record) this.#applyToEntry(this.#entryFor(record), record);
     else if (record.kind === "start") this.start = record;
     else if (record.kind === "event") this.#receive({ ...record, index: this.length });
-    else if (record.kind === "cancel") this.cancel ??= "asked";
+    else if (record.kind === "cancel") this.#cancel(record);
     else if (record.kind === "end") this.#end(record);
-    else this.#retry();
+    else this.#retry(record);
     this.length++;
   }
 
-  /** A step that has begun after the failure of another one, and so may have undone earlier work. */
-  begunAfter(failed: string | undefined): string | undefined {
-    const index = this.entries.get(failed ?? "")?.end?.index;
-    const last = this.#lastBegunStep;
-    return index !== undefined && last !== undefined && last.begunIndex > index
-      ? last.step
-      : undefined;
-  }
-
-  /** The step that has failed last. */
-  get lastFailure(): string | undefined {
-    let last: Entry | undefined;
-    for (const entry of this.entries.values()) {
-      const isFailed = entry.kind === "step" && entry.end?.kind === "failed";
-      if (isFailed && (entry.end?.index ?? 0) > (last?.end?.index ?? -1)) last = entry;
-    }
-    return last?.step;
+  /** The steps that have begun after the failure of another one, and so may have undone earlier work. */
+  stepsBegunAfter(failed: string): string[] {
+    const index = this.entries.get(failed)?.end?.index ?? Infinity;
+    const later = this.entries.values().filter((one) =>
+      one.kind === "step" && one.begunIndex > index
+    );
+    return [...later.map(({ step }) => step)];
   }
 
   /** The names of the open waits. */
@@ -101,6 +101,7 @@ export class History {
       state: ended?.kind === "aborted" ? "cancelled" : ended?.kind ?? open,
       attempts,
       ...(error && { error: error.message }),
+      ...(entry.isHeldBack && !ended && { isHeldBack: true }),
       startedAt,
       ...(ended ? { endedAt: ended.at } : dueAt !== undefined && dueAt < Infinity && { dueAt }),
       history,
@@ -117,6 +118,9 @@ export class History {
       begunIndex: this.length,
       attempts: 0,
       deaths: 0,
+      token: undefined,
+      group: undefined,
+      isHeldBack: false,
       history: [],
       dueAt: undefined,
       hasOutput: false,
@@ -126,13 +130,13 @@ export class History {
       end: undefined,
     };
     this.entries.set(step, entry);
-    if (entry.kind === "step") this.#lastBegunStep = entry;
     return entry;
   }
 
   #applyToEntry(entry: Entry, record: StepRecord & { at: number }): void {
     const { at } = record;
     entry.isSkipped = record.kind === "skipped";
+    entry.isHeldBack = record.kind === "held";
     switch (record.kind) {
       case "sleep":
       case "wait":
@@ -142,10 +146,22 @@ export class History {
         const attempt = { state: "running", nodeId: record.nodeId, startedAt: at } as const;
         entry.history = [...entry.history.slice(1 - SHOWN_ATTEMPTS), attempt];
         entry.attempts++;
+        entry.token = record.token;
+        entry.group = record.group;
+        this.retry = undefined;
         entry.hasOutput = false;
         entry.dueAt = undefined;
         return;
       }
+      case "held":
+        return;
+      case "joined":
+        entry.group = undefined;
+        return;
+      case "forgotten":
+        this.entries.delete(entry.step);
+        this.generations.set(entry.step, (this.generations.get(entry.step) ?? 0) + 1);
+        return;
       case "emitted":
         entry.hasOutput = true;
         return;
@@ -155,6 +171,7 @@ export class History {
         return endAttempt(entry, "failed", at, record.error);
       case "lost":
         entry.deaths++;
+        if (record.isShared) entry.attempts--;
         return endAttempt(entry, "lost", at);
       case "skipped":
       case "interrupted":
@@ -169,6 +186,7 @@ export class History {
       case "aborted":
       case "cancelled":
         if (record.kind === "cancelled") this.cancel = "thrown";
+        if (record.isVoided) entry.hasOutput = false;
         entry.error = record.error;
         entry.end = { kind: record.kind, at, index: this.length };
         if (record.kind === "failed") return endAttempt(entry, "failed", at, record.error);
@@ -193,23 +211,32 @@ export class History {
     return events?.shift()?.value;
   }
 
+  #cancel({ at }: RecordOf<"cancel">): void {
+    this.cancel ??= "asked";
+    this.cancelled ??= { at, index: this.length };
+  }
+
   #end(record: RecordOf<"end">): void {
     this.end = record;
     for (const entry of this.entries.values()) endAttempt(entry, "interrupted", record.at);
   }
 
   /** Reopens the failed step, the steps that failed beside it, and the waits aborted after it. */
-  #retry(): void {
+  #retry({ isForced }: RecordOf<"retry">): void {
     const culprit = this.end?.culprit;
     const failedIndex = this.entries.get(culprit ?? "")?.end?.index ?? Infinity;
+    const lastStep = [...this.entries.values()].findLast(({ kind }) => kind === "step");
+    const lastBegunIndex = lastStep?.begunIndex ?? -1;
     this.end = undefined;
+    this.retry = isForced ? "forced" : "usual";
     for (const entry of this.entries.values()) {
       const { step, kind, end } = entry;
       if (end?.kind === "aborted" && end.index > failedIndex) {
         entry.end = undefined;
         entry.error = undefined;
       }
-      const isBeside = culprit !== undefined && end?.kind === "failed" && !this.begunAfter(step);
+      const isBeside = culprit !== undefined && end?.kind === "failed" &&
+        end.index >= lastBegunIndex;
       if (step !== culprit && (kind !== "step" || (end !== undefined && !isBeside))) continue;
       entry.attempts = 0;
       entry.deaths = 0;

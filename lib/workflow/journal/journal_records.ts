@@ -1,11 +1,14 @@
 /**
  * What is stored for a run. Both lists only grow, and every prefix of them is a valid run.
  *
- * These shapes are a stored format. Values and errors are encoded by themselves, so that one which
- * cannot be stored fails where it arises, and a replay gets the same copy as the first run.
+ * These shapes are a stored format. Version 0.2.0 ignores fields and records of steps that it does
+ * not know, and takes any unknown record of a run for a retry. A run that it would misread has the
+ * entity version 2, which it refuses.
  *
  * @module
  */
+
+import type { ErrorFields } from "./error_fields.ts";
 
 const NO_BYTES = new Uint8Array();
 
@@ -13,6 +16,7 @@ const NO_BYTES = new Uint8Array();
 export interface StoredError {
   readonly bytes: Uint8Array;
   readonly message: string;
+  readonly fields?: ErrorFields;
 }
 
 /** A record of the journal. `at` is the wall time, and `step` is such as `"add#3"`. */
@@ -49,22 +53,43 @@ export type RunRecord =
     /** The step whose failure `retry` takes back. */
     readonly culprit?: string | undefined;
   }
-  | { readonly kind: "retry" };
+  | { readonly kind: "retry"; readonly isForced?: true };
 
 /** What happens to one step, sleep or wait. */
 export type StepRecord =
   | { readonly kind: "sleep" | "wait"; readonly dueAt: number }
   /** Stored before the function runs, so that its death can be counted. */
-  | { readonly kind: "attempt"; readonly nodeId: string }
+  | {
+    readonly kind: "attempt";
+    readonly nodeId: string;
+    /** Unique on that node. Version 0.2.0 has not stored it. */
+    readonly token?: number;
+    /** For a suspect: how many run together at most. */
+    readonly group?: number;
+  }
+  /** A suspect waits for its turn. */
+  | { readonly kind: "held" }
+  /** Another suspect has joined the running attempt, which began alone. */
+  | { readonly kind: "joined" }
   /** The running attempt has output, which a later one has to declare void. */
   | { readonly kind: "emitted" }
   | { readonly kind: "backoff"; readonly error: StoredError; readonly dueAt: number }
-  | { readonly kind: "lost" | "interrupted" }
+  /** `isShared`: it died beside other suspects, so it does not count. */
+  | { readonly kind: "lost"; readonly isShared?: true }
+  | { readonly kind: "interrupted" }
   /** A replay has not asked for it, since the code has changed. */
   | { readonly kind: "skipped" }
+  /** A forced retry has dropped the step. Only in a run of version 2. */
+  | { readonly kind: "forgotten" }
   /** A wait has no value of its own: it takes the oldest event of its name. */
   | { readonly kind: "done"; readonly value?: Uint8Array }
-  | { readonly kind: "failed" | "aborted" | "cancelled"; readonly error: StoredError };
+  /** `isVoided`: the output has an event that takes its items back. */
+  | { readonly kind: "failed"; readonly error: StoredError; readonly isVoided?: true }
+  | {
+    readonly kind: "aborted" | "cancelled";
+    readonly error: StoredError;
+    readonly isVoided?: true;
+  };
 
 /** An event of the output. Its index is that of the list. */
 export type StoredOutput =

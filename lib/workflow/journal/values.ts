@@ -1,9 +1,8 @@
 /**
- * The history of a run that is in memory, with the records and the output that are not written yet.
+ * Encodes the arguments, results, events, items and errors of a run.
  *
- * A record counts here at once, so the workflow gets a result before it is durable. Nothing else
- * does: the next step begins, and readers see something, only after the write. The end of one step
- * and the begin of the next therefore share one commit.
+ * Each is encoded by itself. One that cannot be stored therefore fails where it arises, and a replay
+ * gets the same copy as the first run.
  *
  * @module
  */
@@ -11,38 +10,20 @@
 import type { ValueCodec } from "../../entity/workflow_support.ts";
 import { asError, isPulsingError, PulsingRuntimeError } from "../../errors.ts";
 import { fromErrorValue, toErrorRecord } from "../../wire/wire_error.ts";
-import type { Clock } from "../../world/clock.ts";
-import { History } from "./history.ts";
-import type {
-  JournalRecord,
-  RunRecord,
-  StepRecord,
-  StoredError,
-  StoredOutput,
-} from "./journal_records.ts";
+import { fieldsOf, withFields } from "./error_fields.ts";
+import type { StoredError } from "./journal_records.ts";
 
 /** Characters of an error's message that `status` shows. */
 const MAX_MESSAGE = 1_000;
 /** A message of the bus may take 1 MiB by default, and a run should work on every backend. */
 const MAX_VALUE_BYTES = 1_000_000;
 
-/** One run's records and values. */
-export class Journal {
-  readonly history: History = new History();
-  records: JournalRecord[] = [];
-  output: StoredOutput[] = [];
+/** Converts between values and the bytes in a journal. */
+export class Values {
   readonly #codec: ValueCodec;
-  readonly #clock: Clock;
 
-  constructor(codec: ValueCodec, clock: Clock) {
+  constructor(codec: ValueCodec) {
     this.#codec = codec;
-    this.#clock = clock;
-  }
-
-  add(record: RunRecord | StepRecord & { readonly step: string }): void {
-    const dated = { ...record, at: this.#clock.wallTime() };
-    this.records.push(dated);
-    this.history.apply(dated);
   }
 
   /**
@@ -66,21 +47,26 @@ export class Journal {
     );
   }
 
-  /** A copy that shares no memory with the record. */
+  /** Returns a copy that shares no memory with the record. */
   decode(bytes: Uint8Array | undefined): unknown {
     return bytes && this.#codec.decode(bytes.slice());
   }
 
-  /** An error that cannot be stored loses its cause and its details. */
+  /** Never throws. An error that cannot be stored loses its cause and its details. */
   encodeError(thrown: unknown): StoredError {
     const error = asError(thrown);
     const message = error.message.slice(0, MAX_MESSAGE);
+    const fields = fieldsOf(error);
     try {
-      return { bytes: this.encode(error, "the error"), message };
+      return { bytes: this.encode(error, "the error"), message, ...(fields && { fields }) };
     } catch {
       const without = { cause: undefined, details: undefined, errors: undefined };
       const plain = fromErrorValue({ ...toErrorRecord(error), ...without, message });
-      return { bytes: this.#codec.encode(plain), message };
+      return { bytes: this.#codec.encode(plain), message, ...(fields && { fields }) };
     }
+  }
+
+  decodeError({ bytes, fields }: StoredError): unknown {
+    return withFields(this.decode(bytes), fields);
   }
 }

@@ -4,17 +4,18 @@
  * @module
  */
 
-import { isPulsingError } from "../../errors.ts";
+import { isPulsingError } from "../errors.ts";
 import {
   abortSignal,
   anything,
+  boolean,
   checkOption,
   duration,
   type OptionTable,
   range,
   readOptionBag,
   withDefault,
-} from "../../options.ts";
+} from "../options.ts";
 import {
   ATTEMPTS,
   backoffRangeOf,
@@ -22,8 +23,9 @@ import {
   MAX_DELAY_MS,
   RETRY_OPTIONS,
   retryDelay,
-} from "../../service/retry_policy.ts";
-import type { SleepOptions, StepContext, StepOptions, WaitForOptions } from "../workflow_types.ts";
+} from "../service/retry_policy.ts";
+import { finalErrors } from "./errors.ts";
+import type { SleepOptions, StepContext, StepOptions, WaitForOptions } from "./workflow_types.ts";
 
 const TIME = range("a Date, or milliseconds from 0 on", (ms) => ms >= 0 && ms <= 8.64e15);
 
@@ -33,7 +35,12 @@ const FORMS = {
   wait: "run.waitFor(name)",
 };
 
-const STEP = { attempts: ATTEMPTS, ...RETRY_OPTIONS } satisfies OptionTable<StepOptions>;
+const STEP = {
+  attempts: ATTEMPTS,
+  ...RETRY_OPTIONS,
+  cancellable: withDefault(boolean, true),
+  signal: abortSignal,
+} satisfies OptionTable<StepOptions>;
 const SLEEP = { afterMs: DELAY, at: anything, signal: abortSignal } satisfies OptionTable<
   SleepOptions
 >;
@@ -43,7 +50,8 @@ const WAIT = {
 } satisfies OptionTable<WaitForOptions>;
 
 /** The options of a step, with their defaults. */
-export interface StepTerms extends Required<Omit<StepOptions, "retryAfter">> {
+export interface StepTerms extends Required<Omit<StepOptions, "retryAfter" | "signal">> {
+  readonly signal: AbortSignal | undefined;
   readonly retryAfter: StepOptions["retryAfter"];
 }
 
@@ -69,8 +77,9 @@ export function stepTermsOf(
   if (typeof body !== "function") {
     throw new TypeError(`Cannot begin ${what}: expected a function, as in ${FORMS.step}`);
   }
-  const { attempts, timeoutMs, retryAfter, ...read } = readOptionBag(what, options, STEP);
-  return { attempts, timeoutMs, retryAfter, ...backoffRangeOf(what, read) };
+  const read = readOptionBag(what, options, STEP);
+  const { attempts, timeoutMs, retryAfter, cancellable, signal } = read;
+  return { attempts, timeoutMs, retryAfter, cancellable, signal, ...backoffRangeOf(what, read) };
 }
 
 /** @throws {TypeError | RangeError} The options name no time, two times, or an invalid one. */
@@ -107,7 +116,8 @@ export function delayAfter(
   onMistake: (error: unknown) => void,
 ): number | "never" {
   const { attempts, retryAfter } = terms;
-  if (step.attempt >= attempts || isPulsingError(error, "business")) return "never";
+  const isFinal = isPulsingError(error, "business") || finalErrors.has(Object(error));
+  if (isFinal || step.attempt >= attempts) return "never";
   return retryDelay("the step", terms, {
     attempt: step.attempt,
     retryAfter: () => retryAfter?.(error, step),

@@ -4,7 +4,15 @@
  * @module
  */
 
-type Mistake = "awaitOutside" | "notAwaited" | "notAsked" | "rivalWait" | "lateEmit" | "manySteps";
+type Mistake =
+  | "awaitOutside"
+  | "notAwaited"
+  | "notAsked"
+  | "rivalWait"
+  | "lateEmit"
+  | "manySteps"
+  | "cancelIgnored"
+  | "untaken";
 
 /** The messages. The run and the step are fields of the entry. */
 export const WARNINGS: Readonly<Record<Mistake, string>> = {
@@ -18,4 +26,8 @@ export const WARNINGS: Readonly<Record<Mistake, string>> = {
   lateEmit: "output is lost because its step has ended: await the code that emits",
   manySteps: "a run has used half of the steps, sleeps and waits that it may have: let a long " +
     "loop start a new run and return",
+  cancelIgnored:
+    "a cancelled run asks again for what the cancel has aborted: check run.signal in " +
+    "its loop, or end it with cancel({ force: true })",
+  untaken: "a run has ended with events that no waitFor() has taken",
 };

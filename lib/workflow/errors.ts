@@ -4,8 +4,8 @@
  * @module
  */
 
-import { PulsingRuntimeError } from "../../errors.ts";
-import type { Entry } from "./history.ts";
+import { PulsingRuntimeError } from "../errors.ts";
+import type { Entry } from "./journal/history.ts";
 
 /** Steps, sleeps and waits of one run. A replay reads them all. */
 export const MAX_STEPS = 100_000;
@@ -13,6 +13,16 @@ export const MAX_STEPS = 100_000;
 export const MAX_EVENTS = 1_024;
 /** Characters of the name and of the id of an event. A run that is awake keeps every id. */
 export const MAX_EVENT_TEXT = 1_024;
+
+/** The errors that `result` has thrown for runs that have ended. To ask again would change nothing. */
+export const finalErrors: WeakSet<object> = new WeakSet();
+
+/** A rejection that does not end the process if nobody awaits it. */
+export function quietRejection(error: unknown): Promise<never> {
+  const rejected = Promise.reject(error);
+  rejected.catch(() => {});
+  return rejected;
+}
 
 /** Refuses a call that the state of its run does not allow. */
 export function wrongState(verb: string, label: string, why: string): Error {
@@ -31,12 +41,60 @@ export function ended(label: string): Error {
   });
 }
 
-/** Aborts the steps of an instance that ends before its run. */
-export function leftNode(label: string): Error {
+/** Aborts the steps of a run that is deleted. */
+export function deleted(label: string): Error {
+  return new PulsingRuntimeError(`Cannot finish the step: ${label} was deleted`, {
+    kind: "cancelled",
+  });
+}
+
+/** Aborts an attempt that its run no longer waits for. */
+export function givenUp(label: string): Error {
   return new PulsingRuntimeError(`Cannot finish the step here: ${label} has left this node`, {
     kind: "not-owner",
     retryable: true,
   });
+}
+
+/** Aborts the attempts that are still running when their share of a shutdown is over. */
+export function outOfShutdownTime(workflow: string): Error {
+  return new PulsingRuntimeError(
+    `Cannot finish the step here: workflow "${workflow}" has left this node, raise the limit ` +
+      '"shutdownTimeoutMs" for long steps',
+    { kind: "not-owner", retryable: true },
+  );
+}
+
+export function died(step: string): Error {
+  return new PulsingRuntimeError(
+    `Cannot finish step "${step}": its last attempt has died with its process`,
+    { kind: "node-lost" },
+  );
+}
+
+export function killsProcess(label: string, times: number): Error {
+  return new PulsingRuntimeError(
+    `Cannot continue ${label}: its code has killed its process ${times} times in a row, look for ` +
+      "a promise that rejects before it is awaited, then call retry()",
+    { kind: "node-lost" },
+  );
+}
+
+/** Refuses a retry. `why` names the step that stands in its way. */
+export function mayBeUndone(label: string, why: string): Error {
+  const advice = "it may have undone earlier steps, so check that and use retry({ force: true })";
+  return wrongState("retry", label, `${why}; ${advice}`);
+}
+
+export function needsUpgrade(verb: string, label: string): Error {
+  return new PulsingRuntimeError(
+    `Cannot ${verb} ${label} with "force": upgrade all its hosts to version 0.3.0 of this package`,
+    { kind: "unsupported" },
+  );
+}
+
+export function lateEmit(step: string): Error {
+  return new TypeError(`Cannot emit after step "${step}" has ended: await the code that emits`);
 }
 
 export function insideStep(kind: Entry["kind"], name: string, outer: string): Error {

@@ -1,0 +1,266 @@
+/**
+ * One call of a step's function. It belongs to its node, and outlives the instance that began it.
+ *
+ * An attempt keeps its items and its outcome until a receipt says that they are stored. It hands them
+ * to the instance that began it while that exists, and after that to a {@link Reporter}.
+ *
+ * @module
+ */
+
+import { runAcrossTurns } from "../../actor/current_call.ts";
+import type { EntityInstance, SideEnvelope } from "../../entity/workflow_support.ts";
+import { PulsingTimeoutError } from "../../errors.ts";
+import type { ObservedWork, RunningWork, ServiceHost } from "../../system/services/service_host.ts";
+import type { Timer } from "../../world/clock.ts";
+import { randomFraction } from "../../world/random.ts";
+import { givenUp, lateEmit, quietRejection } from "../errors.ts";
+import { nameOf } from "../journal/history.ts";
+import type { Values } from "../journal/values.ts";
+import { delayAfter, type StepTerms } from "../step_terms.ts";
+import { WARNINGS } from "../warnings.ts";
+import type { StepContext } from "../workflow_types.ts";
+import type { AttemptId, AttemptOutcome, Receipt, Report } from "./reports.ts";
+import { UnstoredItems } from "./unstored_items.ts";
+
+/** What an attempt needs of its run. All of it stays usable when the instance has ended. */
+export interface AttemptRun {
+  readonly services: ServiceHost;
+  readonly entity: EntityInstance;
+  readonly workflow: string;
+  /** Such as `run "7" of workflow "refund"`. */
+  readonly label: string;
+  readonly values: Values;
+}
+
+/** What a workflow has passed to `run.step`. */
+export interface StepCode {
+  readonly body: (step: StepContext) => unknown;
+  readonly terms: StepTerms;
+  /** Runs code with the `AsyncLocalStorage` values of that call. */
+  readonly inScopes: <R>(body: () => R) => R;
+}
+
+/** What the run has decided about an attempt. */
+export interface AttemptPlan extends Pick<StepContext, "stepId" | "attempt" | "isRepeat"> {
+  readonly id: AttemptId;
+  readonly code: StepCode;
+  readonly outputLength: number;
+  /** Those of the call that has started the run. The user is JSON. */
+  readonly user: string | undefined;
+  readonly traceparent: string | undefined;
+}
+
+/** Takes what an attempt does, and answers with {@link Attempt.onReceipt}. */
+export interface AttemptListener {
+  onItem(item: Uint8Array): void;
+  onOutcome(outcome: AttemptOutcome): void;
+}
+
+/** Once it has an outcome, its code may go on but has no effect. */
+export class Attempt {
+  readonly run: AttemptRun;
+  readonly id: AttemptId;
+  readonly envelope: SideEnvelope;
+  listener: AttemptListener;
+  readonly #plan: AttemptPlan;
+  readonly #context: StepContext;
+  readonly #items: UnstoredItems;
+  #outcome: AttemptOutcome | undefined = undefined;
+  /** On the clock of the node; `undefined` until the function is called. */
+  #beganAt: number | undefined = undefined;
+  #timeout: Timer | undefined = undefined;
+  #work: ObservedWork | undefined = undefined;
+  /** `undefined` once it is closed. */
+  #onClosed: (() => void)[] | undefined = [];
+
+  constructor(run: AttemptRun, plan: AttemptPlan, listener: AttemptListener) {
+    const { id, stepId, attempt, isRepeat } = plan;
+    const envelope = run.entity.sideEnvelope(id.step, this, plan.user);
+    this.run = run;
+    this.id = id;
+    this.envelope = envelope;
+    this.listener = listener;
+    this.#plan = plan;
+    this.#items = new UnstoredItems(plan.outputLength);
+    this.#context = {
+      stepId,
+      attempt,
+      isRepeat,
+      get signal() {
+        return envelope.signal; // made on first use
+      },
+      emit: (value) => this.#emit(value),
+    };
+  }
+
+  /** Whether its run needs nothing more from it. */
+  get isClosed(): boolean {
+    return this.#onClosed === undefined;
+  }
+
+  /** Whether it has items or an outcome for which it has no receipt. */
+  get hasNews(): boolean {
+    return this.#items.length > 0 || this.#outcome !== undefined;
+  }
+
+  whenClosed(callback: () => void): void {
+    if (this.#onClosed === undefined) callback();
+    else this.#onClosed.push(callback);
+  }
+
+  /** The next report. */
+  report(): Report {
+    const items = this.#items.nextBatch();
+    const outcome = items.length === this.#items.length ? this.#outcome : undefined;
+    return { id: this.id, since: this.#items.stored, items, outcome };
+  }
+
+  /** The first receipt calls the function, since the attempt must be stored before it runs. */
+  onReceipt(receipt: Receipt): void {
+    if (receipt.kind === "over") return this.#close(receipt.reason);
+    this.#items.onStored(receipt);
+    if (this.#beganAt === undefined && this.#outcome === undefined) void this.#call();
+  }
+
+  /** Aborts the function so that the attempt does not count, unless the run has recorded another end. */
+  interrupt(reason: unknown): void {
+    if (this.#outcome !== undefined) return;
+    this.#finish({ kind: "interrupted" });
+    this.#abort(reason);
+  }
+
+  /** Ends the step with a mistake in its code, which no further attempt would fix. */
+  refuse(error: unknown): void {
+    if (this.#outcome !== undefined) return;
+    this.run.entity.warn("a step has failed", { step: this.id.step, error });
+    this.#finish({ kind: "failed", error: this.run.values.encodeError(error) });
+    this.#abort(error);
+  }
+
+  /** Fails the step because what it has to report is too large for the storage or for a message. */
+  refuseReport(error: unknown): void {
+    this.#items.clear();
+    this.#outcome = undefined;
+    this.refuse(error);
+  }
+
+  /** Its entry in the list of what runs on the node. */
+  describe(): RunningWork {
+    const { envelope } = this;
+    return {
+      kind: "step",
+      actor: envelope.cell?.label ?? this.run.label,
+      method: nameOf(this.id.step),
+      beganAt: this.#beganAt ?? 0,
+      envelope,
+      detail: `attempt ${this.#plan.attempt}`,
+      isCancelled: false,
+      cancel: (error) => this.#fail(error),
+    };
+  }
+
+  async #call(): Promise<void> {
+    const { services: { clock, running, node: { loop } }, values } = this.run;
+    const { body, inScopes, terms: { timeoutMs } } = this.#plan.code;
+    const { envelope, id: { step } } = this;
+    this.#beganAt = clock.now();
+    if (timeoutMs < Infinity) {
+      const late = () => this.#fail(new PulsingTimeoutError(step, timeoutMs));
+      this.#timeout = clock.setTimer(late, timeoutMs);
+    }
+    const work = this.#observe();
+    this.#work = work;
+    const call = () => loop.run(envelope, () => runAcrossTurns(envelope, body, this.#context));
+    running.add(this);
+    let result: unknown;
+    try {
+      result = await inScopes(work === undefined ? call : () => work.run(call));
+    } catch (error) {
+      return this.#fail(error);
+    } finally {
+      if (!loop.isResting) loop.resumed(envelope);
+    }
+    if (this.#outcome !== undefined) return;
+    try {
+      this.#finish({ kind: "done", value: values.encode(result, `the result of step "${step}"`) });
+    } catch (error) {
+      return this.refuse(error);
+    }
+    work?.end();
+  }
+
+  #fail(error: unknown): void {
+    if (this.#outcome !== undefined) return;
+    const { services: { clock, random, draining }, entity, values } = this.run;
+    if (draining.aborted && Object(error).kind === "shutdown") return this.interrupt(error);
+    const fields = { step: this.id.step, attempt: this.#plan.attempt };
+    const delayMs = delayAfter(
+      this.#plan.code.terms,
+      { error, step: this.#context, chance: randomFraction(random) },
+      (error) => entity.warn('"retryAfter" of a step has failed', { ...fields, error }),
+    );
+    if (Object(error).kind !== "business") entity.warn("a step has failed", { ...fields, error });
+    const stored = values.encodeError(error);
+    if (delayMs === "never") this.#finish({ kind: "failed", error: stored });
+    else this.#finish({ kind: "backoff", error: stored, dueAt: clock.wallTime() + delayMs });
+    this.#abort(error);
+  }
+
+  #emit(value: unknown): Promise<void> {
+    const { envelope, id: { step }, run: { values, entity } } = this;
+    if (this.#outcome !== undefined) {
+      if (!envelope.isCancelled) entity.warn(WARNINGS.lateEmit, { step });
+      return quietRejection(envelope.reason ?? lateEmit(step));
+    }
+    try {
+      const item = values.encode(value, `what step "${step}" emits`);
+      const room = this.#items.add(item);
+      this.listener.onItem(item);
+      return room;
+    } catch (error) {
+      this.refuse(error);
+      return quietRejection(error);
+    }
+  }
+
+  #finish(outcome: AttemptOutcome): void {
+    this.#outcome = outcome;
+    this.run.services.running.delete(this);
+    this.#timeout?.cancel();
+    this.#items.release();
+    this.envelope.done();
+    this.listener.onOutcome(outcome);
+  }
+
+  /** Comes after the outcome, so that the listeners of the signal cannot emit. */
+  #abort(reason: unknown): void {
+    this.#work?.end(reason);
+    this.envelope.cancel(reason);
+  }
+
+  #close(reason: unknown): void {
+    const callbacks = this.#onClosed ?? [];
+    this.#onClosed = undefined;
+    if (this.#outcome === undefined) this.interrupt(reason ?? givenUp(this.run.label));
+    this.#items.clear();
+    for (const callback of callbacks) callback();
+  }
+
+  /** Begins the span of the attempt; `undefined` while nothing is measured. */
+  #observe(): ObservedWork | undefined {
+    const { workflow, services, entity: { key } } = this.run;
+    return services.observer()?.begin({
+      kind: "step",
+      workflow,
+      name: nameOf(this.id.step),
+      traceparent: this.#plan.traceparent,
+      attributes: {
+        "pulsing.workflow.name": workflow,
+        "pulsing.workflow.run": typeof key === "string" ? key : JSON.stringify(key),
+        "pulsing.workflow.step": this.id.step,
+        "pulsing.workflow.attempt": this.#plan.attempt,
+        "pulsing.node.id": services.nodeId,
+      },
+    });
+  }
+}

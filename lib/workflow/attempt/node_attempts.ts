@@ -1,0 +1,59 @@
+/**
+ * The attempts of one node, which its shutdown waits for.
+ *
+ * @module
+ */
+
+import { SHUTDOWN_SHARE } from "../../service/retry_policy.ts";
+import type { ServiceHost } from "../../system/services/service_host.ts";
+import { endsWithin } from "../../world/clock.ts";
+import { outOfShutdownTime } from "../errors.ts";
+import type { Attempt } from "./attempt.ts";
+
+/** Has each attempt from its begin until its run has stored its end. */
+export class NodeAttempts {
+  readonly #services: ServiceHost;
+  readonly #all = new Set<Attempt>();
+  #lastToken: number;
+
+  constructor(services: ServiceHost) {
+    const { ended, random } = services;
+    this.#services = services;
+    this.#lastToken = random.next();
+    ended.addEventListener("abort", () => {
+      for (const attempt of this.#all) attempt.onReceipt({ kind: "over", reason: ended.reason });
+    });
+  }
+
+  get size(): number {
+    return this.#all.size;
+  }
+
+  nextToken(): number {
+    this.#lastToken++;
+    return this.#lastToken;
+  }
+
+  add(attempt: Attempt): void {
+    this.#all.add(attempt);
+    attempt.whenClosed(() => this.#all.delete(attempt));
+  }
+
+  /**
+   * Gives the attempts of a workflow their share of the shutdown time, and interrupts the rest.
+   *
+   * @returns Resolves when their runs have stored how they ended.
+   */
+  async finish(workflow: string): Promise<void> {
+    const { clock, limits } = this.#services;
+    const attempts = [...this.#all].filter(({ run }) => run.workflow === workflow);
+    if (attempts.length === 0) return;
+    const closed = Promise.all(
+      attempts.map((attempt) => new Promise<void>((resolve) => attempt.whenClosed(resolve))),
+    );
+    if (await endsWithin(clock, closed, SHUTDOWN_SHARE * limits.shutdownTimeoutMs)) return;
+    const reason = outOfShutdownTime(workflow);
+    for (const attempt of attempts) attempt.interrupt(reason);
+    await closed;
+  }
+}

@@ -1,0 +1,114 @@
+/**
+ * Connects an attempt with its run once the instance that began it has ended.
+ *
+ * It calls the run like any other caller, so it finds the run after a move or an outage. Reports carry
+ * the items and the outcome. Between them an open stream tells the run that the attempt is alive, and
+ * its end tells the attempt to ask again: the run may have moved, or given the attempt up.
+ *
+ * @module
+ */
+
+import { Envelope } from "../../actor/calls/envelope.ts";
+import { runAcrossTurns } from "../../actor/current_call.ts";
+import { isPulsingError } from "../../errors.ts";
+import { backoffMs } from "../../world/backoff.ts";
+import { sleep } from "../../world/clock.ts";
+import { inMicrotask } from "../../world/microtask.ts";
+import type { Attempt, AttemptListener } from "./attempt.ts";
+import { NodeAttempts } from "./node_attempts.ts";
+import type { ReportTarget } from "./reports.ts";
+
+/** The pause after the first report that fails. It doubles with each further one. */
+const FIRST_PAUSE_MS = 10;
+/** The longest pause. With more attempts on the node it grows, to about 1 000 tries a second. */
+const LONGEST_PAUSE_MS = 1_000;
+/** The shortest time between two streams, in case they keep ending at once. */
+const MIN_WATCH_MS = 250;
+
+/** Reports until a receipt closes the attempt, or the system ends. */
+export class Reporter implements AttemptListener {
+  readonly #attempt: Attempt;
+  readonly #run: ReportTarget;
+  readonly #closed = new AbortController();
+  #isWatching = false;
+  #wake: (() => void) | undefined = undefined;
+
+  /** Takes over as the listener of an attempt. */
+  static start(attempt: Attempt): void {
+    const reporter = new Reporter(attempt);
+    // It has the user of the run, but does not end when the attempt is aborted.
+    const sender = new Envelope(undefined, undefined);
+    sender.chain = attempt.envelope.chain;
+    attempt.listener = reporter;
+    runAcrossTurns(sender, inMicrotask, () => reporter.#reportAll());
+  }
+
+  constructor(attempt: Attempt) {
+    this.#attempt = attempt;
+    this.#run = attempt.run.entity.proxy<ReportTarget>({ signal: this.#closed.signal });
+    attempt.whenClosed(() => {
+      this.#closed.abort();
+      this.#wake?.();
+    });
+  }
+
+  onItem(): void {
+    this.#wake?.();
+  }
+
+  onOutcome(): void {
+    this.#wake?.();
+  }
+
+  async #reportAll(): Promise<void> {
+    const attempt = this.#attempt;
+    const { services } = attempt.run;
+    let failures = 0;
+    while (!attempt.isClosed) {
+      try {
+        attempt.onReceipt(await this.#run.report(attempt.report()));
+        failures = 0;
+        await this.#untilNews();
+      } catch (error) {
+        this.#onFailure(error);
+        const longestMs = Math.max(LONGEST_PAUSE_MS, services.service(NodeAttempts).size);
+        await this.#pause(backoffMs(FIRST_PAUSE_MS, longestMs, failures));
+        failures++;
+      }
+    }
+  }
+
+  /** Most failures pass, and the report is sent again. */
+  #onFailure(error: unknown): void {
+    // A node of version 0.2.0 has the run, and has given the attempt up.
+    if (isPulsingError(error, "method-not-found")) this.#attempt.onReceipt({ kind: "over" });
+    const isTooLarge = isPulsingError(error, "limit-exceeded") && !error.retryable;
+    if (isTooLarge && this.#attempt.hasNews) this.#attempt.refuseReport(error);
+  }
+
+  async #untilNews(): Promise<void> {
+    if (this.#attempt.isClosed) return;
+    if (!this.#isWatching) void this.#watch();
+    if (this.#attempt.hasNews) return;
+    await new Promise<void>((resolve) => {
+      this.#wake = resolve;
+    });
+  }
+
+  async #watch(): Promise<void> {
+    const { id, run: { services: { clock } } } = this.#attempt;
+    const beganAt = clock.now();
+    this.#isWatching = true;
+    try {
+      await Array.fromAsync(await this.#run.watchAttempt(id));
+    } catch { /* the next report finds out why */ }
+    await this.#pause(beganAt + MIN_WATCH_MS - clock.now());
+    this.#isWatching = false;
+    this.#wake?.();
+  }
+
+  /** Ends early when the attempt is closed. */
+  #pause(ms: number): Promise<void> {
+    return sleep(this.#attempt.run.services.clock, ms, this.#closed.signal).catch(() => {});
+  }
+}

@@ -1,0 +1,73 @@
+/**
+ * The output of one attempt that is not durable yet.
+ *
+ * @module
+ */
+
+import type { Progress } from "./reports.ts";
+
+/** With this many items, `emit` waits until some are stored. */
+const MAX_ITEMS = 1_024;
+/** With this many bytes, it does too. */
+const MAX_BYTES = 1_048_576;
+/** A report ends with the item that reaches this size. */
+const BATCH_BYTES = 262_144;
+
+/** Keeps the items until a receipt counts them. */
+export class UnstoredItems {
+  /** What the latest receipt has said. */
+  stored: Progress;
+  #items: Uint8Array[] = [];
+  #bytes = 0;
+  #room: PromiseWithResolvers<void> | undefined = undefined;
+
+  /** @param outputLength That of the run when the attempt begins. */
+  constructor(outputLength: number) {
+    this.stored = { itemCount: 0, outputLength };
+  }
+
+  get length(): number {
+    return this.#items.length;
+  }
+
+  /** Resolves when there is room for another item. */
+  add(item: Uint8Array): Promise<void> {
+    this.#items.push(item);
+    this.#bytes += item.length;
+    if (this.#items.length < MAX_ITEMS && this.#bytes < MAX_BYTES) return Promise.resolve();
+    this.#room ??= Promise.withResolvers();
+    return this.#room.promise;
+  }
+
+  /** The oldest items, as many as fit into a report. */
+  nextBatch(): Uint8Array[] {
+    const batch: Uint8Array[] = [];
+    let bytes = 0;
+    for (const item of this.#items) {
+      if (bytes >= BATCH_BYTES || batch.length === MAX_ITEMS) break;
+      batch.push(item);
+      bytes += item.length;
+    }
+    return batch;
+  }
+
+  /** Drops the items that are stored. Receipts may come out of order. */
+  onStored({ itemCount, outputLength }: Progress): void {
+    const count = itemCount - this.stored.itemCount;
+    if (count < 0) return;
+    this.stored = { itemCount, outputLength };
+    for (const item of this.#items.splice(0, count)) this.#bytes -= item.length;
+    if (count > 0) this.release();
+  }
+
+  /** Resolves the calls of `add` that wait for room. */
+  release(): void {
+    this.#room?.resolve();
+    this.#room = undefined;
+  }
+
+  clear(): void {
+    this.#items = [];
+    this.#bytes = 0;
+  }
+}

@@ -1,0 +1,116 @@
+/**
+ * The heartbeat of a run that is working, in its stored state.
+ *
+ * It has two uses. The run's stored timer is due when the lease ends, so the run continues if its node
+ * dies. And a process outside of the holder's cluster leaves the run alone until then.
+ *
+ * @module
+ */
+
+import { outsideCalls } from "../../actor/current_call.ts";
+import type { ServiceHost } from "../../system/services/service_host.ts";
+import type { Timer } from "../../world/clock.ts";
+
+/** The shortest time between two renewals. */
+const RENEW_MS = 1_500;
+/** That time grows with the leases of a node, so that it writes at most 500 renewals a second. */
+const RENEW_MS_PER_LEASE = 2;
+/** How late a renewal may be. */
+const SLACK_MS = 2_500;
+export const SHORTEST_LEASE_MS: number = RENEW_MS + SLACK_MS;
+
+/** A lease as it is stored. */
+export interface StoredLease {
+  readonly nodeId: string;
+  /** A wall time. */
+  readonly until: number;
+  /** How many replays in a row have begun, and were not seen to survive. */
+  readonly replays: number;
+}
+
+/** Counts the leases that one node holds. */
+class NodeLeases {
+  count = 0;
+}
+
+/** The lease of one run, as one instance sees it. */
+export class Lease {
+  /** What the next write stores. */
+  stored: StoredLease | undefined;
+  readonly #services: ServiceHost;
+  readonly #renew: () => Promise<void>;
+  /** Set while this instance holds the lease. */
+  #timer: Timer | undefined = undefined;
+
+  /** @param renew Writes the run. Never rejects. */
+  constructor(services: ServiceHost, stored: StoredLease | undefined, renew: () => Promise<void>) {
+    this.#services = services;
+    this.stored = stored;
+    this.#renew = renew;
+  }
+
+  /** Whether a process outside of this cluster holds it. One that has just died looks the same. */
+  get isForeign(): boolean {
+    const { stored } = this;
+    if (stored === undefined || stored.until <= this.#services.clock.wallTime()) return false;
+    return !isInCluster(this.#services, stored.nodeId);
+  }
+
+  /** How many replays in a row have died with their process. To be read before `hold`. */
+  get deadReplays(): number {
+    const { nodeId, clock } = this.#services;
+    const { stored } = this;
+    if (stored === undefined || stored.nodeId === nodeId) return 0;
+    return stored.until <= clock.wallTime() ? stored.replays : 0;
+  }
+
+  /** Takes the lease unless this instance has it, and renews it from now on. */
+  hold(): void {
+    if (this.#timer !== undefined) return;
+    this.#services.service(NodeLeases).count++;
+    this.#schedule(this.#extend(0));
+  }
+
+  /** Changes that count of a lease that is held. */
+  setReplays(replays: number): void {
+    if (this.#timer !== undefined && this.stored) this.stored = { ...this.stored, replays };
+  }
+
+  /** Stops renewing. The lease stays stored, for attempts that go on without this instance. */
+  abandon(): void {
+    if (this.#timer === undefined) return;
+    this.setReplays(0);
+    this.#services.service(NodeLeases).count--;
+    this.#timer.cancel();
+    this.#timer = undefined;
+  }
+
+  release(): void {
+    this.abandon();
+    this.stored = undefined;
+  }
+
+  /** @returns The time until the next renewal. */
+  #extend(replays: number): number {
+    const { nodeId, clock } = this.#services;
+    const { count } = this.#services.service(NodeLeases);
+    const renewMs = Math.max(RENEW_MS, RENEW_MS_PER_LEASE * count);
+    this.stored = { nodeId, until: clock.wallTime() + renewMs + SLACK_MS, replays };
+    return renewMs;
+  }
+
+  #schedule(delayMs: number): void {
+    const onDue = async () => {
+      const timer = this.#timer;
+      const renewMs = this.#extend(this.stored?.replays ?? 0);
+      await this.#renew();
+      if (this.#timer === timer) this.#schedule(renewMs);
+    };
+    this.#timer = outsideCalls(() => this.#services.clock.setTimer(onDue, delayMs));
+  }
+}
+
+/** Whether a node is this one, or a member of its cluster that is not known to be dead. */
+export function isInCluster(services: ServiceHost, nodeId: string): boolean {
+  return nodeId === services.nodeId || services.cluster.standing(nodeId) === "member";
+}

@@ -1,0 +1,314 @@
+/**
+ * A run whose journal is in memory: it decides whether the workflow runs here, and writes the journal.
+ *
+ * One stored timer brings a run back. For a run that waits, it is the next time of a sleep or a
+ * timeout. For one that works it is the end of its lease, which comes only if the instance is gone.
+ *
+ * @module
+ */
+
+import type { Envelope } from "../../actor/calls/envelope.ts";
+import { outsideCalls } from "../../actor/current_call.ts";
+import type { EntityInstance, SideWork } from "../../entity/workflow_support.ts";
+import type { ServiceHost } from "../../system/services/service_host.ts";
+import { afterMicrotasks } from "../../world/after_microtasks.ts";
+import { inMicrotask } from "../../world/microtask.ts";
+import type { AttemptRun } from "../attempt/attempt.ts";
+import { cancelled, ended, givenUp, killsProcess } from "../errors.ts";
+import type { Journal } from "../journal/journal.ts";
+import type { Values } from "../journal/values.ts";
+import { WARNINGS } from "../warnings.ts";
+import type { WorkflowDefinition } from "../workflow_types.ts";
+import { Execution } from "./execution.ts";
+import { Lease } from "./lease.ts";
+import { OpenAttempts } from "./open_attempts.ts";
+import { type Ending, endRun } from "./run_end.ts";
+import { type RunFields, TIMER } from "./run_fields.ts";
+import type { RunHome } from "./run_home.ts";
+import { Suspects } from "./suspects.ts";
+
+/** A run fails when this many of its replays in a row have died. All but the first ran alone. */
+const MAX_DEAD_REPLAYS = 3;
+/** How long steps may go on when their key moves while a node of version 0.2.0 hosts the workflow. */
+const OLD_MOVE_MS = 2_000;
+/** After this many writes in a row, the event loop gets a turn. A write to memory needs none. */
+const WRITES_IN_A_ROW = 8;
+
+/** What a loaded run needs of the keeper of its entity. */
+export interface RunOwner extends AttemptRun {
+  readonly definition: WorkflowDefinition;
+  readonly fields: RunFields;
+  /** The calls of `output` and `result` that are open. */
+  readonly readers: ReadonlySet<Envelope>;
+  /** The end of the run is being stored, so its journal is no longer needed. */
+  unload(): void;
+}
+
+/** It exists from the call that loads the journal until the end of the run or of the instance. */
+export class LoadedRun implements RunHome, SideWork {
+  readonly services: ServiceHost;
+  readonly entity: EntityInstance;
+  readonly definition: WorkflowDefinition;
+  readonly workflow: string;
+  readonly label: string;
+  readonly values: Values;
+  readonly journal: Journal;
+  readonly attempts: OpenAttempts;
+  readonly #owner: RunOwner;
+  readonly #lease: Lease;
+  #execution: Execution | undefined = undefined;
+  /** Set from the decision to replay until the replay has survived. */
+  #trial: { leaveSuspects?: () => void } | undefined = undefined;
+  #afterWrite: (() => void)[] = [];
+  #isWriteDue = false;
+  #writes = 0;
+  /** The time of the stored timer, if this instance has set it. */
+  #wakeAt: number | undefined = undefined;
+  #leaving: Promise<void> | undefined = undefined;
+  /** Lets a run that is leaving check again whether it can. */
+  #recheck: (() => void) | undefined = undefined;
+  #hasLeft = false;
+
+  constructor(owner: RunOwner, journal: Journal) {
+    const { lease } = owner.fields.state;
+    this.#owner = owner;
+    this.services = owner.services;
+    this.entity = owner.entity;
+    this.definition = owner.definition;
+    this.workflow = owner.workflow;
+    this.label = owner.label;
+    this.values = owner.values;
+    this.journal = journal;
+    this.attempts = new OpenAttempts(this, lease?.until ?? 0);
+    this.#lease = new Lease(owner.services, lease && { ...lease }, () => this.#renew());
+  }
+
+  get isBusy(): boolean {
+    return this.#leaving !== undefined || this.#isWorking || this.attempts.hasLocal;
+  }
+
+  get mayBegin(): boolean {
+    return this.#trial === undefined && !this.#hasLeft && this.#leaving === undefined &&
+      !this.services.draining.aborted;
+  }
+
+  /** In the call `start`: runs the workflow for the first time. */
+  begin(): void {
+    if (!this.entity.hasMoved) this.#execution = new Execution(this, "first");
+    this.#storeInCall();
+  }
+
+  /** In a call: lets the run act on what the call has added to the journal, and stores that. */
+  goOn(): void {
+    if (this.#execution !== undefined) this.#execution.wake();
+    else if (this.#shouldReplay) this.#prepareReplay();
+    this.#storeInCall();
+  }
+
+  /** In the call of the stored timer, which the entity removes afterwards. */
+  onTimer(): void {
+    this.#wakeAt = undefined;
+    this.goOn();
+  }
+
+  end(ending: Ending): void {
+    endRun(this, this.journal, ending);
+    this.#stopCode();
+    this.attempts.abortAll(() => ended(this.label));
+    void this.write();
+  }
+
+  onAttemptEnd(step: string): void {
+    this.#execution?.onAttemptEnd(step);
+  }
+
+  onReplayed(): void {
+    const { leaveSuspects } = this.#trial ?? {};
+    this.#trial = undefined;
+    this.#lease.setReplays(0);
+    if (leaveSuspects !== undefined) this.#afterWrite.push(leaveSuspects);
+  }
+
+  async countItems(step: string, from: number): Promise<number> {
+    const { emitted } = this.#owner.fields;
+    let count = 0;
+    for await (const page of this.entity.pages(emitted, from, emitted.length)) {
+      count += page.filter((event) => event.step === step).length;
+    }
+    return count;
+  }
+
+  writeSoon(): void {
+    if (this.#execution !== undefined) return this.#execution.wake(); // it writes when it is idle
+    if (this.#isWriteDue) return;
+    this.#isWriteDue = true;
+    const write = () => {
+      this.#isWriteDue = false;
+      void this.write();
+    };
+    inMicrotask(() => afterMicrotasks(write));
+  }
+
+  async write(): Promise<void> {
+    let callbacks: (() => void)[] = [];
+    try {
+      await this.entity.turn(this.journal.history.start?.user, () => {
+        callbacks = this.#afterWrite.splice(0);
+        const handOutReceipts = this.attempts.checkpoint();
+        if (handOutReceipts !== undefined) callbacks.push(handOutReceipts);
+        this.#store();
+      });
+    } catch (error) {
+      this.#fail(error);
+      return;
+    }
+    if (callbacks.length === 0) return;
+    const callBack = () => {
+      for (const callback of callbacks) callback();
+      this.#recheck?.();
+    };
+    this.#writes++;
+    if (this.#writes % WRITES_IN_A_ROW === 0) this.services.clock.defer(callBack);
+    else callBack();
+  }
+
+  /** Leaves the run to the next instance. Its attempts go on, and report to that one. */
+  finish(): Promise<void> | undefined {
+    this.#recheck?.();
+    if (this.isBusy) this.#leaving ??= outsideCalls(() => this.#leave());
+    else this.stop();
+    return this.#leaving;
+  }
+
+  stop(): void {
+    this.#hasLeft = true;
+    this.#stopCode();
+    this.attempts.detach();
+    this.#recheck?.();
+  }
+
+  /** Whether the run needs a lease: no timer and no event would bring its work back after a crash. */
+  get #isWorking(): boolean {
+    if (this.#execution === undefined) return this.#trial !== undefined;
+    return this.#execution.isActive || this.attempts.size > 0;
+  }
+
+  /** A process that cannot reach the holder of the lease only adds to the journal. The holder sees that. */
+  get #shouldReplay(): boolean {
+    if (this.#trial !== undefined || this.journal.history.end !== undefined) return false;
+    if (this.#hasLeft || this.entity.hasMoved) return false;
+    return !this.#lease.isForeign || this.attempts.hasContact;
+  }
+
+  /** Code that kills its process cannot store that it has, so each replay is counted in advance. */
+  #prepareReplay(): void {
+    const deaths = this.#lease.deadReplays;
+    if (deaths >= MAX_DEAD_REPLAYS) {
+      return this.end({ outcome: { error: killsProcess(this.label, deaths) } });
+    }
+    const trial: { leaveSuspects?: () => void } = {};
+    const replay = () => {
+      if (this.#trial === trial) this.#execution = new Execution(this, "replay");
+    };
+    const begin = () => {
+      this.#lease.setReplays(deaths + 1);
+      this.#afterWrite.push(replay);
+      this.writeSoon();
+    };
+    this.#trial = trial;
+    this.#lease.hold();
+    this.#lease.setReplays(deaths);
+    this.attempts.expire();
+    if (deaths === 0) begin();
+    else trial.leaveSuspects = this.services.service(Suspects).enter({ deaths, limit: 1, begin });
+  }
+
+  #stopCode(): void {
+    this.#execution?.stop();
+    this.#execution = undefined;
+    this.#trial?.leaveSuspects?.();
+    this.#trial = undefined;
+    this.#lease.abandon();
+  }
+
+  #renew(): Promise<void> {
+    this.attempts.expire();
+    this.entity.breakCycles(this.#owner.readers, this.attempts.envelopes);
+    if (this.#execution?.awaitsOutside) {
+      if (this.journal.history.cancel !== "asked") this.entity.warn(WARNINGS.awaitOutside);
+      else this.end({ outcome: { error: cancelled(this.label) } });
+    }
+    return this.write();
+  }
+
+  async #leave(): Promise<void> {
+    const { entity, attempts, services: { clock } } = this;
+    const interrupt = () => attempts.interruptLocal(givenUp(this.label));
+    const isOldMove = entity.hasOlderHosts && !entity.isHostLeaving;
+    const timer = isOldMove ? clock.setTimer(interrupt, OLD_MOVE_MS) : undefined;
+    // The attempts could not report to a node of version 0.2.0, and the last host has no successor.
+    while (attempts.hasLocal && (entity.hasOlderHosts || entity.isLastHost)) {
+      await new Promise<void>((resolve) => {
+        this.#recheck = resolve;
+      });
+    }
+    timer?.cancel();
+    this.#hasLeft = true;
+    this.#stopCode();
+    await this.write();
+    this.stop();
+    this.#leaving = undefined;
+  }
+
+  /** A failed call is undone, but the journal in memory would keep what the call has added. */
+  #storeInCall(): void {
+    try {
+      this.#store();
+    } catch (error) {
+      this.#fail(error);
+      throw error;
+    }
+  }
+
+  /** Runs in a turn of the entity, and puts all that is new into its write. */
+  #store(): void {
+    const { state, journal: records, emitted } = this.#owner.fields;
+    const { journal } = this;
+    const { end } = journal.history;
+    for (const record of journal.records.splice(0)) records.push(record);
+    for (const event of journal.output.splice(0)) emitted.push(event);
+    const isWorking = this.#isWorking;
+    const isIdle = !isWorking && this.#execution !== undefined;
+    const isLeasedOut = this.attempts.size > 0 || this.#lease.isForeign;
+    if (isWorking) this.#lease.hold();
+    else if (isIdle || end !== undefined || !isLeasedOut) this.#lease.release();
+    if (this.#lease.stored === undefined) delete state.lease;
+    else state.lease = this.#lease.stored;
+    state.state = end?.state ?? (isIdle && this.#execution?.isWaiting ? "waiting" : "running");
+    if (state.endedAt !== end?.at) state.endedAt = end?.at;
+    const wakeAt = end === undefined ? this.#nextWake() : end.at + this.definition.keepMs;
+    if (wakeAt !== this.#wakeAt) this.entity.setTimer(TIMER, wakeAt);
+    this.#wakeAt = wakeAt;
+    if (end !== undefined) this.#owner.unload();
+  }
+
+  /**
+   * When the stored timer should wake the run next.
+   *
+   * The result differs from the time of a timer that is running now, since the entity removes that one.
+   */
+  #nextWake(): number {
+    const now = this.services.clock.wallTime();
+    const dueAt = this.#execution?.dueAt ?? Infinity;
+    if (this.#execution !== undefined && this.#lease.stored === undefined) return dueAt;
+    const leaseEnd = Math.max(this.#lease.stored?.until ?? 0, now + 1);
+    return dueAt > now ? Math.min(leaseEnd, dueAt) : leaseEnd;
+  }
+
+  #fail(error: unknown): void {
+    this.stop();
+    if (!this.entity.canStore) return; // the entity has logged why
+    this.entity.warn("a run cannot be stored", { error });
+    this.entity.fail();
+  }
+}

@@ -1,0 +1,295 @@
+/**
+ * The running attempts of one run, wherever they are. Only they can add output and outcomes to it.
+ *
+ * An attempt is lost only when its node has given no sign of it. How long that takes depends on
+ * what is known of the node: a member of the cluster will report, and another process shows in the
+ * run's lease that it is alive.
+ *
+ * @module
+ */
+
+import type { SideEnvelope } from "../../entity/workflow_support.ts";
+import { Attempt, type AttemptListener, type StepCode } from "../attempt/attempt.ts";
+import { NodeAttempts } from "../attempt/node_attempts.ts";
+import { Reporter } from "../attempt/reporter.ts";
+import type { AttemptId, AttemptOutcome, Receipt, Report } from "../attempt/reports.ts";
+import { ended } from "../errors.ts";
+import type { Entry } from "../journal/history.ts";
+import type { StepRecord } from "../journal/journal_records.ts";
+import { isInCluster, SHORTEST_LEASE_MS } from "./lease.ts";
+import type { RunHome } from "./run_home.ts";
+
+/**
+ * For how many renewals of the lease a member may say nothing of its attempt: at least 30 seconds.
+ * Renewals are counted, not time, because no report gets through while the storage hangs.
+ */
+const SILENT_RENEWALS = 20;
+
+const OVER: Receipt = { kind: "over" };
+
+/** An attempt that the journal has as running. */
+interface Open {
+  readonly step: string;
+  readonly nodeId: string;
+  /** `undefined` if a node of version 0.2.0 began it. Those never report. */
+  readonly token: number | undefined;
+  /** Set while it hands its work directly to this instance. */
+  local: Attempt | undefined;
+  /** How many of its items are in the output; `undefined` until they are counted. */
+  itemCount: number | undefined;
+  /** Each ends one stream of `watch`. */
+  watchers: Set<() => void> | undefined;
+  /** The wall time until which it is taken to be alive without any further sign. */
+  aliveUntil: number;
+  silentRenewals: number;
+}
+
+/** The side of the run. {@link Attempt} is the side of the node. */
+export class OpenAttempts {
+  readonly #run: RunHome;
+  readonly #open = new Map<string, Open>();
+  /** The attempts that this instance began, until they have their last receipt. */
+  readonly #locals = new Set<Attempt>();
+  /** Those of them that get a receipt for the next write. */
+  readonly #touched = new Set<Open>();
+  #isDetached = false;
+
+  /** @param leaseUntil The end of the stored lease. */
+  constructor(run: RunHome, leaseUntil: number) {
+    this.#run = run;
+    for (const { step, token, hasOutput, history } of run.journal.history.entries.values()) {
+      const last = history.at(-1);
+      if (last?.state !== "running") continue;
+      const open = this.#add({ step, nodeId: last.nodeId, token });
+      open.itemCount = hasOutput ? undefined : 0;
+      open.aliveUntil = leaseUntil;
+    }
+  }
+
+  get size(): number {
+    return this.#open.size;
+  }
+
+  /** Whether an attempt that this instance began is still to get a receipt. */
+  get hasLocal(): boolean {
+    return this.#locals.size > 0;
+  }
+
+  /** Whether an attempt has reported to this instance. */
+  get hasContact(): boolean {
+    return this.#open.values().some(({ watchers }) => watchers !== undefined);
+  }
+
+  /** The contexts of the attempts that this instance began. */
+  get envelopes(): Iterable<SideEnvelope> {
+    return this.#locals.values().map(({ envelope }) => envelope);
+  }
+
+  has(step: string): boolean {
+    return this.#open.has(step);
+  }
+
+  /**
+   * Adds an attempt on this node. Its function is called when that is stored.
+   *
+   * @param group The size of its group of suspects, if that is known.
+   */
+  begin(step: string, code: StepCode, group: number | undefined): Attempt {
+    const { journal, services } = this.#run;
+    const { entries, start, generations } = journal.history;
+    const attempts = services.service(NodeAttempts);
+    const id = { step, nodeId: services.nodeId, token: attempts.nextToken() };
+    journal.add({ kind: "attempt", ...id, ...(group !== undefined && { group }) });
+    const entry = entries.get(step) as Entry; // the record has made it
+    const generation = generations.get(step);
+    const open = this.#add(id);
+    const attempt = new Attempt(this.#run, {
+      id,
+      code,
+      stepId: `${start?.uid}${generation === undefined ? "" : `.${generation}`}/${step}`,
+      attempt: entry.attempts,
+      isRepeat: entry.history.length > 1,
+      outputLength: journal.outputLength,
+      user: start?.user,
+      traceparent: start?.traceparent,
+    }, this.#listenerFor(open));
+    open.local = attempt;
+    attempts.add(attempt);
+    this.#locals.add(attempt);
+    this.#touch(open);
+    return attempt;
+  }
+
+  /** Adds what is new in a report. The receipt holds once that is stored. */
+  async take({ id, since, items, outcome }: Report): Promise<Receipt> {
+    const open = this.#find(id);
+    if (open === undefined) return this.#receiptOfEnded(id.step);
+    // An earlier instance may have stored items whose receipt was lost.
+    open.itemCount ??= since.itemCount + await this.#run.countItems(id.step, since.outputLength);
+    if (this.#find(id) === undefined) return this.#receiptOfEnded(id.step);
+    const known = Math.max(0, open.itemCount - since.itemCount);
+    open.itemCount = since.itemCount + known;
+    for (const item of items.slice(known)) this.#addItem(open, item);
+    this.#onContact(open);
+    if (outcome !== undefined) this.#end(open, outcome);
+    return this.#receiptOf(open);
+  }
+
+  /** Keeps an attempt alive until it is over, this instance ends, or the signal aborts. */
+  async watch(id: AttemptId, signal: AbortSignal): Promise<void> {
+    const open = this.#find(id);
+    if (open === undefined || this.#isDetached || signal.aborted) return;
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const end = () => resolve();
+    this.#onContact(open);
+    open.watchers?.add(end);
+    signal.addEventListener("abort", end);
+    await promise;
+    open.watchers?.delete(end);
+    this.#onContact(open);
+  }
+
+  /** Gives up the attempt of a step whose end the caller has recorded. */
+  abort(step: string, reason: unknown): void {
+    const open = this.#open.get(step);
+    if (open === undefined) return;
+    this.#close(open);
+    open.local?.interrupt(reason);
+  }
+
+  abortAll(reason: () => Error): void {
+    const error = this.#open.size > 0 ? reason() : undefined;
+    for (const step of this.#open.keys()) this.abort(step, error);
+  }
+
+  /** Ends the attempts that this instance began, so that they do not count. */
+  interruptLocal(reason: Error): void {
+    for (const attempt of this.#locals) attempt.interrupt(reason);
+  }
+
+  /** Records the attempts as lost whose nodes have been silent for too long. Once for each renewal. */
+  expire(): void {
+    const { services, journal } = this.#run;
+    for (const open of this.#open.values()) {
+      if (open.local !== undefined || open.watchers?.size) continue;
+      open.silentRenewals++;
+      if (services.clock.wallTime() < open.aliveUntil) continue;
+      if (isInCluster(services, open.nodeId) && open.silentRenewals <= SILENT_RENEWALS) continue;
+      const { deaths = 0, group } = journal.history.entries.get(open.step) ?? {};
+      this.#end(open, { kind: "lost", ...(deaths > 0 && group !== 1 && { isShared: true }) });
+    }
+  }
+
+  /**
+   * To be called in the turn that stores the journal.
+   *
+   * @returns Hands out the receipts, once that write is durable; `undefined` if there are none.
+   */
+  checkpoint(): (() => void) | undefined {
+    if (this.#touched.size === 0) return undefined;
+    const receipts = Array.from(this.#touched, (open) => ({
+      attempt: open.local as Attempt, // only local ones are touched
+      receipt: this.#receiptOf(open),
+    }));
+    this.#touched.clear();
+    return () => {
+      for (const { attempt, receipt } of receipts) {
+        if (receipt.kind === "over") this.#locals.delete(attempt);
+        attempt.onReceipt(receipt);
+      }
+    };
+  }
+
+  /** Lets all attempts look for the run anew, since this instance ends or gives up its key. */
+  detach(): void {
+    this.#isDetached = true;
+    for (const attempt of this.#locals) Reporter.start(attempt);
+    this.#locals.clear();
+    this.#touched.clear();
+    for (const open of this.#open.values()) {
+      open.local = undefined;
+      open.watchers?.forEach((end) => end());
+    }
+  }
+
+  #add({ step, nodeId, token }: Pick<Open, "step" | "nodeId" | "token">): Open {
+    const open: Open = {
+      step,
+      nodeId,
+      token,
+      local: undefined,
+      itemCount: 0,
+      watchers: undefined,
+      aliveUntil: 0,
+      silentRenewals: 0,
+    };
+    this.#open.set(step, open);
+    return open;
+  }
+
+  #find({ step, nodeId, token }: AttemptId): Open | undefined {
+    const open = this.#open.get(step);
+    return open?.nodeId === nodeId && open.token === token ? open : undefined;
+  }
+
+  #listenerFor(open: Open): AttemptListener {
+    return {
+      onItem: (item) => {
+        if (this.#isOpen(open)) this.#addItem(open, item);
+      },
+      onOutcome: (outcome) => {
+        if (this.#isOpen(open)) this.#end(open, outcome);
+      },
+    };
+  }
+
+  #isOpen(open: Open): boolean {
+    return this.#open.get(open.step) === open;
+  }
+
+  #onContact(open: Open): void {
+    open.watchers ??= new Set();
+    open.aliveUntil = this.#run.services.clock.wallTime() + SHORTEST_LEASE_MS;
+    open.silentRenewals = 0;
+  }
+
+  #addItem(open: Open, item: Uint8Array): void {
+    this.#run.journal.addItem(open.step, item);
+    open.itemCount = (open.itemCount ?? 0) + 1;
+    this.#touch(open);
+  }
+
+  #end(open: Open, record: AttemptOutcome | StepRecord & { readonly kind: "lost" }): void {
+    this.#run.journal.add({ ...record, step: open.step });
+    this.#close(open);
+    this.#run.onAttemptEnd(open.step);
+  }
+
+  #close(open: Open): void {
+    this.#open.delete(open.step);
+    open.watchers?.forEach((end) => end());
+    this.#touch(open);
+  }
+
+  /** A remote attempt gets its receipt as the answer to a report. */
+  #touch(open: Open): void {
+    if (open.local === undefined) return;
+    this.#touched.add(open);
+    this.#run.writeSoon();
+  }
+
+  #receiptOf(open: Open): Receipt {
+    if (!this.#isOpen(open)) return OVER;
+    const { outputLength } = this.#run.journal;
+    return { kind: "running", itemCount: open.itemCount ?? 0, outputLength };
+  }
+
+  /** Says why an attempt is over, for its signal. */
+  #receiptOfEnded(step: string): Receipt {
+    const { journal: { history }, values, label } = this.#run;
+    const { end, error } = history.entries.get(step) ?? {};
+    const isAborted = end?.kind === "cancelled" || end?.kind === "aborted";
+    if (isAborted && error) return { kind: "over", reason: values.decodeError(error) };
+    return history.end === undefined ? OVER : { kind: "over", reason: ended(label) };
+  }
+}

@@ -1,0 +1,33 @@
+/**
+ * The stored fields of a run's entity.
+ *
+ * @module
+ */
+
+import type { StoredList } from "../../entity/stored_collections.ts";
+import type { JournalRecord, StoredOutput } from "../journal/journal_records.ts";
+import type { RunState } from "../workflow_types.ts";
+import type { StoredLease } from "./lease.ts";
+
+/** The name of the stored timer, and of its method. */
+export const TIMER = "wake";
+
+/** The `state` of the entity: what can be known about a run without waking it. */
+export interface RunSummary {
+  state: RunState;
+  startedAt?: number;
+  endedAt?: number | undefined;
+  /** Present while the run works. Version 0.2.0 neither reads nor renews it. */
+  lease?: StoredLease;
+}
+
+/** The state and the two lists. */
+export interface RunFields {
+  readonly state: RunSummary;
+  readonly journal: StoredList<JournalRecord>;
+  readonly emitted: StoredList<StoredOutput>;
+}
+
+export function hasEnded({ state }: RunSummary): boolean {
+  return state === "done" || state === "failed" || state === "cancelled";
+}

@@ -1,0 +1,135 @@
+/** What `retry` takes for the cause of a failure, when it refuses, and what `force` forgets. */
+
+import assert from "node:assert/strict";
+import type * as pul from "../../mod.ts";
+import { test } from "../harness.ts";
+import { type Body, fail, ONCE, Rig } from "./rig.ts";
+
+/** An order whose bug is in a step or in the workflow's own code. */
+class Shop {
+  isBroken = true;
+  readonly calls: string[] = [];
+  readonly stepIds = new Set<string>();
+
+  step(run: pul.WorkflowContext, name: string): Promise<void> {
+    return run.step(name, async ({ stepId, emit }) => {
+      this.calls.push(name);
+      this.stepIds.add(stepId);
+      await emit(name);
+    });
+  }
+
+  readonly body: Body = async (run, bug: "step" | "code", isLast = false) => {
+    await this.step(run, "charge");
+    try {
+      if (bug === "step") await run.step("address", () => assert.ok(!this.isBroken), ONCE);
+      else assert.ok(!this.isBroken);
+      if (!isLast) await this.step(run, "ship");
+    } catch (error) {
+      await this.step(run, "refund");
+      throw error;
+    }
+  };
+}
+
+test("a retry runs nothing new while a step that has run is left out", async () => {
+  for (const isLast of [false, true]) {
+    const shop = new Shop();
+    await using rig = await Rig.start(shop.body);
+    const run = await rig.started("code", isLast);
+    await assert.rejects(run.result());
+    await run.retry();
+    await assert.rejects(run.result(), { errorName: "AssertionError" });
+    shop.isBroken = false;
+    for (let retries = 0; retries < 2; retries++) {
+      await run.retry();
+      await assert.rejects(run.result(), { kind: "wrong-state", message: /"refund#1".*force/ });
+    }
+    assert.deepEqual(shop.calls, ["charge", "refund"]);
+  }
+});
+
+test("a forced retry forgets the steps after the failure and those left out", async () => {
+  for (const bug of ["step", "code"]) {
+    const shop = new Shop();
+    await using rig = await Rig.start(shop.body);
+    const run = await rig.started(bug);
+    await assert.rejects(run.result());
+    shop.isBroken = false;
+    if (bug === "step") await assert.rejects(run.retry(), { message: /"refund#1".*force/ });
+    await run.retry({ force: true });
+    await run.result();
+    await rig.crash();
+    assert.doesNotMatch(`${await rig.steps()}`, /refund/);
+    assert.deepEqual(await rig.output(), [
+      "charge#1 charge",
+      "refund#1 refund",
+      "refund#1 retry",
+      "ship#1 ship",
+    ]);
+  }
+});
+
+test("a forgotten step that is asked for runs again under a new id", async () => {
+  const shop = new Shop();
+  await using rig = await Rig.start(shop.body);
+  const run = await rig.started("step");
+  for (let retries = 0; retries < 2; retries++) {
+    await assert.rejects(run.result());
+    await run.retry({ force: true });
+  }
+  await assert.rejects(run.result());
+  assert.deepEqual(shop.calls, ["charge", "refund", "refund", "refund"]);
+  assert.equal(shop.stepIds.size, 4);
+});
+
+test("a failed step is the cause only if its error ends the run, or nothing follows it", async () => {
+  let isBroken = true;
+  let lookUps = 0;
+  await using rig = await Rig.start(async (run) => {
+    const coupon = await run.step("coupon", () => {
+      lookUps++;
+      return isBroken ? fail("unknown")() : "found";
+    }, ONCE).catch(() => undefined);
+    if (run.id === "handled") await run.step("charge", () => {});
+    assert.ok(!isBroken);
+    return coupon;
+  });
+  for (const id of ["handled", "last"]) {
+    await rig.at(id).start();
+    await assert.rejects(rig.at(id).result());
+  }
+  isBroken = false;
+  for (const id of ["handled", "last"]) await rig.at(id).retry();
+  assert.equal(await rig.at("handled").result(), undefined);
+  assert.equal(await rig.at("last").result(), "found");
+  assert.equal(lookUps, 3);
+});
+
+test("a step is a repeat after a failed attempt and after a retry", async () => {
+  const seen: unknown[] = [];
+  await using rig = await Rig.start((run) =>
+    run.step("a", ({ attempt, isRepeat }) => {
+      assert.ok(seen.push([attempt, isRepeat]) > 2);
+    }, { attempts: 2 })
+  );
+  const run = await rig.started();
+  await assert.rejects(run.result());
+  await run.retry();
+  await run.result();
+  assert.deepEqual(seen, [[1, false], [2, true], [1, true]]);
+});
+
+test("the error of a failed or cancelled run is final in a step that awaits its result", async () => {
+  await using rig: Rig = await Rig.start(async (run, child?: string) => {
+    if (child !== undefined) return await run.step("await", () => rig.runs.at(child).result());
+    return await (run.id === "fails" ? run.step("a", fail("down"), ONCE) : run.waitFor("never"));
+  });
+  for (const child of ["fails", "cancelled"]) {
+    await rig.at(child).start();
+    if (child === "cancelled") await rig.at(child).cancel();
+    await rig.at(`${child} parent`).start(child);
+    await assert.rejects(rig.at(`${child} parent`).result());
+    assert.deepEqual(await rig.steps(`${child} parent`), ["await#1 failed 1"]);
+  }
+});
