@@ -53,7 +53,7 @@ export const Answer = pul.workflow("answer", async (run, question: ai.UIMessage)
       await Promise.all(calls.map(async (call) => Object.assign(call, await callTool(run, call))));
     }
   } finally {
-    await run.step("save", () => conversation.save(answer));
+    await run.step("save", () => conversation.save(answer), { cancellable: false });
   }
   return answer;
 }, { ...storage, keepMs: 7 * 24 * 3_600_000 });

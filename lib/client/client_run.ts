@@ -36,8 +36,9 @@ export function clientRun(host: CallHost, name: string, options: ClientCallOptio
     start: asking("start"),
     send: asking("send"),
     status: asking("status"),
-    cancel: asking("cancel"),
-    retry: asking("retry"),
+    // Operations of their own, so that no gateway ignores `force`.
+    cancel: (given) => asking(given?.force === true ? "forceCancel" : "cancel")(),
+    retry: (given) => asking(given?.force === true ? "forceRetry" : "retry")(),
     output<T>(given?: { readonly from?: number }) {
       let rest = given;
       const open = () => begin("output", [rest]);

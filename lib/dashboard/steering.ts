@@ -11,8 +11,10 @@ import { asError, isPulsingError } from "../errors.ts";
 import { badRequest, HttpError } from "../http/http_error.ts";
 import { isText } from "../options.ts";
 import { cancelRunning } from "../survey/causes.ts";
+import { parseKey } from "../survey/entity_queries.ts";
 import { counted } from "../survey/number_formats.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
+import { workflow } from "../workflow/workflow.ts";
 
 const CANCEL_TIMEOUT_MS = 10_000;
 
@@ -20,7 +22,16 @@ const CANCEL_TIMEOUT_MS = 10_000;
 export type Order =
   | { readonly kind: "retry" | "remove"; readonly jobId: string } & Group
   | { readonly kind: "retryAll" | "removeAll" } & Group
-  | { readonly kind: "cancel"; readonly id: string };
+  | { readonly kind: "cancel"; readonly id: string }
+  | RunOrder;
+
+interface RunOrder {
+  readonly kind: "cancelRun" | "retryRun";
+  readonly workflow: string;
+  /** As it is shown. */
+  readonly id: string;
+  readonly force: boolean;
+}
 
 interface Group {
   readonly queue: string;
@@ -34,6 +45,8 @@ const FIELDS: Readonly<Record<Order["kind"], readonly string[]>> = {
   retryAll: ["queue", "group"],
   removeAll: ["queue", "group"],
   cancel: ["id"],
+  cancelRun: ["workflow", "id"],
+  retryRun: ["workflow", "id"],
 };
 
 /** @throws {HttpError} 400. */
@@ -52,12 +65,26 @@ export function readOrder(body: unknown): Order {
  */
 export async function carryOut(system: ActorSystem, order: Order): Promise<string> {
   try {
+    if (isForRun(order)) return await changeRun(system, order);
     if (order.kind !== "cancel") return await changeJobs(system, order);
     const wasRunning = await cancelRunning(system, order.id, { timeoutMs: CANCEL_TIMEOUT_MS });
     return wasRunning ? "Cancelled." : "It has ended already.";
   } catch (error) {
     throw new HttpError(409, isPulsingError(error) ? error.kind : "system", asError(error).message);
   }
+}
+
+function isForRun(order: Order): order is RunOrder {
+  return order.kind === "cancelRun" || order.kind === "retryRun";
+}
+
+async function changeRun(system: ActorSystem, order: RunOrder): Promise<string> {
+  const { kind, id } = order;
+  const force = order.force === true;
+  const run = workflow(order.workflow).at(parseKey(id), { system })
+    .$with({ timeoutMs: CANCEL_TIMEOUT_MS });
+  await (kind === "cancelRun" ? run.cancel({ force }) : run.retry({ force }));
+  return kind === "cancelRun" ? `Cancelled run "${id}".` : `Run "${id}" continues.`;
 }
 
 async function changeJobs({ queue }: ActorSystem, order: Extract<Order, Group>): Promise<string> {

@@ -35,7 +35,9 @@ export type WorkflowOperation =
   | "result"
   | "status"
   | "cancel"
-  | "retry";
+  | "retry"
+  | "forceCancel"
+  | "forceRetry";
 
 /** The kinds whose targets have a key. */
 export type KeyedKind = "entity" | "workflow";
@@ -78,7 +80,17 @@ const RUNTIME_NAMESPACE = /^(?:system|queue|topics|\*)\//;
 const DEFAULT_PREFIX = new RegExp(`^${DEFAULT_NAMESPACE}/(?=[^/]*$)`);
 const HOOKS = ["onStart", "onStop", "onTerminated"];
 const OPERATIONS = {
-  workflow: ["start", "send", "output", "result", "status", "cancel", "retry"],
+  workflow: [
+    "start",
+    "send",
+    "output",
+    "result",
+    "status",
+    "cancel",
+    "retry",
+    "forceCancel",
+    "forceRetry",
+  ],
   topic: ["read", "write"],
   queue: ["write"],
 };

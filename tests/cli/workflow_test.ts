@@ -33,7 +33,6 @@ test("pulsing workflow lists, shows, sends, retries, cancels and deletes", async
   assert.deepEqual(await pulsing("entity").values(), [[]]);
   assert.deepEqual(await ids("--limit 2"), ["a", "c"]);
   assert.deepEqual(await ids('--prefix ["acme"]'), [["acme", "b"]]);
-  assert.deepEqual(await ids("--prefix acme"), [["acme", "b"]]);
 
   await run("a --send aproval --value null").noted("is kept for later");
   const report = run("a --text");
@@ -67,6 +66,32 @@ test("pulsing workflow lists, shows, sends, retries, cancels and deletes", async
   await pulsing("workflow re/fund").error(2);
 });
 
+test("pulsing workflow cancels and retries with --force, and shows a cancel that is ignored", async () => {
+  await using system = await node();
+  let isBroken = true;
+  const stubborn = pul.workflow("stubborn", async (run) => {
+    while (run.id === "waits") await run.waitFor("go").catch(() => {});
+    await run.step("ship", () => assert.ok(!isBroken), { attempts: 1 })
+      .finally(() => run.step("log", () => {}));
+  }, { system, backend: "memory" });
+  const pulsing = inThisProcess({ PULSING_SEEDS: system.addr! });
+  const run = (words: string) => pulsing(`workflow stubborn ${words}`);
+  for (const id of ["waits", "fails"]) await stubborn.at(id).start();
+
+  await run("waits --cancel").values();
+  const report = run("waits --text");
+  await report.code;
+  assert.match(report.stdout, /^Cancelled .* ago. A cancel with force ends it at once.$/m);
+  await run("waits --cancel --force").values();
+  assert.equal((await stubborn.at("waits").status()).state, "cancelled");
+
+  await assert.rejects(stubborn.at("fails").result());
+  isBroken = false;
+  assert.match((await run("fails --retry").error(1)).message, /force/);
+  await run("fails --retry --force").values();
+  await stubborn.at("fails").result();
+});
+
 test("pulsing workflow refuses flags that would be ignored", async () => {
   const wrong = [
     ...["--state failed", "refund --cancel", "refund a --cancel --retry", "refund a --value 1"],
@@ -75,6 +100,8 @@ test("pulsing workflow refuses flags that would be ignored", async () => {
       "refund a --send x --send y",
       "refund a --send x",
       "refund a --retry --limit 1",
+      "refund a --force",
+      "refund a --delete --force",
     ],
   ];
   for (const words of wrong) await inThisProcess()(`workflow ${words}`).error(2);

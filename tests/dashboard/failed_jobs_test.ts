@@ -6,6 +6,7 @@ import { failedJobs } from "../../lib/dashboard/views/failed_jobs.ts";
 import * as pul from "../../mod.ts";
 import { Desk } from "../cli/desk.ts";
 import { inThisProcess } from "../cli/running_command.ts";
+import { TestCluster } from "../../lib/testing/mod.ts";
 import { eventually, test } from "../harness.ts";
 import { jobCluster } from "../queue/job_cluster.ts";
 import { unescaped, viewerOf } from "./viewer.ts";
@@ -60,6 +61,31 @@ test("the page shows the newest failed jobs first, and says when its list is cut
   assert.match(await page.text(FAILED), /No failed jobs/);
   assert.match(await page.text("view=queues&name=typo&key=workers"), /No node has this queue/);
   assert.deepEqual(await at.run(at.queue.list()), ["q"]);
+});
+
+test("the page cancels and retries a run, and offers force where that has not helped", async () => {
+  await using cluster = await TestCluster.start(1, { logger: pul.silentLogger });
+  let isBroken = true;
+  const runs = pul.workflow("w", async (run) => {
+    while (run.id === "waits") await run.waitFor("go").catch(() => {});
+    await run.step("ship", () => assert.ok(!isBroken), { attempts: 1 })
+      .finally(() => run.step("log", () => {}));
+  }, { system: cluster.at(0).system, backend: "memory" });
+  for (const id of ["waits", "fails"]) await runs.at(id).start();
+  const page = viewerOf(cluster);
+  const waits = "view=workflows&name=w&key=waits";
+  assert.doesNotMatch(await page.text(waits), /Force/);
+  assert.equal(await page.press(waits, "Cancel"), 'Cancelled run "waits".');
+  await cluster.advance(5_000);
+  assert.match(await page.text(waits), /A cancel with force ends it/);
+  await page.press(waits, "Force cancel");
+  await assert.rejects(runs.at("waits").result(), { kind: "cancelled" });
+
+  const fails = "view=workflows&name=w&key=fails";
+  isBroken = false;
+  assert.match(await page.press(fails, "Retry"), /may have undone earlier steps/);
+  assert.equal(await page.press(fails, "Force retry"), 'Run "fails" continues.');
+  await runs.at("fails").result();
 });
 
 test("a late or missing count of failed jobs neither hides the buttons nor contradicts the list", async () => {

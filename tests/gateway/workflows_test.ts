@@ -55,6 +55,34 @@ test("gateway: a run is reached by its key, after its schema and allow, as its u
   }
 });
 
+test("gateway: force needs its own operation to be exposed, and allow sees that one", async () => {
+  const force = [{ force: true }];
+  await using closed = await startEcho();
+  await closed.Echo.at("r").start();
+  for (const [method, forced] of [["cancel", "forceCancel"], ["retry", "forceRetry"]]) {
+    assert.equal(await closed.call(`r/${method}`, force), "403 forbidden");
+    assert.equal(await closed.call(`r/${forced}`), "404 actor-not-found");
+  }
+  assert.equal((await closed.Echo.at("r").status()).cancelledAt, undefined);
+
+  const asked: string[] = [];
+  await using site = await startEcho({
+    workflows: { echo: ["cancel", "forceCancel", "forceRetry"] },
+    allow: ({ method }) => asked.push(method) > 0,
+  });
+  await using client = await connect(site.url);
+  for (const id of ["plain", "client"]) await site.Echo.at(id).start();
+  await site.Echo.at("fails").start("fail");
+  await assert.rejects(site.Echo.at("fails").result());
+  assert.match(await site.call("plain/cancel", force), /^20/);
+  await client.workflow("echo").at("client").cancel({ force: true });
+  await client.workflow("echo").at("fails").retry({ force: true });
+  assert.deepEqual(asked, ["forceCancel", "forceCancel", "forceRetry"]);
+  for (const id of ["plain", "client"]) {
+    assert.equal((await site.Echo.at(id).status()).state, "cancelled");
+  }
+});
+
 test("gateway: each refusal of a run has its status, and its errors stay hidden", async () => {
   await using site = await startEcho();
   for (const word of ["end", "fail", "refuse", "wait"]) await site.Echo.at(word).start(word);

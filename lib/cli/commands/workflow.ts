@@ -31,8 +31,8 @@ interface Found extends Invocation {
 
 const ACTIONS = {
   send: { run: send, words: 2, flags: ["send", "value", "event-id"] },
-  cancel: { run: cancel, words: 2, flags: ["cancel"] },
-  retry: { run: retry, words: 2, flags: ["retry"] },
+  cancel: { run: cancel, words: 2, flags: ["cancel", "force"] },
+  retry: { run: retry, words: 2, flags: ["retry", "force"] },
   delete: { run: remove, words: 2, flags: ["delete"] },
   show: { run: show, words: 2, flags: ["limit"] },
   list: { run: list, words: 1, flags: ["state", "prefix", "limit"] },
@@ -53,6 +53,7 @@ export const workflow: Command = {
     "event-id": { value: "id", help: "With --send: the run ignores an id that it has seen" },
     cancel: { help: "Cancel the run; its catch and finally blocks still run" },
     retry: { help: "Continue a failed run at its failed step" },
+    force: { help: "With --cancel: skip the clean-up. With --retry: forget the steps in its way" },
     delete: { help: "Delete the run, without any clean-up of its own" },
   },
   examples: {
@@ -102,7 +103,8 @@ async function list(found: Found): Promise<void> {
 async function* chosenRuns(found: Found): AsyncGenerator<RunRow> {
   const { args, system, name, timeoutMs, terminal: { signal } } = found;
   const state = args.choice("state", RUN_STATES);
-  const prefix = args.text("prefix");
+  const text = args.text("prefix");
+  const prefix = text === undefined ? undefined : parseKey(text);
   using progress = new Progress(found);
   let read = 0;
   for await (const row of runRows(system, name, { prefix, timeoutMs, signal })) {
@@ -136,17 +138,16 @@ async function cancel(found: Found): Promise<void> {
   if (endedAt !== undefined && state !== "cancelled") {
     throw new CommandError("failed", `Cannot cancel "${id}": it has ended as "${state}"`);
   }
-  await runOf(found).cancel();
-  await output.result(
-    { cancelled: parseKey(id) },
-    () => [[`Cancelled "${id}". It ends after its clean-up.`]],
-  );
+  const force = found.args.has("force");
+  await runOf(found).cancel({ force });
+  const sequel = force ? "No more of its code runs." : "It ends after its clean-up.";
+  await output.result({ cancelled: parseKey(id) }, () => [[`Cancelled "${id}". ${sequel}`]]);
 }
 
 async function retry(found: Found): Promise<void> {
   const { id, output } = found;
   await statusOf(found);
-  await runOf(found).retry();
+  await runOf(found).retry({ force: found.args.has("force") });
   await output.result({ retried: parseKey(id) }, () => [[`Run "${id}" continues.`]]);
 }
 

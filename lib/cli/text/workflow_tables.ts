@@ -5,6 +5,7 @@ import { age, counted } from "../../survey/number_formats.ts";
 import {
   failuresOf,
   outlookOf,
+  pendingCancelOf,
   RUN_TONES,
   type RunRow,
   type Span,
@@ -38,7 +39,9 @@ export function runTable(rows: readonly RunRow[], now: number, width: number): L
 /** The state of a run, and its steps. Errors are never cut. */
 export function runReport(status: RunStatus, now: number, width: number): Line[] {
   const { state, steps, stepCount, error, endedAt } = status;
-  const untaken = untakenIn(status);
+  const remarks = [pendingCancelOf(status, now), untakenIn(status)].filter((one) =>
+    one !== undefined
+  );
   const shown = steps.length < stepCount ? `, the last ${steps.length} are shown` : "";
   const time = `${endedAt === undefined ? "started" : "after"} ${timeTaken(status, now)}`;
   const columns: Column<StepStatus>[] = [
@@ -61,7 +64,7 @@ export function runReport(status: RunStatus, now: number, width: number): Line[]
       }${shown}`,
     ],
     ...error === undefined ? [] : [[toned("bad", error)]],
-    ...untaken === undefined ? [] : [[toned("warn", untaken)]],
+    ...remarks.map((remark) => [toned("warn", remark)]),
     ...steps.length === 0 ? [] : [[], titles, ...stepLines],
   ];
 }

@@ -5,6 +5,7 @@ import { count, counted } from "../../survey/number_formats.ts";
 import { timeLimit } from "../../survey/timeout_signal.ts";
 import {
   findWorkflow,
+  pendingCancelOf,
   RUN_STATES,
   RUN_TONES,
   type RunRow,
@@ -16,8 +17,10 @@ import {
 } from "../../survey/workflow_queries.ts";
 import { hostOf } from "../../system/services/service_host.ts";
 import { workflow } from "../../workflow/workflow.ts";
+import type { RunStatus } from "../../workflow/workflow_types.ts";
 import { type Html, markup } from "../page/html.ts";
 import {
+  button,
   card,
   type Column,
   empty,
@@ -91,7 +94,7 @@ async function firstRuns({ system, place, timeoutMs }: Scene, name: string) {
   const { clock, ended } = hostOf(system);
   using limit = timeLimit(clock, "list the runs", { timeoutMs, signal: ended });
   const { signal } = limit;
-  const { prefix } = place;
+  const prefix = parseKey(place.prefix);
   const runs: RunRow[] = [];
   try {
     for await (const run of runRows(system, name, { prefix, timeoutMs, signal })) {
@@ -105,7 +108,8 @@ async function firstRuns({ system, place, timeoutMs }: Scene, name: string) {
   return { runs, isComplete: true };
 }
 
-async function runCard({ system, place: { name, key }, timeoutMs }: Scene): Promise<Html> {
+async function runCard(scene: Scene): Promise<Html> {
+  const { system, place: { name, key }, timeoutMs, canSteer } = scene;
   const title = [link({ view: "workflows", name }, name), toned("dim", " / "), key];
   await findWorkflow(system, name, { timeoutMs, signal: hostOf(system).ended });
   const run = workflow(name).at(parseKey(key), { system }).$with({ timeoutMs });
@@ -117,11 +121,31 @@ async function runCard({ system, place: { name, key }, timeoutMs }: Scene): Prom
     error !== undefined && markup`<p class="alert bad">${error}</p>`,
     steps.length < stepCount && empty(`${counted(stepCount - steps.length, "step")} before these`),
     steps.length > 0 ? timeline(steps, now) : empty("No step has begun."),
+    note(pendingCancelOf(status, now)),
     note(untakenIn(status)),
   ];
   return card(title, body, [
+    canSteer && buttonsFor(scene, status),
     time(status.startedAt ?? NaN),
     markup`<span>${timeTaken(status, now)}</span>`,
     toned(`pill ${RUN_TONES[state]}`, state),
   ]);
+}
+
+/** A forced cancel is offered only when the usual one has not ended the run. */
+function buttonsFor({ place }: Scene, { state, cancelledAt, endedAt }: RunStatus): Html[] {
+  const run = { workflow: place.name, id: place.key };
+  if (state === "failed") {
+    const question = "Retry, and forget the steps that ran after the failure? They may run again.";
+    return [
+      button("Retry", { kind: "retryRun", ...run, force: false }),
+      button("Force retry", { kind: "retryRun", ...run, force: true }, question),
+    ];
+  }
+  if (endedAt !== undefined) return [];
+  if (cancelledAt === undefined) {
+    return [button("Cancel", { kind: "cancelRun", ...run, force: false }, "Cancel this run?")];
+  }
+  const question = "End this run at once, without the rest of its clean-up?";
+  return [button("Force cancel", { kind: "cancelRun", ...run, force: true }, question)];
 }

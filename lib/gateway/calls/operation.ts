@@ -14,7 +14,7 @@ import type { Timer } from "../../world/clock.ts";
 import { hasMethods, type Target } from "../exposure.ts";
 import { validate } from "../schema.ts";
 import { type Encoded, expired, type Items } from "./resumable_stream.ts";
-import { checkRunArguments, firstIndexOf, followsRun } from "./run_calls.ts";
+import { checkRunArguments, firstIndexOf, followsRun, operationOf } from "./run_calls.ts";
 import type { Caller, GatewayState, Work } from "./gateway_state.ts";
 import type { ObservedWork } from "../../actor/call_observer.ts";
 import { CHANGES } from "../../actor/classes/methods.ts";
@@ -236,11 +236,15 @@ export class Operation<T extends Encoded> implements Work {
   }
 
   async #authorize(args: unknown[], { request, user } = this.#request.caller): Promise<void> {
-    const { allow } = this.#gatewayState.settings;
-    const { kind, name: actor, key, method } = this.#request.target;
-    if (allow === undefined) return;
-    const call = { request, user, kind, actor, method, args };
-    if (await decide(() => allow(key === undefined ? call : { ...call, key })) === true) return;
+    const { allow, exposure } = this.#gatewayState.settings;
+    const { target } = this.#request;
+    const { kind, name: actor, key } = target;
+    const method = kind === "workflow" ? operationOf(target.method, args) : target.method;
+    if (method === target.method || exposure.find(kind, actor, method) !== undefined) {
+      if (allow === undefined) return;
+      const call = { request, user, kind, actor, method, args };
+      if (await decide(() => allow(key === undefined ? call : { ...call, key })) === true) return;
+    }
     throw new HttpError(
       403,
       "forbidden",

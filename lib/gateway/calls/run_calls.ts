@@ -28,6 +28,13 @@ export function firstIndexOf([options]: readonly unknown[]): number {
   return Object(options).from ?? 0;
 }
 
+/** The operation that a call amounts to. With `force`, a cancel or a retry is another operation. */
+export function operationOf(method: string, [options]: readonly unknown[]): string {
+  if (Object(options).force !== true) return method;
+  if (method === "cancel") return "forceCancel";
+  return method === "retry" ? "forceRetry" : method;
+}
+
 /** @throws {HttpError} 400: the arguments do not fit the operation. */
 export function checkRunArguments(method: string, args: unknown[]): unknown[] {
   try {
@@ -60,7 +67,9 @@ export function callRun(
     if (method === "status") return await run.status(Object(args[0]));
     if (method === "output") return await outputOf(run, firstIndexOf(args));
     if (method === "result") return await resultOf(run);
-    return await (method === "cancel" ? run.cancel() : run.retry());
+    const force = operationOf(method, args).startsWith("force");
+    const isCancel = method === "cancel" || method === "forceCancel";
+    return await (isCancel ? run.cancel({ force }) : run.retry({ force }));
   }).catch((error) => Promise.reject(refusalOf(error) ?? error));
 }
 
@@ -95,7 +104,9 @@ async function resultOf(run: WorkflowRun): Promise<unknown> {
 function refusalOf(error: unknown): HttpError | undefined {
   if (!isPulsingError(error)) return undefined;
   const { kind, message, retryable } = error;
-  if (kind === "wrong-state" || kind === "cancelled") return new HttpError(409, kind, message);
+  if (kind === "wrong-state" || kind === "cancelled" || kind === "unsupported") {
+    return new HttpError(409, kind, message);
+  }
   if (kind === "limit-exceeded") return new HttpError(retryable ? 429 : 413, kind, message);
   return isRefusalKind(kind) ? notHandled(error) : undefined;
 }
