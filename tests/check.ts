@@ -46,7 +46,7 @@ const CHECKS: NamedCommands = {
     about: "workflows in real processes under faults",
     steps: [["run", "-A", "tests/entity/check/run.ts", "--workflows"]],
   },
-  syncs: script("tests/sqlite/check/run.ts", "no answer leaves before SQLite's log is synced"),
+  deploy: script("tests/workflow/check/deploy.ts", "a rolling update under runs in long steps"),
   nats: script("tests/nats/run.ts", "buckets on three NATS servers that fail in turn"),
   postgres: script(
     "tests/postgres/run.ts",
